@@ -1,4 +1,4 @@
-"""TODO"""
+"""Provides the simulation speed and the progress output for the OpenTofu scenarios."""
 
 from quorumshift_rehearsal.views.lines import line
 

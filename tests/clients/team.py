@@ -1,4 +1,4 @@
-"""A team that runs a real server with OpenTofu, and guards it with a file from ``init``."""
+"""Simulates a team that deploys a real server with OpenTofu, and installs a guard for it."""
 
 import os
 import shutil
@@ -22,13 +22,17 @@ from tests.clients.tofu import PROGRAM, Tofu
 
 NODES = 3
 SECONDS = 600
-_MODULE = "quorumshift-guard"
-_GUARD = f'module "guard" {{\n  source = "./{_MODULE}"\n}}\n'
+_GUARD_MODULE_FOLDER = "quorumshift-guard"
+_GUARD_MODULE_BLOCK = f'module "guard" {{\n  source = "./{_GUARD_MODULE_FOLDER}"\n}}\n'
 
 
 class Team:
-    """``server``: also the name of its repository. ``percentages``: those that suit its services.
-    ``edits``: the lines of the drafted file that it must change, and what they become."""
+    """An OpenTofu project in ``folder``, deployed to the simulated AWS account ``stage``.
+
+    ``server``: the type of server, which is also the name of its ECR repository.
+    ``percentages``: the ``minimumHealthyPercent`` and ``maximumPercent`` that suit its services.
+    ``edits``: the ``(old, new)`` lines to replace in the configuration that ``init`` writes.
+    """
 
     server: str
     services: tuple[str, ...]
@@ -87,31 +91,40 @@ class Team:
         file = self.folder / "quorumshift.toml"
         bake = f"[deployment]\nnode_bake_seconds = {bake_seconds:.0f}\n"
         text = file.read_text()
-        for line, instead in (("[deployment]\n", bake), *self.edits):
+        for line, replacement in (("[deployment]\n", bake), *self.edits):
             assert line in text, text
-            text = text.replace(line, instead, 1)
+            text = text.replace(line, replacement, 1)
         file.write_text(text)
         self.configuration = load(file)
         (self.folder / "libraries" / "python").mkdir(parents=True)
 
     def _install_guard(self):
         self.draft(self.world.real(300))
-        self.run("synth", "--format", "terraform", "--libraries", "libraries", "--output", _MODULE)
-        (self.folder / "guard.tf").write_text(_GUARD)
+        self.run(
+            "synth",
+            "--format",
+            "terraform",
+            "--libraries",
+            "libraries",
+            "--output",
+            _GUARD_MODULE_FOLDER,
+        )
+        (self.folder / "guard.tf").write_text(_GUARD_MODULE_BLOCK)
         self.tofu.run("get")
         self.tofu.apply()
 
     def apply(self, tag, percentages=(None, None)):
-        """Push a version, and apply it. By default the code names no percentages."""
+        """Push a version, and run ``tofu apply``. By default, the percentages are left unset."""
         self._push(tag, percentages)
         self.tofu.apply()
 
     def apply_and_wait(self, tag, percentages=(None, None)):
-        """The same as a pipeline does it. Returns the exit code."""
+        """Like ``apply``, but under ``quorumshift wait``, as in a pipeline. Return the exit
+        code."""
         self._push(tag, percentages)
-        ran = self._run(("wait", "--", PROGRAM, "apply", "-auto-approve"), self.tofu.environment)
-        assert ran.returncode in (0, 3), ran.stdout + ran.stderr
-        return ran.returncode
+        result = self._run(("wait", "--", PROGRAM, "apply", "-auto-approve"), self.tofu.environment)
+        assert result.returncode in (0, 3), result.stdout + result.stderr
+        return result.returncode
 
     def _push(self, tag, percentages):
         self.digests[tag] = self.push(tag).partition("@")[2]
@@ -119,15 +132,15 @@ class Team:
 
     def run(self, *words):
         """Run a command of quorumshift that must exit with 0, and return its output."""
-        ran = self._run(words, {})
-        assert ran.returncode == 0, ran.stdout + ran.stderr
-        return ran.stdout
+        result = self._run(words, {})
+        assert result.returncode == 0, result.stdout + result.stderr
+        return result.stdout
 
-    def _run(self, words, more):
+    def _run(self, words, extra_variables):
         return subprocess.run(
             [Path(sys.executable).with_name("quorumshift"), *words],
             cwd=self.folder,
-            env={**os.environ, **NO_ACCOUNT, **self.stage.variables, **more},
+            env={**os.environ, **NO_ACCOUNT, **self.stage.variables, **extra_variables},
             capture_output=True,
             text=True,
             check=False,
@@ -140,18 +153,22 @@ class Team:
         return [task for task in self.stage.ecs.tasks() if task.last_status != "STOPPED"]
 
     def versions(self):
-        """The tags of the images that run."""
+        """Return the image tags of the running tasks."""
         tags = {digest: tag for tag, digest in self.digests.items()}
         return {tags[task.image_digest] for task in self.tasks()}
 
     def _is_steady(self):
         ecs = self.world.client("ecs")
-        found = ecs.describe_services(cluster="main", services=self.services)["services"]
-        states = [each["rolloutState"] for one in found for each in one["deployments"]]
-        return states == ["COMPLETED"] * len(found)
+        services = ecs.describe_services(cluster="main", services=self.services)["services"]
+        states = [
+            deployment["rolloutState"]
+            for service in services
+            for deployment in service["deployments"]
+        ]
+        return states == ["COMPLETED"] * len(services)
 
     def is_at_rest(self):
-        """Whether each node is locked, and neither ECS nor the guard deploys."""
+        """Return whether every node is locked, and neither ECS nor the guard is deploying."""
         return (
             [task.protected and task.wanted for task in self.tasks()] == [True] * NODES
             and self._is_steady()
@@ -160,7 +177,7 @@ class Team:
 
 
 class ZooKeeperTeam(Team):
-    """A service for each node, and a static list of their names."""
+    """Runs ZooKeeper with one ECS service per node, and static membership."""
 
     server = protocol = "zookeeper"
     services = ("zk-1", "zk-2", "zk-3")
@@ -181,7 +198,10 @@ class ZooKeeperTeam(Team):
 
 
 class EtcdTeam(Team):
-    """One service under the launcher. Nothing in ECS says that an image has it."""
+    """Runs etcd in one ECS service, with the launcher.
+
+    ``init`` can't detect from ECS that an image contains the launcher, so ``edits`` adds it.
+    """
 
     server, protocol = "etcd", ETCD_JSON
     services = ("etcd",)
@@ -196,7 +216,7 @@ class EtcdTeam(Team):
 
     def service(self, name):
         ports = {"SERVICE": self.port, "RAFT": 2379, "PEER": 2380, "BOOTSTRAP": 2381}
-        variables = {f"QUORUMSHIFT_{what}_PORT": str(port) for what, port in ports.items()}
+        variables = {f"QUORUMSHIFT_{purpose}_PORT": str(port) for purpose, port in ports.items()}
         variables |= {"QUORUMSHIFT_PEERS": self.names.hosts[0], "QUORUMSHIFT_STOP_SECONDS": "30"}
         container = _container(self.server, ports.values(), variables)
         container["healthCheck"] = {"command": ["CMD", "quorumshift-launcher", "health"]}

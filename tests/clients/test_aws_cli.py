@@ -1,4 +1,4 @@
-"""The AWS CLI, unmodified, against the stage's rolling scheduler."""
+"""Tests the unmodified AWS CLI against a rolling deployment in the simulated ECS."""
 
 import json
 import subprocess

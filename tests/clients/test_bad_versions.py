@@ -1,4 +1,6 @@
-"""OpenTofu, unmodified, deploys good and bad versions of a real server under load. Nobody steps in.
+"""Tests unattended OpenTofu deployments of good and bad versions of a real server under load.
+
+The test runs each of ``STEPS``. To run them by hand:
 
 python -m tests.clients.test_bad_versions zookeeper FOLDER [good late-crash default-percentages]
 """
@@ -31,8 +33,9 @@ TEAMS = {team.server: team for team in (ZooKeeperTeam, EtcdTeam)}
 @pytest.mark.timeout(1800)
 @pytest.mark.skipif(not PROGRAM.exists(), reason="scripts/tofu.sh has not installed OpenTofu")
 @pytest.mark.parametrize("server", TEAMS)
-def test_a_good_version_a_late_crash_and_the_default_percentages_lose_nothing(server, tmp_path):
-    """In a process of its own, because a process can have only one stage."""
+def test_good_and_bad_opentofu_deployments_keep_the_quorum_and_lose_no_writes(server, tmp_path):
+    """The scenario runs in a subprocess, because a process can hold only one simulated AWS
+    account."""
     try:
         server == "etcd" or stock_server(server).version()
     except CannotStart as error:
@@ -42,29 +45,38 @@ def test_a_good_version_a_late_crash_and_the_default_percentages_lose_nothing(se
 
 
 def deploy(team, tag, *percentages):
-    """Apply, and wait until all is at rest. Returns the last message, which must be true."""
+    """Deploy ``tag``, and check the final notification against the tasks that are running.
+
+    Return the notification's subject and full text.
+    """
     before, began = set(team.tasks()), team.world.events.now()
     code = team.apply_and_wait(tag, *percentages)
     team.wait(lambda: set(team.tasks()) != before and team.is_at_rest(), f"the end of {tag}")
-    last = [one for one in team.world.events.all("notification") if one.at > began][-1]
-    message = " ".join(f"{last.text}\n{last.data['message']}".split())
+    notification = [event for event in team.world.events.all("notification") if event.at > began][
+        -1
+    ]
+    message = " ".join(f"{notification.text}\n{notification.data['message']}".split())
     print(message)
-    assert (code == 0) == ("deployed" in last.text), (code, last.text)
-    runs = {task.task_definition["taskDefinitionArn"].rpartition("/")[2] for task in team.tasks()}
-    named = re.search(r"Now running: (.*?)\. ", message)
+    assert (code == 0) == ("deployed" in notification.text), (code, notification.text)
+    running_revisions = {
+        task.task_definition["taskDefinitionArn"].rpartition("/")[2] for task in team.tasks()
+    }
+    reported = re.search(r"Now running: (.*?)\. ", message)
     revision = r"([\w-]+:\d+) (?:at sha256:\w+ )?\(\d+ tasks?\)"
-    assert set(re.findall(revision, named[1])) == runs, (message, runs)
+    assert set(re.findall(revision, reported[1])) == running_revisions, (message, running_revisions)
     assert team.run("verify").startswith("Healthy")
-    return last.text, message
+    return notification.text, message
 
 
 def good(team):
+    """Check that a healthy version is deployed."""
     subject, _ = deploy(team, "v2", team.percentages)
     assert team.versions() == {"v2"}, subject
     assert "deployed" in subject, subject
 
 
 def late_crash(team):
+    """Check that a version that starts and later crashes is rolled back."""
     before = team.versions()
     failure = LateFailure(team.world, team.stage.ecs, team.observer, CRASH)
     with failure.in_effect():
@@ -76,7 +88,11 @@ def late_crash(team):
 
 
 def default_percentages(team):
-    """They are fine for one service. With a service for each node, ECS starts each node twice."""
+    """Deploy with ECS's default percentages, 100/200.
+
+    They're safe for a single service. With one service per node, ECS starts a twin of each node, so
+    the guard must roll back.
+    """
     before = team.versions()
     subject, message = deploy(team, "v4")
     if len(team.services) == 1:
@@ -103,15 +119,18 @@ def play(server, folder, steps):
         for step in steps:
             stage.world.events.say("stage", step)
             STEPS[step](team)
-        counted, seen = team.load.finish(), team.observer.finish()
-        print(f"{counted.acknowledged} writes acknowledged, {counted.failed} requests failed")
-        assert (counted.lost, counted.unreadable, seen.quorum_lost_seconds) == (0, 0, 0)
-        assert counted.acknowledged > 100 * len(steps)
+        writes, quorum = team.load.finish(), team.observer.finish()
+        print(f"{writes.acknowledged} writes acknowledged, {writes.failed} requests failed")
+        assert (writes.lost, writes.unreadable, quorum.quorum_lost_seconds) == (0, 0, 0)
+        assert writes.acknowledged > 100 * len(steps)
         assert stage.events("error") == []
 
 
 def newest_first(records=cloud_map._build_records):
-    """DNS may answer in any order. In this one, twins find each other and form a second cluster."""
+    """Reverse the DNS answers, so that twins find each other and form a second cluster.
+
+    Real DNS may answer in any order.
+    """
     return {name: addresses[::-1] for name, addresses in records().items()}
 
 

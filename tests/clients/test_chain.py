@@ -1,4 +1,6 @@
-"""OpenTofu, unmodified, updates the services of a real ZooKeeper one after the other, under load.
+"""Tests an OpenTofu apply that updates a real ZooKeeper's services one at a time, under load.
+
+The services are chained with ``depends_on``. To run the scenario by hand:
 
 python -m tests.clients.test_chain FOLDER
 """
@@ -26,8 +28,9 @@ from tests.clients.tofu import PROGRAM
 @pytest.mark.slow
 @pytest.mark.timeout(1800)
 @pytest.mark.skipif(not PROGRAM.exists(), reason="scripts/tofu.sh has not installed OpenTofu")
-def test_a_chain_of_services_bakes_once_and_rollback_brings_all_back(tmp_path):
-    """In a process of its own, because a process can have only one stage."""
+def test_chained_service_updates_bake_once_and_rollback_restores_every_service(tmp_path):
+    """The scenario runs in a subprocess, because a process can hold only one simulated AWS
+    account."""
     try:
         stock_server(ChainTeam.server).version()
     except CannotStart as error:
@@ -37,7 +40,7 @@ def test_a_chain_of_services_bakes_once_and_rollback_brings_all_back(tmp_path):
 
 
 class ChainTeam(ZooKeeperTeam):
-    """Its services have ``depends_on`` and ``wait_for_steady_state``."""
+    """Runs ZooKeeper in services that have ``depends_on`` and ``wait_for_steady_state``."""
 
     root_module = "chain.tf"
 
@@ -51,28 +54,30 @@ class ChainTeam(ZooKeeperTeam):
         return {execution["executionArn"] for execution in listed["executions"]}
 
     def baked(self, executions):
-        """The nodes for whose bake any poll of these executions has waited."""
+        """Return the nodes that these executions reported as baking."""
         pages = self.world.client("stepfunctions").get_paginator("get_execution_history")
         history = str([list(pages.paginate(executionArn=arn)) for arn in executions])
         return set(re.findall(r"([\w.-]+) is baking and must stay healthy for \d+ s", history))
 
 
-def replace_all(team, what, command):
-    """Run a command that must replace each node once, with a bake of the first new one alone.
-    Returns its executions."""
-    old, executions, began = team.tasks(), team.executions(), team.world.events.now()
-    known = set(team.stage.ecs.tasks())
-    command()
-    team.wait(team.is_at_rest, f"the end of {what}")
-    executions = team.executions() - executions
-    print(f"{what}: {team.world.events.now() - began:.0f} s, {len(executions)} executions")
+def replace_all(team, description, command):
+    """Run ``command``, and check that it replaces each node once and bakes only the first.
 
-    new = sorted(set(team.stage.ecs.tasks()) - known, key=lambda task: task.number)
-    assert set(new) == set(team.tasks())
-    assert team.baked(executions) == {new[0].service}
-    second_stop = sorted(task.times["stoppingAt"] for task in old)[1]
-    alone = (second_stop - new[0].times["startedAt"]).total_seconds()
-    assert alone >= team.configuration.deployment.node_bake_seconds
+    Return the executions that it started.
+    """
+    old_tasks, executions, began = team.tasks(), team.executions(), team.world.events.now()
+    earlier_tasks = set(team.stage.ecs.tasks())
+    command()
+    team.wait(team.is_at_rest, f"the end of {description}")
+    executions = team.executions() - executions
+    print(f"{description}: {team.world.events.now() - began:.0f} s, {len(executions)} executions")
+
+    new_tasks = sorted(set(team.stage.ecs.tasks()) - earlier_tasks, key=lambda task: task.number)
+    assert set(new_tasks) == set(team.tasks())
+    assert team.baked(executions) == {new_tasks[0].service}
+    second_stop = sorted(task.times["stoppingAt"] for task in old_tasks)[1]
+    bake_seconds = (second_stop - new_tasks[0].times["startedAt"]).total_seconds()
+    assert bake_seconds >= team.configuration.deployment.node_bake_seconds
 
     subjects = [event.text for event in team.stage.events("notification") if event.at > began]
     *parts, last = (subject for subject in subjects if "deployed" in subject)
@@ -83,8 +88,11 @@ def replace_all(team, what, command):
 
 
 def apply_and_roll_back(team):
-    """The change is a new image, and one more security group. The second service is updated during
-    the first one's bake. The third waits until that execution has ended, so it gets its own."""
+    """Apply a new image and an extra security group, and then roll both back.
+
+    The second service is updated during the first service's bake. The third waits until that
+    execution has ended, so it gets its own execution.
+    """
     first = team.network.security_group
     second = team.world.client("ec2").create_security_group(
         GroupName="metrics", Description="metrics", VpcId=team.network.vpc
@@ -111,10 +119,10 @@ def play(folder):
         team = ChainTeam(stage, folder / "team")
         team.create()
         apply_and_roll_back(team)
-        counted, seen = team.load.finish(), team.observer.finish()
-        print(f"{counted.acknowledged} writes acknowledged, {counted.failed} requests failed")
-        assert (counted.lost, counted.unreadable, seen.quorum_lost_seconds) == (0, 0, 0)
-        assert counted.acknowledged > 100
+        writes, quorum = team.load.finish(), team.observer.finish()
+        print(f"{writes.acknowledged} writes acknowledged, {writes.failed} requests failed")
+        assert (writes.lost, writes.unreadable, quorum.quorum_lost_seconds) == (0, 0, 0)
+        assert writes.acknowledged > 100
         assert stage.events("error") == []
 
 

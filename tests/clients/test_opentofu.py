@@ -1,4 +1,5 @@
-"""OpenTofu and the AWS provider, unmodified, install the guard and deploy a real etcd."""
+"""Tests that unmodified OpenTofu and its AWS provider can install the guard and deploy real
+etcd."""
 
 import json
 import shutil
@@ -26,19 +27,24 @@ from tests.clients.tofu import PROGRAM, Tofu
 
 @pytest.mark.slow
 @pytest.mark.skipif(not PROGRAM.exists(), reason="scripts/tofu.sh has not installed OpenTofu")
-def test_opentofu_installs_the_guard_updates_all_services_at_once_and_removes_it(tmp_path):
-    """In a process of its own, because a process can have only one stage."""
+def test_opentofu_installs_the_guard_deploys_all_services_and_uninstalls_the_guard(tmp_path):
+    """The ``check_`` functions below hold the assertions.
+
+    The scenario runs in a subprocess, because a process can hold only one simulated AWS account.
+    """
     command = [sys.executable, "-m", "tests.clients.test_opentofu", tmp_path]
     assert subprocess.run(command, cwd=ROOT, check=False).returncode == 0
 
 
 class ByTofu(Rehearsal):
-    """The rehearsal of one service for each node, in which OpenTofu does what the team does."""
+    """A rehearsal with one service per node, which OpenTofu creates, guards and updates."""
 
     def __init__(self, folder):
-        way = replace(OUTSIDE, begin=lambda now: Apply(now, self._deploy_version_2))
+        deployment_method = replace(OUTSIDE, begin=lambda now: Apply(now, self._deploy_version_2))
         shape = {"engine": "rolling", "shape": SERVICE_PER_NODE}
-        super().__init__(Options(3, 20, 50, 60, None, ETCD.configuration, way, **shape))
+        super().__init__(
+            Options(3, 20, 50, 60, None, ETCD.configuration, deployment_method, **shape)
+        )
         self.tofu = Tofu(folder, self.world.endpoint)
         self.module = folder / "quorumshift-guard"
 
@@ -68,30 +74,41 @@ class ByTofu(Rehearsal):
         self.tofu.apply()
 
     def locks(self):
-        """Each running task → whether it is locked."""
+        """Map each running task's ARN to whether the task is locked."""
         return {task.arn: task.protected for task in self.ecs.tasks() if task.wanted}
 
 
 class Apply(Outside):
+    """A deployment that is started by calling ``update``."""
+
     def __init__(self, now, update):
         super().__init__(now)
         self.update = update
 
 
 def check_deployment(team):
+    """Check that OpenTofu updates all services at once, but only one node is down at a time."""
     result = team.run()
     assert (result.outcome, result.version_served, result.losses) == ("Deployed", "2", ()), result
     assert result.quorum.lost_seconds == 0, result
     assert result.writes.acknowledged > 100, result
-    ours = [one for one in team.world.events.all("deployment") if one.at > team.deployed_from]
-    assert [one.text.split()[-1] for one in ours] == ["started"] * 3 + ["SUCCESSFUL"] * 3, ours
-    down, changes = set(), []
+    deployment_events = [
+        event for event in team.world.events.all("deployment") if event.at > team.deployed_from
+    ]
+    assert [event.text.split()[-1] for event in deployment_events] == ["started"] * 3 + [
+        "SUCCESSFUL"
+    ] * 3, deployment_events
+    down, down_counts = set(), []
     for event in team.world.events.all("task"):
-        service, runs = event.data.get("service"), event.data.get("status") == "RUNNING"
-        if event.at > team.deployed_from and "status" in event.data and runs == (service in down):
+        service, is_running = event.data.get("service"), event.data.get("status") == "RUNNING"
+        if (
+            event.at > team.deployed_from
+            and "status" in event.data
+            and is_running == (service in down)
+        ):
             down ^= {service}
-            changes.append(len(down))
-    assert changes == [1, 0] * 3, f"so many nodes were down, one after the other: {changes}"
+            down_counts.append(len(down))
+    assert down_counts == [1, 0] * 3, f"so many nodes were down, one after the other: {down_counts}"
     team.tofu.assert_empty_plan()
     (stack,) = team.world.client("cloudformation").describe_stacks()["Stacks"]
     assert {tag["Key"] for tag in stack["Tags"]} == {"Environment", "service"}
@@ -105,7 +122,7 @@ def check_deployment(team):
 
 
 def check_new_zip(team):
-    """The next release: the same assembly, with one more file in the zip."""
+    """Simulate an upgrade by adding a file to the Lambda zip, and check that the locks survive."""
     assembly = team.tofu.folder / "cdk.out"
     assert main([*team.synth, "--output", str(assembly)]) == 0
     (code,) = assembly.glob("asset.*.zip")
@@ -118,11 +135,12 @@ def check_new_zip(team):
     locks = team.locks()
     team.tofu.apply()
     functions = team.world.client("lambda").list_functions()["Functions"]
-    assert {one["CodeSize"] for one in functions} == {code.stat().st_size}
+    assert {function["CodeSize"] for function in functions} == {code.stat().st_size}
     assert team.locks() == locks
 
 
 def check_removal(team):
+    """Check that destroying the module unlocks every task and deletes the guard's resources."""
     locks = team.locks()
     assert list(locks.values()) == [True] * 3
     team.tofu.run("destroy", "-auto-approve", "-target=module.guard")

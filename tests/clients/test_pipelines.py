@@ -1,4 +1,6 @@
-"""The manual's lines for each tool deploy a good version, a bad one and the fix to one real etcd.
+"""Tests the manual's pipeline commands for each deployment tool against a real etcd cluster.
+
+Each tool deploys a good version, a bad version and a fix. To run the scenario by hand:
 
 python -m tests.clients.test_pipelines FOLDER [opentofu aws-cli ecs-deploy action]
 """
@@ -39,8 +41,9 @@ WAIT = "quorumshift wait -- "
     not (PROGRAM.exists() and shutil.which("ecs")),
     reason="scripts/servers.sh has not installed opentofu and ecs-deploy",
 )
-def test_each_pipeline_has_the_colour_of_its_version(tmp_path):
-    """In a process of its own, because a process can have only one stage."""
+def test_each_pipeline_passes_for_a_good_version_and_fails_for_a_bad_version(tmp_path):
+    """The scenario runs in a subprocess, because a process can hold only one simulated AWS
+    account."""
     command = [sys.executable, "-m", "tests.clients.test_pipelines", tmp_path]
     assert subprocess.run(command, cwd=ROOT, check=False).returncode == 0
 
@@ -67,26 +70,29 @@ class PipelineTeam(Team):
         assert "A deployment takes about 7 minutes" in installed, installed
 
     def push(self, tag):
-        """Push a version, and write it into the files of each tool. A bad one exits at once."""
+        """Push a version, and write it into each tool's files. A ``bad`` image exits at once."""
         if tag.endswith("bad"):
             pushed = images.push_command(self.world, self.server, tag, tag, ("sh", "-c", "exit 2"))
         else:
             pushed = images.push_stock_etcd(self.world, self.server, tag, tag)
         self.digests[tag] = pushed.partition("@")[2]
         image = f"{registry()}/{self.server}:{tag}"
-        wanted = {name: self.names.definition(name, image, self._volume) for name in self.services}
-        self.tofu.set(definitions=wanted)
-        for name, definition in wanted.items():
+        definitions = {
+            name: self.names.definition(name, image, self._volume) for name in self.services
+        }
+        self.tofu.set(definitions=definitions)
+        for name, definition in definitions.items():
             (self.folder / f"{name}.json").write_text(json.dumps(definition))
 
     def deploy(self, lines, tag):
-        """Run the lines for a new version. Returns their exit code and output."""
+        """Deploy a new version with the shell commands ``lines``. Return the exit code and
+        output."""
         self.push(tag)
         path = os.pathsep.join(map(str, (Path(sys.executable).parent, PROGRAM.parent)))
         variables = self.stage.variables | self.tofu.environment
         if "tofu" not in lines:  # only its provider needs the stage as a proxy
             del variables["HTTP_PROXY"], variables["HTTPS_PROXY"]
-        ran = subprocess.run(
+        result = subprocess.run(
             ["sh", "-c", lines.replace("--tag v2", f"--tag {tag}")],
             cwd=self.folder,
             env=variables | {"PATH": f"{path}{os.pathsep}{os.environ['PATH']}"},
@@ -95,23 +101,26 @@ class PipelineTeam(Team):
             text=True,
             check=False,
         )
-        print(f"{ran.stdout}\n{tag}: exit code {ran.returncode}", flush=True)
-        return ran.returncode, " ".join(ran.stdout.split())
+        print(f"{result.stdout}\n{tag}: exit code {result.returncode}", flush=True)
+        return result.returncode, " ".join(result.stdout.split())
 
     def deploy_good(self, lines, tag):
         assert (self.deploy(lines, tag)[0], self.versions()) == (0, {tag})
 
     def deploy_bad(self, lines, tag):
-        """A slow loop may reach its last service after the rollback. That one is then held."""
+        """Check that a bad version is rolled back, and return the pipeline's output.
+
+        A slow shell loop may update its last service after the rollback. That update is then held.
+        """
         before = self.versions()
-        code, said = self.deploy(lines, tag)
+        code, output = self.deploy(lines, tag)
         assert code == 3
-        assert "Rolled back" in said
+        assert "Rolled back" in output
         assert self.versions() == before
-        return said
+        return output
 
     def step(self, **inputs):
-        """Run our action. Returns its exit code and its runner."""
+        """Run quorumshift's GitHub action, and return its exit code and its runner."""
         runner = Runner(self.folder, self.world, every_seconds=10)
         code = runner.start(machine_arn(self.configuration.names.deploy), **inputs).wait(SECONDS)
         print(runner.told, flush=True)
@@ -133,18 +142,21 @@ def aws_cli(team):
 
 
 def ecs_deploy(team):
-    """Without the manual's options it gives up on a good version."""
+    """Also check that, without the manual's options, ecs-deploy gives up on a good version."""
     lines = LINES["ecs-deploy"]
     team.deploy_good(lines, "ecs-good")
     team.deploy_bad(lines, "ecs-bad")
     team.deploy_good(lines, "ecs-fix")
-    code, said = team.deploy(f"{WAIT}ecs deploy main node-1 --tag v2", "ecs-plain")
+    code, output = team.deploy(f"{WAIT}ecs deploy main node-1 --tag v2", "ecs-plain")
     assert (code, team.versions()) == (1, {"ecs-fix", "ecs-plain"})
-    assert "ecs exited with code 1, but the deployment that it started succeeded." in said
+    assert "ecs exited with code 1, but the deployment that it started succeeded." in output
 
 
 def action(team):
-    """It waits for a bad version. The example workflow then deploys the fix, with more memory."""
+    """Wait for a bad version with the GitHub action, and then deploy a fix with more memory.
+
+    The fix uses the example workflow's inputs.
+    """
     assert team.step(wait="before")[0] == 0
     assert team.deploy(LINES["AWS CLI"].removeprefix(WAIT), "step-bad")[0] == 0
     code, runner = team.step(wait="after", outcome="success")

@@ -1,4 +1,4 @@
-"""Runs OpenTofu and the AWS provider, as ``scripts/tofu.sh`` installs them, against a stage."""
+"""Runs OpenTofu and its AWS provider, which ``scripts/tofu.sh`` installs, against simulated AWS."""
 
 import json
 import os
@@ -13,7 +13,7 @@ PROGRAM = INSTALLED / "bin" / "tofu"
 
 
 class Tofu:
-    """The root module in ``folder``."""
+    """Runs OpenTofu commands on the root module in ``folder``."""
 
     def __init__(self, folder, endpoint):
         self.folder = folder
@@ -51,7 +51,7 @@ class Tofu:
 
     def run(self, command, *arguments):
         """Run a command that must exit with 0, and return its output."""
-        ran = subprocess.run(
+        result = subprocess.run(
             [PROGRAM, command, "-no-color", *arguments],
             cwd=self.folder,
             env=self.environment,
@@ -59,8 +59,8 @@ class Tofu:
             text=True,
             check=False,
         )
-        assert ran.returncode == 0, ran.stdout + ran.stderr
-        return ran.stdout
+        assert result.returncode == 0, result.stdout + result.stderr
+        return result.stdout
 
     def apply(self):
         return self.run("apply", "-auto-approve")

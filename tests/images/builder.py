@@ -1,4 +1,4 @@
-"""Debian's buildah and docker-registry, in place of Docker and ECR's registry. Requires root."""
+"""Provides buildah and docker-registry as stand-ins for Docker and ECR. Requires root."""
 
 import contextlib
 import http.client

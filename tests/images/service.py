@@ -1,4 +1,5 @@
-"""The etcd starter in a Git repository, on a simulated AWS whose CodeBuild really builds."""
+"""Provides the etcd starter in a Git repository, with a simulated CodeBuild that runs real
+builds."""
 
 import json
 import subprocess
@@ -58,7 +59,10 @@ class BuildingService(Rehearsal):
         key = "ASIA" + commit[:16].upper()
         self.world.task_roles[key] = (project["serviceRole"], "build")
         variables = {
-            **{one["name"]: one["value"] for one in project["environment"]["environmentVariables"]},
+            **{
+                entry["name"]: entry["value"]
+                for entry in project["environment"]["environmentVariables"]
+            },
             "AWS_ACCESS_KEY_ID": key,
             "CODEBUILD_RESOLVED_SOURCE_VERSION": commit,
         }

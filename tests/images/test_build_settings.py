@@ -1,4 +1,4 @@
-"""The effect of each ``[build]`` setting on the image that reaches the registry."""
+"""Tests how each ``[build]`` setting affects the image that is pushed to the registry."""
 
 import base64
 import json
@@ -63,7 +63,7 @@ def project(world, tmp_path):
         yield Project(world, builder, tmp_path / "source")
 
 
-def test_an_awkward_argument_reaches_the_image_as_text(project):
+def test_build_argument_with_shell_syntax_reaches_the_image_unchanged(project):
     value = '--it\'s "$HOME" $(touch ran) `touch ran`; a,b=c \\n * é\n{{resolve:ssm:name}}\n'
     assert project.read_label(project.build(args={"VALUE": value}), "value") == value
     assert not (project.source / "ran").exists()

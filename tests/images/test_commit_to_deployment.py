@@ -1,4 +1,4 @@
-"""From a commit of the etcd starter to tasks that run its image.
+"""Tests building a commit of the etcd starter, and deploying the resulting image.
 
 The test runs this module as a program, because a process can hold only one simulated AWS.
 """

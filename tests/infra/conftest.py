@@ -1,6 +1,6 @@
-"""The templates that these tests read, the stacks of a service as one.
+"""Provides synthesized cloud assemblies, and templates that merge all of a service's stacks.
 
-``template`` is the plain sample's; what every service has is looked at there.
+Tests use ``template`` for the resources that every service has.
 """
 
 from __future__ import annotations
@@ -25,22 +25,25 @@ from tests.synthesized import (
 
 @pytest.fixture(scope="session")
 def cloud_assembly() -> Path:
+    """The CDK output folder for ``sample``, an etcd service that CodeDeploy deploys."""
     return synthesized(ETCD)
 
 
 @pytest.fixture(scope="session")
 def template(cloud_assembly: Path) -> Template:
+    """The sample service's stacks, merged into one template."""
     return Template(merged(cloud_assembly))
 
 
 @pytest.fixture(scope="session")
 def by_ecs() -> Template:
-    """The plain sample, deployed by ECS itself."""
+    """The sample service with the ``ecs`` engine."""
     return Template(merged(synthesized(ETCD, BY_ECS)))
 
 
 @pytest.fixture(scope="session")
 def snaketron_assembly() -> Path:
+    """The CDK output folder for SnakeTron, a production service with a database and Slack."""
     return synthesized(SNAKETRON, with_database(**SLACK_SECRET))
 
 
@@ -51,7 +54,7 @@ def snaketron(snaketron_assembly: Path) -> Template:
 
 @pytest.fixture(scope="session")
 def adopting_assembly() -> Path:
-    """On Fargate Spot, with a base on demand."""
+    """The CDK output folder for ``examples/adopt``, on Fargate Spot with three on-demand tasks."""
     return synthesized(ADOPT, BASE_ON_DEMAND)
 
 
@@ -62,5 +65,5 @@ def adopting(adopting_assembly: Path) -> Template:
 
 @pytest.fixture(scope="session")
 def with_everything() -> Path:
-    """The plain sample with everything adopted that can be."""
+    """The CDK output folder for the sample service, adopting every resource that can be adopted."""
     return synthesized(ETCD, ADOPTS_EVERYTHING)

@@ -1,4 +1,4 @@
-"""TODO"""
+"""Provides the guard's synthesized template, and looks up its Lambda functions."""
 
 from __future__ import annotations
 
@@ -12,9 +12,13 @@ FUNCTION, ROLE = "AWS::Lambda::Function", "AWS::IAM::Role"
 
 
 def guard(keys=None):
+    """Return the template for ``tests/testdata/rolling.toml``, with the overrides in ``keys``."""
     return Template(merged(synthesized(ROLLING, keys or {})))
 
 
 def functions(template):
-    """By their names without the service's."""
-    return {one["FunctionName"].partition("-")[2]: one for one in template.of(FUNCTION).values()}
+    """Map each function's name, without the service prefix, to its properties."""
+    return {
+        function["FunctionName"].partition("-")[2]: function
+        for function in template.of(FUNCTION).values()
+    }

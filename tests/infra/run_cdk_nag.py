@@ -1,8 +1,8 @@
-"""Synthesize services with cdk-nag's AwsSolutions and print what it finds, as JSON.
+"""Synthesizes services with cdk-nag's AwsSolutions rules, and prints the findings as JSON.
 
-Arguments: a folder to write to, and the services as JSON, ``[[file, overrides]]``. Beside them
-stands a stack that must be found fault with, so that a check that sleeps is not taken for one that
-finds nothing. A process of its own: whoever imports the CDK starts Node.
+The arguments are an output folder and the services as JSON, ``[[file, overrides]]``. A deliberately
+faulty stack is added, to prove that cdk-nag ran. This is a separate program because importing the
+CDK starts Node.
 """
 
 from __future__ import annotations
@@ -26,13 +26,13 @@ from quorumshift.config import load  # noqa: E402 # as above
 FAULTY = "faulty"
 
 
-def _prepare(app: App) -> None:
+def _add_checks_and_faulty_stack(app: App) -> None:
     Validations.of(app).add_plugins(AwsSolutionsChecks(app))
     s3.CfnBucket(Stack(app, FAULTY), "Open")
 
 
 def findings(report: Path) -> list[str]:
-    """Construct and rule of each violation in a validation report."""
+    """Return the construct and rule of each violation in a validation report."""
     document = json.loads(report.read_text(encoding="utf-8"))
     return sorted(
         f"{construct['constructPath']} {violation['ruleName']}"
@@ -42,22 +42,23 @@ def findings(report: Path) -> list[str]:
     )
 
 
-def main(folder: Path, described: list[tuple[str, dict[str, Any]]]) -> None:
-    """Print the findings, and which stacks were looked at."""
+def main(folder: Path, services: list[tuple[str, dict[str, Any]]]) -> None:
+    """Print the faulty stack's violations (``awake``), all others (``found``), and the
+    templates."""
     (layer := folder / "layer" / "python").mkdir(parents=True)
     (layer / "README").write_text("Stands for the layer.\n")
     output = folder / "assembly"
-    configurations = [load(file, overrides) for file, overrides in described]
+    configurations = [load(file, overrides) for file, overrides in services]
     try:
-        synthesize(configurations, output, layer=layer.parent, prepare=_prepare)
+        synthesize(configurations, output, layer=layer.parent, prepare=_add_checks_and_faulty_stack)
     except RuntimeError as error:  # how jsii says that a validation failed
         if not str(error).startswith("ValidationFailed"):
             raise
-    found = findings(output / "validation-report.json")
-    awake = [each for each in found if each.startswith(f"{FAULTY}/")]
-    looked_at = sorted(path.name for path in output.glob("*.template.json"))
-    rest = [each for each in found if each not in awake]
-    print(json.dumps({"awake": awake, "found": rest, "looked at": looked_at}))
+    violations = findings(output / "validation-report.json")
+    expected = [violation for violation in violations if violation.startswith(f"{FAULTY}/")]
+    templates = sorted(path.name for path in output.glob("*.template.json"))
+    unexpected = [violation for violation in violations if violation not in expected]
+    print(json.dumps({"awake": expected, "found": unexpected, "looked at": templates}))
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""Reading synthesized templates: resources by type, references resolved to readable text."""
+"""Reads synthesized CloudFormation templates, finds their resources, and resolves references."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ PSEUDO = {
 
 
 def stacks(assembly: Path) -> dict[str, dict[str, Any]]:
-    """Name → template, of all stacks of a cloud assembly, as CloudFormation gets them."""
+    """Map the name of each stack in a cloud assembly to its unmodified template."""
     return {
         path.name.removesuffix(".template.json"): json.loads(path.read_text(encoding="utf-8"))
         for path in sorted(assembly.glob("*.template.json"))
@@ -24,38 +24,40 @@ def stacks(assembly: Path) -> dict[str, dict[str, Any]]:
 
 
 def merged(assembly: Path) -> dict[str, Any]:
-    """The stacks of one service as one template: what one imports of another is a reference."""
+    """Merge a service's stacks into one template, replacing each import with the exported value."""
     documents = list(stacks(assembly).values())
     outputs = [output for document in documents for output in document.get("Outputs", {}).values()]
-    exported = {each["Export"]["Name"]: each["Value"] for each in outputs if "Export" in each}
-    whole: dict[str, Any] = {"Resources": {}, "Outputs": {}}
+    exported = {
+        output["Export"]["Name"]: output["Value"] for output in outputs if "Export" in output
+    }
+    combined: dict[str, Any] = {"Resources": {}, "Outputs": {}}
     for document in documents:
-        for part, found in whole.items():
-            added = _imported(document.get(part, {}), exported)
-            assert not found.keys() & added.keys(), "two stacks have a logical id in common"
-            found.update(added)
-    return whole
+        for section, entries in combined.items():
+            added = _resolve_imports(document.get(section, {}), exported)
+            assert not entries.keys() & added.keys(), "two stacks have a logical id in common"
+            entries.update(added)
+    return combined
 
 
-def _imported(value: Any, exported: Mapping[str, Any]) -> Any:
+def _resolve_imports(value: Any, exported: Mapping[str, Any]) -> Any:
     if isinstance(value, list):
-        return [_imported(each, exported) for each in value]
+        return [_resolve_imports(item, exported) for item in value]
     if not isinstance(value, dict):
         return value
     if "Fn::ImportValue" in value:
         return exported[value["Fn::ImportValue"]]
-    return {key: _imported(each, exported) for key, each in value.items()}
+    return {key: _resolve_imports(item, exported) for key, item in value.items()}
 
 
 class Template:
-    """``resources``: logical id → resource."""
+    """A CloudFormation template. ``resources`` and ``outputs`` are keyed by logical ID."""
 
     def __init__(self, document: dict[str, Any]) -> None:
         self.resources: dict[str, dict[str, Any]] = document["Resources"]
         self.outputs: dict[str, Any] = document["Outputs"]
 
     def of(self, kind: str) -> dict[str, dict[str, Any]]:
-        """Logical id → properties, of all resources of one type, except the stack record."""
+        """Map logical IDs to properties for all resources of a type, except the stack record."""
         return {
             name: resource.get("Properties", {})
             for name, resource in self.resources.items()
@@ -63,18 +65,23 @@ class Template:
         }
 
     def deploying_functions(self) -> dict[str, dict[str, Any]]:
-        """Logical id → properties, of all functions but those that only CloudFormation calls."""
-        found = self.of("AWS::Lambda::Function").items()
+        """Map logical IDs to properties for all Lambda functions, except custom resource
+        handlers."""
+        functions = self.of("AWS::Lambda::Function").items()
         custom = ("LoadBalancingGuard", "KeepRevision", "UpdateCheck")
-        return {name: one for name, one in found if not any(part in name for part in custom)}
+        return {
+            name: properties
+            for name, properties in functions
+            if not any(part in name for part in custom)
+        }
 
     def one(self, kind: str) -> dict[str, Any]:
-        """The properties of the only resource of one type."""
+        """Return the properties of the only resource of this type."""
         (properties,) = self.of(kind).values()
         return properties
 
     def target(self, value: Any) -> str:
-        """The logical id that a Ref or GetAtt points at; of what is adopted its id or name."""
+        """Return the logical ID in a Ref or GetAtt, or an adopted resource's literal ID or name."""
         if isinstance(value, str):
             return value
         if "Ref" in value:
@@ -82,7 +89,8 @@ class Template:
         return str(value["Fn::GetAtt"][0])
 
     def text(self, value: Any) -> str:
-        """A value as text: parameters replaced, resources as ``<LogicalId>``."""
+        """Render a value as text, with sample pseudo parameters and references as
+        ``<LogicalId>``."""
         if isinstance(value, (str, int)):
             return str(value)
         if "Ref" in value:
@@ -99,7 +107,8 @@ class Template:
         raise ValueError(f"no text for {value!r}")
 
     def statements(self) -> Iterator[tuple[str, dict[str, Any]]]:
-        """(logical id, statement) of every identity policy."""
+        """Yield each identity policy statement, preceded by the logical ID of its role or
+        policy."""
         for name, role in self.of("AWS::IAM::Role").items():
             for policy in role.get("Policies", []):
                 for statement in policy["PolicyDocument"]["Statement"]:
@@ -109,16 +118,18 @@ class Template:
                 yield name, statement
 
     def granted(self, role: str) -> dict[str, list[str]]:
-        """Action → resources as text, of one role's own statements. Without what only a service of
-        AWS may do in its name."""
-        found: dict[str, list[str]] = {}
+        """Map each action that a role's inline policies allow to its resources, as text.
+
+        This leaves out actions that only an AWS service may perform on the role's behalf.
+        """
+        grants: dict[str, list[str]] = {}
         for name, statement in self.statements():
             allows = name == role and statement["Effect"] == "Allow"
             if allows and "aws:ViaAWSService" not in str(statement.get("Condition")):
                 for action in as_list(statement["Action"]):
-                    resources = [self.text(each) for each in as_list(statement["Resource"])]
-                    found.setdefault(action, []).extend(resources)
-        return found
+                    resources = [self.text(resource) for resource in as_list(statement["Resource"])]
+                    grants.setdefault(action, []).extend(resources)
+        return grants
 
 
 def as_list(value: Any) -> list[Any]:
@@ -127,9 +138,11 @@ def as_list(value: Any) -> list[Any]:
 
 
 def metrics_of(alarm: dict[str, Any]) -> list[dict[str, Any]]:
-    """What an alarm looks at: one metric, or several if it computes with them. Each has its
-    ``Namespace``, ``MetricName`` and ``Dimensions``."""
-    stats = [each["MetricStat"] for each in alarm.get("Metrics", ()) if "MetricStat" in each]
+    """Return an alarm's metric, or all of its inputs if it uses metric math.
+
+    Each has a ``Namespace``, a ``MetricName`` and ``Dimensions``.
+    """
+    stats = [query["MetricStat"] for query in alarm.get("Metrics", ()) if "MetricStat" in query]
     return [stat["Metric"] for stat in stats] or [alarm]
 
 

@@ -1,4 +1,4 @@
-"""The keys for what an account's rules or limits ask for."""
+"""Tests the configuration keys that adapt the stacks to an AWS account's policies and limits."""
 
 from __future__ import annotations
 
@@ -16,15 +16,17 @@ pytestmark = pytest.mark.extended
 
 @pytest.fixture(scope="module")
 def ruled():
+    """A template with a permissions boundary, a custom VPC range, ``deployment.hook_minutes = 580``
+    and ``scaling.alarms_via_service = false``."""
     return Template(merged(synthesized(ETCD, OF_AN_ACCOUNT)))
 
 
-def test_every_role_has_the_boundary(ruled):
+def test_every_role_has_the_configured_permissions_boundary(ruled):
     found = {ruled.text(one["PermissionsBoundary"]) for one in ruled.of("AWS::IAM::Role").values()}
     assert found == {"arn:aws:iam::123456789012:policy/team/boundary"}
 
 
-def test_subnets_and_rules_follow_the_range(ruled):
+def test_subnets_and_security_group_rules_use_the_configured_vpc_range(ruled):
     whole = ip_network(ruled.one("AWS::EC2::VPC")["CidrBlock"])
     subnets = [ip_network(one["CidrBlock"]) for one in ruled.of("AWS::EC2::Subnet").values()]
     assert (str(whole), [one.subnet_of(whole) for one in subnets]) == ("172.20.4.0/24", [True] * 6)
@@ -32,13 +34,13 @@ def test_subnets_and_rules_follow_the_range(ruled):
     assert "10.0.0.0" not in json.dumps(ruled.resources)
 
 
-def test_the_check_of_scaling_can_do_without_its_condition(ruled):
+def test_disabling_alarms_via_service_removes_the_condition_from_the_alarm_grants(ruled):
     found = [one for _, one in ruled.statements() if "cloudwatch:PutMetricAlarm" in one["Action"]]
     assert found
     assert not [one for one in found if "Condition" in one]
 
 
-def test_the_hooks_can_fit_into_cloudformations_33_hours(ruled):
+def test_hook_minutes_of_580_fits_all_hook_timeouts_into_cloudformations_33_hours(ruled):
     hooks = ruled.one("AWS::ECS::Service")["DeploymentConfiguration"]["LifecycleHooks"]
     minutes = (
         one["TimeoutConfiguration"]["TimeoutInMinutes"] * len(one["LifecycleStages"])
@@ -63,5 +65,5 @@ def test_the_hooks_can_fit_into_cloudformations_33_hours(ruled):
         ),
     ],
 )
-def test_what_cannot_work_is_refused(keys, says):
+def test_invalid_vpc_range_permissions_boundary_or_hook_minutes_is_rejected(keys, says):
     assert says in refusal(ETCD, keys)

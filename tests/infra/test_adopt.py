@@ -1,4 +1,10 @@
-"""Adopted resources are used and not created; a stack without resources is left out."""
+"""Tests that the stacks use the existing resources listed in ``[adopt]`` instead of creating them.
+
+``adopting`` is the template for ``examples/adopt``, which uses an existing network and load
+balancer. ``described`` is its configuration. ``with_everything`` is a cloud assembly that also
+adopts the ECS service. A template's ``target`` method resolves a reference to a logical ID, and
+``granted`` maps a role's allowed actions to their resources (see ``tests/infra/template.py``).
+"""
 
 from __future__ import annotations
 
@@ -46,7 +52,7 @@ def test_the_service_uses_the_adopted_network(adopting: Template, described: Con
     assert listener in whole["DependsOn"], "ECS refuses a target group that no listener knows"
 
 
-def test_the_functions_reach_nodes_from_the_same_subnets(
+def test_vpc_functions_use_the_adopted_subnets_and_their_own_security_group(
     adopting: Template, described: Configuration
 ) -> None:
     places = [
@@ -61,7 +67,7 @@ def test_the_functions_reach_nodes_from_the_same_subnets(
         assert [adopting.target(each) for each in place["SecurityGroupIds"]] == [group]
 
 
-def test_a_rule_is_created_if_one_of_its_groups_is(
+def test_ingress_rules_are_added_to_adopted_security_groups_only_for_the_functions(
     adopting: Template, described: Configuration
 ) -> None:
     adopt = described.adopt
@@ -77,8 +83,8 @@ def test_a_rule_is_created_if_one_of_its_groups_is(
         for rule in adopting.of("AWS::EC2::SecurityGroupIngress").values()
     }
     tasks, balancer = adopt.tasks_security_group, adopt.load_balancer_security_group
-    # Not among them: from the load balancer to the tasks, and between tasks. Both ends are there
-    # already, and so may the rule be, which EC2 refuses a second time.
+    # No rule is added from the load balancer to the tasks, or between tasks. Both groups already
+    # exist, so the rule may exist too, and EC2 rejects duplicates.
     assert seen == {
         *((tasks, functions, port) for port in (8080, 3001, 50051)),
         (balancer, functions, 9090),
@@ -145,7 +151,7 @@ def test_checks_use_the_adopted_load_balancer(adopting: Template) -> None:
     assert settings.listener.endswith("/f2f7dc8efc522ab2")
 
 
-def test_an_adopted_service_only_gets_the_stack_of_deployments(with_everything: Path) -> None:
+def test_fully_adopted_service_gets_only_the_deployment_stack(with_everything: Path) -> None:
     (name,) = stacks(with_everything)
     assert name == "sample-deployment"
     template = Template(stacks(with_everything)[name])
@@ -161,11 +167,13 @@ def test_an_adopted_service_only_gets_the_stack_of_deployments(with_everything: 
 
 
 @pytest.mark.parametrize("which", ["cloud_assembly", "snaketron_assembly"])
-def test_the_exports_of_a_stack_do_not_depend_on_options(
+def test_number_of_stack_exports_does_not_depend_on_optional_settings(
     which: str, request: pytest.FixtureRequest
 ) -> None:
-    """An export that is in use can neither change nor go, so nothing optional may be one. One keeps
-    the service in its stack (test_moving_to_ecs.py)."""
+    """An imported export can't be changed or removed, so nothing optional may be exported.
+
+    One export deliberately keeps the service in its stack (see ``test_moving_to_ecs.py``).
+    """
     exports = {
         name.rpartition("-")[2]: sorted(
             output["Export"]["Name"].partition(":")[2]

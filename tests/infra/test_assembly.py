@@ -1,4 +1,4 @@
-"""What the CDK CLI prints and uploads when it deploys a cloud assembly."""
+"""Tests what the CDK CLI would print and upload when it deploys a cloud assembly."""
 
 import pytest
 

@@ -1,4 +1,5 @@
-"""Several services and environments in one app."""
+"""Tests which resources the services in one CDK app may share, and which are rejected as
+conflicts."""
 
 from __future__ import annotations
 
@@ -15,15 +16,18 @@ from tests.config.sample_keys import ALL, BALANCER, GROUPS, LISTENERS, PRODUCTIO
 from tests.synthesized import ADOPT, ETCD, SNAKETRON
 
 
-def refusal(tmp_path: Path, one: dict[str, Any], other: dict[str, Any]) -> str:
-    """The error for two services that differ only in this."""
-    described = []
-    for number, overrides in enumerate((one, other)):
+def refusal(
+    tmp_path: Path, first_overrides: dict[str, Any], second_overrides: dict[str, Any]
+) -> str:
+    """Check that two minimal services with these overrides conflict, and return the error
+    message."""
+    configurations = []
+    for number, overrides in enumerate((first_overrides, second_overrides)):
         path = tmp_path / f"{number}.toml"
         path.write_text(f'[service]\nname = "service-{number}"\n{IN_THE_CLEAR}')
-        described.append((path, load(path, overrides)))
+        configurations.append((path, load(path, overrides)))
     with pytest.raises(InvalidConfiguration) as caught:
-        refuse_conflicts(described)
+        refuse_conflicts(configurations)
     message = str(caught.value)
     assert message.startswith(f"{tmp_path / '1.toml'}: ")
     assert f"is also used in {tmp_path / '0.toml'}. " in message
@@ -34,7 +38,7 @@ def adopted(keys: dict[str, Any]) -> dict[str, Any]:
     return {f"adopt.{name}": value for name, value in keys.items()}
 
 
-def test_the_example_services_fit_into_one_account() -> None:
+def test_example_services_do_not_conflict() -> None:
     refuse_conflicts([(path, load(path)) for path in (SNAKETRON, ETCD, ADOPT)])
 
 
@@ -61,7 +65,7 @@ def test_two_services_cannot_share_a_resource(
     assert says in refusal(tmp_path, overrides, overrides)
 
 
-def test_two_services_cannot_share_a_listener(tmp_path: Path) -> None:
+def test_two_codedeploy_services_cannot_share_a_listener(tmp_path: Path) -> None:
     one = adopted({**VPC, **BALANCER, **GROUPS, **LISTENERS})
     swapped = {name: f"{value[:-1]}0" for name, value in GROUPS.items()}
     other = adopted({**VPC, **BALANCER, **swapped, **PRODUCTION}) | {
@@ -71,7 +75,9 @@ def test_two_services_cannot_share_a_listener(tmp_path: Path) -> None:
     assert "Each service needs its own two listeners" in refusal(tmp_path, one, other)
 
 
-def test_with_rules_two_services_can_share_a_listener(tmp_path: Path) -> None:
+def test_two_ecs_engine_services_can_share_a_listener_if_rule_priorities_differ(
+    tmp_path: Path,
+) -> None:
     by_ecs = {"deployment.engine": "ecs", **adopted({**VPC, **BALANCER, **LISTENERS})}
     assert "Change load_balancer.rule_priority" in refusal(tmp_path, by_ecs, by_ecs)
     path = tmp_path / "quorumshift.toml"
@@ -87,7 +93,7 @@ def test_two_services_can_share_a_cluster_and_a_network(tmp_path: Path) -> None:
     refuse_conflicts([(ETCD, load(ETCD)), (path, load(path, shared))])
 
 
-def test_the_app_refuses_with_one_message_before_anything_is_built(
+def test_app_reports_a_conflict_and_exits_before_writing_any_output(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     with pytest.raises(SystemExit) as ended:

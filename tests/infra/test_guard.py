@@ -1,4 +1,13 @@
-"""The stacks of the engine ``rolling``: the guard, and the cluster that they can create."""
+"""Tests the stacks for the ``rolling`` engine: the guard, and the cluster that it can create.
+
+The default guard is named ``keeper``, and guards three existing services (``zk-1`` to ``zk-3``)
+with static membership. The variants are a guard named ``one``, for a single service with managed
+membership, and one named ``nine``, for nine services with every feature and the longest names. The
+``keep`` function is the periodic reconciler.
+
+A template's ``target`` method resolves a reference to a logical ID, and ``granted`` maps a role's
+allowed actions to their resources (see ``tests/infra/template.py``).
+"""
 
 from __future__ import annotations
 
@@ -35,34 +44,36 @@ def granted(template, function):
 
 
 def as_text(template, value):
-    """JSON without spaces, as AWS counts it, with every reference replaced."""
+    """Return JSON with references resolved and without spaces, which is how AWS measures its
+    size."""
 
-    def plain(one):
-        if isinstance(one, list):
-            return [plain(each) for each in one]
-        if not isinstance(one, dict):
-            return one
-        if any(key == "Ref" or key.startswith("Fn::") for key in one):
-            return template.text(one)
-        return {key: plain(each) for key, each in one.items()}
+    def resolve(node):
+        if isinstance(node, list):
+            return [resolve(child) for child in node]
+        if not isinstance(node, dict):
+            return node
+        if any(key == "Ref" or key.startswith("Fn::") for key in node):
+            return template.text(node)
+        return {key: resolve(child) for key, child in node.items()}
 
-    return json.dumps(plain(value), separators=(",", ":"))
+    return json.dumps(resolve(value), separators=(",", ":"))
 
 
 def needed_by(template, name):
-    """The logical ids of all that CloudFormation creates before this one, and deletes after it."""
-    found, todo = set(), [name]
+    """Return the logical IDs of all resources created before this resource, and deleted after
+    it."""
+    dependencies, todo = set(), [name]
     while todo:
         text = json.dumps(template.resources[todo.pop()])
-        new = {other for other in template.resources if f'"{other}"' in text} - found
-        found |= new
+        new = {other for other in template.resources if f'"{other}"' in text} - dependencies
+        dependencies |= new
         todo += new
-    return found
+    return dependencies
 
 
 @pytest.mark.extended
 @ADOPTED
-def test_an_adopted_cluster_gets_one_small_stack_that_defines_nothing_of_the_services(keys):
+def test_guard_for_existing_services_is_one_small_stack_without_ecs_resources(keys):
     (stack,) = stacks(synthesized(ROLLING, keys)).values()
     kinds = Counter(one["Type"] for one in stack["Resources"].values())
     assert kinds.total() <= 100
@@ -72,13 +83,13 @@ def test_an_adopted_cluster_gets_one_small_stack_that_defines_nothing_of_the_ser
     assert not kinds["AWS::IAM::Policy"]
 
 
-def test_the_guard_of_a_service_for_each_node_keeps_to_66_resources_and_9_roles():
+def test_default_guard_has_at_most_66_resources_and_9_roles():
     kinds = Counter(one["Type"] for one in guard().resources.values())
     assert kinds.total() <= 66, kinds
     assert kinds[ROLE] <= 9, kinds
 
 
-def test_the_manual_counts_the_resources_of_a_guard():
+def test_resource_counts_in_the_manual_match_the_guards_template():
     kinds = Counter(one["Type"] for one in guard().resources.values())
     page = (ROOT / "docs" / "before-you-install.md").read_text(encoding="utf-8")
     assert f" {kinds.total()} resources" in page
@@ -109,7 +120,7 @@ def test_the_longest_policies_and_event_patterns_are_within_the_quotas():
 
 
 @pytest.mark.extended
-def test_only_what_the_configuration_uses_is_created():
+def test_optional_functions_and_schedules_are_created_only_when_configured():
     static, managed, largest = guard(), guard(GUARDS_ONE), guard(GUARDS_NINE)
     assert {"observe", "reconcile", "keep"} <= functions(static).keys()
     assert functions(managed).keys() - functions(static).keys() == HANDOVER
@@ -123,7 +134,7 @@ def test_only_what_the_configuration_uses_is_created():
 
 
 @pytest.mark.extended
-def test_s3_expires_no_daily_snapshot_and_the_function_can_delete_no_other():
+def test_daily_snapshots_never_expire_in_s3_and_save_snapshot_may_delete_only_those():
     template = guard(GUARDS_NINE)
     rules = template.one("AWS::S3::Bucket")["LifecycleConfiguration"]["Rules"]
     (prefix,) = (rule["Prefix"] for rule in rules if "ExpirationInDays" in rule)
@@ -133,7 +144,9 @@ def test_s3_expires_no_daily_snapshot_and_the_function_can_delete_no_other():
 
 
 @pytest.mark.extended
-def test_the_teams_group_only_admits_the_functions_and_not_even_that_if_they_have_a_group():
+def test_guard_adds_one_ingress_rule_unless_the_functions_security_group_is_adopted():
+    """``sg-0123456789abcdef0`` is the tasks' existing security group. The single-service guard sets
+    ``adopt.functions_security_group``."""
     template = guard()
     rule = template.one("AWS::EC2::SecurityGroupIngress")
     assert (rule["GroupId"], rule["FromPort"]) == ("sg-0123456789abcdef0", 2379)
@@ -184,14 +197,16 @@ def test_the_events_of_every_service_reach_the_reconciler():
         ("application-autoscaling:RegisterScalableTarget", ""),
     ],
 )
-def test_with_static_membership_few_functions_change_something(action, holders):
+def test_with_static_membership_only_the_listed_functions_have_each_write_permission(
+    action, holders
+):
     template = guard()
     found = {name for name in functions(template) if action in granted(template, name)}
     assert found == set(holders.split())
 
 
 @pytest.mark.slow
-def test_no_role_of_an_observer_may_change_ecs_even_if_a_guard_would_manage_the_members():
+def test_observe_only_guard_has_read_only_ecs_access_even_with_managed_membership():
     template = guard(OBSERVES)
     actions = {action for name in functions(template) for action in granted(template, name)}
     assert {action for action in actions if action.startswith(("ecs:", "iam:", "application"))} == {
@@ -202,7 +217,7 @@ def test_no_role_of_an_observer_may_change_ecs_even_if_a_guard_would_manage_the_
     assert HANDOVER.isdisjoint(functions(template))
 
 
-def test_the_grants_cover_all_services_and_the_evidence():
+def test_function_permissions_cover_every_service_and_the_evidence_log():
     template = guard()
     for name, function in functions(template).items():
         settings = Settings.read(
@@ -230,7 +245,7 @@ def test_every_function_may_write_to_its_log_and_no_statement_lacks_a_resource(k
 
 
 @pytest.mark.extended
-def test_one_execution_pings_every_function_that_may_be_idle():
+def test_ping_state_machine_invokes_every_function_but_the_periodic_reconciler():
     template = guard(GUARDS_NINE)
     machines = {one["StateMachineName"]: one for one in template.of(MACHINE).values()}
     pinged = {
@@ -244,7 +259,8 @@ def test_one_execution_pings_every_function_that_may_be_idle():
 
 @pytest.mark.extended
 @ADOPTED
-def test_whatever_can_lock_is_deleted_before_the_locks_are_released(keys):
+def test_resources_that_can_lock_tasks_are_deleted_before_the_locks_are_released(keys):
+    """Deleting the ``VoteLocks`` custom resource releases the locks, so the others depend on it."""
     template = guard(keys)
     locks = "VoteLocks"
     releases = template.target(template.of(CUSTOM)[locks]["ServiceToken"])
@@ -289,13 +305,13 @@ def test_a_created_cluster_is_one_rolling_service_in_cloud_map_without_a_load_ba
     )
 
 
-def test_each_alarm_sends_its_all_clear_where_it_sends_the_alarm():
+def test_each_alarm_has_the_same_ok_actions_as_alarm_actions():
     alarms = guard().of("AWS::CloudWatch::Alarm").values()
     assert {alarm["OKActions"] == alarm["AlarmActions"] for alarm in alarms} == {True}
 
 
 @pytest.mark.extended
-def test_the_topic_of_the_team_gets_all_messages_and_is_not_changed():
+def test_existing_sns_topic_gets_all_notifications_and_is_not_modified():
     template = guard(TEAM_TOPIC)
     arn = "arn:aws:sns:us-east-1:123456789012:platform-alerts"
     assert not {one["Type"].split("::")[1] for one in template.resources.values()} & {"SNS", "KMS"}

@@ -1,4 +1,4 @@
-"""The CDK app runs without its package cache if other users could modify that cache."""
+"""Tests that the CDK app doesn't use its jsii package cache if other users could modify it."""
 
 import os
 import subprocess

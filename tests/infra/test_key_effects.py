@@ -1,4 +1,9 @@
-"""Edits each configuration key, and compares the changed resources with its declared effect."""
+"""Tests each configuration key's declared effect, by editing the key and comparing the templates.
+
+A ``SAFE`` key changes nothing that running tasks depend on, and a ``NEXT_DEPLOYMENT`` key changes
+the task definition. ``CHECKED`` and ``FIXED`` keys go through the *update check*, a custom resource
+that can refuse the stack update.
+"""
 
 import json
 from typing import NamedTuple
@@ -96,6 +101,7 @@ def synthesize(edits):
 
 
 def find_contradictions(key, effect, edit, before, after):
+    """Yield each way in which the templates before and after the edit contradict ``effect``."""
     changes = list(list_changes(before, after))
     risky = [f"{change.type} {change.name}" for change in changes if is_risky(change)]
     changes_tasks = any(change.type == TASK_DEFINITION for change in changes)

@@ -1,4 +1,4 @@
-"""cdk-nag and cfn-lint find nothing in the templates."""
+"""Tests that the templates pass cdk-nag and cfn-lint."""
 
 from __future__ import annotations
 
@@ -44,6 +44,8 @@ IN_A_NETWORK = {f"adopt.{name}": value for name, value in {**VPC, **PUBLIC}.item
 
 
 def test_cdk_nag_finds_nothing(tmp_path: Path) -> None:
+    """``awake`` lists the findings in one extra, deliberately faulty stack. A guard for existing
+    services has one stack, and every other configuration has three."""
     described = [
         (ETCD, {}),
         (SNAKETRON, {**EVERYTHING, "database.ca_file": str(ca_file())}),
@@ -71,7 +73,8 @@ def test_cdk_nag_finds_nothing(tmp_path: Path) -> None:
 
 
 def test_cfn_lint_finds_nothing(snaketron_assembly: Path, adopting_assembly: Path) -> None:
-    """What the plain sample has, SnakeTron has too. A template takes up to half a minute."""
+    """A template takes up to 30 seconds, so this skips the sample service, which SnakeTron
+    covers."""
     scaling = synthesized(ETCD, {**BY_ECS, **SCALING})
     stock = (synthesized(SMALLEST, keys) for keys in (STOCK, STOCK_BY_ECS))
     rolling = (synthesized(ROLLING, GUARDS_NINE), synthesized(SMALLEST, CREATED_ROLLING))

@@ -1,4 +1,4 @@
-"""A CDK app of your own gives the same resources as the command."""
+"""Tests using quorumshift's constructs in a user's own CDK app."""
 
 from __future__ import annotations
 
@@ -30,20 +30,22 @@ plain_http = true
 
 
 def kinds(folder: Path) -> dict[str, list[str]]:
-    """Stack → the types of its resources. (Their logical ids follow the place in the app.)"""
+    """Map each stack to its resource types. Logical IDs vary with a construct's path in the app."""
     manifest = json.loads((folder / "manifest.json").read_text(encoding="utf-8"))
-    found = {}
+    types_by_stack = {}
     for id, artifact in manifest["artifacts"].items():
         if artifact["type"] == "aws:cloudformation:stack":
             properties = artifact["properties"]
             template = (folder / properties["templateFile"]).read_text(encoding="utf-8")
             resources = json.loads(template)["Resources"].values()
-            found[properties.get("stackName", id)] = sorted(one["Type"] for one in resources)
-    return found
+            types_by_stack[properties.get("stackName", id)] = sorted(
+                resource["Type"] for resource in resources
+            )
+    return types_by_stack
 
 
 @pytest.mark.slow
-def test_the_example_synthesizes_what_the_command_does(tmp_path: Path) -> None:
+def test_example_cdk_app_synthesizes_the_same_resource_types_as_the_cli(tmp_path: Path) -> None:
     described = tmp_path / "quorumshift.toml"
     described.write_text(ORDERS, encoding="utf-8")
     bundled = "from infra.bundled_node import use_bundled_node as use; use(); import runpy, sys; "
@@ -59,11 +61,11 @@ def test_the_example_synthesizes_what_the_command_does(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("file", [ETCD, SNAKETRON, ADOPT])
-def test_a_valid_file_is_valid_as_properties(file: Path) -> None:
+def test_configuration_loaded_from_a_file_passes_validation_unchanged(file: Path) -> None:
     described = load(file)
     assert checked(described) == described
 
 
-def test_properties_are_checked_like_a_file() -> None:
+def test_configuration_built_in_python_is_validated_like_a_file() -> None:
     with pytest.raises(InvalidConfiguration, match=r"service.port must be .* not 0"):
         checked(Configuration(service=Service(name="orders", port=0)))

@@ -1,4 +1,11 @@
-"""Safety of the stacks that no linter checks."""
+"""Tests security and reliability properties of the stacks that no linter checks.
+
+``template`` is the CloudFormation template for ``sample``, an etcd service that CodeDeploy deploys.
+``snaketron`` is the template for SnakeTron, the example of a production service. ``adopting`` is
+the template for ``examples/adopt``, which uses an existing network and load balancer. A template's
+``target`` method resolves a reference to a logical ID, and ``granted`` maps a role's allowed
+actions to their resources (see ``tests/infra/template.py``).
+"""
 
 from __future__ import annotations
 
@@ -16,7 +23,7 @@ from tests.synthesized import SHIPPED, synthesized
 NAMES = Names("sample")
 
 
-def test_publishers_may_use_the_key_of_the_topic(template: Template) -> None:
+def test_cloudwatch_and_sns_publishers_may_use_the_topics_kms_key(template: Template) -> None:
     topic = template.one("AWS::SNS::Topic")
     key = template.of("AWS::KMS::Key")[template.target(topic["KmsMasterKeyId"])]
     assert key["EnableKeyRotation"] is True
@@ -53,9 +60,11 @@ def test_the_load_balancer_has_access_logs(template: Template) -> None:
     assert template.text(allowed["Resource"]) == f"<{bucket}.Arn>/AWSLogs/123456789012/*"
 
 
-def test_a_failed_first_stack_keeps_what_it_cannot_delete_and_what_says_why(
+def test_container_logs_and_access_log_bucket_are_retained_if_stack_creation_fails(
     template: Template,
 ) -> None:
+    """The container logs explain the failure, and CloudFormation can't delete a non-empty
+    bucket."""
     (container,) = template.one("AWS::ECS::TaskDefinition")["ContainerDefinitions"]
     log = template.target(container["LogConfiguration"]["Options"]["awslogs-group"])
     bucket = template.target(template.one("AWS::S3::BucketPolicy")["Bucket"])
@@ -63,17 +72,17 @@ def test_a_failed_first_stack_keeps_what_it_cannot_delete_and_what_says_why(
     assert "BucketName" not in template.resources[bucket]["Properties"], "the next try needs one"
 
 
-def test_refused_packets_are_logged(template: Template) -> None:
+def test_vpc_flow_log_records_rejected_traffic(template: Template) -> None:
     log = template.one("AWS::EC2::FlowLog")
     assert (log["TrafficType"], log["LogDestinationType"]) == ("REJECT", "cloud-watch-logs")
 
 
 def undelivered(template: Template) -> str:
-    (queue,) = (one for one in template.of("AWS::SQS::Queue") if one.startswith("DeadLetters"))
+    (queue,) = (name for name in template.of("AWS::SQS::Queue") if name.startswith("DeadLetters"))
     return queue
 
 
-def test_undelivered_events_are_kept(template: Template) -> None:
+def test_undelivered_eventbridge_events_go_to_the_dead_letter_queue(template: Template) -> None:
     queue = undelivered(template)
     assert template.of("AWS::SQS::Queue")[queue] == {
         "QueueName": "sample-undelivered",
@@ -81,7 +90,7 @@ def test_undelivered_events_are_kept(template: Template) -> None:
         "SqsManagedSseEnabled": True,
     }
     every = template.of("AWS::Events::Rule")
-    # A lost event that would only have woken an execution is no reason to wake a person.
+    # Wake events only shorten an execution's wait, so losing one shouldn't alert anyone.
     rules = {name: rule for name, rule in every.items() if "-wake-" not in rule["Name"]}
     assert len(rules) == 7
     for name, rule in rules.items():
@@ -89,7 +98,7 @@ def test_undelivered_events_are_kept(template: Template) -> None:
             assert template.target(target["DeadLetterConfig"]["Arn"]) == queue, name
 
 
-def test_failed_events_of_the_watchdog_are_kept(template: Template) -> None:
+def test_failed_watchdog_invocations_go_to_the_dead_letter_queue(template: Template) -> None:
     functions = template.of("AWS::Lambda::Function")
     (own,) = [
         each
@@ -110,9 +119,10 @@ def test_failed_events_of_the_watchdog_are_kept(template: Template) -> None:
     ]
 
 
-def test_alarms_tell_people_about_failed_executions_and_lost_events(
+def test_alarms_notify_the_topic_of_failed_executions_dead_letters_and_guard_gaps(
     template: Template,
 ) -> None:
+    """``GuardGaps`` counts the problems that the periodic reconciler finds."""
     seen = set()
     for alarm in template.of("AWS::CloudWatch::Alarm").values():
         if metrics_of(alarm)[0]["Namespace"] == "AWS/ApplicationELB":
@@ -120,7 +130,7 @@ def test_alarms_tell_people_about_failed_executions_and_lost_events(
             continue
         (topic,) = alarm["AlarmActions"]
         assert template.target(topic) in template.of("AWS::SNS::Topic")
-        if alarm["AlarmName"] == "sample-unguarded":  # silence means that Keep does not run
+        if alarm["AlarmName"] == "sample-unguarded":  # no data: the periodic reconciler is down
             assert alarm["TreatMissingData"] == "missing"
             assert alarm["InsufficientDataActions"] == [topic]
             assert (alarm["Namespace"], alarm["Dimensions"][0]["Name"]) == (
@@ -162,7 +172,7 @@ def test_production_is_protected_from_deletion(
     assert outlive == ((secrets | evidence) if kept else set())
 
 
-def test_a_service_scales_if_the_configuration_says_so(
+def test_auto_scaling_is_created_only_when_configured(
     template: Template, snaketron: Template
 ) -> None:
     assert not template.of("AWS::ApplicationAutoScaling::ScalableTarget")
@@ -219,7 +229,7 @@ _SOURCES = {
 }
 
 
-def test_services_may_assume_roles_only_for_this_account(snaketron: Template) -> None:
+def test_aws_services_may_assume_roles_only_for_this_account(snaketron: Template) -> None:
     seen = set()
     for name, role in snaketron.of("AWS::IAM::Role").items():
         (statement,) = role["AssumeRolePolicyDocument"]["Statement"]
@@ -265,29 +275,31 @@ EVERY_SHIPPED = pytest.mark.parametrize("path", SHIPPED, ids=lambda path: path.p
 
 
 def granted_to_any(template: Template) -> dict[str, set[str]]:
-    found = defaultdict(set)
+    """Map each action that any role allows to its resources."""
+    grants = defaultdict(set)
     for role in template.of("AWS::IAM::Role"):
         for action, resources in template.granted(role).items():
-            found[action] |= {*resources}
-    return found
+            grants[action] |= {*resources}
+    return grants
 
 
 def plain_variables(template: Template):
-    """Name and value of every variable that the console shows."""
+    """Yield the name and value of every environment variable that the AWS console shows."""
     for function in template.of("AWS::Lambda::Function").values():
         yield from function.get("Environment", {}).get("Variables", {}).items()
     (task,) = template.of("AWS::ECS::TaskDefinition").values()
-    lists = [each.get("Environment", ()) for each in task["ContainerDefinitions"]]
+    environments = [container.get("Environment", ()) for container in task["ContainerDefinitions"]]
     for project in template.of("AWS::CodeBuild::Project").values():
-        lists.append(project["Environment"].get("EnvironmentVariables", ()))
-    for one in chain(*lists):
-        if one.get("Type", "PLAINTEXT") == "PLAINTEXT":
-            yield one["Name"], one["Value"]
+        environments.append(project["Environment"].get("EnvironmentVariables", ()))
+    for variable in chain(*environments):
+        if variable.get("Type", "PLAINTEXT") == "PLAINTEXT":
+            yield variable["Name"], variable["Value"]
 
 
 @pytest.mark.extended
 @EVERY_SHIPPED
-def test_no_secret_can_be_read_in_the_console_and_no_key_lives_long(path) -> None:
+def test_templates_contain_no_plaintext_secrets_iam_users_or_access_keys(path) -> None:
+    """A variable whose name suggests a secret may hold only a secret's name or ARN."""
     template = Template(merged(synthesized(path)))
     assert template.of("AWS::IAM::User") == template.of("AWS::IAM::AccessKey") == {}
     secrets = template.of("AWS::SecretsManager::Secret")

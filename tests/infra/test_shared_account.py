@@ -1,4 +1,8 @@
-"""Our tags and names leave room for a team's own, and for those of another region."""
+"""Tests that quorumshift's tags and names don't collide with a user's tags or with other regions.
+
+The default guard is named ``keeper``. The company configuration is named ``staging``, and sets
+``names.by_region`` and the tags ``team``, ``Environment`` and ``SERVICE``.
+"""
 
 import json
 import os
@@ -30,20 +34,22 @@ app.synth()
 
 
 @pytest.mark.extended
-def test_a_teams_tag_takes_the_place_of_ours_in_another_case():
+def test_configured_tag_replaces_a_default_tag_whose_key_differs_only_in_case():
     assert stack({}).tags == {"service": "keeper", "environment": "prod"}
     assert stack(IN_A_COMPANY).tags == IN_A_COMPANY["environment.tags"]
 
 
 @pytest.mark.extended
-def test_the_bucket_of_terraform_keeps_its_name_whatever_the_tags(tmp_path):
+def test_terraform_bucket_prefix_uses_the_guards_name_despite_a_custom_service_tag(tmp_path):
     write_module(synthesized(ROLLING, IN_A_COMPANY), tmp_path)
     assert 'bucket_prefix = "staging-guard-"' in (tmp_path / "main.tf").read_text()
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("only_on_resources", [False, True])
-def test_the_tags_of_a_teams_app_take_the_place_of_ours(tmp_path, only_on_resources):
+def test_tags_of_a_users_cdk_app_replace_default_tags_that_differ_only_in_case(
+    tmp_path, only_on_resources
+):
     command = [sys.executable, "-c", APP, SMALLEST, str(only_on_resources)]
     subprocess.run(command, env={**os.environ, "CDK_OUTDIR": str(tmp_path)}, check=True)
     keys = set()
@@ -61,14 +67,15 @@ def test_the_tags_of_a_teams_app_take_the_place_of_ours(tmp_path, only_on_resour
     ("keys", "says"),
     [(["Team", "team"], "both Team and team"), ([f"t{n}" for n in range(49)], "51 tags")],
 )
-def test_tags_that_aws_would_refuse_are_refused_in_the_file(keys, says):
+def test_configuration_with_duplicate_or_too_many_tags_is_rejected(keys, says):
+    """quorumshift adds two tags of its own, so 49 configured tags exceed AWS's limit of 50."""
     load(ROLLING, {"environment.tags": dict.fromkeys(keys[1:], "any")})
     with pytest.raises(InvalidConfiguration, match=says):
         load(ROLLING, {"environment.tags": dict.fromkeys(keys, "any")})
 
 
 @pytest.mark.extended
-def test_names_for_the_whole_account_have_the_region_only_if_the_file_says_so():
+def test_dashboard_and_role_names_include_the_region_only_if_by_region_is_set():
     def names(keys):
         return [
             one[k] for k in ("DashboardName", "RoleName") for one in properties(keys) if k in one
@@ -90,11 +97,11 @@ def test_a_message_links_to_the_dashboard_of_its_region():
     ("server", "engine"),
     [*((server, "rolling") for server in starter.list_servers()), ("etcd", "")],
 )
-def test_a_new_file_has_the_region_in_its_names(tmp_path, server, engine):
+def test_starter_configuration_sets_names_by_region(tmp_path, server, engine):
     file = tmp_path / starter.CONFIGURATION
     file.write_bytes(starter.build_files(server, "shop", engine)[file.name])
     assert load(file).names.by_region
 
 
-def test_the_stored_configuration_lacks_the_key_that_an_earlier_command_would_refuse():
+def test_stored_configuration_omits_by_region_which_older_releases_would_reject():
     assert as_stored(load(ROLLING, {"names.by_region": True})) == as_stored(load(ROLLING))

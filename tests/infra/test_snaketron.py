@@ -1,4 +1,10 @@
-"""SnakeTron: names, ports, secrets, and what its functions need in addition."""
+"""Tests the names, ports, secrets and Lambda layer in the template for the SnakeTron example.
+
+``snaketron`` is that template. SnakeTron is a game server that lists its nodes in PostgreSQL. For
+comparison, ``template`` is the CloudFormation template for ``sample``, an etcd service that
+CodeDeploy deploys. A template's ``target`` method resolves a reference to a logical ID, and
+``granted`` maps a role's allowed actions to their resources (see ``tests/infra/template.py``).
+"""
 
 from __future__ import annotations
 
@@ -21,9 +27,8 @@ READER = "arn:aws:secretsmanager:us-east-1:123456789012:secret:snaketron-prod/re
 
 
 def functions(template: Template) -> dict[str, dict[str, Any]]:
-    """Function name → properties."""
-    found = template.deploying_functions().values()
-    return {properties["FunctionName"]: properties for properties in found}
+    resources = template.deploying_functions().values()
+    return {properties["FunctionName"]: properties for properties in resources}
 
 
 def container(template: Template) -> dict[str, Any]:
@@ -32,27 +37,28 @@ def container(template: Template) -> dict[str, Any]:
 
 
 def readers(template: Template) -> dict[str, set[str]]:
-    """Role or policy → the secrets that it may read."""
-    found: dict[str, set[str]] = {}
+    """Map the logical ID of each role or policy to the secrets that it may read."""
+    secrets_by_reader: dict[str, set[str]] = {}
     for name, statement in template.statements():
         if "secretsmanager:GetSecretValue" in as_list(statement["Action"]):
-            resources = {template.text(each) for each in as_list(statement["Resource"])}
-            found.setdefault(name, set()).update(resources)
-    return found
+            resources = {template.text(resource) for resource in as_list(statement["Resource"])}
+            secrets_by_reader.setdefault(name, set()).update(resources)
+    return secrets_by_reader
 
 
 def reachable(template: Template) -> dict[str, set[int]]:
-    """Who may reach a task on which ports: the description of each group without the stack's
-    name."""
+    """Map each security group's description, without its prefix, to the task ports it may reach."""
     groups = template.of("AWS::EC2::SecurityGroup")
-    says = {name: each["GroupDescription"].partition(": ")[2] for name, each in groups.items()}
-    found: dict[str, set[int]] = {}
+    descriptions = {
+        name: group["GroupDescription"].partition(": ")[2] for name, group in groups.items()
+    }
+    ports_by_source: dict[str, set[int]] = {}
     for rule in template.of("AWS::EC2::SecurityGroupIngress").values():
-        if says[template.target(rule["GroupId"])] == "tasks":
+        if descriptions[template.target(rule["GroupId"])] == "tasks":
             assert rule["FromPort"] == rule["ToPort"]
-            source = says[template.target(rule["SourceSecurityGroupId"])]
-            found.setdefault(source, set()).add(rule["FromPort"])
-    return found
+            source = descriptions[template.target(rule["SourceSecurityGroupId"])]
+            ports_by_source.setdefault(source, set()).add(rule["FromPort"])
+    return ports_by_source
 
 
 def test_configured_names_are_used(snaketron: Template) -> None:
@@ -87,7 +93,9 @@ def test_permissions_use_the_configured_names(snaketron: Template) -> None:
     assert all(alarm.startswith("snaketron-prod-") for alarm in alarms)
 
 
-def test_the_service_and_its_container(snaketron: Template) -> None:
+def test_service_and_container_have_the_configured_capacity_ports_and_health_check(
+    snaketron: Template,
+) -> None:
     service = snaketron.one("AWS::ECS::Service")
     assert service["CapacityProviderStrategy"] == [
         {"CapacityProvider": "FARGATE_SPOT", "Weight": 100}
@@ -114,7 +122,9 @@ def test_target_groups_use_the_health_check_of_the_service(snaketron: Template) 
         assert attributes["deregistration_delay.timeout_seconds"] == "30"
 
 
-def test_each_port_is_open_only_to_those_who_need_it(snaketron: Template) -> None:
+def test_each_task_port_is_open_only_to_the_security_groups_that_need_it(
+    snaketron: Template,
+) -> None:
     assert reachable(snaketron) == {
         "load balancer": {8080, 3001},
         "functions of the deployment": {8080, 3001, 50051},
@@ -122,7 +132,9 @@ def test_each_port_is_open_only_to_those_who_need_it(snaketron: Template) -> Non
     }
 
 
-def test_only_the_secret_says_where_the_database_is(snaketron: Template) -> None:
+def test_database_connection_settings_reach_the_container_only_as_secrets(
+    snaketron: Template,
+) -> None:
     server = container(snaketron)
     secrets = {each["Name"]: each["ValueFrom"] for each in server["Secrets"]}
     generated = snaketron.target(secrets.pop("SNAKETRON_JWT_SECRET"))
@@ -140,7 +152,10 @@ def test_only_the_secret_says_where_the_database_is(snaketron: Template) -> None
     assert not [name for name in plain if "DB" in name or "SECRET" in name]
 
 
-def test_who_may_read_the_databases_secrets(snaketron: Template, template: Template) -> None:
+def test_tasks_read_the_database_secret_and_functions_read_only_the_reader_secret(
+    snaketron: Template, template: Template
+) -> None:
+    """Of the functions, only those that connect to nodes may read the reader's credentials."""
     of_service, of_reader = f"{DATABASE}-??????", f"{READER}-??????"
     allowed = {name for name, resources in readers(snaketron).items() if of_reader in resources}
     of_functions = {
@@ -160,7 +175,7 @@ def test_who_may_read_the_databases_secrets(snaketron: Template, template: Templ
     assert len(readers(template)) == 1, "a service that keeps no table has no reader but its tasks"
 
 
-def test_the_functions_get_the_settings_of_the_registry(
+def test_functions_get_database_settings_only_with_postgres_discovery(
     snaketron: Template, template: Template
 ) -> None:
     found = functions(snaketron)[NAMES.function("Observe")]["Environment"]["Variables"]
@@ -198,7 +213,7 @@ def test_the_functions_of_a_service_that_needs_libraries_have_the_layer(
 
 
 @pytest.mark.parametrize("output", ["TasksSecurityGroup", "FunctionsSecurityGroup"])
-def test_the_outputs_name_the_groups_that_reach_the_database(
+def test_security_groups_are_stack_outputs_only_for_a_service_with_a_database(
     snaketron: Template, template: Template, output: str
 ) -> None:
     group = snaketron.target(snaketron.outputs[output]["Value"])

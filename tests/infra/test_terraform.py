@@ -1,4 +1,7 @@
-"""``quorumshift synth --format terraform``. tests/clients/test_opentofu.py applies the module."""
+"""Tests the module that ``quorumshift synth --format terraform`` writes.
+
+``tests/clients/test_opentofu.py`` applies the module.
+"""
 
 import json
 import re
@@ -14,7 +17,9 @@ ADOPTED = ROLLING.read_text()
 NEW = ADOPTED.partition("[cluster]")[0]
 
 
-def test_the_template_is_the_cdks_with_the_modules_bucket(tmp_path):
+def test_module_uploads_the_cdk_template_and_assets_to_its_own_bucket(tmp_path):
+    """``hnb659fds`` is the qualifier in the CDK bootstrap bucket's name. Stale assets are
+    deleted."""
     assets = tmp_path / "assets"
     assets.mkdir()
     (assets / "of-the-last-release.zip").touch()
@@ -44,7 +49,9 @@ def test_the_template_is_the_cdks_with_the_modules_bucket(tmp_path):
     ],
     ids=["blue-green", "not-adopted", "two-files", "root-module", "other-files", "a-file"],
 )
-def test_what_cannot_be_served_is_refused(text, more, says, tmp_path, monkeypatch, capfd):
+def test_unsupported_configuration_or_output_path_is_rejected_without_writing_files(
+    text, more, says, tmp_path, monkeypatch, capfd
+):
     monkeypatch.chdir(tmp_path)
     own = {"quorumshift.toml": text, "main.tf": "# the team's own\n"}
     for name, content in own.items():

@@ -1,4 +1,4 @@
-"""What an update of deployed stacks relies on."""
+"""Tests the outputs and custom resources that updating an already deployed stack relies on."""
 
 from __future__ import annotations
 
@@ -13,20 +13,24 @@ from tests.synthesized import LAUNCHED, synthesized
 
 @pytest.mark.extended
 @pytest.mark.parametrize("release", sorted(RECORDS))
-def test_no_output_of_a_release_is_gone(template, release):
+def test_every_stack_output_of_an_earlier_release_still_exists(template, release):
     """Since 0.2.0 the recorded sample runs under the launcher."""
     today = template if release < "0.2" else Template(merged(synthesized(LAUNCHED)))
     assert promised(release)["outputs"] - today.outputs.keys() == set()
 
 
-def test_each_stack_carries_the_version(template):
+def test_each_stack_outputs_the_quorumshift_version(template):
     parts = ("Network", "Service", "Deployment")
     assert {template.outputs[f"{part}Version"]["Value"] for part in parts} == {VERSION}
 
 
-def test_the_guard_knows_the_listeners_as_aws_describes_them(snaketron):
-    """Otherwise the first update would be refused while green serves. With a certificate, which
-    tests/releases/test_listener_guard.py cannot have."""
+def test_listener_guard_lists_each_listeners_port_certificate_and_tls_policy(snaketron):
+    """The listener guard is a custom resource that refuses updates that would reset traffic
+    weights.
+
+    If its routes differed from what AWS describes, it would refuse the first update while green is
+    serving. This test covers certificates, which ``tests/releases/test_listener_guard.py`` can't.
+    """
     listeners = snaketron.of("AWS::ElasticLoadBalancingV2::Listener").values()
     weighted = [one for one in listeners if one["DefaultActions"][0]["Type"] == "forward"]
     custom = snaketron.of("AWS::CloudFormation::CustomResource").values()

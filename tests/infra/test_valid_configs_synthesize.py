@@ -1,4 +1,7 @@
-"""A file that loads also synthesizes, to templates within AWS's limits."""
+"""Tests that every valid configuration synthesizes to templates within AWS's limits.
+
+Hypothesis generates changes to the sample files, and the tests apply those that pass validation.
+"""
 
 from __future__ import annotations
 
@@ -20,12 +23,15 @@ from tests.synthesized import AT_THE_LIMITS, SMALLEST, synthesized
 
 ANY = {"deadline": None, "suppress_health_check": list(HealthCheck)}
 NOT_OURS = ("W", "E1029", "E1150", "E1151", "E1154")
-"""Warnings, ``${A}`` in a user's command, and adopted ids, which ``doctor`` looks up."""
+"""The rules for warnings, ``${A}`` in a user's command, and adopted IDs, which ``doctor``
+checks."""
 
 
 @settings(max_examples=15, **ANY)
 @given(st.sampled_from(FILES), st.lists(CHANGES, min_size=4, max_size=4))
-def test_a_file_is_refused_or_reaches_the_functions(file, changes):
+def test_settings_of_any_valid_configuration_round_trip_through_environment_variables(
+    file, changes
+):
     found = load(file, accepted(file, changes))
     assert checked(found) == found
     given = Settings.of(found, **dict.fromkeys(RESOURCE_FIELDS[:6], "x"))
@@ -34,12 +40,13 @@ def test_a_file_is_refused_or_reaches_the_functions(file, changes):
 
 @pytest.mark.extended
 def test_the_longest_names_synthesize():
+    """The topic's display name is truncated to 100 characters."""
     template = Template(merged(synthesized(SMALLEST, AT_THE_LIMITS)))
     assert template.one("AWS::SNS::Topic")["DisplayName"] == f"Deployments of {'s' * 85}"
 
 
 @pytest.mark.slow
-def test_every_file_that_loads_synthesizes(tmp_path):
+def test_any_valid_configuration_synthesizes_and_passes_cfn_lint(tmp_path):
     use_bundled_node()
     from aws_cdk import App
 

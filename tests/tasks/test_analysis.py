@@ -1,5 +1,9 @@
-"""Metric checks compare green with blue. The data arrives three minutes late, like a load
-balancer's."""
+"""Tests metric checks, which compare green with blue.
+
+The data arrives three minutes late, like a load balancer's. ``world`` simulates AWS and a cluster
+with three blue voters, ``world.answer`` stubs an AWS call, and ``world.messages`` lists the
+notifications (see ``conftest.py``).
+"""
 
 from __future__ import annotations
 
@@ -38,15 +42,18 @@ NO_DATA = None
 
 
 class Canary:
-    """A deployment that is polled once a minute. ``data[dimension][minute]`` is a metric's
-    value."""
+    """A deployment that is polled once a minute.
+
+    ``data[dimension][minute]`` is a metric's value. The dimension ``12`` is green's revision, and
+    ``paid`` is its number of paid orders per minute.
+    """
 
     def __init__(self, world):
         self.world, self.status, self.paid = world, "Complete", 7
         self.data = {"blue": {}, "green": {}, "12": {}}
         groups = {"balancer": "app/lb/1", "target_groups": (*COLOURS,)}
         world.configure(checks=(ORDERS_CHECK, LATENCY_CHECK), poll_seconds=60, **groups)
-        world.answer("cloudwatch.get_metric_data", self._answer)
+        world.answer("cloudwatch.get_metric_data", self._get_metric_data)
         world.deploy(until_hook="BeforeAllowTraffic")
         world.sleep(60 - world.now % 60)
         self.poll_for_failure(minutes=3, green_percent=0, green_latency=99)  # test requests
@@ -82,16 +89,16 @@ class Canary:
             self.world.call("AfterAllowTraffic", self.world.event)
         return bool(self.world.handovers)
 
-    def _answer(self, MetricDataQueries, StartTime, EndTime):
+    def _get_metric_data(self, MetricDataQueries, StartTime, EndTime):
         since = StartTime.timestamp()
         until = EndTime.timestamp() - METRIC_DELAY_SECONDS
         results = []
         for query in MetricDataQueries:
-            which = query["MetricStat"]["Metric"]["Dimensions"][0]["Value"]
-            data = self.data[COLOURS.get(which, which)]
-            known = {when(at): float(value) for at, value in data.items() if since <= at <= until}
-            found = {"Timestamps": [*known], "Values": [*known.values()]}
-            results.append({"Id": query["Id"], "StatusCode": self.status, **found})
+            dimension = query["MetricStat"]["Metric"]["Dimensions"][0]["Value"]
+            data = self.data[COLOURS.get(dimension, dimension)]
+            points = {when(at): float(value) for at, value in data.items() if since <= at <= until}
+            series = {"Timestamps": [*points], "Values": [*points.values()]}
+            results.append({"Id": query["Id"], "StatusCode": self.status, **series})
         return {"MetricDataResults": results}
 
 

@@ -1,4 +1,9 @@
-"""A deployment that needs approval waits in a lifecycle hook until an operator decides."""
+"""Tests that a deployment that needs approval waits in a lifecycle hook until an operator decides.
+
+``world`` simulates AWS and a cluster with three blue voters, ``world.answer`` stubs an AWS call,
+and ``world.messages`` lists the notifications (see ``conftest.py``). An empty status means that the
+hook hasn't reported to CodeDeploy yet.
+"""
 
 from __future__ import annotations
 

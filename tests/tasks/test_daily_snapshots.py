@@ -1,4 +1,8 @@
-"""A blue/green service's daily snapshot and its alert, with the real handlers."""
+"""Tests a blue/green service's daily snapshot and its alert, with the real handlers.
+
+``world`` simulates AWS and a cluster with three blue voters, ``world.answer`` stubs an AWS call,
+and ``world.messages`` lists the notifications (see ``conftest.py``).
+"""
 
 from dataclasses import replace
 
@@ -15,6 +19,8 @@ DAY = 24 * HOUR
 
 @pytest.fixture
 def bucket(world, monkeypatch):
+    """Enable daily snapshots, and return a fake S3 bucket. Setting ``refuses`` makes uploads
+    fail."""
     data = Data()
     data.hub = world
     monkeypatch.setattr(SnapshotBucket, "_upload", data.upload)
@@ -49,7 +55,8 @@ def test_one_snapshot_is_saved_each_day_and_old_ones_expire(world, bucket):
     assert reconcile(world) == reconcile(world, after=2 * HOUR) == []
 
 
-def test_the_last_snapshot_before_a_wipe_never_expires(world, bucket):
+def test_the_last_snapshot_before_the_cluster_lost_its_data_never_expires(world, bucket):
+    """A Raft log that is shorter than at the previous snapshot shows that the data was wiped."""
     fire_schedule(world)
     (before_wipe,) = bucket.files
     log = wiring().backup_log
@@ -62,7 +69,7 @@ def test_the_last_snapshot_before_a_wipe_never_expires(world, bucket):
     assert after_wipe not in bucket.files
 
 
-def test_a_failure_deletes_nothing_and_is_reported_after_a_retry(world, bucket):
+def test_a_failed_upload_deletes_no_snapshot_and_is_reported_after_a_retry(world, bucket):
     fire_schedule(world)
     fire_schedule(world, after=DAY)
     bucket.refuses = True
@@ -82,7 +89,7 @@ def test_a_failure_deletes_nothing_and_is_reported_after_a_retry(world, bucket):
     assert len(reconcile(world, after=DAY + 60)) == 2, "the next failure gets its own retry"
 
 
-def test_a_function_that_never_finishes_is_reported(world, bucket):
+def test_a_snapshot_that_never_finishes_is_reported_as_overdue(world, bucket):
     assert reconcile(world) == []
     (alert,) = reconcile(world, after=1.5 * HOUR)
     assert "overdue" in alert
@@ -132,7 +139,7 @@ def test_locks_are_renewed_even_if_the_snapshot_record_is_unreadable(world, buck
     assert min(map(world.minutes_locked, BLUE)) > 60
 
 
-def test_nothing_is_saved_or_reported_after_the_key_is_removed(world, bucket):
+def test_nothing_is_saved_or_reported_after_daily_snapshots_are_disabled(world, bucket):
     world.configure(daily_snapshot_days=0)
     fire_schedule(world)
     assert bucket.files == {}

@@ -1,5 +1,9 @@
-"""The handlers of the ``deploy`` state machine, one at a time. ``tests/workflows`` has full
-runs."""
+"""Tests the handlers of the ``deploy`` state machine, one at a time.
+
+``world`` simulates AWS and a cluster with three blue voters, ``world.answer`` stubs an AWS call,
+and ``world.messages`` lists the notifications (see ``conftest.py``). ``tests/workflows`` tests
+complete executions.
+"""
 
 from __future__ import annotations
 

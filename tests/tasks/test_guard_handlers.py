@@ -1,4 +1,4 @@
-"""The guard's handlers that an ordinary deployment or rollback doesn't invoke."""
+"""Tests the guard's handlers that an ordinary deployment or rollback doesn't invoke."""
 
 import pytest
 from greenlet import getcurrent
@@ -45,15 +45,15 @@ def test_notify_failed_ends_a_deployment_that_starts_during_a_freeze():
 
 
 def test_save_snapshot_uploads_the_daily_snapshot(tmp_path):
-    """``saving`` simulates a guard with daily snapshots, and ``bucket.content`` is the data that
-    its nodes return."""
+    """The simulated guard saves daily snapshots. ``bucket.content`` is the data that its nodes
+    return."""
     with saving(tmp_path) as (guard, bucket):
         guard.wait(60)
         assert [file["Size"] for file in bucket.files.values()] == [len(bucket.content)]
 
 
 def test_recover_plans_nothing_for_a_healthy_cluster(tmp_path):
-    """``terminal`` simulates a guarded service, here one that may double its tasks to deploy."""
+    """``double`` is a simulated, guarded service that may double its tasks during a deployment."""
     with terminal("double", tmp_path) as guard:
         assert invoke_handler(guard, recover, {})["plan"]["decision"] == "nothing"
 

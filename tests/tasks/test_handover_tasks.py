@@ -1,4 +1,11 @@
-"""Unusual paths through the ``handover`` state machine. The crash matrix covers the usual ones."""
+"""Tests unusual paths through the ``handover`` state machine. ``tests/crash`` covers the usual
+ones.
+
+``world`` simulates AWS and a cluster with three blue voters, ``world.answer`` stubs an AWS call,
+and ``world.messages`` lists the notifications (see ``conftest.py``). ``ended.at`` is an execution's
+final state. The ``AnswerSucceeded`` state reports success to the engine, and
+``world.reported_status`` is empty until CodeDeploy has received a status.
+"""
 
 from __future__ import annotations
 

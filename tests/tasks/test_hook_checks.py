@@ -1,4 +1,8 @@
-"""What each hook checks, what it keeps as evidence, and how long it waits."""
+"""Tests what each lifecycle hook checks, what it logs as evidence, and how long it waits.
+
+``world`` simulates AWS and a cluster with three blue voters, and ``probe`` fakes the hooks' HTTP
+requests (see ``conftest.py``).
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""Lifecycle hooks report a status to CodeDeploy or ECS in every case, and log the reason."""
+"""Tests that lifecycle hooks always report a status to CodeDeploy or ECS, and log the reason.
+
+``world`` simulates AWS and a cluster with three blue voters, ``world.answer`` stubs an AWS call,
+and ``world.messages`` lists the notifications (see ``conftest.py``). An empty status means that the
+hook hasn't reported to CodeDeploy yet.
+"""
 
 from __future__ import annotations
 

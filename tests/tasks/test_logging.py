@@ -1,4 +1,7 @@
-"""Handlers log JSON lines that identify their execution and deployment."""
+"""Tests that handlers log JSON lines that identify their execution and deployment.
+
+``answers_ping`` is the handlers' decorator, which also sets up their logging.
+"""
 
 import json
 from types import SimpleNamespace

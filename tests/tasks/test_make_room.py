@@ -1,5 +1,9 @@
-"""``MakeRoom`` stops the active deployment for a ``whenBusy: replace`` request, and waits until the
-service is free."""
+"""Tests ``MakeRoom``, which stops the active deployment for a ``whenBusy: replace`` request.
+
+The state is polled until the service is free. ``world`` simulates AWS and a cluster with three blue
+voters, ``world.answer`` stubs an AWS call, and ``world.messages`` lists the notifications (see
+``conftest.py``).
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Custom checks run before production traffic reaches green, and at each traffic step."""
+"""Tests custom checks, which run before production traffic reaches green and at each traffic step.
+
+``world`` simulates AWS and a cluster with three blue voters, ``world.answer`` stubs an AWS call,
+and ``world.messages`` lists the notifications (see ``conftest.py``).
+"""
 
 from __future__ import annotations
 
@@ -32,6 +36,8 @@ def deploy_with_checks(world, response, *checks, hook="BeforeAllowTraffic"):
 
 
 def shift_and_poll(world, green_percent=10):
+    """Shift traffic, and return the next poll's verdict: ``wait`` continues, and ``danger`` rolls
+    back."""
     shift_traffic(world, green_percent)
     return world.run_state("PollDeployment")["meaning"]
 

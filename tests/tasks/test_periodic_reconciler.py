@@ -1,6 +1,8 @@
-"""What one run of the periodic reconciler (the ``Keep`` function) repairs and reports.
+"""Tests what one run of the periodic reconciler (the ``Keep`` function) repairs and reports.
 
-``tests/workflows/test_periodic_cleanup.py`` runs it for hours.
+``world`` simulates AWS and a cluster with three blue voters, ``world.answer`` stubs an AWS call,
+and ``world.messages`` lists the notifications (see ``conftest.py``).
+``tests/workflows/test_periodic_cleanup.py`` runs the reconciler for hours.
 """
 
 from __future__ import annotations

@@ -1,4 +1,9 @@
-"""When ECS replaces a lost task between deployments, a handover gives the new task its vote."""
+"""Tests the handover that gives a lost task's vote to its replacement between deployments.
+
+``world`` simulates AWS and a cluster with three blue voters, ``world.answer`` stubs an AWS call,
+and ``world.messages`` lists the notifications (see ``conftest.py``). Replacement tasks are named
+``GREEN_1`` and ``GREEN_2``.
+"""
 
 from __future__ import annotations
 
@@ -23,6 +28,7 @@ def start_reconciliation(world):
 
 
 def replace_tasks(world, *lost):
+    """Kill these tasks, and wait for ECS to start their replacements."""
     world.lose(*lost)
     world.sleep(20)
 

@@ -1,4 +1,4 @@
-"""The ``Slack`` function forwards SNS notifications to a fake webhook server, over TLS."""
+"""Tests that the ``Slack`` function forwards SNS notifications, using a fake TLS webhook server."""
 
 from __future__ import annotations
 

@@ -1,6 +1,8 @@
-"""The watchdog cleans up after executions and hooks that were aborted, timed out or crashed.
+"""Tests the watchdog, which cleans up after aborted, timed-out or crashed executions and hooks.
 
-The crash matrix aborts both executions at every second. These tests cover what it doesn't check.
+``tests/crash`` aborts both executions at every second. These tests cover what it doesn't check.
+``world`` simulates AWS and a cluster with three blue voters, ``world.answer`` stubs an AWS call,
+and ``world.messages`` lists the notifications (see ``conftest.py``).
 """
 
 from __future__ import annotations

@@ -1,4 +1,9 @@
-"""One poll of a deployment or its rollback: what it observes, counts, and keeps locked."""
+"""Tests what one poll of a deployment or its rollback observes, counts and keeps locked.
+
+``world`` simulates AWS and a cluster with three blue voters, ``world.answer`` stubs an AWS call,
+and ``world.messages`` lists the notifications (see ``conftest.py``). A poll's ``meaning`` is its
+verdict on the deployment.
+"""
 
 from __future__ import annotations
 

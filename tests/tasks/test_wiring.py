@@ -1,4 +1,4 @@
-"""How the handlers are wired for each kind of service, and which modules they import."""
+"""Tests how the handlers are wired for each kind of service, and which modules they import."""
 
 from __future__ import annotations
 
@@ -179,7 +179,7 @@ def test_check_results_are_read_from_the_services_log_group_or_a_fallback_if_it_
     assert groups == {evidence_group("sample"), evidence_group("unknown")}
 
 
-# One state, one file, one handler, one name.
+# Each state has one handler, in a module that is named after the state.
 
 
 STANDALONE_FUNCTIONS = (*EVENT_HANDLERS, RECOVER, RELEASE_LOCKS, SLACK, WAKE)

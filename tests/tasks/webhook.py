@@ -52,7 +52,7 @@ class Webhooks:
 
 @contextmanager
 def webhooks(folder: Path) -> Iterator[Webhooks]:
-    """Serve until the block ends. ``folder``: where the certificate is written."""
+    """Run the server until the block ends. Its certificate is written to ``folder``."""
     pem = folder / "server.pem"
     pem.write_bytes(certificate(ADDRESS))
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)

@@ -1,4 +1,4 @@
-"""The wheels, and environments that have nothing but what the README installs."""
+"""Provides the built wheels, and virtual environments with only what the README installs."""
 
 from __future__ import annotations
 
@@ -17,23 +17,34 @@ from tests.docs.blocks import in_block
 
 ROOT = Path(__file__).parents[2]
 UV = Path(sys.executable).with_name("uv")
-_OURS = ("AWS_", "COVERAGE_", "PYTEST_", "PYTHON", "QUORUMSHIFT_", "VIRTUAL_ENV")
+_HIDDEN_VARIABLE_PREFIXES = (
+    "AWS_",
+    "COVERAGE_",
+    "PYTEST_",
+    "PYTHON",
+    "QUORUMSHIFT_",
+    "VIRTUAL_ENV",
+)
 
 
 @dataclass(frozen=True, slots=True)
 class Installed:
-    """An environment outside of this checkout. ``folder``: where its commands are called."""
+    """An installation outside this checkout. Its commands run in ``folder``."""
 
     bin: Path
     folder: Path
 
     def run(self, *arguments: str) -> subprocess.CompletedProcess[str]:
         """Call ``quorumshift``."""
-        kept = {name: text for name, text in os.environ.items() if not name.startswith(_OURS)}
+        inherited = {
+            name: text
+            for name, text in os.environ.items()
+            if not name.startswith(_HIDDEN_VARIABLE_PREFIXES)
+        }
         return subprocess.run(
             [self.bin / "quorumshift", *arguments],
             cwd=self.folder,
-            env={**kept, **NO_ACCOUNT, "AWS_DEFAULT_REGION": "us-east-1"},
+            env={**inherited, **NO_ACCOUNT, "AWS_DEFAULT_REGION": "us-east-1"},
             capture_output=True,
             text=True,
             check=False,
@@ -42,83 +53,101 @@ class Installed:
 
 @pytest.fixture(scope="session")
 def wheels() -> list[Path]:
-    """Of the three distributions, as ``make dist`` writes them."""
+    """The three distributions' wheels, built by ``make dist``."""
     _run(["make", "dist"])
     return sorted((ROOT / "dist").glob("*.whl"))
 
 
 @pytest.fixture(scope="session")
 def alone(wheels: list[Path], tmp_path_factory: pytest.TempPathFactory) -> Installed:
-    """The product without extras, installed as the README says, word for word but for the folder.
+    """quorumshift without extras, installed with the README's commands in a temporary folder.
 
-    Its packages have the versions of the lock, so that nobody else's release changes anything.
+    Dependencies are pinned to ``uv.lock``, so that their new releases can't affect the tests.
     """
     folder = tmp_path_factory.mktemp("alone")
     make, *prepare, product, _ = in_block("README.md", "From a checkout")
     assert make == ["make", "dist"]
     assert wheels
-    script = "\n".join(map(shlex.join, (*prepare, _expanded(product))))
+    script = "\n".join(map(shlex.join, (*prepare, _expand_globs(product))))
     script = script.replace("~", str(folder))
-    _run(["bash", "-ec", script], {"PIP_CONSTRAINT": str(_locked(folder)), "PIP_NO_COMPILE": "1"})
+    _run(
+        ["bash", "-ec", script],
+        {"PIP_CONSTRAINT": str(_write_constraints(folder)), "PIP_NO_COMPILE": "1"},
+    )
     return _installed(folder)
 
 
 @pytest.fixture(scope="session")
 def whole(wheels: list[Path], tmp_path_factory: pytest.TempPathFactory) -> Installed:
-    """With the extras, as the README installs them; uv does it, as pip takes minutes.
+    """All three wheels with the README's extras, installed with uv because pip takes minutes.
 
-    uv keeps the wheels that it has installed, and would take that of an earlier run for this one's
-    if the version is the same. Hence ``--refresh-package``.
+    Without ``--refresh-package``, uv would reuse an earlier run's cached wheel of the same version.
     """
     folder = tmp_path_factory.mktemp("whole")
     assert wheels
-    _uv("venv", "--python", sys.executable, str(folder / "quorumshift"))
-    ours = [option for wheel in wheels for option in ("--refresh-package", _distribution(wheel))]
-    variables = {"VIRTUAL_ENV": str(folder / "quorumshift"), "UV_CONSTRAINT": str(_locked(folder))}
+    _run_uv("venv", "--python", sys.executable, str(folder / "quorumshift"))
+    refresh_options = [
+        option
+        for wheel in wheels
+        for option in ("--refresh-package", _get_distribution_name(wheel))
+    ]
+    variables = {
+        "VIRTUAL_ENV": str(folder / "quorumshift"),
+        "UV_CONSTRAINT": str(_write_constraints(folder)),
+    }
     words = in_block("README.md", "From a checkout")[-1]
     assert words[:2] == ["pip", "install"]
-    _uv(*_expanded(words), *ours, **variables)
+    _run_uv(*_expand_globs(words), *refresh_options, **variables)
     return _installed(folder)
 
 
 @pytest.fixture(scope="session")
 def for_a_guard(tmp_path_factory: pytest.TempPathFactory) -> Installed:
-    return _from_git(tmp_path_factory.mktemp("guard"), "[cdk]")
+    """quorumshift with only the ``cdk`` extra, installed from a Git URL."""
+    return _install_from_git(tmp_path_factory.mktemp("guard"), "[cdk]")
 
 
 @pytest.fixture(scope="session")
 def from_git(tmp_path_factory: pytest.TempPathFactory) -> Installed:
-    return _from_git(tmp_path_factory.mktemp("git"), "[rehearsal]")
+    """quorumshift with the ``rehearsal`` extra, installed from a Git URL."""
+    return _install_from_git(tmp_path_factory.mktemp("git"), "[rehearsal]")
 
 
-def _from_git(folder: Path, extra: str) -> Installed:
-    """By the README's line, from a repository with this checkout's files; uv does it."""
+def _install_from_git(folder: Path, extra: str) -> Installed:
+    """Install the README's requirement with uv, from a repository that holds this checkout's
+    files."""
     git = ["git", "--git-dir", folder / "repository", "--work-tree", ROOT]
     _run(["git", "init", "--bare", folder / "repository"])
     _run([*git, "add", "--all"])
     _run([*git, "-c", "user.name=test", "-c", "user.email=test@example.com", "commit", "-m", "All"])
-    ((*_, wanted),) = in_block("README.md", "Install")
-    wanted = wanted.replace("[rehearsal]", extra).replace("$PWD", str(folder / "repository"))
-    _uv("venv", "--python", sys.executable, str(folder / "quorumshift"))
-    variables = {"VIRTUAL_ENV": str(folder / "quorumshift"), "UV_CONSTRAINT": str(_locked(folder))}
-    _uv("pip", "install", wanted, **variables)
+    ((*_, requirement),) = in_block("README.md", "Install")
+    requirement = requirement.replace("[rehearsal]", extra).replace(
+        "$PWD", str(folder / "repository")
+    )
+    _run_uv("venv", "--python", sys.executable, str(folder / "quorumshift"))
+    variables = {
+        "VIRTUAL_ENV": str(folder / "quorumshift"),
+        "UV_CONSTRAINT": str(_write_constraints(folder)),
+    }
+    _run_uv("pip", "install", requirement, **variables)
     return _installed(folder)
 
 
-def _expanded(words: list[str]) -> list[str]:
-    """With the files that the shell finds for a pattern."""
-    return [str(one) for word in words for one in (ROOT.glob(word) if "*" in word else [word])]
+def _expand_globs(words: list[str]) -> list[str]:
+    return [
+        str(argument) for word in words for argument in (ROOT.glob(word) if "*" in word else [word])
+    ]
 
 
-def _locked(folder: Path) -> Path:
-    """The versions of the lock, as constraints."""
+def _write_constraints(folder: Path) -> Path:
+    """Export the versions in ``uv.lock`` to a constraints file, and return its path."""
     file = folder / "locked.txt"
-    every = ("--all-extras", "--no-default-groups", "--no-emit-workspace", "--no-hashes")
-    _uv("export", "--frozen", *every, "--output-file", str(file))
+    options = ("--all-extras", "--no-default-groups", "--no-emit-workspace", "--no-hashes")
+    _run_uv("export", "--frozen", *options, "--output-file", str(file))
     return file
 
 
-def _distribution(wheel: Path) -> str:
+def _get_distribution_name(wheel: Path) -> str:
     return wheel.name.partition("-")[0]
 
 
@@ -127,12 +156,12 @@ def _installed(folder: Path) -> Installed:
     return Installed(folder / "quorumshift" / "bin", folder / "empty")
 
 
-def _uv(*arguments: str, **variables: str) -> None:
+def _run_uv(*arguments: str, **variables: str) -> None:
     _run([UV, "--quiet", *arguments], variables)
 
 
 def _run(command: list[str | Path], variables: Mapping[str, str] | None = None) -> None:
-    done = subprocess.run(
+    result = subprocess.run(
         command,
         cwd=ROOT,
         env={**os.environ, **(variables or {})},
@@ -140,4 +169,4 @@ def _run(command: list[str | Path], variables: Mapping[str, str] | None = None) 
         text=True,
         check=False,
     )
-    assert done.returncode == 0, done.stderr
+    assert result.returncode == 0, result.stderr

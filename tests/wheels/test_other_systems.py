@@ -1,5 +1,7 @@
-"""What macOS, Windows and Linux on ARM need, as far as one Linux can tell. The workflow `ci` runs
-the installed command on them."""
+"""Tests installation and portability to macOS, Windows and ARM, as far as possible from Linux.
+
+The ``ci`` workflow runs the installed command on those systems.
+"""
 
 from __future__ import annotations
 
@@ -60,7 +62,7 @@ ON_A_LAPTOP = [
 ]
 
 
-def test_the_source_names_nothing_that_windows_lacks():
+def test_source_uses_no_posix_only_api_or_default_encoding():
     calls = [rf"\b{one}\.({'|'.join(names)})\b" for one, names in ONLY_POSIX.items()]
     imports = rf"^\s*(import|from) ({'|'.join(ONLY_POSIX['modules'])})\b"
     default_encoding = r"\.read_text\(\)|\.write_text\([^,()]*\)|text=True\)"
@@ -69,7 +71,7 @@ def test_the_source_names_nothing_that_windows_lacks():
     assert {file: one[0] for file, one in found.items() if one} == {}
 
 
-def test_the_command_runs_without_posix(tmp_path):
+def test_help_init_and_plan_work_on_simulated_windows_and_rehearse_is_refused(tmp_path):
     observation = ROOT / "tests/testdata/handover" / SAFE / "observation.json"
     (tmp_path / "seen.json").write_text(observation.read_text("utf-8"), "utf-16")
     typed = "--help; init --server etcd --name orders; plan --observation seen.json; rehearse"
@@ -91,7 +93,9 @@ def test_the_command_runs_without_posix(tmp_path):
 
 
 @pytest.mark.parametrize(("system", "written"), [("win32", "é ✔".encode()), ("linux", b"\xe9 \\u")])
-def test_a_pipe_takes_every_character(monkeypatch, system, written):
+def test_output_to_a_cp1252_pipe_is_utf8_on_windows_and_escaped_on_linux(
+    monkeypatch, system, written
+):
     pipe = io.BytesIO()
     with monkeypatch.context() as patch:
         patch.delenv("PYTHONIOENCODING", raising=False)
@@ -103,7 +107,7 @@ def test_a_pipe_takes_every_character(monkeypatch, system, written):
         assert pipe.getvalue().startswith(written)
 
 
-def test_a_mac_is_told_at_once_that_it_cannot_rehearse(monkeypatch, capsys):
+def test_rehearse_on_macos_fails_with_an_error_that_it_requires_linux(monkeypatch, capsys):
     monkeypatch.setattr(sys, "platform", "darwin")
     assert main(["rehearse", "--nodes", "5"]) == 2
     assert "require Linux. On macOS" in capsys.readouterr().err
@@ -119,12 +123,12 @@ def test_a_mac_is_told_at_once_that_it_cannot_rehearse(monkeypatch, capsys):
         (("Linux", "x86_64", ""), "musllinux.*x86_64"),
     ],
 )
-def test_make_fetches_the_uv_of_the_machine(machine, tag):
+def test_get_uv_script_chooses_the_wheel_for_the_platform(machine, tag):
     wheel_for = runpy.run_path(str(ROOT / "scripts" / "get_uv.py"))["wheel_for"]
     assert re.search(tag, wheel_for(*machine)["url"])
 
 
-def test_the_extra_has_the_dependencies_of_the_code_that_it_stands_for():
+def test_rehearsal_extra_matches_the_dependencies_of_the_workspace_packages():
     root, *others = (
         tomllib.loads(file.read_text("utf-8"))["project"]
         for file in (ROOT / "pyproject.toml", *ROOT.glob("packages/*/pyproject.toml"))
@@ -134,7 +138,7 @@ def test_the_extra_has_the_dependencies_of_the_code_that_it_stands_for():
     assert extra == {*needed, "quorumshift[cdk,functions]"} - {*root["dependencies"]}
 
 
-def test_no_page_installs_a_name_of_ours_from_an_index():
+def test_manual_never_installs_our_packages_from_a_package_index():
     by_name = rf"\b(install|uvx|uv add|pipx run)( -[-\w]+)* [\"']?{OURS}(?!(\[[\w,]+\])? @ )\b"
     assert [page.name for page in PAGES if re.search(by_name, page.read_text("utf-8"))] == []
 
@@ -148,7 +152,10 @@ def test_no_page_installs_a_name_of_ours_from_an_index():
         ("uv", "uv-receipt.toml", "uv tool install --force"),
     ],
 )
-def test_a_hint_names_the_same_source_and_installer(monkeypatch, tmp_path, installer, left, line):
+def test_hint_for_a_missing_extra_uses_the_original_installer_and_source_url(
+    monkeypatch, tmp_path, installer, left, line
+):
+    """``left`` is the file that the installer leaves in the environment."""
     source = {"url": "https://example.com/q", "vcs_info": {"vcs": "git", "commit_id": "abc"}}
     (tmp_path / "direct_url.json").write_text(json.dumps(source))
     (tmp_path / "INSTALLER").write_text(f"{installer}\n")

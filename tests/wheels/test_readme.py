@@ -1,7 +1,8 @@
-"""What the README tells a new user to type, in an empty folder.
+"""Tests the README's commands for a new user, in an empty folder.
 
-Its installation: see the fixtures in conftest.py. What needs an account is
-typed against a stage in tests/rehearsal/test_every_verb.py.
+The fixtures in ``conftest.py`` run its installation commands: ``from_git`` has the ``rehearsal``
+extra, ``for_a_guard`` has only the ``cdk`` extra, and ``whole`` has all three wheels.
+``tests/rehearsal/test_every_verb.py`` runs the commands that need an account against simulated AWS.
 """
 
 from __future__ import annotations
@@ -23,10 +24,12 @@ from tests.wheels.conftest import Installed
 pytestmark = pytest.mark.slow
 
 IN_LESS_TIME = ("--rate", "20", "--output", "json", "--fault", "lost-task")
-"""Beside what the README says; the fault is not rehearsed from the checkout as well."""
+"""Added to the README's command. No test rehearses this fault from the checkout."""
 
 
-def test_from_an_empty_folder_to_the_templates(from_git: Installed) -> None:
+def test_readme_commands_init_rehearse_and_synthesize_a_project_in_an_empty_folder(
+    from_git: Installed,
+) -> None:
     """Everything in the README that needs no AWS account."""
     make, enter, *typed = in_block("README.md", "Provision it with the CDK")
     assert (make[0], enter[0]) == ("mkdir", "cd")
@@ -59,7 +62,7 @@ def test_from_an_empty_folder_to_the_templates(from_git: Installed) -> None:
     ran = here.run(*doctor)
     assert "Traceback" not in ran.stderr
 
-    (folder / "infra").mkdir()  # a project's own, which is not ours
+    (folder / "infra").mkdir()  # the user's package mustn't shadow quorumshift's
     (folder / "infra" / "__init__.py").touch()
     ran = here.run(*synth)
     assert (ran.returncode, ran.stderr) == (0, "")
@@ -74,20 +77,22 @@ def test_from_an_empty_folder_to_the_templates(from_git: Installed) -> None:
     assert (folder / "build" / "functions" / "observe.zip").exists()
 
 
-def test_the_install_line_brings_the_guards_stack_and_no_rehearsal(for_a_guard: Installed) -> None:
+def test_cdk_extra_can_synthesize_a_guard_and_rehearse_asks_for_its_own_extra(
+    for_a_guard: Installed,
+) -> None:
     ran = for_a_guard.run("synth", "--config", str(ROLLING))
     assert (ran.returncode, ran.stderr) == (0, "")
     assert len(list((for_a_guard.folder / "cdk.out").glob("*.template.json"))) == 1
     assert '"quorumshift[rehearsal] @ git+' in for_a_guard.run("rehearse").stderr
 
 
-def test_synth_reads_every_description_that_it_is_given(whole: Installed) -> None:
+def test_synth_fails_if_the_second_config_file_is_missing(whole: Installed) -> None:
     ran = whole.run("synth", "--config", str(ROOT / "quorumshift.toml"), "--config", "none.toml")
     assert ran.returncode == 2
     assert ran.stderr.startswith("none.toml: no such file")
 
 
-def test_the_three_wheels_bring_the_rehearsal(whole: Installed) -> None:
+def test_rehearse_is_available_when_all_three_wheels_are_installed(whole: Installed) -> None:
     ran = whole.run("rehearse", "--help")
     assert ran.returncode == 0, ran.stderr
     assert "--fault" in ran.stdout, ran.stderr

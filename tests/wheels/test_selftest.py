@@ -1,4 +1,4 @@
-"""The package that the README's line installs passes its own self-test."""
+"""Tests that quorumshift, installed from Git with the ``cdk`` extra, passes its own self-test."""
 
 import pytest
 
@@ -7,5 +7,9 @@ from tests.selftest.subprocess_runner import play_apart
 
 @pytest.mark.slow
 @pytest.mark.timeout(1500)
-def test_it_holds_in_the_playground_under_its_printed_policy(for_a_guard, tmp_path):
+def test_installed_selftest_passes_on_simulated_aws_with_the_iam_policy_it_prints(
+    for_a_guard, tmp_path
+):
+    """``it_holds`` is the scenario in ``tests/selftest/test_playground.py`` that runs ``quorumshift
+    selftest --yes`` and checks its report."""
     play_apart("it_holds", tmp_path, for_a_guard.bin / "quorumshift")

@@ -1,4 +1,8 @@
-"""The installed command, without a checkout: it does what it can, and says what is missing."""
+"""Tests the wheels' contents, and the installed command outside a checkout.
+
+``alone`` is an installation without extras, and ``whole`` has all three wheels with their extras.
+Both run commands in an empty folder, without AWS credentials or a terminal.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +26,7 @@ ASKS_OF_AWS = ("status", "plan", "doctor", "watch", "verify", "stop", "history")
 ETCD = bundle.root() / "examples" / "etcd" / "quorumshift.toml"
 
 
-def test_no_general_name_lands_in_site_packages(wheels: list[Path]) -> None:
+def test_each_wheel_installs_only_its_own_top_level_package(wheels: list[Path]) -> None:
     tops = {
         wheel.name.partition("-")[0]: {
             name.partition("/")[0]
@@ -38,13 +42,13 @@ def test_no_general_name_lands_in_site_packages(wheels: list[Path]) -> None:
     }
 
 
-def test_the_wheel_carries_the_manual_in_its_folders(wheels: list[Path]) -> None:
+def test_wheel_contains_every_page_of_the_manual(wheels: list[Path]) -> None:
     (wheel,) = (zipfile.ZipFile(one) for one in wheels if one.name.startswith("quorumshift-"))
     pages = {f"quorumshift/_bundle/{page.relative_to(ROOT)}" for page in ROOT.glob("docs/**/*.md")}
     assert pages <= set(wheel.namelist())
 
 
-def test_no_extra_asks_an_index_for_a_name_of_ours(wheels: list[Path]) -> None:
+def test_wheel_does_not_require_our_own_packages_from_a_package_index(wheels: list[Path]) -> None:
     (wheel,) = (zipfile.ZipFile(one) for one in wheels if one.name.startswith("quorumshift-"))
     (metadata,) = (wheel.read(name) for name in wheel.namelist() if name.endswith("/METADATA"))
     assert b"Requires-Dist: moto" in metadata
@@ -53,10 +57,10 @@ def test_no_extra_asks_an_index_for_a_name_of_ours(wheels: list[Path]) -> None:
 
 
 @pytest.mark.parametrize("environment", ["alone", "whole"])
-def test_what_is_installed_is_this_checkout(
+def test_installed_source_files_match_the_checkout(
     environment: str, request: pytest.FixtureRequest
 ) -> None:
-    """Installers keep wheels, and a checkout's next one has the same name and version."""
+    """Installers cache wheels, and every build of a checkout has the same name and version."""
     installed: Installed = request.getfixturevalue(environment)
     (product,) = installed.bin.parent.glob("lib/python*/site-packages/quorumshift")
     here = ROOT / "quorumshift"
@@ -67,7 +71,7 @@ def test_what_is_installed_is_this_checkout(
 
 
 @pytest.mark.parametrize("verb", ASKS_OF_AWS)
-def test_without_a_description_it_says_so_in_one_line(alone: Installed, verb: str) -> None:
+def test_missing_config_file_is_reported_in_one_line(alone: Installed, verb: str) -> None:
     ran = alone.run(verb)
     assert ran.returncode == ExitCode.USAGE
     assert ran.stderr.startswith(f"quorumshift {verb}: quorumshift.toml: no such file")
@@ -75,23 +79,28 @@ def test_without_a_description_it_says_so_in_one_line(alone: Installed, verb: st
 
 
 @pytest.mark.parametrize("verb", ["deploy", "rollback"])
-def test_without_a_terminal_it_asks_for_yes(alone: Installed, verb: str) -> None:
+def test_unconfirmed_deploy_or_rollback_exits_with_a_one_line_usage_error(
+    alone: Installed, verb: str
+) -> None:
+    """Without a terminal, these commands require ``--yes``."""
     ran = alone.run(verb)
     assert (ran.returncode, ran.stderr.count("\n")) == (ExitCode.USAGE, 1)
 
 
 @pytest.mark.parametrize("verb", ["rehearse", "synth", "package"])
-def test_a_verb_that_is_not_installed_names_the_readmes_line(alone: Installed, verb: str) -> None:
+def test_command_that_needs_a_missing_extra_prints_the_readmes_install_command(
+    alone: Installed, verb: str
+) -> None:
     ran = alone.run(verb)
     assert ran.returncode == ExitCode.USAGE
     assert " ".join(in_block("README.md", "From a checkout")[-1]) in ran.stderr
     assert ran.stderr.count("\n") == 1
 
 
-def test_the_description_is_found_by_option_by_variable_and_in_the_folder(
+def test_config_file_is_found_in_the_current_folder_or_through_the_config_option(
     alone: Installed, tmp_path: Path
 ) -> None:
-    """The next error is about missing credentials."""
+    """The error about missing credentials shows that the command has loaded the file."""
     shutil.copy(ETCD, tmp_path / "quorumshift.toml")
     here = Installed(alone.bin, tmp_path)
     for ran in (here.run("history"), alone.run("history", "--config", str(ETCD))):
@@ -100,7 +109,9 @@ def test_the_description_is_found_by_option_by_variable_and_in_the_folder(
 
 
 @pytest.mark.seam("wheel")
-def test_a_first_description_is_written_once(alone: Installed, tmp_path: Path) -> None:
+def test_init_writes_a_config_file_and_refuses_to_overwrite_it(
+    alone: Installed, tmp_path: Path
+) -> None:
     here = Installed(alone.bin, tmp_path)
     assert here.run("init", "--name", "orders").returncode == 0
     assert 'name = "orders"' in (tmp_path / "quorumshift.toml").read_text(encoding="utf-8")
@@ -108,8 +119,8 @@ def test_a_first_description_is_written_once(alone: Installed, tmp_path: Path) -
     assert (again.returncode, again.stderr.count("\n")) == (ExitCode.USAGE, 1)
 
 
-def test_the_constructs_are_found(whole: Installed) -> None:
-    """What they make: tests/infra/test_own_app.py."""
+def test_cdk_construct_can_be_imported_from_the_installed_package(whole: Installed) -> None:
+    """``tests/infra/test_own_app.py`` tests the resources that it creates."""
     command = [
         str(whole.bin / "python"),
         "-c",
@@ -119,14 +130,14 @@ def test_the_constructs_are_found(whole: Installed) -> None:
     assert "quorumshift.cdk.Deployments" in ran.stdout, ran.stderr
 
 
-# The interpreter that every target makes its environment for.
+# The script that chooses the Python interpreter for the Makefile's virtual environment.
 
 
 SCRIPT = Path(__file__).parents[2] / "scripts/which_python.py"
 
 
 @pytest.mark.parametrize("asked", ["python3", sys.executable])
-def test_whoever_is_asked_names_one_that_works(asked: str) -> None:
+def test_which_python_prints_a_supported_interpreter_whichever_python_runs_it(asked: str) -> None:
     named = subprocess.run([asked, SCRIPT], capture_output=True, text=True, check=True).stdout
     told = [named.strip(), "-c", "import sys, sqlite3, ssl; print(sys.version_info >= (3, 11))"]
     assert subprocess.run(told, capture_output=True, text=True, check=True).stdout == "True\n"

@@ -1,4 +1,4 @@
-"""TODO"""
+"""Looks up the Lambda functions, roles and state machines in a blue/green service's template."""
 
 from __future__ import annotations
 
@@ -13,21 +13,23 @@ NAMES = Names("sample")
 
 
 def functions(template: Template) -> dict[str, dict[str, Any]]:
-    """Function name → properties, of those that deploy."""
-    found = template.deploying_functions().values()
-    return {properties["FunctionName"]: properties for properties in found}
+    """Map each Lambda function's name to its properties, leaving out custom resource handlers."""
+    resources = template.deploying_functions().values()
+    return {properties["FunctionName"]: properties for properties in resources}
 
 
 def role(template: Template, state: str) -> str:
+    """Return the logical ID of the IAM role of the sample service's function for ``state``."""
     return template.target(functions(template)[NAMES.function(state)]["Role"])
 
 
 def machine(template: Template, name: str) -> dict[str, Any]:
-    found = template.of("AWS::StepFunctions::StateMachine").values()
-    (properties,) = [each for each in found if each["StateMachineName"] == name]
+    machines = template.of("AWS::StepFunctions::StateMachine").values()
+    (properties,) = [candidate for candidate in machines if candidate["StateMachineName"] == name]
     return properties
 
 
 def function_of(template: Template, value: Any) -> str:
+    """Return the name of the Lambda function that a ``Ref`` or ``Fn::GetAtt`` points to."""
     logical_id = template.target(value)
     return str(template.of("AWS::Lambda::Function")[logical_id]["FunctionName"])

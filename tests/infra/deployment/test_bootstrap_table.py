@@ -1,4 +1,7 @@
-"""Only a service with ``raft.bootstrap_port`` has the table, and only three functions reach it."""
+"""Tests the DynamoDB table that is created only for a service with ``raft.bootstrap_port``.
+
+``KEEP`` is the periodic reconciler.
+"""
 
 import re
 
@@ -20,16 +23,17 @@ def bootstrap_tables(template):
 
 
 def rights(template):
+    """Return ``(function, action, table)`` for each DynamoDB grant, except on the owner table."""
     return {
-        (state, action, where.rpartition(":")[2])
+        (state, action, arn.rpartition(":")[2])
         for state in FUNCTIONS
         for action, resources in template.granted(role(template, state)).items()
-        for where in resources
-        if action.startswith("dynamodb:") and not where.endswith("-owner")
+        for arn in resources
+        if action.startswith("dynamodb:") and not arn.endswith("-owner")
     }
 
 
-def test_three_functions_may_read_and_write_the_item():
+def test_only_the_reconcilers_and_recover_may_read_and_write_the_bootstrap_table():
     template = Template(merged(synthesized(HTTP, BOOTSTRAPPED)))
     (name,) = bootstrap_tables(template)
     table = f"table/{template.resources[name]['Properties']['TableName']}"
@@ -40,12 +44,13 @@ def test_three_functions_may_read_and_write_the_item():
     }
 
 
-def test_without_the_key_there_is_no_table(snaketron):
+def test_no_bootstrap_table_is_created_without_a_bootstrap_port(snaketron):
+    """SnakeTron doesn't set the port, so its policies refer only to the separate owner table."""
     assert not bootstrap_tables(snaketron)
     assert set(re.findall(r":table/[\w-]+-(\w+)", str(snaketron.resources))) == {"owner"}
 
 
-def test_the_first_tasks_start_after_their_rule_and_the_table_even_without_reconcile():
+def test_service_is_created_after_the_event_rule_and_table_even_with_reconcile_off():
     template = Template(merged(synthesized(HTTP, BOOTSTRAPPED | BY_ECS | WITHOUT_RECONCILE)))
     (rule,) = [name for name in template.of("AWS::Events::Rule") if "Reconciliation" in name]
     (service,), (table,) = template.of("AWS::ECS::Service"), bootstrap_tables(template)

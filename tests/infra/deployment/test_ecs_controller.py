@@ -1,4 +1,9 @@
-"""A service that ECS itself deploys: its hooks guard whatever anybody deploys."""
+"""Tests the template for the ``ecs`` engine, whose hooks run whoever starts a deployment.
+
+``by_ecs`` is the template for the sample service with the ``ecs`` engine. A template's ``target``
+method resolves a reference to a logical ID, and ``granted`` maps a role's allowed actions to their
+resources (see ``tests/infra/template.py``).
+"""
 
 from __future__ import annotations
 
@@ -22,7 +27,9 @@ def hooks(template: Template) -> list[dict[str, Any]]:
     return list(configuration["LifecycleHooks"])
 
 
-def test_ecs_controls_the_service_and_nothing_is_left_of_codedeploy(by_ecs: Template) -> None:
+def test_service_uses_the_ecs_controller_and_has_no_codedeploy_resources_or_grants(
+    by_ecs: Template,
+) -> None:
     service = by_ecs.one("AWS::ECS::Service")
     assert service["DeploymentController"] == {"Type": "ECS"}
     assert (service["ServiceName"], service["TaskDefinition"]) == ("sample", "sample")
@@ -36,7 +43,8 @@ def test_ecs_controls_the_service_and_nothing_is_left_of_codedeploy(by_ecs: Temp
     ]
 
 
-def test_every_hook_is_asked_and_rolls_back_when_it_is_silent(by_ecs: Template) -> None:
+def test_each_lifecycle_stage_invokes_its_hook_and_rolls_back_on_timeout(by_ecs: Template) -> None:
+    """The last hook also handles the stages in which the votes may have to return to blue."""
     asked = {
         stage: by_ecs.text(hook["HookTargetArn"]).rpartition(":")[2]
         for hook in hooks(by_ecs)
@@ -53,16 +61,16 @@ def test_every_hook_is_asked_and_rolls_back_when_it_is_silent(by_ecs: Template) 
         assert hook["TimeoutConfiguration"]["TimeoutInMinutes"] >= 60
 
 
-def test_the_times_stay_within_the_33_hours_of_cloudformation(by_ecs: Template) -> None:
-    """It is reported to count each hook's timeout too (docs/reference/troubleshooting.md)."""
+def test_bake_time_and_hook_timeouts_fit_cloudformations_33_hour_limit(by_ecs: Template) -> None:
+    """CloudFormation reportedly counts each hook's timeout (docs/reference/troubleshooting.md)."""
     configuration = by_ecs.one("AWS::ECS::Service")["DeploymentConfiguration"]
     assert configuration["Strategy"] == "BLUE_GREEN", "steps of the traffic would count too"
     timeouts = sum(hook["TimeoutConfiguration"]["TimeoutInMinutes"] for hook in hooks(by_ecs))
     assert configuration["BakeTimeInMinutes"] + timeouts <= 33 * 60
 
 
-def test_the_functions_exist_before_the_service_that_asks_them() -> None:
-    """ECS asks them when it creates the service, and creates none without an answer."""
+def test_functions_and_state_machines_are_created_before_the_ecs_service() -> None:
+    """ECS invokes the hooks when it creates the service, and fails if they don't respond."""
     (stack,) = (
         document
         for document in stacks(synthesized(ETCD, BY_ECS)).values()
@@ -77,7 +85,7 @@ def test_the_functions_exist_before_the_service_that_asks_them() -> None:
     assert there <= set(service["DependsOn"])
 
 
-def test_ecs_moves_the_traffic_with_a_rule_of_each_listener(by_ecs: Template) -> None:
+def test_each_listener_has_a_weighted_rule_for_ecs_that_starts_on_blue(by_ecs: Template) -> None:
     (balancer,) = by_ecs.one("AWS::ECS::Service")["LoadBalancers"]
     advanced, names = balancer["AdvancedConfiguration"], groups(by_ecs)
     rules = by_ecs.of("AWS::ElasticLoadBalancingV2::ListenerRule")
@@ -95,7 +103,7 @@ def test_ecs_moves_the_traffic_with_a_rule_of_each_listener(by_ecs: Template) ->
 
 
 @pytest.mark.extended
-def test_on_an_adopted_listener_the_rule_takes_our_users_alone() -> None:
+def test_rule_on_an_adopted_listener_matches_only_the_services_host() -> None:
     """Other services may use the listener, too."""
     described, template = load(ADOPT), Template(merged(synthesized(ADOPT, BY_ECS)))
     rules = {
@@ -109,25 +117,28 @@ def test_on_an_adopted_listener_the_rule_takes_our_users_alone() -> None:
 
 
 @pytest.mark.extended
-def test_another_way_to_deploy_is_no_change_of_the_service(by_ecs: Template) -> None:
-    """CloudFormation would send its task definition too, and deploy the newest revision."""
+def test_changing_the_traffic_shift_or_bake_time_leaves_the_ecs_service_unchanged(
+    by_ecs: Template,
+) -> None:
+    """On any update, CloudFormation would resend the task definition and deploy its latest
+    revision."""
     slowly = Template(merged(synthesized(ETCD, {**BY_ECS, **SLOWLY})))
     assert slowly.one("AWS::ECS::Service") == by_ecs.one("AWS::ECS::Service")
 
 
-def test_alarms_and_the_circuit_breaker_roll_back(by_ecs: Template) -> None:
+def test_alarms_and_the_circuit_breaker_are_configured_to_roll_back(by_ecs: Template) -> None:
     configuration = by_ecs.one("AWS::ECS::Service")["DeploymentConfiguration"]
     watched = {by_ecs.target(name) for name in configuration["Alarms"].pop("AlarmNames")}
     alarms = by_ecs.of("AWS::CloudWatch::Alarm")
     assert len(watched) == 6
     assert {metrics_of(alarms[name])[0]["Namespace"] for name in watched} == {"AWS/ApplicationELB"}
-    # Each deployment of ours switches them on; the first tasks must not fail because of them.
+    # quorumshift enables the alarms for each deployment. They mustn't fail the service's creation.
     assert configuration["Alarms"] == {"Enable": False, "Rollback": True}
     assert configuration["DeploymentCircuitBreaker"] == {"Enable": True, "Rollback": True}
 
 
 @pytest.mark.extended
-def test_alarms_of_the_teams_own_stop_a_deployment_too() -> None:
+def test_both_engines_monitor_the_custom_alarms_in_the_configuration() -> None:
     by_ecs, by_codedeploy = (
         Template(merged(synthesized(ETCD, changed))) for changed in ({**BY_ECS, **OWN}, OWN)
     )
@@ -137,7 +148,10 @@ def test_alarms_of_the_teams_own_stop_a_deployment_too() -> None:
     assert {"Name": "orders-errors"} in group["AlarmConfiguration"]["Alarms"]
 
 
-def test_the_last_hook_sees_who_votes(by_ecs: Template) -> None:
+def test_last_hook_runs_in_the_vpc_and_may_list_tasks_and_start_a_handover(
+    by_ecs: Template,
+) -> None:
+    """The hook has to find out which nodes are voters."""
     found = functions(by_ecs)
     assert "VpcConfig" in found[NAMES.function("AfterAllowTraffic")]
     role = by_ecs.target(found[NAMES.function("AfterAllowTraffic")]["Role"])
@@ -147,11 +161,11 @@ def test_the_last_hook_sees_who_votes(by_ecs: Template) -> None:
 
 
 def passed(template: Template) -> dict[tuple[str, str], Any]:
-    """A role, and the service to which it may pass roles → those roles."""
+    """Map ``(role, AWS service)`` to the roles that the role may pass to that service."""
     return {
-        (name, one["Condition"]["StringEquals"]["iam:PassedToService"]): one["Resource"]
-        for name, one in template.statements()
-        if one["Action"] == "iam:PassRole"
+        (name, statement["Condition"]["StringEquals"]["iam:PassedToService"]): statement["Resource"]
+        for name, statement in template.statements()
+        if statement["Action"] == "iam:PassRole"
     }
 
 
@@ -159,13 +173,18 @@ def role_of(template: Template, state: str) -> str:
     return template.target(functions(template)[NAMES.function(state)]["Role"])
 
 
-def test_only_what_starts_deployments_passes_the_roles_of_ecs(by_ecs: Template) -> None:
+def test_only_create_deployment_may_pass_roles_to_ecs_itself(by_ecs: Template) -> None:
     may = {name for name, service in passed(by_ecs) if service == "ecs.amazonaws.com"}
     assert may == {role_of(by_ecs, "CreateDeployment")}
 
 
-def test_what_starts_deployments_passes_the_roles_of_the_tasks_too(by_ecs: Template) -> None:
-    """AWS denies an UpdateService that names a task definition to whoever may not."""
+def test_only_functions_that_deploy_or_register_revisions_may_pass_the_task_roles(
+    by_ecs: Template,
+) -> None:
+    """UpdateService with a task definition requires ``iam:PassRole`` for the task's roles.
+
+    The ``KeepRevision`` custom resource registers a copy of the serving revision.
+    """
     may = {name: roles for (name, to), roles in passed(by_ecs).items() if to != "ecs.amazonaws.com"}
     starts, registers = (
         role_of(by_ecs, one) for one in ("CreateDeployment", "RegisterTaskDefinition")
@@ -175,7 +194,9 @@ def test_what_starts_deployments_passes_the_roles_of_the_tasks_too(by_ecs: Templ
 
 
 @pytest.mark.extended
-def test_the_service_scales_as_others_do(template: Template) -> None:
+def test_auto_scaling_target_and_policies_are_created_with_the_ecs_engine(
+    template: Template,
+) -> None:
     document = stacks(synthesized(ETCD, {**BY_ECS, **SCALING}))["sample-deployment"]
     made = Template({**document, "Outputs": {}})
     target = made.one("AWS::ApplicationAutoScaling::ScalableTarget")
@@ -184,7 +205,9 @@ def test_the_service_scales_as_others_do(template: Template) -> None:
     assert len(made.of("AWS::ApplicationAutoScaling::ScalingPolicy")) == 2
 
 
-def test_the_serving_revision_is_kept_before_any_update_of_the_service(by_ecs: Template) -> None:
+def test_keep_revision_resource_runs_before_any_update_of_the_ecs_service(by_ecs: Template) -> None:
+    """``KeepRevision`` makes a copy of the serving revision the latest, so a stack update doesn't
+    change what runs. It repeats the service's properties, so it's updated whenever they change."""
     ((name, service),) = by_ecs.of("AWS::ECS::Service").items()
     (keeper,) = (one for one in by_ecs.resources[name]["DependsOn"] if "KeepRevision" in one)
     watched = by_ecs.resources[keeper]["Properties"]["ServiceProperties"]
@@ -193,6 +216,6 @@ def test_the_serving_revision_is_kept_before_any_update_of_the_service(by_ecs: T
     assert service["TaskDefinition"] == "sample"
 
 
-def test_the_stack_marks_its_task_definition_revision(by_ecs: Template) -> None:
+def test_stacks_task_definition_is_tagged_with_its_image_tag(by_ecs: Template) -> None:
     tags = by_ecs.one("AWS::ECS::TaskDefinition")["Tags"]
     assert {"Key": "quorumshift:image-tag", "Value": "v1"} in tags

@@ -1,4 +1,4 @@
-"""The secret of an etcd with TLS and users: only the functions that ask nodes may read it."""
+"""Tests access to ``raft.secret``, the secret for an etcd cluster with TLS and authentication."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ def secured() -> Template:
     return Template(merged(synthesized(ETCD, SECURED)))
 
 
-def test_who_asks_nodes_may_read_it(secured: Template) -> None:
+def test_only_functions_that_connect_to_nodes_may_read_the_etcd_secret(secured: Template) -> None:
     for spec in SPECS:
         granted = secured.granted(role(secured, spec.name))
         found = [where for action in READ_SECRET for where in granted.get(action, ())]
@@ -28,7 +28,7 @@ def test_who_asks_nodes_may_read_it(secured: Template) -> None:
             assert found == []
 
 
-def test_functions_know_where_it_is_and_not_what_it_says(secured: Template) -> None:
+def test_every_function_gets_the_secrets_name_and_the_tls_mode(secured: Template) -> None:
     for function in functions(secured).values():
         variables = function["Environment"]["Variables"]
         assert variables["QUORUMSHIFT_RAFT_SECRET"] == SECURED["raft.secret"]

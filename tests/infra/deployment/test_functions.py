@@ -1,4 +1,12 @@
-"""One state, one file, one function, one role, one name."""
+"""Tests the Lambda functions of a blue/green service: their handlers, timeouts and IAM roles.
+
+``template`` is the CloudFormation template for ``sample``, an etcd service that CodeDeploy deploys.
+A template's ``target`` method resolves a reference to a logical ID, and ``granted`` maps a role's
+allowed actions to their resources (see ``tests/infra/template.py``).
+
+Functions are identified by their state or hook, such as ``CreateDeployment``. ``KEEP`` is the
+periodic reconciler, and the watchdog cleans up after failed executions and hooks.
+"""
 
 from __future__ import annotations
 
@@ -41,12 +49,13 @@ from tests.synthesized import ETCD, ROOT, WITHOUT_TRANSFER, synthesized
 from tests.workflows.interpreter import type_of
 
 
-def test_every_state_has_a_function_and_every_function_a_state(template: Template) -> None:
+def test_template_contains_exactly_the_declared_functions(template: Template) -> None:
     assert set(functions(template)) == {NAMES.function(state) for state in FUNCTIONS}
     assert len(FUNCTIONS) == 36
 
 
-def test_what_restores_a_snapshot_has_no_less_than_what_saves_it(template: Template) -> None:
+def test_recover_has_at_least_the_memory_and_timeout_of_save_snapshot(template: Template) -> None:
+    """``Recover`` restores the snapshots that ``SaveSnapshot`` saves."""
     saves, restores = (
         functions(template)[NAMES.function(one)] for one in ("SaveSnapshot", RECOVER)
     )
@@ -54,7 +63,7 @@ def test_what_restores_a_snapshot_has_no_less_than_what_saves_it(template: Templ
     assert restores["Timeout"] >= saves["Timeout"]
 
 
-def test_every_handler_is_a_file_and_every_file_a_handler() -> None:
+def test_declared_handlers_match_the_files_that_define_a_handler() -> None:
     files = {
         file.relative_to(ROOT).as_posix()
         for file in (ROOT / "tasks").rglob("*.py")
@@ -66,7 +75,9 @@ def test_every_handler_is_a_file_and_every_file_a_handler() -> None:
 
 
 @pytest.mark.parametrize("state", FUNCTIONS)
-def test_a_function_names_its_handler_and_owns_its_logs(template: Template, state: str) -> None:
+def test_function_has_its_handler_runtime_tracing_and_own_log_group(
+    template: Template, state: str
+) -> None:
     name = NAMES.function(state)
     function = functions(template)[name]
     folder = "tasks.hooks" if state in HOOKS else "tasks"
@@ -92,11 +103,11 @@ def test_a_function_times_out_before_its_state(template: Template, name: str) ->
 
 
 SAYS_WHY = 10
-"""Seconds that a function needs besides a call that got no answer."""
+"""The time that a function needs in addition to an AWS call that times out."""
 
 
-def test_a_call_times_out_before_its_function(template: Template) -> None:
-    """Except for a message during the deployment, which is given up sooner."""
+def test_an_aws_call_times_out_before_its_function(template: Template) -> None:
+    """The exception is a notification during a deployment, whose function gives up sooner."""
     times = {function["Timeout"] for function in functions(template).values()}
     shortest = min(times - {NOTIFY_SECONDS})
     assert FUNCTION_LIMITS.longest + SAYS_WHY <= shortest
@@ -111,7 +122,7 @@ def test_all_functions_read_the_same_settings(template: Template) -> None:
     environments = {
         json.dumps(each["Environment"]["Variables"], sort_keys=True)
         for name, each in functions(template).items()
-        if name != NAMES.function(WAKE)  # it also knows its queue
+        if name != NAMES.function(WAKE)  # has an extra variable for its queue
     }
     (environment,) = environments
     variables = {name: template.text(value) for name, value in json.loads(environment).items()}
@@ -134,7 +145,9 @@ def test_every_log_group_has_a_retention(template: Template) -> None:
         assert group.get("RetentionInDays"), name
 
 
-def test_only_actions_without_resource_types_are_granted_on_star(template: Template) -> None:
+def test_wildcard_resource_is_granted_only_with_a_condition_or_where_aws_requires(
+    template: Template,
+) -> None:
     seen = 0
     for name, statement in template.statements():
         for action in as_list(statement["Action"]):
@@ -145,7 +158,7 @@ def test_only_actions_without_resource_types_are_granted_on_star(template: Templ
     assert seen > 200
 
 
-# Granted without a call of its own name, each for a reason given in function_specs.py or grants.py.
+# Actions that AWS requires for other API calls. function_specs.py and grants.py give the reasons.
 NOT_CALLED = {
     "codedeploy:GetApplicationRevision",
     "codedeploy:GetDeploymentConfig",
@@ -157,14 +170,15 @@ NOT_CALLED = {
     PASS_TO_ECS,
 }
 CALLED_ELSEWHERE = {"codedeploy:GetDeploymentConfig", "ecs:UpdateService"}
-"""Of those: the commands call the first, and the periodic reconciler the second."""
+"""Actions in ``NOT_CALLED`` that are also called directly: the first by the CLI, and the second by
+the periodic reconciler."""
 
 
 NOT_THE_FUNCTIONS = {"doctor", "executions", "history", "keep_revision", "listener_guard"}
-"""Adapters of the commands, and of the custom resource."""
+"""Adapters that only the CLI and the custom resources use."""
 
 
-def test_what_the_adapters_call_is_granted_and_nothing_else() -> None:
+def test_granted_actions_match_the_aws_calls_in_the_adapters_source() -> None:
     specs = EVERY_SPEC
     granted = {action for spec in specs for action in spec.actions} | set(READ_SECRET)
     granted.update(set().union(*COMPARE_METRICS.values()) - set(Need))
@@ -173,14 +187,16 @@ def test_what_the_adapters_call_is_granted_and_nothing_else() -> None:
     } == called_by_adapters() - CALLED_ELSEWHERE
 
 
-def test_the_owner_table_needs_no_vpc_endpoint() -> None:
+def test_no_function_in_the_vpc_reads_the_owner_table() -> None:
+    """Only functions that reach nodes run in the VPC, so this DynamoDB table needs no VPC
+    endpoint."""
     users = [spec for spec in EVERY_SPEC if READ_OWNER in spec.actions]
     assert users
     assert [spec.name for spec in users if spec.reaches_nodes] == []
 
 
 def called_by_adapters() -> set[str]:
-    """IAM actions of the calls in the functions' adapters, read from the source."""
+    """Return the IAM action of every AWS call in the source of the functions' adapters."""
     services = {"autoscaling": "application-autoscaling", "elbv2": "elasticloadbalancing"}
     services |= {"stepfunctions": "states"}
     services |= {
@@ -192,15 +208,15 @@ def called_by_adapters() -> set[str]:
     }
     unbound = r"(?=cloudwatch\.|logs\.(?:put|get)_)"  # a function's parameter is the client
     calls = re.compile(rf"\b(?:self\._|{unbound})({'|'.join(services)})\.([a-z_]+)\b(?!\.)")
-    found = set()
+    actions = set()
     folders = (ROOT / "quorumshift" / name for name in ("adapters", "engines", "guard", "servers"))
     for file in (file for folder in folders for file in folder.rglob("*.py")):
         if file.stem in NOT_THE_FUNCTIONS:
             continue
         for client, operation in calls.findall(file.read_text(encoding="utf-8")):
             name = "".join(word.title() for word in operation.split("_"))
-            found.add(f"{services[client]}:{name}")
-    return found
+            actions.add(f"{services[client]}:{name}")
+    return actions
 
 
 def test_no_managed_policy_is_attached(template: Template) -> None:
@@ -209,7 +225,7 @@ def test_no_managed_policy_is_attached(template: Template) -> None:
         assert "ManagedPolicyArns" not in properties, name
 
 
-def test_only_the_roles_of_the_tasks_may_be_passed_to_ecs(template: Template) -> None:
+def test_roles_may_be_passed_only_to_ecs_tasks(template: Template) -> None:
     seen = 0
     for name, statement in template.statements():
         if "iam:PassRole" in as_list(statement["Action"]):
@@ -229,9 +245,10 @@ def test_only_functions_that_end_a_deployment_may_stop_one(template: Template) -
     assert may == {"MakeRoom", "StopDeployment", "NotifyFailed", WATCHDOG, KEEP}
 
 
-def test_the_record_of_any_deployment_may_be_written_and_removed_and_no_other_tag(
+def test_auto_scaling_tag_permissions_are_limited_to_the_suspension_tag(
     template: Template,
 ) -> None:
+    """A deployment records in this tag that it suspended auto scaling. ``team`` is a user's tag."""
     tagging = {"application-autoscaling:TagResource", "application-autoscaling:UntagResource"}
     assert tagging <= {*template.granted(role(template, "CreateDeployment"))}
     for name, statement in template.statements():
@@ -241,7 +258,7 @@ def test_the_record_of_any_deployment_may_be_written_and_removed_and_no_other_ta
             assert not fnmatchcase("team", keys), name
 
 
-def test_the_records_of_locks_and_replacements_may_be_removed_and_no_other_tag(
+def test_only_the_lock_and_replacement_tags_may_be_removed_from_ecs_resources(
     template: Template,
 ) -> None:
     ours = {"quorumshift:lock", "quorumshift:lock:1:renewed", "quorumshift:replace:1"}
@@ -252,9 +269,10 @@ def test_the_records_of_locks_and_replacements_may_be_removed_and_no_other_tag(
         assert {key for key in (*ours, "team") for its in keys if fnmatchcase(key, its)} == ours
 
 
-def test_who_suspends_scaling_passes_its_check_and_cannot_touch_an_alarm(
+def test_roles_that_suspend_scaling_may_change_alarms_only_through_an_aws_service(
     template: Template,
 ) -> None:
+    """RegisterScalableTarget fails unless its caller has these CloudWatch permissions."""
     scaling = {
         name
         for name, statement in template.statements()
@@ -273,7 +291,10 @@ def test_who_suspends_scaling_passes_its_check_and_cannot_touch_an_alarm(
         assert statement["Condition"] == {"Bool": {"aws:ViaAWSService": "true"}}
 
 
-def test_only_handovers_are_started_and_the_deployments_for_due_nodes(template: Template) -> None:
+def test_functions_may_start_only_handovers_but_the_periodic_reconciler_may_deploy(
+    template: Template,
+) -> None:
+    """The periodic reconciler starts a deployment when nodes are due for replacement."""
     may = {
         state: resources
         for state in FUNCTIONS
@@ -288,7 +309,7 @@ def test_only_handovers_are_started_and_the_deployments_for_due_nodes(template: 
     }
 
 
-def test_only_handovers_are_resumed(template: Template) -> None:
+def test_only_handover_executions_may_be_redriven(template: Template) -> None:
     may = {
         state: resources
         for state in FUNCTIONS
@@ -313,7 +334,7 @@ def test_only_functions_that_reach_nodes_are_in_the_vpc(template: Template) -> N
     assert may_join == inside
 
 
-def test_functions_that_wait_for_the_cluster_have_the_times_of_the_policy(
+def test_timeout_includes_the_settle_deadline_if_a_function_waits_for_the_cluster(
     template: Template,
 ) -> None:
     policy = load(ETCD).raft.policy
@@ -323,9 +344,10 @@ def test_functions_that_wait_for_the_cluster_have_the_times_of_the_policy(
         assert timeout == spec.timeout_seconds + (waits if spec.settles else 0)
 
 
-def test_the_watchdog_is_called_after_a_hook_has_died_three_times(
+def test_hook_invokes_the_watchdog_after_three_failures_and_wake_after_a_success(
     template: Template,
 ) -> None:
+    """Both are Lambda destinations. ``Wake`` ends the execution's wait for its next poll."""
     configurations = template.of("AWS::Lambda::EventInvokeConfig").values()
     logical_ids = template.of("AWS::Lambda::Function")
     watched = set()
@@ -350,7 +372,9 @@ def test_the_watchdog_is_called_after_a_hook_has_died_three_times(
         ]
 
 
-def test_hooks_and_polls_use_the_same_log_group(template: Template) -> None:
+def test_hooks_may_write_the_evidence_log_and_poll_deployment_may_read_it(
+    template: Template,
+) -> None:
     groups = template.of("AWS::Logs::LogGroup").values()
     assert evidence_group("sample") in {group["LogGroupName"] for group in groups}
     streams = f"arn:aws:logs:us-east-1:123456789012:log-group:{evidence_group('sample')}:*"
@@ -359,7 +383,7 @@ def test_hooks_and_polls_use_the_same_log_group(template: Template) -> None:
     assert template.granted(role(template, "PollDeployment"))["logs:GetLogEvents"] == [streams]
 
 
-def test_code_deploy_may_call_the_hooks_and_nothing_else(template: Template) -> None:
+def test_codedeploy_may_invoke_only_the_hook_functions(template: Template) -> None:
     group = template.one("AWS::CodeDeploy::DeploymentGroup")
     granted = template.granted(template.target(group["ServiceRoleArn"]))
     assert granted["lambda:InvokeFunction"] == [
@@ -376,7 +400,10 @@ def test_only_the_build_is_privileged(template: Template) -> None:
 
 
 @pytest.mark.extended
-def test_a_handover_may_end_tasks_only_if_leadership_cannot_be_moved(template: Template) -> None:
+def test_handover_may_stop_tasks_only_if_the_server_cannot_transfer_leadership(
+    template: Template,
+) -> None:
+    """``Act`` is the function that performs a handover's steps."""
     lacking = Template(merged(synthesized(ETCD, WITHOUT_TRANSFER)))
     assert "ecs:StopTask" in lacking.granted(role(lacking, "Act"))
     assert "ecs:StopTask" not in template.granted(role(template, "Act"))

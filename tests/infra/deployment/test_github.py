@@ -1,4 +1,4 @@
-"""The role of GitHub Actions: whom it trusts, and what it may do."""
+"""Tests the trust policy and permissions of the IAM role for GitHub Actions."""
 
 from __future__ import annotations
 
@@ -14,18 +14,18 @@ from tests.synthesized import ETCD, GITHUB_REGISTERS, OPEN_TO_GITHUB, synthesize
 
 @pytest.fixture(scope="session")
 def opened() -> Template:
-    """The plain sample's template, with a repository that may deploy."""
+    """The sample service's template, with a GitHub repository that is allowed to deploy."""
     return Template(merged(synthesized(ETCD, OPEN_TO_GITHUB)))
 
 
 def role(template: Template) -> tuple[str, dict[str, Any]]:
-    """Logical id and properties."""
-    (found,) = (
+    """Return the role's logical ID and properties."""
+    (github_role,) = (
         (name, properties)
         for name, properties in template.of("AWS::IAM::Role").items()
         if properties.get("RoleName") == "sample-github"
     )
-    return found
+    return github_role
 
 
 def test_without_a_repository_there_is_no_role_for_github(template: Template) -> None:
@@ -52,7 +52,7 @@ def test_only_one_environment_of_one_repository_is_trusted(opened: Template) -> 
 
 
 @pytest.mark.extended
-def test_it_may_only_start_and_read_executions_of_deploy(opened: Template) -> None:
+def test_github_role_may_only_start_deployments_and_read_executions(opened: Template) -> None:
     name, _ = role(opened)
     states = "arn:aws:states:us-east-1:123456789012"
     assert opened.granted(name) == {
@@ -67,7 +67,9 @@ def test_it_may_only_start_and_read_executions_of_deploy(opened: Template) -> No
 
 
 @pytest.mark.extended
-def test_only_on_request_it_may_register_and_pass_the_tasks_roles(opened: Template) -> None:
+def test_github_register_setting_lets_the_role_register_revisions_and_pass_roles(
+    opened: Template,
+) -> None:
     registers = Template(merged(synthesized(ETCD, GITHUB_REGISTERS)))
     usual, wider = (one.granted(role(one)[0]) for one in (opened, registers))
     assert {*wider} - {*usual} == {"ecs:RegisterTaskDefinition", "ecs:TagResource", "iam:PassRole"}
@@ -75,7 +77,7 @@ def test_only_on_request_it_may_register_and_pass_the_tasks_roles(opened: Templa
 
 
 @pytest.mark.extended
-def test_a_deployment_can_be_followed_as_long_as_a_job_may_run(opened: Template) -> None:
+def test_github_role_session_lasts_the_six_hours_that_a_job_may_run(opened: Template) -> None:
     assert role(opened)[1]["MaxSessionDuration"] == 6 * 3600
     assert opened.outputs["GitHubRole"]
 
@@ -94,7 +96,9 @@ def test_a_deployment_can_be_followed_as_long_as_a_job_may_run(opened: Template)
         {"github.environment": "本番"},
     ],
 )
-def test_repository_and_environment_cannot_contain_wildcards(overrides: dict[str, Any]) -> None:
+def test_wildcard_or_malformed_github_repository_or_environment_is_rejected(
+    overrides: dict[str, Any],
+) -> None:
     with pytest.raises(InvalidConfiguration):
         load(ETCD, overrides)
     assert load(ETCD, {"github.repository": "owner@1/name@2"}).github.environment == "production"
@@ -108,6 +112,8 @@ def test_repository_and_environment_cannot_contain_wildcards(overrides: dict[str
         ("prod (übersee)", "prod (übersee)"),
     ],
 )
-def test_the_environment_is_encoded_like_in_the_token(environment: str, written: str) -> None:
+def test_environment_name_is_encoded_as_in_the_subject_of_githubs_oidc_token(
+    environment: str, written: str
+) -> None:
     described = load(ETCD, {"github.repository": "owner/name", "github.environment": environment})
     assert described.github.subject == f"repo:owner/name:environment:{written}"

@@ -1,7 +1,7 @@
-"""The buildspec, run by a real shell: what it pushes, and what it tells.
+"""Tests which image the buildspec pushes and reports, by running it in a real shell.
 
-``aws`` and ``docker`` are programs of the test's own that keep a repository in a folder, whose tags
-are immutable. ``tests/images`` uses a real builder and registry.
+``aws`` and ``docker`` are fake scripts that keep a repository with immutable tags in a folder.
+``tests/images`` uses a real builder and registry.
 """
 
 from __future__ import annotations
@@ -53,8 +53,7 @@ esac
 
 
 class Building:
-    """A build in ``folder``. ``tags``: the folder that stands for the repository, with a file for
-    each tag."""
+    """Runs builds in ``folder``. The ``tags`` folder is the repository, with one file per tag."""
 
     def __init__(self, folder: Path, template: Template) -> None:
         project = template.one("AWS::CodeBuild::Project")
@@ -65,8 +64,17 @@ class Building:
             (folder / name).write_text(text)
             (folder / name).chmod(0o755)
 
-    def run(self, **more: str) -> tuple[int, str]:
-        """Return the exit code and the exported digest."""
+    def run(self, **variables: str) -> tuple[int, str]:
+        """Run the buildspec, and return the exit code and the exported digest.
+
+        These variables control the fake scripts:
+
+        - ``OURS``: the digest that this build produces.
+        - ``ANOTHER``: a digest that a concurrent build pushes first.
+        - ``REFUSED``: if set, the push fails.
+        - ``INSPECTED``: the existing image's architecture and build settings label.
+        - ``DENIED``: a region in which the ECR login fails.
+        """
         environment = {
             "PATH": f"{self.folder}:{os.environ['PATH']}",
             "TAGS": str(self.tags),
@@ -74,7 +82,7 @@ class Building:
             "REGISTRY": "r.example",
             "REPOSITORY": "sample",
             "CODEBUILD_RESOLVED_SOURCE_VERSION": COMMIT,
-            **more,
+            **variables,
         }
         secrets = {"ci/hub:username": "team", "ci/hub:password": "hunter2"}
         self.result = run_buildspec(self.buildspec, environment, self.folder, secrets)
@@ -101,7 +109,9 @@ def test_the_tag_is_the_commit_that_was_checked_out_and_never_moves(building: Bu
     assert building.built == 1
 
 
-def test_two_builds_at_once_report_the_same_image(building: Building) -> None:
+def test_build_reports_the_digest_of_a_concurrent_build_that_pushed_first(
+    building: Building,
+) -> None:
     assert building.run(OURS=FIRST, ANOTHER=SECOND) == (0, SECOND)
 
 
@@ -156,7 +166,7 @@ def test_only_settings_that_affect_the_image_rebuild_it(building, changed, archi
 
 @pytest.mark.extended
 @pytest.mark.parametrize(("file", "keys"), [(ETCD, OF_AN_ACCOUNT), (ROLLING, GUARDS_NINE)])
-def test_every_key_reaches_the_project_its_role_or_docker(tmp_path, file, keys):
+def test_every_build_setting_reaches_the_codebuild_project_its_role_or_docker(tmp_path, file, keys):
     template = Template(merged(synthesized(file, keys)))
     project, connection = template.one("AWS::CodeBuild::Project"), keys["build.connection"]
     assert project["Source"]["Auth"] == {"Type": "CODECONNECTIONS", "Resource": connection}

@@ -1,4 +1,9 @@
-"""A service that moves to ECS's own deployments, or is adopted with them: no stack touches it."""
+"""Tests that moving a service to the ``ecs`` engine, or adopting one, leaves the service untouched.
+
+A *moved* service sets ``deployment.moved_from_codedeploy``. An *adopted* service was created
+outside quorumshift's stacks. ``QUORUMSHIFT_EXISTING`` describes such a service's target groups,
+listeners and alarms. ``by_ecs`` is the template for the sample service with the ``ecs`` engine.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +33,7 @@ pytestmark = pytest.mark.extended
 
 NAMES = Names("sample")
 MOST_BYTES = 4096
-"""Of all variables of a function (AWS Lambda Developer Guide, "Lambda quotas")."""
+"""The limit for all of a function's variables (AWS Lambda Developer Guide, "Lambda quotas")."""
 
 
 def imports(value: Any) -> set[str]:
@@ -37,16 +42,16 @@ def imports(value: Any) -> set[str]:
         return set().union(*map(imports, value))
     if not isinstance(value, dict):
         return set()
-    own = {str(value["Fn::ImportValue"])} if "Fn::ImportValue" in value else set()
-    return own.union(*map(imports, value.values()))
+    direct_imports = {str(value["Fn::ImportValue"])} if "Fn::ImportValue" in value else set()
+    return direct_imports.union(*map(imports, value.values()))
 
 
 def exports(document: dict[str, Any]) -> set[str]:
     outputs = document.get("Outputs", {}).values()
-    return {each["Export"]["Name"] for each in outputs if "Export" in each}
+    return {output["Export"]["Name"] for output in outputs if "Export" in output}
 
 
-def test_only_the_deployment_stack_and_the_update_checks_change() -> None:
+def test_moving_to_ecs_changes_only_the_deployment_stack_and_the_update_checks() -> None:
     before, after = (stacks(synthesized(ETCD, changed)) for changed in ({}, MOVED))
     for template in (*before.values(), *after.values()):
         resources = template["Resources"].items()
@@ -56,14 +61,14 @@ def test_only_the_deployment_stack_and_the_update_checks_change() -> None:
     assert {name for name in before if before[name] != after[name]} == {"sample-deployment"}
 
 
-def test_the_engine_alone_cannot_be_changed() -> None:
-    """CloudFormation removes no export that another stack uses, and so not the service."""
+def test_changing_only_the_engine_is_blocked_by_an_export_that_is_in_use() -> None:
+    """CloudFormation refuses to remove an imported export, so the service can't be deleted."""
     before, engine_alone = (stacks(synthesized(ETCD, changed)) for changed in ({}, BY_ECS))
     used = imports(before["sample-deployment"]) & exports(before["sample-service"])
     assert used - exports(engine_alone["sample-service"]) == {"sample-service:ServiceName"}
 
 
-def test_what_starts_deployments_knows_what_ecs_needs() -> None:
+def test_only_create_deployment_gets_the_moved_services_target_groups_and_alarms() -> None:
     template = Template(merged(synthesized(ETCD, MOVED)))
     assert not template.of("AWS::CodeDeploy::DeploymentGroup")
     variables = {
@@ -85,8 +90,11 @@ def test_what_starts_deployments_knows_what_ecs_needs() -> None:
     assert long < MOST_BYTES * 3 / 4, "names may be longer than the sample's"
 
 
-def test_after_a_move_that_failed_the_listener_may_be_read(by_ecs: Template) -> None:
-    """The service may still be CodeDeploy's then, and names no rule."""
+def test_cleanup_functions_may_describe_listeners_only_for_a_moved_service(
+    by_ecs: Template,
+) -> None:
+    """After a failed move, CodeDeploy may still control the service, which then has no listener
+    rule."""
 
     def readers(template: Template) -> set[str]:
         return {
@@ -101,7 +109,7 @@ def test_after_a_move_that_failed_the_listener_may_be_read(by_ecs: Template) -> 
     assert readers(by_ecs) == set()
 
 
-def test_an_adopted_service_of_codedeploy_moves_too() -> None:
+def test_adopted_codedeploy_service_moves_to_ecs_with_its_production_listener() -> None:
     template = Template(merged(synthesized(ETCD, {**MOVED, **ADOPTS_EVERYTHING})))
     assert not template.of("AWS::ECS::Service")
     told = functions(template)[NAMES.function("CreateDeployment")]["Environment"]["Variables"]
@@ -109,7 +117,9 @@ def test_an_adopted_service_of_codedeploy_moves_too() -> None:
     assert moved.production == ADOPTS_EVERYTHING["adopt.production_listener"]
 
 
-def test_an_adopted_service_of_ecs_is_told_the_same_and_may_keep_its_hooks() -> None:
+def test_adopted_ecs_service_is_set_up_like_a_moved_service_plus_its_hook_role() -> None:
+    """Only CreateDeployment's policy includes ``HOOK_ROLE``, the role of the service's existing
+    hooks."""
     moved, adopted = (
         Template(merged(synthesized(ETCD, changed)))
         for changed in ({**MOVED, **ADOPTS_EVERYTHING}, ADOPTED_FROM_ECS)
@@ -125,8 +135,9 @@ def test_an_adopted_service_of_ecs_is_told_the_same_and_may_keep_its_hooks() -> 
     assert [name for name in roles if HOOK_ROLE in json.dumps(roles[name])] == [role]
 
 
-def test_the_service_that_a_stack_has_created_cannot_be_adopted_from_it() -> None:
-    """CloudFormation creates before it removes, and no two log groups have one name."""
+def test_adopting_a_service_that_the_stack_created_is_blocked_by_a_duplicate_log_group() -> None:
+    """CloudFormation creates new resources before deleting old ones, and log group names are
+    unique."""
     made, adopted = (
         Template(merged(synthesized(ETCD, changed))).of("AWS::Logs::LogGroup")
         for changed in (BY_ECS, ADOPTED_FROM_ECS)

@@ -1,4 +1,8 @@
-"""Who may ask the team's own checks, and what that takes."""
+"""Tests the permissions and settings that custom checks (``[[checks]]``) add to the template.
+
+The configuration has two Lambda checks (``smoke`` and ``prices``), a metric check (``time``), and
+two pre-deploy steps: a command (``schema``) and a Lambda function (``migrate``).
+"""
 
 from __future__ import annotations
 
@@ -20,15 +24,16 @@ pytestmark = pytest.mark.extended
 LAMBDA = "arn:aws:lambda:us-east-1:123456789012:function:"
 ASKED = {f"{LAMBDA}orders-smoke:live", f"{LAMBDA}prices"}
 MOST_BYTES = 4096
-"""Of all environment variables of a function (AWS Lambda Developer Guide, "Lambda quotas")."""
+"""The limit for all of a function's variables (AWS Lambda Developer Guide, "Lambda quotas")."""
 
 
 @pytest.mark.parametrize(
     ("engine", "between_steps"), [({}, "PollDeployment"), (BY_ECS, "BeforeAllowTraffic")]
 )
-def test_only_who_asks_may_call_the_functions_that_checks_name(
+def test_only_functions_that_run_custom_checks_may_invoke_the_check_functions(
     engine: Mapping[str, Any], between_steps: str
 ) -> None:
+    """``between_steps`` is the function that runs the checks at each step of the traffic shift."""
     template = Template(merged(synthesized(ETCD, {**engine, **OWN})))
     may = {
         state
@@ -46,18 +51,20 @@ def test_only_who_asks_may_call_the_functions_that_checks_name(
 
 
 def variables(template: Template) -> dict[str, str]:
-    found = functions(template)
-    (name,) = [each for each in found if each.endswith("-poll-deployment")]
-    environment = found[name]["Environment"]["Variables"]
+    functions_by_name = functions(template)
+    (name,) = [
+        candidate for candidate in functions_by_name if candidate.endswith("-poll-deployment")
+    ]
+    environment = functions_by_name[name]["Environment"]["Variables"]
     return {name: template.text(value) for name, value in environment.items()}
 
 
-def test_the_functions_know_the_checks() -> None:
+def test_poll_deployment_gets_every_custom_check_in_its_environment() -> None:
     checks = Settings.read(variables(Template(merged(synthesized(ETCD, OWN))))).checks
     assert [check.name for check in checks] == ["smoke", "schema", "prices", "time", "migrate"]
 
 
-def test_there_is_room_for_as_many_checks_as_are_allowed(snaketron: Template) -> None:
+def test_largest_allowed_checks_fit_lambdas_environment_size_limit(snaketron: Template) -> None:
     long = OwnCheck("n" * 40, holds="h" * (MAX_CHECKS_CHARACTERS // 5 - 16), metrics={"a": "b"})
     group = f"targetgroup/{'g' * 32}/{'0' * 16}"
     known = Settings.read(variables(snaketron))

@@ -1,5 +1,4 @@
-"""Only a service that wants snapshots has a bucket for them. One function may write there, and one
-may read."""
+"""Tests the S3 bucket for snapshots, and which Lambda functions may access it."""
 
 from __future__ import annotations
 
@@ -22,10 +21,13 @@ VARIABLE = "QUORUMSHIFT_SNAPSHOTS"
 
 @pytest.fixture(scope="module")
 def saving() -> Template:
+    """The sample service's template, with ``raft.snapshot_days = 30``."""
     return Template(merged(synthesized(ETCD, SECURED)))
 
 
-def test_the_bucket_is_closed_encrypted_and_forgets(saving: Template) -> None:
+def test_snapshot_bucket_is_private_encrypted_retained_and_expires_old_snapshots(
+    saving: Template,
+) -> None:
     ((name, bucket),) = [
         (name, one)
         for name, one in saving.of("AWS::S3::Bucket").items()
@@ -42,7 +44,9 @@ def test_the_bucket_is_closed_encrypted_and_forgets(saving: Template) -> None:
     assert "BucketName" not in bucket, "a stack that is made again needs another one"
 
 
-def test_one_function_may_write_there_and_one_may_read(saving: Template) -> None:
+def test_only_save_snapshot_may_write_to_the_bucket_and_only_recover_may_read(
+    saving: Template,
+) -> None:
     may = {
         state: {one: where for one, where in found.items() if one.startswith("s3:")}
         for state in FUNCTIONS
@@ -65,7 +69,9 @@ def test_without_snapshots_there_is_no_bucket(template: Template) -> None:
         assert VARIABLE not in function["Environment"]["Variables"]
 
 
-def test_s3_expires_no_daily_snapshot_and_the_function_can_delete_no_other() -> None:
+def test_daily_snapshots_never_expire_in_s3_and_save_snapshot_may_delete_only_those() -> None:
+    """Other snapshots' keys start with a date, so the prefix ``2`` matches them but not
+    ``daily/``."""
     daily = Template(merged(synthesized(ETCD, DAILY_SNAPSHOTS)))
     (bucket,) = (one for name, one in daily.of("AWS::S3::Bucket").items() if "Snapshot" in name)
     rules = bucket["LifecycleConfiguration"]["Rules"]

@@ -1,4 +1,9 @@
-"""The state machines in the template, and the rule that guards their executions."""
+"""Tests the template's state machines, and the rules that send failed executions to the watchdog.
+
+``template`` is the CloudFormation template for ``sample``, an etcd service that CodeDeploy deploys.
+A template's ``target`` method resolves a reference to a logical ID, and ``granted`` maps a role's
+allowed actions to their resources (see ``tests/infra/template.py``).
+"""
 
 from __future__ import annotations
 
@@ -29,7 +34,11 @@ def test_the_definition_is_the_golden_file(template: Template, name: str) -> Non
 
 
 @pytest.mark.parametrize("name", MACHINES)
-def test_every_task_is_given_the_function_of_its_own_name(template: Template, name: str) -> None:
+def test_each_task_state_invokes_the_function_of_the_same_name(
+    template: Template, name: str
+) -> None:
+    """Two polling states reuse another state's function. ``Waits`` and ``SendToken`` aren't
+    functions."""
     properties = machine(template, name)
     substitutions = {
         state: function_of(template, value)
@@ -50,7 +59,9 @@ def test_every_task_is_given_the_function_of_its_own_name(template: Template, na
 
 
 @pytest.mark.parametrize("name", MACHINES)
-def test_a_machine_may_only_call_its_own_functions(template: Template, name: str) -> None:
+def test_state_machine_may_use_only_its_own_functions_and_queue(
+    template: Template, name: str
+) -> None:
     properties = machine(template, name)
     granted = template.granted(template.target(properties["RoleArn"]))
     arns = {

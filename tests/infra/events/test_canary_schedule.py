@@ -1,4 +1,10 @@
-"""The schedule of canaries in the template."""
+"""Tests the EventBridge schedules for canary deployments and for pinging the Lambda functions.
+
+``template`` is the CloudFormation template for ``sample``, an etcd service that CodeDeploy deploys.
+``by_ecs`` is the template for the sample service with the ``ecs`` engine. ``snaketron`` is the
+template for SnakeTron, the example of a production service. Only SnakeTron enables the canary
+schedule.
+"""
 
 from __future__ import annotations
 
@@ -15,14 +21,14 @@ from tests.infra.deployment.resources import machine
 from tests.infra.template import Template
 
 
-def _canary(template: Template) -> dict[str, Any]:
+def _get_canary_schedule(template: Template) -> dict[str, Any]:
     schedules = template.of("AWS::Scheduler::Schedule").values()
-    (canary,) = [each for each in schedules if "canary" in str(each["Name"])]
+    (canary,) = [schedule for schedule in schedules if "canary" in str(schedule["Name"])]
     return dict(canary)
 
 
 def test_a_schedule_starts_a_canary_of_the_current_revision(snaketron: Template) -> None:
-    schedule = _canary(snaketron)
+    schedule = _get_canary_schedule(snaketron)
     assert schedule["State"] == "ENABLED"
     assert schedule["FlexibleTimeWindow"] == {"Mode": "FLEXIBLE", "MaximumWindowInMinutes": 30}
     assert parse_schedule_expression(
@@ -37,8 +43,10 @@ def test_a_schedule_starts_a_canary_of_the_current_revision(snaketron: Template)
     assert snaketron.target(target["DeadLetterConfig"]["Arn"]) in snaketron.of("AWS::SQS::Queue")
 
 
-def test_a_schedule_may_only_start_deploy(snaketron: Template) -> None:
-    target = _canary(snaketron)["Target"]
+def test_canary_schedule_may_only_start_a_deployment_and_send_dead_letters(
+    snaketron: Template,
+) -> None:
+    target = _get_canary_schedule(snaketron)["Target"]
     assert snaketron.granted(snaketron.target(target["RoleArn"])) == {
         "states:StartExecution": [
             "arn:aws:states:us-east-1:123456789012:stateMachine:snaketron-prod-deploy"
@@ -47,8 +55,8 @@ def test_a_schedule_may_only_start_deploy(snaketron: Template) -> None:
     }
 
 
-def test_the_schedule_is_disabled_by_default(template: Template) -> None:
-    schedule = _canary(template)
+def test_canary_schedule_is_disabled_by_default(template: Template) -> None:
+    schedule = _get_canary_schedule(template)
     assert (schedule["State"], schedule["FlexibleTimeWindow"]) == ("DISABLED", {"Mode": "OFF"})
 
 
@@ -56,7 +64,9 @@ def test_the_schedule_is_disabled_by_default(template: Template) -> None:
 
 
 @pytest.mark.parametrize("which", ["snaketron", "by_ecs"])
-def test_every_function_is_called_three_times_in_14_days(which, request):
+def test_every_function_is_invoked_at_least_three_times_in_14_days(which, request):
+    """A state machine pings each function except the periodic reconciler, which has its own
+    schedule."""
     template = request.getfixturevalue(which)
     schedules = template.of("AWS::Scheduler::Schedule").values()
     assert len(schedules) == 3  # the canary, the periodic reconciler and the pings

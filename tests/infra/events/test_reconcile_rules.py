@@ -1,4 +1,4 @@
-"""The rules that call the function Reconcile."""
+"""Tests the EventBridge rules that invoke the ``Reconcile`` function."""
 
 from __future__ import annotations
 
@@ -13,8 +13,13 @@ HANDOVER = "arn:aws:states:us-east-1:123456789012:stateMachine:sample-handover"
 
 
 def pattern(template: Template, name: str) -> tuple[list[str], dict[str, list[str]]]:
-    """Source and detail of a rule that calls the function and nothing else."""
-    (rule,) = [each for each in template.of("AWS::Events::Rule").values() if each["Name"] == name]
+    """Return a rule's ``source`` and ``detail`` patterns, and check that it targets only
+    Reconcile."""
+    (rule,) = [
+        candidate
+        for candidate in template.of("AWS::Events::Rule").values()
+        if candidate["Name"] == name
+    ]
     (target,) = rule["Targets"]
     assert function_of(template, target["Arn"]) == "sample-reconcile"
     detail = {
@@ -24,7 +29,9 @@ def pattern(template: Template, name: str) -> tuple[list[str], dict[str, list[st
     return rule["EventPattern"]["source"], detail
 
 
-def test_it_is_called_when_a_task_of_this_service_starts_or_stops(template: Template) -> None:
+def test_reconcile_is_invoked_when_a_task_of_the_service_starts_or_stops(
+    template: Template,
+) -> None:
     source, detail = pattern(template, "sample-tasks")
     assert source == ["aws.ecs"]
     assert detail == {
@@ -34,8 +41,10 @@ def test_it_is_called_when_a_task_of_this_service_starts_or_stops(template: Temp
     }
 
 
-def test_it_is_called_for_ecs_events_of_this_service_only(template: Template) -> None:
-    """For example, scaling in ends no task, because every task is protected."""
+def test_reconcile_is_invoked_for_ecs_service_actions_of_this_service_only(
+    template: Template,
+) -> None:
+    """For example, ECS reports that it can't scale in because every task is protected."""
     assert pattern(template, "sample-service") == (["aws.ecs"], {})
     rules = template.of("AWS::Events::Rule").values()
     (rule,) = [each for each in rules if each["Name"] == "sample-service"]
@@ -52,7 +61,7 @@ def test_it_is_called_for_ecs_events_of_this_service_only(template: Template) ->
         ("sample-handover-ended", HANDOVER, {"SUCCEEDED"}),
     ],
 )
-def test_it_is_called_when_an_execution_has_ended(
+def test_reconcile_is_invoked_when_a_deployment_ends_or_a_handover_succeeds(
     template: Template, rule: str, machine: str, ends: set[str]
 ) -> None:
     source, detail = pattern(template, rule)
@@ -62,7 +71,7 @@ def test_it_is_called_when_an_execution_has_ended(
 
 
 @pytest.mark.extended
-def test_without_reconcile_nothing_calls_it() -> None:
+def test_no_reconcile_rules_are_created_with_reconcile_off() -> None:
     (template,) = synthesized(ETCD, WITHOUT_RECONCILE).glob("*-deployment.template.json")
     text = template.read_text()
     assert "sample-deploy-watchdog" in text

@@ -1,4 +1,4 @@
-"""The dashboard shows the metrics of the polls and of both colours."""
+"""Tests the metrics, commands and links on a blue/green service's CloudWatch dashboard."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from quorumshift.config.settings import evidence_group
 from tests.infra.template import Template
 
 
-def test_the_dashboard_shows_users_colours_and_the_raft_cluster(template: Template) -> None:
+def test_dashboard_shows_execution_load_balancer_and_raft_metrics(template: Template) -> None:
     page = template.one("AWS::CloudWatch::Dashboard")
     assert page["DashboardName"] == "sample"
     widgets = json.loads(template.text(page["DashboardBody"]))["widgets"]
@@ -33,8 +33,8 @@ def test_the_dashboard_shows_users_colours_and_the_raft_cluster(template: Templa
     assert len(hosts["properties"]["metrics"]) == 2
 
 
-def test_the_commands_on_the_dashboard_exist(template: Template) -> None:
-    """On the dashboard, and in what an alarm says."""
+def test_commands_in_the_dashboard_and_alarm_descriptions_are_valid(template: Template) -> None:
+    """The dashboard's text also links to the evidence log."""
     page = template.one("AWS::CloudWatch::Dashboard")
     first, *_ = json.loads(template.text(page["DashboardBody"]))["widgets"]
     alarms = template.of("AWS::CloudWatch::Alarm").values()

@@ -1,5 +1,8 @@
-"""Slack is told where the configuration names a webhook's secret, by a function that may do nothing
-else. The snaketron template is synthesized with one, the other without.
+"""Tests the subscription and permissions of the Lambda function that posts to Slack.
+
+The ``snaketron`` template sets ``notifications.slack_secret``, and ``template`` doesn't. A
+template's ``target`` method resolves a reference to a logical ID, and ``granted`` maps a role's
+allowed actions to their resources (see ``tests/infra/template.py``).
 """
 
 from __future__ import annotations
@@ -16,21 +19,25 @@ NAMES = Names("snaketron-prod")
 
 
 def slack(template: Template) -> tuple[str, dict[str, Any]]:
-    """Logical id and properties of the function."""
-    (found,) = [
-        each
-        for each in template.of("AWS::Lambda::Function").items()
-        if each[1]["FunctionName"] == NAMES.function(SLACK)
+    """Return the function's logical ID and properties."""
+    (function,) = [
+        entry
+        for entry in template.of("AWS::Lambda::Function").items()
+        if entry[1]["FunctionName"] == NAMES.function(SLACK)
     ]
-    return found
+    return function
 
 
 def queue(template: Template) -> str:
-    (found,) = (one for one in template.of("AWS::SQS::Queue") if one.startswith("DeadLetters"))
-    return found
+    (queue_id,) = (
+        name for name in template.of("AWS::SQS::Queue") if name.startswith("DeadLetters")
+    )
+    return queue_id
 
 
-def test_it_gets_every_message_and_failed_ones_are_kept(snaketron: Template) -> None:
+def test_slack_function_subscribes_to_the_topic_with_a_dead_letter_queue(
+    snaketron: Template,
+) -> None:
     function, _ = slack(snaketron)
     (topic,) = snaketron.of("AWS::SNS::Topic")
     (heard,) = snaketron.of("AWS::SNS::Subscription").values()
@@ -63,7 +70,9 @@ def test_it_gets_every_message_and_failed_ones_are_kept(snaketron: Template) -> 
     assert snaketron.target(condition) == topic
 
 
-def test_it_may_read_its_secret_and_nothing_else(snaketron: Template) -> None:
+def test_slack_function_may_only_read_its_secret_log_trace_and_send_dead_letters(
+    snaketron: Template,
+) -> None:
     _, function = slack(snaketron)
     granted = snaketron.granted(snaketron.target(function["Role"]))
     assert granted.pop("secretsmanager:GetSecretValue") == [
@@ -81,7 +90,7 @@ def test_it_may_read_its_secret_and_nothing_else(snaketron: Template) -> None:
     assert variables["QUORUMSHIFT_SLACK_SECRET"] == SECRET
 
 
-def test_no_other_function_may_read_its_secret(snaketron: Template) -> None:
+def test_only_the_slack_function_may_read_the_webhook_secret(snaketron: Template) -> None:
     readers = {
         name
         for name, statement in snaketron.statements()
@@ -90,7 +99,7 @@ def test_no_other_function_may_read_its_secret(snaketron: Template) -> None:
     assert readers == {snaketron.target(slack(snaketron)[1]["Role"])}
 
 
-def test_without_a_webhook_there_is_no_function_for_it(template: Template) -> None:
+def test_no_slack_function_is_created_without_a_webhook_secret(template: Template) -> None:
     names = {each["FunctionName"] for each in template.of("AWS::Lambda::Function").values()}
     assert Names("sample").function(SLACK) not in names
     assert not template.of("AWS::SNS::Subscription")

@@ -1,4 +1,4 @@
-"""The layer of libraries: which services get it, how uv is called, and which files are kept."""
+"""Tests the Lambda layer of libraries: which services need it, and how uv builds it."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from infra.packaging import libraries
 from quorumshift.config import load
 from tests.synthesized import ETCD, ROOT, SNAKETRON
 
-# Writes down how it was called, and installs two packages as uv does.
+# A fake uv that records its arguments, and installs the two packages in FILES.
 UV = """#!{python}
 import json, pathlib, sys
 with open({calls!r}, "a") as calls:
@@ -47,7 +47,7 @@ FILES = {
 
 @pytest.fixture
 def checkout(tmp_path: Path) -> Path:
-    """A folder with a fake uv that does what the test says."""
+    """A folder with a fake uv that succeeds, and records its arguments in the file ``calls``."""
     return with_uv(tmp_path, 0)
 
 
@@ -69,7 +69,7 @@ def test_only_services_that_need_more_libraries_get_a_layer() -> None:
     assert not libraries.needs_libraries(load(ETCD))
 
 
-def test_the_list_follows_the_lock() -> None:
+def test_layer_requirements_file_matches_uv_lock() -> None:
     export = ("export", "--frozen", "--only-group", "functions", "--no-emit-project")
     quiet = ("--no-header", "--no-annotate", "--quiet", "--offline", "--project", str(ROOT))
     uv = Path(sys.executable).with_name("uv")
@@ -88,7 +88,7 @@ def test_the_listed_libraries_are_installed_for_lambda(checkout: Path, tmp_path:
     assert "--require-hashes" in install
 
 
-def test_each_processor_gets_its_own_wheels(checkout: Path, tmp_path: Path) -> None:
+def test_x86_64_layer_is_built_from_x86_64_wheels(checkout: Path, tmp_path: Path) -> None:
     libraries.build_layer(checkout, tmp_path / "layer", "x86_64")
     install = json.loads((checkout / "calls").read_text().splitlines()[-1])
     assert option(install, "--python-platform") == "x86_64-manylinux2014"
@@ -111,7 +111,7 @@ def test_files_that_differ_between_machines_are_left_out(checkout: Path, tmp_pat
     assert {stat.S_IMODE(file.stat().st_mode) for file in files} == {0o644}
 
 
-def test_a_uv_that_fails_is_quoted(tmp_path: Path) -> None:
+def test_uv_failure_is_reported_with_its_exit_status_and_leaves_no_layer(tmp_path: Path) -> None:
     with pytest.raises(libraries.CannotBuild, match=r"uv pip install` exited with status 3"):
         libraries.build_layer(with_uv(tmp_path, 3), tmp_path / "layer")
     assert not (tmp_path / "layer").exists()
@@ -128,7 +128,7 @@ def test_without_uv_the_error_says_how_to_get_it(
         libraries.build_layer(tmp_path, tmp_path / "layer")
 
 
-def test_a_folder_given_by_hand_must_look_like_a_layer(
+def test_libraries_option_rejects_a_folder_without_a_python_subfolder(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     with pytest.raises(SystemExit) as ended:
@@ -137,7 +137,7 @@ def test_a_folder_given_by_hand_must_look_like_a_layer(
     assert f"folder {tmp_path / 'python'} does not exist" in capsys.readouterr().err
 
 
-def test_every_locked_package_has_a_wheel_for_lambda() -> None:
+def test_every_layer_dependency_in_uv_lock_has_a_wheel_for_lambda() -> None:
     locked = tomllib.loads((ROOT / "uv.lock").read_text(encoding="utf-8"))
     packages = {each["name"]: each for each in locked["package"]}
     wanted = [each["name"] for each in packages["quorumshift"]["dev-dependencies"]["functions"]]

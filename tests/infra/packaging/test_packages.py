@@ -1,4 +1,4 @@
-"""The functions' zip: it is complete and reproducible, and handlers load little of it."""
+"""Tests that the Lambda zip is complete, small and reproducible, and what its handlers import."""
 
 from __future__ import annotations
 
@@ -47,15 +47,15 @@ for name, module in list(sys.modules.items()):
     if name.partition(".")[0] in ("quorumshift", "tasks"):
         assert module.__file__.startswith(package), module.__file__
 """
-# With what each of them needs itself.
+# Both lists include the libraries' own dependencies.
 BOTOCORE = (
     *("botocore", "jmespath", "dateutil", "urllib3", "six"),
-    *("awscrt", "certifi", "zstandard"),  # which it takes where they are
+    *("awscrt", "certifi", "zstandard"),  # optional imports
 )
 LIBRARIES = (
     *("google", "h2", "hpack", "hyperframe"),
     *("pg8000", "scramp", "asn1crypto", "dateutil", "six"),
-    *("certifi", "uvloop"),  # which they take where they are
+    *("certifi", "uvloop"),  # optional imports
 )
 
 
@@ -66,7 +66,7 @@ def zipped(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 def run_from(zipped: Path, code: str, allowed=(), settings=SETTINGS) -> None:
     """Run ``code`` with the zip, the standard library and the ``allowed`` libraries alone."""
-    done = subprocess.run(
+    result = subprocess.run(
         [sys.executable, "-I", "-c", ISOLATED, zipped, ",".join(allowed), code],
         capture_output=True,
         text=True,
@@ -74,7 +74,7 @@ def run_from(zipped: Path, code: str, allowed=(), settings=SETTINGS) -> None:
         env={**NO_ACCOUNT, **settings.environment(), "AWS_DEFAULT_REGION": "us-east-1"},
         check=False,
     )
-    assert done.returncode == 0, done.stderr
+    assert result.returncode == 0, result.stderr
 
 
 @pytest.mark.extended
@@ -98,7 +98,11 @@ assert read_checked_keys({as_stored(load(file))!r}).layout
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("settings", "layer"), [(SETTINGS, ()), (SNAKETRON, LIBRARIES)])
-def test_handlers_are_wired_from_the_zip_and_their_services_layer(zipped, settings, layer) -> None:
+def test_handler_dependencies_can_be_built_from_only_the_zip_and_the_layer(
+    zipped, settings, layer
+) -> None:
+    """``parts`` lists the attributes of ``Wiring``, the dependency container, that any handler
+    uses."""
     handlers = "".join(file.read_text("utf-8") for file in (ROOT / "tasks").rglob("*.py"))
     parts = sorted(set(re.findall(r"\.([a-z]\w*)", handlers)) & vars(Wiring).keys())
     assert len(parts) > 10
@@ -113,7 +117,9 @@ client("sns").meta
     run_from(zipped, code, (*BOTOCORE, *layer), settings)
 
 
-def test_the_zip_is_small_and_no_handler_may_import_what_it_lacks(zipped: Path) -> None:
+def test_zip_is_small_and_import_linter_bars_handlers_from_the_omitted_packages(
+    zipped: Path,
+) -> None:
     assert zipped.stat().st_size <= MOST_BYTES
     lacking = {f"quorumshift.{name}" for name in NOT_FOR_LAMBDA}
     inside = {".".join(name.split("/")[:2]) for name in zipfile.ZipFile(zipped).namelist()}
@@ -128,7 +134,7 @@ def test_the_zip_is_small_and_no_handler_may_import_what_it_lacks(zipped: Path) 
     )
 
 
-def test_no_module_in_the_zip_starts_by_importing_one_that_was_left_out(zipped: Path) -> None:
+def test_no_module_in_the_zip_has_a_top_level_import_of_an_omitted_module(zipped: Path) -> None:
     with zipfile.ZipFile(zipped) as archive:
         names = set(archive.namelist())
         source = "".join(archive.read(name).decode() for name in names)
@@ -137,7 +143,9 @@ def test_no_module_in_the_zip_starts_by_importing_one_that_was_left_out(zipped: 
     assert [path for path in paths if not names & {f"{path}.py", f"{path}/__init__.py"}] == []
 
 
-def test_the_same_sources_give_the_same_bytes(zipped: Path, tmp_path: Path) -> None:
+def test_zip_is_identical_with_another_umask_time_zone_and_hash_seed(
+    zipped: Path, tmp_path: Path
+) -> None:
     subprocess.run(
         [
             sys.executable,
@@ -154,7 +162,7 @@ def test_the_same_sources_give_the_same_bytes(zipped: Path, tmp_path: Path) -> N
     assert filecmp.cmp(tmp_path / "again.zip", zipped, shallow=False)
 
 
-def test_a_zip_file_does_not_depend_on_time_or_user(tmp_path: Path) -> None:
+def test_zip_does_not_depend_on_file_times_modes_or_creation_order(tmp_path: Path) -> None:
     made = []
     for name, mode, seconds in (("one", 0o600, 0), ("two", 0o755, -86400)):
         folder = tmp_path / name
@@ -183,7 +191,7 @@ def test_all_functions_are_deployed_from_the_zip(cloud_assembly: Path, zipped: P
     assert filecmp.cmp(cloud_assembly / assets[keys[0]]["source"]["path"], zipped, shallow=False)
 
 
-def test_the_databases_certificates_are_in_the_zip(zipped: Path, tmp_path: Path) -> None:
+def test_database_ca_file_is_in_the_zip_only_if_configured(zipped: Path, tmp_path: Path) -> None:
     made = write_code_zip(ROOT, tmp_path / "functions.zip", str(ca_file()))
     assert zipfile.ZipFile(made).read(DATABASE_CA) == ca_file().read_bytes()
     assert DATABASE_CA not in zipfile.ZipFile(zipped).namelist()

@@ -1,4 +1,4 @@
-"""Every handler starts from the real zip under awslambdaric, AWS's own runtime client."""
+"""Tests that every handler starts from the real zip under awslambdaric, AWS's runtime client."""
 
 import importlib.metadata
 import json

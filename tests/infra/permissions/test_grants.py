@@ -1,7 +1,8 @@
-"""Functions are granted what they have used in rehearsals, and what has a reason, and nothing else.
+"""Tests that each function is granted only the IAM actions that it needs.
 
-What was seen stands in testdata/used_actions.json; ``python -m benchmarks.grants`` writes that from
-whole rehearsals.
+An action must either have been used in a recorded rehearsal, or have a reason in
+``unused_grants.py``. ``python -m benchmarks.grants`` records the rehearsals in
+``testdata/used_actions.json``.
 """
 
 from __future__ import annotations
@@ -25,26 +26,27 @@ WRITES_ITS_LOG = {"logs:CreateLogStream", "logs:PutLogEvents"}
 
 
 def used(state: str) -> set[str]:
-    """What the function of ``state`` used, over all recorded rehearsals."""
-    return {action for each in read().values() for action in each.get(state, ())}
+    """Return the actions that the function for ``state`` used in any recorded rehearsal."""
+    return {action for scenario in read().values() for action in scenario.get(state, ())}
 
 
 def granted(template: Template, state: str) -> set[str]:
-    """What its role grants, without the writing of its own log."""
+    """Return the actions that the function's role allows, apart from writing its own log."""
     function = functions(template)[NAMES.function(state)]
-    found = template.granted(template.target(function["Role"]))
-    own = f":log-group:/aws/lambda/{NAMES.function(state)}:*"
+    grants = template.granted(template.target(function["Role"]))
+    own_log_suffix = f":log-group:/aws/lambda/{NAMES.function(state)}:*"
     return {
         action
-        for action, resources in found.items()
-        if action not in WRITES_ITS_LOG or [each for each in resources if not each.endswith(own)]
+        for action, resources in grants.items()
+        if action not in WRITES_ITS_LOG
+        or [arn for arn in resources if not arn.endswith(own_log_suffix)]
     }
 
 
 NAMES = Names("snaketron-prod")
 
 
-def test_every_scenario_has_a_record_of_existing_functions() -> None:
+def test_used_actions_file_covers_every_scenario_and_lists_only_existing_functions() -> None:
     record = read()
     assert tuple(record) == SCENARIOS
     assert {state for each in record.values() for state in each} <= set(FUNCTIONS)
@@ -52,21 +54,25 @@ def test_every_scenario_has_a_record_of_existing_functions() -> None:
 
 
 @pytest.mark.parametrize("state", FUNCTIONS)
-def test_what_functions_used_is_what_they_are_granted(snaketron: Template, state: str) -> None:
+def test_function_is_granted_exactly_the_actions_that_are_used_or_justified(
+    snaketron: Template, state: str
+) -> None:
     assert problems(granted(snaketron, state), used(state), set(unused(state))) == []
 
 
-def problems(may: set[str], did: set[str], reasons: set[str]) -> list[str]:
-    """What is wrong with a function that may do this, was seen to do that, and has reasons for
-    the rest; without problems granted ÷ used, reasons left out, is one."""
-    said = {
-        "was seen to use what it is not granted; grant it in function_specs.py": did - may,
+def problems(allowed: set[str], called: set[str], justified: set[str]) -> list[str]:
+    """Return a message for each mismatch between a function's grants and its needs.
+
+    Every allowed action must be either called or justified, but not both.
+    """
+    actions_by_problem = {
+        "was seen to use what it is not granted; grant it in function_specs.py": called - allowed,
         "is granted what no rehearsal used; take it away, or say which path needs it in "
-        "tests/infra/permissions/unused_grants.py": may - did - reasons,
-        "has a reason for what it is not granted; take the reason away": reasons - may,
-        "has a reason for what it was seen to use; take the reason away": reasons & did,
+        "tests/infra/permissions/unused_grants.py": allowed - called - justified,
+        "has a reason for what it is not granted; take the reason away": justified - allowed,
+        "has a reason for what it was seen to use; take the reason away": justified & called,
     }
-    return [f"{text}: {sorted(actions)}" for text, actions in said.items() if actions]
+    return [f"{text}: {sorted(actions)}" for text, actions in actions_by_problem.items() if actions]
 
 
 @pytest.mark.parametrize(
@@ -78,13 +84,17 @@ def problems(may: set[str], did: set[str], reasons: set[str]) -> list[str]:
         ({"a", "b"}, {"a", "b"}, {"b"}, "has a reason for what it was seen to use"),
     ],
 )
-def test_a_wrong_grant_is_found(may: set[str], did: set[str], reasons: set[str], says: str) -> None:
+def test_grant_check_detects_missing_grants_unused_grants_and_stale_reasons(
+    may: set[str], did: set[str], reasons: set[str], says: str
+) -> None:
+    """``may`` holds the granted actions, ``did`` the used ones, and ``reasons`` the justified
+    ones."""
     (found,) = problems(may, did, reasons)
     assert found.startswith(says)
     assert problems({"a", "b"}, {"a"}, {"b"}) == []
 
 
-def test_only_existing_functions_have_reasons() -> None:
+def test_unused_grant_reasons_refer_only_to_existing_functions() -> None:
     assert set(OWN) <= set(FUNCTIONS)
 
 
@@ -103,17 +113,17 @@ def test_calls_are_recorded_by_function_with_iam_names() -> None:
     assert sum(map(len, found.values())) == 3
 
 
-# Grants that AWS needs on many resources reach no further than they must.
+# Grants that need a wildcard resource are still restricted as far as possible.
 
 
 RULES = "arn:aws:elasticloadbalancing:us-east-1:123456789012:listener-rule/"
 
 
 def granting(template, action):
-    return [one for _, one in template.statements() if one["Action"] == action]
+    return [statement for _, statement in template.statements() if statement["Action"] == action]
 
 
-def test_the_code_of_a_function_may_not_touch_network_interfaces(template):
+def test_function_code_is_denied_the_network_interface_actions_that_lambda_needs(template):
     inside = [one for one in template.of("AWS::Lambda::Function").values() if "VpcConfig" in one]
     assert inside
     for function in inside:
@@ -129,7 +139,7 @@ def test_the_code_of_a_function_may_not_touch_network_interfaces(template):
 @pytest.mark.extended
 @pytest.mark.parametrize("engine", [{}, MOVED])
 @pytest.mark.parametrize("adopted", [{}, ADOPTS_EVERYTHING])
-def test_an_engine_may_change_only_the_rules_of_this_service(engine, adopted):
+def test_engine_may_modify_only_the_listener_rules_of_this_service(engine, adopted):
     template = Template(merged(synthesized(ETCD, engine | adopted)))
     (statement,) = granting(template, "elasticloadbalancing:ModifyRule")
     listeners = [ALL[f"{one}_listener"].partition("/")[2] for one in ("production", "test")]
@@ -138,7 +148,7 @@ def test_an_engine_may_change_only_the_rules_of_this_service(engine, adopted):
     }
 
 
-def test_a_task_that_is_tagged_as_another_services_may_not_be_stopped(template):
+def test_stop_task_permission_excludes_tasks_tagged_with_another_service(template):
     (statement,) = granting(template, "ecs:StopTask")
     ours = {"aws:ResourceTag/aws:ecs:serviceName": "sample"}
     assert statement["Condition"] == {"StringEqualsIfExists": ours}

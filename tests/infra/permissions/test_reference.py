@@ -1,5 +1,8 @@
-"""Every grant fits AWS's own reference: the action exists, and the resource is of a type that AWS
-lists for it. Anything else is refused in an account, and nowhere before."""
+"""Tests every IAM grant against AWS's reference of actions and their resource types.
+
+A grant with an unknown action or the wrong resource type would otherwise fail only in a real
+account.
+"""
 
 from __future__ import annotations
 
@@ -25,38 +28,41 @@ ON_EVERYTHING = {
     "ec2:DeleteNetworkInterface": "Lambda checks it for any network interface",
     "ec2:UnassignPrivateIpAddresses": "Lambda checks it for any network interface",
 }
-"""Actions that could name a resource, and why they do not."""
+"""Actions that support resource ARNs but are granted on ``*``, with the reason for each."""
 
 
 ALTERNATIVES = ("express", "maprun", "listener-rule/net")
-"""Types that AWS lists as required, and that only stand for another kind of the same thing."""
+"""Resource types that AWS lists as required, but that are only alternatives to another type."""
 
 
 def types(action: str) -> dict[str, str]:
-    """The types of resources that an action takes → their ARNs, with ``*`` for what varies."""
+    """Map each resource type that the action supports to its ARN pattern, with ``*`` for
+    variables."""
     service, _, name = action.partition(":")
-    known: dict[str, Any] = get_service_prefix_data(service)
-    listed = known["privileges"][name]["resource_types"]
+    reference: dict[str, Any] = get_service_prefix_data(service)
+    resource_types = reference["privileges"][name]["resource_types"]
     return {
-        kind: re.sub(r"\$\{\w+\}", "*", known["resources"][kind]["arn"]) for kind in listed if kind
+        kind: re.sub(r"\$\{\w+\}", "*", reference["resources"][kind]["arn"])
+        for kind in resource_types
+        if kind
     }
 
 
 @functools.cache
-def meet(one: str, other: str) -> bool:
-    """Whether some text fits both patterns."""
-    if one.startswith("*"):
-        return meet(one[1:], other) or (other != "" and meet(one, other[1:]))
-    if other.startswith("*"):
-        return meet(other, one)
-    if not one or not other:
-        return one == other
-    alike = one[0] == other[0] or "?" in (one[0], other[0])
-    return alike and meet(one[1:], other[1:])
+def meet(left: str, right: str) -> bool:
+    """Return whether any string matches both wildcard patterns."""
+    if left.startswith("*"):
+        return meet(left[1:], right) or (right != "" and meet(left, right[1:]))
+    if right.startswith("*"):
+        return meet(right, left)
+    if not left or not right:
+        return left == right
+    alike = left[0] == right[0] or "?" in (left[0], right[0])
+    return alike and meet(left[1:], right[1:])
 
 
 def wrong(action: str, resource: str) -> str:
-    """What is wrong with this grant; empty: nothing."""
+    """Return why the grant is invalid or too broad, or an empty string if it's fine."""
     allowed = types(action)
     if resource == "*":
         return f"{action} on *" if allowed and action not in ON_EVERYTHING else ""
@@ -66,15 +72,17 @@ def wrong(action: str, resource: str) -> str:
     return "" if fits else f"{action} on {resource}, which is none of {sorted(allowed)}"
 
 
-def _known(resource: str) -> str:
+def _resolve_target_group(resource: str) -> str:
     return re.sub(r"<\w+\.TargetGroupFullName>", "targetgroup/g/1", resource)
 
 
 @pytest.mark.parametrize("service", ["template", "snaketron", "by_ecs"])
-def test_every_grant_fits_the_reference(service: str, request: pytest.FixtureRequest) -> None:
+def test_every_grant_uses_a_resource_type_that_its_action_supports(
+    service: str, request: pytest.FixtureRequest
+) -> None:
     template: Template = request.getfixturevalue(service)
     found = {
-        (action, _known(template.text(resource)))
+        (action, _resolve_target_group(template.text(resource)))
         for _, statement in template.statements()
         for action in as_list(statement["Action"])
         for resource in as_list(statement["Resource"])
@@ -91,7 +99,10 @@ def test_every_required_resource_is_granted(service: str, request: pytest.Fixtur
     granted: dict[tuple[str, str], list[str]] = {}
     for role, statement in template.statements():
         for action in as_list(statement["Action"]):
-            arns = [_known(template.text(each)) for each in as_list(statement["Resource"])]
+            arns = [
+                _resolve_target_group(template.text(each))
+                for each in as_list(statement["Resource"])
+            ]
             granted.setdefault((role, action), []).extend(arns)
     assert {
         found for (_, action), arns in granted.items() for found in lacking(action, arns)
@@ -99,7 +110,7 @@ def test_every_required_resource_is_granted(service: str, request: pytest.Fixtur
 
 
 def lacking(action: str, arns: list[str]) -> list[str]:
-    """What AWS requires for this action, and none of these ARNs is."""
+    """Return the resource types that the action requires and that none of the ARNs match."""
     if "*" in arns or not all(arn.startswith("arn:") for arn in arns):
         return []  # the others are references, whose type is checked where they are made
     service, _, name = action.partition(":")
@@ -114,7 +125,7 @@ def lacking(action: str, arns: list[str]) -> list[str]:
     ]
 
 
-def test_a_grant_that_nobody_can_use_is_found() -> None:
+def test_grant_check_detects_wrong_resource_types_wildcards_and_unknown_actions() -> None:
     group = "arn:aws:codedeploy:us-east-1:123456789012:deploymentgroup:a/g"
     assert wrong("codedeploy:GetDeployment", group) == ""
     assert "none of []" in wrong("codedeploy:StopDeployment", group)

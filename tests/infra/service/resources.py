@@ -1,4 +1,4 @@
-"""TODO"""
+"""Looks up the target groups and security group rules in a service's template."""
 
 from __future__ import annotations
 
@@ -6,14 +6,16 @@ from tests.infra.template import Template
 
 
 def groups(template: Template) -> dict[str, str]:
-    """Name → logical id."""
-    found = template.of("AWS::ElasticLoadBalancingV2::TargetGroup")
-    return {properties["Name"]: name for name, properties in found.items()}
+    """Map each target group's name to its logical ID."""
+    target_groups = template.of("AWS::ElasticLoadBalancingV2::TargetGroup")
+    return {properties["Name"]: name for name, properties in target_groups.items()}
 
 
 def admitted(template, group):
-    """Port → the ranges, and the names of the groups, that may connect to it."""
-    (name,) = (one for one in template.of("AWS::EC2::SecurityGroup") if group in one)
+    """Map each of a security group's open ports to the CIDR ranges and groups that may connect."""
+    (name,) = (
+        logical_id for logical_id in template.of("AWS::EC2::SecurityGroup") if group in logical_id
+    )
     rules = [
         *template.resources[name]["Properties"].get("SecurityGroupIngress", ()),
         *(
@@ -22,8 +24,8 @@ def admitted(template, group):
             if template.target(rule["GroupId"]) == name
         ),
     ]
-    found = {}
+    sources_by_port = {}
     for rule in rules:
         source = rule.get("CidrIp") or template.target(rule["SourceSecurityGroupId"])[6:-8]
-        found.setdefault(rule["FromPort"], set()).add(source)
-    return found
+        sources_by_port.setdefault(rule["FromPort"], set()).add(source)
+    return sources_by_port

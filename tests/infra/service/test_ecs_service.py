@@ -1,4 +1,12 @@
-"""Cluster, task definition and service: what keeps a swap from being undone by the template."""
+"""Tests the ECS cluster, task definition and service, and that the template can't undo a
+deployment.
+
+``template`` is the CloudFormation template for ``sample``, an etcd service that CodeDeploy deploys.
+``snaketron`` is the template for SnakeTron, the example of a production service. ``adopting`` is
+the template for ``examples/adopt``, which uses an existing network and load balancer. A template's
+``target`` method resolves a reference to a logical ID, and ``granted`` maps a role's allowed
+actions to their resources (see ``tests/infra/template.py``).
+"""
 
 from __future__ import annotations
 
@@ -17,7 +25,9 @@ def test_code_deploy_controls_the_service(template: Template) -> None:
     assert service["ServiceName"] == "sample"
 
 
-def test_the_capacity_provider_strategy_is_the_services_own(template: Template) -> None:
+def test_service_sets_a_capacity_provider_strategy_instead_of_a_launch_type(
+    template: Template,
+) -> None:
     service = template.one("AWS::ECS::Service")
     assert service["CapacityProviderStrategy"] == [{"CapacityProvider": "FARGATE", "Weight": 1}]
     assert "LaunchType" not in service
@@ -25,7 +35,7 @@ def test_the_capacity_provider_strategy_is_the_services_own(template: Template) 
     assert providers["CapacityProviders"] == ["FARGATE", "FARGATE_SPOT"]
 
 
-def test_the_service_ends_before_its_cluster_loses_the_capacity_providers(
+def test_service_is_deleted_before_the_clusters_capacity_providers(
     template: Template,
 ) -> None:
     """Otherwise AWS refuses to delete the stack: "The specified capacity provider is in use"."""
@@ -34,7 +44,9 @@ def test_the_service_ends_before_its_cluster_loses_the_capacity_providers(
     assert providers in template.resources[service]["DependsOn"]
 
 
-def test_the_voters_run_on_demand_and_the_rest_on_spot(adopting: Template) -> None:
+def test_on_demand_base_runs_three_tasks_on_fargate_and_the_rest_on_spot(
+    adopting: Template,
+) -> None:
     assert adopting.one("AWS::ECS::Service")["CapacityProviderStrategy"] == [
         {"CapacityProvider": "FARGATE", "Base": 3, "Weight": 0},
         {"CapacityProvider": "FARGATE_SPOT", "Weight": 100},
@@ -42,9 +54,10 @@ def test_the_voters_run_on_demand_and_the_rest_on_spot(adopting: Template) -> No
 
 
 @pytest.mark.parametrize("which", ["template", "snaketron", "adopting"])
-def test_what_happens_to_voters_is_never_left_to_a_default_of_aws(
+def test_zone_rebalancing_and_a_long_enough_stop_timeout_are_set_explicitly(
     which: str, request: pytest.FixtureRequest
 ) -> None:
+    """Both affect voters, so they mustn't depend on AWS's defaults."""
     template: Template = request.getfixturevalue(which)
     assert template.one("AWS::ECS::Service")["AvailabilityZoneRebalancing"] == "ENABLED"
     for container in template.one("AWS::ECS::TaskDefinition")["ContainerDefinitions"]:
@@ -66,7 +79,8 @@ def test_tasks_run_in_private_subnets_of_three_zones(template: Template) -> None
     assert len(zones) == 3
 
 
-def test_the_stack_record_names_the_revision_and_is_not_retained(template: Template) -> None:
+def test_stack_record_refers_to_the_stacks_revision_and_is_not_retained(template: Template) -> None:
+    """The stack record is an extra task definition whose Docker label holds that revision's ARN."""
     (definition,) = template.of("AWS::ECS::TaskDefinition")
     (record,) = (one for name, one in template.resources.items() if "StackRecord" in name)
     (container,) = record["Properties"]["ContainerDefinitions"]
@@ -75,7 +89,9 @@ def test_the_stack_record_names_the_revision_and_is_not_retained(template: Templ
     assert record.keys().isdisjoint({"DeletionPolicy", "UpdateReplacePolicy"})
 
 
-def test_the_container(template: Template) -> None:
+def test_task_definition_has_the_configured_size_image_ports_and_health_check(
+    template: Template,
+) -> None:
     definition = template.one("AWS::ECS::TaskDefinition")
     (container,) = definition["ContainerDefinitions"]
     assert (definition["Family"], definition["Cpu"], definition["Memory"]) == (
@@ -99,7 +115,7 @@ def test_the_container(template: Template) -> None:
 
 
 @pytest.mark.extended
-def test_the_shell_passes_a_health_check_s_query_on() -> None:
+def test_health_path_with_a_query_string_is_quoted_only_in_the_shell_command() -> None:
     template = Template(merged(synthesized(ETCD, SECURED)))
     (container,) = template.one("AWS::ECS::TaskDefinition")["ContainerDefinitions"]
     path = "/health?serializable=true&exclude=NOSPACE"
@@ -130,7 +146,7 @@ def test_secrets_come_from_secrets_manager_and_never_as_plain_variables(
 @pytest.mark.parametrize(
     "verb", ["BatchCheckLayerAvailability", "BatchGetImage", "GetDownloadUrlForLayer"]
 )
-def test_tasks_may_pull_from_each_repository_of_ecr_that_is_allowed(verb: str) -> None:
+def test_tasks_may_pull_from_their_own_and_every_allowed_ecr_repository(verb: str) -> None:
     template = Template(merged(synthesized(ETCD, OTHER_IMAGES)))
     role = template.target(template.one("AWS::ECS::TaskDefinition")["ExecutionRoleArn"])
     assert {

@@ -1,4 +1,11 @@
-"""Load balancer, target groups, alarms and CodeDeploy's group."""
+"""Tests the load balancer, target groups, alarms and CodeDeploy deployment group.
+
+``template`` is the CloudFormation template for ``sample``, an etcd service that CodeDeploy deploys.
+``snaketron`` is the template for SnakeTron, the example of a production service. Port 8080 is the
+production listener, and 9090 is the test listener. A template's ``target`` method resolves a
+reference to a logical ID, and ``granted`` maps a role's allowed actions to their resources (see
+``tests/infra/template.py``).
+"""
 
 from __future__ import annotations
 
@@ -13,17 +20,17 @@ from tests.synthesized import SNAKETRON
 
 
 def listeners(template: Template) -> dict[int, tuple[str, dict[str, Any]]]:
-    """Port → logical id, properties."""
-    found = template.of("AWS::ElasticLoadBalancingV2::Listener")
-    return {properties["Port"]: (name, properties) for name, properties in found.items()}
+    """Map each listener's port to its logical ID and properties."""
+    resources = template.of("AWS::ElasticLoadBalancingV2::Listener")
+    return {properties["Port"]: (name, properties) for name, properties in resources.items()}
 
 
 def alarms(template: Template) -> dict[str, dict[str, Any]]:
-    """Logical id → properties, of the alarms on target groups."""
-    found = template.of("AWS::CloudWatch::Alarm")
+    """Map the logical ID of each target group alarm to its properties."""
+    resources = template.of("AWS::CloudWatch::Alarm")
     return {
         name: properties
-        for name, properties in found.items()
+        for name, properties in resources.items()
         if metrics_of(properties)[0]["Namespace"] == "AWS/ApplicationELB"
     }
 
@@ -63,7 +70,8 @@ def test_both_target_groups_have_the_same_settings(template: Template) -> None:
     assert attributes["stickiness.lb_cookie.duration_seconds"] == "86400"
 
 
-def test_only_our_functions_reach_the_test_listener(template: Template) -> None:
+def test_test_listener_accepts_only_the_nat_gateways_address(template: Template) -> None:
+    """The Lambda functions reach the load balancer through the NAT gateway."""
     (balancer,) = template.of("AWS::ElasticLoadBalancingV2::LoadBalancer").values()
     (group,) = (template.target(each) for each in balancer["SecurityGroups"])
     rules = template.of("AWS::EC2::SecurityGroup")[group]["SecurityGroupIngress"]
@@ -118,7 +126,9 @@ def test_users_reach_the_redirect_but_not_the_test_listener(snaketron: Template)
     assert anybody == {80, 8080}
 
 
-def test_checks_use_https_with_the_host_name_of_the_users(snaketron: Template) -> None:
+def test_test_and_production_urls_use_https_and_checks_use_the_configured_host(
+    snaketron: Template,
+) -> None:
     function = next(iter(snaketron.of("AWS::Lambda::Function").values()))
     variables = function["Environment"]["Variables"]
     assert snaketron.text(variables["QUORUMSHIFT_TEST_URL"]).startswith("https://")
@@ -127,7 +137,8 @@ def test_checks_use_https_with_the_host_name_of_the_users(snaketron: Template) -
     assert url == "https://snaketron.example.com:8080"
 
 
-def test_plain_http_must_be_configured(template: Template) -> None:
+def test_both_listeners_use_http_when_plain_http_is_set(template: Template) -> None:
+    """The sample service sets ``load_balancer.plain_http``."""
     assert {port: each["Protocol"] for port, (_, each) in listeners(template).items()} == {
         8080: "HTTP",
         9090: "HTTP",
@@ -145,7 +156,7 @@ def test_raft_ports_are_closed_to_the_load_balancer(template: Template) -> None:
     assert ports == {8080}
 
 
-def test_each_colour_has_its_alarms_and_missing_data_raises_none(template: Template) -> None:
+def test_both_target_groups_have_alarms_that_ignore_missing_data(template: Template) -> None:
     seen = set()
     for alarm in alarms(template).values():
         assert alarm["TreatMissingData"] == "notBreaching"
@@ -171,7 +182,9 @@ def test_each_colour_has_its_alarms_and_missing_data_raises_none(template: Templ
     }
 
 
-def test_the_deployment_group_knows_both_listeners_and_both_groups(template: Template) -> None:
+def test_deployment_group_refers_to_both_listeners_and_both_target_groups(
+    template: Template,
+) -> None:
     group = template.one("AWS::CodeDeploy::DeploymentGroup")
     (pair,) = group["LoadBalancerInfo"]["TargetGroupPairInfoList"]
     found = listeners(template)
@@ -197,7 +210,7 @@ def test_the_deployment_group_rolls_back_and_watches_every_alarm(template: Templ
     assert watched == set(alarms(template))
 
 
-def test_the_deployment_group_waits_before_blue_ends(template: Template) -> None:
+def test_deployment_group_waits_five_minutes_before_terminating_blue(template: Template) -> None:
     group = template.one("AWS::CodeDeploy::DeploymentGroup")
     configuration = group["BlueGreenDeploymentConfiguration"]
     assert configuration["TerminateBlueInstancesOnDeploymentSuccess"] == {
@@ -211,7 +224,7 @@ def test_the_deployment_group_waits_before_blue_ends(template: Template) -> None
     }
 
 
-def test_no_rule_forwards_events_to_people(
+def test_eventbridge_rules_target_only_functions_and_cannot_publish_to_the_topic(
     template: Template,
 ) -> None:
     rules = template.of("AWS::Events::Rule").values()

@@ -1,4 +1,8 @@
-"""What the keys for a stock server put into the templates, with either engine."""
+"""Tests the settings for running an unmodified (*stock*) server, with both blue/green engines.
+
+They include Cloud Map, an internal load balancer, ARM64 and a KMS key. ``keys`` holds the settings
+(see ``tests/synthesized.py``), and ``stock`` is the resulting template.
+"""
 
 from __future__ import annotations
 
@@ -36,7 +40,7 @@ def test_the_tasks_register_in_cloud_map(stock, keys):
     assert stock.outputs["PeersName"]["Value"] == f"{keys['service.name']}.shop.internal"
 
 
-def test_the_task_definition(stock, keys):
+def test_task_definition_has_the_configured_disk_commands_and_launcher_variables(stock, keys):
     definition = stock.one("AWS::ECS::TaskDefinition")
     assert definition["EphemeralStorage"] == {"SizeInGiB": 50}
     assert definition["RuntimePlatform"]["CpuArchitecture"] == "ARM64"
@@ -91,11 +95,12 @@ def test_only_the_vpc_reaches_an_internal_load_balancer(stock, keys):
     }
 
 
-def test_the_rehearsals_command_reaches_no_template(stock):
+def test_rehearsal_command_does_not_appear_in_the_template(stock):
+    """``rehearsal.command`` is ``./only-rehearsed``."""
     assert "only-rehearsed" not in json.dumps(stock.resources)
 
 
-def test_grpc_target_groups_pass_any_status_and_the_hooks_can_call_them():
+def test_grpc_target_groups_accept_any_status_and_the_test_traffic_hook_uses_grpc():
     grpc = Template(merged(synthesized(SMALLEST, STOCK_BY_ECS)))
     groups = grpc.of("AWS::ElasticLoadBalancingV2::TargetGroup").values()
     assert [(one["ProtocolVersion"], one["HealthCheckPath"], one["Matcher"]) for one in groups] == [
