@@ -1,7 +1,7 @@
-"""A team's account with one service, as AWS's APIs describe it, and the ways in which it varies.
+"""A fake AWS account with one ECS service, and the variations (*traits*) that adoption must handle.
 
-A trait changes the account, and says what must follow: values that the draft has, words with which
-``init`` says what is in the way, and checks that ``doctor`` fails. Nothing else may be in the way.
+A trait modifies the account and states the expected results: values in the file that ``init``
+writes, text in its messages, and ``doctor`` checks that fail. No other problem may be reported.
 """
 # ruff: noqa: E501 # a trait is one line
 
@@ -36,7 +36,17 @@ def rule_arn(port: int, priority: int) -> str:
 
 
 class Account:
-    """The service ``main/ledger``: three etcd nodes, and nothing is in the way."""
+    """An account whose service, ``main/ledger``, runs three etcd nodes and can be adopted as it is.
+
+    The attributes are parts of AWS's responses, which tests edit in place:
+
+    ``app``: the main container's definition.
+    ``live``: the primary deployment or task set.
+    ``target``, ``targets``: the service's ``loadBalancers`` entry, and the list that holds it.
+    ``health``: the target groups' port and health check.
+    ``deploys``: the ECS ``deploymentConfiguration``.
+    ``group``, ``pair``: the CodeDeploy deployment group, and its target group pair.
+    """
 
     def __init__(self, controller: str) -> None:
         ports = [{"containerPort": port} for port in (8080, 2379, 2380)]
@@ -97,35 +107,43 @@ class Account:
             }
 
     def listen(self, port: int, group: str) -> None:
+        """Add or replace a listener whose default action forwards to a target group."""
         self.listeners[port] = {"ListenerArn": listener_arn(port), "Port": port, "Protocol": "HTTP"}
         self.listeners[port]["DefaultActions"] = forward(group)
 
     def rule(self, port: int, priority: int, group: str) -> None:
+        """Add a listener rule that forwards to a target group."""
         rule = {"RuleArn": rule_arn(port, priority), "Priority": str(priority)}
         self.rules[port].append({**rule, "Actions": forward(group)})
 
     def alarms(self, *names: str) -> None:
+        """Set the deployment alarms, for both ECS and CodeDeploy."""
         self.deploys["alarms"] = {"alarmNames": [*names], "enable": True, "rollback": True}
         alarms = [{"name": name} for name in names]
         self.group["alarmConfiguration"] = {"enabled": True, "alarms": alarms}
 
     def wait(self, minutes: int, action: str = "TERMINATE") -> None:
+        """Set ECS's bake time and CodeDeploy's termination wait."""
         self.deploys["bakeTimeInMinutes"] = minutes
         self.group["blueGreenDeploymentConfiguration"][
             "terminateBlueInstancesOnDeploymentSuccess"
         ] = {"action": action, "terminationWaitTimeInMinutes": minutes}
 
     def beside(self, name: str, image: str, *ports: int, **more: Any) -> None:
-        """Move these ports into a further container."""
-        moved = [one for one in self.app["portMappings"] if one.get("containerPort") in ports]
-        self.app["portMappings"] = [one for one in self.app["portMappings"] if one not in moved]
+        """Add a container, and move the main container's mappings for ``ports`` to it."""
+        moved = [
+            mapping for mapping in self.app["portMappings"] if mapping.get("containerPort") in ports
+        ]
+        self.app["portMappings"] = [
+            mapping for mapping in self.app["portMappings"] if mapping not in moved
+        ]
         container = {"name": name, "image": image, "portMappings": moved, **more}
         self.definition["containerDefinitions"].insert(0, container)
         if 8080 in ports:
             self.target["containerName"] = name
 
     def api(self, service: str) -> Api:
-        """Whatever is not answered here is denied."""
+        """Return a fake client that denies every operation missing from ``_answers``."""
         api = Api(service)
         api.answers = defaultdict(lambda: refusal("AccessDeniedException"), self._answers())
         return api
@@ -136,7 +154,7 @@ class Account:
         balancer = {"LoadBalancerArn": self.balancer, "Type": "application", "Scheme": "internal"}
         balancer |= {"State": {"Code": "active"}, "DNSName": "shop.example.com"}
         balancer |= {"VpcId": "vpc-" + "a" * 8, "SecurityGroups": ["sg-" + "b" * 8]}
-        well = [
+        healthy_targets = [
             {"Target": {"Id": f"10.0.0.{n}"}, "TargetHealth": {"State": "healthy"}} for n in "123"
         ]
         linear = {"timeBasedLinear": {"linearPercentage": 2, "linearInterval": 10}}
@@ -148,7 +166,7 @@ class Account:
             "describe_load_balancers": {"LoadBalancers": [balancer]},
             "describe_target_groups": self._target_groups,
             "describe_target_group_attributes": {"Attributes": []},
-            "describe_target_health": {"TargetHealthDescriptions": well},
+            "describe_target_health": {"TargetHealthDescriptions": healthy_targets},
             "describe_listeners": {"Listeners": [*self.listeners.values()]},
             "describe_rules": self._rules,
             "list_applications": {"applications": [self.group["applicationName"]]},
@@ -167,17 +185,21 @@ class Account:
         }
 
     def _target_groups(self, TargetGroupArns: Any = (BLUE, GREEN), **_: Any) -> Any:
-        same = {"TargetType": "ip", "VpcId": "vpc-" + "a" * 8, "LoadBalancerArns": [self.balancer]}
-        named = ({"TargetGroupArn": arn, "TargetGroupName": arn[-1]} for arn in TargetGroupArns)
-        return {"TargetGroups": [{**one, **same, **self.health} for one in named]}
+        shared_fields = {
+            "TargetType": "ip",
+            "VpcId": "vpc-" + "a" * 8,
+            "LoadBalancerArns": [self.balancer],
+        }
+        groups = ({"TargetGroupArn": arn, "TargetGroupName": arn[-1]} for arn in TargetGroupArns)
+        return {"TargetGroups": [{**group, **shared_fields, **self.health} for group in groups]}
 
     def _rules(self, ListenerArn: str) -> Any:
         port = int(ListenerArn[-16:])
-        usual = {"RuleArn": rule_arn(port, 0), "Priority": "default", "IsDefault": True}
+        default_rule = {"RuleArn": rule_arn(port, 0), "Priority": "default", "IsDefault": True}
         return {
             "Rules": [
                 *self.rules[port],
-                {**usual, "Actions": self.listeners[port]["DefaultActions"]},
+                {**default_rule, "Actions": self.listeners[port]["DefaultActions"]},
             ]
         }
 
@@ -192,9 +214,16 @@ class Account:
 
 @dataclass(frozen=True)
 class Trait:
-    """``keeps``: attribute of the configuration → its value. ``says``: in what ``init`` prints.
-    ``fails``: the name of the check that is FAIL. ``ends``: ``refused`` without a file, a second
-    service ``beside`` it, or a file that is ``incomplete``. ``only``: with this controller."""
+    """A variation of the account, and the expected results of adopting its service.
+
+    ``change``: modifies the account.
+    ``keeps``: attribute of the generated configuration → its value.
+    ``says``: text that ``init`` prints to stderr.
+    ``fails``: the ``doctor`` checks that fail, separated by ``|``.
+    ``ends``: set if ``init`` can't finish the adoption. It writes no file (``refused``), a file for
+    a second service (``beside``), or a file that the user must finish (``incomplete``).
+    ``only``: the deployment controller to which the trait applies, or empty for both.
+    """
 
     change: Callable[[Account], object]
     keeps: dict[str, Any] = field(default_factory=dict)
@@ -218,8 +247,8 @@ def schedule(account: Account, when: str, **limits: int) -> None:
     account.scheduled.append({**action, "ScalableTargetAction": limits})
 
 
-def variables(**given: str) -> Callable[[Account], object]:
-    return lambda a: a.app.update(environment=[{"name": k, "value": v} for k, v in given.items()])
+def variables(**values: str) -> Callable[[Account], object]:
+    return lambda a: a.app.update(environment=[{"name": k, "value": v} for k, v in values.items()])
 
 
 def canary(percent: float) -> Callable[[Account], object]:

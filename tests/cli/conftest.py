@@ -1,3 +1,3 @@
-"""Fixtures that these tests share with those of the handlers."""
+"""Provides the ``world`` fixture: a simulated service with three blue voters and no deployment."""
 
 from tests.tasks.conftest import world as world

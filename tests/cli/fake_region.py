@@ -1,4 +1,4 @@
-"""TODO"""
+"""A fake AWS region with many guards, for testing and timing ``quorumshift list``."""
 
 from __future__ import annotations
 
@@ -19,17 +19,20 @@ PAGE = 30
 
 
 def _paged(items, key, token):
-    def page(**asked):
-        start = int(asked.get(token, 0))
-        more = {token: str(start + PAGE)} if start + PAGE < len(items) else {}
-        return {key: items[start : start + PAGE], **more}
+    def page(**request):
+        start = int(request.get(token, 0))
+        next_token = {token: str(start + PAGE)} if start + PAGE < len(items) else {}
+        return {key: items[start : start + PAGE], **next_token}
 
     return page
 
 
 class Region:
-    """Guards that all see the same simulated cluster. Each call takes ``seconds``. The function of
-    a guard in ``mute`` fails."""
+    """A region with ``count`` guards that all observe the same simulated cluster.
+
+    Each API call takes ``seconds``. For the guards named in ``mute``, invoking the Observe function
+    is denied.
+    """
 
     region = "us-east-1"
 
@@ -66,18 +69,20 @@ class Region:
 
     def client(self, service, *_):
         def slow(name, answer):
-            def call(**asked):
+            def call(**request):
                 self.calls.append(name)
                 time.sleep(self._seconds)
-                return answer(**asked)
+                return answer(**request)
 
             return call
 
-        its = self.operations.get(service, {})
-        return SimpleNamespace(**{name: slow(name, one) for name, one in its.items()})
+        operations = self.operations.get(service, {})
+        return SimpleNamespace(
+            **{name: slow(name, operation) for name, operation in operations.items()}
+        )
 
     def listed(self):
-        """Returns the exit code and the JSON."""
+        """Run ``quorumshift list``, and return its exit code and parsed JSON output."""
         with (
             mock.patch("quorumshift.adapters.aws.account.Account", return_value=self),
             contextlib.redirect_stdout(io.StringIO()) as printed,

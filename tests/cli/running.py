@@ -1,4 +1,4 @@
-"""TODO"""
+"""Helpers for running the CLI in the test's own process."""
 
 from __future__ import annotations
 
@@ -15,6 +15,8 @@ from tests.cli.accounts import REGION, Account
 
 
 def run(account: Account, file: Path, *words: str) -> tuple[int, str, str]:
+    """Run a command against a fake account. Return the exit code, stdout, and stderr as one
+    line."""
     out, err = io.StringIO(), io.StringIO()
     with (
         pytest.MonkeyPatch.context() as patch,
@@ -29,9 +31,10 @@ def run(account: Account, file: Path, *words: str) -> tuple[int, str, str]:
     return code, out.getvalue(), " ".join(err.getvalue().split())
 
 
-def on_a_terminal(monkeypatch: pytest.MonkeyPatch, said: str) -> None:
+def on_a_terminal(monkeypatch: pytest.MonkeyPatch, user_input: str) -> None:
+    """Make stdin and stderr look like a terminal, on which the user types the given text."""
     monkeypatch.delenv("COLUMNS", raising=False)  # or the messages would be wrapped
-    terminal = io.StringIO(said)
+    terminal = io.StringIO(user_input)
     monkeypatch.setattr(terminal, "isatty", lambda: True, raising=False)
     monkeypatch.setattr("sys.stdin", terminal)
     monkeypatch.setattr(sys.stderr, "isatty", lambda: True, raising=False)

@@ -1,4 +1,8 @@
-"""A job doesn't silently deploy a commit whose safeguards the stacks lack."""
+"""Tests that the GitHub action compares a commit's quorumshift.toml with the deployed stacks.
+
+If the file has a safeguard (such as a pre-deploy step or an alarm) that the stacks lack, the job
+must fail or warn.
+"""
 
 import json
 import subprocess
@@ -51,9 +55,9 @@ def read_inputs(**inputs):
     return asked({"GITHUB_RUN_ID": "7", "QUORUMSHIFT_STATE_MACHINE": MACHINE, **variables})
 
 
-def run_job(service, expected_end, **given):
-    """Return the cause of the job's failure, or else its warning."""
-    inputs = read_inputs(**given)
+def run_job(service, expected_end, **action_inputs):
+    """Run the action's deployment. Return the cause of its failure, or else its warning."""
+    inputs = read_inputs(**action_inputs)
     file = read_safeguards(inputs)
     execution = service.start(**json.loads(file.add_to_request(inputs).input))
     service.expect_end(execution, expected_end)
@@ -128,7 +132,7 @@ def test_an_invalid_file_blocks_only_a_new_version_that_sets_config():
         assert "Cannot confirm" in read_safeguards(read_inputs(**given)).describe_difference({})
 
 
-def test_a_push_without_the_file_compares_nothing():
+def test_a_push_without_quorumshift_toml_compares_no_safeguards():
     Path(FILE).unlink()
     assert read_safeguards(read_inputs(**inputs_of_push("team/app", "v2", Path.cwd()))) is None
 
@@ -147,7 +151,9 @@ def test_malformed_safeguards_are_rejected(value):
 @pytest.mark.parametrize(
     ("edit", "is_missing"), [({"seconds": 60}, False), ({"command": ["/app", "up"]}, True)]
 )
-def test_a_step_with_another_command_is_missing_but_its_timeout_may_differ(edit, is_missing):
+def test_a_step_counts_as_missing_if_its_command_differs_but_not_if_its_timeout_does(
+    edit, is_missing
+):
     step = {"name": "migrate", "when": "pre-deploy", "command": ["/app"]}
     variables = Settings.unprovisioned(load(ETCD.configuration, {"checks": [step]})).environment()
     wanted = safeguards_of_configuration(load(ETCD.configuration, {"checks": [step | edit]}))

@@ -1,4 +1,4 @@
-"""How the GitHub action turns its inputs into a request."""
+"""Tests how the GitHub action turns its inputs into a deployment request."""
 
 from __future__ import annotations
 
@@ -23,14 +23,19 @@ def read(job="deploy", **inputs):
 
 
 def registered(folder, images, image):
-    containers = [{"name": f"c{number}", "image": one} for number, one in enumerate(images)]
+    """Write a task definition with ``images``, and return its images after the action has applied
+    its ``image`` input."""
+    containers = [
+        {"name": f"c{number}", "image": container_image}
+        for number, container_image in enumerate(images)
+    ]
     file = folder / "taskdef.json"
     file.write_text(json.dumps({"containerDefinitions": containers}))
     definition = read(task_definition=str(file), image=image).definition
-    return [one["image"] for one in definition["containerDefinitions"]]
+    return [container["image"] for container in definition["containerDefinitions"]]
 
 
-def test_the_placeholder_is_replaced_wherever_it_occurs(tmp_path):
+def test_the_image_placeholder_is_replaced_in_every_container(tmp_path):
     assert registered(tmp_path, [PLACEHOLDER, "envoy:1", PLACEHOLDER], URI) == [URI, "envoy:1", URI]
     assert registered(tmp_path, [PLACEHOLDER], "v2") == [PENDING_IMAGE]
 
@@ -57,6 +62,7 @@ def test_overrides_are_only_sent_when_they_are_set():
 
 
 def test_attempts_have_distinct_names_even_with_a_long_job_id():
+    """Step Functions limits an execution name to 80 characters."""
     names = {read("j" * 100).for_attempt(attempt).name for attempt in (1, 2, 3)}
     assert [len(name) for name in names] == [80] * 3
 

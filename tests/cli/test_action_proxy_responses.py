@@ -1,4 +1,7 @@
-"""The GitHub action, with the real AWS CLI, where a proxy answers for AWS."""
+"""Tests the GitHub action with the real AWS CLI, when a proxy responds instead of AWS.
+
+The proxy either returns an HTML page with a success status, or drops the response.
+"""
 
 from __future__ import annotations
 
@@ -45,6 +48,7 @@ AWS = {
 
 @pytest.fixture
 def runner(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Path:
+    """Set a GitHub runner's environment variables, and return the folder for the job's summary."""
     environment = {
         "PATH": f"{Path(sys.executable).parent}{os.pathsep}{os.environ['PATH']}",
         "AWS_ACCESS_KEY_ID": "testing",
@@ -65,7 +69,7 @@ def runner(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Path:
 
 
 @pytest.mark.parametrize("reply", [PAGE, DROPPED], ids=["html", "dropped"])
-def test_success_without_an_answer_is_a_failed_call(
+def test_an_html_or_dropped_response_is_a_transient_failure_without_an_error_code(
     runner: Path, monkeypatch: pytest.MonkeyPatch, reply: Reply
 ) -> None:
     with serving(lambda *_: reply) as url:
@@ -76,14 +80,14 @@ def test_success_without_an_answer_is_a_failed_call(
     assert not raised.value.code
 
 
-def test_a_page_in_between_is_waited_out(
+def test_the_action_retries_calls_that_get_an_html_page_and_still_deploys(
     runner: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    spoilt = {"StartExecution", "GetExecutionHistory"}
+    intercepted_once = {"StartExecution", "GetExecutionHistory"}
 
     def answer(operation: str, body: bytes) -> Reply:
-        if operation in spoilt:
-            spoilt.remove(operation)
+        if operation in intercepted_once:
+            intercepted_once.remove(operation)
             return PAGE
         return Reply(json.dumps(AWS[operation]).encode())
 
@@ -93,7 +97,7 @@ def test_a_page_in_between_is_waited_out(
     assert (runner / "summary").read_text().startswith("## ✅ Deployed")
 
 
-def test_where_nothing_else_comes_it_is_not_said_that_nothing_was_started(
+def test_the_summary_warns_that_the_execution_may_have_started_if_every_call_gets_html(
     runner: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setattr("quorumshift.cli.action.aws_cli.MAX_RETRIES", 1)

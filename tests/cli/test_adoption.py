@@ -1,5 +1,9 @@
-"""For any service, ``init --from-service`` writes a file that loads and that ``doctor`` accepts,
-with all of the team's safeguards, or one of the two says what is in the way."""
+"""Tests ``init --from-service`` and ``doctor`` on many kinds of existing blue/green services.
+
+Either ``init`` writes a valid file that keeps the service's safeguards and passes ``doctor``, or
+one of the two commands reports the obstacle. A *trait* is one variation of the service, such as a
+sidecar, with its expected results (see ``Trait`` in accounts.py).
+"""
 
 from __future__ import annotations
 
@@ -20,35 +24,36 @@ pytestmark = pytest.mark.extended
 
 
 def failed(account: Account, file: Path) -> dict[str, str]:
-    """Name of each check that is FAIL → its fix."""
+    """Run ``doctor``, and map each failed check's name to its fix."""
     groups = json.loads(run(account, file, "doctor", "--output", "json")[1])["groups"]
     checks = (check for group in groups for check in group["checks"])
     return {check["name"]: check["fix"] for check in checks if check["state"] == "ng"}
 
 
 def adopt(controller: str, traits: list[Trait], folder: Path) -> None:
+    """Apply the traits, run ``init`` and ``doctor``, and assert each trait's expected results."""
     account, file = Account(controller), folder / "quorumshift.toml"
     for trait in traits:
         trait.change(account)
-    code, _, said = run(account, file, "init", "--from-service", "main/ledger")
-    assert "hunter2" not in said + (file.read_text() if file.exists() else "")
+    code, _, stderr = run(account, file, "init", "--from-service", "main/ledger")
+    assert "hunter2" not in stderr + (file.read_text() if file.exists() else "")
     for end, expected in (("refused", (2, False)), ("beside", (0, True))):
         if fatal := [trait for trait in traits if trait.ends == end]:
-            assert (code, file.exists()) == expected, said
-            first = said.split("to do:")[code == 0]
-            assert "cannot be adopted" in first
-            assert fatal[0].says in first
+            assert (code, file.exists()) == expected, stderr
+            first_message = stderr.split("to do:")[code == 0]
+            assert "cannot be adopted" in first_message
+            assert fatal[0].says in first_message
             return
-    assert code == 0, said
-    assert [trait.says for trait in traits if trait.says not in said] == [], said
-    assert bool(said) == any(trait.says for trait in traits), said
+    assert code == 0, stderr
+    assert [trait.says for trait in traits if trait.says not in stderr] == [], stderr
+    assert bool(stderr) == any(trait.says for trait in traits), stderr
     if any(trait.ends for trait in traits):
         return
     drafted = load(file)
     for trait in traits:
         assert {key: operator.attrgetter(key)(drafted) for key in trait.keeps} == trait.keeps
-    wanted = {name for trait in traits if trait.fails for name in trait.fails.split("|")}
-    assert failed(account, file).keys() == wanted
+    expected_failures = {name for trait in traits if trait.fails for name in trait.fails.split("|")}
+    assert failed(account, file).keys() == expected_failures
 
 
 EACH = [
@@ -61,18 +66,23 @@ EACH = [
 
 
 @pytest.mark.parametrize(("controller", "trait"), EACH)
-def test_each_trait_is_kept_or_named(controller, trait, tmp_path):
+def test_adoption_preserves_each_service_trait_or_reports_it_as_an_obstacle(
+    controller, trait, tmp_path
+):
     adopt(controller, [trait], tmp_path)
 
 
 @st.composite
 def accounts(draw):
+    """Draw a deployment controller and at most one trait of each subject."""
     controller = draw(st.sampled_from((CODEDEPLOY, ECS)))
-    subjects = [one for one in TRAITS if one != "kind" or draw(st.integers(0, 5)) == 5]
+    subjects = [subject for subject in TRAITS if subject != "kind" or draw(st.integers(0, 5)) == 5]
     names = []
     for subject in subjects:
-        fitting = [name for name, one in TRAITS[subject].items() if one.only in ("", controller)]
-        if name := draw(st.none() | st.sampled_from(fitting)):
+        applicable = [
+            name for name, trait in TRAITS[subject].items() if trait.only in ("", controller)
+        ]
+        if name := draw(st.none() | st.sampled_from(applicable)):
             names.append((subject, name))
     return controller, names
 
@@ -80,20 +90,21 @@ def accounts(draw):
 @pytest.mark.slow
 @settings(max_examples=150, deadline=None)
 @given(accounts())
-def test_traits_are_kept_or_named_in_any_combination(account):
+def test_adoption_preserves_or_reports_service_traits_in_any_combination(account):
     controller, names = account
     with tempfile.TemporaryDirectory() as folder:
         adopt(controller, [TRAITS[subject][name] for subject, name in names], Path(folder))
 
 
-def test_a_service_can_be_named_by_its_arn(tmp_path):
+def test_init_from_service_accepts_a_service_arn(tmp_path):
     arn, file = f"arn:aws:ecs:{REGION}:{ACCOUNT}:service/main/ledger", tmp_path / "q.toml"
     assert run(Account(ECS), file, "init", "--from-service", arn)[0] == 0
     assert (load(file).names.cluster, load(file).names.service) == ("main", "ledger")
 
 
 @pytest.mark.parametrize("also", ["", 'application = "shop"'])
-def test_doctor_finds_the_group_that_a_file_would_create_again(also, tmp_path):
+def test_doctor_fails_if_the_file_does_not_adopt_the_existing_deployment_group(also, tmp_path):
+    """``also`` is a second line to delete from the generated file."""
     account, file = Account(CODEDEPLOY), tmp_path / "q.toml"
     run(account, file, "init", "--from-service", "main/ledger")
     file.write_text(file.read_text().replace("deployment_group = true", "").replace(also, ""))
@@ -102,7 +113,7 @@ def test_doctor_finds_the_group_that_a_file_would_create_again(also, tmp_path):
     assert 'adopt.deployment_group = true, names.application = "shop"' in fix
 
 
-def test_a_healthy_doctor_prints_one_entry_for_each_group_that_applies(tmp_path):
+def test_doctor_prints_one_entry_per_applicable_group_when_no_check_fails(tmp_path):
     account, file = Account(CODEDEPLOY), tmp_path / "q.toml"
     run(account, file, "init", "--from-service", "main/ledger")
     groups = json.loads(run(account, file, "doctor", "--output", "json")[1])["groups"]

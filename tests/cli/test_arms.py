@@ -1,4 +1,8 @@
-"""Both arms of ``rehearse --baseline`` in one answer; what an arm does is in test_baseline.py."""
+"""Tests how ``rehearse --baseline`` combines the results of its two runs (*arms*).
+
+The baseline run deploys without quorumshift, and the other run deploys with it.
+tests/rehearsal/test_baseline.py tests the runs themselves.
+"""
 
 from __future__ import annotations
 
@@ -16,28 +20,28 @@ pytestmark = pytest.mark.extended
 Arms = dict[str, tuple[int, Result | None]]
 
 
-def compared(monkeypatch: pytest.MonkeyPatch, told: Arms) -> int:
-    """The command's exit code, when its arms end so."""
+def compared(monkeypatch: pytest.MonkeyPatch, outcomes: Arms) -> int:
+    """Return the command's exit code, given each run's exit code and result."""
 
     def arm(way: Way, _options: object) -> tuple[int, Result | None]:
-        return told[way.name]
+        return outcomes[way.name]
 
     monkeypatch.setattr(arms, "_run", arm)
     return arms.compare(build_parser().parse_args(["rehearse", "--baseline", "--output", "json"]))
 
 
-def test_both_are_told_and_the_product_s_end_counts(
+def test_both_results_are_printed_and_the_quorumshift_run_decides_the_exit_code(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert compared(monkeypatch, {"baseline": (1, BAD), "quorumshift": (0, GOOD)}) == 0
-    said = capsys.readouterr()
-    told = fitting("rehearse", said.out)
-    assert list(told) == ["baseline", "quorumshift"]
-    assert told["baseline"]["quorum"]["lostAtEnd"]
-    assert [line[:10] for line in said.err.splitlines()] == ["run 1 of 2", "run 2 of 2"]
+    output = capsys.readouterr()
+    results = fitting("rehearse", output.out)
+    assert list(results) == ["baseline", "quorumshift"]
+    assert results["baseline"]["quorum"]["lostAtEnd"]
+    assert [line[:10] for line in output.err.splitlines()] == ["run 1 of 2", "run 2 of 2"]
 
 
-def test_an_arm_without_a_result_ends_it(
+def test_the_comparison_fails_without_output_if_the_baseline_run_has_no_result(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert compared(monkeypatch, {"baseline": (1, None)}) == 1

@@ -1,4 +1,4 @@
-"""``deploy`` and ``plan`` say what ECS's bake time risks."""
+"""Tests that ``plan`` and the ``deploy`` preview warn about the risk of ECS's bake time."""
 
 from __future__ import annotations
 
@@ -19,22 +19,23 @@ from tests.report.sample_results import PREVIEW
 RISK = "for 7 min after the handover"
 
 
-def described(folder: Path, more: str = "") -> str:
-    keys = f'[deployment]\nengine = "ecs"\nbake_minutes = 7\n{more}'
+def described(folder: Path, extra_keys: str = "") -> str:
+    """Write a configuration with a seven-minute bake, and return its path."""
+    keys = f'[deployment]\nengine = "ecs"\nbake_minutes = 7\n{extra_keys}'
     return str(quick(ETCD, folder, {"[deployment]\n": keys}))
 
 
 @pytest.mark.parametrize("more", ["", "irreversible = true\n"])
-def test_plan_says_it_unless_there_is_no_way_back(
+def test_plan_warns_about_the_bake_time_unless_deployments_are_irreversible(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], more: str
 ) -> None:
-    seen = tmp_path / "seen.json"
-    seen.write_text(json.dumps(to_json(fleet(3, 3))))
-    main(["plan", "--config", described(tmp_path, more), "--observation", str(seen)])
+    observation_file = tmp_path / "seen.json"
+    observation_file.write_text(json.dumps(to_json(fleet(3, 3))))
+    main(["plan", "--config", described(tmp_path, more), "--observation", str(observation_file)])
     assert (RISK in capsys.readouterr().out) is (not more)
 
 
-def test_deploy_says_it_and_counts_it_until_blue_ends() -> None:
+def test_the_preview_warns_of_the_bake_and_adds_it_to_blues_lifetime_unless_irreversible() -> None:
     baked = replace(PREVIEW, termination_minutes=5, bake_minutes=7)
     assert RISK in format_preview_page(baked)
     assert "stops 12 min after" in format_preview_page(baked)

@@ -1,4 +1,7 @@
-"""What each command says without a file, and before ``install``."""
+"""Tests each command's error message when quorumshift.toml is missing or no guard is installed.
+
+``account.draft(file)`` runs ``init`` to write the configuration of a guard called ``db``.
+"""
 
 from __future__ import annotations
 
@@ -39,24 +42,26 @@ def words_of(command):
 
 
 @pytest.mark.parametrize("command", [*BY_NAME, "install"])
-def test_without_a_file_it_names_the_ways_that_it_has(command, tmp_path, monkeypatch, capsys):
+def test_the_missing_file_error_suggests_init_and_the_guard_option_where_supported(
+    command, tmp_path, monkeypatch, capsys
+):
     monkeypatch.chdir(tmp_path)
     assert main([*words_of(command), "--region", "eu-west-1"]) == 2
-    said = capsys.readouterr().err
-    assert "quorumshift.toml: no such file. Run `quorumshift init` to create one" in said
-    by_name = "with `quorumshift list --region eu-west-1` and pass --guard NAME"
-    assert (by_name in said) is (command != "install")
+    stderr = capsys.readouterr().err
+    assert "quorumshift.toml: no such file. Run `quorumshift init` to create one" in stderr
+    guard_option_hint = "with `quorumshift list --region eu-west-1` and pass --guard NAME"
+    assert (guard_option_hint in stderr) is (command != "install")
 
 
 @pytest.mark.parametrize("command", OPERATING)
-def test_before_install_it_says_that_there_is_no_guard(command, tmp_path):
+def test_commands_report_a_missing_guard_and_suggest_the_install_command(command, tmp_path):
     account, file = Unguarded(), tmp_path / "my file.toml"
     account.draft(file)
-    code, _, said = run(account, file, *words_of(command))
-    assert code == CODES.get(command, 1), said
-    assert said.startswith(f"quorumshift {command}: guard db not found in {REGION}")
-    assert not re.search("is not deployed|unexpected error", said)
-    advised = shlex.split(re.findall("`(.*?)`", said)[0])
+    code, _, stderr = run(account, file, *words_of(command))
+    assert code == CODES.get(command, 1), stderr
+    assert stderr.startswith(f"quorumshift {command}: guard db not found in {REGION}")
+    assert not re.search("is not deployed|unexpected error", stderr)
+    advised = shlex.split(re.findall("`(.*?)`", stderr)[0])
     assert advised == ["quorumshift", "install", "--config", str(file), "--region", REGION]
 
 
@@ -65,14 +70,16 @@ def test_before_install_it_says_that_there_is_no_guard(command, tmp_path):
     [{"executions": []}, refusal("AccessDeniedException")],
     ids=["its stack has another name", "AWS does not say"],
 )
-def test_a_guard_that_may_exist_is_not_called_missing(executions, tmp_path):
+def test_a_guard_is_not_reported_missing_if_its_state_machine_exists_or_is_unreadable(
+    executions, tmp_path
+):
     account, file = Unguarded(), tmp_path / "quorumshift.toml"
     account.draft(file)
     account.executions = executions
     assert "guard db not found" not in run(account, file, "history")[2]
 
 
-def test_init_asks_for_the_tag_of_the_environment(tmp_path):
+def test_init_takes_the_environment_name_from_the_services_environment_tag(tmp_path):
     class Tagged(GuardedAccount):
         def _answers(self):
             answers = super()._answers()
@@ -88,7 +95,7 @@ def test_init_asks_for_the_tag_of_the_environment(tmp_path):
     assert load(file).environment.name == "staging"
 
 
-def test_a_command_that_may_not_read_the_stack_says_that_it_goes_by_the_file(tmp_path):
+def test_history_reports_a_missing_permission_to_read_the_stacks_template(tmp_path):
     class Denied(Unguarded):
         def _answers(self):
             return super()._answers() | {"get_template": refusal("AccessDenied")}

@@ -1,4 +1,4 @@
-"""A real bash completes commands, options and values."""
+"""Tests the script from ``quorumshift complete bash`` in a real bash."""
 
 from __future__ import annotations
 
@@ -37,9 +37,11 @@ def script(tmp_path_factory: pytest.TempPathFactory) -> Path:
         (["doctor", "--output", ""], {"text", "json"}),
     ],
 )
-def test_what_bash_completes(script: Path, typed: list[str], found: set[str]) -> None:
+def test_bash_completes_commands_options_and_option_values(
+    script: Path, typed: list[str], found: set[str]
+) -> None:
     command = ["bash", "-c", COMPLETES, "bash", str(script), "quorumshift", *typed]
-    ran = subprocess.run(command, capture_output=True, text=True, check=True)
-    told = set(ran.stdout.split())
-    assert found <= told
-    assert typed != [""] or told >= set(COMMANDS)
+    process = subprocess.run(command, capture_output=True, text=True, check=True)
+    completions = set(process.stdout.split())
+    assert found <= completions
+    assert typed != [""] or completions >= set(COMMANDS)

@@ -1,4 +1,4 @@
-"""The forms in which people keep a task definition."""
+"""Tests reading task definition files: plain JSON, AWS CLI output and ecspresso templates."""
 
 from __future__ import annotations
 
@@ -40,7 +40,9 @@ def read(folder, text, name="app.json", encoding="utf-8"):
     ],
 )
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-16"])
-def test_every_form_reads_as_the_clean_one(tmp_path, text, encoding):
+def test_every_supported_file_format_is_normalized_to_the_same_task_definition(
+    tmp_path, text, encoding
+):
     assert read(tmp_path, text, encoding=encoding) == CLEAN
 
 
@@ -56,12 +58,12 @@ def test_every_form_reads_as_the_clean_one(tmp_path, text, encoding):
         ("a.json", TEXT[:-1], "truncated"),
     ],
 )
-def test_what_cannot_be_read_names_its_cause(tmp_path, name, text, says):
+def test_an_unusable_task_definition_file_is_rejected_with_the_reason(tmp_path, name, text, says):
     with pytest.raises(BadFile, match=says):
         read(tmp_path, text, name)
 
 
-def test_a_revision_is_not_taken_for_a_file():
+def test_revision_names_are_distinguished_from_file_paths():
     revisions = ("current", "app:3", "arn:aws:ecs:r:1:task-definition/app:3")
     assert not any(map(is_file_path, revisions))
     assert all(map(is_file_path, ("app.json", "/tmp/rendered", "C:\\app")))

@@ -1,4 +1,7 @@
-"""``--allow-degraded`` in the preview, and where the option isn't supported."""
+"""Tests ``--allow-degraded`` in the deployment preview, and where the option isn't supported.
+
+The ``world`` fixture is a simulated service with three blue voters.
+"""
 
 from unittest.mock import Mock
 
@@ -15,6 +18,7 @@ from tests.engines.rolling.terminal import terminal
 
 
 def gather(**options):
+    """Preview a deployment of image v2, with these request options."""
     wired = wiring()
     shared = ("alarms", "definitions", "images", "deployments", "find_blue_alarms")
     shared += ("dialect", "policy", "routing_check")
@@ -28,13 +32,13 @@ def gather(**options):
     return preview.build_preview(service, Request("config", image="v2", **options))
 
 
-def test_the_preview_names_the_override_and_then_accepts_it(world):
+def test_with_a_voter_down_the_preview_suggests_and_accepts_allow_degraded(world):
     world.make_unresponsive(BLUE_2)
     assert "--allow-degraded" in gather().refusals[0]
     assert gather(allow_degraded=True).refusals == ()
 
 
-def test_the_preview_neither_accepts_nor_names_the_override_without_a_quorum(world):
+def test_without_a_quorum_the_preview_neither_accepts_nor_suggests_allow_degraded(world):
     world.make_unresponsive(BLUE_2, BLUE_3)
     shown = gather(allow_degraded=True)
     text = " ".join((*shown.refusals, *shown.notes))
@@ -43,13 +47,13 @@ def test_the_preview_neither_accepts_nor_names_the_override_without_a_quorum(wor
 
 
 @pytest.mark.parametrize(("group", "refused"), [("blue", False), ("green", True)])
-def test_the_preview_ignores_only_the_old_target_groups_alarm(world, group, refused):
+def test_allow_degraded_ignores_a_firing_alarm_only_on_the_blue_target_group(world, group, refused):
     world.aws.alarm_groups = {"hosts": group}
     world.aws.alarms.add("hosts")
     assert bool(gather(allow_degraded=True).refusals) is refused
 
 
-def test_older_stacks_must_be_upgraded_first():
+def test_allow_degraded_is_refused_if_the_stacks_are_too_old_to_support_it():
     service = Mock(release=StackRelease("0.6.0", tuple(set(KEYS) - {"allowDegraded"})))
     service.configuration.deployment = Deployment()
     _, refusal = preview.adapt_request_to_stacks(service, {"allowDegraded": True})
@@ -57,6 +61,6 @@ def test_older_stacks_must_be_upgraded_first():
 
 
 @pytest.mark.extended
-def test_the_cli_refuses_the_override_for_a_rolling_deployment(tmp_path):
-    with terminal("static", tmp_path) as at:
-        assert "only to blue/green" in at.run(2, "deploy --yes --allow-degraded")
+def test_the_cli_refuses_allow_degraded_for_a_rolling_deployment(tmp_path):
+    with terminal("static", tmp_path) as cli:
+        assert "only to blue/green" in cli.run(2, "deploy --yes --allow-degraded")

@@ -1,4 +1,7 @@
-"""A policy that was written for an earlier release lacks actions. The message names them."""
+"""Tests that access-denied errors include the missing IAM action.
+
+Users get these errors when their policy was written for an earlier release.
+"""
 
 from __future__ import annotations
 
@@ -28,15 +31,18 @@ class Body(io.BytesIO):
         ("ecs", "list_tasks", {}, "ada is not authorized to perform: iam:PassRole", "iam:PassRole"),
     ],
 )
-def test_a_denial_names_the_action(service, operation, given, said, action):
-    made = botocore.session.Session().create_client(
+def test_an_access_denied_error_includes_the_missing_iam_action(
+    service, operation, given, said, action
+):
+    """``given`` is the call's parameters, and ``said`` is AWS's error message."""
+    client = botocore.session.Session().create_client(
         service, "us-east-1", aws_access_key_id="a", aws_secret_access_key="b"
     )
     denial = "AccessDeniedException"
     body = Body(json.dumps({"__type": denial, "message": said}).encode())
     answer = AWSResponse("", 403, {"x-amzn-errortype": denial, "x-amzn-requestid": "1"}, body)
-    made.meta.events.register("before-send", lambda **_: answer)
+    client.meta.events.register("before-send", lambda **_: answer)
     wanted = f"your credentials lack the {action} permission.*docs/reference/permissions.md"
     with pytest.raises(ObservationFailed, match=wanted) as raised, readable_errors(Names("sample")):
-        getattr(Client(lambda: made), operation)(**given)
+        getattr(Client(lambda: client), operation)(**given)
     assert action in str(raised.value.__cause__)

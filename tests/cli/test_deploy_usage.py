@@ -1,4 +1,5 @@
-"""What ``deploy`` and ``rollback`` refuse before anybody is asked, and the names they make."""
+"""Tests argument validation in ``deploy`` and ``rollback``, and generated names and
+descriptions."""
 
 from __future__ import annotations
 
@@ -12,14 +13,16 @@ from quorumshift.domain.request.request import to_description
 
 
 def run(capsys: pytest.CaptureFixture[str], *arguments: str) -> tuple[int, str]:
+    """Run the CLI, assert that it prints only one line to stderr, and return the exit code and that
+    line."""
     try:
         code = main(arguments)
     except SystemExit as exit:
         code = int(str(exit.code))
-    spoken = capsys.readouterr()
-    assert spoken.out == ""
-    assert len(spoken.err.splitlines()) == 1
-    return code, spoken.err
+    output = capsys.readouterr()
+    assert output.out == ""
+    assert len(output.err.splitlines()) == 1
+    return code, output.err
 
 
 @pytest.mark.parametrize(
@@ -69,11 +72,11 @@ def test_a_bad_request_gets_one_line_and_exit_code_2(
     ("message", "line"),
     [("\nFix\tit\r\n\r\nWhy.", "Fix it"), ("x" * 300, "x" * 199 + "…"), ("", "")],
 )
-def test_a_commit_message_becomes_one_line(message, line):
+def test_a_commit_message_becomes_a_one_line_description_of_at_most_200_characters(message, line):
     assert to_description(message) == line
 
 
-def test_a_name_is_made_from_time_and_initiator() -> None:
+def test_the_execution_name_is_built_from_the_time_and_the_initiator() -> None:
     at = datetime(2026, 11, 23, 6, 50, tzinfo=UTC)
     assert build_execution_name(at, "ada@host.example") == "20261123T065000Z-ada-host-example"
     assert build_execution_name(at, "") == "20261123T065000Z"

@@ -1,4 +1,5 @@
-"""The preview and ``doctor`` follow the deployed stacks, not the local file."""
+"""Tests how the preview and ``doctor`` report drift between quorumshift.toml and the deployed
+stacks."""
 
 from dataclasses import replace
 from types import SimpleNamespace
@@ -34,6 +35,12 @@ SAFEGUARDS = {
 }
 NEW_VERSION = Preview("app:1", None, None, None, "config", (), 0, "")
 SOURCES = ("template", "old template", "old policy")
+"""Where the CLI finds the deployed settings.
+
+``template``: in the stack template's metadata.
+``old template``: in the Observe function's variables, in a template without that metadata.
+``old policy``: by calling the Observe function, because the user can't read the template.
+"""
 
 
 def configured(overrides):
@@ -41,6 +48,8 @@ def configured(overrides):
 
 
 def service_with(written, deployed, source):
+    """Mock a service whose local file has the ``written`` configuration, and whose stacks have the
+    ``deployed`` one."""
     bucket = "bucket" if deployed.raft.snapshot_days else ""
     variables = replace(Settings.unprovisioned(deployed), snapshots=bucket).environment()
     function = {
@@ -52,7 +61,7 @@ def service_with(written, deployed, source):
         resources["Evidence"] = {"Metadata": {BLUE_GREEN_CONFIG_KEY: as_stored(deployed)}}
     service = Mock(configuration=written, names=written.names, options=Mock(config="my.toml"))
     service.alarms.describe.return_value = [
-        SimpleNamespace(name=one) for one in deployed.alarms.own
+        SimpleNamespace(name=name) for name in deployed.alarms.own
     ]
     get_template = service.client().get_template
     get_template.return_value = {"TemplateBody": {"Resources": resources}}
@@ -146,7 +155,11 @@ def test_doctor_compares_the_file_with_the_stacks(edit, state):
         pytest.param("app:3", {"image": "v3"}, False, id="after a release"),
     ],
 )
-def test_only_a_second_rollback_warns_that_it_restores_a_version(monkeypatch, live, asked, warns):
+def test_a_rollback_warns_only_if_it_would_undo_the_previous_rollback(
+    monkeypatch, live, asked, warns
+):
+    """The last execution, with the request ``asked``, went from app:2 to ``live``. The new rollback
+    returns to app:2. ``asServed`` marks a request as a rollback."""
     past = {"revision": {"from": "app:2", "to": live}, "request": asked}
     monkeypatch.setattr(preview, "_read_recent_executions", lambda _: [past])
     request, choice = Request("config", as_served=True), RevisionChoice(live, "app:2", "v2")

@@ -1,4 +1,4 @@
-"""``quorumshift doctor`` where nobody can be asked."""
+"""Tests ``quorumshift doctor`` without access to an AWS account. In its JSON, ``ng`` means FAIL."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from quorumshift.cli.main import main
 
 @pytest.fixture(autouse=True)
 def nobody(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A machine that knows no account."""
+    """Remove every source of AWS credentials."""
     for name in ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_PROFILE", "AWS_ENDPOINT_URL"):
         monkeypatch.delenv(name, raising=False)
     for name in ("AWS_CONFIG_FILE", "AWS_SHARED_CREDENTIALS_FILE"):
@@ -28,7 +28,7 @@ def nobody(monkeypatch: pytest.MonkeyPatch) -> None:
         ([], "--region"),
     ],
 )
-def test_who_knows_no_account_is_told_how_to_get_one(
+def test_without_credentials_or_a_region_the_identity_check_fails_and_the_rest_skip(
     arguments: list[str],
     says: str,
     monkeypatch: pytest.MonkeyPatch,
@@ -38,19 +38,19 @@ def test_who_knows_no_account_is_told_how_to_get_one(
         monkeypatch.delenv(name, raising=False)
     assert main(["doctor", "--output", "json", *arguments]) == 4
     _, account, *rest = json.loads(capsys.readouterr().out)["groups"]
-    (who,) = account["checks"]
-    assert who["state"] == "ng"
-    assert says in who["seen"]
-    assert "--profile" in who["fix"]
+    (identity_check,) = account["checks"]
+    assert identity_check["state"] == "ng"
+    assert says in identity_check["seen"]
+    assert "--profile" in identity_check["fix"]
     assert {group["state"] for group in rest} == {"skip"}
 
 
-def test_a_configuration_that_cannot_be_used_is_bad_usage(
+def test_an_invalid_configuration_exits_with_2_and_reports_the_line(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     broken = tmp_path / "quorumshift.toml"
     broken.write_text('[service]\nname = "app"\nport = 70000\n')
     assert main(["doctor", "--config", str(broken)]) == 2
-    spoken = capsys.readouterr()
-    assert spoken.out == ""
-    assert f"{broken}:3" in spoken.err
+    output = capsys.readouterr()
+    assert output.out == ""
+    assert f"{broken}:3" in output.err

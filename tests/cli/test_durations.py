@@ -1,4 +1,4 @@
-"""Every option that takes a duration reads it as people type it."""
+"""Tests parsing of the command-line options that take a duration."""
 
 import pytest
 
@@ -12,6 +12,7 @@ OPTIONS = {
     **{f"{verb} --timeout": "timeout" for verb in ("watch", "deploy", "rollback", "resume")},
     "raft check 127.0.0.1 --patience": "patience",
 }
+"""Command line that ends in a duration option → the attribute that receives the seconds."""
 
 
 def read(text, option="unlock --for"):
@@ -20,7 +21,7 @@ def read(text, option="unlock --for"):
 
 
 @pytest.mark.parametrize("option", OPTIONS)
-def test_a_number_after_hours_counts_minutes(option):
+def test_a_bare_number_after_hours_means_minutes_in_every_duration_option(option):
     assert read("1h30", option) == 5400
 
 
@@ -35,14 +36,14 @@ def test_a_number_after_hours_counts_minutes(option):
         ("1d12", 129600),
     ],
 )
-def test_a_duration_is_read(text, seconds):
+def test_common_duration_formats_are_parsed_to_seconds(text, seconds):
     assert read(text) == seconds
 
 
 @pytest.mark.parametrize(
     "text", ["", "0", "-5m", "1:30", "1,5h", "1 30", "30m1h", "1h1h", "5s3", "500ms", "1month", "h"]
 )
-def test_an_unclear_duration_is_refused(text, capsys):
+def test_an_invalid_or_ambiguous_duration_is_rejected(text, capsys):
     with pytest.raises(SystemExit, match="2"):
         read(text)
     assert (
@@ -51,7 +52,7 @@ def test_an_unclear_duration_is_refused(text, capsys):
     )
 
 
-def test_patience_is_any_number_from_zero():
+def test_the_patience_option_accepts_zero_and_fractions_but_not_nan_or_negatives():
     option = "raft check 127.0.0.1 --patience"
     assert [read(text, option) for text in ("0", "0.5")] == [0, 0.5]
     for text in ("nan", "-1"):

@@ -1,4 +1,4 @@
-"""What nobody thought of: one line and exit code 1, or the traceback that was asked for."""
+"""Tests how the CLI reports unexpected errors, and that it prints only results to stdout."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ def fail(_: object) -> NoReturn:
 @pytest.mark.parametrize(
     ("verb", "module", "act"), [("plan", plan, "_print_plan"), ("rehearse", rehearse, "_run_one")]
 )
-def test_an_error_nobody_thought_of_is_one_line_unless_debugged(
+def test_an_unexpected_error_prints_one_line_and_is_raised_only_with_debug(
     verb: str,
     module: object,
     act: str,
@@ -30,11 +30,11 @@ def test_an_error_nobody_thought_of_is_one_line_unless_debugged(
 ) -> None:
     monkeypatch.setattr(module, act, fail)
     assert main([verb]) == 1
-    said = (
+    expected = (
         f"quorumshift {verb}: unexpected error: RuntimeError: the roof fell in; "
         "rerun with --debug for a traceback\n"
     )
-    assert capsys.readouterr().err == said
+    assert capsys.readouterr().err == expected
     with pytest.raises(RuntimeError):
         main([verb, "--debug"])
 
@@ -51,11 +51,11 @@ MAY_PRINT = {
     # A child, whose standard output its parent reads.
     "packages/rehearsal/quorumshift_rehearsal/command/arms.py:_run_here",
 }
-"""What writes results."""
+"""The only functions that may print to stdout. Both write a command's result."""
 
 
-def printing(source: str, where: str) -> Iterator[str]:
-    """The functions in a module that print without saying where to."""
+def printing(source: str, path: str) -> Iterator[str]:
+    """Yield ``path:name`` for each function that calls ``print`` without ``file=``."""
     for function in ast.walk(ast.parse(source)):
         if isinstance(function, (ast.FunctionDef, ast.AsyncFunctionDef)):
             for node in ast.walk(function):
@@ -64,11 +64,11 @@ def printing(source: str, where: str) -> Iterator[str]:
                     and getattr(node.func, "id", "") == "print"
                     and not any(keyword.arg == "file" for keyword in node.keywords)
                 ):
-                    yield f"{where}:{function.name}"
+                    yield f"{path}:{function.name}"
 
 
-def test_nothing_but_results_is_printed_by_the_command_line() -> None:
-    """A script that captures standard output gets no log line with it."""
+def test_only_the_functions_that_write_results_print_to_stdout() -> None:
+    """A script that captures stdout must not receive log lines."""
     found = {
         name
         for part in COMMAND_LINE

@@ -1,4 +1,4 @@
-"""``--help`` answers at once, whatever a command needs to do its work, and fits 80 columns."""
+"""Tests ``--help`` (its imports, content and width) and the CLI's argument parsing."""
 
 from __future__ import annotations
 
@@ -13,10 +13,10 @@ from quorumshift.domain.deployment.strategy import parse_strategy
 pytestmark = pytest.mark.extended
 
 WITHOUT_A_RESULT = {"init", "synth", "package", "complete", "schema", "manual", "policy"}
-"""They write files or a script, so they have no form of the result."""
+"""These commands write files or a script, so they have no ``--output`` format."""
 SLOW = ("boto3", "botocore", "rich", "quorumshift.config.raft", "quorumshift_rehearsal")
 SLOW_FOR_THE_LIST = (*SLOW, "dataclasses", "importlib.metadata", "quorumshift.cli.commands")
-"""Half of what the list of commands took was these three."""
+"""Importing these three extra modules would double the time that ``quorumshift --help`` takes."""
 
 
 @pytest.mark.slow
@@ -24,7 +24,7 @@ SLOW_FOR_THE_LIST = (*SLOW, "dataclasses", "importlib.metadata", "quorumshift.cl
     ("arguments", "slow"),
     [((), SLOW_FOR_THE_LIST), *(((command,), SLOW) for command in COMMANDS if command != REHEARSE)],
 )
-def test_nothing_slow_is_imported_for_it(arguments: tuple[str, ...], slow: tuple[str, ...]) -> None:
+def test_help_imports_no_slow_modules(arguments: tuple[str, ...], slow: tuple[str, ...]) -> None:
     code = (
         # From Python 3.14 on, argparse itself imports dataclasses.
         "import argparse, sys\nargparse.ArgumentParser().format_help()\ntheirs = {*sys.modules}\n"
@@ -38,7 +38,7 @@ def test_nothing_slow_is_imported_for_it(arguments: tuple[str, ...], slow: tuple
 
 
 @pytest.mark.parametrize("command", COMMANDS)
-def test_every_command_tells_its_options_and_exit_codes(
+def test_each_commands_help_fits_80_columns_and_lists_exit_codes_and_output_formats(
     command: str, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("COLUMNS", "80")
@@ -85,7 +85,7 @@ def test_the_list_of_commands_fits_80_columns(monkeypatch: pytest.MonkeyPatch) -
         ),
     ],
 )
-def test_a_mistyped_word_is_answered_with_the_nearest_one(
+def test_an_unknown_command_or_option_gets_a_one_line_error_with_a_hint(
     arguments: str, says: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert main(arguments.split()) == 2
@@ -103,13 +103,13 @@ def test_a_deployment_id_may_begin_with_a_hyphen(words, start):
     assert (options.deployment, options.region) == (which, "eu-west-1")
 
 
-def test_the_version_is_told(capsys: pytest.CaptureFixture[str]) -> None:
+def test_the_version_option_prints_the_version(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["--version"]) == 0
     assert capsys.readouterr().out.startswith("quorumshift 0.")
 
 
 @pytest.mark.parametrize("name", ["blue-green", "linear", "canary"])
-def test_a_rehearsal_takes_a_strategy_without_its_numbers(name: str) -> None:
+def test_rehearse_accepts_a_strategy_name_without_a_percentage_or_interval(name: str) -> None:
     options = build_parser().parse_args(["rehearse", "--engine", "ecs", "--strategy", name])
     assert parse_strategy(options.strategy).kind == name.upper().replace("-", "_")
 
@@ -125,6 +125,6 @@ def test_a_rehearsal_takes_a_strategy_without_its_numbers(name: str) -> None:
         ("watch --wait-until allowtraffic", "wait_until", "AllowTraffic"),
     ],
 )
-def test_a_fixed_word_is_taken_in_any_case(line, option, value):
+def test_option_choices_are_case_insensitive(line, option, value):
     words = line.split()
     assert getattr(build_parser(words[0]).parse_args(words), option) == value

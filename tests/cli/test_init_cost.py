@@ -13,6 +13,9 @@ from quorumshift.config import load
 
 @pytest.fixture
 def init(tmp_path, capsys):
+    """Return a function that runs ``init`` with extra options and returns its output as one
+    line."""
+
     def run(options):
         file = str(tmp_path / "quorumshift.toml")
         assert main(["init", "--name", "orders", "--config", file, *options.split()]) == 0
@@ -25,7 +28,9 @@ def init(tmp_path, capsys):
     ("options", "production", "staging"),
     [("--server etcd", 250, 180), ("--server etcd --engine rolling", 220, 140), ("", 180, 110)],
 )
-def test_the_estimate_follows_the_configuration(init, options, production, staging):
+def test_the_monthly_cost_estimate_depends_on_the_server_engine_and_environment(
+    init, options, production, staging
+):
     printed = init(options)
     assert f"about ${production} a month" in printed
     assert f'${staging} if environment.name is "staging"' in printed
@@ -33,6 +38,8 @@ def test_the_estimate_follows_the_configuration(init, options, production, stagi
 
 @pytest.mark.parametrize("server", sorted({*starter.list_servers()} - {*presets.list_names()}))
 def test_each_starter_uses_the_resources_that_the_estimate_prices(init, server, tmp_path):
+    """A starter is the project that ``init --server`` writes. The estimate assumes on-demand
+    Fargate and no adopted resources."""
     assert "Estimated cost" in init(f"--server {server}")
     configuration = load(tmp_path / "quorumshift.toml")
     assert configuration.service.capacity_providers == {"FARGATE": 1}
@@ -40,6 +47,8 @@ def test_each_starter_uses_the_resources_that_the_estimate_prices(init, server, 
 
 
 def test_a_guard_for_a_running_cluster_gets_no_estimate(init):
+    """RabbitMQ is a preset, so its configuration guards an existing cluster instead of creating
+    one."""
     assert "$" not in init("--server rabbitmq")
 
 

@@ -1,4 +1,5 @@
-"""What an upgrade of quorumshift alone leaves behind."""
+"""Tests how ``rehearse`` treats companion packages left behind when only quorumshift is
+upgraded."""
 
 from __future__ import annotations
 
@@ -11,6 +12,8 @@ from quorumshift.domain.releases import VERSION
 
 @pytest.fixture
 def install(tmp_path, monkeypatch):
+    """Return a function that makes a package appear to be installed at a given version."""
+
     def first_on_the_path(name, version):
         folder = tmp_path / f"{name.replace('-', '_')}-{version}.dist-info"
         folder.mkdir()
@@ -21,7 +24,9 @@ def install(tmp_path, monkeypatch):
 
 
 @pytest.mark.parametrize("name", ["quorumshift-rehearsal", "awsstage"])
-def test_a_wheel_of_another_release_is_named_and_not_run(install, name, capsys):
+def test_rehearse_refuses_a_package_from_another_release_and_suggests_uninstalling(
+    install, name, capsys
+):
     install(name, "0.1.0")
     assert main(["rehearse", "--nodes", "2"]) == 2
     said = " ".join(capsys.readouterr().err.split())
@@ -29,6 +34,6 @@ def test_a_wheel_of_another_release_is_named_and_not_run(install, name, capsys):
     assert "pip uninstall quorumshift-rehearsal awsstage" in said
 
 
-def test_a_wheel_of_this_release_may_stay(install):
+def test_a_package_from_the_same_release_does_not_block_rehearsals(install):
     install("awsstage", VERSION)
     assert why_no_rehearsals() == ""

@@ -1,4 +1,4 @@
-"""An interrupt ends the command with 130 and one line, whatever it is just importing."""
+"""Tests signals that arrive while the CLI is still importing its modules."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ import pytest
 
 pytestmark = pytest.mark.slow
 
-_STRUCK = """
+_SIGNAL_ON_IMPORT_SCRIPT = """
 import os, signal, sys
 signal.signal({number}, signal.SIG_DFL)  # whoever runs the tests may ignore it
 from quorumshift.cli import entry
@@ -36,10 +36,11 @@ sys.exit(entry.main())
         ("quorumshift.adapters.aws.account", ("doctor",)),
     ],
 )
-def test_an_interrupt_during_an_import(
+def test_a_signal_during_an_import_prints_one_line_and_exits_with_130(
     number: int, module: str, arguments: tuple[str, ...]
 ) -> None:
-    code = _STRUCK.format(module=module, number=number, arguments=arguments)
+    """The signals are SIGINT (2), SIGTERM (15) and SIGHUP (1)."""
+    code = _SIGNAL_ON_IMPORT_SCRIPT.format(module=module, number=number, arguments=arguments)
     run = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=False)
     assert run.returncode == 130, run.stderr
     assert run.stderr == "quorumshift: interrupted before the command started\n"

@@ -1,4 +1,9 @@
-"""``quorumshift list`` in a region with many guards. ``benchmarks/listing.py`` times the same."""
+"""Tests ``quorumshift list``, which prints a region's guards and searches for unguarded clusters.
+
+``Region(n)`` is a fake region with n guards. Its ``listed()`` runs the command, and returns the
+exit code and the JSON, in which ``trouble`` is an error message. ``benchmarks/listing.py`` times
+the command in the same region.
+"""
 
 from __future__ import annotations
 
@@ -15,20 +20,23 @@ from tests.cli.fake_region import PAGE, Region, _paged
 pytestmark = pytest.mark.extended
 
 
-def test_it_reads_every_page_and_one_mute_guard_hides_no_other():
+def test_list_reads_every_page_and_shows_all_guards_even_if_one_cannot_be_invoked():
     region = Region(PAGE + 5, mute={"guard-007"})
-    code, found = region.listed()
-    assert [one["guard"] for one in found["guards"]] == region.names
-    assert [one["guard"] for one in found["guards"] if not one["quorum"]] == ["guard-007"]
-    assert "AccessDenied" in found["guards"][7]["trouble"]
-    assert ({one["phase"] for one in found["guards"]}, found["unguarded"]) == ({"idle"}, [])
+    code, listing = region.listed()
+    assert [row["guard"] for row in listing["guards"]] == region.names
+    assert [row["guard"] for row in listing["guards"] if not row["quorum"]] == ["guard-007"]
+    assert "AccessDenied" in listing["guards"][7]["trouble"]
+    assert ({row["phase"] for row in listing["guards"]}, listing["unguarded"]) == ({"idle"}, [])
     assert (code, region.calls.count("list_services")) == (1, PAGE + 5)
     assert {name.split("_")[0] for name in region.calls} == {"describe", "get", "invoke", "list"}
 
 
 class BusyEcs:
-    """So many services, of which one is an etcd, under ECS's quota for task definitions. It is
-    also the clock. ``others``: the calls a second that the rest of the account makes."""
+    """A fake ECS API with ``count`` web services and one etcd service. It doubles as the clock.
+
+    It enforces ECS's rate limit on DescribeTaskDefinition: a burst of 50 calls, then 20 a second.
+    The rest of the account uses ``others`` of those 20.
+    """
 
     def __init__(self, count, others):
         self.names = [*(f"web-{number}" for number in range(count)), "zz-etcd"]
@@ -43,8 +51,10 @@ class BusyEcs:
 
     def operations(self):
         def described(services, **_):
-            each = ({"serviceName": n, "taskDefinition": n, "desiredCount": 3} for n in services)
-            return {"services": list(each)}
+            descriptions = (
+                {"serviceName": n, "taskDefinition": n, "desiredCount": 3} for n in services
+            )
+            return {"services": list(descriptions)}
 
         return {
             "list_clusters": _paged(["main"], "clusterArns", "nextToken"),
@@ -63,7 +73,7 @@ class BusyEcs:
 
 
 def search(ecs):
-    """One call after the other, so that they can share the clock."""
+    """Run ``list`` with a single worker, so that all calls can share the fake clock."""
     region = Region(0)
     region.operations["ecs"] = ecs.operations()
     with (
@@ -74,20 +84,22 @@ def search(ecs):
 
 
 @pytest.mark.parametrize(("others", "is_throttled"), [(4, False), (18, True)])
-def test_a_thousand_services_are_searched_within_the_quota(others, is_throttled):
+def test_list_finds_etcd_among_1000_services_and_is_throttled_only_in_a_busy_account(
+    others, is_throttled
+):
     ecs = BusyEcs(1000, others)
     code, found = search(ecs)
     assert (code, [one["services"] for one in found["unguarded"]]) == (0, [["zz-etcd"]])
     assert bool(ecs.throttled) is is_throttled
 
 
-def test_a_search_that_stays_throttled_ends_and_says_so():
+def test_list_fails_with_the_throttling_error_if_ecs_stays_throttled():
     code, found = search(BusyEcs(60, others=20))
     assert code == 1
     assert "Rate exceeded" in found["trouble"]
 
 
-def test_the_guards_are_printed_before_a_search_that_fails(capsys):
+def test_guards_are_printed_even_if_the_search_for_unguarded_clusters_then_fails(capsys):
     region, before = Region(1), []
 
     def refuse():
@@ -102,7 +114,7 @@ def test_the_guards_are_printed_before_a_search_that_fails(capsys):
     assert [one["guard"] for one in region.listed()[1]["guards"]] == ["guard-000"]
 
 
-def test_long_names_fit_a_terminal(capsys, monkeypatch):
+def test_long_guard_and_cluster_names_are_printed_in_full_within_80_columns(capsys, monkeypatch):
     row = GuardRow("g" * 25, "c" * 60, (), "0.10.0", None, 29, 30, "rolling back", "it is so " * 20)
     monkeypatch.setattr("quorumshift.cli.listing.read_guard_rows", lambda *_: (row,))
     monkeypatch.setattr("sys.stdout.isatty", lambda: True)

@@ -1,4 +1,8 @@
-"""The page of a deployment that runs, over real HTTP."""
+"""Tests the local web page that shows a running deployment, over real HTTP.
+
+``LivePage.tell`` publishes an update, and ``hear(n, write)`` streams the updates after the nth as
+server-sent events. The page's buttons post to ``/act``.
+"""
 
 from __future__ import annotations
 
@@ -27,6 +31,7 @@ def act(action: str) -> str:
 
 @pytest.fixture
 def live() -> Iterator[LivePage]:
+    """Yield a running page that has published one update."""
     with contextlib.closing(LivePage(act)) as page:
         page.tell({"title": "In progress", "news": [{"text": "one"}]})
         yield page
@@ -38,11 +43,11 @@ def ask(
     connection = http.client.HTTPConnection(live.hosts[0], timeout=10)
     with contextlib.closing(connection):
         connection.request(method, live.path + path, body or None, headers)
-        answer = connection.getresponse()
-        return answer.status, answer.read().decode(), answer.headers
+        response = connection.getresponse()
+        return response.status, response.read().decode(), response.headers
 
 
-def test_the_page_has_what_was_told(live: LivePage) -> None:
+def test_the_page_embeds_the_published_state_and_is_not_cached(live: LivePage) -> None:
     status, page, headers = ask(live)
     assert (status, headers["Cache-Control"]) == (200, "no-store")
     assert '"title": "In progress"' in page
@@ -50,14 +55,16 @@ def test_the_page_has_what_was_told(live: LivePage) -> None:
     assert live.url == f"http://{live.hosts[0]}{live.path}"
 
 
-def test_only_who_knows_the_address_gets_anything(live: LivePage) -> None:
+def test_a_request_with_the_wrong_path_or_host_header_is_rejected(live: LivePage) -> None:
     status, said, _ = ask(live, "x")
     assert (status, json.loads(said)) == (404, {"said": "not found"})
     assert ask(live, Host="evil.example")[0] == 403
 
 
-def test_a_page_hears_everything_after_what_it_has(live: LivePage) -> None:
-    """Though its connection broke in between."""
+def test_the_event_stream_resumes_after_the_last_update_that_the_browser_received(
+    live: LivePage,
+) -> None:
+    """A browser passes its position in ``after``, or in ``Last-Event-ID`` when it reconnects."""
     live.tell({"news": [{"text": "two"}]})
     with contextlib.ExitStack() as stack:
         answers = []
@@ -70,33 +77,36 @@ def test_a_page_hears_everything_after_what_it_has(live: LivePage) -> None:
         live.close()
         for answer in answers:
             rows = answer.read().decode().splitlines()
-            told = [json.loads(row[6:]) for row in rows if row.startswith("data: ")]
-            assert [one["news"][0]["text"] for one in told] == ["two", "three"]
+            updates = [json.loads(row[6:]) for row in rows if row.startswith("data: ")]
+            assert [update["news"][0]["text"] for update in updates] == ["two", "three"]
 
 
-def test_what_has_not_changed_is_not_told_again(live: LivePage) -> None:
-    """A deployment that waits for a person is looked at every two seconds, for days."""
+def test_the_event_stream_sends_only_changed_fields(live: LivePage) -> None:
+    """A deployment that waits for a person is polled every two seconds, possibly for days."""
     live.tell({"title": "In progress", "note": "", "news": []})
     live.tell({"title": "In progress", "note": "", "news": []})
     live.tell({"title": "Deployed", "note": "", "news": []})
-    told: list[str] = []
+    chunks: list[str] = []
     live.close()
-    live.hear(1, told.append)
-    data = "".join(told).split("data: ")[1:]
-    assert [json.loads(one.split("\n")[0]) for one in data] == [{"note": ""}, {"title": "Deployed"}]
+    live.hear(1, chunks.append)
+    data = "".join(chunks).split("data: ")[1:]
+    assert [json.loads(event.split("\n")[0]) for event in data] == [
+        {"note": ""},
+        {"title": "Deployed"},
+    ]
 
 
-def test_a_button_works_on_this_page_alone(live: LivePage) -> None:
-    mine = {"Origin": f"http://{live.hosts[0]}"}
-    status, said, _ = ask(live, "/act", "POST", '{"action": "stop"}', **mine)
+def test_only_known_actions_from_the_pages_own_origin_are_accepted(live: LivePage) -> None:
+    same_origin = {"Origin": f"http://{live.hosts[0]}"}
+    status, said, _ = ask(live, "/act", "POST", '{"action": "stop"}', **same_origin)
     assert (status, json.loads(said)) == (200, {"said": "it is being stopped"})
-    status, said, _ = ask(live, "/act", "POST", '{"action": "dance"}', **mine)
+    status, said, _ = ask(live, "/act", "POST", '{"action": "dance"}', **same_origin)
     assert (status, json.loads(said)) == (409, {"said": "no dance here"})
     for other in ({"Origin": "http://evil.example"}, {}):
         assert ask(live, "/act", "POST", '{"action": "stop"}', **other)[0] == 403
 
 
-def test_what_a_button_began_is_done_before_the_command_ends() -> None:
+def test_closing_the_server_waits_for_a_running_action_to_finish() -> None:
     begun, may_end, done = threading.Event(), threading.Event(), threading.Event()
 
     def stop(_: str) -> str:
@@ -115,7 +125,7 @@ def test_what_a_button_began_is_done_before_the_command_ends() -> None:
     pressed.join()
 
 
-def test_a_browser_that_hangs_up_leaves_the_terminal_alone(
+def test_reset_connections_and_malformed_requests_print_nothing_to_stderr(
     live: LivePage, capfd: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     serve, served = _Server.process_request_thread, queue.SimpleQueue[str]()

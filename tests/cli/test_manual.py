@@ -1,4 +1,4 @@
-"""``quorumshift manual``. tests/wheels runs it from an installed package."""
+"""Tests ``quorumshift manual``. tests/wheels also runs it from an installed package."""
 
 import re
 
@@ -15,15 +15,15 @@ RELEASED = {
     for file in sorted(ROOT.glob("tests/releases/*/manual.txt"))
     for line in file.read_text().splitlines()
 }
-"""Each page that a release's command has printed, followed by its anchors."""
+"""``release/page`` → the name of a page in that release's manual, followed by its anchors."""
 
 
-def test_without_a_page_it_lists_them(capsys):
+def test_manual_without_an_argument_lists_the_pages(capsys):
     assert main(["manual"]) == 0
     assert "  runbook                Runbook\n\nservers:\n" in capsys.readouterr().out
 
 
-def test_every_page_has_a_name_of_its_own():
+def test_every_markdown_file_in_docs_is_listed_under_a_unique_name():
     assert sorted(list_pages().values()) == sorted((ROOT / "docs").rglob("*.md"))
 
 
@@ -61,14 +61,14 @@ def test_every_page_resolves_by_its_full_path_and_every_redirect_has_a_target(ca
 
 
 @pytest.mark.parametrize("names", RELEASED.values(), ids=RELEASED)
-def test_every_released_name_prints_its_text(names, capsys):
+def test_page_names_and_anchors_from_earlier_releases_still_resolve(names, capsys):
     page, *anchors = names
     for name in (page, f"docs/{page}.md", *(f"docs/{page}.md#{anchor}" for anchor in anchors)):
         assert main(["manual", name]) == 0, name
         assert capsys.readouterr().out.startswith("#")
 
 
-def test_no_old_name_hides_a_page_or_section():
+def test_no_redirect_shadows_an_existing_page_or_section():
     for name, file in list_pages().items():
         anchors = split_sections(file.read_text(encoding="utf-8"))
         assert not MOVED.keys() & {name, *(f"{name}#{anchor}" for anchor in anchors)}
@@ -96,13 +96,13 @@ def test_no_old_name_hides_a_page_or_section():
         ("docs/recovery.md", "## By hand"),
     ],
 )
-def test_a_name_leads_to_what_a_message_or_link_promises(name, text, capsys):
+def test_page_names_used_in_messages_and_links_print_the_expected_content(name, text, capsys):
     assert main(["manual", name]) == 0
     assert text in capsys.readouterr().out
 
 
 @pytest.mark.parametrize("page", ["runbook", "docs/runbook.md", " Runbook"])
-def test_it_prints_one_section(page, capsys):
+def test_a_page_name_with_an_anchor_prints_only_that_section(page, capsys):
     assert main(["manual", f"{page}#a-node-is-down"]) == 0
     printed = capsys.readouterr().out
     assert printed.startswith("## A node is down\n")
@@ -112,12 +112,12 @@ def test_it_prints_one_section(page, capsys):
 @pytest.mark.parametrize(
     ("page", "offered"), [("runbok", "runbook"), ("../README", "runbook"), ("guard#x", "holds")]
 )
-def test_a_wrong_name_gets_the_right_ones(page, offered, capsys):
+def test_an_unknown_page_or_anchor_is_rejected_with_the_valid_choices(page, offered, capsys):
     assert main(["manual", page]) == 2
     assert offered in capsys.readouterr().err.partition("choose from")[2]
 
 
-def test_a_section_has_its_subsections_and_a_comment_is_no_heading():
+def test_sections_include_their_subsections_and_code_comments_are_not_headings():
     page = "# A\n## It's b\n```sh\n# comment\n```\n### C\n## D\n"
     assert split_sections(page) == {
         "a": page,

@@ -1,4 +1,9 @@
-"""``rollback`` warns if it would replace a good v2 because v3 isn't serving."""
+"""Tests the warning that a rollback may be unnecessary.
+
+If the deployment of v3 (a *release*) hasn't started or has already been rolled back, v2 is serving.
+``rollback`` would then replace the working v2 with v1. The revisions ``app:1`` to ``app:3`` are
+these versions.
+"""
 
 from unittest.mock import Mock
 
@@ -16,11 +21,11 @@ from tests.service_lifecycle.simulation import SimulatedService
 
 def preview_warning(service, target):
     """Preview a rollback, using the data of the simulated service's executions."""
-    executions = [one for one in service.machines.all.values() if one.machine == DEPLOY]
+    executions = [run for run in service.machines.all.values() if run.machine == DEPLOY]
     cli = Mock()
-    cli.executions.newest = lambda _: [Mock(id=one, status=one.status) for one in executions[::-1]]
-    cli.executions.read_position = lambda one: Mock(
-        state=one.ended and one.ended.at, document=one.data
+    cli.executions.newest = lambda _: [Mock(id=run, status=run.status) for run in executions[::-1]]
+    cli.executions.read_position = lambda run: Mock(
+        state=run.ended and run.ended.at, document=run.data
     )
     choice = RevisionChoice(service.service.primary.revision, target, "v1")
     return " ".join(_warn_of_needless_rollback(cli, Request("config", as_served=True), choice))
@@ -46,6 +51,11 @@ def test_the_preview_warns_while_a_release_migrates_and_after_it_has_rolled_back
 
 
 def execution(result, old="", new="", *, data=(), **request):
+    """Build the result and state of an execution that deploys revision ``new`` over ``old``.
+
+    In the request, ``follow`` tracks a deployment that another tool started, and ``asServed`` marks
+    a rollback.
+    """
     request = {"deploymentConfig": "config", **request}
     state = {"request": request, "revision": {"from": old, "to": new}, **dict(data)}
     return ExecutionResult(result), DeployState.read(state)
@@ -70,7 +80,7 @@ STOPPED = {**CREATED, "stop": {"wasRunning": True}}
         ),
     ],
 )
-def test_a_release_that_is_not_serving_causes_a_warning(newest_first, status):
+def test_rollback_warns_if_the_latest_attempted_version_is_not_serving(newest_first, status):
     (warning,) = warn_of_unfinished_release(newest_first, "app:2", "app:1")
     assert status in warning
 
@@ -85,5 +95,5 @@ def test_a_release_that_is_not_serving_causes_a_warning(newest_first, status):
         pytest.param([execution("refused", "app:2", "app:1", asServed=True)], id="second attempt"),
     ],
 )
-def test_other_rollbacks_get_no_warning(newest_first):
+def test_rollback_does_not_warn_if_the_latest_version_may_be_serving_or_on_a_retry(newest_first):
     assert warn_of_unfinished_release(newest_first, "app:2", "app:1") == []

@@ -1,4 +1,4 @@
-"""``wait`` prints its result once, and ``status`` recommends one next step."""
+"""Tests that ``wait`` prints its result once, and that ``status`` recommends one next step."""
 
 import json
 import re
@@ -16,7 +16,13 @@ pytestmark = pytest.mark.extended
 
 @pytest.fixture
 def at(tmp_path, monkeypatch):
-    """A guarded cluster to which ``apply`` deploys a version that crashes."""
+    """Yield a terminal for a guarded cluster, to which a fake ``apply`` command deploys a bad
+    version.
+
+    The ``bad:voter`` fault makes that version crash once it votes (see tests/crash/faults.py for
+    the notation). ``at.run(code, line)`` runs a command, asserts its exit code and returns its
+    output. Exit code 3 means rolled back.
+    """
     monkeypatch.setattr(watch, "PAUSE_SECONDS", 30)
     with terminal("double", tmp_path, "bad:voter@0+8") as cluster:
         applying(cluster, monkeypatch, lasts=0)
@@ -36,7 +42,9 @@ def test_wait_with_json_still_logs_the_cause(at):
     assert json.loads(out)["cause"] in " ".join(err.split())
 
 
-def test_wait_reports_an_execution_that_does_not_decide_the_result(at, monkeypatch):
+def test_wait_prints_the_rollbacks_cause_once_even_if_another_failure_sets_the_exit_code(
+    at, monkeypatch
+):
     wait_for_outcome = waiting.wait_for_outcome
 
     def decided_elsewhere(*arguments):

@@ -1,4 +1,9 @@
-"""``quorumshift plan`` from a file, and what it says when nothing can be learnt."""
+"""Tests ``quorumshift plan`` on saved observations, and its errors when AWS can't be queried.
+
+Each recorded case in tests/testdata/handover has an observation, the planner's other inputs and the
+expected plan. ``fleet(3, 0)`` builds an observation with three blue tasks and no green ones.
+``ClusterState.busy`` is the ID of a running deployment that the observation doesn't cover.
+"""
 
 from __future__ import annotations
 
@@ -40,13 +45,13 @@ UNSAFE = {
 
 
 def run(capsys: pytest.CaptureFixture[str], *arguments: str) -> tuple[int, str, str]:
-    """The exit code, and what was said to either side."""
+    """Return the exit code, stdout and stderr."""
     try:
         code = main(["plan", *arguments])
     except SystemExit as exit:
         code = int(str(exit.code))
-    spoken = capsys.readouterr()
-    return code, spoken.out, spoken.err
+    output = capsys.readouterr()
+    return code, output.out, output.err
 
 
 def file_of(name: str) -> str:
@@ -54,43 +59,50 @@ def file_of(name: str) -> str:
 
 
 def usual(name: str) -> bool:
-    """Whether the case asks what the repository's quorumshift.toml asks."""
-    asked = cases.question("handover", name)
-    able = from_json(Capabilities, asked["dialect"]) == server_kind("etcd").capabilities()
-    return able and USUAL.items() <= asked["policy"].items()
+    """Return whether a case has the same dialect and policy as the repository's
+    quorumshift.toml."""
+    inputs = cases.question("handover", name)
+    has_etcd_capabilities = (
+        from_json(Capabilities, inputs["dialect"]) == server_kind("etcd").capabilities()
+    )
+    return has_etcd_capabilities and USUAL.items() <= inputs["policy"].items()
 
 
 @pytest.mark.parametrize("name", cases.names("handover"))
-def test_every_case_is_told(name: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_plan_prints_each_recorded_case_as_text_and_json_and_exits_with_4_if_unsafe(
+    name: str, capsys: pytest.CaptureFixture[str]
+) -> None:
     goal = cases.question("handover", name)["goal"]
     arguments = ("--observation", file_of(name), "--goal", goal)
-    code, page, complaint = run(capsys, *arguments)
-    assert complaint == ""
+    code, page, stderr = run(capsys, *arguments)
+    assert stderr == ""
     assert page.split()[0] in ("Next:", "Wait:", "Done:", "Blocked:")
-    same, text, _ = run(capsys, *arguments, "--output", "json")
+    json_code, text, _ = run(capsys, *arguments, "--output", "json")
     document = fitting("plan", text)
-    assert same == code == (0 if document["safe"] else 4)
+    assert json_code == code == (0 if document["safe"] else 4)
     if usual(name):
-        said = json.loads((CASES / name / "plan.json").read_text())
-        assert document["plan"]["decision"] == said["decision"]
-        assert document["plan"]["reason"] == said["reason"]
+        recorded_plan = json.loads((CASES / name / "plan.json").read_text())
+        assert document["plan"]["decision"] == recorded_plan["decision"]
+        assert document["plan"]["reason"] == recorded_plan["reason"]
         assert code == (4 if name in UNSAFE else 0)
 
 
-def test_nobody_deploys(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    seen = tmp_path / "seen.json"
-    seen.write_text(json.dumps(to_json(fleet(3, 0))))
-    code, page, _ = run(capsys, "--observation", str(seen))
+def test_without_a_deployment_plan_assumes_new_tasks_unless_the_goal_is_blue(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    file = tmp_path / "seen.json"
+    file.write_text(json.dumps(to_json(fleet(3, 0))))
+    code, page, _ = run(capsys, "--observation", str(file))
     assert code == 0
     assert page.startswith(
         "No deployment is in progress, so this plan assumes 3 new tasks.\nNext: "
     )
-    code, page, _ = run(capsys, "--observation", str(seen), "--goal", "blue")
+    code, page, _ = run(capsys, "--observation", str(file), "--goal", "blue")
     assert code == 0
     assert "assumes" not in page
 
 
-def test_what_was_planned_can_be_planned_again(
+def test_the_observation_in_the_json_output_reproduces_the_same_plan(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     arguments = ("--output", "json", "--observation")
@@ -101,15 +113,20 @@ def test_what_was_planned_can_be_planned_again(
 
 
 @pytest.mark.parametrize(("stopped", "goal"), [(True, "blue"), (False, "green")])
-def test_what_the_state_observe_writes_may_be_pasted(
+def test_plan_reads_the_observe_functions_output_from_stdin_and_infers_the_goal(
     stopped: bool,
     goal: str,
     monkeypatch: pytest.MonkeyPatch,
     capsys: pytest.CaptureFixture[str],
 ) -> None:
     cluster = json.loads(Path(file_of("back-past-the-point-of-no-return")).read_text())
-    said = {"cluster": cluster, "stopped": stopped, "busy": "", "ofANewerFunction": {"a": [1]}}
-    monkeypatch.setattr(sys, "stdin", io.StringIO(json.dumps(said)))
+    observe_output = {
+        "cluster": cluster,
+        "stopped": stopped,
+        "busy": "",
+        "ofANewerFunction": {"a": [1]},
+    }
+    monkeypatch.setattr(sys, "stdin", io.StringIO(json.dumps(observe_output)))
     _, text, _ = run(capsys, "--observation", "-", "--output", "json")
     assert json.loads(text)["goal"] == goal
 
@@ -117,11 +134,11 @@ def test_what_the_state_observe_writes_may_be_pasted(
 @pytest.mark.parametrize(
     ("green", "says"), [(0, ", so this plan assumes 3 new tasks."), (3, ". Next: ")]
 )
-def test_a_look_for_no_deployment_while_one_runs_is_told(
+def test_plan_mentions_a_running_deployment_that_the_observation_does_not_cover(
     green: int, says: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    seen = ClusterState(fleet(3, green), stopped=False, busy="d-1")
-    monkeypatch.setattr(sys, "stdin", io.StringIO(json.dumps(to_json(seen))))
+    state = ClusterState(fleet(3, green), stopped=False, busy="d-1")
+    monkeypatch.setattr(sys, "stdin", io.StringIO(json.dumps(to_json(state))))
     _, page, _ = run(capsys, "--observation", "-")
     head = " ".join(page.split("\n\n")[0].split("\n"))
     assert head.startswith(
@@ -130,7 +147,7 @@ def test_a_look_for_no_deployment_while_one_runs_is_told(
     )
 
 
-def test_the_hint_works_for_an_id_that_begins_with_a_hyphen(
+def test_the_suggested_deployment_option_parses_for_an_id_that_begins_with_a_hyphen(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     seen = ClusterState(fleet(3, 0), stopped=False, busy="-x_Y")
@@ -141,8 +158,8 @@ def test_the_hint_works_for_an_id_that_begins_with_a_hyphen(
 
 
 def spoilt(**changes: Any) -> str:
-    seen = to_json(fleet(3, 3))
-    return json.dumps({**seen, **changes})
+    observation = to_json(fleet(3, 3))
+    return json.dumps({**observation, **changes})
 
 
 @pytest.mark.parametrize(
@@ -191,7 +208,7 @@ def test_bad_usage_gets_one_line_and_exit_code_2(
     assert len(complaint.splitlines()) == 1
 
 
-def test_a_reader_who_leaves_is_no_error() -> None:
+def test_plan_exits_cleanly_if_its_stdout_pipe_is_closed() -> None:
     command = [sys.executable, "-m", "quorumshift.cli.main", "plan", "--observation"]
     with subprocess.Popen(
         [*command, file_of("nine-to-nine")], stdout=subprocess.PIPE, stderr=subprocess.PIPE
@@ -203,23 +220,25 @@ def test_a_reader_who_leaves_is_no_error() -> None:
     assert process.returncode == 0
 
 
-# When AWS cannot be asked, or says no
+# Tests against a fake AWS endpoint
 
 
 @contextlib.contextmanager
-def aws(status: int, body: dict[str, Any], **others: dict[str, Any]) -> Iterator[str]:
-    """An endpoint that always answers the same; ``others`` are the bodies of CodeDeploy's
-    operations. What it was asked goes into ``asked`` of each body that has one."""
+def aws(status: int, body: dict[str, Any], **bodies_by_operation: dict[str, Any]) -> Iterator[str]:
+    """Yield the URL of an endpoint that returns ``body``, unless the operation has its own body.
+
+    If a body has an ``asked`` list, the requests that it answers are appended to that list.
+    """
 
     class Answer(BaseHTTPRequestHandler):
         def do_POST(self) -> None:
-            said = self.rfile.read(int(self.headers["Content-Length"]))
+            request_body = self.rfile.read(int(self.headers["Content-Length"]))
             operation = self.headers.get("X-Amz-Target", "").rpartition(".")[2]
-            chosen = others.get(operation, body)
+            chosen = bodies_by_operation.get(operation, body)
             if "asked" in chosen:
-                chosen["asked"].append(json.loads(said))
-            told = {key: value for key, value in chosen.items() if key != "asked"}
-            text = json.dumps(told).encode()
+                chosen["asked"].append(json.loads(request_body))
+            response = {key: value for key, value in chosen.items() if key != "asked"}
+            text = json.dumps(response).encode()
             self.send_response(status)
             self.send_header("Content-Length", str(len(text)))
             self.end_headers()
@@ -241,7 +260,7 @@ def aws(status: int, body: dict[str, Any], **others: dict[str, Any]) -> Iterator
 
 @pytest.fixture(autouse=True)
 def environment(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    """No account of whoever runs the tests."""
+    """Hide the AWS credentials and settings of whoever runs the tests."""
     for name in [name for name in os.environ if name.startswith("AWS_")]:
         monkeypatch.delenv(name)
     monkeypatch.setenv("AWS_EC2_METADATA_DISABLED", "true")
@@ -255,31 +274,34 @@ def credentials(monkeypatch: pytest.MonkeyPatch, endpoint: str) -> None:
     monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "unspeakable")
 
 
-def refused(spoken: tuple[int, str, str], *says: str) -> None:
-    code, page, complaint = spoken
+def refused(result: tuple[int, str, str], *expected_texts: str) -> None:
+    """Assert exit code 1, and one error line that has the expected texts but not the secret key."""
+    code, stdout, stderr = result
     assert code == 1
-    assert page == ""
-    assert len(complaint.splitlines()) == 1
-    assert "unspeakable" not in complaint
-    for text in says:
-        assert text in complaint
+    assert stdout == ""
+    assert len(stderr.splitlines()) == 1
+    assert "unspeakable" not in stderr
+    for text in expected_texts:
+        assert text in stderr
 
 
-def test_no_region_no_credentials_no_profile(capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_missing_or_invalid_region_credentials_or_profile_gets_a_one_line_error(
+    capsys: pytest.CaptureFixture[str],
+) -> None:
     refused(run(capsys), "no AWS region is set; pass --region")
     refused(run(capsys, "--region", "eu-west-1"), "no AWS credentials found")
     refused(run(capsys, "--profile", "nobody"), "nobody")
     refused(run(capsys, "--region", "not a region"), "not a region")
 
 
-def test_an_endpoint_that_is_none(
+def test_an_invalid_endpoint_url_gets_a_one_line_error(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     credentials(monkeypatch, "nonsense")
     refused(run(capsys, "--region", "eu-west-1"), "Invalid endpoint: nonsense")
 
 
-def test_nobody_listens(
+def test_a_refused_connection_reports_the_endpoint_and_suggests_retrying(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     with aws(200, {}) as endpoint:
@@ -297,7 +319,7 @@ def test_nobody_listens(
         (500, "ServiceException", "try again"),
     ],
 )
-def test_aws_says_no(
+def test_an_aws_error_response_is_explained_in_one_line(
     status: int,
     kind: str,
     says: str,
@@ -309,38 +331,38 @@ def test_aws_says_no(
         refused(run(capsys, "--region", "eu-west-1", "--deployment", "d-1"), says)
 
 
-def test_a_function_of_another_version(
+def test_an_unparsable_observe_response_is_reported_as_a_version_mismatch(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     with aws(200, {"cluster": {}, "stopped": False}) as endpoint:
         credentials(monkeypatch, endpoint)
-        spoken = run(capsys, "--region", "eu-west-1", "--deployment", "d-1")
+        result = run(capsys, "--region", "eu-west-1", "--deployment", "d-1")
     refused(
-        spoken, "are from different quorumshift versions", "missing at", "deploy the stack again"
+        result, "are from different quorumshift versions", "missing at", "deploy the stack again"
     )
 
 
-def test_while_a_deployment_is_rolled_back_that_one_is_asked_about(
+def test_during_a_codedeploy_rollback_plan_observes_the_original_deployment(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    seen = json.loads(Path(file_of("back-past-the-point-of-no-return")).read_text())
-    asked: list[dict[str, Any]] = []
-    back = {
+    observation = json.loads(Path(file_of("back-past-the-point-of-no-return")).read_text())
+    observe_requests: list[dict[str, Any]] = []
+    rollback = {
         "deploymentId": "d-BACK",
         "status": "InProgress",
         "rollbackInfo": {"rollbackTriggeringDeploymentId": "d-FORTH"},
     }
     with aws(
         200,
-        {"cluster": seen, "stopped": True, "asked": asked},
+        {"cluster": observation, "stopped": True, "asked": observe_requests},
         ListDeployments={"deployments": ["d-BACK"]},
-        BatchGetDeployments={"deploymentsInfo": [back]},
-        GetDeployment={"deploymentInfo": back},
+        BatchGetDeployments={"deploymentsInfo": [rollback]},
+        GetDeployment={"deploymentInfo": rollback},
         GetDeploymentTarget={"deploymentTarget": {"ecsTarget": {}}},
     ) as endpoint:
         credentials(monkeypatch, endpoint)
         code, page, _ = run(capsys, "--region", "eu-west-1")
     assert code == 0
-    assert asked == [{"deploymentId": "d-FORTH"}]
+    assert observe_requests == [{"deploymentId": "d-FORTH"}]
     assert page.startswith("The deployment has stopped, so the votes move back to blue.")
     assert "deployment d-FORTH" in page

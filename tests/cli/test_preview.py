@@ -1,4 +1,8 @@
-"""What ``deploy`` shows before it asks is what the function then does."""
+"""Tests the preview that ``deploy`` shows before it asks for confirmation.
+
+The preview must predict what the Lambda functions will do. The ``world`` fixture is a simulated
+service that runs revision 11, and in which the image tag v2 resolves to ``DIGEST``.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +26,11 @@ from tests.tasks.stubs import stub_revision
 @pytest.mark.parametrize(
     ("answer", "after", "refused"), [({}, None, True), ({}, "app:1", False), (None, None, False)]
 )
-def test_only_stacks_that_copy_revisions_are_asked_for_a_copy(answer, after, refused):
+def test_a_request_that_needs_a_copy_of_a_revision_is_refused_only_by_old_stacks(
+    answer, after, refused
+):
+    """``answer`` is an old stack's Observe response, or ``None`` for a current stack. ``after`` is
+    the revision to deploy, or ``None`` if a copy must be registered first."""
     stack = StackRelease(VERSION, KEYS) if answer is None else infer_early_release(answer)
     why = why_stacks_cannot_copy(
         Mock(release=stack), {"taskDefinition": "app:1"}, Mock(after=after)
@@ -31,11 +39,14 @@ def test_only_stacks_that_copy_revisions_are_asked_for_a_copy(answer, after, ref
 
 
 def gathered(monkeypatch, other=None, freeze=(), **request):
-    """``other``: the data of another execution that is running."""
+    """Preview a deployment of image v2. ``other`` is the data of another running execution."""
     monkeypatch.setattr(Views, "forecast_deployment", lambda *_: DeploymentForecast())
-    w = wiring()
+    wired = wiring()
     service = Mock(
-        alarms=w.alarms, definitions=w.definitions, images=w.images, deployments=w.deployments
+        alarms=wired.alarms,
+        definitions=wired.definitions,
+        images=wired.images,
+        deployments=wired.deployments,
     )
     service.configuration.deployment = Deployment(freeze=freeze)
     service.configuration.checks = ()
@@ -56,9 +67,12 @@ def test_a_freeze_blocks_the_deployment_unless_it_is_overridden(world, monkeypat
 
 
 MIGRATING = {"claim": {"owns": True}, "preDeploy": True}
+"""The data of an execution that has claimed the service and is running its pre-deploy steps."""
 
 
-def test_a_release_that_is_still_migrating_blocks_the_deployment(world, monkeypatch):
+def test_another_execution_that_is_running_pre_deploy_steps_blocks_the_deployment(
+    world, monkeypatch
+):
     (refusal,) = gathered(monkeypatch, MIGRATING).refusals
     assert "`quorumshift stop release`" in refusal
 
@@ -73,7 +87,7 @@ def test_a_release_that_is_still_migrating_blocks_the_deployment(world, monkeypa
     ],
     ids=["replace", "rollback", "only verifying", "older stack"],
 )
-def test_the_preview_says_what_happens_to_a_running_execution(
+def test_the_preview_notes_how_the_request_interacts_with_a_running_execution(
     world, monkeypatch, other, options, ending
 ):
     shown = gathered(monkeypatch, other, **options)
@@ -82,16 +96,18 @@ def test_the_preview_says_what_happens_to_a_running_execution(
 
 
 @pytest.mark.parametrize(("status", "after"), [("ACTIVE", f"{DEFINITION}11"), ("INACTIVE", None)])
-def test_the_image_that_serves_gets_a_new_revision_only_if_its_own_was_deregistered(
+def test_redeploying_the_live_image_reuses_its_revision_unless_that_was_deregistered(
     world, monkeypatch, status, after
 ):
+    """``after`` is the revision to deploy, or ``None`` if a new one will be registered."""
     stub_revision(world, {"name": "app", "image": f"{REPOSITORY}@{DIGEST}"}, status=status)
     shown = gathered(monkeypatch)
     assert shown.after == after
     assert bool(shown.changes) == (after is None)
 
 
-def test_a_revision_whose_nodes_would_vote_by_themselves_is_refused_beforehand(world, monkeypatch):
+def test_the_preview_refuses_a_revision_that_lacks_the_raft_waits_with_variable(world, monkeypatch):
+    """Without that variable, new nodes would become voters without waiting for the handover."""
     world.configure(raft_waits_with="JOIN=off")
     (refusal,) = gathered(monkeypatch).refusals
     assert "JOIN=off" in refusal
@@ -105,12 +121,16 @@ def test_only_the_serving_image_may_skip_the_pre_deploy_steps(world, monkeypatch
 
 
 def pinned(images, image):
-    containers = [{"name": name, "image": one} for name, one in images.items()]
+    """Apply ``--image`` to a task definition with ``images`` (container name → image), and return
+    the resulting images."""
+    containers = [
+        {"name": name, "image": container_image} for name, container_image in images.items()
+    ]
     file = preview.DefinitionFile("taskdef.json", {"containerDefinitions": containers})
     service = Mock(images=wiring().images)
     service.definitions.validate_file.return_value = containers[0]
     preview.pin_file_image(service, file, image)
-    return [one["image"] for one in containers]
+    return [container["image"] for container in containers]
 
 
 def test_every_container_with_the_image_placeholder_gets_the_digest(world):

@@ -1,4 +1,9 @@
-"""A push combines the settings in task-definition.json with the pushed commit's image."""
+"""Tests that a GitHub push deploys the settings in task-definition.json with the commit's image.
+
+``PENDING_IMAGE`` is the placeholder in an intermediate revision, which is registered before the
+image is known. With ``PINNED_IMAGE``, the workflow deploys the file's image instead of the
+commit's.
+"""
 
 import json
 from pathlib import Path
@@ -32,6 +37,8 @@ def checkout(tmp_path, monkeypatch):
 
 @pytest.fixture
 def account(monkeypatch):
+    """Yield a moto account whose service runs the image ``old``. ``built`` is the commit's
+    image."""
     with mock_aws():
         created = Account("old")
         created.built = f"{OWN}@{created.push(COMMIT)}"
@@ -66,7 +73,10 @@ def push(account):
 
 
 def read_live(account, key):
-    return [one[key] for one in account.definitions.contents(account.live)["containerDefinitions"]]
+    return [
+        container[key]
+        for container in account.definitions.contents(account.live)["containerDefinitions"]
+    ]
 
 
 @pytest.mark.extended
@@ -100,13 +110,13 @@ def test_a_push_reads_the_configured_path_and_fails_if_it_is_missing(monkeypatch
     assert read_push().definition["family"] == "app"
 
 
-def test_pinning_without_a_file_fails(monkeypatch):
+def test_pinned_image_without_a_task_definition_file_is_rejected(monkeypatch):
     monkeypatch.setenv("PINNED_IMAGE", "true")
     with pytest.raises(BadInput, match="no such file"):
         read_push()
 
 
-def test_pinning_and_passing_an_image_fails():
+def test_pinned_image_cannot_be_combined_with_the_image_input():
     with pytest.raises(BadInput, match="pinned-image: requires"):
         read_inputs({"task-definition": FILE, "image": "v2", "pinned-image": "true"})
 
@@ -168,7 +178,7 @@ def test_repeating_a_build_under_the_same_execution_name_requires_the_same_file(
 @pytest.mark.parametrize(
     "images", [{"app": None}, {"app": STALE, "init": "busybox:1", "chown": "busybox:1"}]
 )
-def test_a_push_that_updates_no_sidecar_needs_no_new_request_key(images):
+def test_the_request_omits_update_sidecars_if_no_sidecar_shares_the_apps_image(images):
     write_file(**images)
     assert "updateSidecars" not in read_push().input
 
@@ -186,7 +196,8 @@ def test_the_cli_refuses_a_commit_with_a_task_definition_on_an_older_stack():
     assert "upgrade the stacks" in preview.check_source_with_definition(service)
 
 
-def test_an_older_workflow_gets_a_warning_unless_the_image_is_intended():
+def test_a_push_without_an_image_input_warns_unless_pinned_or_tagged_with_the_commit():
+    """A manually started workflow doesn't warn either."""
     inputs = {"task-definition": FILE}
     write_file(app=STALE)
     assert "may not contain the pushed commit" in read_inputs(inputs).warnings[0]

@@ -1,4 +1,8 @@
-"""``quorumshift raft check`` against clusters in memory behind real HTTP servers."""
+"""Tests ``quorumshift raft check`` against in-memory clusters behind real HTTP servers.
+
+``--change`` lets the command test membership changes, and ``--spare`` is a non-member that it may
+add, promote and remove. A failed check has the state ``ng``, and makes the command exit with 4.
+"""
 
 from __future__ import annotations
 
@@ -25,12 +29,13 @@ from tests.servers.http.cluster import PATIENCE, PORT, Answer, HttpBench, serve
 pytestmark = pytest.mark.extended
 
 DEAF = 3
-"""Which address outside is of a node that never starts."""
+"""The index of the spare address whose node never starts."""
 BRIEFLY = ("--change", "--patience", "2")
 
 
 class Ticking(HttpBench):
-    """Its time passes by itself, and nodes that are admitted start at once."""
+    """A cluster whose clock advances in a background thread, and whose admitted nodes start at
+    once."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -42,11 +47,11 @@ class Ticking(HttpBench):
         while not self._over.wait(0.005):
             self.pause()
             cluster = self._memory.cluster
-            for one in list(cluster.nodes.values()):
-                if not one.up and one.address != self.spare(DEAF) and cluster.at(one.address):
-                    self._memory.boot(one.address)
-                    if one.address not in self._servers:
-                        self._serve(one.address)
+            for node in list(cluster.nodes.values()):
+                if not node.up and node.address != self.spare(DEAF) and cluster.at(node.address):
+                    self._memory.boot(node.address)
+                    if node.address not in self._servers:
+                        self._serve(node.address)
 
     def close(self) -> None:
         self._over.set()
@@ -57,17 +62,17 @@ class Ticking(HttpBench):
 @pytest.fixture
 def cluster(monkeypatch: pytest.MonkeyPatch) -> Iterator[Ticking]:
     monkeypatch.setattr(HttpRaft.__init__, "__defaults__", (None, PATIENCE))
-    with contextlib.closing(Ticking()) as found:
-        while not found.write("ready", "yes", found.voters[0]):
+    with contextlib.closing(Ticking()) as ticking_cluster:
+        while not ticking_cluster.write("ready", "yes", ticking_cluster.voters[0]):
             pass
-        yield found
+        yield ticking_cluster
 
 
 def checked(
     capsys: pytest.CaptureFixture[str], cluster: HttpBench, *options: str
 ) -> tuple[int, dict[str, tuple[str, str]]]:
-    """The exit code; and what was found, by the names of the checks."""
-    urls = [f"http://{one}:{PORT}" for one in cluster.voters]
+    """Check all voters. Return the exit code, and each check's state and message by its name."""
+    urls = [f"http://{address}:{PORT}" for address in cluster.voters]
     code = main(["raft", "check", *urls, "--output", "json", *options])
     groups = fitting("raft", capsys.readouterr().out)["groups"]
     return code, {
@@ -77,7 +82,7 @@ def checked(
     }
 
 
-def test_a_cluster_that_can_be_handed_over(
+def test_a_healthy_cluster_passes_every_check_and_keeps_its_original_members(
     cluster: Ticking, capsys: pytest.CaptureFixture[str]
 ) -> None:
     code, found = checked(capsys, cluster, "--change", "--spare", cluster.spare(0))
@@ -89,7 +94,7 @@ def test_a_cluster_that_can_be_handed_over(
 
 
 @pytest.mark.parametrize("listed", ["127.0.0.1", "localhost"])
-def test_nodes_on_one_machine_are_told_apart_by_their_ports(cluster, capsys, listed):
+def test_nodes_that_share_an_address_are_distinguished_by_their_ports(cluster, capsys, listed):
     """The spare node has an address and a port of its own."""
 
     def respond(address, *request):
@@ -112,7 +117,9 @@ def test_nodes_on_one_machine_are_told_apart_by_their_ports(cluster, capsys, lis
     assert "several members share the address 127.0.0.1" in capsys.readouterr().out
 
 
-def test_an_api_that_names_members_by_address_cannot_change_nodes_on_one_machine(tmp_path, capsys):
+def test_change_is_rejected_for_nodes_on_one_host_if_the_api_identifies_them_by_address(
+    tmp_path, capsys
+):
     file = tmp_path / "api.toml"
     table = {**COMPLETE, "remove": "DELETE /members/{address}"}
     keys = "".join(f"{name} = {json.dumps(text)}\n" for name, text in table.items())
@@ -122,10 +129,11 @@ def test_an_api_that_names_members_by_address_cannot_change_nodes_on_one_machine
     assert "identifies members by {address}" in capsys.readouterr().err
 
 
-def test_a_read_replica_is_not_asked_for_a_change(
+def test_the_unknown_member_check_passes_when_the_nodes_include_a_read_replica(
     cluster: Ticking, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """It says 421, as the contract lets it."""
+    """The HTTP contract lets a replica reject changes with status 421, so none may be sent to
+    it."""
     replica = cluster.spare(0)
     persist(cluster, lambda: cluster.control.admit(replica, cluster.voters))
     until(cluster, "it", lambda: replica in cluster.control.observe([replica]).reports)
@@ -134,7 +142,7 @@ def test_a_read_replica_is_not_asked_for_a_change(
     assert state == "ok", seen
 
 
-def test_nothing_changes_unless_it_is_asked_for(
+def test_raft_check_is_read_only_without_the_change_option(
     cluster: Ticking, capsys: pytest.CaptureFixture[str]
 ) -> None:
     before = len(cluster._memory.cluster.log)
@@ -147,8 +155,10 @@ def test_nothing_changes_unless_it_is_asked_for(
 
 
 def answering(cluster: HttpBench, change: Any) -> None:
-    """Have every node answer what ``change(method, answer)`` makes of its answer, which it only
-    gives when it is asked for."""
+    """Make every node respond with ``change(method, answer)``.
+
+    Calling ``answer()`` executes the request and returns the real response.
+    """
 
     def respond_at(address: str) -> Any:
         def respond(method: str, path: str, body: Any) -> Answer:
@@ -179,13 +189,16 @@ def answering(cluster: HttpBench, change: Any) -> None:
         ),
     ],
 )
-def test_what_a_status_lacks_is_named(
+def test_an_invalid_or_unconfirmed_status_response_fails_with_the_reason(
     cluster: Ticking,
     capsys: pytest.CaptureFixture[str],
     spoilt: dict[str, Any],
     name: str,
     said: str,
 ) -> None:
+    """``spoilt`` overrides fields in each response. The check ``name`` must fail with the text
+    ``said``."""
+
     def change(method: str, answer: Callable[[], tuple[int, Any]]) -> Answer:
         status, body = answer()
         return status, {**body, **spoilt}
@@ -196,10 +209,9 @@ def test_what_a_status_lacks_is_named(
     assert said in found[name][1]
 
 
-def test_a_change_that_is_not_made_is_found(
+def test_checks_fail_if_the_server_acknowledges_changes_without_applying_them(
     cluster: Ticking, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """The service says yes to everything, and does nothing."""
     answering(cluster, lambda method, answer: answer() if method == "GET" else (204, None))
     code, found = checked(capsys, cluster, *BRIEFLY, "--spare", cluster.spare(0))
     assert code == 4
@@ -211,7 +223,9 @@ def test_a_change_that_is_not_made_is_found(
     assert found["promotion"] == ("skip", "because admission failed")
 
 
-def test_a_node_that_was_not_named_is(cluster: Ticking, capsys: pytest.CaptureFixture[str]) -> None:
+def test_the_members_check_reports_a_member_missing_from_the_command_line(
+    cluster: Ticking, capsys: pytest.CaptureFixture[str]
+) -> None:
     last = cluster.voters[-1]
     cluster.voters = cluster.voters[:-1]
     code, found = checked(capsys, cluster)
@@ -222,14 +236,16 @@ def test_a_node_that_was_not_named_is(cluster: Ticking, capsys: pytest.CaptureFi
 def test_the_spare_is_removed_after_an_interrupt(
     cluster: Ticking, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Ctrl-C, twice, while the new node gets its vote."""
-    answers: list[Callable[..., None]] = []
-    monkeypatch.setattr("quorumshift.cli.commands.raft.install_signal_handler", answers.append)
+    """The user presses Ctrl-C twice while the spare node is being promoted."""
+    signal_handlers: list[Callable[..., None]] = []
+    monkeypatch.setattr(
+        "quorumshift.cli.commands.raft.install_signal_handler", signal_handlers.append
+    )
     promote = HttpRaft.promote
 
     def interrupted(self: HttpRaft, *given: Any) -> None:
         for _ in range(2):
-            answers[0](2, None)
+            signal_handlers[0](2, None)
         promote(self, *given)
 
     monkeypatch.setattr(HttpRaft, "promote", interrupted)
@@ -239,7 +255,7 @@ def test_the_spare_is_removed_after_an_interrupt(
     assert cluster._memory.cluster.at(cluster.spare(0)) is None
 
 
-def test_nothing_is_changed_while_a_node_is_silent(
+def test_membership_changes_are_skipped_while_a_node_is_unreachable(
     cluster: Ticking, capsys: pytest.CaptureFixture[str]
 ) -> None:
     cluster._stop(cluster.voters[1])
@@ -248,14 +264,16 @@ def test_nothing_is_changed_while_a_node_is_silent(
     assert cluster._memory.cluster.at(cluster.spare(0)) is None
 
 
-def test_the_hint_fits_what_is_wrong(cluster: Ticking, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_401_response_suggests_setting_the_token_variable(
+    cluster: Ticking, capsys: pytest.CaptureFixture[str]
+) -> None:
     answering(cluster, lambda method, answer: (401, None))
     urls = [f"http://{one}:{PORT}" for one in cluster.voters]
     assert main(["raft", "check", *urls]) == 4
     assert "QUORUMSHIFT_RAFT_TOKEN" in capsys.readouterr().out
 
 
-def test_a_node_that_never_starts_is_taken_out_again(
+def test_a_spare_that_never_starts_fails_promotion_and_is_removed(
     cluster: Ticking, capsys: pytest.CaptureFixture[str]
 ) -> None:
     code, found = checked(capsys, cluster, *BRIEFLY, "--spare", cluster.spare(DEAF))
@@ -277,14 +295,14 @@ def test_a_node_that_never_starts_is_taken_out_again(
         (["http://10.0.0.1", "--tls-name", "etcd"], "require https://"),
     ],
 )
-def test_urls_that_cannot_be_used(
+def test_invalid_node_urls_and_conflicting_options_are_usage_errors(
     nodes: list[str], said: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert main(["raft", "check", *nodes]) == 2
     assert said in capsys.readouterr().err
 
 
-def test_three_voters_are_too_few_without_learners(
+def test_the_handover_check_requires_four_voters_if_the_server_has_no_learners(
     capsys: pytest.CaptureFixture[str], cluster: Ticking
 ) -> None:
     code, found = checked(capsys, cluster, "--without", "learners")
@@ -305,7 +323,7 @@ def test_three_voters_are_too_few_without_learners(
         ("https://root:hunter2@node", None, "node URLs can't contain credentials"),
     ],
 )
-def test_a_secret_that_cannot_be_used_is_not_quoted(
+def test_unusable_credentials_are_rejected_without_printing_the_secret(
     url: str, written: str | None, said: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     file = tmp_path / "hunter2"
@@ -314,12 +332,12 @@ def test_a_secret_that_cannot_be_used_is_not_quoted(
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr("quorumshift.cli.commands.raft.sys", SimpleNamespace(platform="darwin"))
         assert main(["raft", "check", url, "--secret-file", str(file)]) == 2
-    told = capsys.readouterr().err
-    assert said in told
-    assert "hunter2" not in told
+    stderr = capsys.readouterr().err
+    assert said in stderr
+    assert "hunter2" not in stderr
 
 
-def test_grpc_names_the_libraries_that_it_lacks(
+def test_grpc_without_its_libraries_prints_the_pip_install_command(
     capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.delattr("quorumshift.servers.etcd.grpc", raising=False)
@@ -328,7 +346,7 @@ def test_grpc_names_the_libraries_that_it_lacks(
     assert "pip install -U h2 protobuf" in capsys.readouterr().err
 
 
-def test_grpc_asks_for_a_newer_protobuf_than_an_old_one() -> None:
+def test_grpc_with_an_outdated_protobuf_prints_the_pip_upgrade_command() -> None:
     code = (
         "from google.protobuf import runtime_version\nruntime_version.MAJOR = 6\n"
         "from quorumshift.cli.main import main\n"

@@ -1,4 +1,8 @@
-"""``quorumshift recover``, with the real function behind it over a cluster in memory."""
+"""Tests ``quorumshift recover`` with the real Lambda handlers and an in-memory cluster.
+
+The service is called ``sample``, and its voters are ``BLUE_1`` to ``BLUE_3``. Exit code 1 is an
+error, 2 is bad usage, and 4 is a refusal.
+"""
 
 from __future__ import annotations
 
@@ -34,21 +38,25 @@ CONTEXT = SimpleNamespace(get_remaining_time_in_millis=lambda: 90_000)
 
 
 class Lambda:
-    """Runs the handler, and answers as Lambda does."""
+    """A Lambda client that runs the handlers in this process."""
 
     def invoke(self, FunctionName: str, Payload: bytes) -> dict[str, Any]:
         try:
-            with contextlib.redirect_stdout(io.StringIO()):  # its log
-                said, more = HANDLERS[FunctionName](json.loads(Payload), CONTEXT), {}
+            with contextlib.redirect_stdout(io.StringIO()):  # discard the handler's log
+                payload, error_fields = HANDLERS[FunctionName](json.loads(Payload), CONTEXT), {}
         except QuorumshiftError as error:
-            said = {"errorType": type(error).__name__, "errorMessage": str(error)}
-            more = {"FunctionError": "Unhandled"}
-        return {"Payload": io.BytesIO(json.dumps(said).encode()), **more}
+            payload = {"errorType": type(error).__name__, "errorMessage": str(error)}
+            error_fields = {"FunctionError": "Unhandled"}
+        return {"Payload": io.BytesIO(json.dumps(payload).encode()), **error_fields}
 
 
 @pytest.fixture
 def restart(world, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> MemoryRestart:
-    """Two of three voters are gone, and ECS has started other tasks."""
+    """Lose two of the three voters, so that only ``BLUE_1`` survives, and let ECS start new tasks.
+
+    Return the fake recovery port. Its ``asked`` lists the nodes that were asked to restart as a new
+    cluster, and setting ``deaf`` makes them ignore that request.
+    """
     file = tmp_path / "quorumshift.toml"
     file.write_text(f'[service]\nname = "sample"\n{IN_THE_CLEAR}')
     monkeypatch.setenv("QUORUMSHIFT_CONFIG", str(file))
@@ -61,7 +69,7 @@ def restart(world, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> MemoryRes
     return restart
 
 
-def test_it_shows_what_may_be_lost_asks_twice_and_does_it(
+def test_recover_warns_of_data_loss_confirms_twice_and_restarts_the_surviving_voter(
     world,
     restart: MemoryRestart,
     monkeypatch: pytest.MonkeyPatch,
@@ -86,7 +94,7 @@ def test_it_shows_what_may_be_lost_asks_twice_and_does_it(
     assert "The cluster has a quorum" in capsys.readouterr().out
 
 
-def test_if_all_is_lost_it_goes_back_to_the_last_snapshot(
+def test_recover_restores_a_snapshot_if_every_voter_is_lost(
     world,
     restart: MemoryRestart,
     monkeypatch: pytest.MonkeyPatch,
@@ -112,7 +120,7 @@ def test_if_all_is_lost_it_goes_back_to_the_last_snapshot(
 
 @pytest.fixture
 def kept(restart: MemoryRestart, monkeypatch: pytest.MonkeyPatch) -> MemorySnapshots:
-    """The service saves snapshots."""
+    """Enable snapshots, and return the in-memory bucket that stores them."""
     snapshots = MemorySnapshots()
     monkeypatch.setattr(
         "quorumshift.adapters.aws.snapshot_bucket.SnapshotBucket", lambda *_: snapshots
@@ -124,7 +132,7 @@ def kept(restart: MemoryRestart, monkeypatch: pytest.MonkeyPatch) -> MemorySnaps
     return snapshots
 
 
-def test_the_data_of_the_voter_are_saved_before_it_starts_again(
+def test_recover_saves_a_snapshot_of_the_surviving_voter_that_it_restarts(
     restart: MemoryRestart,
     kept: MemorySnapshots,
     capsys: pytest.CaptureFixture[str],
@@ -136,9 +144,10 @@ def test_the_data_of_the_voter_are_saved_before_it_starts_again(
     assert restart.asked == [BLUE_1]
 
 
-def test_a_snapshot_after_a_loss_is_restored_only_with_a_warning_and_another_can_be_chosen(
+def test_recover_warns_of_a_snapshot_taken_after_data_loss_and_accepts_an_older_one(
     world, kept, monkeypatch, capsys
 ):
+    """``--snapshot`` is rejected for as long as a voter still has its data."""
     good = "s3://kept/daily/1/1.db"
     kept.saved |= {good: b"data", "s3://kept/daily/2/2.db": b"none"}
     monkeypatch.setattr("quorumshift.cli.views.Views.list_snapshots", lambda _: kept.newest_first())
@@ -156,7 +165,7 @@ def test_a_snapshot_after_a_loss_is_restored_only_with_a_warning_and_another_can
     assert (recovered["done"], recovered["plan"]["snapshot"]["location"]) == (True, good)
 
 
-def test_if_they_cannot_be_saved_nothing_changes(
+def test_a_failed_snapshot_blocks_recovery_unless_no_snapshot_is_passed(
     restart: MemoryRestart,
     kept: MemorySnapshots,
     capsys: pytest.CaptureFixture[str],
@@ -182,7 +191,7 @@ def test_if_they_cannot_be_saved_nothing_changes(
         ("y\nsampel\n", "the name you typed does not match sample"),
     ],
 )
-def test_nothing_is_done_without_both_answers(
+def test_recover_changes_nothing_unless_both_prompts_are_confirmed(
     restart: MemoryRestart,
     monkeypatch: pytest.MonkeyPatch,
     capsys: pytest.CaptureFixture[str],
@@ -195,7 +204,7 @@ def test_nothing_is_done_without_both_answers(
     assert restart.asked == []
 
 
-def test_a_script_confirms_with_the_name_of_the_service(
+def test_without_a_terminal_recover_requires_confirm_with_the_service_name(
     restart: MemoryRestart, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert main(["recover", "--output", "json"]) == 4
@@ -208,22 +217,23 @@ def test_a_script_confirms_with_the_name_of_the_service(
     assert restart.asked == [BLUE_1]
 
 
-def test_static_membership_has_no_recovery(capsys: pytest.CaptureFixture[str]) -> None:
+def test_recover_is_rejected_for_static_membership(capsys: pytest.CaptureFixture[str]) -> None:
     file = Path(__file__).parents[1] / "testdata" / "rolling.toml"
     assert main(["recover", "--config", str(file)]) == 2
     assert "cluster.membership is static" in capsys.readouterr().err
 
 
-def test_while_a_quorum_may_come_back_nobody_is_asked(
+def test_recover_is_refused_if_a_running_task_has_a_missing_voters_address(
     world, restart: MemoryRestart, capsys: pytest.CaptureFixture[str]
 ) -> None:
+    """That task may be the voter itself, in which case the quorum can still return."""
     world.task(GREEN_1).address = BLUE_3  # ECS had not listed it for a moment
     assert main(["recover", "--confirm", "sample"]) == 4
     assert "The quorum may be intact" in capsys.readouterr().out
     assert restart.asked == []
 
 
-def test_a_voter_that_does_not_start_is_an_error(
+def test_recover_fails_if_the_surviving_voter_does_not_become_the_leader(
     restart: MemoryRestart, capsys: pytest.CaptureFixture[str]
 ) -> None:
     restart.deaf = True
@@ -232,7 +242,7 @@ def test_a_voter_that_does_not_start_is_an_error(
 
 
 @pytest.mark.parametrize(("error", "code"), [(KeyboardInterrupt(), 130), (Transient("lost"), 1)])
-def test_whoever_does_not_hear_the_end_is_told_that_it_may_have_been_done(
+def test_an_interrupt_or_lost_response_warns_that_the_recovery_may_have_happened(
     restart: MemoryRestart,
     monkeypatch: pytest.MonkeyPatch,
     capsys: pytest.CaptureFixture[str],
@@ -255,12 +265,12 @@ def test_whoever_does_not_hear_the_end_is_told_that_it_may_have_been_done(
 
 
 def refusing(monkeypatch: pytest.MonkeyPatch, error: Exception, times: int) -> None:
-    """Lambda refuses the first calls of each function."""
-    left = dict.fromkeys(HANDLERS, times)
+    """Make the first ``times`` invocations of each Lambda function fail with ``error``."""
+    failures_left = dict.fromkeys(HANDLERS, times)
 
     def invoke(FunctionName: str, Payload: bytes) -> Any:
-        left[FunctionName] -= 1
-        return error if left[FunctionName] >= 0 else Lambda().invoke(FunctionName, Payload)
+        failures_left[FunctionName] -= 1
+        return error if failures_left[FunctionName] >= 0 else Lambda().invoke(FunctionName, Payload)
 
     client = Client(lambda: Api("lambda", invoke=invoke))
     monkeypatch.setattr("quorumshift.adapters.aws.account.Account.client", lambda *_: client)
@@ -274,7 +284,7 @@ def refusing(monkeypatch: pytest.MonkeyPatch, error: Exception, times: int) -> N
         ("CodeArtifactUserPendingException", 409),
     ],
 )
-def test_functions_that_lambda_has_made_inactive_are_waited_for(
+def test_recover_waits_for_lambda_to_reactivate_both_idle_functions(
     restart: MemoryRestart,
     kept: MemorySnapshots,
     monkeypatch: pytest.MonkeyPatch,
@@ -291,7 +301,7 @@ def test_functions_that_lambda_has_made_inactive_are_waited_for(
 @pytest.mark.parametrize(
     ("code", "times"), [("ResourceNotReadyException", 1000), ("ServiceException", 1)]
 )
-def test_nothing_else_is_waited_for_and_nothing_for_ever(
+def test_recover_fails_if_a_function_stays_inactive_or_lambda_returns_another_error(
     restart: MemoryRestart,
     monkeypatch: pytest.MonkeyPatch,
     capsys: pytest.CaptureFixture[str],
@@ -303,7 +313,7 @@ def test_nothing_else_is_waited_for_and_nothing_for_ever(
     assert code in capsys.readouterr().err
 
 
-def test_a_long_cause_does_not_cut_off_the_way_on(
+def test_a_long_snapshot_error_does_not_truncate_the_no_snapshot_hint(
     kept: MemorySnapshots, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def denied(name: str, pieces: Any) -> Any:
@@ -315,9 +325,11 @@ def test_a_long_cause_does_not_cut_off_the_way_on(
 
 
 @pytest.mark.parametrize(("typed", "code"), [("y\nsample\n", 0), ("y\nother\n", 4)])
-def test_an_empty_cluster_is_confirmed_like_any_other_recovery(
+def test_starting_an_empty_cluster_after_total_loss_requires_typing_the_service_name(
     restart, monkeypatch, capsys, typed, code
 ):
+    """``all@100`` loses every task at second 100 (see tests/crash/faults.py), and the operator runs
+    ``recover`` at second 200. ``world.run()`` returns the violated invariants."""
     world = BootstrapWorld(read("all@100", KINDS))
     on_a_terminal(monkeypatch, typed)
     monkeypatch.setitem(HANDLERS, "sample-recover", lambda event, _: world.call_recover(event))

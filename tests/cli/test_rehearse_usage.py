@@ -1,4 +1,4 @@
-"""Bad usage: one message, exit code 2, nothing started."""
+"""Tests that ``rehearse`` rejects bad usage with one message and exit code 2, before it starts."""
 
 from __future__ import annotations
 
@@ -78,9 +78,11 @@ def test_bad_usage_gets_one_line_and_exit_code_2(
     assert len(spoken.err.strip().splitlines()) == 1
 
 
-def test_the_description_in_the_folder_is_rehearsed_unless_told_otherwise(
+def test_rehearse_uses_the_quorumshift_toml_in_the_current_folder_if_there_is_one(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
+    """The usage errors reveal which service was chosen: the default sample supports ``--players``,
+    and etcd doesn't."""
     monkeypatch.chdir(tmp_path)
     monkeypatch.delenv("QUORUMSHIFT_CONFIG", raising=False)
     assert main(["rehearse", "--players", "10", "--start", "schedule", "--build"]) == 2
@@ -90,7 +92,7 @@ def test_the_description_in_the_folder_is_rehearsed_unless_told_otherwise(
     assert "the etcd sample doesn't support --players" in capsys.readouterr().err
 
 
-def test_a_broken_configuration_names_file_line_key_and_what_is_allowed(
+def test_a_configuration_error_reports_the_line_the_key_and_the_allowed_range(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     text = ETCD.configuration.read_text()

@@ -1,4 +1,9 @@
-"""``quorumshift replace``, over a cluster in memory."""
+"""Tests ``quorumshift replace`` against an in-memory cluster.
+
+The command records the replacement in a tag on the ECS service, suspends auto scaling, and raises
+the desired count by one. The voters are b1 to b3 (with task ARNs such as ``arn:b2``), and the new
+task is n1. Exit code 4 is a refusal.
+"""
 
 from __future__ import annotations
 
@@ -26,8 +31,15 @@ pytestmark = pytest.mark.extended
 
 
 class Scene:
-    """``meanwhile``: what happens while the command pauses. ``stale``: so many looks do not show
-    the tag yet. ``busy``: the deployment that is under way."""
+    """A three-node service that stands in for the command's access to AWS.
+
+    ``service``: the fake service. Its ``size`` is the desired count, its ``replacement`` is the
+    tag, and its ``deeds`` record actions such as suspending auto scaling.
+    ``use``: the use case that replaces a node.
+    ``meanwhile``: called each time the command sleeps.
+    ``stale``: the number of polls that don't show the tag yet.
+    ``busy``: the ID of a deployment in progress.
+    """
 
     def __init__(self) -> None:
         self.service = quiet(3)
@@ -39,11 +51,11 @@ class Scene:
 
     def look(self, deployment: str | None) -> ClusterState:
         service = self.service
-        seen = Observer(service, service.raft, service.clock, POLICY).observe(deployment)
-        if seen.replacement and self.stale:
+        observation = Observer(service, service.raft, service.clock, POLICY).observe(deployment)
+        if observation.replacement and self.stale:
             self.stale -= 1
-            seen = replace(seen, replacement=None)
-        return ClusterState(seen, stopped=False, busy=self.busy)
+            observation = replace(observation, replacement=None)
+        return ClusterState(observation, stopped=False, busy=self.busy)
 
     def sleep(self, seconds: float) -> None:
         self.service.clock.sleep(seconds)
@@ -55,15 +67,17 @@ def scene(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Scene:
     file = tmp_path / "quorumshift.toml"
     file.write_text(f'[service]\nname = "sample"\n{IN_THE_CLEAR}')
     monkeypatch.setenv("QUORUMSHIFT_CONFIG", str(file))
-    made = Scene()
-    now = made.service.clock.now
-    monkeypatch.setattr(Service, "observe", made)
-    monkeypatch.setattr(Service, "replacer", made.use)
-    monkeypatch.setattr(verb, "time", SimpleNamespace(time=now, monotonic=now, sleep=made.sleep))
-    return made
+    scenario = Scene()
+    now = scenario.service.clock.now
+    monkeypatch.setattr(Service, "observe", scenario)
+    monkeypatch.setattr(Service, "replacer", scenario.use)
+    monkeypatch.setattr(
+        verb, "time", SimpleNamespace(time=now, monotonic=now, sleep=scenario.sleep)
+    )
+    return scenario
 
 
-def test_a_tag_that_ecs_does_not_show_yet_is_not_the_end(scene: Scene) -> None:
+def test_replace_completes_even_if_ecs_is_slow_to_show_the_replacement_tag(scene: Scene) -> None:
     scene.stale = 1
     assert main(["replace", "b2", "--yes"]) == 0
     assert set(scene.service.tasks) == scene.service.voters() == {"b1", "b3", "n1"}
@@ -73,9 +87,11 @@ def test_a_tag_that_ecs_does_not_show_yet_is_not_the_end(scene: Scene) -> None:
 @pytest.mark.parametrize(
     ("starts", "code", "text"), [(True, 0, "Replaced."), (False, 1, "timed out removing the node")]
 )
-def test_it_tells_how_the_keeper_has_ended_it(
+def test_replace_reports_the_outcome_if_the_periodic_reconciler_ended_the_replacement(
     scene: Scene, capsys: pytest.CaptureFixture[str], starts: bool, code: int, text: str
 ) -> None:
+    """The command sleeps past the timeout. ``starts``: whether ECS starts the new task."""
+
     def the_laptop_sleeps() -> None:
         reconcile(scene.service)
         scene.service.clock.sleep(REPLACEMENT_TIMEOUT_SECONDS)
@@ -87,7 +103,7 @@ def test_it_tells_how_the_keeper_has_ended_it(
     assert text in "".join(capsys.readouterr())
 
 
-def test_stacks_that_would_never_finish_it_are_not_touched(
+def test_replace_is_refused_without_changes_if_the_stacks_are_too_old(
     scene: Scene, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     look = replace(scene.look(None), release=infer_early_release({"stopped": False}))
@@ -97,21 +113,26 @@ def test_stacks_that_would_never_finish_it_are_not_touched(
     assert (scene.service.size, scene.service.deeds, scene.service.replacement) == (3, [], None)
 
 
-def test_the_start_of_a_task_id_names_a_node_only_if_no_other_begins_so(scene: Scene) -> None:
-    seen = scene.look(None).cluster
+def test_a_task_id_prefix_selects_a_node_only_if_unique_and_at_least_six_characters(
+    scene: Scene,
+) -> None:
+    observation = scene.look(None).cluster
     ids = ("3f9a2c01", "3f9a2c02", "77b0e1ff")
-    nodes = [replace(node, task=f"task/{one}") for node, one in zip(seen.nodes, ids, strict=True)]
-    seen = replace(seen, nodes=tuple(nodes))
-    assert verb._find(seen, SimpleNamespace(node="77b0e1", yes=True)) is nodes[2]
+    nodes = [
+        replace(node, task=f"task/{one}") for node, one in zip(observation.nodes, ids, strict=True)
+    ]
+    observation = replace(observation, nodes=tuple(nodes))
+    assert verb._find(observation, SimpleNamespace(node="77b0e1", yes=True)) is nodes[2]
     for text in ("3f9a2c", "77b0e"):
         with pytest.raises(
             InvalidRequest, match="not found; run `quorumshift status` to list the nodes"
         ):
-            verb._find(seen, SimpleNamespace(node=text, yes=True))
+            verb._find(observation, SimpleNamespace(node=text, yes=True))
 
 
 def half_begun(scene: Scene, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Ctrl-C after the tag was written, and before one more task is wanted."""
+    """Press Ctrl-C after ``replace b2`` has written the tag, but before it raises the desired
+    count."""
 
     def interrupted(_: str) -> bool:
         raise KeyboardInterrupt
@@ -123,7 +144,7 @@ def half_begun(scene: Scene, monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.parametrize("node", ["b2", "arn:b2"])
-def test_what_has_begun_in_part_is_completed_by_the_same_command(
+def test_rerunning_replace_resumes_an_interrupted_replacement(
     scene: Scene, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], node: str
 ) -> None:
     half_begun(scene, monkeypatch)
@@ -134,7 +155,7 @@ def test_what_has_begun_in_part_is_completed_by_the_same_command(
 
 
 @pytest.mark.parametrize("asked", [["b2"], ["arn:b2"], ["b2", "--no-wait"]])
-def test_it_is_not_completed_during_a_deployment(
+def test_resuming_an_interrupted_replacement_is_refused_during_a_deployment(
     scene: Scene,
     monkeypatch: pytest.MonkeyPatch,
     capsys: pytest.CaptureFixture[str],
@@ -150,7 +171,7 @@ def test_it_is_not_completed_during_a_deployment(
     assert (scene.service.size, scene.service.deeds) == (3, [])
 
 
-def test_it_is_not_begun_again_when_its_task_has_ended(
+def test_resuming_a_replacement_adds_no_task_if_the_old_task_has_already_stopped(
     scene: Scene, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     half_begun(scene, monkeypatch)
@@ -160,7 +181,7 @@ def test_it_is_not_begun_again_when_its_task_has_ended(
 
 
 @pytest.mark.parametrize("change", ["nothing", "deployment", "scaling", "replacement", "task"])
-def test_what_has_changed_while_the_person_was_asked_counts(
+def test_replace_is_refused_if_the_service_changes_during_the_confirmation_prompt(
     scene: Scene, monkeypatch: pytest.MonkeyPatch, change: str
 ) -> None:
     service = scene.service

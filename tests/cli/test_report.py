@@ -1,4 +1,4 @@
-"""``quorumshift report`` for people who may not read everything."""
+"""Tests ``quorumshift report`` when a task's log can't be read."""
 
 from __future__ import annotations
 
@@ -14,7 +14,9 @@ from tests.adapters.aws.api import refusal
 
 
 @pytest.mark.parametrize("error", [refusal("AccessDeniedException"), Transient("no reply")])
-def test_what_cannot_be_read_of_the_logs_is_said_in_the_report(error: Exception) -> None:
+def test_the_report_notes_an_unreadable_task_log_and_keeps_the_stop_reason(
+    error: Exception,
+) -> None:
     def task_logs(revision: str) -> Any:
         raise error
 

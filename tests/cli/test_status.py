@@ -1,4 +1,8 @@
-"""``quorumshift status``: who serves, as it is measured."""
+"""Tests how ``quorumshift status`` reports the revision and image that are serving traffic.
+
+The ``world`` fixture is a simulated service with three blue tasks of revision ``sample:11``, and no
+green ones.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +26,8 @@ PAIR: dict[str, Any] = {"prodTrafficRoute": {"listenerArns": ["arn:production"]}
 
 
 def users(world, *pairs: dict[str, Any]) -> str:
-    """What it says of the users; ``pairs``: of the deployment group's target groups."""
+    """Return the status line about traffic, for a deployment group with these target group
+    pairs."""
     group = {"loadBalancerInfo": {"targetGroupPairInfoList": list(pairs)}}
     world.answer("codedeploy.get_deployment_group", {"deploymentGroupInfo": group})
     service = Service(argparse.Namespace(config=ETCD.configuration, region=None, profile=None))
@@ -40,23 +45,26 @@ def users(world, *pairs: dict[str, Any]) -> str:
         ),
     ],
 )
-def test_a_revision_serves_only_if_users_reach_it(world, leads: str, says: str) -> None:
+def test_a_revision_is_reported_as_serving_only_if_the_listener_forwards_to_its_tasks(
+    world, leads: str, says: str
+) -> None:
+    """``leads`` is the target group that receives all production traffic."""
     world.service.lead({leads: 100})
     assert users(world, PAIR).startswith(says)
 
 
-def test_the_tags_show_beside_a_digest_and_the_rest_also_without_them(tmp_path):
+def test_status_shows_image_tags_beside_the_digest_and_succeeds_if_ecr_denies_access(tmp_path):
     def denied(**_):
         raise refusal("AccessDeniedException")
 
-    with terminal("static", tmp_path) as at:
-        at.run(0, "deploy --image v2 --yes")
-        ecr = at.world.aws.operations["ecr"]
+    with terminal("static", tmp_path) as cli:
+        cli.run(0, "deploy --image v2 --yes")
+        ecr = cli.world.aws.operations["ecr"]
         ecr["describe_images"] = lambda **_: {"imageDetails": [{"imageTags": ["v2", "latest"]}]}
-        assert f"tag latest, tag v2, {REPOSITORY}@sha256:" in at.run(0, "status")
-        assert at.json(0, "status")["serving"]["imageTags"] == ["latest", "v2"]
+        assert f"tag latest, tag v2, {REPOSITORY}@sha256:" in cli.run(0, "status")
+        assert cli.json(0, "status")["serving"]["imageTags"] == ["latest", "v2"]
         ecr["describe_images"] = denied
-        assert "Could not look up the image tags: your credentials lack" in at.run(0, "status")
+        assert "Could not look up the image tags: your credentials lack" in cli.run(0, "status")
 
 
 @pytest.mark.parametrize(
@@ -69,12 +77,12 @@ def test_the_tags_show_beside_a_digest_and_the_rest_also_without_them(tmp_path):
         "123456789012.dkr.ecr.eu-north-1.amazonaws.com/etcd@sha256:1",
     ],
 )
-def test_ecr_is_asked_only_for_a_bare_digest_of_its_own(image):
+def test_no_tags_are_fetched_for_a_tagged_image_or_one_outside_the_regions_ecr(image):
     ecr = Api("ecr", describe_images={"imageDetails": [{"imageTags": ["v9"]}]})
     assert fetch_image_tags(ecr, "us-east-1", image) == []
 
 
-def test_without_a_listener_nothing_is_claimed(world) -> None:
+def test_the_serving_revision_is_unknown_if_the_deployment_group_has_no_listener(world) -> None:
     said = users(world)
     assert said.startswith(
         "Could not determine which revision is serving traffic (MissingResource: deployment group"

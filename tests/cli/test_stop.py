@@ -1,4 +1,8 @@
-"""``quorumshift stop`` while a deployment runs that is not its execution's."""
+"""Tests what ``quorumshift stop`` reports about other deployments, and how a stop is attributed.
+
+``STOP_REQUEST`` comes from the user "ada", with the reason "the menu: empty". ``FAILED`` is a
+failed execution, and ``Account`` is a fake account with an execution called "one".
+"""
 
 from __future__ import annotations
 
@@ -35,13 +39,15 @@ from tests.usecases.stop_account import ADA, FAILED, Account, stop
         (DeploymentStatus.RUNNING, Deployment("d-1", DeploymentStatus.RUNNING), False),
     ],
 )
-def test_it_names_a_deployment_that_goes_on(
+def test_stop_warns_only_if_an_unrelated_deployment_is_still_in_progress(
     monkeypatch: pytest.MonkeyPatch,
     capsys: pytest.CaptureFixture[str],
     ours: DeploymentStatus,
     active: Deployment | None,
     warns: bool,
 ) -> None:
+    """``ours`` is the status of the execution's own deployment, d-1. Its rollback (``undoes``)
+    isn't unrelated."""
     deployments = SimpleNamespace(
         find_by_execution=lambda *_: "d-1",
         describe={"d-1": Deployment("d-1", ours), "d-2": active}.get,
@@ -58,7 +64,7 @@ def test_it_names_a_deployment_that_goes_on(
 
 
 def stopped(monkeypatch: pytest.MonkeyPatch, account: Account, **deployments: Any) -> int:
-    """The exit code, for an execution that has no deployment yet."""
+    """Stop an execution that has no deployment yet, and return the exit code."""
     executions = SimpleNamespace(find=account.describe, describe=account.describe)
     stopping = SimpleNamespace(stop=lambda _: stop(account))
     monkeypatch.setattr(Service, "executions", executions)
@@ -67,7 +73,7 @@ def stopped(monkeypatch: pytest.MonkeyPatch, account: Account, **deployments: An
     return main(["stop", "--config", str(ETCD.configuration)])
 
 
-def test_a_stop_that_was_made_is_told_even_if_the_look_for_another_one_fails(
+def test_stop_reports_success_even_if_the_check_for_other_deployments_fails(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     def throttled() -> str:
@@ -79,10 +85,11 @@ def test_a_stop_that_was_made_is_told_even_if_the_look_for_another_one_fails(
     assert "Could not check whether another deployment is in progress" in said
 
 
-def test_what_was_stopped_to_make_room_is_not_said_to_go_on(
+def test_a_deployment_that_the_execution_already_stopped_is_not_reported_as_in_progress(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """CodeDeploy still lists a deployment as running while its stop is pending."""
+    """The execution stopped d-0 in order to replace it. CodeDeploy still lists a deployment as
+    running while its stop is pending."""
     account = Account(state="WaitForRoom", data={"room": {"deployment": "d-0", "stopped": True}})
     pending = {"d-0": Deployment("d-0", DeploymentStatus.RUNNING)}
     assert stopped(monkeypatch, account, active=lambda: "d-0", describe=pending.get) == 0
@@ -93,25 +100,25 @@ def test_what_was_stopped_to_make_room_is_not_said_to_go_on(
 
 def test_the_operator_and_the_reason_are_in_the_cause_of_the_rollback():
     ended = Deployment("d-1", DeploymentStatus.STOPPED, ended_by=EndedBy.REQUEST)
-    meaning = assess_deployment(
+    assessment = assess_deployment(
         DeploymentObservation(0, 0, 60, ended, checks=(ADA.record,)), Policy()
     )
-    assert meaning.error == "StoppedByRequest"
+    assert assessment.error == "StoppedByRequest"
     assert (
-        meaning.cause
+        assessment.cause
         == "the deployment was stopped by ada (before the first stage): the menu: empty"
     )
-    assert "who" not in meaning.advice
+    assert "who" not in assessment.advice
 
 
 @pytest.mark.parametrize(
     ("cause", "data"),
     [(ADA.cause, {}), ("", {"observation": {"checks": [to_json(ADA.record)]}})],
 )
-def test_history_and_the_page_show_who_stopped_it_and_why(cause, data):
-    found = chronicle.build_execution_record(
+def test_history_and_the_report_show_who_stopped_an_execution_and_why(cause, data):
+    record = chronicle.build_execution_record(
         replace(FAILED, cause=cause), Position("Failed", data), 0
     )
-    assert history.format_history_page([found]).endswith("\n  stopped by ada: the menu: empty")
-    facts = chronicle.describe_record_fields(found)
+    assert history.format_history_page([record]).endswith("\n  stopped by ada: the menu: empty")
+    facts = chronicle.describe_record_fields(record)
     assert (facts["stopped by"], facts["reason"]) == ("ada", "the menu: empty")

@@ -1,4 +1,4 @@
-"""A traceback holds what came from outside, and is shown as that is: nothing in it is obeyed."""
+"""Tests that tracebacks escape untrusted text, so that terminals and GitHub don't interpret it."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ plan._print_plan = {act}
 sys.argv = ["quorumshift", "plan", "--debug"]
 sys.exit(entry.main())
 """
-_ARM = """
+_BASELINE_SUBPROCESS = """
 from quorumshift_rehearsal.command import arms
 from quorumshift_rehearsal.deploying.modes import WAYS
 arms._run_here = {act}
@@ -53,12 +53,16 @@ sys.exit(action.main())
     [
         (_COMMAND, "throw", 1),
         (_COMMAND, "throw_in_a_thread", 7),
-        (_ARM, "throw", 1),
+        (_BASELINE_SUBPROCESS, "throw", 1),
         (_ACTION, "throw", 1),
     ],
     ids=["command", "thread", "arm", "action"],
 )
-def test_nothing_in_a_traceback_is_obeyed(entry: str, act: str, code: int) -> None:
+def test_tracebacks_escape_control_characters_and_github_workflow_commands(
+    entry: str, act: str, code: int
+) -> None:
+    """``entry`` is a script that runs an entry point, with one of its functions replaced by
+    ``act``."""
     run = subprocess.run(
         [sys.executable, "-c", _THROW + entry.format(act=act)],
         capture_output=True,

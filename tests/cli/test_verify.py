@@ -1,4 +1,4 @@
-"""``verify`` has the real function ``Observe`` compare the members' copies."""
+"""Tests that ``verify`` compares the members' data, using the real Observe function."""
 
 import io
 import json
@@ -21,7 +21,11 @@ from tests.crash.calls import FaultyRaft
         ("xxy", 4, "The data on 10.0.0.3 differs"),
     ],
 )
-def test_copies_that_differ_fail_it(world, monkeypatch, tmp_path, capsys, hashes, code, said):
+def test_verify_fails_only_if_the_members_data_hashes_differ(
+    world, monkeypatch, tmp_path, capsys, hashes, code, said
+):
+    """Each letter in ``hashes`` is one member's hash."""
+
     def invoke(FunctionName, Payload):
         answer = observe.handler(json.loads(Payload), None)
         return {"Payload": io.BytesIO(json.dumps(answer).encode())}

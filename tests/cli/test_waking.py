@@ -1,4 +1,4 @@
-"""The commands, when Lambda has made the function ``Observe`` inactive."""
+"""Tests the commands when Lambda has deactivated the idle Observe function."""
 
 from __future__ import annotations
 
@@ -22,16 +22,16 @@ from tests.config.files import IN_THE_CLEAR
 
 @pytest.fixture
 def inactive(world, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Path:
-    """The description of a service whose real function answers after three minutes."""
+    """Make the Observe function inactive for three minutes, and return the configuration's path."""
     file = tmp_path / "quorumshift.toml"
     file.write_text(f'[service]\nname = "sample"\n{IN_THE_CLEAR}')
-    awake = world.hub.now + 180
+    active_at = world.hub.now + 180
 
     def invoke(FunctionName: str, Payload: bytes) -> Any:
-        if world.hub.now < awake:
+        if world.hub.now < active_at:
             return refusal("ResourceNotReadyException", "Invoke", 502)
-        said = observe.handler(json.loads(Payload), None)
-        return {"Payload": io.BytesIO(json.dumps(said).encode())}
+        response = observe.handler(json.loads(Payload), None)
+        return {"Payload": io.BytesIO(json.dumps(response).encode())}
 
     world.answer("lambda.invoke", invoke)
     monkeypatch.setattr(Account, "client", lambda _, name, *more: tasks.wiring.client(name))
@@ -39,7 +39,7 @@ def inactive(world, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Path:
 
 
 @pytest.mark.parametrize("verb", ["verify", "plan"])
-def test_a_command_waits_and_says_why(
+def test_verify_and_plan_wait_for_an_inactive_function_and_explain_the_wait_once(
     inactive: Path, capsys: pytest.CaptureFixture[str], verb: str
 ) -> None:
     assert main([verb, "--config", str(inactive)]) == 0
@@ -49,7 +49,9 @@ def test_a_command_waits_and_says_why(
     )
 
 
-def test_stop_does_not_wait(inactive: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_stop_does_not_wait_for_an_inactive_observe_function(
+    inactive: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(Service, "executions", None)
     service = Service(argparse.Namespace(config=inactive, region=None, profile=None))
     with pytest.raises(ObservationFailed, match="ResourceNotReadyException"):

@@ -1,4 +1,4 @@
-"""``quorumshift watch``: what it shows, and when."""
+"""Tests when ``quorumshift watch`` updates its display."""
 
 from __future__ import annotations
 
@@ -15,8 +15,11 @@ from tests.report.recorded import replayed
 from tests.report.web.histories import deployment
 
 
-def test_a_view_that_could_not_ask_aws_is_shown_again(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The page asks for the handover's steps. The last look counts too."""
+def test_watch_retries_the_final_display_update_after_a_transient_aws_error(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """An update can fail because the web view fetches the handover's steps from AWS. It must be
+    retried even though the execution has ended."""
     monkeypatch.setattr(watch, "PAUSE_SECONDS", 0.0)
     execution, events, _ = deployment()
     executions = SimpleNamespace(
@@ -38,7 +41,8 @@ def test_a_view_that_could_not_ask_aws_is_shown_again(monkeypatch: pytest.Monkey
 
 
 def test_the_terminal_shows_an_event_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
-    """And not when the picture is drawn the next time, a quarter of a second later."""
+    """The view doesn't wait a quarter of a second for its next redraw. The test replays a recorded
+    execution up to its VerifyRaft state."""
 
     class Terminal(io.StringIO):
         encoding = "utf-8"
@@ -46,10 +50,10 @@ def test_the_terminal_shows_an_event_at_once(monkeypatch: pytest.MonkeyPatch) ->
         def isatty(self) -> bool:
             return True
 
-    terminal, told = Terminal(), replayed("deployed", "VerifyRaft")
+    terminal, recording = Terminal(), replayed("deployed", "VerifyRaft")
     monkeypatch.setenv("TERM", "xterm-256color")
     monkeypatch.setattr("sys.stderr", terminal)
-    with watch._open_terminal_view(told.execution, "text", from_now=False) as view:
+    with watch._open_terminal_view(recording.execution, "text", from_now=False) as view:
         assert "VerifyRaft" not in terminal.getvalue()
-        view.show(told.execution, told.timeline, [])
+        view.show(recording.execution, recording.timeline, [])
         assert "VerifyRaft" in terminal.getvalue()

@@ -1,4 +1,4 @@
-"""TODO"""
+"""A fake AWS account whose cluster has no guard installed yet."""
 
 from __future__ import annotations
 
@@ -7,6 +7,9 @@ from tests.install.account import GuardedAccount
 
 
 class Unguarded(GuardedAccount):
+    """Reports the guard's resources as missing. ``executions`` is the response to
+    ListExecutions."""
+
     executions = refusal("StateMachineDoesNotExist")
 
     def _answers(self):

@@ -1,4 +1,4 @@
-"""Fixtures that several modules here use."""
+"""Provides the ``write`` fixture for the configuration tests."""
 
 from __future__ import annotations
 
@@ -12,12 +12,15 @@ from tests.config.files import IN_THE_CLEAR
 
 @pytest.fixture
 def write(tmp_path: Path) -> Any:
-    """What is not about listeners has plain ones."""
+    """Return a function that writes text to quorumshift.toml and returns the path.
+
+    If the text has no ``[load_balancer]`` table, one with ``plain_http = true`` is appended.
+    """
 
     def write(text: str) -> Path:
         path = tmp_path / "quorumshift.toml"
-        plain = text if "[load_balancer]" in text else text + IN_THE_CLEAR
-        path.write_text(plain, encoding="utf-8")
+        contents = text if "[load_balancer]" in text else text + IN_THE_CLEAR
+        path.write_text(contents, encoding="utf-8")
         return path
 
     return write

@@ -1,4 +1,4 @@
-"""Files that these tests read."""
+"""Shared fragments of quorumshift.toml, and a helper for testing invalid files."""
 
 from __future__ import annotations
 
@@ -20,6 +20,7 @@ IN_THE_CLEAR = "\n[load_balancer]\nplain_http = true\n"
 
 
 def refusal(path: Path, overrides: dict[str, Any] | None = None) -> str:
+    """Assert that loading the configuration fails, and return the error message."""
     with pytest.raises(InvalidConfiguration) as caught:
         load(path, overrides)
     return str(caught.value)

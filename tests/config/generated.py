@@ -1,4 +1,7 @@
-"""Configurations made from the keys' own rules, so that a new key is tried without being listed."""
+"""Hypothesis strategies for configuration values.
+
+They're derived from each key's validation rule, so new keys are covered automatically.
+"""
 
 from __future__ import annotations
 
@@ -21,33 +24,37 @@ ODD = (
     *("internal-api", "aws", "amazon-x", "a--b", "1", "-", "_", "a.b", "a/b", "a b", "é", "\0"),
     *("Default", "Resource", "TaskRole", "Europe", "localtime", "${Token[TOKEN.1]}", "${A}", "*"),
 )
-"""What limits and reserved words of AWS and the CDK are made of."""
+"""Strings that probe the length limits and reserved words of AWS and the CDK."""
 
 
-def _texts(pattern: str | None) -> st.SearchStrategy[str]:
+def _build_text_strategy(pattern: str | None) -> st.SearchStrategy[str]:
     letters = st.characters(max_codepoint=255, exclude_categories=["Cc"])
     # Lookarounds would make Hypothesis discard most of what it draws.
-    plain = pattern and "(?=" not in pattern and "(?!" not in pattern
-    fitting = (
-        st.from_regex(pattern, fullmatch=True, alphabet=letters) if plain else st.text(letters)
+    is_simple_pattern = pattern and "(?=" not in pattern and "(?!" not in pattern
+    generated = (
+        st.from_regex(pattern, fullmatch=True, alphabet=letters)
+        if is_simple_pattern
+        else st.text(letters)
     )
-    return st.sampled_from(ODD) | fitting
+    return st.sampled_from(ODD) | generated
 
 
-def _values(kind: Any, rule: KeyRule) -> st.SearchStrategy[Any]:
+def _build_value_strategy(kind: Any, rule: KeyRule) -> st.SearchStrategy[Any]:
     if typing.get_origin(kind) is tuple:
-        return st.lists(_texts(rule.pattern), max_size=3)
+        return st.lists(_build_text_strategy(rule.pattern), max_size=3)
     if typing.get_origin(kind):
-        values = _values(typing.get_args(kind)[1], rule)
-        return st.dictionaries(_texts(rule.names), values, max_size=3)
+        values = _build_value_strategy(typing.get_args(kind)[1], rule)
+        return st.dictionaries(_build_text_strategy(rule.names), values, max_size=3)
     if kind in (int, float):
         between = st.integers if kind is int else st.floats
         return st.sampled_from((rule.least, rule.most)) | between(rule.least, rule.most)
-    return st.booleans() if kind is bool else _texts(rule.pattern)
+    return st.booleans() if kind is bool else _build_text_strategy(rule.pattern)
 
 
 VALUES = {
-    f"{table}.{key.name}": _values(typing.get_type_hints(kind)[key.name], resolve_rule(key))
+    f"{table}.{key.name}": _build_value_strategy(
+        typing.get_type_hints(kind)[key.name], resolve_rule(key)
+    )
     for table, (_, kind) in get_sections(Configuration).items()
     if dataclasses.is_dataclass(kind)
     for key in get_key_fields(kind).values()
@@ -56,12 +63,12 @@ CHANGES = st.sampled_from(sorted(VALUES)).flatmap(lambda key: st.tuples(st.just(
 
 
 def accepted(file: Path, changes: list[tuple[str, Any]]) -> dict[str, Any]:
-    """Each of the changes with which the file still loads."""
-    kept: dict[str, Any] = {}
+    """Apply the changes in order, and return those with which the file still loads."""
+    overrides: dict[str, Any] = {}
     for key, value in changes:
         try:
-            load(file, kept | {key: value})
+            load(file, overrides | {key: value})
         except InvalidConfiguration:
             continue
-        kept[key] = value
-    return kept
+        overrides[key] = value
+    return overrides

@@ -1,4 +1,4 @@
-"""TODO"""
+"""Sample values for the ``[adopt]`` table, grouped by the resources that they adopt."""
 
 from __future__ import annotations
 
@@ -37,4 +37,6 @@ SERVICE: dict[str, Any] = {
     "execution_role": f"{ROLE}-execution",
 }
 TRAFFIC = {**VPC, **BALANCER, **GROUPS, **LISTENERS}
+"""Adopts the VPC, the load balancer, both target groups and both listeners."""
 ALL = {**TRAFFIC, **SERVICE, "functions_security_group": "sg-2a1b2c3d"}
+"""Also adopts the ECS cluster and service, with their roles and security groups."""

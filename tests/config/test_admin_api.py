@@ -1,4 +1,8 @@
-"""``[raft.http]``, from the file to the functions' adapter."""
+"""Tests ``[raft.http]``, which maps a server's own admin API to quorumshift's Raft operations.
+
+``wired(settings)`` returns the Raft client that the Lambda functions would build. It's a
+``MappedRaft`` if there is such a mapping.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +24,7 @@ def example(name: str) -> str:
     return SMALLEST + (EXAMPLES / f"{name}.toml").read_text()
 
 
-def test_the_table_reaches_the_functions(write: Any) -> None:
+def test_the_raft_http_table_configures_the_lambda_functions_raft_client(write: Any) -> None:
     resources = {name: getattr(SETTINGS, name) for name in RESOURCE_FIELDS}
     written = Settings.of(checked(load(write(example("complete")))), **resources)
     settings = Settings.read(written.environment())
@@ -30,7 +34,9 @@ def test_the_table_reaches_the_functions(write: Any) -> None:
 
 
 @pytest.mark.parametrize("name", ["consul", "vault", "rqlite"])
-def test_what_cannot_be_handed_over_is_never_deployed(write: Any, name: str) -> None:
+def test_an_api_mapping_that_cannot_support_a_safe_handover_is_rejected(
+    write: Any, name: str
+) -> None:
     said = refusal(write(example(name)))
     assert "quorumshift.toml:9: raft.http does not support a safe handover" in said
     assert "without `committed`" in said
@@ -46,11 +52,15 @@ def test_what_cannot_be_handed_over_is_never_deployed(write: Any, name: str) -> 
         ("/admin/state", "/a" * 400, "raft.http is too long (1325 characters, limit 1300)"),
     ],
 )
-def test_mistakes_are_placed(write: Any, old: str, new: str, said: str) -> None:
+def test_an_invalid_raft_http_table_is_rejected_with_the_offending_key(
+    write: Any, old: str, new: str, said: str
+) -> None:
     assert said in refusal(write(example("complete").replace(old, new)))
 
 
-def test_calls_that_the_raft_lacks_need_no_path(write: Any) -> None:
+def test_promote_and_transfer_may_be_omitted_only_if_raft_without_lists_their_features(
+    write: Any,
+) -> None:
     file = write(example("complete").replace("promote =", "#").replace("transfer =", "#"))
     assert "without `transfer`" in refusal(file, {"raft.without": ["learners"]})
     assert "without `promote`" in refusal(file, {"raft.without": ["transfer"]})

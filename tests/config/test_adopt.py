@@ -1,4 +1,8 @@
-"""``[adopt]``: which keys go together, and which key requires which."""
+"""Tests validation of the ``[adopt]`` table, which lists existing AWS resources to reuse.
+
+The constants from sample_keys.py are groups of its keys. ``TRAFFIC`` adopts the VPC, load balancer,
+target groups and both listeners, and ``ALL`` adds the ECS cluster and service.
+"""
 
 from __future__ import annotations
 
@@ -24,6 +28,11 @@ from tests.config.sample_keys import (
 
 @pytest.fixture
 def write(tmp_path: Path) -> Any:
+    """Return a function that writes a file with ``keys`` in ``[adopt]``, and returns its path.
+
+    ``before`` and ``secrets`` are TOML text to put before and after that table.
+    """
+
     def write(keys: dict[str, Any], before: str = "", secrets: str = "") -> Path:
         lines = [f"{name} = {json.dumps(value)}" for name, value in keys.items()]
         path = tmp_path / "quorumshift.toml"
@@ -60,7 +69,7 @@ def without(keys: dict[str, Any], *names: str) -> dict[str, Any]:
         ALL,
     ],
 )
-def test_what_can_stand_together(write: Any, keys: dict[str, Any]) -> None:
+def test_valid_combinations_of_adopt_keys_are_loaded(write: Any, keys: dict[str, Any]) -> None:
     adopt = load(write(keys)).adopt
     for name, value in keys.items():
         assert getattr(adopt, name) == (tuple(value) if isinstance(value, list) else value)
@@ -144,9 +153,10 @@ def test_what_can_stand_together(write: Any, keys: dict[str, Any]) -> None:
         ),
     ],
 )
-def test_what_is_missing_is_named_at_the_key_that_needs_it(
+def test_missing_or_invalid_adopt_keys_are_reported_at_the_relevant_line(
     write: Any, keys: dict[str, Any], at: str, says: list[str]
 ) -> None:
+    """``at`` is the key that the error points to, or empty for the ``[adopt]`` header on line 3."""
     path = write(keys)
     message = refusal(path)
     line = 3 + (list(keys).index(at) + 1 if at else 0)
@@ -155,7 +165,10 @@ def test_what_is_missing_is_named_at_the_key_that_needs_it(
         assert words in message
 
 
-def test_only_ecs_bakes(write: Any) -> None:
+def test_bake_minutes_requires_the_ecs_engine_and_must_fit_the_deployment_deadline(
+    write: Any,
+) -> None:
+    """The default deadline is 180 minutes."""
     bakes = "[deployment]\nbake_minutes = 100\n"
     assert "deployment.bake_minutes requires deployment.engine" in refusal(write({}, before=bakes))
     by_ecs = f'{bakes}engine = "ecs"\n'
@@ -166,7 +179,7 @@ def test_only_ecs_bakes(write: Any) -> None:
     assert "keep running for 180 minutes (termination_wait_minutes and bake_minutes)" in said
 
 
-def test_ecs_needs_neither_group_for_its_rule(write: Any) -> None:
+def test_only_the_ecs_engine_can_adopt_a_listener_without_target_groups(write: Any) -> None:
     by_ecs = '[deployment]\nengine = "ecs"\n'
     keys = {**VPC, **BALANCER, **PRODUCTION}
     assert load(write(keys, before=by_ecs)).adopt.production_listener
@@ -174,11 +187,16 @@ def test_ecs_needs_neither_group_for_its_rule(write: Any) -> None:
 
 
 @pytest.mark.parametrize("engine", ["codedeploy", "ecs"])
-def test_a_service_that_our_stack_creates_has_its_hooks_from_there(write: Any, engine: str) -> None:
+def test_deployments_do_not_attach_hooks_to_a_service_that_the_stack_creates(
+    write: Any, engine: str
+) -> None:
+    """The stack already configures that service's hooks."""
     assert not load(write({}, before=f'[deployment]\nengine = "{engine}"\n')).layout.brings_hooks
 
 
-def test_a_service_of_ecs_is_adopted_with_its_groups_and_the_roles_of_its_hooks(write: Any) -> None:
+def test_adopting_with_the_ecs_engine_requires_target_groups_and_allows_hook_roles(
+    write: Any,
+) -> None:
     by_ecs = '[deployment]\nengine = "ecs"\n'
     keys = {**ALL, "hook_roles": ["arn:aws:iam::123456789012:role/hooks"]}
     found = load(write(keys, before=by_ecs))
@@ -192,7 +210,9 @@ def test_a_service_of_ecs_is_adopted_with_its_groups_and_the_roles_of_its_hooks(
     assert "requires adopt.blue_target_group" in refusal(write(fewer, before=by_ecs))
 
 
-def test_a_service_only_moves_from_codedeploy_to_ecs(write: Any) -> None:
+def test_moved_from_codedeploy_needs_the_ecs_engine_and_adopted_listeners_target_groups(
+    write: Any,
+) -> None:
     moved = "[deployment]\nmoved_from_codedeploy = true\n"
     assert "moved_from_codedeploy requires deployment.engine" in refusal(write({}, before=moved))
     by_ecs = f'{moved}engine = "ecs"\n'
@@ -201,12 +221,14 @@ def test_a_service_only_moves_from_codedeploy_to_ecs(write: Any) -> None:
     assert "requires adopt.blue_target_group" in refusal(write(keys, before=by_ecs))
 
 
-def test_who_made_the_service_scales_it(write: Any) -> None:
+def test_scaling_cannot_be_enabled_for_an_adopted_service(write: Any) -> None:
     path = write(ALL, before="[scaling]\nenabled = true\n")
     assert refusal(path).startswith(f"{path}:4: scaling.enabled must be false with adopt.service")
 
 
-def test_a_secret_that_is_there_is_named_with_the_key_of_its_json(write: Any) -> None:
+def test_an_adopted_secret_is_split_into_its_name_or_arn_and_an_optional_json_key(
+    write: Any,
+) -> None:
     arn = "arn:aws:secretsmanager:eu-west-1:123456789012:secret:prod/keys-a1B2c3"
     secrets = f'[adopt.secrets]\nA = "prod/jwt"\nB = "prod/keys#jwt.main"\nC = "{arn}#jwt"\n'
     adopt = load(write({}, secrets=secrets)).adopt
@@ -232,9 +254,10 @@ def test_a_secret_that_is_there_is_named_with_the_key_of_its_json(write: Any) ->
         ("", "", "a secret name or ARN"),
     ],
 )
-def test_a_secret_has_one_source_and_a_name_that_can_be_granted(
+def test_an_adopted_secret_with_a_duplicate_variable_or_an_unusable_name_is_rejected(
     write: Any, before: str, value: str, says: str
 ) -> None:
+    """``my-secret`` ends in a hyphen and six characters, like the suffix of a secret's ARN."""
     path = write({}, before=before, secrets=f'[adopt.secrets]\nKEY = "{value}"\n')
     message = refusal(path)
     assert "adopt.secrets.KEY" in message
@@ -248,7 +271,9 @@ SECURED = (
 )
 
 
-def test_listeners_that_are_adopted_are_taken_to_speak_https(write: Any) -> None:
+def test_adopted_listeners_default_to_https_and_require_a_host_but_no_certificate(
+    write: Any,
+) -> None:
     named = load(write(TRAFFIC, before='[load_balancer]\nhost = "play.example.com"\n'))
     assert named.load_balancer.scheme == "https"
     assert "load_balancer.host is missing" in refusal(
@@ -257,13 +282,13 @@ def test_listeners_that_are_adopted_are_taken_to_speak_https(write: Any) -> None
     assert "both listeners are adopted" in refusal(write(TRAFFIC, before=SECURED))
 
 
-def test_a_test_listener_that_is_made_needs_a_certificate(write: Any) -> None:
+def test_a_certificate_is_required_if_the_stack_creates_the_test_listener(write: Any) -> None:
     keys = without(TRAFFIC, "test_listener")
     assert load(write(keys, before=SECURED)).load_balancer.scheme == "https"
     bare = write(keys, before='[load_balancer]\nhost = "play.example.com"\n')
     assert "load_balancer.certificate is missing" in refusal(bare)
 
 
-def test_port_80_of_anothers_load_balancer_is_its_owners(write: Any) -> None:
+def test_an_https_test_listener_may_use_port_80_on_an_adopted_load_balancer(write: Any) -> None:
     file = write(without(TRAFFIC, "test_listener"), before=f"{SECURED}test_listener_port = 80\n")
     assert load(file).load_balancer.test_listener_port == 80

@@ -1,4 +1,4 @@
-"""Values as people type and paste them: read as the clean form, or refused with the cause."""
+"""Tests that typed or pasted configuration values are normalized, or rejected with a reason."""
 
 from __future__ import annotations
 
@@ -48,14 +48,14 @@ ECS = {"deployment.engine": "ecs"}
         ("deployment.freeze", ["2026-12-24T12:00-2026-12-26"], ["2026-12-24 12:00 - 2026-12-26"]),
     ],
 )
-def test_a_typed_form_is_the_clean_one(key, typed, clean):
+def test_variants_in_case_spacing_and_notation_are_normalized(key, typed, clean):
     table, name = key.split(".")
     found = getattr(getattr(load(FILE, {key: typed}), table), name)
     assert found == (tuple(clean) if isinstance(clean, list) else clean)
 
 
 @pytest.mark.parametrize("file", FILES, ids=lambda file: file.parent.name)
-def test_spaces_around_every_value_in_utf_16_change_nothing(file, tmp_path):
+def test_a_utf_16_file_with_padded_values_loads_the_same_configuration(file, tmp_path):
     def padded(value, key=""):
         if key.endswith((".command", ".health_command", "service.environment")):
             return value
@@ -70,7 +70,7 @@ def test_spaces_around_every_value_in_utf_16_change_nothing(file, tmp_path):
     assert load(tmp_path / "saved.toml") == load(file)
 
 
-def test_variables_and_commands_stay_as_they_are():
+def test_whitespace_is_preserved_in_environment_variables_and_commands():
     given = {"service.environment": {"A": " b\u00a0"}, "service.command": ["a", " ", " "]}
     service = load(FILE, given).service
     assert (service.environment, service.command) == ({"A": " b\u00a0"}, ("a", " ", " "))
@@ -115,7 +115,9 @@ def test_variables_and_commands_stay_as_they_are():
     ],
     ids=lambda value: str(value)[:20],
 )
-def test_what_would_fail_later_is_refused(key, value, says):
+def test_a_value_that_would_fail_later_is_rejected_on_load_with_its_key_and_reason(
+    key, value, says
+):
     said = refusal(FILE, {key: value})
     assert key in said
     assert says in said
@@ -130,16 +132,16 @@ def test_what_would_fail_later_is_refused(key, value, says):
         {"deployment.freeze_time_zone": "localtime"},
     ],
 )
-def test_what_worked_still_loads(changes):
+def test_valid_values_that_resemble_common_mistakes_are_accepted(changes):
     assert load(FILE, changes)
 
 
-def test_a_freeze_needs_a_zone_that_aws_knows():
+def test_localtime_is_rejected_as_the_time_zone_of_a_freeze():
     changes = {"deployment.freeze": WEEKEND, "deployment.freeze_time_zone": "localtime"}
     assert "must be a time zone" in refusal(FILE, changes)
 
 
-def test_every_table_is_exported():
+def test_the_config_package_exports_the_class_of_every_table():
     kinds = [kind for _, kind in get_sections(Configuration).values() if isinstance(kind, type)]
     assert {kind.__name__ for kind in kinds} <= set(config.__all__)
 
@@ -163,7 +165,7 @@ LINES = BOTH.splitlines(keepends=True)
     ],
     ids=["indented", "UTF-16", "marks", "glued", "from JSON", "with a key", "commented", "DER"],
 )
-def test_certificates_reach_openssl_in_their_clean_form(tmp_path, saved, clean):
+def test_certificate_files_are_normalized_to_plain_pem(tmp_path, saved, clean):
     (tmp_path / "ca").write_bytes(saved)
     assert read_certificates(tmp_path / "ca") == clean
 
@@ -185,7 +187,7 @@ def test_damaged_certificates_are_refused(write, tmp_path, saved, says):
     assert says in refusal(write(SMALLEST + '[database]\nca_file = "ca.pem"\n'))
 
 
-def test_a_path_that_was_written_on_windows_is_found(write, tmp_path):
+def test_a_ca_file_path_with_windows_backslashes_is_resolved(write, tmp_path):
     (tmp_path / "ca.pem").write_text(ONE)
     found = load(write(SMALLEST + "[database]\nca_file = '.\\ca.pem'\n"))
     assert found.database.ca_file == str(tmp_path / "ca.pem")

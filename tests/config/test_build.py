@@ -1,4 +1,4 @@
-"""The ``[build]`` table."""
+"""Tests validation of the ``[build]`` table, and how the stacks store it."""
 
 import json
 
@@ -24,13 +24,14 @@ def test_every_key_survives_being_stored():
     assert from_stored(as_stored(written), "stack").build == written.build
 
 
-def test_drift_names_an_argument_that_the_stacks_lack():
+def test_drift_reports_a_build_argument_that_the_stacks_lack():
     drift = Drift("file", load(ETCD, {"build.args.PROFILE": "debug"}), load(ETCD))
     assert drift.describe_differences().endswith("in build.args.PROFILE")
 
 
 @pytest.mark.parametrize(("url", "stored"), [("", "x86_64"), ("https://github.com/a/b", "arm64")])
-def test_an_adopted_architecture_is_stored_only_where_old_clis_accept_it(url, stored):
+def test_an_adopted_services_architecture_is_stored_only_with_a_build_repository(url, stored):
+    """Older CLIs reject it otherwise, so the default, x86_64, is stored instead."""
     written = load(ROLLING, {"service.architecture": "arm64", "build.repository": url})
     assert json.loads(as_stored(written))["service"]["architecture"] == stored
 
@@ -47,5 +48,5 @@ def test_a_secret_argument_is_rejected_without_quoting_it():
     ("args", "expected"),
     [({"A": "x" * 4095}, "at most 4,096 bytes"), ({"A": "a\0b"}, "U+0000"), ({"A=": ""}, "name")],
 )
-def test_an_argument_that_cannot_be_passed_is_rejected(args, expected):
+def test_an_oversized_or_malformed_build_argument_is_rejected(args, expected):
     assert expected in refusal(ETCD, {"build.args": args})

@@ -1,4 +1,4 @@
-"""What follows from the tables of a configuration."""
+"""Tests the values that are derived from a configuration's keys."""
 
 from __future__ import annotations
 
@@ -30,9 +30,11 @@ ORDERS = Configuration(Service("orders"))
         ("postgres", "reader", "nodes", ("reader", "nodes")),
     ],
 )
-def test_the_functions_get_no_secret_that_they_can_do_without(
+def test_the_lambda_functions_get_only_the_secrets_that_they_need(
     discovery: str, reader: str, raft: str, secrets: tuple[str, ...]
 ) -> None:
+    """They need a database secret only for PostgreSQL discovery, and prefer the reader's to the
+    owner's."""
     database = Database(secret="owner", reader_secret=reader)
     found = replace(
         ORDERS, discovery=Discovery(discovery), database=database, raft=Raft(secret=raft)
@@ -42,7 +44,7 @@ def test_the_functions_get_no_secret_that_they_can_do_without(
 
 @pytest.mark.parametrize("before", ["", "arn:aws:lambda:eu-west-1:123456789012:function:"])
 @pytest.mark.parametrize("alias", ["", ":live"])
-def test_a_function_has_one_name_however_it_is_given(before: str, alias: str) -> None:
+def test_parse_function_name_strips_the_arn_prefix_and_the_alias(before: str, alias: str) -> None:
     assert parse_function_name(f"{before}smoke{alias}") == "smoke"
 
 
@@ -54,9 +56,10 @@ def test_a_function_has_one_name_however_it_is_given(before: str, alias: str) ->
         ({"FARGATE": 1}, 3, (Capacity("FARGATE", 1, 3),)),
     ],
 )
-def test_the_base_runs_on_demand_and_leaves_the_weights_as_they_are(
+def test_on_demand_base_sets_the_fargate_base_without_changing_provider_weights(
     weights: dict[str, int], base: int, on_demand: tuple[Capacity, ...]
 ) -> None:
+    """``Capacity`` takes a provider, a weight and a base."""
     service = Service(
         "orders", capacity_providers={"FARGATE_SPOT": 2, **weights}, on_demand_base=base
     )
@@ -66,13 +69,14 @@ def test_the_base_runs_on_demand_and_leaves_the_weights_as_they_are(
 @pytest.mark.parametrize(
     ("name", "given", "made"), [("prod", 0, 3), ("staging", 0, 1), ("prod", 2, 2)]
 )
-def test_production_has_a_gateway_in_each_zone_unless_told(
+def test_nat_gateways_default_to_one_per_zone_in_production_and_one_in_staging(
     name: str, given: int, made: int
 ) -> None:
+    """``given`` is the configured count (0 if unset), and ``made`` is the resulting count."""
     assert Environment(name, given).gateways(zones=3) == made
 
 
-def test_the_subject_of_a_job_is_written_as_github_writes_it() -> None:
+def test_the_oidc_subject_escapes_colons_in_the_environment_name_as_github_does() -> None:
     subject = GitHub("shop/orders", "eu:west/1").subject
     assert subject == "repo:shop/orders:environment:eu%3Awest/1"
 
@@ -82,16 +86,17 @@ def test_the_subject_of_a_job_is_written_as_github_writes_it() -> None:
     [("prod", True), ("Production", True), ("eu-1", True), ("prod-test", True), ("latest", True),
      ("staging", False), ("Dev2", False), ("qa-eu", False)],
 )  # fmt: skip
-def test_an_environment_is_protected_unless_its_name_says_otherwise(name, kept):
+def test_an_environment_is_protected_unless_it_has_a_non_production_name(name, kept):
     assert Environment(name).is_kept is kept
 
 
-def test_all_that_is_given_is_looked_for_but_the_dns_name_and_secrets() -> None:
+def test_adopted_resources_to_look_up_exclude_the_dns_name_and_secrets() -> None:
     adopt = Adopt(vpc="vpc-1", cluster=True, load_balancer_dns_name="a.example", secrets={"A": "a"})
     assert adopt.looked_for == ("vpc", "cluster")
 
 
-def test_the_votes_wait_for_the_slowest_check_of_metrics() -> None:
+def test_the_handover_waits_for_the_longest_metric_check_plus_the_metric_delay() -> None:
+    """The 13 minutes are the longest check's five, plus eight for metrics that arrive late."""
     quick, slow = (OwnCheck("a", holds="green.t < 1", minutes=many) for many in (1, 5))
     assert compute_metric_wait_minutes((quick, slow)) == 13
     assert compute_metric_wait_minutes((OwnCheck("b", path="/"),)) == 0

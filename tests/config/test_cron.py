@@ -1,4 +1,7 @@
-"""``cron(…)``: what EventBridge Scheduler refuses, before it does."""
+"""Tests that ``cron(…)`` expressions are validated by EventBridge Scheduler's rules.
+
+``check_cron`` is the configuration's validator, and ``parse_cron`` is the AWS simulator's parser.
+"""
 
 from __future__ import annotations
 
@@ -46,7 +49,9 @@ from quorumshift.config.cron import check_cron
     ],
 )
 @pytest.mark.parametrize("read", [check_cron, parse_cron])
-def test_what_scheduler_refuses_is_refused_with_its_rule(read, fields: str, says: str) -> None:
+def test_an_invalid_cron_expression_is_rejected_with_the_rule_that_it_breaks(
+    read, fields: str, says: str
+) -> None:
     with pytest.raises(ValueError, match=r"^(must|has) ") as caught:
         read(f"cron({fields})")
     assert says in str(caught.value)
@@ -54,7 +59,7 @@ def test_what_scheduler_refuses_is_refused_with_its_rule(read, fields: str, says
 
 @pytest.mark.parametrize("text", ["", "rate(5 minutes)", "cron", "cron(0 4 * * ? *", "0 4 * * ? *"])
 @pytest.mark.parametrize("read", [check_cron, parse_cron])
-def test_what_is_no_cron_is_refused(read, text: str) -> None:
+def test_text_that_is_not_a_cron_expression_is_rejected(read, text: str) -> None:
     with pytest.raises(ValueError, match="six-field"):
         read(text)
 
@@ -71,17 +76,16 @@ FIELDS = strategies.lists(PARTS, min_size=1, max_size=2).map(",".join) | strateg
 def test_the_embedded_aws_and_the_configuration_reject_the_same_cron_expressions(
     fields: tuple[str, ...],
 ) -> None:
-    """It reads what is only checked here."""
     expression = f"cron({' '.join(fields)})"
-    said = []
+    errors = []
     for read in (check_cron, parse_cron):
         try:
             read(expression)
         except ValueError as error:
-            said.append(str(error))
+            errors.append(str(error))
         else:
-            said.append("")
-    assert said[0] == said[1]
+            errors.append("")
+    assert errors[0] == errors[1]
 
 
 @pytest.mark.parametrize(
@@ -100,5 +104,5 @@ def test_the_embedded_aws_and_the_configuration_reject_the_same_cron_expressions
         *(f"0 4 ? * 3#{week} *" for week in range(1, 6)),
     ],
 )
-def test_what_scheduler_takes_is_taken(fields: str) -> None:
+def test_valid_cron_expressions_are_accepted(fields: str) -> None:
     check_cron(f"cron({fields})")

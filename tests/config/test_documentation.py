@@ -1,4 +1,4 @@
-"""What each key takes. docs/reference/configuration.md is written from the same rules."""
+"""Tests each key's default and pattern, from which docs/reference/configuration.md is generated."""
 
 from __future__ import annotations
 
@@ -14,12 +14,12 @@ FIELDS = {
     for table, (_, kind) in get_sections(Configuration).items()
     for field in get_key_fields(
         next(iter(typing.get_args(kind)), kind)
-    ).values()  # it may be a tuple
+    ).values()  # an array of tables has the type tuple[Table, ...]
 }
 RULES: dict[str, KeyRule] = {key: resolve_rule(field) for key, field in FIELDS.items()}
 
 
-def test_a_program_gets_the_same_defaults_as_a_file() -> None:
+def test_a_configuration_built_in_python_has_the_same_defaults_as_a_file() -> None:
     read = read_tables(Configuration, {"service": {"name": "orders"}}, ConfigSource(""))
     assert read == Configuration(Service("orders"))
 
@@ -103,26 +103,26 @@ EXAMPLES = {
     r"github\.repository": (["shop/orders", "shop@1/orders@2"], ["shop/*"]),
     r"github\.environment": (["eu: Köln/1"], ["prod*", "prod?", "${a}"]),
 }
-"""Keys → texts that they take, and texts that they refuse."""
+"""Regex for key names → values that those keys accept, and values that they reject."""
 
 
-def test_a_text_is_taken_only_in_the_documented_form() -> None:
-    tried = {  # choices: the page lists their words
+def test_every_key_pattern_accepts_its_valid_examples_and_rejects_the_invalid_ones() -> None:
+    covered_keys = {  # keys with fixed choices need no examples: the reference lists them
         key for key, rule in RULES.items() if re.fullmatch(r"[\w-]+(\|[\w-]+)+", rule.pattern or "")
     }
     for keys, (good, bad) in EXAMPLES.items():
         for key in filter(re.compile(keys).fullmatch, RULES):
             pattern = RULES[key].pattern or ".*"
             assert [text for text in good + bad if re.fullmatch(pattern, text)] == good, key
-            tried.add(key)
-    assert tried == {key for key, rule in RULES.items() if rule.pattern}
+            covered_keys.add(key)
+    assert covered_keys == {key for key, rule in RULES.items() if rule.pattern}
 
 
-def test_a_default_may_be_written_out() -> None:
+def test_every_string_default_matches_its_keys_pattern() -> None:
     for key, field in FIELDS.items():
         if isinstance(field.default, str):
             assert re.fullmatch(RULES[key].pattern or ".*", field.default), key
 
 
-def test_errors_give_the_allowed_form_in_words() -> None:
+def test_every_key_pattern_has_a_description_for_error_messages() -> None:
     assert [key for key, rule in RULES.items() if rule.pattern and not rule.allowed] == []

@@ -1,4 +1,4 @@
-"""The key ``format``, and files without it."""
+"""Tests the ``format`` key, which versions quorumshift.toml, and older files that lack it."""
 
 from __future__ import annotations
 
@@ -22,10 +22,11 @@ OF_FORMAT_1 = [
     ("[alarms]\nperiod_seconds = 30\n", "alarms.period_seconds", 60, "30 is treated as 60"),
     ("[raft]\nlock_minutes = 5\n", "raft.lock_minutes", 60, "5 is treated as 60"),
 ]
+"""TOML that only format 1 allowed, the affected key, the value that it gets, and the warning."""
 
 
 @pytest.mark.parametrize(("text", "key", "value", "warning"), OF_FORMAT_1)
-def test_what_format_1_allowed_loads_only_without_a_format(
+def test_legacy_settings_warn_without_a_format_key_and_fail_in_the_current_format(
     write, caplog, text, key, value, warning
 ):
     table, name = key.split(".")
@@ -34,7 +35,7 @@ def test_what_format_1_allowed_loads_only_without_a_format(
     assert table in refusal(write(f"format = {FORMAT}\n{SMALLEST}{text}"))
 
 
-def test_the_warning_reaches_standard_error_once(write):
+def test_a_legacy_warning_is_printed_to_stderr_once_even_if_the_file_is_loaded_twice(write):
     file = write(f"{SMALLEST}[load_balancer]\n")
     program = f"from quorumshift.config import load; load({str(file)!r}); load({str(file)!r})"
     ran = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True)
@@ -50,12 +51,12 @@ def test_the_warning_reaches_standard_error_once(write):
         *((bad, "positive integer") for bad in (0, "true", "'3'")),
     ],
 )
-def test_a_newer_format_is_refused_before_its_unknown_keys(write, read, value, says):
+def test_a_newer_or_invalid_format_is_reported_before_any_unknown_keys(write, read, value, says):
     with pytest.raises(InvalidConfiguration, match=f":1: format .*{says}"):
         read(write(f"format = {value}\n{SMALLEST}[raft]\nnew_key = 1\n"))
 
 
-def test_every_new_file_names_its_format():
+def test_every_example_and_generated_file_declares_the_current_format():
     shipped = [ROOT / "quorumshift.toml", *ROOT.glob("examples/**/quorumshift.toml")]
     texts = [
         *(file.read_text() for file in shipped),
@@ -69,7 +70,9 @@ def test_every_new_file_names_its_format():
     assert {tomllib.loads(text).get("format") for text in texts} == {FORMAT}
 
 
-def test_only_a_file_without_a_format_may_call_its_own_configuration_blue_green(tmp_path, caplog):
+def test_a_codedeploy_config_named_blue_green_is_accepted_only_without_a_format_key(
+    tmp_path, caplog
+):
     file = tmp_path / "quorumshift.toml"
     text = '[service]\nname = "orders"\n[load_balancer]\nplain_http = true\n'
     text += '[deployment]\nconfig = "blue-green"\n'

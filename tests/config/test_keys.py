@@ -1,4 +1,7 @@
-"""A server kind and an engine bring their own keys, with no edit outside their package."""
+"""Tests that a new server kind or engine can add configuration keys from its own package.
+
+The tests register a made-up server kind and engine, both called ``toy``.
+"""
 
 from __future__ import annotations
 
@@ -107,7 +110,7 @@ def test_a_new_server_kind_and_engine_validate_their_keys_and_reject_other_keys(
     assert error in refusal(write(TOYS), keys)
 
 
-def test_a_table_that_a_program_built_is_checked(write):
+def test_server_options_built_in_python_are_validated_too(write):
     found = load(write(TOY))
     with pytest.raises(InvalidConfiguration, match="size must be small"):
         checked(replace(found, raft=replace(found.raft, options=Groups("huge"))))
@@ -122,7 +125,7 @@ def test_a_table_that_a_program_built_is_checked(write):
         {"dialect": "consul", "without": ()},
     ],
 )
-def test_the_same_keys_mean_the_same_in_python_as_in_a_file(tmp_path, raft):
+def test_a_rolling_configuration_built_in_python_equals_the_one_loaded_from_a_file(tmp_path, raft):
     keys = {f"raft.{key}": [*one] if key == "without" else one for key, one in raft.items()}
     file = tmp_path / "quorumshift.toml"
     file.write_text('format = 3\n[service]\nname = "orders"\n[deployment]\nengine = "rolling"\n')

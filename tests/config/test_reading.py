@@ -1,4 +1,8 @@
-"""What is read from quorumshift.toml, and what is refused."""
+"""Tests loading quorumshift.toml, and the error messages for invalid files.
+
+``write(text)`` creates the file. ``MINIMAL_TOML`` is a two-line ``[service]`` table with the name
+``orders``, so appended text starts on line 3.
+"""
 
 from __future__ import annotations
 
@@ -21,14 +25,14 @@ CHECK = '[[checks]]\nname = "cart"\npath = "/cart"\n'
 TRIED = '[[checks]]\nname = "tried"\nfunction = "smoke:live"\n'
 
 
-def test_the_policy_is_made_of_keys(write: Any) -> None:
+def test_the_raft_policy_is_built_from_the_raft_keys(write: Any) -> None:
     given = {"raft.tolerance": 2, "raft.stabilisation_seconds": 2.5, "service.desired_count": 5}
     assert load(write(SMALLEST)).raft.policy == Policy()
     assert load(write(SMALLEST), given).raft.policy == Policy(2, stabilisation_seconds=2.5)
 
 
 @pytest.mark.parametrize(("text", "voters"), [('"all"', "all"), ('"odd"', "odd"), ("3", "3")])
-def test_how_many_tasks_vote(write: Any, text: str, voters: str) -> None:
+def test_raft_voters_accepts_all_odd_or_a_number(write: Any, text: str, voters: str) -> None:
     assert load(write(f"{SMALLEST}[raft]\nvoters = {text}\n")).raft.policy.voters == voters
 
 
@@ -41,15 +45,16 @@ def test_how_many_tasks_vote(write: Any, text: str, voters: str) -> None:
         ('health_port = 3001\ntrial_path = "/version"\n', "/version"),
     ],
 )
-def test_what_is_asked_of_green_is_what_its_own_port_answers(
+def test_the_trial_path_defaults_to_the_health_path_only_if_both_use_the_same_port(
     write: Any, text: str, asked: str
 ) -> None:
+    """The trial sends test requests to the green tasks on the service's port, 8080."""
     assert load(write(SMALLEST + text)).service.trial == asked
 
 
-def test_a_path_may_have_a_query(write: Any) -> None:
-    """Vault's and etcd's health checks need one: without it only the leader is well, or nobody is
-    without a quorum."""
+def test_the_health_path_may_have_a_query_string_but_no_shell_syntax(write: Any) -> None:
+    """Vault's and etcd's health checks need a query. Otherwise only Vault's leader is healthy, and
+    no etcd node is healthy without a quorum."""
     asked = "/v1/sys/health?standbyok=true&perfstandbyok=true"
     service = load(write(f'{SMALLEST}health_path = "{asked}"\n')).service
     assert (service.health_url, service.trial) == (f":8080{asked}", asked)
@@ -58,7 +63,7 @@ def test_a_path_may_have_a_query(write: Any) -> None:
     )
 
 
-def test_there_may_be_several_checks_and_each_is_written_back_as_it_was(write: Any) -> None:
+def test_several_checks_load_survive_revalidation_and_can_be_overridden(write: Any) -> None:
     found = load(write(SMALLEST + CHECK + TRIED))
     cart, tried = OwnCheck("cart", path="/cart"), OwnCheck("tried", function="smoke:live")
     assert found.checks == (cart, tried)
@@ -69,7 +74,7 @@ def test_there_may_be_several_checks_and_each_is_written_back_as_it_was(write: A
     assert said.startswith("checks[1] (set by an option) must set exactly one of")
 
 
-def test_a_configuration_cannot_be_changed_by_who_reads_it(write: Any) -> None:
+def test_the_loaded_environment_table_is_immutable(write: Any) -> None:
     service = load(write(SMALLEST + 'environment = { A = "b" }\n')).service
     with pytest.raises(TypeError):
         typing.cast(Any, service.environment)["A"] = "c"
@@ -119,7 +124,7 @@ def test_a_configuration_cannot_be_changed_by_who_reads_it(write: Any) -> None:
         (SMALLEST + "name = 'b'\n", 3, ["not valid TOML"]),
     ],
 )
-def test_a_mistake_is_named_with_its_line(
+def test_an_invalid_key_value_or_syntax_is_reported_with_its_line(
     write: Any, text: str, line: int, says: list[str]
 ) -> None:
     path = write(text)
@@ -289,7 +294,7 @@ def test_a_mistake_is_named_with_its_line(
         ),
     ],
 )
-def test_values_that_do_not_fit_each_other(
+def test_inconsistent_or_unsupported_values_are_reported_with_their_line(
     write: Any, text: str, line: int, says: list[str]
 ) -> None:
     path = write(SMALLEST + text)
@@ -299,7 +304,7 @@ def test_values_that_do_not_fit_each_other(
         assert words in message
 
 
-def test_keys_inside_multi_line_strings_are_not_taken_for_keys(write: Any) -> None:
+def test_error_line_numbers_ignore_key_like_text_in_multi_line_strings(write: Any) -> None:
     path = write(
         '[service.environment]\nTEXT = """\nport = 1\n"""\n[service]\nname = "orders"\nport = 0\n'
     )
@@ -320,7 +325,7 @@ def test_a_bad_override_is_not_blamed_on_the_file(
     assert refusal(write(SMALLEST), overrides).startswith(says)
 
 
-def test_names_are_made_from_the_services_unless_they_are_given(write: Any) -> None:
+def test_resource_names_derive_from_the_service_name_unless_overridden(write: Any) -> None:
     assert load(write(SMALLEST)).names == Names("orders")
     given = load(write(SMALLEST + '[names]\nservice = "shop"\ncluster = "all"\n')).names
     assert (given.root, given.service, given.cluster) == ("orders", "shop", "all")
@@ -328,12 +333,12 @@ def test_names_are_made_from_the_services_unless_they_are_given(write: Any) -> N
     assert given.function("VerifyRaft") == "orders-verify-raft"
 
 
-def test_every_resource_that_has_a_name_can_be_given_one() -> None:
+def test_the_names_table_has_a_key_for_every_resource_name() -> None:
     given = {field.name for field in dataclasses.fields(get_sections(Configuration)["names"][1])}
     assert given == {field.name for field in dataclasses.fields(Names)} - {"root"}
 
 
-def test_certificates_are_found_beside_the_file_or_by_their_whole_path(
+def test_ca_file_may_be_relative_or_absolute_and_is_ignored_without_tls(
     write: Any, tmp_path: Path
 ) -> None:
     certificates = tmp_path / "ca.pem"
@@ -345,5 +350,5 @@ def test_certificates_are_found_beside_the_file_or_by_their_whole_path(
     assert load(write(SMALLEST + off)).database.certificates == ""
 
 
-def test_a_file_that_is_not_there(tmp_path: Path) -> None:
+def test_a_missing_configuration_file_is_reported(tmp_path: Path) -> None:
     assert "no such file" in refusal(tmp_path / "quorumshift.toml")

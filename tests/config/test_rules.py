@@ -1,4 +1,4 @@
-"""The rules for listeners, discovery, the launcher, the container and gRPC."""
+"""Tests the validation rules for listeners, discovery, the launcher, the container and gRPC."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ SECURED = f'certificate = "{CERTIFICATE}"\nhost = "play.example.com"\n'
         ('plain_http = true\nhost = "10.0.0.1"\n', 5, ["a lowercase hostname"]),
     ],
 )
-def test_what_users_say_is_secret_unless_the_file_asks_for_plain_http(
+def test_incomplete_or_conflicting_https_settings_are_reported_with_their_line(
     write: Any, text: str, line: int, says: list[str]
 ) -> None:
     path = write(f"{SMALLEST}[load_balancer]\n{text}")
@@ -45,7 +45,7 @@ def test_what_users_say_is_secret_unless_the_file_asks_for_plain_http(
         assert words in message
 
 
-def test_a_certificate_or_plain_http_is_enough(write: Any) -> None:
+def test_a_certificate_selects_https_and_plain_http_selects_http(write: Any) -> None:
     secured = load(write(f"{SMALLEST}[load_balancer]\n{SECURED}")).load_balancer
     assert (secured.scheme, secured.certificate) == ("https", CERTIFICATE)
     plain = f"{SMALLEST}[load_balancer]\nplain_http = true\nlistener_port = 80\n"
@@ -109,7 +109,7 @@ LAUNCHED = {
         (GRPC | {"service.health_port": 2379}, "must differ from service.health_port"),
     ],
 )
-def test_refused(write, keys, says):
+def test_invalid_key_combinations_are_rejected_with_the_reason(write, keys, says):
     assert says in refusal(write(SMALLEST), keys)
 
 
@@ -124,16 +124,16 @@ def test_refused(write, keys, says):
         ADOPTED | HTTPS | {"load_balancer.grpc": True},
     ],
 )
-def test_accepted(write, keys):
+def test_valid_key_combinations_are_accepted(write, keys):
     load(write(SMALLEST), keys)
 
 
-def test_the_tasks_have_a_name_only_with_a_namespace(write):
+def test_the_peers_dns_name_is_set_only_with_a_cloud_map_namespace(write):
     assert load(write(SMALLEST)).peers_name == ""
     assert load(write(SMALLEST), LAUNCHED).peers_name == "orders.shop.internal"
 
 
-def test_a_command_may_repeat_a_word(write):
+def test_a_command_may_contain_duplicate_arguments(write):
     command = ["node", "--peer", "a", "--peer", "b"]
     configuration = checked(load(write(SMALLEST), {"rehearsal.command": command}))
     assert configuration.rehearsal.command == tuple(command)
@@ -146,7 +146,9 @@ def test_a_command_may_repeat_a_word(write):
         ({"service.trial_path": "/shop.Orders/List"}, "/shop.Orders/List"),
     ],
 )
-def test_the_trial_is_a_grpc_method_but_http_in_a_rehearsal(write, keys, method):
+def test_a_grpc_services_trial_path_is_a_grpc_method_except_in_a_rehearsal(write, keys, method):
+    """The trial sends test requests to the green tasks. A rehearsal overrides the listeners to use
+    plain HTTP."""
     configuration = load(write(SMALLEST), GRPC | keys)
     assert configuration.trial_path == method
     rehearsed = load(write(SMALLEST), GRPC | keys | in_the_clear(configuration))

@@ -1,4 +1,4 @@
-"""The configuration that a guard's stack keeps."""
+"""Tests reading the copy of the configuration that is stored in a guard's stack."""
 
 import json
 from pathlib import Path
@@ -7,7 +7,7 @@ from quorumshift.config import load
 from quorumshift.config.reading import as_stored, from_stored
 
 
-def test_the_keys_and_tables_of_a_later_release_are_skipped():
+def test_unknown_keys_stored_by_a_later_release_are_ignored():
     stored = as_stored(load(Path(__file__).parents[1] / "releases/0.4.0/declared.toml"))
     tables = json.loads(stored)
     for table in (tables, tables["deployment"], tables["raft"]["declared"]):

@@ -1,4 +1,7 @@
-"""The JSON that the stacks store must survive CloudFormation, and fit into Lambda."""
+"""Tests that the JSON in the stacks survives CloudFormation and fits Lambda's environment limit.
+
+CloudFormation would expand any ``{{resolve:…}}`` (a dynamic reference) that isn't escaped.
+"""
 
 import json
 from dataclasses import replace
@@ -38,13 +41,13 @@ def alarm_names(character):
     return [f"{number}{character * 250}" for number in range(4)]
 
 
-def test_the_environment_is_measured_as_escaped_json():
+def test_the_lambda_environment_size_limit_counts_json_escapes():
     load(ROLLING, {"alarms.own": alarm_names("a")})
     with pytest.raises(InvalidConfiguration, match=r"alarms\.own .* is too long"):
         load(ROLLING, {"alarms.own": alarm_names('"')})
 
 
-def test_a_stored_configuration_opens_whatever_its_size():
+def test_a_stored_configuration_loads_even_if_it_exceeds_the_environment_size_limit():
     configuration = load(ROLLING)
     alarms = replace(configuration.alarms, own=tuple(alarm_names('"')))
     assert from_stored(as_stored(replace(configuration, alarms=alarms)), "sample").alarms == alarms

@@ -1,4 +1,4 @@
-"""Secrets are refused among plain variables."""
+"""Tests that secrets are rejected in the plain-text variables of ``[service.environment]``."""
 
 from __future__ import annotations
 
@@ -12,7 +12,9 @@ from tests.config.files import SMALLEST, refusal
 
 
 @pytest.mark.parametrize("value", ["postgres://snake:hush@db/game", "redis://:hush@cache:6379"])
-def test_a_password_in_a_url_is_refused_and_not_repeated(write: Any, value: str) -> None:
+def test_a_url_with_a_password_is_rejected_without_printing_the_password(
+    write: Any, value: str
+) -> None:
     text = f'{SMALLEST}[service.environment]\nDATABASE_URL = "{value}"\n'
     message = refusal(write(text))
     assert "service.environment.DATABASE_URL contains a URL with a password" in message
@@ -33,7 +35,7 @@ def test_a_variable_is_plain_or_secret_not_both(write: Any) -> None:
     assert "also set in [service.secrets]" in refusal(path)
 
 
-def test_a_variable_that_only_looks_like_a_secret_can_be_named(write) -> None:
+def test_not_secret_allows_a_variable_whose_name_looks_like_a_secret(write) -> None:
     text = SMALLEST + 'not_secret = ["PAGE_TOKEN"]\nenvironment = { PAGE_TOKEN = "next" }\n'
     assert load(write(text)).service.environment == {"PAGE_TOKEN": "next"}
 
@@ -56,7 +58,8 @@ def test_a_variable_that_only_looks_like_a_secret_can_be_named(write) -> None:
         ("DB", "postgres://ada@db:5432/orders", False),
     ],
 )
-def test_the_last_word_of_a_name_or_a_password_in_a_url_tells(
+def test_secrets_are_detected_by_the_last_word_of_the_name_or_a_password_in_a_url(
     name: str, value: str, secret: bool
 ) -> None:
+    """Booleans, ARNs, file paths and etcd's cluster token are exceptions."""
     assert looks_secret(name, value) is secret

@@ -1,4 +1,4 @@
-"""An account in which nothing is wrong, and the same account before its stacks exist."""
+"""Query results for ``doctor``: a healthy account, and the same account before its stacks exist."""
 
 from __future__ import annotations
 
@@ -46,7 +46,8 @@ Account = make_dataclass(
         "services": {},
     },
 )
-"""The answers of all queries as a dataclass: ``service`` is the answer of ``read_service``."""
+"""The results of all queries, as a dataclass. For example, ``service`` is the result of
+``read_service``."""
 
 OWN = "123456789012.dkr.ecr.us-east-1.amazonaws.com/app"
 """URI of the service's repository."""
@@ -66,10 +67,11 @@ EXPECTED = Expected(
     dialect=Capabilities("etcd", 1, True, True),
     environment={"PROMOTION": "orchestrated"},
 )
+"""The configuration that the healthy account matches."""
 
 
 def expecting(**tables: Any) -> Expected:
-    """``EXPECTED`` with other tables in its configuration."""
+    """Return ``EXPECTED`` with these tables of its configuration replaced."""
     return replace(EXPECTED, configuration=replace(EXPECTED.configuration, **tables))
 
 
@@ -78,26 +80,29 @@ BLUE, GREEN = "arn:targetgroup/app-blue/1", "arn:targetgroup/app-green/2"
 ZONES = ("s-1", "s-2", "s-3")
 
 
-def _subnet(id: str, number: int, way: str) -> Subnet:
-    outside = ("198.51.100.7",) if way == "nat-1" else ()
-    return Subnet(id, "vpc-1", f"zone-{number % 3}", f"10.0.{number}.0/24", way, outside)
+def _build_subnet(id: str, number: int, gateway: str) -> Subnet:
+    public_addresses = ("198.51.100.7",) if gateway == "nat-1" else ()
+    return Subnet(
+        id, "vpc-1", f"zone-{number % 3}", f"10.0.{number}.0/24", gateway, public_addresses
+    )
 
 
 def _group(id: str, *inbound: tuple[int, str]) -> SecurityGroup:
-    """``inbound``: port, and whose group or address range may send to it."""
+    """Each ``inbound`` pair is a port, and the security group or CIDR range that may connect to
+    it."""
     rules = tuple(
-        SecurityGroupRule("tcp", port, port, cidrs=(who,))
-        if "/" in who
-        else SecurityGroupRule("tcp", port, port, groups=frozenset({who}))
-        for port, who in inbound
+        SecurityGroupRule("tcp", port, port, cidrs=(source,))
+        if "/" in source
+        else SecurityGroupRule("tcp", port, port, groups=frozenset({source}))
+        for port, source in inbound
     )
     return SecurityGroup(
         id, "vpc-1", rules, (SecurityGroupRule("-1", -1, -1, cidrs=("0.0.0.0/0",)),)
     )
 
 
-SUBNETS = {id: _subnet(id, at, "nat-1") for at, id in enumerate(ZONES)} | {
-    f"p-{at}": _subnet(f"p-{at}", 10 + at, "igw-1") for at in range(3)
+SUBNETS = {id: _build_subnet(id, at, "nat-1") for at, id in enumerate(ZONES)} | {
+    f"p-{at}": _build_subnet(f"p-{at}", 10 + at, "igw-1") for at in range(3)
 }
 SECURITY_GROUPS = {
     "sg-lb": _group("sg-lb", (80, "0.0.0.0/0"), (9090, "198.51.100.7/32")),
@@ -169,15 +174,15 @@ OBSERVE = Function("", "arn:f", Placement(ZONES, ("sg-fn",)))
 
 
 def spread(*zones: str) -> ClusterObservation:
-    """Three voters in these zones."""
-    seen = cluster()
-    placed = zip(seen.nodes, zones, strict=True)
-    return replace(seen, nodes=tuple(replace(node, zone=zone) for node, zone in placed))
+    """Return an observation of three voters in these Availability Zones."""
+    observation = cluster()
+    placed = zip(observation.nodes, zones, strict=True)
+    return replace(observation, nodes=tuple(replace(node, zone=zone) for node, zone in placed))
 
 
-def fit(**changed: Any) -> Account:
-    """The account; ``changed`` replaces fields of it."""
-    tasks = "ecs-tasks.amazonaws.com"
+def fit(**overrides: Any) -> Account:
+    """Return an account in which no check fails, with ``overrides`` replacing its query results."""
+    tasks_principal = "ecs-tasks.amazonaws.com"
     functions = {name: QueryResult(Function("", "arn:f", None)) for name in EXPECTED.functions}
     facts = Account(
         identity=QueryResult(
@@ -200,8 +205,8 @@ def fit(**changed: Any) -> Account:
         functions={**functions, "app-observe": QueryResult(OBSERVE)},
         machines={name: QueryResult("ACTIVE") for name in EXPECTED.machines},
         roles={
-            "task": QueryResult(Role("t", "arn:t", frozenset({tasks}))),
-            "execution": QueryResult(Role("e", "arn:e", frozenset({tasks}))),
+            "task": QueryResult(Role("t", "arn:t", frozenset({tasks_principal}))),
+            "execution": QueryResult(Role("e", "arn:e", frozenset({tasks_principal}))),
             "deployment": QueryResult(Role("d", "arn:d", frozenset({"codedeploy.amazonaws.com"}))),
         },
         denied={
@@ -220,21 +225,21 @@ def fit(**changed: Any) -> Account:
         unreserved=QueryResult(988),
         observation=QueryResult(ClusterState(spread("zone-0", "zone-1", "zone-2"), stopped=False)),
     )
-    return replace(facts, **changed)
+    return replace(facts, **overrides)
 
 
 def bare() -> Account:
-    """Before the stacks: what must be there first is, and nothing else."""
-    made = fit()
+    """Return an account that has only the prerequisites for creating the stacks."""
+    healthy = fit()
     return Account(
-        identity=made.identity,
-        bootstrap=made.bootstrap,
-        github=made.github,
-        repository=made.repository,
-        first_image=made.first_image,
+        identity=healthy.identity,
+        bootstrap=healthy.bootstrap,
+        github=healthy.github,
+        repository=healthy.repository,
+        first_image=healthy.first_image,
         functions=dict.fromkeys(EXPECTED.functions, QueryResult()),
         machines=dict.fromkeys(EXPECTED.machines, QueryResult()),
         secrets={"app/token": QueryResult(), "app/database": QueryResult(True)},
-        quota=made.quota,
+        quota=healthy.quota,
         unreserved=QueryResult(1000),
     )

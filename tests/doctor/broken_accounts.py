@@ -1,4 +1,8 @@
-"""The fit account with one fault at a time."""
+"""Faults to apply to the healthy account, and the ``doctor`` checks that each one must fail.
+
+Each ``override_…`` function returns keyword arguments for ``accounts.fit`` that change the
+fields of one resource.
+"""
 
 from __future__ import annotations
 
@@ -47,22 +51,25 @@ def container(**changed: Any) -> dict[str, Any]:
     }
 
 
-def balanced(at: int, **changed: Any) -> dict[str, Any]:
+def balanced(index: int, **changed: Any) -> dict[str, Any]:
+    """Change the blue (0) or green (1) target group."""
     groups = list(TARGETS)
-    groups[at] = replace(groups[at], **changed)
+    groups[index] = replace(groups[index], **changed)
     return {"targets": QueryResult(tuple(groups))}
 
 
-def listener(at: int, **changed: Any) -> dict[str, Any]:
-    all_of_it = list(LISTENERS)
-    all_of_it[at] = replace(all_of_it[at], **changed)
-    return {"listeners": QueryResult(tuple(all_of_it))}
+def listener(index: int, **changed: Any) -> dict[str, Any]:
+    """Change the production (0) or test (1) listener."""
+    listeners = list(LISTENERS)
+    listeners[index] = replace(listeners[index], **changed)
+    return {"listeners": QueryResult(tuple(listeners))}
 
 
 def ipv6_alone(id: str) -> dict[str, Subnet]:
-    known = dict(SUBNETS)
-    known[id] = replace(known[id], cidr="")
-    return known
+    """Return all subnets, with the IPv4 range removed from one."""
+    subnets = dict(SUBNETS)
+    subnets[id] = replace(subnets[id], cidr="")
+    return subnets
 
 
 def group(**changed: Any) -> dict[str, Any]:
@@ -76,9 +83,9 @@ def guarded(id: str, **changed: Any) -> dict[str, Any]:
 
 
 def routed(**changed: Any) -> dict[str, Any]:
-    """All private subnets changed."""
     subnets = {
-        id: replace(one, **changed) if id.startswith("s-") else one for id, one in SUBNETS.items()
+        id: replace(subnet, **changed) if id.startswith("s-") else subnet
+        for id, subnet in SUBNETS.items()
     }
     return {"subnets": QueryResult(subnets)}
 
@@ -96,7 +103,7 @@ def role(kind: str, **changed: Any) -> dict[str, Any]:
 FREE_TASKS = [rule for rule in SECURITY_GROUPS["sg-task"].inbound if rule.groups != {"sg-task"}]
 FREE_BALANCER = [rule for rule in SECURITY_GROUPS["sg-task"].inbound if rule.first != 3001]
 SPOILT: Mapping[str, tuple[dict[str, Any], set[str], str]] = {
-    # what: (facts, the checks that are FAIL, a word of what they say)
+    # fault: (query results to override, the checks that fail, text in their message or fix)
     "an old bootstrap": ({"bootstrap": QueryResult("3")}, {"account/CDK bootstrap"}, "version 3"),
     "no GitHub": ({"github": QueryResult()}, {"account/GitHub's identity provider"}, "open-id"),
     "two zones": (routed(zone="zone-1"), {"network/zones"}, "majority"),

@@ -1,7 +1,8 @@
-"""Compares one group's results for many accounts with its page in ``tests/testdata/doctor``.
+"""Compares the results of a group of ``doctor`` checks with a golden file in tests/testdata/doctor.
 
-A page begins with the fit account. Of each other account it shows the checks that differ, and names
-those that are gone. ``QUORUMSHIFT_REGENERATE=1`` writes it again: read the difference.
+A file starts with the healthy account's results, under ``# fit``. For every other case it shows the
+checks that differ, and lists those that no longer appear after ``gone``. Set
+``QUORUMSHIFT_REGENERATE=1`` to rewrite the files, then review the diff.
 """
 
 from __future__ import annotations
@@ -21,39 +22,49 @@ from tests.domain.cases import TESTDATA
 
 Case = tuple[Expected, Account]
 
-SINGLE = [one.name for one in fields(Account) if isinstance(getattr(fit(), one.name), QueryResult)]
-MAPS = [one.name for one in fields(Account) if isinstance(getattr(fit(), one.name), dict)]
+SINGLE = [
+    field.name for field in fields(Account) if isinstance(getattr(fit(), field.name), QueryResult)
+]
+MAPS = [field.name for field in fields(Account) if isinstance(getattr(fit(), field.name), dict)]
 DENIED: QueryResult[Any] = QueryResult(unknown="not allowed: missing IAM permission x:Y")
 
 
 def changed(names: set[str], to: QueryResult[Any]) -> Account:
-    """The fit account, with the same answer to all these queries."""
+    """Return the healthy account, with the same result for all the named queries."""
     facts = fit()
-    new: dict[str, Any] = {name: to for name in names if name in SINGLE}
-    new |= {name: dict.fromkeys(getattr(facts, name), to) for name in names if name in MAPS}
-    return replace(facts, **new)
+    overrides: dict[str, Any] = {name: to for name in names if name in SINGLE}
+    overrides |= {name: dict.fromkeys(getattr(facts, name), to) for name in names if name in MAPS}
+    return replace(facts, **overrides)
 
 
 def case(facts: Account | Mapping[str, Any], **tables: Mapping[str, Any]) -> Case:
-    """``facts``: all, or those that are not as in the fit account. ``tables``: the keys that are
-    not as in its configuration."""
-    usual = EXPECTED.configuration
-    other = {name: replace(getattr(usual, name), **keys) for name, keys in tables.items()}
-    return expecting(**other), facts if isinstance(facts, Account) else fit(**facts)
+    """Return a configuration and an account to diagnose.
+
+    ``facts``: a whole account, or the query results that differ from the healthy account's.
+    ``tables``: for each configuration table, the keys to change.
+    """
+    default = EXPECTED.configuration
+    changed_tables = {
+        name: replace(getattr(default, name), **keys) for name, keys in tables.items()
+    }
+    return expecting(**changed_tables), facts if isinstance(facts, Account) else fit(**facts)
 
 
 def compare(name: str, cases: Mapping[str, Case], fitting: Expected = EXPECTED) -> None:
-    """Compare with the group's page. Cases that every group has come before ``cases``."""
-    usual = judged(name, fitting, fit())
-    lines = ["# fit", *_lines(list(usual.checks))]
-    for title, (expected, facts) in (*_common(name, fitting), *cases.items()):
+    """Diagnose the group ``name`` for the common cases and then ``cases``, and compare the results.
+
+    ``fitting`` is the configuration to use for the healthy account.
+    """
+    healthy = judged(name, fitting, fit())
+    lines = ["# fit", *_format_checks(list(healthy.checks))]
+    for title, (expected, facts) in (*_list_common_cases(name, fitting), *cases.items()):
         checks = judged(name, expected, facts).checks
-        shown = list(_lines([one for one in checks if one not in usual.checks]))
-        names = {one.name for one in checks}
-        if gone := [one.name for one in usual.checks if one.name not in names]:
+        shown = list(_format_checks([check for check in checks if check not in healthy.checks]))
+        names = {check.name for check in checks}
+        if gone := [check.name for check in healthy.checks if check.name not in names]:
             shown.append(f"gone {' | '.join(gone)}")
         lines += ["", f"# {title}", *(shown or ["the same"])]
-    page, path = "\n".join(lines) + "\n", TESTDATA / "doctor" / f"{usual.name.lower()}.txt"
+    page, path = "\n".join(lines) + "\n", TESTDATA / "doctor" / f"{healthy.name.lower()}.txt"
     if os.environ.get("QUORUMSHIFT_REGENERATE"):
         path.write_text(page)
     assert page.splitlines() == path.read_text().splitlines()
@@ -63,16 +74,18 @@ def judged(name: str, expected: Expected, facts: Account) -> Group:
     return diagnose_group(name, expected, facts, find_pending_stacks(expected, facts))
 
 
-def _common(group: str, fitting: Expected) -> Iterator[tuple[str, Case]]:
-    yield "before the stacks", (fitting, bare())
-    yield "nothing may be read", (fitting, changed({*SINGLE, *MAPS} - {"identity"}, DENIED))
+def _list_common_cases(group: str, expected: Expected) -> Iterator[tuple[str, Case]]:
+    yield "before the stacks", (expected, bare())
+    yield "nothing may be read", (expected, changed({*SINGLE, *MAPS} - {"identity"}, DENIED))
     for title, (facts, names, _) in SPOILT.items():
         if any(name.startswith(f"{group}/") for name in names):
             yield title, case(facts)
 
 
-def _lines(checks: list[Check]) -> Iterator[str]:
-    for (state, seen, fix), alike in groupby(checks, lambda one: (one.state, one.seen, one.fix)):
-        yield f"{state:4} {' | '.join(one.name for one in alike)}: {seen}"
+def _format_checks(checks: list[Check]) -> Iterator[str]:
+    for (state, message, fix), alike in groupby(
+        checks, lambda check: (check.state, check.seen, check.fix)
+    ):
+        yield f"{state:4} {' | '.join(check.name for check in alike)}: {message}"
         if fix:
             yield f"     fix: {fix}"

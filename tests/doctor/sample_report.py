@@ -1,4 +1,5 @@
-"""TODO"""
+"""Sample ``doctor`` results with passed, failed and skipped checks, for testing the output
+formats."""
 
 from __future__ import annotations
 

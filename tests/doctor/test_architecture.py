@@ -18,6 +18,13 @@ ARM, X86 = "ARM_CONTAINER", "LINUX_CONTAINER"
 
 
 def check(tasks, configured, machine, adopted=True, installed=None, **facts):
+    """Return the result of ``doctor``'s architecture check.
+
+    ``tasks``: the task definition's architecture, or empty if it has none (x86 on Fargate).
+    ``configured``: ``service.architecture`` in quorumshift.toml.
+    ``machine``: the CodeBuild project's environment type.
+    ``installed``: the stack's current configuration, which ``install`` is about to update.
+    """
     environment = build_environment([]) | {"type": machine}
     project = {"source": {"type": "GITHUB"}, "environment": environment}
     api = Api("codebuild", batch_get_projects={"projects": [project]})
@@ -40,11 +47,13 @@ def check(tasks, configured, machine, adopted=True, installed=None, **facts):
         ("", "arm64", ARM, CheckState.FAIL),
     ],
 )
-def test_fargate_tasks_must_match_the_file_and_the_project(tasks, configured, machine, state):
+def test_the_fargate_architecture_must_match_the_configuration_and_codebuild(
+    tasks, configured, machine, state
+):
     assert check(tasks, configured, machine).state is state
 
 
-def test_the_install_that_corrects_the_project_is_not_blocked():
+def test_a_wrong_codebuild_architecture_passes_if_install_is_about_to_correct_it():
     assert check("ARM64", "arm64", X86, installed=EXPECTED.configuration).state is CheckState.OK
 
 

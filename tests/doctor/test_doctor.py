@@ -1,4 +1,13 @@
-"""The whole diagnosis: each fault is named with its fix, and nothing else is blamed."""
+"""Tests ``doctor``'s whole diagnosis: each fault fails the right checks with a fix, and no others.
+
+``fit(…)`` builds a healthy account, with optional overrides. ``bare()`` builds the same account
+before its stacks are installed.
+
+An account is a set of query results. ``QueryResult()`` means that a resource doesn't exist, and
+``QueryResult(unknown=…)`` that it couldn't be read. ``EXPECTED`` is the healthy account's
+configuration, with three voters. A check's ``seen`` is its message, the state ``ng`` is FAIL, and
+the "way out" checks test network access to AWS's APIs.
+"""
 
 from __future__ import annotations
 
@@ -62,41 +71,43 @@ PRIVATE = routed(gateway="") | {"endpoints": QueryResult(ENDPOINTS)}
 
 
 def found(facts: Account, expected: Expected = EXPECTED) -> Found:
-    """``group/check`` → check."""
+    """Diagnose the account, and return each check under the key ``group/check``."""
     groups = diagnose(expected, facts)
     return {f"{group.name}/{check.name}": check for group in groups for check in group.checks}
 
 
 def of(state: CheckState, facts: Account, expected: Expected = EXPECTED) -> dict[str, Check]:
-    return {name: one for name, one in found(facts, expected).items() if one.state is state}
+    return {name: check for name, check in found(facts, expected).items() if check.state is state}
 
 
-def test_nothing_is_wrong_with_a_fit_account() -> None:
+def test_every_check_except_the_database_connection_is_ok_in_a_healthy_account() -> None:
     assert found(fit()).keys() - of(CheckState.OK, fit()).keys() == {"database/connection"}
 
 
 @pytest.mark.parametrize("what", SPOILT)
-def test_what_is_spoilt_is_named_with_its_fix_and_nothing_else_is(what: str) -> None:
+def test_each_fault_fails_exactly_the_expected_checks_with_a_fix_and_leaks_no_secret(
+    what: str,
+) -> None:
     changed, names, word = SPOILT[what]
     checks = found(fit(**changed))
     bad = {name: check for name, check in checks.items() if check.state is CheckState.FAIL}
     assert bad.keys() == names
     assert any(word in f"{check.seen} {check.fix}" for check in bad.values())
     assert all(check.fix for check in bad.values())
-    told = " ".join(f"{check.seen} {check.fix}" for check in checks.values())
-    assert "hunter2" not in told
+    all_text = " ".join(f"{check.seen} {check.fix}" for check in checks.values())
+    assert "hunter2" not in all_text
 
 
-def test_before_the_stack_what_it_makes_is_told_apart_from_what_must_be_there() -> None:
-    here = bare()
-    assert not of(CheckState.FAIL, here)
-    assert "not provisioned yet" in found(here)["service/service"].seen
-    assert "not provisioned yet" in found(here)["deployment/application"].seen
-    assert found(here)["images/first image"].state is CheckState.OK
-    assert found(here)["secrets/app/database"].state is CheckState.OK
-    assert found(here)["secrets/app/token"].state is CheckState.SKIP
+def test_before_install_only_missing_prerequisites_fail_not_the_stacks_own_resources() -> None:
+    account = bare()
+    assert not of(CheckState.FAIL, account)
+    assert "not provisioned yet" in found(account)["service/service"].seen
+    assert "not provisioned yet" in found(account)["deployment/application"].seen
+    assert found(account)["images/first image"].state is CheckState.OK
+    assert found(account)["secrets/app/database"].state is CheckState.OK
+    assert found(account)["secrets/app/token"].state is CheckState.SKIP
     lacking = replace(
-        here,
+        account,
         first_image=QueryResult(),
         secrets={"app/token": QueryResult(), "app/database": QueryResult()},
     )
@@ -118,9 +129,11 @@ def test_a_missing_repository_comes_with_the_commands_that_push_the_first_image(
 
 
 @pytest.mark.parametrize(("unreserved", "state"), [(113, CheckState.OK), (112, CheckState.FAIL)])
-def test_before_the_stack_the_account_must_have_room_for_what_is_reserved(
+def test_before_install_the_account_needs_enough_unreserved_lambda_concurrency(
     unreserved: int, state: CheckState
 ) -> None:
+    """The functions reserve 13 concurrent executions, and Lambda requires 100 to stay
+    unreserved."""
     check = found(replace(bare(), unreserved=QueryResult(unreserved)))[
         "limits/concurrent executions"
     ]
@@ -128,14 +141,14 @@ def test_before_the_stack_the_account_must_have_room_for_what_is_reserved(
     assert "will reserve 13" in check.seen
 
 
-def test_what_is_adopted_must_be_there_before_the_stack() -> None:
+def test_adopted_resources_must_exist_before_install() -> None:
     lacking = {"service/cluster", "network/VPC", "network/subnets"}
     assert of(CheckState.FAIL, bare(), ADOPTED).keys() == lacking
     there = replace(bare(), cluster=fit().cluster, **NETWORK)
     assert not of(CheckState.FAIL, there, ADOPTED)
 
 
-def test_an_id_that_is_adopted_and_not_there_is_named_beside_what_is() -> None:
+def test_a_missing_adopted_subnet_or_security_group_is_reported_by_id() -> None:
     adopt = replace(ADOPTED.adopt, public_subnets=("s-9",), tasks_security_group="sg-9")
     bad = of(CheckState.FAIL, fit(), expecting(adopt=adopt))
     assert bad.keys() == {"network/subnets", "network/security groups"}
@@ -143,7 +156,7 @@ def test_an_id_that_is_adopted_and_not_there_is_named_beside_what_is() -> None:
     assert "sg-9" in bad["network/security groups"].seen
 
 
-def test_one_resource_of_the_stack_is_enough_to_miss_the_others() -> None:
+def test_missing_stack_resources_fail_once_any_stack_resource_exists() -> None:
     half = replace(bare(), application=QueryResult("ECS"))
     assert "deployment/deployment group" in of(CheckState.FAIL, half)
     assert "service/service" in of(CheckState.FAIL, half)
@@ -161,21 +174,23 @@ def test_one_resource_of_the_stack_is_enough_to_miss_the_others() -> None:
         ("https", 0, "HTTP", True, True),
     ],
 )
-def test_listeners_speak_what_the_configuration_says_or_better(
+def test_listener_protocols_must_match_the_file_but_adopted_production_may_use_https(
     scheme: str, at: int, protocol: str, adopted: bool, wrong: bool
 ) -> None:
-    spoken = [replace(one, protocol=scheme.upper()) for one in LISTENERS]
-    spoken[at] = replace(spoken[at], protocol=protocol)
+    """The listener at index ``at`` (0 is production, 1 is test) uses ``protocol``. ``wrong``:
+    whether its check fails."""
+    listeners = [replace(one, protocol=scheme.upper()) for one in LISTENERS]
+    listeners[at] = replace(listeners[at], protocol=protocol)
     arns = ("arn:listener/80", "arn:listener/9090") if adopted else ("", "")
     balancer = replace(EXPECTED.load_balancer, plain_http=scheme == "http")
     adopt = Adopt(production_listener=arns[0], test_listener=arns[1])
     expected = expecting(load_balancer=balancer, adopt=adopt)
-    here = fit(listeners=QueryResult(tuple(spoken)))
-    bad = {name for name in of(CheckState.FAIL, here, expected) if name.endswith(" listener")}
+    account = fit(listeners=QueryResult(tuple(listeners)))
+    bad = {name for name in of(CheckState.FAIL, account, expected) if name.endswith(" listener")}
     assert bad == ({f"traffic/{('production', 'test')[at]} listener"} if wrong else set())
 
 
-def test_a_deployment_under_way_is_no_fault_and_its_weights_are_not() -> None:
+def test_split_traffic_during_a_deployment_fails_no_check() -> None:
     weights = listener(0, weights={BLUE: 60, GREEN: 40})
     shifting = fit(
         active=QueryResult("d-1"), **weights, **balanced(1, targets={"10.0.0.9": "healthy"})
@@ -185,7 +200,8 @@ def test_a_deployment_under_way_is_no_fault_and_its_weights_are_not() -> None:
     assert found(shifting)["Raft/handover"].state is CheckState.SKIP
 
 
-def test_while_a_deployment_moves_votes_and_traffic_what_is_passing_is_no_fault() -> None:
+def test_a_starting_unresponsive_green_node_is_tolerated_only_during_a_deployment() -> None:
+    """The deployment may be reported by AWS (``active``) or only by the observation (``busy``)."""
     starting = replace(TARGETS[1], targets={"10.0.0.9": "initial: Elb.InitialHealthChecking"})
     silent = QueryResult(
         ClusterState(
@@ -206,7 +222,7 @@ def test_while_a_deployment_moves_votes_and_traffic_what_is_passing_is_no_fault(
     assert "Raft/every node answers" in of(CheckState.FAIL, fit(observation=silent))
 
 
-def test_one_task_more_while_a_node_is_replaced_is_no_fault() -> None:
+def test_an_extra_task_during_a_node_replacement_fails_no_check() -> None:
     replacing = fit(**service(desired=4, desired_later=3))
     assert not of(CheckState.FAIL, replacing)
     assert (
@@ -214,10 +230,10 @@ def test_one_task_more_while_a_node_is_replaced_is_no_fault() -> None:
     )
 
 
-def test_a_service_of_codedeploys_is_led_to_ecs() -> None:
-    says = DeploymentSetup("ECS", "", ("app-cluster/app",), *(frozenset[str](),) * 4, alarms=())
+def test_the_ecs_engine_on_a_codedeploy_service_requires_moved_from_codedeploy() -> None:
+    setup = DeploymentSetup("ECS", "", ("app-cluster/app",), *(frozenset[str](),) * 4, alarms=())
     roles = {kind: role for kind, role in fit().roles.items() if kind != "deployment"}
-    facts = fit(application=QueryResult(), setup=QueryResult(says), roles=roles)
+    facts = fit(application=QueryResult(), setup=QueryResult(setup), roles=roles)
     engine_alone, moved = (
         expecting(deployment=Deployment(engine="ecs", moved_from_codedeploy=moves))
         for moves in (False, True)
@@ -229,7 +245,7 @@ def test_a_service_of_codedeploys_is_led_to_ecs() -> None:
     assert "deploy the app-deployment stack, then run `quorumshift deploy`" in right.seen
 
 
-def test_a_service_moves_to_ecs_only_if_a_listener_names_each_target_group() -> None:
+def test_moving_to_the_ecs_engine_requires_each_target_group_to_have_a_listener() -> None:
     moved = expecting(deployment=Deployment(engine="ecs", moved_from_codedeploy=True))
     production, test = fit().listeners.required
     blue, green = fit().targets.required
@@ -246,7 +262,7 @@ def test_a_service_moves_to_ecs_only_if_a_listener_names_each_target_group() -> 
         assert found(facts, moved)[name].state is CheckState.SKIP
 
 
-def test_endpoints_stand_in_for_a_way_out() -> None:
+def test_subnets_without_nat_pass_only_with_the_vpc_endpoints_that_each_client_needs() -> None:
     assert not of(CheckState.FAIL, fit(**PRIVATE))
     fewer = replace(fit(**PRIVATE), endpoints=QueryResult({"ecs": Endpoint()}))
     assert "ecr.dkr" in found(fewer)["network/way out of tasks"].seen
@@ -268,7 +284,7 @@ def test_endpoints_stand_in_for_a_way_out() -> None:
         ),
     ],
 )
-def test_an_endpoint_needs_its_name_and_an_open_port(endpoint, seen, fix) -> None:
+def test_a_vpc_endpoint_needs_private_dns_and_inbound_port_443(endpoint, seen, fix) -> None:
     facts = replace(fit(**PRIVATE), endpoints=QueryResult(ENDPOINTS | {"ecs": endpoint}))
     check = found(facts)["network/way out of functions"]
     assert check.state == CheckState.FAIL
@@ -276,7 +292,7 @@ def test_an_endpoint_needs_its_name_and_an_open_port(endpoint, seen, fix) -> Non
     assert fix in check.fix
 
 
-def test_a_function_that_a_check_names_must_be_there_and_be_reached() -> None:
+def test_a_custom_checks_lambda_function_must_be_active_and_reachable_from_the_vpc() -> None:
     expected = expecting(checks=(OwnCheck("smoke", function="orders-smoke"),))
     name = "deployment/function orders-smoke"
     functions: dict[CheckState, tuple[QueryResult[Function], ...]] = {
@@ -291,14 +307,14 @@ def test_a_function_that_a_check_names_must_be_there_and_be_reached() -> None:
     assert "no VPC endpoint for lambda" in bad["network/way out of functions"].seen
 
 
-def test_the_bootstrap_needs_a_way_to_its_table() -> None:
+def test_cluster_bootstrap_without_nat_requires_a_dynamodb_endpoint() -> None:
     raft = replace(EXPECTED.raft, bootstrap_port=2381)
     expected = replace(EXPECTED, configuration=replace(EXPECTED.configuration, raft=raft))
     bad = of(CheckState.FAIL, fit(**PRIVATE), expected)
     assert "no VPC endpoint for dynamodb" in bad["network/way out of functions"].seen
 
 
-def test_who_nobody_knows_is_asked_nothing() -> None:
+def test_without_credentials_the_identity_check_fails_and_other_groups_are_skipped() -> None:
     checks = found(Account(identity=QueryResult(unknown="no AWS credentials were found")))
     assert checks["account/who am I"].state is CheckState.FAIL
     assert {one.state for name, one in checks.items() if "/all of it" in name} == {CheckState.SKIP}
@@ -309,7 +325,7 @@ some_queries = st.sets(st.sampled_from([*SINGLE, *MAPS])).map(lambda names: name
 
 @settings(max_examples=50, deadline=None)
 @given(some_queries)
-def test_not_being_allowed_to_look_is_never_ng(names: set[str]) -> None:
+def test_a_denied_query_never_fails_a_check(names: set[str]) -> None:
     facts = changed(names, DENIED)
     checks = found(facts).values()
     assert not [check for check in checks if check.state is CheckState.FAIL]
@@ -318,7 +334,9 @@ def test_not_being_allowed_to_look_is_never_ng(names: set[str]) -> None:
 
 @settings(max_examples=50, deadline=None)
 @given(some_queries, some_queries)
-def test_whatever_is_missing_it_is_told_and_never_raises(gone: set[str], denied: set[str]) -> None:
+def test_with_any_resources_missing_all_checks_have_a_message_and_failures_have_a_fix(
+    gone: set[str], denied: set[str]
+) -> None:
     facts = changed(gone, QueryResult())
     both: dict[str, Any] = {name: DENIED for name in denied if name in SINGLE}
     facts = replace(facts, **both)
@@ -337,10 +355,11 @@ def test_whatever_is_missing_it_is_told_and_never_raises(gone: set[str], denied:
         (f"123456789012.dkr-ecr.us-east-1.on.aws/app@{DIGEST}", (), CheckState.OK),
     ],
 )
-def test_what_the_functions_will_refuse_is_told_beforehand(
+def test_the_allowed_image_check_agrees_with_the_validation_during_a_deployment(
     image: str, allow: tuple[str, ...], state: CheckState
 ) -> None:
-    """As RegisterTaskDefinition judges it when the current revision is deployed again."""
+    """RegisterTaskDefinition calls ``EcrImages.check`` when the current revision is deployed
+    again."""
     allowed = expecting(images=Images(allow))
     check = found(fit(**container(image=image)), allowed)["images/image is allowed"]
     assert check.state is state
@@ -353,7 +372,7 @@ def test_what_the_functions_will_refuse_is_told_beforehand(
             checked(image)
 
 
-def test_without_an_image_nobody_says_that_it_is_allowed() -> None:
+def test_the_allowed_image_check_is_skipped_if_the_image_or_repository_is_unknown() -> None:
     name = "images/image is allowed"
     unread: dict[str, Any] = {"definition": QueryResult(unknown="because ECS did not answer")}
     unmade: dict[str, Any] = {"repository": QueryResult()}
@@ -362,7 +381,9 @@ def test_without_an_image_nobody_says_that_it_is_allowed() -> None:
 
 
 @pytest.mark.parametrize(("base", "state"), [(1, CheckState.FAIL), (2, CheckState.OK)])
-def test_a_quorum_of_the_voters_runs_on_demand(base: int, state: CheckState) -> None:
+def test_with_fargate_spot_the_on_demand_base_must_cover_a_quorum(
+    base: int, state: CheckState
+) -> None:
     spot = {"FARGATE": 0, "FARGATE_SPOT": 1}
     here = fit(**task_set(providers=spot, on_demand_base=base))
     service = replace(EXPECTED.service, capacity_providers={"FARGATE_SPOT": 1}, on_demand_base=base)
@@ -371,14 +392,16 @@ def test_a_quorum_of_the_voters_runs_on_demand(base: int, state: CheckState) -> 
     assert checks["service/capacity providers"].state is CheckState.OK
 
 
-def test_without_locks_between_deployments_ecs_must_not_rebalance() -> None:
+def test_zone_rebalancing_fails_if_voters_are_not_locked_between_deployments() -> None:
+    """The healthy account has rebalancing enabled, and ``raft.reconcile = false`` turns those locks
+    off."""
     expected = expecting(raft=replace(EXPECTED.raft, reconcile=False))
     check = found(fit(), expected)["voters/rebalancing"]
     assert check.state == CheckState.FAIL
     assert "rebalancing could stop them" in check.fix
 
 
-def test_a_service_without_automatic_scaling_keeps_its_tasks() -> None:
+def test_the_minimum_task_check_passes_without_auto_scaling_or_with_a_minimum_of_three() -> None:
     assert found(fit(scaling=QueryResult()))["voters/fewest tasks"].state is CheckState.OK
     expected = expecting(scaling=Scaling(enabled=True, minimum=3))
     assert found(bare(), expected)["voters/fewest tasks"].state is CheckState.OK
@@ -392,34 +415,35 @@ def test_a_service_without_automatic_scaling_keeps_its_tasks() -> None:
         (QueryResult(), CheckState.FAIL),
     ],
 )
-def test_snapshots_need_a_bucket_that_is_closed(
+def test_snapshots_require_a_bucket_that_blocks_public_access(
     bucket: QueryResult[bool], state: CheckState
 ) -> None:
+    """The value of ``bucket`` is whether public access is blocked."""
     name = "Raft/bucket for snapshots"
     wanted = expecting(raft=replace(EXPECTED.raft, snapshot_days=30))
     assert found(fit(snapshots=bucket), wanted)[name].state is state
     assert name not in found(fit(snapshots=bucket))
 
 
-def test_an_adopted_load_balancer_is_no_sign_that_the_stacks_exist() -> None:
-    made = fit()
-    there = replace(bare(), balancer=made.balancer, listeners=made.listeners, **NETWORK)
-    assert list(of(CheckState.FAIL, there, expecting(adopt=Adopt(load_balancer="arn:lb")))) == []
-    assert "service/service" in of(CheckState.FAIL, there)
+def test_an_adopted_load_balancer_does_not_imply_that_the_stacks_are_installed() -> None:
+    healthy = fit()
+    account = replace(bare(), balancer=healthy.balancer, listeners=healthy.listeners, **NETWORK)
+    assert list(of(CheckState.FAIL, account, expecting(adopt=Adopt(load_balancer="arn:lb")))) == []
+    assert "service/service" in of(CheckState.FAIL, account)
 
 
 @pytest.mark.parametrize(
     ("voters", "tasks", "state"),
     [("odd", 4, "ok"), ("3", 6, "ok"), ("5", 4, "ng"), ("odd", 2, "ng"), ("4", 5, "ok")],
 )
-def test_an_even_number_of_tasks_is_no_fault_if_an_odd_number_votes(
+def test_with_raft_voters_set_any_desired_count_that_provides_enough_voters_passes(
     voters: str, tasks: int, state: str
 ) -> None:
     expected = expecting(raft=replace(EXPECTED.raft, voters=voters))
     assert found(fit(**service(desired=tasks)), expected)["service/desired count"].state == state
 
 
-def test_before_the_stacks_only_listeners_that_are_adopted_must_exist() -> None:
+def test_before_install_only_adopted_listeners_must_exist() -> None:
     there = replace(bare(), balancer=fit().balancer, listeners=QueryResult(()))
     expected = expecting(adopt=Adopt(load_balancer="arn:lb", production_listener="arn:listener/80"))
     checks = found(there, expected)
@@ -429,7 +453,7 @@ def test_before_the_stacks_only_listeners_that_are_adopted_must_exist() -> None:
     assert found(early, expected)["traffic/test listener"].state is CheckState.OK
 
 
-def test_the_values_of_variables_are_in_no_text() -> None:
+def test_a_task_definitions_repr_omits_environment_variable_values() -> None:
     definition = container(environment={"DB_PASS": "hunter2"})["definition"].required
     assert definition.short_name in repr(definition)
     assert "hunter2" not in repr(definition)
@@ -440,7 +464,7 @@ def test_the_function_for_slack_is_expected_only_with_a_webhook() -> None:
     assert expected.functions == (*EXPECTED.functions, "app-slack")
 
 
-def test_all_secrets_of_an_adopted_service_must_be_there_and_each_is_looked_for_once() -> None:
+def test_an_adopted_service_generates_no_secrets_and_lists_each_existing_secret_once() -> None:
     adopt = {"service": True, "secrets": {"USER": "login#user", "PASS": "login#password"}}
     expected, _ = case({}, adopt=adopt, raft={"secret": "etcd"})
     assert expected.generated_secrets == ()
@@ -458,6 +482,6 @@ def test_all_secrets_of_an_adopted_service_must_be_there_and_each_is_looked_for_
         ("ghcr.io/owner/app:latest", CheckState.OK),
     ],
 )
-def test_a_tag_that_is_excepted_from_immutability_must_not_serve(image, state):
+def test_the_tags_check_fails_if_the_live_image_uses_a_tag_excluded_from_immutability(image, state):
     repository = QueryResult(Repository(True, OWN, ("latest", "dev-*")))
     assert found(fit(repository=repository, **container(image=image)))["images/tags"].state is state

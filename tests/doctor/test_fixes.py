@@ -1,5 +1,8 @@
-"""Each fix that ``doctor`` prints to paste is run by a shell, against the embedded AWS. Afterwards
-its check passes, no other has got worse, and nobody in the VPC has lost a way to AWS."""
+"""Runs each fix command that ``doctor`` prints in a shell, against the simulated AWS account.
+
+Afterwards the check must pass, no other check may start failing, and nothing in the VPC may lose
+access to AWS's APIs. In ``doctor``'s JSON, ``ng`` means FAIL and ``seen`` is the message.
+"""
 
 from __future__ import annotations
 
@@ -31,16 +34,19 @@ APIS = ("ecs", "logs", "sns", "states", "dynamodb", "secretsmanager")
 
 
 class Team:
-    """Three services in two subnets with a NAT gateway, and a neighbour with one of its own."""
+    """An account with three single-node services in two subnets behind a NAT gateway.
+
+    ``neighbour`` is an unrelated network interface in the same VPC, with its own NAT gateway.
+    """
 
     def __init__(self, world, engine, folder):
         self.world, self.stage, self.folder = world, prepare_sample_service(world, engine), folder
         self.ec2, self.ecs, self.file = world.client("ec2"), self.stage.ecs, folder / "team.toml"
         self.vpc = self.stage.subnets()[0]["VpcId"]
-        self.subnets = [one["SubnetId"] for one in self.stage.subnets()]
+        self.subnets = [subnet["SubnetId"] for subnet in self.stage.subnets()]
         (self.group,) = self.stage.network["awsvpcConfiguration"]["securityGroups"]
         self.admit(self.group, self.group, -1)
-        (self.table,) = (one["RouteTableId"] for one in self.described("RouteTables"))
+        (self.table,) = (table["RouteTableId"] for table in self.described("RouteTables"))
         self.neighbour = Interface(self.add_subnets_with_nat(1)[0], [self.add_group()])
         ports = [{"containerPort": port} for port in (8080, 2379, 2380)]
         for name in NODES:
@@ -53,14 +59,19 @@ class Team:
                 networkConfiguration=self.stage.network,
                 deploymentConfiguration={"minimumHealthyPercent": 0, "maximumPercent": 100},
             )
-        until(lambda: {one["rolloutState"] for one in self.deployments()} == {"COMPLETED"})
+        until(
+            lambda: (
+                {deployment["rolloutState"] for deployment in self.deployments()} == {"COMPLETED"}
+            )
+        )
         self.typed("init", "--from-service", f"{self.stage.name}/{','.join(NODES)}")
 
     def deployments(self):
-        found = self.ecs.describe_services(cluster=self.stage.name, services=NODES)["services"]
-        return [each for one in found for each in one["deployments"]]
+        services = self.ecs.describe_services(cluster=self.stage.name, services=NODES)["services"]
+        return [deployment for service in services for deployment in service["deployments"]]
 
     def described(self, kind):
+        """Return the VPC's EC2 resources of one kind, such as ``RouteTables``."""
         describe = getattr(self.ec2, "describe" + re.sub("([A-Z])", r"_\1", kind).lower())
         return describe(Filters=[{"Name": "vpc-id", "Values": [self.vpc]}])[kind]
 
@@ -71,6 +82,7 @@ class Team:
         ]
 
     def admit(self, group, source, port):
+        """Allow inbound traffic from the security group ``source``. Port -1 allows all traffic."""
         rule = {"IpProtocol": "-1" if port < 0 else "tcp", "FromPort": port, "ToPort": port}
         rule["UserIdGroupPairs"] = [{"GroupId": source}]
         self.ec2.authorize_security_group_ingress(GroupId=group, IpPermissions=[rule])
@@ -78,44 +90,57 @@ class Team:
     def add_subnets_with_nat(self, *zones):
         table = self.ec2.create_route_table(VpcId=self.vpc)["RouteTable"]["RouteTableId"]
         nat = self.ec2.create_nat_gateway(SubnetId=self.subnets[0], ConnectivityType="private")
-        way = {
+        route = {
             "DestinationCidrBlock": "0.0.0.0/0",
             "NatGatewayId": nat["NatGateway"]["NatGatewayId"],
         }
-        self.ec2.create_route(RouteTableId=table, **way)
-        made = []
+        self.ec2.create_route(RouteTableId=table, **route)
+        subnet_ids = []
         for zone in zones:
-            where = {"CidrBlock": f"10.0.{10 + zone}.0/24", "AvailabilityZone": REGION + "ab"[zone]}
-            made.append(self.ec2.create_subnet(VpcId=self.vpc, **where)["Subnet"]["SubnetId"])
-            self.ec2.associate_route_table(RouteTableId=table, SubnetId=made[-1])
-        return made
+            placement = {
+                "CidrBlock": f"10.0.{10 + zone}.0/24",
+                "AvailabilityZone": REGION + "ab"[zone],
+            }
+            subnet_ids.append(
+                self.ec2.create_subnet(VpcId=self.vpc, **placement)["Subnet"]["SubnetId"]
+            )
+            self.ec2.associate_route_table(RouteTableId=table, SubnetId=subnet_ids[-1])
+        return subnet_ids
 
     def lose_nat(self):
         self.ec2.delete_route(RouteTableId=self.table, DestinationCidrBlock="0.0.0.0/0")
 
-    def add_endpoint(self, api, **how):
+    def add_endpoint(self, api, **options):
         name = f"com.amazonaws.{REGION}.{api}"
-        if "RouteTableIds" not in how:
-            how = {"SubnetIds": self.subnets, "SecurityGroupIds": [self.add_group()], **how}
-        kind = "Gateway" if "RouteTableIds" in how else "Interface"
-        self.ec2.create_vpc_endpoint(VpcId=self.vpc, ServiceName=name, VpcEndpointType=kind, **how)
+        if "RouteTableIds" not in options:
+            options = {"SubnetIds": self.subnets, "SecurityGroupIds": [self.add_group()], **options}
+        kind = "Gateway" if "RouteTableIds" in options else "Interface"
+        self.ec2.create_vpc_endpoint(
+            VpcId=self.vpc, ServiceName=name, VpcEndpointType=kind, **options
+        )
 
     def set(self, table, line):
+        """Add or replace a ``key = value`` line in a table of the configuration file."""
         text = re.sub(
             rf"^{line.split()[0]} = (\[[^\]]*\]|.*)$", "", self.file.read_text(), flags=re.M
         )
         self.file.write_text(text.replace(f"[{table}]\n", f"[{table}]\n{line}\n"))
 
     def typed(self, *words):
+        """Run a quorumshift command, and return its stdout."""
         with contextlib.redirect_stdout(io.StringIO()) as out:
             main([*words, "--config", str(self.file)])
         return out.getvalue()
 
     def doctor(self):
+        """Run ``doctor``, and return its checks by name."""
         groups = json.loads(self.typed("doctor", "--output", "json"))["groups"]
-        return {one["name"].partition(" (")[0]: one for group in groups for one in group["checks"]}
+        return {
+            check["name"].partition(" (")[0]: check for group in groups for check in group["checks"]
+        }
 
     def paste(self, check):
+        """Run a check's fix commands in a shell."""
         assert check["terraform"], check
         (self.folder / "secret.json").write_text('{"username": "guard", "password": "guard"}')
         path = os.pathsep.join((str(Path(sys.executable).parent), os.environ["PATH"]))
@@ -123,12 +148,14 @@ class Team:
         subprocess.run(script, env={**os.environ, "PATH": path}, cwd=self.folder, check=True)
 
     def ways_to_aws(self):
-        everybody = (self.neighbour, Interface(self.subnets[0], [self.group]))
+        """Return a (subnet, API) pair for each AWS API that the nodes or the neighbour can
+        reach."""
+        interfaces = (self.neighbour, Interface(self.subnets[0], [self.group]))
         return {
-            (one.subnet, api)
-            for one in everybody
+            (interface.subnet, api)
+            for interface in interfaces
             for api in APIS
-            if not why_api_unreachable(one, api)
+            if not why_api_unreachable(interface, api)
         }
 
 
@@ -137,9 +164,9 @@ def team(world, engine, tmp_path, monkeypatch):
     for name, value in {**CREDENTIALS, "AWS_ENDPOINT_URL": world.endpoint}.items():
         monkeypatch.setenv(name, value)
     monkeypatch.setenv("AWS_DEFAULT_REGION", REGION)
-    yield (made := Team(world, engine, tmp_path))
+    yield (account := Team(world, engine, tmp_path))
     for name in NODES:
-        made.ecs.delete_service(cluster=made.stage.name, service=name, force=True)
+        account.ecs.delete_service(cluster=account.stage.name, service=name, force=True)
 
 
 def default_percentages(team):
@@ -154,11 +181,13 @@ def no_retirement_wait(team):
 
 
 def no_secret(team):
+    """Configure a secret that doesn't exist. Return its name, which is also the check's name."""
     team.set("raft", f'secret = "{team.stage.name}/guard"')
     return f"{team.stage.name}/guard"
 
 
 def closed_to_the_functions(team):
+    """Give the Lambda functions a security group that the tasks don't admit."""
     team.set("adopt", f'functions_security_group = "{team.add_group()}"')
 
 
@@ -172,15 +201,17 @@ def no_https_out(team):
 
 
 def shut_endpoint_beside_the_nat(team):
+    """Add an endpoint that takes traffic away from the NAT gateway, but has no inbound rules."""
     team.add_endpoint("logs", PrivateDnsEnabled=True)
 
 
 def endpoints_that_are_not_used(team):
-    """One has no private DNS and a closed group, and the other is in no route table."""
+    """Add one endpoint without private DNS or inbound rules, and another that's in no route
+    table."""
     team.lose_nat()
     team.add_endpoint("logs", PrivateDnsEnabled=False)
     team.add_endpoint("dynamodb", RouteTableIds=[])
-    team.paste(team.doctor()[WAY_OUT])  # those that are missing
+    team.paste(team.doctor()[WAY_OUT])  # create the missing endpoints first
 
 
 SPOILT = {
@@ -193,12 +224,13 @@ SPOILT = {
     shut_endpoint_beside_the_nat: (WAY_OUT, {"build_https_ingress_fix"}),
     endpoints_that_are_not_used: (WAY_OUT, {"build_private_dns_fix", "build_endpoint_routes_fix"}),
 }
-"""What spoils the account → the check that fails, and the functions that word its fix."""
+"""Function that breaks the account → the check that fails, and the ``fix_snippets`` functions that
+build its fix."""
 
 
 @pytest.mark.parametrize("spoil", SPOILT, ids=lambda spoil: spoil.__name__)
-def test_a_pasted_fix_mends_its_check_and_harms_nothing(team, spoil):
-    name, worded_by = SPOILT[spoil]
+def test_running_a_suggested_fix_makes_its_check_pass_and_breaks_nothing_else(team, spoil):
+    name, fix_builders = SPOILT[spoil]
     name, called = spoil(team) or name, set()
 
     def record(frame, event, _):
@@ -209,9 +241,9 @@ def test_a_pasted_fix_mends_its_check_and_harms_nothing(team, spoil):
         sys.setprofile(record)
         profiled.callback(sys.setprofile, None)
         before = team.doctor()
-    ways, deployments = team.ways_to_aws(), [one["id"] for one in team.deployments()]
+    reachable_apis, deployments = team.ways_to_aws(), [one["id"] for one in team.deployments()]
     assert before[name]["state"] == "ng", (before[name], called)
-    assert worded_by <= called, (before[name], called)
+    assert fix_builders <= called, (before[name], called)
     team.paste(before[name])
     after = team.doctor()
     assert after[name]["state"] == "ok", after[name]
@@ -219,18 +251,18 @@ def test_a_pasted_fix_mends_its_check_and_harms_nothing(team, spoil):
         {n for n, one in checks.items() if one["state"] == "ng"} for checks in (before, after)
     ]
     assert failed[1] < failed[0]
-    assert team.ways_to_aws() >= ways
+    assert team.ways_to_aws() >= reachable_apis
     assert [one["id"] for one in team.deployments()] == deployments
     if name == WAY_OUT and spoil is not no_https_out:
         assert {api for at, api in team.ways_to_aws() if at == team.subnets[0]} >= {*APIS[:5]}
 
 
-def test_each_fix_that_can_be_pasted_is_among_those():
+def test_every_fix_snippet_builder_is_covered_by_a_fault():
     functions = {name for name, one in vars(fix_snippets).items() if inspect.isfunction(one)}
     assert functions - {"together"} == {name for _, names in SPOILT.values() for name in names}
 
 
-def test_subnets_that_have_a_way_out_come_before_endpoints(team):
+def test_the_egress_fix_suggests_existing_subnets_with_nat_instead_of_new_endpoints(team):
     team.add_subnets_with_nat(0)
     team.lose_nat()
     found = team.doctor()[WAY_OUT]
@@ -239,14 +271,14 @@ def test_subnets_that_have_a_way_out_come_before_endpoints(team):
     assert team.doctor()[WAY_OUT]["state"] == "ok"
 
 
-def test_an_endpoint_with_a_policy_is_named(team):
+def test_doctor_reports_a_vpc_endpoint_with_a_restrictive_policy(team):
     only = {"Effect": "Allow", "Principal": "*", "Action": "dynamodb:Query", "Resource": "*"}
     policy = json.dumps({"Statement": [only]})
     team.add_endpoint("dynamodb", RouteTableIds=[team.table], PolicyDocument=policy)
     assert "VPC endpoint for dynamodb has a restrictive policy" in team.doctor()[WAY_OUT]["seen"]
 
 
-def test_the_key_of_a_secret_must_let_the_accounts_roles_decrypt(team):
+def test_a_secrets_kms_key_must_be_enabled_and_allow_the_accounts_roles(team):
     kms, name = team.world.client("kms"), no_secret(team)
 
     def policy(who):

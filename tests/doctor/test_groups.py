@@ -1,4 +1,15 @@
-"""Each group of checks, against its page of results."""
+"""Tests each group of ``doctor`` checks, mostly against golden files in tests/testdata/doctor.
+
+``fit(…)`` builds a healthy account, with optional overrides. ``bare()`` builds the same account
+before its stacks are installed.
+
+``build_case(results, table={…})`` is a healthy account and its configuration, with some query
+results and keys overridden. ``QueryResult()`` means that a resource doesn't exist, and ``DENIED``
+that it can't be read. Each case's title is a heading in the golden file. The state ``ng`` is FAIL,
+and a check's ``seen`` is its message.
+
+A ``Side`` is one end of a network connection: its security groups and address ranges.
+"""
 
 from __future__ import annotations
 
@@ -63,17 +74,17 @@ from tests.synthesized import ETCD, ROLLING, synthesized
 pytestmark = pytest.mark.extended
 
 
-def test_the_file_is_named_with_what_it_adopts() -> None:
+def test_the_configuration_checks_report_the_file_and_its_adopted_resources() -> None:
     cases = {"adopted": case({}, adopt={"vpc": "vpc-1", "cluster": True})}
     compare("configuration", cases)
 
 
-def test_an_account_needs_the_bootstrap_stack_in_version_6() -> None:
+def test_the_account_checks_require_cdk_bootstrap_version_6_or_later() -> None:
     cases = {f"bootstrap {one}": case({"bootstrap": QueryResult(one)}) for one in ("5", "6", "new")}
     compare("account", cases)
 
 
-def test_the_limits_must_leave_room_for_a_deployment() -> None:
+def test_the_limits_checks_require_enough_fargate_vcpus_and_lambda_concurrency() -> None:
     cases = {
         "just enough": case(
             {"quota": {"FARGATE": QueryResult(1.5)}, "unreserved": QueryResult(100)}
@@ -93,7 +104,7 @@ def functions_at(placement: Placement | None) -> dict[str, Any]:
 
 def adopted_networks() -> dict[str, Case]:
     adopt = {"vpc": "vpc-1", "private_subnets": ZONES}
-    early = replace(bare(), **NETWORK)
+    before_install = replace(bare(), **NETWORK)
     vpc_alone = replace(bare(), vpc=QueryResult("vpc-1"), subnets=DENIED)
     return {
         "adopted, before the stacks": case(vpc_alone, adopt=adopt),
@@ -101,10 +112,10 @@ def adopted_networks() -> dict[str, Case]:
             replace(vpc_alone, application=QueryResult("ECS")), adopt=adopt
         ),
         "adopted with a group for tasks": case(
-            early, adopt={**adopt, "tasks_security_group": "sg-task"}
+            before_install, adopt={**adopt, "tasks_security_group": "sg-task"}
         ),
         "adopted with a group for functions": case(
-            early, adopt={**adopt, "functions_security_group": "sg-fn"}
+            before_install, adopt={**adopt, "functions_security_group": "sg-fn"}
         ),
         "another VPC is adopted": case({}, adopt={"vpc": "vpc-2"}),
         "other outgoing addresses": case(
@@ -113,8 +124,8 @@ def adopted_networks() -> dict[str, Case]:
     }
 
 
-def test_each_side_must_reach_aws_and_the_others() -> None:
-    shut_in = routed(gateway="")
+def test_the_network_checks_require_routes_to_aws_and_between_the_components() -> None:
+    no_gateway = routed(gateway="")
     public = task_set(placement=Placement(ZONES, ("sg-task",), public_ip=True))
     public |= functions_at(Placement(ZONES, ("sg-fn",), public_ip=True))
     cases = {
@@ -128,8 +139,8 @@ def test_each_side_must_reach_aws_and_the_others() -> None:
             {"balancer": QueryResult(replace(BALANCER, vpc="vpc-2"))}
         ),
         "public addresses": case(routed(gateway="igw-1") | public),
-        "endpoints may not be read": case(shut_in | {"endpoints": DENIED}),
-        "no endpoints": case(shut_in | {"endpoints": QueryResult()}),
+        "endpoints may not be read": case(no_gateway | {"endpoints": DENIED}),
+        "no endpoints": case(no_gateway | {"endpoints": QueryResult()}),
         "a gateway without a known address": case(routed(public_addresses=())),
         "an internal load balancer": case(
             {"balancer": QueryResult(replace(BALANCER, scheme="internal"))}
@@ -139,7 +150,7 @@ def test_each_side_must_reach_aws_and_the_others() -> None:
 
 
 @pytest.mark.parametrize("file", [ETCD, ROLLING], ids=["blue-green", "rolling"])
-def test_there_must_be_an_endpoint_for_just_what_the_functions_in_the_vpc_may_call(file) -> None:
+def test_required_vpc_endpoints_match_the_services_in_the_vpc_functions_iam_policies(file) -> None:
     resources = [stack["Resources"] for stack in stacks(synthesized(file)).values()]
     policies = [
         its[one["Properties"]["Role"]["Fn::GetAtt"][0]]["Properties"]["Policies"]
@@ -149,8 +160,8 @@ def test_there_must_be_an_endpoint_for_just_what_the_functions_in_the_vpc_may_ca
     ]
     statements = [s for its in policies for one in its for s in one["PolicyDocument"]["Statement"]]
     allowed = set(re.findall(r"'([a-z0-9-]+):", str([one["Action"] for one in statements])))
-    by_lambda = {"ec2", "iam", "lambda", "sqs", "xray"}  # also for its destinations
-    optional = {"ecr"} if file == ROLLING else set()  # without it a rollback pins every tag
+    by_lambda = {"ec2", "iam", "lambda", "sqs", "xray"}  # used by Lambda, also for destinations
+    optional = {"ecr"} if file == ROLLING else set()  # without ECR, a rollback pins every tag
     names = {"cloudwatch": "monitoring", "ecr": "ecr.api"}
     assert endpoints_of_functions(load(file)) == {
         names.get(one, one) for one in allowed - by_lambda - optional
@@ -166,10 +177,10 @@ def test_there_must_be_an_endpoint_for_just_what_the_functions_in_the_vpc_may_ca
         ("internal", {"functions_security_group": "sg-fn"}, "ng"),
     ],
 )
-def test_nobody_is_told_to_add_the_rule_that_a_stack_will_add(
+def test_a_closed_test_listener_is_skipped_only_if_the_stack_will_add_the_ingress_rule(
     scheme: str, adopt: dict[str, Any], state: str
 ) -> None:
-    """EC2 refuses a rule twice, so the stack would fail."""
+    """EC2 rejects duplicate rules, so the stack would fail if the user added the rule first."""
     closed = NETWORK | guarded(BALANCER.placement.groups[0], inbound=())
     facts = replace(bare(), balancer=QueryResult(replace(BALANCER, scheme=scheme)), **closed)
     given = case(facts, adopt={"vpc": "vpc-1", "private_subnets": ZONES, **adopt})
@@ -177,7 +188,7 @@ def test_nobody_is_told_to_add_the_rule_that_a_stack_will_add(
     assert (last.name, last.state) == ("functions → test listener", state)
 
 
-def test_the_test_listener_must_be_open_to_the_address_that_the_gateway_has() -> None:
+def test_the_test_listener_must_admit_the_nat_gateways_actual_address() -> None:
     opened = SUBNETS[ZONES[0]].public_addresses
     given = case(routed(public_addresses=("203.0.113.99",)), adopt={"outgoing_addresses": opened})
     assert (
@@ -203,23 +214,24 @@ PEER = ("10.0.0.0/24", "10.0.1.0/24")
         ("tcp", ("0.0.0.0/0",), (), True),
     ],
 )
-def test_a_rule_must_allow_tcp_with_every_address_that_the_peer_may_have(
+def test_a_security_group_rule_must_allow_tcp_for_all_of_the_peers_address_ranges(
     protocol: str, ranges: tuple[str, ...], peer: tuple[str, ...], allowed: bool
 ) -> None:
     rule = SecurityGroupRule(protocol, 80, 80, cidrs=ranges)
     assert allows([rule], Side(frozenset(), peer), 80) is allowed
 
 
-def test_a_prefix_list_counts_as_a_yes() -> None:
+def test_a_rule_with_a_prefix_list_is_assumed_to_allow_the_peer() -> None:
     assert allows([SecurityGroupRule("tcp", 80, 80, lists=("pl-1",))], Side(frozenset(), PEER), 80)
 
 
-def test_a_side_has_the_ipv4_addresses_of_the_subnets_that_are_known() -> None:
+def test_a_placements_address_ranges_omit_ipv6_only_and_unknown_subnets() -> None:
+    """s-1 has the range 10.0.0.0/24, and s-9 doesn't exist."""
     found = side(Placement(("s-1", "s-2", "s-9"), ("sg",)), ipv6_alone("s-2"))
     assert found == Side(frozenset({"sg"}), ("10.0.0.0/24",))
 
 
-def test_closed_ports_are_told_in_order() -> None:
+def test_blocked_ports_are_listed_in_ascending_order() -> None:
     tasks, functions = (Side(frozenset({one}), ()) for one in ("sg-task", "sg-fn"))
     found = closed(tasks, functions, (8080, 443), SECURITY_GROUPS)
     assert found == ["443 blocked inbound on sg-fn", "8080 blocked inbound on sg-fn"]
@@ -239,7 +251,7 @@ def providers() -> dict[str, Case]:
     }
 
 
-def test_the_service_must_be_as_configured_unless_it_is_adopted() -> None:
+def test_the_service_checks_require_the_configured_settings_unless_it_is_adopted() -> None:
     ecs, slow = {"engine": "ecs"}, {"stop_timeout_seconds": 60}
     half = replace(bare(), cluster=fit().cluster, balancer=fit().balancer)
     cases = {
@@ -270,7 +282,7 @@ def zones(*names: str, busy: str = "") -> dict[str, Any]:
     return {"observation": QueryResult(ClusterState(spread(*names), stopped=False, busy=busy))}
 
 
-def test_a_quorum_must_outlive_a_zone_spot_rebalancing_and_scaling() -> None:
+def test_the_voter_checks_find_quorum_risks_from_zones_spot_rebalancing_and_scaling() -> None:
     cases = {
         "zones in another order": case(zones("zone-2", "zone-1", "zone-0")),
         "one zone is not known": case(zones("a", "a", "")),
@@ -295,12 +307,16 @@ def test_a_quorum_must_outlive_a_zone_spot_rebalancing_and_scaling() -> None:
 
 
 def targets() -> dict[str, Case]:
-    passing = {"a": "initial: Elb.Registering", "b": "draining", "c": "unused: Target.NotInUse"}
+    transitional = {
+        "a": "initial: Elb.Registering",
+        "b": "draining",
+        "c": "unused: Target.NotInUse",
+    }
     return {
         "no target groups": case({"targets": QueryResult()}),
         "an empty list of target groups": case({"targets": QueryResult(())}),
         "no task runs": case(task_set(running=0) | balanced(0, targets={})),
-        "no target is healthy yet": case(balanced(0, targets=passing)),
+        "no target is healthy yet": case(balanced(0, targets=transitional)),
         "an ill target beside enough healthy ones": case(balanced(1, targets={"a": "unhealthy"})),
         "a long delay, adopted": case(balanced(0, delay=300), adopt={"blue_target_group": BLUE}),
         "the service may not be read": case({"service": DENIED}),
@@ -310,23 +326,25 @@ def targets() -> dict[str, Case]:
 def kinds() -> dict[str, Case]:
     internal = {"balancer": QueryResult(replace(BALANCER, scheme="internal"))}
     grpc = {"grpc": True}
-    checked = balanced(0, protocol="GRPC", health_path="/AWS.ALB/healthcheck", health_port="8080")
-    own = balanced(0, protocol="GRPC", health_path="/shop.Orders/Ping")
+    default_method = balanced(
+        0, protocol="GRPC", health_path="/AWS.ALB/healthcheck", health_port="8080"
+    )
+    custom_method = balanced(0, protocol="GRPC", health_path="/shop.Orders/Ping")
     return {
         "internal": case(internal, load_balancer={"internal": True}),
         "internal, not in the file": case(internal),
         "internal only in the file": case({}, load_balancer={"internal": True}),
         "internal, adopted": case(internal, adopt={"load_balancer": "arn:lb"}),
-        "one gRPC group, not in the file": case(checked),
-        "one gRPC group of two": case(checked, load_balancer=grpc),
-        "another gRPC method": case(own, load_balancer=grpc),
+        "one gRPC group, not in the file": case(default_method),
+        "one gRPC group of two": case(default_method, load_balancer=grpc),
+        "another gRPC method": case(custom_method, load_balancer=grpc),
         "another gRPC method, adopted": case(
-            own, load_balancer=grpc, adopt={"blue_target_group": BLUE}
+            custom_method, load_balancer=grpc, adopt={"blue_target_group": BLUE}
         ),
     }
 
 
-def test_each_listener_must_send_all_requests_to_one_of_the_two_groups() -> None:
+def test_the_traffic_checks_validate_the_load_balancer_listeners_and_target_groups() -> None:
     adopt = {"load_balancer": "arn:lb", "blue_target_group": BLUE, "green_target_group": GREEN}
     cases = {
         "adopted, and not there": case(bare(), adopt=adopt),
@@ -348,7 +366,7 @@ def test_a_listener_is_found_by_its_arn_or_else_by_its_port() -> None:
 
 def by_ecs() -> dict[str, Case]:
     ecs, hooks = {"engine": "ecs"}, required_hooks(EXPECTED)
-    fewer = frozenset(one for one in hooks if one[0] != "POST_PRODUCTION_TRAFFIC_SHIFT")
+    fewer = frozenset(hook for hook in hooks if hook[0] != "POST_PRODUCTION_TRAFFIC_SHIFT")
     return {
         "by ECS": case(group(hooks=hooks), deployment=ecs),
         "by ECS, before the stacks": case(bare(), deployment=ecs),
@@ -367,20 +385,20 @@ def by_ecs() -> dict[str, Case]:
     }
 
 
-def adopted(facts: Account | dict[str, Any], **more: Any) -> Case:
-    adopt = {"service": True, "test_listener": "arn:listener/9090", **more}
+def adopted(facts: Account | dict[str, Any], **adopt_keys: Any) -> Case:
+    adopt = {"service": True, "test_listener": "arn:listener/9090", **adopt_keys}
     return case(facts, deployment={"engine": "ecs"}, adopt=adopt)
 
 
 def adopted_from_ecs() -> dict[str, Case]:
     roles = frozenset({("smoke", "arn:its"), (EXPECTED.hooks[0], "arn:ours")})
-    guarded = group(hooks=required_hooks(EXPECTED), hook_roles=roles)
+    with_hooks = group(hooks=required_hooks(EXPECTED), hook_roles=roles)
     return {
         "adopted, and it rolls": adopted(group(production=frozenset())),
         "adopted, before the first deployment": adopted(group(test=frozenset(), alarms=())),
         "adopted, tests on another listener": adopted(group(test=frozenset({"arn:other"}))),
-        "adopted, with a hook of its own": adopted(guarded, hook_roles=("arn:its",)),
-        "adopted, the role of its hook is not named": adopted(guarded),
+        "adopted, with a hook of its own": adopted(with_hooks, hook_roles=("arn:its",)),
+        "adopted, the role of its hook is not named": adopted(with_hooks),
         "adopted, one of two roles is named": adopted(
             group(hooks=required_hooks(EXPECTED), hook_roles=roles | {("more", "arn:more")}),
             hook_roles=("arn:its",),
@@ -400,21 +418,21 @@ def adopted_from_ecs() -> dict[str, Case]:
         ({"engine": "ecs", "moved_from_codedeploy": True}, True, False),
     ],
 )
-def test_rules_move_the_traffic_of_a_service_that_was_always_of_ecs(
+def test_the_ecs_engine_shifts_traffic_by_listener_rule_unless_moved_from_codedeploy(
     deploys: dict[str, Any], service: bool, by_rule: bool
 ) -> None:
     expected, _ = case({}, deployment=deploys, adopt={"service": service})
     assert expected.engine.shifts_by_rule(expected) is by_rule
 
 
-def test_an_adopted_service_of_ecs_is_no_sign_of_our_stack() -> None:
+def test_an_adopted_ecs_engine_service_fails_no_deployment_check_before_install() -> None:
     groups = diagnose(*adopted(replace(bare(), **group(alarms=()))))
     (checks,) = (one.checks for one in groups if one.name == "deployment")
     assert [one.name for one in checks if one.state == "ng"] == []
     assert (checks[0].name, checks[0].seen) == ("lifecycle hooks", NOT_YET)
 
 
-def test_all_that_deploys_must_be_there_and_belong_to_the_service() -> None:
+def test_the_deployment_checks_validate_the_group_hooks_alarms_and_state_machines() -> None:
     unread = dict.fromkeys(("listeners", "targets", "alarms", "active"), DENIED)
     own = {"smoke": QueryResult(OBSERVE), "new": QueryResult(replace(OBSERVE, problem="Pending"))}
     cases = {
@@ -440,20 +458,24 @@ FIT = ("ecs.amazonaws.com", ())
 def with_hook_roles(
     callers: dict[str, str], hook: tuple[str, tuple[str, ...]] | None = None
 ) -> Case:
-    """``callers``: function → role. ``hook``: whom the first role trusts, and what it is denied."""
-    held = {**fit().roles, "deployment": QueryResult(Role("d", "arn:d", frozenset({FIT[0]})))}
+    """Build a case for the ECS engine.
+
+    ``callers``: hook function → the role with which ECS invokes it.
+    ``hook``: the principal that the first role trusts, and the permissions that the role is denied.
+    """
+    roles = {**fit().roles, "deployment": QueryResult(Role("d", "arn:d", frozenset({FIT[0]})))}
     denied = dict(fit().denied)
     if hook:
-        held |= {
+        roles |= {
             "hook": QueryResult(Role("h", "arn:h", frozenset({hook[0]}))),
             "hook 2": QueryResult(),
         }
         denied |= {"hook": QueryResult(hook[1]), "hook 2": QueryResult()}
     group = QueryResult(replace(GROUP, hook_roles=frozenset(callers.items())))
-    return case({"setup": group, "roles": held, "denied": denied}, deployment={"engine": "ecs"})
+    return case({"setup": group, "roles": roles, "denied": denied}, deployment={"engine": "ecs"})
 
 
-def test_each_role_must_trust_its_service_and_be_allowed_its_work() -> None:
+def test_the_role_checks_require_the_right_trust_policy_and_permissions() -> None:
     cases = {
         "no role is named": case({"roles": {}, "denied": {}}),
         "only the stack of the service": case(replace(bare(), service=fit().service)),
@@ -475,14 +497,14 @@ def test_each_role_must_trust_its_service_and_be_allowed_its_work() -> None:
     compare("roles", cases)
 
 
-def test_roles_and_their_hooks_are_named_in_the_same_order_each_time() -> None:
+def test_hook_roles_are_numbered_in_arn_order_with_their_hooks_sorted() -> None:
     first, *others = sorted(EXPECTED.hooks)
     given = frozenset({(first, "arn:z"), *((one, "arn:a") for one in others)})
     found = find_hook_roles(EXPECTED, replace(GROUP, hook_roles=given))
     assert found == {"hook": ("arn:a", others), "hook 2": ("arn:z", [first])}
 
 
-def test_the_image_that_serves_must_be_there_and_be_allowed() -> None:
+def test_the_image_checks_require_the_live_image_to_exist_and_be_allowed() -> None:
     cases = {
         "the first image is gone": case({"first_image": QueryResult()}),
         "allowed, but by a tag": case(
@@ -492,7 +514,7 @@ def test_the_image_that_serves_must_be_there_and_be_allowed() -> None:
     compare("images", cases)
 
 
-def test_the_project_must_build_the_repository_that_is_configured() -> None:
+def test_the_build_checks_require_codebuild_to_use_the_configured_repository() -> None:
     cases = {
         "nothing is built": case({"project": QueryResult()}, build={"repository": ""}),
         "configured with .git": case({}, build={"repository": "https://github.com/owner/app.git"}),
@@ -500,7 +522,8 @@ def test_the_project_must_build_the_repository_that_is_configured() -> None:
     compare("build", cases)
 
 
-def test_each_secret_must_exist() -> None:
+def test_the_secret_checks_require_each_secret_to_exist_and_not_be_pending_deletion() -> None:
+    """``QueryResult(False)`` is a secret that is scheduled for deletion."""
     arn = "arn:aws:secretsmanager:us-east-1:123456789012:secret:login-AbCdEf"
     compare(
         "secrets",
@@ -508,13 +531,16 @@ def test_each_secret_must_exist() -> None:
     )
 
 
-def test_an_observation_of_the_cluster_shows_that_the_database_answers() -> None:
+def test_the_database_check_infers_connectivity_from_a_successful_observation() -> None:
+    """The healthy account discovers its nodes through PostgreSQL, so observing them uses the
+    database."""
     snaketron = {"dialect": "snaketron"}
     cases = {"no database": case({}, raft=snaketron, discovery={"kind": "ecs"})}
     compare("database", cases, case({}, raft=snaketron)[0])
 
 
-def test_whoever_is_to_get_messages_must_have_confirmed() -> None:
+def test_the_notification_checks_require_a_configured_email_to_be_confirmed() -> None:
+    """``Topic`` takes the numbers of confirmed and pending subscriptions."""
     none = {"email": ""}
     cases = {
         "the subscription has expired": case({"topic": QueryResult(Topic(0, 0))}),
@@ -525,7 +551,7 @@ def test_whoever_is_to_get_messages_must_have_confirmed() -> None:
     compare("notifications", cases)
 
 
-def test_a_canary_that_is_off_is_no_fault() -> None:
+def test_the_schedule_check_does_not_fail_if_scheduled_deployments_are_disabled() -> None:
     cases = {
         "not wanted": case({"schedule": QueryResult()}, schedule={"enabled": False}),
         "switched off": case({"schedule": QueryResult(Canary(False, "rate(1 day)", "arn:deploy"))}),
@@ -533,11 +559,13 @@ def test_a_canary_that_is_off_is_no_fault() -> None:
     compare("schedule", cases)
 
 
-def observed(found: ClusterObservation, busy: str = "") -> dict[str, Any]:
-    return {"observation": QueryResult(ClusterState(found, stopped=False, busy=busy))}
+def observed(observation: ClusterObservation, busy: str = "") -> dict[str, Any]:
+    return {"observation": QueryResult(ClusterState(observation, stopped=False, busy=busy))}
 
 
-def test_the_cluster_is_judged_as_a_deployment_would_judge_it() -> None:
+def test_the_raft_checks_report_cluster_health_and_whether_a_handover_is_possible() -> None:
+    """By default, the cluster has the blue voters b1 to b3. A string such as ``"xyz"`` lists one
+    node per letter."""
     local = replace(cluster(membership=MemberListSource.LOCAL), unknown=("No quorum answers.",))
     unable = replace(EXPECTED, dialect=replace(EXPECTED.dialect, removal=False))
     late = cluster(green="xyz", voters=["b1", *"xyz"], leader="x")
@@ -567,8 +595,8 @@ def test_the_cluster_is_judged_as_a_deployment_would_judge_it() -> None:
     compare("Raft", cases)
 
 
-def test_locks_that_must_be_renewed_first_do_not_make_a_handover_impossible() -> None:
-    found = cluster()
-    nodes = tuple(replace(one, locked_until=found.at + 60) for one in found.nodes)
-    checks = judged("Raft", EXPECTED, fit(**observed(replace(found, nodes=nodes)))).checks
+def test_locks_about_to_expire_affect_only_the_guard_check_not_the_handover_check() -> None:
+    observation = cluster()
+    nodes = tuple(replace(one, locked_until=observation.at + 60) for one in observation.nodes)
+    checks = judged("Raft", EXPECTED, fit(**observed(replace(observation, nodes=nodes)))).checks
     assert [one.name for one in checks if one.state is not CheckState.OK] == ["guard"]

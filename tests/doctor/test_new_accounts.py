@@ -1,4 +1,8 @@
-"""``doctor`` finds what would break a first deployment before any stack is created."""
+"""Tests that ``doctor`` finds obstacles to a first deployment before any stack is created.
+
+``fit(…)`` builds a healthy account, with optional overrides. ``bare()`` builds the same account
+before its stacks are installed.
+"""
 
 from dataclasses import replace
 from pathlib import Path
@@ -20,7 +24,7 @@ PLACEHOLDER = load(Path(__file__).parents[2] / "quorumshift.toml").load_balancer
 
 def failures(group, facts, **tables):
     checks = judged(group, *case(facts, **tables)).checks
-    return [one for one in checks if one.state is CheckState.FAIL]
+    return [check for check in checks if check.state is CheckState.FAIL]
 
 
 @pytest.mark.parametrize(
@@ -48,7 +52,7 @@ def test_a_certificate_that_the_listeners_cannot_use_fails(certificate, problem)
 
 
 @pytest.mark.parametrize("certificate", ["", IDENTITY.arn_of("acm", "certificate/1")])
-def test_a_local_certificate_or_plain_http_passes(certificate):
+def test_a_certificate_in_the_same_account_and_region_or_no_certificate_passes(certificate):
     assert failures("traffic", bare(), load_balancer={"certificate": certificate}) == []
 
 
@@ -66,6 +70,7 @@ def test_a_local_certificate_or_plain_http_passes(certificate):
     ],
 )
 def test_production_without_a_recipient_gets_a_warning(facts, environment, keys, warns):
+    """``Topic(0, 0)`` is an SNS topic with no confirmed or pending subscriptions."""
     tables = {"environment": {"name": environment}, "notifications": {"email": "", **keys}}
     checks = judged("notifications", *case(facts, **tables)).checks
     assert any(one.seen.startswith(WARNING) for one in checks) is warns

@@ -1,4 +1,7 @@
-"""``doctor`` and ``install`` summarize routine results without hiding problems."""
+"""``doctor`` and ``install`` summarize routine results without hiding problems.
+
+``fit(…)`` builds the query results of a healthy account, with optional overrides.
+"""
 
 from __future__ import annotations
 
@@ -30,10 +33,16 @@ OBSERVER = expecting(
     notifications=replace(BASE.notifications, topic="arn:aws:sns:us-east-1:123456789012:team"),
 )
 ADDED = {"functions of the states", "bucket for snapshots", "canary", "project", "topic"}
+"""The checks for resources that the active guard has and the observe-only guard lacks."""
 
 
-def failures(expected, deleted="", release=VERSION, **more):
-    """Return the failed checks in an account that has only the observer's resources."""
+def failures(expected, deleted="", release=VERSION, **overrides):
+    """Return the failed checks in an account that has only the observe-only guard's resources.
+
+    ``expected``: the wanted configuration. Its ``installed`` is the stack's current one.
+    ``deleted``: a Lambda function to remove from the account.
+    ``release``: the installed version of quorumshift.
+    """
     function = fit().functions["app-observe"]
     existing = {*OBSERVER.functions} - {deleted}
     functions = {name: function if name in existing else QueryResult() for name in GUARD.functions}
@@ -42,7 +51,7 @@ def failures(expected, deleted="", release=VERSION, **more):
         schedule=QueryResult(),
         project=QueryResult(),
         topic=QueryResult(),
-        **more,
+        **overrides,
     )
     facts.service = QueryResult(
         replace(facts.service.value, described={"serviceName": "app", "desiredCount": 3})
@@ -62,19 +71,19 @@ def test_resources_that_the_update_creates_are_not_failures():
     ("installed", "wanted", "fails"),
     [(OBSERVER, OBSERVER, False), (OBSERVER, GUARD, False), (GUARD, GUARD, True)],
 )
-def test_an_observing_guard_is_not_expected_to_pass_roles(installed, wanted, fails):
+def test_an_installed_observe_only_guard_does_not_need_iam_pass_role(installed, wanted, fails):
     denied = {"register": QueryResult(("iam:PassRole on role/execution is denied",))}
     failed = failures(replace(wanted, installed=installed.configuration), denied=denied)
     assert ("roles may be passed" in failed) is fails
 
 
-def test_an_upgrade_may_add_functions():
+def test_install_tolerates_missing_functions_only_when_upgrading_an_older_release():
     expected = replace(GUARD, installed=GUARD.configuration, installing=True)
     assert "functions of the states" in failures(expected)
     assert "functions of the states" not in failures(expected, release="0.4.0")
 
 
-def test_a_deleted_function_still_fails_during_the_switch():
+def test_a_deleted_function_still_fails_when_switching_from_observe_only_to_active():
     failed = failures(replace(GUARD, installed=OBSERVER.configuration), deleted="app-keep")
     assert failed["functions of the states"].seen.endswith(": app-keep")
 
@@ -89,6 +98,7 @@ def test_the_advice_matches_how_the_guard_is_installed(in_own_app):
 
 @pytest.mark.parametrize("group", ["", "sg-functions"])
 def test_a_new_port_fails_only_if_the_stack_will_not_open_it(group):
+    """The stack doesn't open the port if the Lambda functions' security group is adopted."""
     before = replace(GUARD.configuration, adopt=replace(BASE.adopt, functions_security_group=group))
     after = replace(before, raft=replace(before.raft, port=4444))
     failed = failures(replace(GUARD, configuration=after, installed=before))
@@ -108,7 +118,7 @@ def test_doctor_summarizes_routine_skips(tmp_path):
 
 
 @pytest.mark.parametrize("warns", [False, True])
-def test_warnings_and_every_reason_for_an_unchecked_result_stay_visible(warns):
+def test_brief_output_hides_inapplicable_checks_but_keeps_warnings_and_skip_reasons(warns):
     checks = Checklist("limits")
     checks.not_applicable("unused", "a")
     checks.skip("not allowed", "b")
@@ -124,7 +134,7 @@ def test_warnings_and_every_reason_for_an_unchecked_result_stay_visible(warns):
 
 
 @pytest.mark.parametrize("verbose", [False, True])
-def test_stack_progress_names_resources_only_on_request_or_failure(verbose):
+def test_stack_progress_lists_a_resource_only_if_verbose_or_if_it_failed(verbose):
     statuses = {"stack": "UPDATE_COMPLETE", "Old": "DELETE_FAILED"}
     statuses |= {f"Role{number}": "UPDATE_COMPLETE" for number in range(66)}
     events = [
@@ -143,6 +153,6 @@ def test_stack_progress_names_resources_only_on_request_or_failure(verbose):
 
 
 @pytest.mark.parametrize("action", [Action.REMOVE, Action.REPLACE])
-def test_an_update_names_what_it_deletes_or_replaces(action):
+def test_the_stack_change_summary_lists_deleted_and_replaced_resources(action):
     change = ResourceChange("db", action, "Snapshots1A", "AWS::S3::Bucket")
     assert "Snapshots1A" in format_stack_changes([change], 80, keeps_stack=True)

@@ -1,4 +1,11 @@
-"""Each query, against moto or a scripted API."""
+"""Tests the queries with which ``doctor`` reads an AWS account, against moto or a scripted ``Api``.
+
+``fit(…)`` builds the query results of a healthy account, with optional overrides.
+
+``aws[read_x]`` runs a query and returns a ``QueryResult``. Its ``value`` (or ``required``) is what
+was read, ``absent`` means that the resource doesn't exist, and ``unknown`` is why the query failed.
+``look_up(call, code)`` treats the given error code as absence.
+"""
 
 from __future__ import annotations
 
@@ -66,6 +73,7 @@ ECR = "123456789012.dkr.ecr.us-east-1.amazonaws.com"
 
 @pytest.fixture
 def clients() -> Iterator[Any]:
+    """Yield a function that creates a moto client for an AWS service."""
     with mock_aws():
         yield lambda name: session().create_client(name, region_name=REGION)
 
@@ -74,14 +82,17 @@ def answering(**apis: Api) -> Any:
     return lambda name: Client(lambda: apis[name])
 
 
-def account(clients: Any, expected: Expected = EXPECTED, observe: Any = None, **known: Any) -> Aws:
-    """``known``: the answers of the queries that are not to run."""
-    aws, known = (
+def account(
+    clients: Any, expected: Expected = EXPECTED, observe: Any = None, **preset_results: Any
+) -> Aws:
+    """Return an ``Aws``. Each keyword argument presets a query's result, so that the query doesn't
+    run."""
+    aws, preset_results = (
         Aws(clients, REGION, observe, expected),
-        {"identity": QueryResult(IDENTITY), **known},
+        {"identity": QueryResult(IDENTITY), **preset_results},
     )
-    by_name = {one.name: one for one in list_all_queries()}
-    aws.answers |= {by_name[f"read_{name}"]: answer for name, answer in known.items()}
+    by_name = {registered_query.name: registered_query for registered_query in list_all_queries()}
+    aws.answers |= {by_name[f"read_{name}"]: result for name, result in preset_results.items()}
     return aws
 
 
@@ -89,8 +100,10 @@ def serving(**changed: Any) -> QueryResult[Definition]:
     return container(**changed)["definition"]
 
 
-def network_of(clients: Any, place: Placement, **adopt: Any) -> Aws:
-    balancer = QueryResult(replace(BALANCER, placement=place))
+def network_of(clients: Any, placement: Placement, **adopt: Any) -> Aws:
+    """Return an ``Aws`` that finds the network through a load balancer's placement and the
+    ``adopt`` keys."""
+    balancer = QueryResult(replace(BALANCER, placement=placement))
     return account(
         clients,
         expecting(adopt=Adopt(**adopt)),
@@ -100,7 +113,7 @@ def network_of(clients: Any, place: Placement, **adopt: Any) -> Aws:
     )
 
 
-def test_each_query_runs_once_and_beside_the_others() -> None:
+def test_queries_run_concurrently_and_a_shared_dependency_runs_once() -> None:
     both, runs = threading.Barrier(2, timeout=60), []
     shared = query()(lambda _: runs.append(1))
 
@@ -151,13 +164,13 @@ def fail(error: Exception) -> Any:
         (ResponseParserError("Unable to parse response: <html>"), "Unable to parse response"),
     ],
 )
-def test_a_query_that_fails_says_why(error: Exception, says: str) -> None:
+def test_a_failed_query_returns_no_value_and_the_reason(error: Exception, says: str) -> None:
     found = look_up(fail(error), "Missing")
     assert found.value is None
     assert says in found.unknown
 
 
-def test_what_is_not_there_is_told_apart_from_what_nobody_may_see() -> None:
+def test_only_the_expected_error_code_marks_a_resource_absent_even_when_wrapped() -> None:
     assert look_up(fail(refusal("Missing")), "Missing").absent
     wrapped = ObservationFailed("the service is not deployed here")
     wrapped.__cause__ = refusal("Missing")
@@ -166,7 +179,7 @@ def test_what_is_not_there_is_told_apart_from_what_nobody_may_see() -> None:
 
 
 class Watching(ObserveFunction):
-    """Sees what a test gives it."""
+    """Returns the given cluster state, or raises the given error. Listing deployments is denied."""
 
     def __init__(self, answer: ClusterLook | ObservationFailed) -> None:
         self._answer = answer
@@ -183,19 +196,19 @@ class Watching(ObserveFunction):
 
 
 class Refusing:
-    """Stands for ``Account``: everything but its own name is denied."""
+    """A fake ``Account`` that denies every call except GetCallerIdentity."""
 
     region = REGION
 
     def client(self, service: str, read_seconds: int) -> Any:
         assert read_seconds <= 10
         if service == "sts":
-            said = {"Account": "123456789012", "Arn": "arn:aws:iam::123456789012:user/ada"}
-            return Api("sts", get_caller_identity=said)
-        return Client(lambda: _Denied(service))
+            identity = {"Account": "123456789012", "Arn": "arn:aws:iam::123456789012:user/ada"}
+            return Api("sts", get_caller_identity=identity)
+        return Client(lambda: _DenyingClient(service))
 
 
-class _Denied:
+class _DenyingClient:
     def __init__(self, service: str) -> None:
         self._service = service
         self.meta = Api(service).meta
@@ -205,17 +218,17 @@ class _Denied:
         return lambda **_: fail(access_denied(action))()
 
 
-def test_who_may_look_at_nothing_is_told_each_action_and_gets_no_ng() -> None:
+def test_without_permissions_checks_are_skipped_with_the_missing_action_and_none_fail() -> None:
     facts = gather_facts(Refusing(), Watching(ClusterLook(cluster(), stopped=False)), EXPECTED)
     groups = diagnose(EXPECTED, facts)
     checks = [check for group in groups for check in group.checks]
     assert not [check for check in checks if check.state is CheckState.FAIL]
-    told = " ".join(check.seen for check in checks if check.state is CheckState.SKIP)
+    skip_reasons = " ".join(check.seen for check in checks if check.state is CheckState.SKIP)
     for action in ("ecs:DescribeServices", "elbv2:DescribeLoadBalancers", "ssm:GetParameter"):
-        assert f"missing IAM permission {action}" in told
+        assert f"missing IAM permission {action}" in skip_reasons
 
 
-def test_a_function_that_was_reached_and_failed_is_told_from_one_that_was_not() -> None:
+def test_an_observe_function_error_is_distinguished_from_a_denied_invocation() -> None:
     refused = ObservationFailed("AWS refused Invoke")
     refused.__cause__ = access_denied("lambda:InvokeFunction")
     for error, unknown, failure in (
@@ -229,7 +242,7 @@ def test_a_function_that_was_reached_and_failed_is_told_from_one_that_was_not() 
         )
 
 
-def test_secrets_are_described_and_never_read(clients: Any) -> None:
+def test_a_secrets_usability_is_checked_without_reading_its_value(clients: Any) -> None:
     secrets = clients("secretsmanager")
     for name in ("kept", "dying"):
         secrets.create_secret(Name=name, SecretString="hunter2")
@@ -242,7 +255,9 @@ def test_secrets_are_described_and_never_read(clients: Any) -> None:
     assert [name for name, _ in api.calls] == ["describe_secret"]
 
 
-def test_images_and_their_repository(clients: Any) -> None:
+def test_the_repository_and_image_queries_report_absence_until_the_resources_exist(
+    clients: Any,
+) -> None:
     ecr = clients("ecr")
     assert account(clients)[read_repository].absent
     assert account(clients)[read_first_image].absent
@@ -261,13 +276,15 @@ def test_images_and_their_repository(clients: Any) -> None:
 
 
 @pytest.mark.parametrize("status", ["ACTIVE", "ARCHIVED", "ACTIVATING"])
-def test_an_image_in_the_archive_is_not_there_to_be_pulled(status: str) -> None:
+def test_an_archived_or_activating_ecr_image_counts_as_absent(status: str) -> None:
     detail = {"imageDigest": PINNED, "imageStatus": status}
     ecr = Api("ecr", describe_images={"imageDetails": [detail]})
     assert account(answering(ecr=ecr))[read_first_image].absent is (status != "ACTIVE")
 
 
-def test_a_topic_an_identity_provider_and_a_parameter(clients: Any) -> None:
+def test_the_sns_topic_oidc_provider_and_cdk_bootstrap_version_are_read_once_created(
+    clients: Any,
+) -> None:
     assert account(clients)[read_topic].absent
     arn = clients("sns").create_topic(Name=EXPECTED.names.topic)["TopicArn"]
     assert account(clients)[read_topic].required.confirmed == 0
@@ -283,7 +300,7 @@ def test_a_topic_an_identity_provider_and_a_parameter(clients: Any) -> None:
     assert account(clients)[read_bootstrap].value == "21"
 
 
-def test_a_subscription_without_an_arn_waits_to_be_confirmed() -> None:
+def test_a_subscription_without_an_arn_counts_as_pending() -> None:
     listed = [
         {"SubscriptionArn": "PendingConfirmation"},
         {"SubscriptionArn": "arn:aws:sns:x:1:t:2"},
@@ -297,7 +314,7 @@ def test_a_subscription_without_an_arn_waits_to_be_confirmed() -> None:
     assert (found.confirmed, found.pending) == (1, 1)
 
 
-def test_the_rolling_controller_is_what_ecs_leaves_out() -> None:
+def test_the_controller_defaults_to_ecs_and_an_inactive_service_counts_as_absent() -> None:
     service = {"serviceName": "app", "status": "ACTIVE", "desiredCount": 3, "runningCount": 2}
     api = Api("ecs", describe_services={"services": [service]})
     found = account(answering(ecs=api))[read_service].required
@@ -306,7 +323,7 @@ def test_the_rolling_controller_is_what_ecs_leaves_out() -> None:
     assert account(answering(ecs=gone))[read_service].absent
 
 
-def test_what_is_switched_off_in_a_deployment_group_is_told_as_that() -> None:
+def test_a_deployment_groups_disabled_rollback_and_alarms_are_read_as_disabled() -> None:
     off = {
         "autoRollbackConfiguration": {"enabled": False, "events": ["DEPLOYMENT_FAILURE"]},
         "alarmConfiguration": {"enabled": False, "alarms": [{"name": "slow"}]},
@@ -316,13 +333,13 @@ def test_what_is_switched_off_in_a_deployment_group_is_told_as_that() -> None:
     assert (found.rollback, found.alarms, found.alarms_off) == (frozenset(), ("slow",), True)
 
 
-def test_what_no_function_has_reserved_is_told() -> None:
+def test_unreserved_lambda_concurrency_is_read_from_the_account_settings() -> None:
     limits = {"ConcurrentExecutions": 1000, "UnreservedConcurrentExecutions": 988}
     api = Api("lambda", get_account_settings={"AccountLimit": limits, "AccountUsage": {}})
     assert account(answering(**{"lambda": api}))[read_unreserved].value == 988
 
 
-def test_a_listener_that_forwards_to_one_group_gives_it_all() -> None:
+def test_a_listeners_default_target_group_is_read_separately_from_its_rules_groups() -> None:
     action = {"Type": "forward", "TargetGroupArn": "arn:g"}
     listener = {
         "ListenerArn": "arn:l",
@@ -346,7 +363,8 @@ def test_a_listener_that_forwards_to_one_group_gives_it_all() -> None:
     assert (found.protocol, found.ruled) == ("HTTPS", frozenset({"arn:other"}))
 
 
-def test_on_a_shared_listener_the_rule_of_our_groups_is_read() -> None:
+def test_a_shared_listeners_weights_come_from_the_rule_for_the_services_target_groups() -> None:
+    """``ruled`` holds the target groups of the listener's other rules."""
     names = EXPECTED.names
     mine, theirs = (f"arn:targetgroup/{name}/1" for name in (names.green, "another"))
     listener = {"ListenerArn": "arn:l", "Port": 443, "Protocol": "HTTPS", "DefaultActions": []}
@@ -374,7 +392,9 @@ def test_on_a_shared_listener_the_rule_of_our_groups_is_read() -> None:
         ({"State": "Active", "LastUpdateStatus": "Failed"}, "last update failed: no reason given"),
     ],
 )
-def test_a_function_that_cannot_be_called_says_why(state: dict[str, str], problem: str) -> None:
+def test_a_pending_or_failed_lambda_function_has_a_problem_but_an_inactive_one_does_not(
+    state: dict[str, str], problem: str
+) -> None:
     api = Api("lambda", get_function={"Configuration": state})
     clients = answering(**{"lambda": api})
     assert fetch_function(clients, "f").required.problem == problem
@@ -390,7 +410,9 @@ def test_a_function_that_cannot_be_called_says_why(state: dict[str, str], proble
         ("123456789012.dkr-ecr.us-east-1.on.aws/team/app:v2", "v2"),
     ],
 )
-def test_an_image_is_looked_for_in_its_own_registry(image: str, which: str) -> None:
+def test_the_live_image_is_looked_up_by_digest_or_tag_only_in_the_regions_ecr(
+    image: str, which: str
+) -> None:
     ecr = Api("ecr", describe_images={"imageDetails": [{"imageDigest": PINNED}]})
     for elsewhere in ("nginx", "nginx:1", ECR.replace("us-east-1", "eu-west-1") + "/team/app:v2"):
         assert account(answering(), definition=serving(image=elsewhere))[read_live_image].unknown
@@ -400,7 +422,9 @@ def test_an_image_is_looked_for_in_its_own_registry(image: str, which: str) -> N
     assert [*asked["imageIds"][0].values()] == [which]
 
 
-def test_a_bucket_for_snapshots_is_closed_only_if_its_settings_say_so(clients: Any) -> None:
+def test_the_snapshot_bucket_counts_as_private_only_with_all_four_public_access_blocks(
+    clients: Any,
+) -> None:
     s3 = clients("s3")
     functions = {EXPECTED.observe: QueryResult(replace(OBSERVE, snapshots="app-snapshots"))}
     assert account(clients, functions=functions)[read_snapshots].absent
@@ -413,7 +437,7 @@ def test_a_bucket_for_snapshots_is_closed_only_if_its_settings_say_so(clients: A
         assert account(clients, functions=functions)[read_snapshots].required is (blocked == names)
 
 
-def test_a_function_knows_the_bucket_for_snapshots() -> None:
+def test_the_snapshot_bucket_name_is_read_from_the_functions_environment() -> None:
     variables = {"QUORUMSHIFT_SNAPSHOTS": "app-snapshots"}
     for environment, bucket in (({"Variables": variables}, "app-snapshots"), ({}, "")):
         api = Api("lambda", get_function={"Configuration": {"Environment": environment}})
@@ -422,14 +446,16 @@ def test_a_function_knows_the_bucket_for_snapshots() -> None:
 
 
 @pytest.mark.parametrize(("path", "short"), [("app", True), ("cluster/app", False)])
-def test_a_short_arn_of_the_service_is_noticed(path: str, short: bool) -> None:
+def test_a_service_arn_without_the_cluster_name_is_detected_as_short(
+    path: str, short: bool
+) -> None:
     arn = f"arn:aws:ecs:us-east-1:123456789012:service/{path}"
     found = {"serviceArn": arn, "status": "ACTIVE", "desiredCount": 3, "runningCount": 3}
     api = Api("ecs", describe_services={"services": [found]})
     assert account(answering(ecs=api))[read_service].required.short_arn is short
 
 
-def test_a_deregistered_revision_is_described_but_does_not_count(clients: Any) -> None:
+def test_a_deregistered_revision_counts_as_absent(clients: Any) -> None:
     container = {"name": "app", "image": "app:v1", "memory": 512}
     made = clients("ecs").register_task_definition(family="app", containerDefinitions=[container])
     arn = made["taskDefinition"]["taskDefinitionArn"]
@@ -439,7 +465,7 @@ def test_a_deregistered_revision_is_described_but_does_not_count(clients: Any) -
     assert account(clients, **service)[read_definition].absent
 
 
-def test_the_protocol_version_is_read():
+def test_a_target_groups_protocol_version_is_read_and_defaults_to_http1():
     group = {"TargetGroupArn": "arn:group", "TargetGroupName": "blue", "TargetType": "ip"}
     elbv2 = Api(
         "elbv2",
@@ -452,25 +478,27 @@ def test_the_protocol_version_is_read():
 
 
 def made_network(ec2: Any) -> tuple[dict[str, str], str]:
-    """A VPC with one subnet behind a NAT gateway, one behind an internet gateway and one that leads
-    nowhere; their ids, and the NAT gateway's address."""
+    """Create a VPC with subnets that route to a NAT gateway, to an internet gateway, and nowhere.
+
+    Return the IDs by name, and the NAT gateway's public address.
+    """
     vpc = ec2.create_vpc(CidrBlock="10.0.0.0/16")["Vpc"]["VpcId"]
     ids = {"vpc": vpc}
-    for at, name in enumerate(("nat", "public", "nowhere")):
-        made = ec2.create_subnet(
-            VpcId=vpc, CidrBlock=f"10.0.{at}.0/24", AvailabilityZone="us-east-1a"
+    for index, name in enumerate(("nat", "public", "nowhere")):
+        response = ec2.create_subnet(
+            VpcId=vpc, CidrBlock=f"10.0.{index}.0/24", AvailabilityZone="us-east-1a"
         )
-        ids[name] = made["Subnet"]["SubnetId"]
+        ids[name] = response["Subnet"]["SubnetId"]
     gateway = ec2.create_internet_gateway()["InternetGateway"]["InternetGatewayId"]
     ec2.attach_internet_gateway(InternetGatewayId=gateway, VpcId=vpc)
     address = ec2.allocate_address(Domain="vpc")
     nat = ec2.create_nat_gateway(SubnetId=ids["public"], AllocationId=address["AllocationId"])
-    for name, way in (
+    for name, route_target in (
         ("nat", {"NatGatewayId": nat["NatGateway"]["NatGatewayId"]}),
         ("public", {"GatewayId": gateway}),
     ):
         table = ec2.create_route_table(VpcId=vpc)["RouteTable"]["RouteTableId"]
-        ec2.create_route(RouteTableId=table, DestinationCidrBlock="0.0.0.0/0", **way)
+        ec2.create_route(RouteTableId=table, DestinationCidrBlock="0.0.0.0/0", **route_target)
         ec2.associate_route_table(RouteTableId=table, SubnetId=ids[name])
     return ids, address["PublicIp"]
 
@@ -481,14 +509,14 @@ def test_default_routes_are_read_from_route_tables(clients: Any) -> None:
     found = network_of(clients, place, vpc=ids["vpc"], private_subnets=("subnet-12345678",))
     subnets = found[read_subnets].required
     assert found[read_vpc].value == ids["vpc"]
-    assert set(subnets) == {ids["nat"], ids["public"], ids["nowhere"]}  # the strange id is left out
+    assert set(subnets) == {ids["nat"], ids["public"], ids["nowhere"]}  # the unknown ID is left out
     assert subnets[ids["nat"]].gateway.startswith("nat-")
     assert subnets[ids["nat"]].public_addresses == (address,)
     assert subnets[ids["public"]].gateway.startswith("igw-")
     assert subnets[ids["nowhere"]].gateway == ""
 
 
-def test_a_subnet_without_a_table_has_the_main_one(clients: Any) -> None:
+def test_a_subnet_without_its_own_route_table_uses_the_main_route_table(clients: Any) -> None:
     ec2 = clients("ec2")
     ids, _ = made_network(ec2)
     tables = ec2.describe_route_tables(Filters=[{"Name": "vpc-id", "Values": [ids["vpc"]]}])
@@ -503,7 +531,7 @@ def test_a_subnet_without_a_table_has_the_main_one(clients: Any) -> None:
     assert found[read_subnets].required[ids["nowhere"]].gateway == peer
 
 
-def test_security_groups_are_read_with_both_directions(clients: Any) -> None:
+def test_inbound_and_outbound_security_group_rules_are_read(clients: Any) -> None:
     ec2 = clients("ec2")
     vpc = ec2.create_vpc(CidrBlock="10.0.0.0/16")["Vpc"]["VpcId"]
     one, other = (
@@ -532,14 +560,14 @@ def test_security_groups_are_read_with_both_directions(clients: Any) -> None:
     assert everything.cidrs == ("0.0.0.0/0",)
 
 
-def test_nothing_of_a_network_that_is_not_there(clients: Any) -> None:
+def test_a_nonexistent_vpc_subnet_and_security_group_are_reported_as_absent(clients: Any) -> None:
     found = network_of(clients, Placement(("subnet-12345678",), ("sg-1",)), vpc="vpc-12345678")
     assert found[read_vpc].absent
     assert found[read_subnets].absent
     assert found[read_security_groups].absent
 
 
-def test_pages_follow_each_other_and_endpoints_are_called_by_their_service() -> None:
+def test_available_vpc_endpoints_are_read_from_every_page_and_keyed_by_service() -> None:
     def describe(NextToken: str = "", **_: Any) -> dict[str, Any]:
         name = "ecr.dkr" if NextToken else "ecr.api"
         state = {"ServiceName": f"com.amazonaws.eu-west-1.{name}", "State": "available"}
@@ -552,7 +580,9 @@ def test_pages_follow_each_other_and_endpoints_are_called_by_their_service() -> 
     assert found[read_endpoints].required.keys() == {"ecr.api", "ecr.dkr"}
 
 
-def test_who_may_take_a_role_is_read_from_its_trust(clients: Any) -> None:
+def test_a_roles_trusted_services_come_from_the_allow_statements_of_its_trust_policy(
+    clients: Any,
+) -> None:
     iam = clients("iam")
     trust = {
         "Version": "2012-10-17",
@@ -577,7 +607,7 @@ def test_who_may_take_a_role_is_read_from_its_trust(clients: Any) -> None:
     assert fetch_role(clients, "arn:aws:iam::123456789012:role/nobody").absent
 
 
-def test_a_simulation_names_what_is_denied_on_what() -> None:
+def test_an_iam_policy_simulation_reports_the_denied_action_and_resource() -> None:
     def evaluate(ResourceArns: list[str], **_: Any) -> dict[str, Any]:
         results = [
             {
@@ -601,14 +631,17 @@ def test_a_simulation_names_what_is_denied_on_what() -> None:
     assert found.value == ("iam:PassRole on role/e is denied",)
 
 
-def test_the_execution_role_is_asked_for_whole_arns_of_secrets() -> None:
+def test_the_execution_roles_permissions_are_simulated_with_complete_secret_arns() -> None:
+    """The JSON key is stripped, a partial ARN gets a dummy suffix, and an SSM parameter is left
+    out."""
     arn = "arn:aws:secretsmanager:us-east-1:123456789012:secret:app/{}"
     secrets = {"A": arn.format("one-a1B2c3:password::"), "B": arn.format("two"), "C": "parameter"}
     _, reads = list_execution_permissions(IDENTITY, EXPECTED, serving(secrets=secrets).required)
     assert reads.resources == (arn.format("one-a1B2c3"), arn.format("two-AAAAAA"))
 
 
-def test_codedeploy_is_asked_for_what_a_deployment_does() -> None:
+def test_the_codedeploy_role_must_pass_task_roles_modify_rules_and_invoke_hooks() -> None:
+    """``arn:t`` and ``arn:e`` are the task role and the execution role."""
     identity = Identity("123456789012", "arn:aws-cn:iam::123456789012:user/ada", "cn-north-1")
     production, test = fit().listeners.required
     listeners = QueryResult((replace(production, rule="arn:rule"), test))
@@ -625,7 +658,7 @@ def test_codedeploy_is_asked_for_what_a_deployment_does() -> None:
 
 
 def add_hooks(shifting: TrafficShiftingService, iam: Any, functions: set[str]) -> str:
-    """Returns the ARN of the role that is to call them, and which ECS cannot assume."""
+    """Add lifecycle hooks to the service. Return the ARN of their role, which ECS can't assume."""
     stage = shifting.stage
     trust = {
         "Effect": "Allow",
@@ -633,10 +666,10 @@ def add_hooks(shifting: TrafficShiftingService, iam: Any, functions: set[str]) -
         "Principal": {"Service": "lambda.amazonaws.com"},
     }
     document = json.dumps({"Version": "2012-10-17", "Statement": [trust]})
-    calls = iam.create_role(RoleName="calls", AssumeRolePolicyDocument=document)["Role"]["Arn"]
+    role_arn = iam.create_role(RoleName="calls", AssumeRolePolicyDocument=document)["Role"]["Arn"]
     hooks = [
-        {"hookTargetArn": one, "roleArn": calls, "lifecycleStages": ["PRE_SCALE_UP"]}
-        for one in functions
+        {"hookTargetArn": function_arn, "roleArn": role_arn, "lifecycleStages": ["PRE_SCALE_UP"]}
+        for function_arn in functions
     ]
     shifting.ecs.update_service(
         cluster=stage.name,
@@ -647,13 +680,14 @@ def add_hooks(shifting: TrafficShiftingService, iam: Any, functions: set[str]) -
             "lifecycleHooks": hooks,
         },
     )
-    return str(calls)
+    return str(role_arn)
 
 
-def test_both_roles_are_asked_for_all_that_ecs_does_with_them(
+def test_the_hook_and_load_balancer_roles_are_checked_for_every_action_that_ecs_needs(
     shifting: TrafficShiftingService, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The embedded AWS does not simulate policies. So here IAM only notes what it is asked."""
+    """``shifting`` is an ECS blue/green service in the simulated account. That account doesn't
+    implement SimulatePrincipalPolicy, so the test only records those requests."""
     stage, iam = shifting.stage, shifting.stage.world.client("iam")
     usual = EXPECTED.configuration
     expected = expecting(
@@ -661,9 +695,9 @@ def test_both_roles_are_asked_for_all_that_ecs_does_with_them(
         given_names=replace(usual.given_names, cluster=stage.name, service=stage.name),
     )
     functions = {f"arn:aws:lambda:{REGION}:{ACCOUNT}:function:{one}" for one in expected.hooks}
-    calls = add_hooks(shifting, iam, functions)
-    noting = Api("iam", simulate_principal_policy={"EvaluationResults": []})
-    monkeypatch.setattr(iam, "simulate_principal_policy", noting.simulate_principal_policy)
+    hook_role = add_hooks(shifting, iam, functions)
+    recorder = Api("iam", simulate_principal_policy={"EvaluationResults": []})
+    monkeypatch.setattr(iam, "simulate_principal_policy", recorder.simulate_principal_policy)
     clients: Any = lambda name: Client(  # noqa: E731 # stands for the account
         lambda: iam if name == "iam" else stage.world.client(name)
     )
@@ -673,11 +707,11 @@ def test_both_roles_are_asked_for_all_that_ecs_does_with_them(
     def asked(role: str) -> dict[str, set[str]]:
         return {
             one["ActionNames"][0].partition(":")[2]: set(one["ResourceArns"])
-            for one in noting.asked("simulate_principal_policy")
+            for one in recorder.asked("simulate_principal_policy")
             if one["PolicySourceArn"] == role
         }
 
-    assert asked(calls) == {"InvokeFunction": functions}
+    assert asked(hook_role) == {"InvokeFunction": functions}
     reads = ("Listeners", "Rules", "TargetGroups", "TargetHealth")
     assert asked(shifting.role) == {
         **{f"Describe{what}": {"*"} for what in reads},

@@ -1,4 +1,7 @@
-"""The results of the doctor, as a tree and as JSON."""
+"""Tests the text and JSON output of ``doctor``. In JSON, the state ``ng`` means FAIL.
+
+``bare()`` builds an account whose stacks aren't installed yet.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +30,7 @@ def test_each_check_is_a_line_with_its_fix_below() -> None:
     ]
 
 
-def test_groups_that_say_the_same_share_their_lines() -> None:
+def test_groups_with_identical_results_are_merged_in_the_text_output() -> None:
     skipped = (Check("all of it", CheckState.SKIP, WHY),)
     groups = (TREE[0], *(Group(name, skipped) for name in ("network", "service", "voters")))
     assert as_text(groups).splitlines()[2:] == [
@@ -37,13 +40,13 @@ def test_groups_that_say_the_same_share_their_lines() -> None:
     ]
 
 
-def test_colours_change_nothing_but_colours() -> None:
+def test_coloured_output_differs_from_plain_output_only_in_colour_codes() -> None:
     plain = re.sub(r"\x1b\[[0-9;]*m", "", escape_and_colour(as_text(TREE), COLOURS))
     assert plain == as_text(TREE)
     assert "\x1b[31;1mFAIL\x1b[0m service: " in escape_and_colour(as_text(TREE), COLOURS)
 
 
-def test_the_document_counts_and_holds_every_check() -> None:
+def test_json_output_includes_every_check_and_the_counts_by_state() -> None:
     document = json.loads(json.dumps(as_json(TREE)))
     assert document["state"] == "ng"
     assert document["counts"] == {"ok": 1, "skip": 3, "ng": 1}
@@ -55,5 +58,5 @@ def test_the_document_counts_and_holds_every_check() -> None:
     assert len(document["groups"][1]["checks"]) == 4
 
 
-def test_no_line_of_a_real_tree_is_wider_than_a_page() -> None:
+def test_the_text_of_a_full_diagnosis_fits_100_columns() -> None:
     assert max(map(len, as_text(diagnose(EXPECTED, bare())).splitlines())) <= 100

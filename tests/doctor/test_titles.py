@@ -1,4 +1,8 @@
-"""Text output shows a check's title. JSON keeps its name, and ``--skip-check`` accepts both."""
+"""Tests check titles: text output shows a readable title, while JSON keeps the check's stable name.
+
+For example, the check named "way out of functions" has the title "Lambda egress". ``--skip-check``
+accepts both.
+"""
 
 from __future__ import annotations
 
@@ -41,5 +45,5 @@ def test_a_check_is_skipped_by_name_or_title(skipped, left):
     assert classify_failures(results(), [skipped]) == (left, [])
 
 
-def test_titles_are_unambiguous():
+def test_all_check_names_and_titles_are_distinct():
     assert len({*TITLES, *TITLES.values()}) == 2 * len(TITLES)

@@ -1,4 +1,5 @@
-"""An embedded account in which somebody has only the policy that ``policy selftest`` prints."""
+"""Helpers for a simulated account whose user has only the policy that ``policy selftest``
+prints."""
 
 import contextlib
 import json
@@ -8,10 +9,10 @@ from pathlib import Path
 from awsstage.core.world import ACCOUNT
 
 TESTER = "tester"
-"""The name of a role, and its access key."""
-_OF_AWS = "cloudformation-custom-resource-response"
-"""The bucket in which the embedded CloudFormation takes the answers of custom resources."""
-_LISTS = (
+"""The name of the role that runs the self-test, which is also its access key ID."""
+_SIMULATOR_BUCKET = "cloudformation-custom-resource-response"
+"""The bucket in which the simulated CloudFormation receives the responses of custom resources."""
+_LIST_OPERATIONS = (
     ("iam", "list_roles", "Roles[].RoleName"),
     ("lambda", "list_functions", "Functions[].FunctionName"),
     ("logs", "describe_log_groups", "logGroups[].logGroupName"),
@@ -35,7 +36,7 @@ _LISTS = (
 
 
 def grant(world, policy, name="selftest"):
-    """Give the tester a policy, which the embedded AWS then enforces."""
+    """Attach a policy to the tester's role. The simulated account enforces it."""
     iam = world.client("iam")
     with contextlib.suppress(iam.exceptions.EntityAlreadyExistsException):
         iam.create_role(RoleName=TESTER, AssumeRolePolicyDocument="{}")
@@ -44,12 +45,12 @@ def grant(world, policy, name="selftest"):
 
 
 def inventory(world):
-    """List all that the account has of the kinds that a self-test creates, whatever its name."""
+    """Return a (kind, name) pair for every resource of the kinds that a self-test creates."""
     resources = {
         (operation, name)
-        for service, operation, names in _LISTS
+        for service, operation, names in _LIST_OPERATIONS
         for name in world.client(service).get_paginator(operation).paginate().search(names)
-        if name not in (None, _OF_AWS)
+        if name not in (None, _SIMULATOR_BUCKET)
     }
     ecs, kms = world.client("ecs"), world.client("kms")
     for arn in ecs.list_clusters()["clusterArns"]:
@@ -63,14 +64,18 @@ def inventory(world):
 
 
 def deny(world, action):
+    """Deny the tester an IAM action, replacing any earlier denial. Pass ``none:None`` to deny
+    nothing."""
     statement = {"Effect": "Deny", "Action": action, "Resource": "*"}
     grant(world, json.dumps({"Version": "2012-10-17", "Statement": [statement]}), "denied")
 
 
 def report():
+    """Return the Markdown report that the self-test wrote to the current folder."""
     (file,) = Path().glob("*.md")
     return file.read_text()
 
 
 def advised(printed):
+    """Return the arguments of the last quorumshift command that the output quotes."""
     return re.findall(r"`quorumshift ([^`]+)`", printed)[-1]

@@ -1,4 +1,5 @@
-"""Runs self-tests in this process, under the printed policy, and checks their cleanup."""
+"""Fixtures that run self-tests in this process, with only the permissions of ``policy
+selftest``."""
 
 import pytest
 
@@ -16,6 +17,8 @@ SHORTER = {
 
 @pytest.fixture
 def ecs(aws, monkeypatch):
+    """Return the simulated ECS, with default settings for the behaviour that AWS doesn't
+    document."""
     from awsstage.ecs.engine import EcsEngine
     from awsstage.ecs.uncertain import Uncertain
 
@@ -27,7 +30,11 @@ def ecs(aws, monkeypatch):
 
 @pytest.fixture
 def typed(ecs, world, monkeypatch, tmp_path, capsys):
-    """``typed(line, code)`` runs a command as the tester, and returns what it has printed."""
+    """Yield ``typed(line, code)``, which runs a command, asserts its exit code and returns its
+    output.
+
+    After the test, assert that the account has the same resources as before.
+    """
     monkeypatch.chdir(tmp_path)
     for name, seconds in SHORTER.items():
         monkeypatch.setattr(name, seconds)
@@ -38,9 +45,9 @@ def typed(ecs, world, monkeypatch, tmp_path, capsys):
 
     def run(line, code=0):
         capsys.readouterr()
-        ended = main(line.split())
+        exit_code = main(line.split())
         printed = capsys.readouterr()
-        assert ended == code, printed.err + printed.out
+        assert exit_code == code, printed.err + printed.out
         return printed.out or printed.err
 
     grant(world, run("policy selftest"))

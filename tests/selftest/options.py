@@ -1,4 +1,7 @@
-"""For the check that each option is used. The tests in this folder run these lines."""
+"""The ``selftest`` command lines that these tests run.
+
+tests/rehearsal/test_every_verb.py imports them to check that every option is tested.
+"""
 
 WITH_OPTIONS = (
     "selftest --quick --yes --image {image} --subnet {subnet} --report out.md --output json "

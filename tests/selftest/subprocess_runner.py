@@ -1,4 +1,4 @@
-"""TODO"""
+"""Runs a scenario from test_playground.py in a subprocess."""
 
 import subprocess
 import sys
@@ -7,6 +7,7 @@ from tests.docs.blocks import ROOT
 
 
 def play_apart(scenario, folder, *program):
-    """Play a scenario in a process of its own, because a process can have only one stage."""
+    """Assert that the scenario passes. A process can host only one ``Stage``, so each needs its
+    own."""
     command = [sys.executable, "-m", "tests.selftest.test_playground", scenario, folder, *program]
     assert subprocess.run(command, cwd=ROOT, check=False).returncode == 0

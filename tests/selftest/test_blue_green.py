@@ -1,4 +1,10 @@
-"""``selftest --engine`` grades how the embedded AWS is set to behave, under the printed policy."""
+"""Tests the blue/green self-test (``selftest --engine``) against a simulated AWS account.
+
+``typed(line, code)`` runs a command, asserts its exit code and returns its output. That fixture
+also asserts that no resources are left behind. The self-test exits with 5 if it fails, and with 1
+if it can't finish. The simulator's ``uncertain`` settings select behaviour that AWS doesn't
+document.
+"""
 
 import json
 import re
@@ -22,7 +28,11 @@ ENGINES = pytest.mark.parametrize("engine", ["codedeploy", "ecs"])
 
 @pytest.fixture
 def selftest(typed, world, monkeypatch):
-    """Run the test without the CDK, on a clock that advances only between polls."""
+    """Return a function that runs an engine's self-test, asserts the exit code and returns the
+    output.
+
+    The self-test runs without the CDK, on a clock that advances only between polls.
+    """
     monkeypatch.setattr(world, "speed", SPEED)
     for limit in LIMITS:
         monkeypatch.setattr(limit, 24 * 60)
@@ -32,7 +42,7 @@ def selftest(typed, world, monkeypatch):
 
 
 @ENGINES
-def test_it_passes_as_the_manual_shows(selftest, engine):
+def test_the_selftest_passes_with_the_output_shown_in_the_manual(selftest, engine):
     printed = selftest(engine, 0)
     assert is_shown(f"selftest --engine {engine}", printed), printed
     assert "ROLLBACK_SUCCESSFUL" in report().partition("### Probe timeline")[2]
@@ -49,9 +59,11 @@ def test_it_passes_as_the_manual_shows(selftest, engine):
         ("ecs", {"rollback": "move-end-ask"}, 0, "warn ok warn ok"),
     ],
 )
-def test_it_fails_when_aws_ignores_task_protection_or_nothing_holds_a_rollback(
+def test_the_selftest_fails_if_aws_ignores_locks_or_nothing_keeps_voters_in_a_rollback(
     selftest, ecs, engine, settings, code, grades
 ):
+    """During a rollback, either a hook or task protection is enough. ``grades`` lists each step's
+    expected grade, in order."""
     vars(ecs.uncertain).update(settings)
     result = json.loads(selftest(engine, code, "--output json"))
     assert not misfits("selftest", result)
@@ -59,7 +71,9 @@ def test_it_fails_when_aws_ignores_task_protection_or_nothing_holds_a_rollback(
     assert "### ECS service events" in report()
 
 
-def test_it_passes_if_codedeploy_never_reports_the_termination_wait(selftest, monkeypatch):
+def test_the_selftest_passes_if_codedeploy_never_reports_the_termination_wait(
+    selftest, monkeypatch
+):
     monkeypatch.setattr(Responses.engine.uncertain, "reports_termination_wait", False)
     assert is_shown("selftest --engine codedeploy", selftest("codedeploy", 0))
 
@@ -95,7 +109,7 @@ def test_clean_removes_a_test_that_was_killed_mid_deployment(
     assert typed(CLEAN).startswith("Removed")
 
 
-def test_a_policy_without_load_balancers_leaves_nothing_behind(selftest, world):
+def test_denied_load_balancer_permissions_are_reported_and_cleanup_completes(selftest, world):
     deny(world, "elasticloadbalancing:*")
     assert "Cleanup is complete" in selftest("codedeploy", 1)
     assert "lack elasticloadbalancing:CreateTargetGroup" in report()

@@ -1,4 +1,4 @@
-"""Classifies the lines that a failed self-test collects."""
+"""Tests how a failed self-test infers the likely cause from log lines."""
 
 import pytest
 
@@ -19,5 +19,5 @@ from quorumshift.selftest.causes import find_likely_causes
         ("PollDeployment: Transient: ReadTimeoutError", []),
     ],
 )
-def test_a_line_points_to_its_own_cause_only(line, kinds):
+def test_each_log_line_is_classified_as_its_expected_cause_or_none(line, kinds):
     assert [cause.kind for cause in find_likely_causes(["", line])] == kinds

@@ -1,4 +1,8 @@
-"""The judge, on timestamps alone."""
+"""Tests how the self-test grades its steps from the tasks' timestamps.
+
+The nodes are a, b and c, and times are in seconds. ``FIRST`` is the initial version, ``GOOD`` is a
+working update, and ``BAD`` crashes on startup. The grade ``UNKNOWN`` means inconclusive.
+"""
 
 from dataclasses import replace
 
@@ -14,12 +18,13 @@ FIRST, GOOD, BAD, _ = Version
 OK, WARN, FAIL, UNKNOWN = Grade
 
 
-def task(node, version, started, stopping=None, **more):
-    return Task(f"{node}-{version}-{started}", node, version, started, stopping, **more)
+def task(node, version, started, stopping=None, **fields):
+    return Task(f"{node}-{version}-{started}", node, version, started, stopping, **fields)
 
 
-def observed(version, *tasks, **of_services):
-    services = (replace(Service(node, "", version, 10, True), **of_services) for node in "abc")
+def observed(version, *tasks, **service_fields):
+    """Return an observation at second 100, in which every node's service is set to ``version``."""
+    services = (replace(Service(node, "", version, 10, True), **service_fields) for node in "abc")
     return Observation(100, tuple(services), tasks)
 
 
@@ -27,10 +32,10 @@ def at_rest(version):
     return observed(version, *(task(node, version, 0) for node in "abc"))
 
 
-def replaced(*gaps, stop_code=""):
-    """Each node is down for its gap, and then has the good version."""
+def replaced(*downtimes, stop_code=""):
+    """Return an observation after an update to ``GOOD``, given each node's (stop, start) times."""
     tasks = []
-    for node, (stops, starts) in zip("abc", gaps, strict=True):
+    for node, (stops, starts) in zip("abc", downtimes, strict=True):
         tasks += [task(node, FIRST, 0, stops, stop_code=stop_code), task(node, GOOD, starts)]
     return observed(GOOD, *tasks)
 
@@ -39,7 +44,7 @@ IN_TURN, TWO_AT_ONCE = [(10, 20), (20, 30), (40, 50)], [(10, 20), (19.9, 30), (4
 
 
 @given(st.lists(st.tuples(st.integers(1, 9), st.integers(1, 9)), min_size=3, max_size=3))
-def test_the_most_nodes_down_are_those_of_the_worst_second(gaps):
+def test_max_nodes_down_equals_the_peak_of_a_second_by_second_count(gaps):
     worst = max(sum(stops <= second < starts for stops, starts in gaps) for second in range(10))
     assert assertions.count_max_nodes_down(at_rest(FIRST), replaced(*gaps)) == worst
 
@@ -56,7 +61,11 @@ def test_an_outage_before_a_step_does_not_count_against_it():
         pytest.param(at_rest(FIRST), FAIL, UNKNOWN, id="nothing is ever released"),
     ],
 )
-def test_a_deployment_must_do_harm_only_without_the_guard(after, guarded, unguarded):
+def test_the_guarded_step_needs_one_node_down_at_a_time_and_the_control_needs_several(
+    after, guarded, unguarded
+):
+    """The unguarded deployment is a control: unless it takes several nodes down at once, the
+    guarded one proves nothing."""
     assert assertions.grade_good_version(at_rest(FIRST), after).grade is guarded
     assert assertions.grade_unguarded(at_rest(FIRST), after).grade is unguarded
 
@@ -66,9 +75,13 @@ def test_a_failed_host_is_not_blamed_on_the_guard():
     assert assertions.grade_good_version(at_rest(FIRST), after).grade is UNKNOWN
 
 
-def tried(node, at):
-    crashed = task(node, BAD, at + 1, at + 5, stop_code="EssentialContainerExited")
-    return [task(node, GOOD, 0, at), crashed, task(node, GOOD, at + 9)]
+def tried(node, deployed_at):
+    """Return a node's good task, the bad task that replaced it and crashed, and the restored
+    task."""
+    crashed = task(
+        node, BAD, deployed_at + 1, deployed_at + 5, stop_code="EssentialContainerExited"
+    )
+    return [task(node, GOOD, 0, deployed_at), crashed, task(node, GOOD, deployed_at + 9)]
 
 
 @pytest.mark.parametrize(
@@ -97,16 +110,23 @@ def test_a_bad_version_must_reach_one_node_and_be_rolled_back(tasks, grade, says
         pytest.param([task("a", FIRST, 0), task("a", FIRST, 20)], True, 5, FAIL, id="a twin"),
     ],
 )
-def test_a_lock_holds_only_if_it_made_the_difference(tasks, named, stop_seconds, grade):
+def test_the_lock_step_passes_only_if_the_lock_demonstrably_kept_the_task_running(
+    tasks, named, stop_seconds, grade
+):
+    """``named``: whether ECS reported that it was waiting for the lock. ``stop_seconds``: how long
+    the task took to stop after its release."""
     held = observed(FIRST, *tasks, waits_for_lock=named)
     assert assertions.grade_lock(held, tasks[0].arn, stop_seconds).grade is grade
 
 
-def test_a_renewal_must_move_the_end_of_the_lock():
-    assert [assertions.grade_renewal("", gained).grade for gained in (60, 0)] == [OK, WARN]
+def test_a_renewal_that_does_not_extend_the_lock_gets_a_warning():
+    assert [assertions.grade_renewal("", gained_seconds).grade for gained_seconds in (60, 0)] == [
+        OK,
+        WARN,
+    ]
 
 
-def test_a_released_task_must_stop():
+def test_the_release_step_warns_if_the_task_stops_slowly_and_fails_if_it_never_stops():
     assert [assertions.grade_release(seconds, 600).grade for seconds in (5, 300, None)] == [
         OK,
         WARN,
@@ -115,13 +135,15 @@ def test_a_released_task_must_stop():
 
 
 @pytest.mark.parametrize(("created", "grade"), [(31, OK), (29, WARN), (None, UNKNOWN)])
-def test_a_slow_start_does_not_hide_an_overlap(created, grade):
+def test_a_replacement_created_before_the_old_task_exits_warns_even_if_it_starts_later(
+    created, grade
+):
     old, new = task("a", FIRST, 0, 10, exited=30), task("a", FIRST, 50, created=created)
     assert assertions.grade_overlap(old, new).grade is grade
 
 
 @pytest.mark.parametrize(("seconds", "grade"), [(30, OK), (31, WARN)])
-def test_a_rollback_must_take_effect_while_the_guard_waits_for_it(seconds, grade):
+def test_an_ecs_rollback_slower_than_the_guards_30_second_wait_gets_a_warning(seconds, grade):
     assert (
         assertions.grade_rollback(task("a", FIRST, 0), "", seconds, deregistered=False).grade
         is grade
@@ -138,7 +160,11 @@ def test_a_rollback_must_take_effect_while_the_guard_waits_for_it(seconds, grade
         ("UNHEALTHY HEALTHY UNHEALTHY", 50, WARN),
     ],
 )
-def test_a_non_essential_container_must_fail_and_recover_in_one_task(statuses, stopping, grade):
+def test_the_readiness_step_needs_health_to_change_both_ways_while_the_task_keeps_running(
+    statuses, stopping, grade
+):
+    """``statuses``: what ECS reported for a non-essential container whose health check
+    alternates."""
     assert (
         assertions.grade_readiness(task("a", FIRST, 0, stopping), statuses.split()).grade is grade
     )
@@ -156,7 +182,7 @@ def test_missing_capacity_explains_a_stuck_deployment_but_not_an_outage():
     assert grade(replaced(*TWO_AT_ONCE), rest.at + 1) is FAIL
 
 
-def test_a_deletion_that_is_refused_or_leaves_the_task_gets_a_warning():
+def test_a_service_deletion_that_is_refused_or_leaves_the_task_running_gets_a_warning():
     cases = [(20, ""), (None, ""), (None, "no")]
     steps = [
         assertions.grade_deletion(task("a", FIRST, 0, stops), refusal, 45)
@@ -172,7 +198,7 @@ def test_install_and_uninstall_must_change_every_lock_and_restart_nothing():
     assert assertions.grade_install(rest, replaced(*IN_TURN), 3).grade is FAIL
 
 
-def test_both_endings_must_be_reported():
+def test_the_notification_step_requires_both_deployed_and_rolled_back_messages():
     assert assertions.grade_notifications({"started", "deployed", "rolled back"}).grade is OK
     assert assertions.grade_notifications({"deployed", "rolling back"}).grade is FAIL
 
@@ -187,6 +213,8 @@ def test_both_endings_must_be_reported():
         ([OK, FAIL], False, SelftestVerdict.DOES_NOT_HOLD),
     ],
 )
-def test_it_holds_only_if_every_step_has_shown_something(grades, finished, verdict):
+def test_the_selftest_passes_only_if_it_finished_with_every_step_ok_or_warning(
+    grades, finished, verdict
+):
     steps = [StepResult("", grade, "") for grade in grades]
     assert assertions.decide_verdict(steps, finished=finished) is verdict

@@ -1,4 +1,4 @@
-"""A probe continues only after Lambda has applied the change to its hook."""
+"""Tests that ``probe`` waits for Lambda to apply a configuration update to its hook function."""
 
 from types import SimpleNamespace
 
@@ -12,6 +12,8 @@ UPDATING = {"FunctionName": "hook", "LastUpdateStatus": "InProgress"}
 
 
 def release_hook(status):
+    """Update the hook function, and return the seconds waited. ``status`` is Lambda's response to
+    each poll."""
     api = Api("lambda", update_function_configuration=UPDATING, get_function_configuration=status)
     sleeps = []
     clock = SimpleNamespace(now=lambda: sum(sleeps), sleep=sleeps.append)
@@ -37,5 +39,5 @@ def test_an_update_that_fails_or_never_ends_stops_the_probe(status, reason):
         release_hook(status)
 
 
-def test_a_policy_that_cannot_read_the_status_waits_a_minute_instead():
+def test_the_probe_waits_a_minute_if_reading_the_update_status_is_denied():
     assert release_hook(refusal("AccessDeniedException")) >= 60

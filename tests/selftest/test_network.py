@@ -1,4 +1,4 @@
-"""Tasks get a public address only where they need one."""
+"""Tests how the self-test chooses its subnets, and whether its tasks need public IP addresses."""
 
 from types import SimpleNamespace
 
@@ -13,9 +13,10 @@ TABLES = [
 ]
 
 
-def ec2(**vpcs):
+def ec2(**vpc_by_subnet):
     subnets = [
-        {"SubnetId": name, "VpcId": vpc, "AvailabilityZone": "a"} for name, vpc in vpcs.items()
+        {"SubnetId": name, "VpcId": vpc, "AvailabilityZone": "a"}
+        for name, vpc in vpc_by_subnet.items()
     ]
     return SimpleNamespace(
         describe_subnets=lambda **_: {"Subnets": subnets},
@@ -23,7 +24,7 @@ def ec2(**vpcs):
     )
 
 
-def test_a_subnets_own_routes_count_before_the_main_ones():
+def test_a_subnets_own_route_table_overrides_the_main_one_in_deciding_if_it_is_public():
     assert not choose_network(ec2(private="vpc-1"), ["private"]).public
     assert choose_network(ec2(other="vpc-1"), ["other"]).public
 
@@ -31,6 +32,6 @@ def test_a_subnets_own_routes_count_before_the_main_ones():
 @pytest.mark.parametrize(
     ("vpcs", "says"), [({}, "use --subnet"), ({"a": "vpc-1", "b": "vpc-2"}, "one VPC")]
 )
-def test_it_takes_subnets_of_exactly_one_vpc(vpcs, says):
+def test_no_subnets_or_subnets_in_several_vpcs_are_rejected(vpcs, says):
     with pytest.raises(InvalidRequest, match=says):
         choose_network(ec2(**vpcs), [*vpcs])

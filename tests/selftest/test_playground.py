@@ -1,4 +1,7 @@
-"""The whole self-test runs as a process beside the playground's etcd, under its printed policy.
+"""Tests the full self-test as a subprocess, in a simulated account with the playground's etcd.
+
+It has only the permissions that ``policy selftest`` prints. It exits with 5 if it fails, and with 1
+if it can't finish. To run one scenario:
 
 python -m tests.selftest.test_playground SCENARIO FOLDER [PROGRAM]
 """
@@ -47,14 +50,16 @@ The real timeout is half an hour."""
 
 
 class Tester:
-    """Types commands in an empty folder."""
+    """Runs quorumshift commands in an empty folder, with the self-test's IAM policy."""
 
     __test__ = False
 
     def __init__(self, stage, folder, program):
         self.stage, self.folder, self.command = stage, folder, [program]
         self.variables = {**os.environ, **NO_ACCOUNT, **stage.variables}
-        if program.parent != Path(sys.executable).parent:  # an installed one gets nothing of ours
+        if (
+            program.parent != Path(sys.executable).parent
+        ):  # hide this checkout from an installed CLI
             self.variables.pop("PYTHONPATH", None)
         grant(stage.world, self.run("policy selftest"))
         self.variables["AWS_ACCESS_KEY_ID"] = TESTER
@@ -80,11 +85,13 @@ class Tester:
         return printed
 
     def locked(self):
+        """Return the self-test's running tasks that are locked."""
         tasks = self.stage.ecs.tasks()
         return [task for task in tasks if PREFIX in task.arn and task.wanted and task.protected]
 
 
 def it_holds(tester):
+    """The self-test passes, and prints the output that the manual shows."""
     printed = tester.run("selftest --yes")
     (report,) = tester.folder.iterdir()
     print(printed, report.read_text(), sep="\n")
@@ -95,7 +102,7 @@ def it_holds(tester):
 
 
 def a_guard_releases_two(tester):
-    """Each release of the guard's frees a second task too."""
+    """The self-test fails if a second task loses its lock whenever the guard releases one."""
 
     def release_another(event):
         if event.data.get("protected") is False and len(locked := tester.locked()) == 2:
@@ -107,7 +114,10 @@ def a_guard_releases_two(tester):
 
 
 def it_is_killed(tester):
-    """With a private image, while the guard has released its first node."""
+    """Kill a self-test that uses a private image, once the guard has released its first node.
+
+    The time limit must scale its services to zero, and ``--clean`` must remove the rest.
+    """
     stage = tester.stage
     image = stage.push_program("mirror/busybox", "stable", ["sh"]).partition("@")[0]
     with tester.start(f"selftest --yes --image {image}:stable") as process:
@@ -213,12 +223,14 @@ SCENARIOS = {play.__name__: play for play in (it_holds, *FAILURES)}
 @pytest.mark.slow
 @pytest.mark.timeout(1200)
 @pytest.mark.parametrize("scenario", [play.__name__ for play in FAILURES])
-def test_the_account_is_as_before_when(scenario, tmp_path):
-    """tests/wheels/test_selftest.py plays ``it_holds``, with the installed package."""
+def test_a_failed_or_killed_selftest_leaves_no_resources_after_cleanup(scenario, tmp_path):
+    """The subprocess calls ``_run_scenario``. tests/wheels/test_selftest.py runs the passing
+    scenario, ``it_holds``, with the installed package."""
     play_apart(scenario, tmp_path)
 
 
-def _play(scenario, folder, program):
+def _run_scenario(scenario, folder, program):
+    """Run a scenario, and assert that the account has the same resources afterwards."""
     for name in ("stage", "empty"):
         (folder / name).mkdir(parents=True)
     with Stage(folder / "stage", SPEED) as stage:
@@ -235,4 +247,4 @@ if __name__ == "__main__":
     die_with_parent()
     import_moto()
     default = Path(sys.executable).with_name("quorumshift")
-    _play(sys.argv[1], Path(sys.argv[2]), Path(sys.argv[3]) if sys.argv[3:] else default)
+    _run_scenario(sys.argv[1], Path(sys.argv[2]), Path(sys.argv[3]) if sys.argv[3:] else default)

@@ -1,5 +1,11 @@
-"""``selftest --quick`` reports how the embedded ECS is set to behave, under its printed policy.
-After each test the account must be as before."""
+"""Tests ``selftest --quick`` against a simulated account, with the permissions of ``policy
+selftest``.
+
+``typed(line, code)`` runs a command, asserts its exit code and returns its output. That fixture
+also asserts that no resources are left behind. The self-test exits with 5 if it fails, and with 1
+if it can't finish. Its *time limit* is an EventBridge schedule that scales an abandoned service to
+zero.
+"""
 
 import json
 import re
@@ -33,7 +39,7 @@ pytestmark = pytest.mark.slow
 QUICK = "selftest --quick --yes"
 
 
-def test_it_holds_without_the_cdk_as_the_manual_shows(typed, monkeypatch):
+def test_the_quick_selftest_passes_without_the_cdk_and_matches_the_manual(typed, monkeypatch):
     monkeypatch.setattr("quorumshift.cli.commands.selftest.find_spec", lambda _: None)
     assert "add --quick" in typed("selftest --yes", 2)
     printed = typed(QUICK)
@@ -42,16 +48,18 @@ def test_it_holds_without_the_cdk_as_the_manual_shows(typed, monkeypatch):
     assert "###" not in report()
 
 
-def test_it_does_not_hold_with_an_ecs_that_ignores_locks(typed, monkeypatch):
+def test_the_selftest_fails_if_ecs_ignores_task_protection(typed, monkeypatch):
+    """The patch makes every task look unprotected to the simulated scheduler."""
     task = passes.Task
     monkeypatch.setattr(passes, "Task", lambda *fields: task(*fields[:-1], False))
     assert re.match(r"FAIL lock +ECS stopped the locked task", typed(QUICK, 5))
     assert "Failed: " in report()
 
 
-def test_refused_renewals_and_rollbacks_are_reported_with_what_follows(
+def test_refused_lock_renewals_and_rollbacks_get_warnings_that_explain_the_consequences(
     typed, ecs, world, monkeypatch
 ):
+    """This run also covers ``--image``, ``--subnet``, ``--profile`` and ``--report out.md``."""
     ecs.uncertain.protects_outdated = False
     ecs.uncertain.rollback_keeps_tasks = False
     stop = ecs.deployments.stop
@@ -81,14 +89,14 @@ def test_refused_renewals_and_rollbacks_are_reported_with_what_follows(
     assert last.task_definition["executionRoleArn"].endswith("-pull")
 
 
-def test_it_could_not_run_with_an_image_that_is_missing(typed):
+def test_a_missing_image_stops_the_selftest_and_its_name_is_redacted_in_the_report(typed):
     printed = typed(f"{QUICK} --image {ACCOUNT}.dkr.ecr.{REGION}.amazonaws.com/payroll:1", 1)
     assert printed.startswith("Could not finish")
     assert "CannotPullContainerError" in report()
     assert not re.search(f"{ACCOUNT}|payroll", report())
 
 
-def test_a_slow_rollback_and_an_untracked_container_get_warnings(typed, monkeypatch):
+def test_a_slow_rollback_and_unreported_sidecar_health_get_warnings(typed, monkeypatch):
     monkeypatch.setattr("quorumshift.selftest.assertions.ROLLBACK_SECONDS", -1)
     monkeypatch.setattr("quorumshift.selftest.locks.HEALTH_SECONDS", 2)
     monkeypatch.setattr("awsstage.ecs.tasks.sidecars.Sidecar.watch", lambda *_: None)
@@ -106,7 +114,9 @@ def test_missing_capacity_is_not_blamed_on_the_image(typed, ecs, monkeypatch):
     assert "unable to place" in report().partition("### ECS service events")[2]
 
 
-def test_a_bug_in_the_test_is_located_even_if_a_log_cannot_be_read(typed, world, monkeypatch):
+def test_the_report_locates_a_crash_in_the_selftest_even_if_a_log_cannot_be_read(
+    typed, world, monkeypatch
+):
     def crash(*_):
         deny(world, "ecs:DescribeServices")
         raise KeyError("expirationDate")
@@ -132,7 +142,7 @@ def test_an_interrupt_while_logs_are_saved_still_cleans_up(typed, monkeypatch):
     assert "Cleanup is complete" in typed(QUICK, 130)
 
 
-def test_no_task_starts_without_its_time_limit(typed, ecs, world):
+def test_no_service_is_created_if_its_time_limit_cannot_be_scheduled(typed, ecs, world):
     deny(world, "scheduler:*")
     services = len(ecs.services())
     printed = typed(f"{QUICK} --region {REGION}", 1)
@@ -146,7 +156,7 @@ def interrupt(*_):
     raise KeyboardInterrupt
 
 
-def test_it_cleans_up_after_repeated_hangups_while_a_task_is_locked(typed, monkeypatch):
+def test_the_selftest_cleans_up_after_repeated_sighups_while_a_task_is_locked(typed, monkeypatch):
     def closed(*_):
         signal.raise_signal(signal.SIGHUP)
         raise OSError
@@ -155,14 +165,15 @@ def test_it_cleans_up_after_repeated_hangups_while_a_task_is_locked(typed, monke
         monkeypatch.setattr("quorumshift.cli.commands.selftest.format_log_line", closed)
         signal.raise_signal(signal.SIGHUP)
 
-    signal.signal(signal.SIGHUP, signal.SIG_DFL)  # also under nohup
+    signal.signal(signal.SIGHUP, signal.SIG_DFL)  # even under nohup
     monkeypatch.setattr(Nodes, "release", hang_up)
     assert "Cleanup is complete" in typed(QUICK, 130)
 
 
-def test_a_service_that_is_left_keeps_its_time_limit_until_the_advised_command(
+def test_a_leftover_service_keeps_its_time_limit_until_the_suggested_cleanup_succeeds(
     typed, world, monkeypatch
 ):
+    """Denying ``none:None`` lifts the earlier denial."""
     deny(world, "ecs:DeleteService")
     monkeypatch.setattr(Nodes, "release", interrupt)
     printed = typed(QUICK, 130)
@@ -174,7 +185,7 @@ def test_a_service_that_is_left_keeps_its_time_limit_until_the_advised_command(
     assert typed(advised(printed)).startswith("Removed")
 
 
-def test_a_locked_task_that_nobody_removes_ends_at_the_time_limit(typed, ecs, world, monkeypatch):
+def test_an_abandoned_locked_task_stops_at_the_time_limit(typed, ecs, world, monkeypatch):
     assert sandbox.LIMIT_SECONDS + sandbox.EXIT_SECONDS < 2 * 3600
     monkeypatch.setattr(sandbox, "LIMIT_SECONDS", 20)
     monkeypatch.setattr(sandbox, "EXIT_SECONDS", 3)
@@ -195,7 +206,7 @@ def test_a_locked_task_that_nobody_removes_ends_at_the_time_limit(typed, ecs, wo
     assert names.root in typed(CLEAN)
 
 
-def test_clean_spares_a_cluster_that_has_only_our_name_or_only_our_tag(typed, world):
+def test_clean_ignores_a_cluster_that_lacks_either_the_selftest_prefix_or_tag(typed, world):
     client = world.client("ecs")
     theirs = {f"{PREFIX}ourteams": [], "theirs": [{"key": TAG, "value": "quick"}]}
     for name, tags in theirs.items():

@@ -1,4 +1,4 @@
-"""The report is fit for a public issue, whatever an error quotes."""
+"""Tests that the self-test's report is safe and short enough to post in a public GitHub issue."""
 
 from dataclasses import replace
 
@@ -20,6 +20,7 @@ from quorumshift.selftest.result import (
 
 
 def quoting(text):
+    """Return a result that has ``text`` in each of its seven free-text fields."""
     return SelftestResult(
         verdict=SelftestVerdict.COULD_NOT_RUN,
         quick=True,
@@ -58,7 +59,7 @@ def quoting(text):
         ("cannot read /home/lovelace/.aws/config", "lovelace"),
     ],
 )
-def test_what_identifies_somebody_is_taken_out_of_every_text(text, private):
+def test_identifying_details_are_redacted_from_every_text_field(text, private):
     result = quoting(text + " AccessDenied")
     public = repr(redact_result(result, "registry.acme.example/payroll/base:1"))
     assert private not in public

@@ -1,4 +1,4 @@
-"""Runs the command in a pseudo-terminal of 80 columns, and judges what arrives there."""
+"""Runs the CLI in an 80-column pseudo-terminal, and finds display faults in its output."""
 
 from __future__ import annotations
 
@@ -20,7 +20,8 @@ from awsstage.testing.service import until
 COLUMNS, LINES = 80, 24
 SECONDS = 600
 HOSTILE = "\x1b[5m\x1b]0;x\x07\x9b2J\u202e"
-"""Blinks, sets the title, clears the screen, and turns the line round. We never do any of that."""
+"""Control sequences that the CLI never sends: blink, set the title, clear the screen, and reverse
+the text."""
 ESCAPED = r"\x1b[5m\x1b]0;x\x07\x9b2J\u202e"
 
 _STYLE = r"\[(?:[012]|3\d)(?:;(?:[012]|3\d))*m"
@@ -30,64 +31,72 @@ _BARE_COMMAND = re.compile(r"(?:^[ |]*|: |next  )(?:quorumshift [a-z]+|aws|expor
 _BROKEN_COMMAND = re.compile(
     r"`(?:quorumshift|aws)\b[^`\n]*\n|(?<!`)\b(?:quorumshift|aws) [\w -]+\n[ |]*--\w"
 )
-_LABEL = 13
-"""So many columns may come before a word that fits no line."""
+_MAX_LABEL_COLUMNS = 13
+"""The width of the label that may precede a word that is too long for any line."""
 _OVERRIDES = ("COLUMNS", "LINES", "NO_COLOR", "FORCE_COLOR", "QUORUMSHIFT_CONFIG")
 
 
 def lines_of(received: str) -> list[str]:
-    """Every line that was ever shown, without our own colours and movements of the cursor."""
+    """Return every line that was ever displayed, without the CLI's own colours and cursor
+    movements."""
     return [line.rstrip(" ") for line in _REDRAW.split(re.sub(rf"\x1b{_STYLE}", "", received))]
 
 
 def faults(received: str, *, laid_out: bool = True) -> list[str]:
-    """What is wrong on the screen. JSON, Markdown and scripts are not ``laid_out`` for it."""
-    found = []
+    """Describe each display fault in the output.
+
+    Pass ``laid_out=False`` for JSON, Markdown and scripts, which aren't wrapped to the terminal's
+    width.
+    """
+    problems = []
     for line in dict.fromkeys(lines_of(received)):
         if re.search(rf"\\(?:x1b|u001b){_STYLE}", line):
-            found.append(f"a colour's code shows: {line}")
+            problems.append(f"a colour's code shows: {line}")
         if any(unicodedata.category(letter) in ("Cc", "Cf") for letter in line):
-            found.append(f"a control character arrives: {line!r}")
+            problems.append(f"a control character arrives: {line!r}")
         if laid_out and _is_too_wide(line):
-            found.append(f"too wide: {line}")
+            problems.append(f"too wide: {line}")
     if laid_out:
         broken = _BROKEN_COMMAND.findall("\n".join(lines_of(received)))
-        found += [f"a command is broken: {command!r}" for command in dict.fromkeys(broken)]
-    return found
+        problems += [f"a command is broken: {command!r}" for command in dict.fromkeys(broken)]
+    return problems
 
 
 def _is_too_wide(line: str) -> bool:
-    """Only the terminal may wrap a long id or command, because it then still copies as one."""
+    """Return whether the CLI should have wrapped this line.
+
+    A long ID or command is left for the terminal to wrap, so that it can be copied in one piece.
+    """
     if cell_len(line) <= COLUMNS or _BARE_COMMAND.search(line):
         return False
     words = _QUOTED.sub(lambda command: "x" * len(command[0]), line)
-    return " " in words[_LABEL:].strip()
+    return " " in words[_MAX_LABEL_COLUMNS:].strip()
 
 
 class Screen:
-    """One running command. ``typed``: what the operator answers, once it asks."""
+    """A command running in a pseudo-terminal. ``typed`` is the answer to each ``[y/N]`` prompt."""
 
     def __init__(self, words, folder: Path, variables, typed: str = "") -> None:
-        self._terminal, theirs = pty.openpty()
-        termios.tcsetwinsize(theirs, (LINES, COLUMNS))
+        self._terminal, child_end = pty.openpty()
+        termios.tcsetwinsize(child_end, (LINES, COLUMNS))
         inherited = {name: value for name, value in os.environ.items() if name not in _OVERRIDES}
         self.process = subprocess.Popen(
             [Path(sys.executable).with_name("quorumshift"), *words],
             cwd=folder,
             env={**inherited, "TERM": "xterm-256color", "LC_ALL": "C.UTF-8", **variables},
-            stdin=theirs,
-            stdout=theirs,
-            stderr=theirs,
+            stdin=child_end,
+            stdout=child_end,
+            stderr=child_end,
         )
-        os.close(theirs)
+        os.close(child_end)
         self._received = bytearray()
         self._reader = threading.Thread(target=self._read, args=(typed,), daemon=True)
         self._reader.start()
 
     def _read(self, typed: str) -> None:
-        with contextlib.suppress(OSError):  # Linux ends a terminal with EIO
-            while more := os.read(self._terminal, 65536):
-                self._received += more
+        with contextlib.suppress(OSError):  # Linux raises EIO when the other end closes
+            while chunk := os.read(self._terminal, 65536):
+                self._received += chunk
                 if self._received.endswith(b"[y/N] "):
                     os.write(self._terminal, f"{typed}\n".encode())
         os.close(self._terminal)

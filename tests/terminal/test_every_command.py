@@ -1,6 +1,8 @@
-"""Every command does its work in a terminal of 80 columns, with colour.
+"""Runs every command in an 80-column colour terminal, and checks its output, layout and exit code.
 
-A new command needs a line in ``GUARD`` or ``BLUE_GREEN``. A failure leaves ``screens.log``.
+A new command needs an entry in ``GUARD_COMMANDS`` or ``BLUE_GREEN_COMMANDS``. After a failure, read
+``screens.log`` in the test's folder. ``HOSTILE`` is a string of terminal control sequences, which
+the CLI must escape.
 """
 
 from __future__ import annotations
@@ -24,7 +26,13 @@ pytestmark = pytest.mark.extended
 
 
 class Typed(NamedTuple):
-    """A command line, a pattern for what it shows, and its exit code."""
+    """A command to run, and its expected results.
+
+    ``shows``: a regex that the output must match.
+    ``code``: the exit code.
+    ``answer``: the reply to confirmation prompts.
+    ``laid_out``: whether the output must fit the terminal's width.
+    """
 
     line: str
     shows: str
@@ -100,15 +108,16 @@ RAFT_CHECK = Typed("raft check", SAFE, 4)
 
 
 class Session:
-    """Types commands in one folder. ``faults``: of all screens, so that one run shows them all."""
+    """Runs commands in one folder. ``faults`` collects their problems, so that one run reports them
+    all."""
 
     def __init__(self, folder):
         self.folder, self.variables, self.faults = folder, {}, []
 
     @contextlib.contextmanager
-    def running(self, typed, *more):
+    def running(self, typed, *extra_arguments):
         screen = Screen(
-            [*shlex.split(typed.line), *more], self.folder, self.variables, typed.answer
+            [*shlex.split(typed.line), *extra_arguments], self.folder, self.variables, typed.answer
         )
         try:
             yield screen
@@ -116,27 +125,28 @@ class Session:
             screen.close()
             with (self.folder / "screens.log").open("a") as log:
                 log.write(f"$ {typed.line!r}\n{screen.text}\n")
-        found = faults(screen.received, laid_out=typed.laid_out)
+        problems = faults(screen.received, laid_out=typed.laid_out)
         if not re.search(typed.shows, " ".join(screen.text.split())):
-            found.append(f"it does not show {typed.shows}")
-        self.faults += [f"{typed.line.split()[0]}: {fault}" for fault in found]
+            problems.append(f"it does not show {typed.shows}")
+        self.faults += [f"{typed.line.split()[0]}: {fault}" for fault in problems]
 
-    def run(self, typed, *more):
-        with self.running(typed, *more) as screen:
+    def run(self, typed, *extra_arguments):
+        with self.running(typed, *extra_arguments) as screen:
             if (code := screen.wait()) != typed.code:
                 self.faults.append(f"{typed.line!r} exits with {code}: {screen.text[-2000:]}")
         return screen
 
     @contextlib.contextmanager
-    def account_of(self, rehearsal, *more):
-        with self.running(rehearsal, *more) as screen:
+    def account_of(self, rehearsal, *extra_arguments):
+        """Keep a rehearsal running, and point later commands at its simulated AWS account."""
+        with self.running(rehearsal, *extra_arguments) as screen:
             screen.wait_for(rehearsal.shows)
             self.variables |= re.findall(r"(AWS_\w+)=(\S+)", screen.text)
             assert "AWS_ENDPOINT_URL" in self.variables
             yield screen
 
 
-def test_no_command_is_left_out():
+def test_every_cli_command_has_a_terminal_test_case():
     (commands,) = (
         one for one in build_parser()._actions if isinstance(one, argparse._SubParsersAction)
     )
@@ -146,7 +156,7 @@ def test_no_command_is_left_out():
 
 @pytest.mark.slow
 @pytest.mark.timeout(1800)
-def test_the_life_of_a_guard(tmp_path):
+def test_guard_commands_display_correctly_from_init_to_uninstall(tmp_path):
     session = Session(tmp_path)
     with session.account_of(PLAYGROUND):
         for typed in GUARD:
@@ -155,7 +165,7 @@ def test_the_life_of_a_guard(tmp_path):
 
 
 @pytest.mark.slow
-def test_a_blue_green_deployment(tmp_path):
+def test_commands_display_correctly_after_a_blue_green_deployment(tmp_path):
     session, file = Session(tmp_path), quick(ETCD, tmp_path)
     with session.account_of(Typed("rehearse --keep --rate 20", "logs: "), "--config", file) as kept:
         (file,) = re.findall(r"quorumshift status --config (\S+)", kept.text)
@@ -165,7 +175,7 @@ def test_a_blue_green_deployment(tmp_path):
 
 
 @pytest.mark.parametrize("command", ["status", pytest.param("synth", marks=pytest.mark.slow)])
-def test_the_name_of_a_file_is_escaped(command, tmp_path):
+def test_control_characters_in_the_config_path_are_escaped_in_the_error(command, tmp_path):
     session = Session(tmp_path)
     session.run(Typed(command, SAFE, 2, laid_out=False), "--config", HOSTILE)
     assert session.faults == []
@@ -181,7 +191,9 @@ class HostileNode(BaseHTTPRequestHandler):
 @pytest.mark.parametrize(
     ("variables", "is_red"), [({}, True), ({"NO_COLOR": "1"}, False), ({"TERM": "dumb"}, False)]
 )
-def test_our_colours_arrive_and_those_of_a_server_do_not(tmp_path, variables, is_red):
+def test_a_servers_control_codes_are_escaped_and_cli_colours_appear_unless_disabled(
+    tmp_path, variables, is_red
+):
     session = Session(tmp_path)
     session.variables = variables
     with ThreadingHTTPServer(("127.0.0.1", 0), HostileNode) as node:

@@ -1,4 +1,4 @@
-"""The judge of terminals notices each kind of fault, and nothing else."""
+"""Tests the helper that finds display faults in the output of an 80-column terminal."""
 
 import pytest
 
@@ -20,7 +20,7 @@ from tests.terminal.screen import ESCAPED, faults
         ("next  run `quorumshift resume\r\n      --skip baking`", "a command is broken"),
     ],
 )
-def test_a_fault_is_noticed(received, fault):
+def test_each_kind_of_display_fault_is_detected(received, fault):
     assert [found.partition(":")[0] for found in faults(received)] == [fault]
 
 
@@ -33,5 +33,5 @@ def test_a_fault_is_noticed(received, fault):
         f"    aws ecs update-service {'--option value ' * 9}",
     ],
 )
-def test_colours_escaped_text_and_whole_ids_are_no_faults(received):
+def test_colours_escaped_text_and_long_unbroken_ids_or_commands_are_not_faults(received):
     assert faults(received) == []
