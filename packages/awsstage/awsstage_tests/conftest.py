@@ -1,3 +1,5 @@
+"""Keeps the simulator's tests from reaching a real AWS account."""
+
 from awsstage.testing.isolation import isolate_from_aws
 
 

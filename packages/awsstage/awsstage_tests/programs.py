@@ -1,4 +1,4 @@
-"""Services whose tasks run real programs."""
+"""Helpers for ECS services whose tasks run real programs."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ READY = {"command": ["CMD", "test", "-e", "ready"], "retries": 10, "startPeriod"
 def define(
     service, entrypoint=(sys.executable, "-c", SERVER), env=None, role="", volumes=(), **container
 ):
-    """Register a task definition that runs ``entrypoint``; its ARN."""
+    """Register a task definition that runs ``entrypoint``, and return its ARN."""
     tag = uuid.uuid4().hex[:8]
     image = images.push_program(service.world, service.name, tag, entrypoint, env or {})
     ports = [{"containerPort": PORT}]
@@ -56,8 +56,9 @@ def define(
     )["taskDefinition"]["taskDefinitionArn"]
 
 
-def launch(service, definition, count=1, **more):
-    """Create the service without a load balancer; its first tasks, once they have started."""
+def launch(service, definition, count=1, **options):
+    """Create the service without a load balancer, and return its first tasks once they have started
+    or failed to start."""
     service.ecs.create_service(
         cluster=service.name,
         serviceName=service.name,
@@ -65,13 +66,13 @@ def launch(service, definition, count=1, **more):
         desiredCount=count,
         launchType="FARGATE",
         networkConfiguration=service.network,
-        **more,
+        **options,
     )
     return started(service, count)
 
 
 def started(service, count):
-    """Wait until so many tasks have started, or failed to."""
+    """Wait until ``count`` tasks have started or failed to start, and return them, oldest first."""
 
     def past_pending():
         tasks = service.engine.service(service.name, service.name).tasks()
@@ -84,16 +85,16 @@ def started(service, count):
 def inside(task, expression):
     """Evaluate the expression in a task that runs ``SERVER``."""
 
-    def ask():
+    def post_expression():
         try:
             url = f"http://{task.address}:{PORT}"
-            with urllib.request.urlopen(url, expression.encode()) as answer:
-                return [json.load(answer)]
+            with urllib.request.urlopen(url, expression.encode()) as response:
+                return [json.load(response)]
         except urllib.error.URLError:
             assert task.wanted, task.stopped_reason
             return None
 
-    return until(ask)[0]
+    return until(post_expression)[0]
 
 
 def disk(service, task):

@@ -1,4 +1,4 @@
-"""A stack that a test creates and updates, and the parts of its templates."""
+"""Helpers for building CloudFormation templates, and for creating and updating stacks."""
 
 from __future__ import annotations
 
@@ -70,12 +70,12 @@ class Stack:
         return self.client.describe_stacks(StackName=self.name)["Stacks"][0]["StackStatus"]
 
     def physical_id(self, name):
-        found = self.client.describe_stack_resource(StackName=self.name, LogicalResourceId=name)
-        return found["StackResourceDetail"]["PhysicalResourceId"]
+        response = self.client.describe_stack_resource(StackName=self.name, LogicalResourceId=name)
+        return response["StackResourceDetail"]["PhysicalResourceId"]
 
     def parameter_value(self, name):
-        found = self.world.client("ssm").get_parameter(Name=self.physical_id(name))
-        return found["Parameter"]["Value"]
+        response = self.world.client("ssm").get_parameter(Name=self.physical_id(name))
+        return response["Parameter"]["Value"]
 
 
 @pytest.fixture
@@ -88,7 +88,7 @@ Create = Callable[..., dict[str, str]]
 
 @pytest.fixture
 def create(world: World) -> Create:
-    """``create(resources, outputs)``: the outputs of a stack with these resources."""
+    """A factory for stacks. ``create(resources, outputs)`` creates one and returns its outputs."""
 
     def make(resources: dict[str, Any], outputs: dict[str, Any] | None = None) -> dict[str, str]:
         client = world.client("cloudformation")
@@ -98,8 +98,10 @@ def create(world: World) -> Create:
             "Outputs": {key: {"Value": value} for key, value in (outputs or {}).items()},
         }
         client.create_stack(StackName=stack, TemplateBody=json.dumps(template))
-        (made,) = client.describe_stacks(StackName=stack)["Stacks"]
-        assert made["StackStatus"] == "CREATE_COMPLETE"
-        return {out["OutputKey"]: out["OutputValue"] for out in made.get("Outputs", [])}
+        (description,) = client.describe_stacks(StackName=stack)["Stacks"]
+        assert description["StackStatus"] == "CREATE_COMPLETE"
+        return {
+            output["OutputKey"]: output["OutputValue"] for output in description.get("Outputs", [])
+        }
 
     return make

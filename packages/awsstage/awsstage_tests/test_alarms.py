@@ -1,4 +1,5 @@
-"""Alarms: CloudWatch's rules as a table, and an alarm's life through the AWS APIs."""
+"""Tests how simulated CloudWatch alarms evaluate datapoints, change state and send
+notifications."""
 
 from __future__ import annotations
 
@@ -27,6 +28,7 @@ from awsstage.core.statistics import ALB_NAMESPACE, LATENESS_METRIC, real_second
 from awsstage.core.world import World
 
 KEEP = None
+"""The alarm keeps its current state."""
 _numbers = itertools.count(1)
 
 # AWS's own tables ("Configuring how CloudWatch alarms treat missing data"), in the order of
@@ -45,7 +47,7 @@ TWO_OF_THREE = {
     "----0": (OK, OK, ALARM, OK),
     "---X-": (ALARM, KEEP, ALARM, OK),
 }
-# Not in the tables, but in the words: too early to tell.
+# From the text of that page: the breach is too recent to trigger the alarm.
 EARLY = {"----X": (KEEP, KEEP, ALARM, OK)}
 
 
@@ -63,49 +65,58 @@ def values(points: str) -> list[float | None]:
 
 
 @pytest.mark.parametrize(("points", "needed", "treatment", "state"), cases())
-def test_missing_data(points: str, needed: int, treatment: str, state: str | None) -> None:
-    terms = AlarmCriteria("GreaterThanThreshold", 1.0, 3, needed, treatment)
-    assert len(points) == terms.periods + EXTRA_PERIODS
-    assert evaluate_datapoints(values(points), terms).state == state
+def test_missing_data_gives_the_alarm_states_that_aws_documents(
+    points: str, needed: int, treatment: str, state: str | None
+) -> None:
+    criteria = AlarmCriteria("GreaterThanThreshold", 1.0, 3, needed, treatment)
+    assert len(points) == criteria.periods + EXTRA_PERIODS
+    assert evaluate_datapoints(values(points), criteria).state == state
 
 
-def test_comparisons() -> None:
+def test_each_comparison_operator_alarms_on_its_side_of_the_threshold() -> None:
     for name, states in {
         "GreaterThanThreshold": (OK, OK, ALARM),
         "GreaterThanOrEqualToThreshold": (OK, ALARM, ALARM),
         "LessThanThreshold": (ALARM, OK, OK),
         "LessThanOrEqualToThreshold": (ALARM, ALARM, OK),
     }.items():
-        terms = AlarmCriteria(name, 1.0, 1, 1, "missing")
+        criteria = AlarmCriteria(name, 1.0, 1, 1, "missing")
         assert (
-            tuple(evaluate_datapoints([None, None, at], terms).state for at in (0.9, 1.0, 1.1))
+            tuple(
+                evaluate_datapoints([None, None, value], criteria).state
+                for value in (0.9, 1.0, 1.1)
+            )
             == states
         )
 
 
-def test_reasons_read_as_cloudwatchs() -> None:
-    terms = AlarmCriteria("GreaterThanThreshold", 1.0, 2, 2, "notBreaching")
-    alarm = evaluate_datapoints([0.5, 0.5, 1.5, 1.25], terms)
-    assert format_state_reason(alarm, terms, OK, ["a", "b"]) == (
+def test_state_reasons_use_cloudwatch_wording() -> None:
+    criteria = AlarmCriteria("GreaterThanThreshold", 1.0, 2, 2, "notBreaching")
+    alarm = evaluate_datapoints([0.5, 0.5, 1.5, 1.25], criteria)
+    assert format_state_reason(alarm, criteria, OK, ["a", "b"]) == (
         "Threshold Crossed: 2 out of the last 2 datapoints [1.25 (b), 1.5 (a)] were greater than"
         " the threshold (1.0) (minimum 2 datapoints for OK -> ALARM transition)."
     )
-    fine = evaluate_datapoints([1.5, 1.5, 1.5, 0.5], terms)
-    assert format_state_reason(fine, terms, ALARM, ["a", "b"]) == (
+    fine = evaluate_datapoints([1.5, 1.5, 1.5, 0.5], criteria)
+    assert format_state_reason(fine, criteria, ALARM, ["a", "b"]) == (
         "Threshold Crossed: 1 out of the last 2 datapoints [0.5 (b)] was not greater than the"
         " threshold (1.0) (minimum 1 datapoint for ALARM -> OK transition)."
     )
-    nothing = evaluate_datapoints([None] * 4, terms)
-    assert format_state_reason(nothing, terms, ALARM, []) == (
+    nothing = evaluate_datapoints([None] * 4, criteria)
+    assert format_state_reason(nothing, criteria, ALARM, []) == (
         "Threshold Crossed: no datapoints were received for 2 periods and 2 missing datapoints"
         " were treated as [NonBreaching]."
     )
 
 
 class Watched:
-    """An alarm on a metric of the test's own, with a topic and two queues that hear of it."""
+    """An alarm on a metric that's unique to the test.
 
-    def __init__(self, world: World, **how: Any) -> None:
+    The ``notices`` queue receives the alarm's SNS notifications, and the ``events`` queue its
+    EventBridge events. Each is a pair of URL and ARN.
+    """
+
+    def __init__(self, world: World, **overrides: Any) -> None:
         self.world = world
         self.name = f"alarm{next(_numbers)}"
         self.cloudwatch = world.client("cloudwatch")
@@ -132,18 +143,21 @@ class Watched:
             "AlarmActions": [topic],
             "OKActions": [topic],
         }
-        values |= how
+        values |= overrides
         self.cloudwatch.put_metric_alarm(**{k: v for k, v in values.items() if v is not None})
 
-    def _queue(self, what: str) -> tuple[str, str]:
+    def _queue(self, suffix: str) -> tuple[str, str]:
         sqs = self.world.client("sqs")
-        url = sqs.create_queue(QueueName=f"{self.name}-{what}")["QueueUrl"]
-        asked = sqs.get_queue_attributes(QueueUrl=url, AttributeNames=["QueueArn"])
-        return url, asked["Attributes"]["QueueArn"]
+        url = sqs.create_queue(QueueName=f"{self.name}-{suffix}")["QueueUrl"]
+        response = sqs.get_queue_attributes(QueueUrl=url, AttributeNames=["QueueArn"])
+        return url, response["Attributes"]["QueueArn"]
 
     def heard(self, queue: tuple[str, str]) -> list[Any]:
-        got = self.world.client("sqs").receive_message(QueueUrl=queue[0], MaxNumberOfMessages=10)
-        return [json.loads(message["Body"]) for message in got.get("Messages", [])]
+        """Receive up to ten messages from a queue, and return their parsed bodies."""
+        response = self.world.client("sqs").receive_message(
+            QueueUrl=queue[0], MaxNumberOfMessages=10
+        )
+        return [json.loads(message["Body"]) for message in response.get("Messages", [])]
 
     def put(self, value: float) -> None:
         self.cloudwatch.put_metric_data(
@@ -159,6 +173,7 @@ class Watched:
         )
 
     def put_until(self, value: float, state: str) -> None:
+        """Keep publishing ``value`` until the alarm is in ``state``."""
         until(lambda: self.put(value) or self.state() == state)
 
     def state(self) -> str:
@@ -171,15 +186,15 @@ class Watched:
         self.cloudwatch.delete_alarms(AlarmNames=[self.name])
 
 
-def until(holds: Callable[[], object], seconds: float = 60) -> None:
-    end = time.monotonic() + seconds
-    while not holds():
-        assert time.monotonic() < end, "it did not come to pass"
+def until(condition: Callable[[], object], seconds: float = 60) -> None:
+    deadline = time.monotonic() + seconds
+    while not condition():
+        assert time.monotonic() < deadline, "it did not come to pass"
         time.sleep(0.05)
 
 
 @pytest.mark.slow
-def test_ok_then_alarm_then_ok_and_everybody_hears_of_it(world: World) -> None:
+def test_alarm_state_changes_reach_sns_eventbridge_and_the_event_log(world: World) -> None:
     alarm = Watched(world, EvaluationPeriods=1)
     until(lambda: alarm.state() == "OK")  # no data is not breaching
     alarm.put_until(1.5, "ALARM")
@@ -209,48 +224,50 @@ def test_ok_then_alarm_then_ok_and_everybody_hears_of_it(world: World) -> None:
     alarm.put_until(0.5, "OK")
     notices: list[Any] = []
     until(lambda: notices.extend(alarm.heard(alarm.notices)) or len(notices) >= 3)
-    told = [json.loads(notice["Message"]) for notice in notices]
-    assert [(one["OldStateValue"], one["NewStateValue"]) for one in told] == [
+    messages = [json.loads(notice["Message"]) for notice in notices]
+    assert [(one["OldStateValue"], one["NewStateValue"]) for one in messages] == [
         ("INSUFFICIENT_DATA", "OK"),
         ("OK", "ALARM"),
         ("ALARM", "OK"),
     ]
-    assert told[1]["Trigger"]["MetricName"] == "Slowness"
+    assert messages[1]["Trigger"]["MetricName"] == "Slowness"
     events = alarm.heard(alarm.events)
     assert [event["detail"]["state"]["value"] for event in events] == ["OK", "ALARM", "OK"]
     assert {event["detail-type"] for event in events} == {"CloudWatch Alarm State Change"}
     assert events[1]["detail"]["previousState"]["value"] == "OK"
-    said = [e.data["state"] for e in world.events.all("alarm") if e.data["alarm"] == alarm.name]
-    assert said == ["OK", "ALARM", "OK"]
+    logged_states = [
+        e.data["state"] for e in world.events.all("alarm") if e.data["alarm"] == alarm.name
+    ]
+    assert logged_states == ["OK", "ALARM", "OK"]
     alarm.close()
 
 
 @pytest.mark.slow
-def test_missing_data_counts_as_the_alarm_says(world: World) -> None:
-    made = {
+def test_an_alarm_without_data_follows_its_treat_missing_data_setting(world: World) -> None:
+    alarms = {
         treatment: Watched(world, TreatMissingData=treatment, EvaluationPeriods=1)
         for treatment in MISSING_DATA_TREATMENTS
     }
-    until(lambda: made["breaching"].state() == "ALARM" and made["notBreaching"].state() == "OK")
-    assert made["missing"].state() == made["ignore"].state() == "INSUFFICIENT_DATA"
-    for alarm in made.values():
+    until(lambda: alarms["breaching"].state() == "ALARM" and alarms["notBreaching"].state() == "OK")
+    assert alarms["missing"].state() == alarms["ignore"].state() == "INSUFFICIENT_DATA"
+    for alarm in alarms.values():
         alarm.close()
 
 
 NO_METRIC = dict.fromkeys(("Namespace", "MetricName", "Dimensions", "Statistic", "Period"))
-"""An alarm on metric math has these in its queries."""
+"""Overrides that remove the fields that a metric math alarm has in its queries instead."""
 
 
-def _sum(name: str, metric: str) -> dict[str, Any]:
+def _build_sum_query(name: str, metric: str) -> dict[str, Any]:
     stat = {"Metric": {"Namespace": "Test", "MetricName": metric}, "Period": 60, "Stat": "Sum"}
     return {"Id": name, "MetricStat": stat, "ReturnData": False}
 
 
 @pytest.mark.slow
-def test_an_alarm_on_metric_math(world: World) -> None:
-    """Three of ten fail, and then one of ten."""
+def test_a_metric_math_alarm_follows_its_expression_and_reports_its_queries(world: World) -> None:
+    """The error rate is 30% and then 10%, against a threshold of 20%."""
     percent = {"Id": "e", "Expression": "IF(bad > 0, 100 * bad / every, 0)", "Label": "percent"}
-    queries = [percent, _sum("bad", "Bad"), _sum("every", "Every")]
+    queries = [percent, _build_sum_query("bad", "Bad"), _build_sum_query("every", "Every")]
     alarm = Watched(world, EvaluationPeriods=1, Threshold=20, Metrics=queries, **NO_METRIC)
 
     def put_until(bad: int, state: str) -> None:
@@ -296,23 +313,27 @@ def test_an_alarm_on_metric_math(world: World) -> None:
         ("IF(a > 2, missing, 0)", None),
     ],
 )
-def test_metric_math(expression: str, value: float | None) -> None:
+def test_metric_math_returns_a_value_or_none_for_missing_data_and_division_by_zero(
+    expression: str, value: float | None
+) -> None:
     assert evaluate_expression(expression, {"a": 6.0, "b": 2.0, "missing": None}) == value
 
 
 @pytest.mark.parametrize(
     "expression", ["c", "FILL(a, 0)", "a +", "a < b < 3", "SUM([a, b])", "'a'"]
 )
-def test_other_metric_math_is_refused(expression: str) -> None:
+def test_unsupported_or_invalid_metric_math_is_refused(expression: str) -> None:
     with pytest.raises(UnknownMath):
         evaluate_expression(expression, {"a": 6.0, "b": 2.0})
 
 
 @pytest.mark.slow
-def test_what_cannot_be_evaluated_is_said_aloud(world: World) -> None:
+def test_an_unsupported_alarm_logs_an_error_and_stays_in_insufficient_data(world: World) -> None:
     band = {"Id": "e", "Expression": "ANOMALY_DETECTION_BAND(m, 2)"}
     alarms = {
-        "metric math": Watched(world, Metrics=[band, _sum("m", "Slowness")], **NO_METRIC),
+        "metric math": Watched(
+            world, Metrics=[band, _build_sum_query("m", "Slowness")], **NO_METRIC
+        ),
         "p99": Watched(world, Statistic=None, ExtendedStatistic="p99"),
         "period (10 s)": Watched(world, Period=10),
     }
@@ -328,11 +349,13 @@ def test_what_cannot_be_evaluated_is_said_aloud(world: World) -> None:
 
 
 @pytest.mark.parametrize("metric", ["TargetResponseTime", "UnHealthyHostCount"])
-def test_a_machine_without_time_makes_no_alarm_ring(world: World, metric: str) -> None:
+def test_load_balancer_alarms_do_not_fire_while_the_host_is_overloaded(
+    world: World, metric: str
+) -> None:
+    """A bucket is a simulated minute. The simulator detects overload from its lateness metric."""
     cloudwatch = world.client("cloudwatch")
-    engine = AlarmEngine(
-        world
-    )  # not started: asked about periods long ago, which no other looks at
+    # This engine isn't started. It evaluates periods long ago, which no other engine reads.
+    engine = AlarmEngine(world)
     name, group = f"busy-{next(_numbers)}", f"targetgroup/busy-{metric}/1"
     dimensions = [{"Name": "TargetGroup", "Value": group}]
     cloudwatch.put_metric_alarm(
@@ -371,24 +394,25 @@ def test_a_machine_without_time_makes_no_alarm_ring(world: World, metric: str) -
     assert rang()
 
 
-def test_data_from_before_the_release_never_count(world: World) -> None:
-    """The stage's own engine looks at none of these minutes."""
+def test_alarms_ignore_data_from_before_the_alarm_engine_is_released(world: World) -> None:
+    """``hold`` makes an engine ignore all data until ``release``. The simulator's shared engine
+    evaluates none of the minutes used here."""
     alarm, engine, length = (
         Watched(world, EvaluationPeriods=1),
         AlarmEngine(world),
         real_seconds_per_minute(world),
     )
-    of = [{"Name": "Of", "Value": alarm.name}]
-    told: list[str] = []
+    dimensions = [{"Name": "Of", "Value": alarm.name}]
+    new_states: list[str] = []
     engine._set_state = lambda one, state, *_: (
-        told.append(state) if one.name == alarm.name else None
+        new_states.append(state) if one.name == alarm.name else None
     )
 
     def fires(at: float) -> bool:
-        datum = {"MetricName": "Slowness", "Dimensions": of, "Timestamp": at, "Value": 9.0}
+        datum = {"MetricName": "Slowness", "Dimensions": dimensions, "Timestamp": at, "Value": 9.0}
         alarm.cloudwatch.put_metric_data(Namespace="Test", MetricData=[datum])
         engine.evaluate(int(at // length))
-        return ALARM in told
+        return ALARM in new_states
 
     engine.hold()
     assert not fires(time.time() // 1 + 3600)
@@ -407,7 +431,14 @@ def test_data_from_before_the_release_never_count(world: World) -> None:
         pytest.param("." * 30 + "   XX", True, id="slow after a quick trial"),
     ],
 )
-def test_a_mean_response_time_is_no_stricter_than_in_real_minutes(world, minutes, fires):
+def test_a_response_time_alarm_fires_on_sustained_slowness_but_not_on_a_brief_stall(
+    world, minutes, fires
+):
+    """Speeding up time must not make the alarm stricter than it would be over real minutes.
+
+    Each character is a simulated minute (a real second): ``.`` has fast responses, ``X`` has slow
+    ones, and a space has no requests.
+    """
     cloudwatch, name = world.client("cloudwatch"), f"stall-{next(_numbers)}"
     group = {"Dimensions": [{"Name": "TargetGroup", "Value": name}]}
     cloudwatch.put_metric_alarm(

@@ -1,4 +1,9 @@
-"""The load balancer: a real process in front of real targets."""
+"""Tests the simulated load balancer's proxy process against real HTTP targets.
+
+``rig.backend`` starts a target that responds with its name. ``rig.group`` and ``rig.weights``
+configure target groups and the listener, and ``rig.apply`` sends that configuration to the proxy.
+``rig.health`` lists a target's health states so far.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +32,7 @@ Scenario = Callable[[Rig], Awaitable[None]]
 
 
 def play(folder: Path, scenario: Scenario, speed: float = 60) -> None:
-    """Run a scenario against a fresh process, one minute at most."""
+    """Run a scenario against a new load balancer process, with a timeout of one minute."""
 
     async def run() -> None:
         async with asyncio.timeout(60), Rig(folder, speed) as rig:
@@ -36,12 +41,13 @@ def play(folder: Path, scenario: Scenario, speed: float = 60) -> None:
     asyncio.run(run())
 
 
-async def two_colours(rig: Rig, **how: Any) -> tuple[str, str]:
-    """One healthy target in each of two groups; production weights 100 and 0."""
+async def two_colours(rig: Rig, **group_settings: Any) -> tuple[str, str]:
+    """Start a healthy target in each of two groups, send all traffic to blue, and return both
+    targets' addresses."""
     blue = (await rig.backend(0, "blue")).address
     green = (await rig.backend(1, "green")).address
-    rig.group("blue", blue, **how)
-    rig.group("green", green, **how)
+    rig.group("blue", blue, **group_settings)
+    rig.group("green", green, **group_settings)
     rig.weights(blue=100, green=0)
     await rig.apply()
     await rig.healthy(blue, green)
@@ -49,28 +55,29 @@ async def two_colours(rig: Rig, **how: Any) -> tuple[str, str]:
 
 
 async def ask(session: aiohttp.ClientSession, url: str, times: int) -> Counter[str]:
-    answers: Counter[str] = Counter()
+    """Send ``times`` GET requests, and count the responses by body, which is the target's name."""
+    bodies: Counter[str] = Counter()
     for _ in range(times):
-        async with session.get(url) as answer:
-            assert answer.status == 200
-            answers[await answer.text()] += 1
-    return answers
+        async with session.get(url) as response:
+            assert response.status == 200
+            bodies[await response.text()] += 1
+    return bodies
 
 
 async def raw(rig: Rig, *pieces: bytes, until: bytes = b"") -> bytes:
     """Write ``pieces`` to the production listener and read to the end, or to ``until``."""
     reader, writer = await asyncio.open_connection(rig.world.block.balancer, PORT)
-    answer = b""
+    response = b""
     for piece in pieces:
         writer.write(piece)
         await asyncio.sleep(0.01)
-    while (more := await reader.read(65536)) and not (until and until in answer + more):
-        answer += more
+    while (chunk := await reader.read(65536)) and not (until and until in response + chunk):
+        response += chunk
     writer.close()
-    return answer + more
+    return response + chunk
 
 
-def test_weights_hold_for_every_request(tmp_path: Path) -> None:
+def test_requests_are_split_by_the_current_target_group_weights(tmp_path: Path) -> None:
     async def scenario(rig: Rig) -> None:
         await two_colours(rig)
         async with aiohttp.ClientSession() as session:
@@ -87,7 +94,7 @@ def test_weights_hold_for_every_request(tmp_path: Path) -> None:
     play(tmp_path, scenario)
 
 
-def test_healthy_targets_take_turns(tmp_path: Path) -> None:
+def test_healthy_targets_receive_requests_round_robin(tmp_path: Path) -> None:
     async def scenario(rig: Rig) -> None:
         addresses = [(await rig.backend(at, f"t{at}")).address for at in range(3)]
         rig.group("blue", *addresses)
@@ -100,7 +107,7 @@ def test_healthy_targets_take_turns(tmp_path: Path) -> None:
     play(tmp_path, scenario)
 
 
-def test_weights_that_change_under_load_cost_no_request_and_no_connection(tmp_path: Path) -> None:
+def test_changing_weights_under_load_drops_no_request_or_connection(tmp_path: Path) -> None:
     async def scenario(rig: Rig) -> None:
         await two_colours(rig)
         opened: list[object] = []
@@ -137,7 +144,7 @@ def test_weights_that_change_under_load_cost_no_request_and_no_connection(tmp_pa
     play(tmp_path, scenario)
 
 
-def test_a_target_that_stops_after_draining_costs_nothing(tmp_path: Path) -> None:
+def test_stopping_a_drained_target_fails_no_request(tmp_path: Path) -> None:
     async def scenario(rig: Rig) -> None:
         blue, green = await two_colours(rig)
         over = asyncio.Event()
@@ -172,7 +179,9 @@ def test_a_target_that_stops_after_draining_costs_nothing(tmp_path: Path) -> Non
     play(tmp_path, scenario)
 
 
-def test_sticky_cookies(tmp_path: Path) -> None:
+def test_sticky_cookies_keep_a_client_on_a_target_until_it_leaves_the_rotation(
+    tmp_path: Path,
+) -> None:
     async def scenario(rig: Rig) -> None:
         addresses = [(await rig.backend(at, f"t{at}")).address for at in range(3)]
         rig.group("blue", *addresses[:2], sticky=86_400.0)
@@ -193,7 +202,7 @@ def test_sticky_cookies(tmp_path: Path) -> None:
             assert await ask(session, rig.url, 3) == {"t2": 3}
             rig.weights(blue=100, green=0, sticky=3600.0)
             await rig.apply()
-            [(first, _)] = (await ask(session, rig.url, 4)).items()  # one of blue's, and the same
+            [(first, _)] = (await ask(session, rig.url, 4)).items()  # always the same blue target
             gone = addresses[int(first[1])]
             other = addresses[1 - int(first[1])]
             rig.group("blue", other, sticky=86_400.0)
@@ -204,7 +213,7 @@ def test_sticky_cookies(tmp_path: Path) -> None:
     play(tmp_path, scenario)
 
 
-def test_a_cookie_ends_with_its_time() -> None:
+def test_expired_malformed_and_differently_named_cookies_are_ignored() -> None:
     lasting = routing.make_cookie(b"AWSALB", "a|b", 60).partition(b";")[0]
     assert routing.read_cookie(b"x=1; " + lasting, b"AWSALB") == "a|b"
     assert routing.read_cookie(lasting, b"AWSALBTG") is None
@@ -213,7 +222,9 @@ def test_a_cookie_ends_with_its_time() -> None:
     assert routing.read_cookie(b"AWSALB=%%%; AWSALB2=1", b"AWSALB") is None
 
 
-def test_websockets_outlive_weights_and_the_deregistration(tmp_path: Path) -> None:
+def test_a_websocket_stays_open_after_a_weight_change_and_while_its_target_drains(
+    tmp_path: Path,
+) -> None:
     async def scenario(rig: Rig) -> None:
         blue, _ = await two_colours(rig, delay=3600.0)
         async with (
@@ -232,8 +243,10 @@ def test_websockets_outlive_weights_and_the_deregistration(tmp_path: Path) -> No
     play(tmp_path, scenario)
 
 
-def test_websockets_end_with_the_deregistration_delay_and_requests_go_on(tmp_path: Path) -> None:
-    """The delay is scaled for the one and not for the other."""
+def test_the_deregistration_delay_closes_websockets_but_lets_requests_finish(
+    tmp_path: Path,
+) -> None:
+    """The delay runs in simulated time for WebSockets, but in real time for requests in flight."""
 
     async def scenario(rig: Rig) -> None:
         blue, _ = await two_colours(rig, delay=60.0)
@@ -262,7 +275,7 @@ def test_websockets_end_with_the_deregistration_delay_and_requests_go_on(tmp_pat
     play(tmp_path, scenario)
 
 
-def test_health_follows_the_thresholds(tmp_path: Path) -> None:
+def test_health_checks_report_failing_and_recovered_targets_with_reasons(tmp_path: Path) -> None:
     async def scenario(rig: Rig) -> None:
         check = state.HealthCheck("/health", 0, 30.0, 5.0, 2, 3, "200-204,301")
         target, other = await rig.backend(0, "ill"), await rig.backend(1, "dead")
@@ -276,17 +289,17 @@ def test_health_follows_the_thresholds(tmp_path: Path) -> None:
             await rig.until(lambda: rig.health(one.address)[-1] == "unhealthy")  # noqa: B023 # awaited at once
         target.status = 204
         await rig.healthy(target.address)
-        said = {
+        reasons = {
             (one["id"], one["state"]): (one["reason"], one["description"])
             for one in rig.heard("health")
         }
-        assert said[target.address, "initial"][0] == "Elb.InitialHealthChecking"
-        assert said[target.address, "healthy"] == ("", "")
-        assert said[target.address, "unhealthy"] == (
+        assert reasons[target.address, "initial"][0] == "Elb.InitialHealthChecking"
+        assert reasons[target.address, "healthy"] == ("", "")
+        assert reasons[target.address, "unhealthy"] == (
             "Target.ResponseCodeMismatch",
             "Health checks failed with these codes: [500]",
         )
-        assert said[other.address, "unhealthy"] == (
+        assert reasons[other.address, "unhealthy"] == (
             "Target.FailedHealthChecks",
             "Health checks failed",
         )
@@ -296,6 +309,7 @@ def test_health_follows_the_thresholds(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize(("verdict", "pause"), [(groups.TIMED_OUT, 300), (groups.REFUSED, 5)])
 def test_only_a_target_that_times_out_is_checked_at_the_real_interval(monkeypatch, verdict, pause):
+    """The 300-second interval is normally shortened to 5 seconds, at 60 times real speed."""
     target = mock.Mock(health=groups.HEALTHY, failures=0)
     target.group.spec.health = state.HealthCheck("/health", 0, 300.0, 5.0, 2, 3, "200")
     target.group.speed = 60
@@ -335,7 +349,7 @@ def test_a_group_that_no_listener_uses_is_not_checked(tmp_path: Path) -> None:
     play(tmp_path, scenario)
 
 
-def test_503_when_nobody_can_be_asked_and_all_when_all_are_unhealthy(tmp_path: Path) -> None:
+def test_an_empty_group_returns_503_and_an_all_unhealthy_group_fails_open(tmp_path: Path) -> None:
     async def scenario(rig: Rig) -> None:
         rig.group("blue")
         rig.weights(blue=1)
@@ -354,7 +368,9 @@ def test_503_when_nobody_can_be_asked_and_all_when_all_are_unhealthy(tmp_path: P
     play(tmp_path, scenario, speed=240)
 
 
-def test_a_refused_connection_goes_elsewhere_and_a_cut_one_is_502(tmp_path: Path) -> None:
+def test_a_refused_connection_tries_another_target_and_a_dropped_one_returns_502(
+    tmp_path: Path,
+) -> None:
     async def scenario(rig: Rig) -> None:
         targets = [await rig.backend(at, f"t{at}") for at in range(2)]
         addresses = [target.address for target in targets]
@@ -378,7 +394,9 @@ def test_a_refused_connection_goes_elsewhere_and_a_cut_one_is_502(tmp_path: Path
     play(tmp_path, scenario, speed=240)
 
 
-def test_what_does_not_move_for_the_idle_timeout_is_ended(tmp_path: Path) -> None:
+def test_the_idle_timeout_returns_504_for_a_slow_target_and_closes_idle_clients(
+    tmp_path: Path,
+) -> None:
     async def scenario(rig: Rig) -> None:
         rig.idle_timeout = 0.5
         await two_colours(rig)
@@ -388,7 +406,7 @@ def test_what_does_not_move_for_the_idle_timeout_is_ended(tmp_path: Path) -> Non
             reader, writer = await waiting
             async with session.get(rig.url) as answer:
                 assert answer.status == 504
-            assert await reader.read() == b""  # a client that asked nothing is sent away
+            assert await reader.read() == b""  # the idle connection was closed
             writer.close()
 
     play(tmp_path, scenario)
@@ -421,7 +439,7 @@ def test_bodies_stream_both_ways(tmp_path: Path) -> None:
     play(tmp_path, scenario)
 
 
-def test_raw_http(tmp_path: Path) -> None:
+def test_unusual_but_valid_http_is_served_and_malformed_http_is_rejected(tmp_path: Path) -> None:
     async def scenario(rig: Rig) -> None:
         await two_colours(rig)
         get = b"GET / HTTP/1.1\r\nHost: a\r\n\r\n"
@@ -444,7 +462,9 @@ def test_raw_http(tmp_path: Path) -> None:
     play(tmp_path, scenario)
 
 
-def test_rules_and_fixed_responses(tmp_path: Path) -> None:
+def test_listener_rules_match_path_method_and_header_and_can_return_a_fixed_response(
+    tmp_path: Path,
+) -> None:
     async def scenario(rig: Rig) -> None:
         await two_colours(rig)
         default = rig.rules
@@ -469,17 +489,18 @@ def test_rules_and_fixed_responses(tmp_path: Path) -> None:
 
 
 def total(rig: Rig, key: str, group: str = "blue") -> Any:
-    return sum(one["groups"].get(group, {}).get(key, 0) for one in rig.heard("metrics"))
+    return sum(report["groups"].get(group, {}).get(key, 0) for report in rig.heard("metrics"))
 
 
 def timed(rig: Rig) -> Any:
-    groups = (one["groups"].get("blue") for one in rig.heard("metrics"))
+    groups = (report["groups"].get("blue") for report in rig.heard("metrics"))
     return sum(group["time"]["count"] for group in groups if group)
 
 
 def own_answers(rig: Rig, status: str) -> Any:
-    own = [one["balancers"]["app/lb/1"]["own"] for one in rig.heard("metrics")]
-    return sum(one.get(status, 0) for one in own)
+    """Count the responses with ``status`` that the load balancer generated itself."""
+    status_counts = [report["balancers"]["app/lb/1"]["own"] for report in rig.heard("metrics")]
+    return sum(counts.get(status, 0) for counts in status_counts)
 
 
 def test_metrics_count_every_request_once(tmp_path: Path) -> None:
@@ -497,7 +518,7 @@ def test_metrics_count_every_request_once(tmp_path: Path) -> None:
         groups = [one["blue"] for one in every if "blue" in one]
         times = [one["time"] for one in groups]
         assert total(rig, "requests") == 40
-        assert 0.8 < sum(one["sum"] for one in times) < took  # one came after another
+        assert 0.8 < sum(one["sum"] for one in times) < took  # the requests were sequential
         assert min(one["minimum"] for one in times if one["count"]) >= 0.02
         assert sum(one["codes"].get("2", 0) for one in groups) == 40
         assert groups[-1]["healthy"]["maximum"] == 1
@@ -507,7 +528,7 @@ def test_metrics_count_every_request_once(tmp_path: Path) -> None:
     play(tmp_path, scenario, speed=300)
 
 
-def test_a_busy_port_is_refused_by_name_and_had_later(tmp_path: Path) -> None:
+def test_a_listener_reports_a_port_in_use_and_binds_it_once_it_is_free(tmp_path: Path) -> None:
     async def scenario(rig: Rig) -> None:
         blue = await rig.backend(0, "blue")
         rig.group("blue", blue.address)
@@ -532,22 +553,22 @@ def test_a_busy_port_is_refused_by_name_and_had_later(tmp_path: Path) -> None:
 
 @settings(deadline=None, suppress_health_check=[HealthCheck.too_slow])
 @given(st.lists(st.binary(min_size=1, max_size=20), max_size=5), st.data())
-def test_chunks_end_where_they_end_however_they_are_cut(
+def test_the_end_of_a_chunked_body_is_found_however_the_stream_is_split(
     chunks: list[bytes], data: st.DataObject
 ) -> None:
     body = b"".join(b"%x;e=1\r\n%b\r\n" % (len(one), one) for one in chunks)
     body += b"0\r\nTrailer: x\r\n\r\n"
     stream = body + b"GET / next"
-    framing, seen = Chunked(), 0
+    framing, consumed = Chunked(), 0
     while not framing.done:
-        piece = stream[seen : seen + data.draw(st.integers(1, len(stream)))]
+        piece = stream[consumed : consumed + data.draw(st.integers(1, len(stream)))]
         end = framing.feed(piece, 0)
-        seen += end
+        consumed += end
         assert framing.done or end == len(piece)
-    assert seen == len(body)
+    assert consumed == len(body)
 
 
-def test_heads_that_could_smuggle_are_refused() -> None:
+def test_malformed_http_that_could_allow_request_smuggling_is_refused() -> None:
     for head, status in (
         (b"GET / HTTP/1.1", 400),
         (b"GET  / HTTP/1.1\r\nHost: a", 400),
@@ -567,7 +588,7 @@ def test_heads_that_could_smuggle_are_refused() -> None:
         Chunked().feed(b"1\r\nab\r\n", 0)
 
 
-def test_what_concerns_one_connection_is_not_passed_on() -> None:
+def test_hop_by_hop_headers_are_not_forwarded() -> None:
     request = read_request(
         b"GET / HTTP/1.1\r\nHost: a\r\nConnection: keep-alive, X-Mine\r\nX-Mine: 1\r\n"
         b"X-Other: 2\r\nKeep-Alive: 5\r\nX-Forwarded-For: 1.2.3.4\r\nX-Forwarded-Port: 1"

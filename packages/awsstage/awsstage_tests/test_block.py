@@ -1,4 +1,4 @@
-"""A block of addresses is one stage's, whoever runs it and however it is set up."""
+"""Tests that each simulator gets exclusive use of a block of loopback addresses."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ import pytest
 from awsstage.core.block import BLOCKS, Block, take_block
 from awsstage.core.preflight import CannotStart, check_ports
 
-_OTHER = """
+_HOLD_BLOCK_SCRIPT = """
 import sys
 from awsstage.core.block import take_block
 block = take_block()
@@ -24,10 +24,12 @@ sys.stdin.read()
 """
 
 
-def test_another_home_and_temporary_folder_see_the_same_locks(tmp_path: Path) -> None:
+def test_a_block_is_locked_across_processes_with_different_home_and_temp_folders(
+    tmp_path: Path,
+) -> None:
     places = {"HOME": str(tmp_path), "TMPDIR": str(tmp_path), "XDG_RUNTIME_DIR": str(tmp_path)}
     with subprocess.Popen(
-        [sys.executable, "-c", _OTHER],
+        [sys.executable, "-c", _HOLD_BLOCK_SCRIPT],
         env={**os.environ, **places},
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
@@ -43,11 +45,11 @@ def test_another_home_and_temporary_folder_see_the_same_locks(tmp_path: Path) ->
         finally:
             other.kill()
             other.wait(10)
-    again = take_block(_only(theirs))  # the kernel gave it back
+    again = take_block(_accept_only_prefix(theirs))  # the kernel released the killed process's lock
     again.lock.close()
 
 
-def test_a_block_whose_port_is_in_use_is_passed_over() -> None:
+def test_a_block_whose_port_is_in_use_is_skipped() -> None:
     first = take_block()
     first.lock.close()
 
@@ -63,7 +65,7 @@ def test_a_block_whose_port_is_in_use_is_passed_over() -> None:
     assert second.prefix != first.prefix
 
 
-def test_where_no_block_will_do_the_first_reason_is_told() -> None:
+def test_take_block_raises_the_check_error_if_no_block_is_usable() -> None:
     def check(block: Block) -> None:
         raise CannotStart(f"port 4566 of {block.aws} cannot be used")
 
@@ -71,7 +73,7 @@ def test_where_no_block_will_do_the_first_reason_is_told() -> None:
         take_block(check)
 
 
-def _only(prefix: str) -> Callable[[Block], None]:
+def _accept_only_prefix(prefix: str) -> Callable[[Block], None]:
     def check(block: Block) -> None:
         if block.prefix != prefix:
             raise CannotStart(f"{block.prefix} is not {prefix}")

@@ -1,4 +1,4 @@
-"""What the stage adds to moto's S3."""
+"""Tests the behaviour that the simulator adds to moto's S3."""
 
 
 def test_a_bucket_has_the_tags_that_it_was_created_with(world):

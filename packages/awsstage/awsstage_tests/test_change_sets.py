@@ -1,4 +1,4 @@
-"""Change sets and background operations, as an ordinary AWS client sees them."""
+"""Tests CloudFormation change sets and asynchronous stack operations through an ordinary client."""
 
 import json
 import threading
@@ -24,6 +24,8 @@ def client(world):
 
 
 def propose(stack, resources, declared=None, **options):
+    """Create a change set and return its description. ``declared`` is the template's Parameters
+    section."""
     body = json.dumps({"Resources": resources, "Outputs": {}, "Parameters": declared or {}})
     identity = {"StackName": stack.name, "ChangeSetName": unique("change")}
     stack.client.create_change_set(**identity, TemplateBody=body, **options)
@@ -125,7 +127,9 @@ def test_a_stack_keeps_its_role_when_another_tool_replaces_its_parameters(world,
     assert describe(stack)["RoleARN"] == role
 
 
-def test_requests_return_before_the_operation_ends(client, stack, monkeypatch):
+def test_create_update_and_delete_stack_return_before_the_operation_ends(
+    client, stack, monkeypatch
+):
     proceed = threading.Semaphore(0)
     for first_step in ("check_imports", "check_before_deletion"):
         monkeypatch.setattr(exports, first_step, lambda _: proceed.acquire(timeout=30))

@@ -1,4 +1,4 @@
-"""Tasks find each other by the names of Cloud Map."""
+"""Tests that tasks and Lambda functions resolve Cloud Map names."""
 
 from __future__ import annotations
 
@@ -21,7 +21,8 @@ __all__ = ["create", "engine", "service"]
 
 @pytest.fixture
 def registry(service, create):
-    """``registry(kind)``: ``serviceRegistries`` for ``nodes.<the service's name>.test``."""
+    """A factory that creates ``nodes.<service name>.test`` with a DNS record type, and returns the
+    ``serviceRegistries`` for it."""
 
     def make(kind="A"):
         zone = resource(
@@ -40,18 +41,19 @@ def registry(service, create):
             },
             HealthCheckCustomConfig={"FailureThreshold": 1},
         )
-        made = create({"Zone": zone, "Nodes": nodes}, {"Arn": att("Nodes", "Arn")})
-        return [{"registryArn": made["Arn"]}]
+        outputs = create({"Zone": zone, "Nodes": nodes}, {"Arn": att("Nodes", "Arn")})
+        return [{"registryArn": outputs["Arn"]}]
 
     return make
 
 
 def lookup(name):
+    """Return Python source that evaluates to the addresses of ``name``."""
     return f"[found[4][0] for found in socket.getaddrinfo({name!r}, 80, type=socket.SOCK_STREAM)]"
 
 
 @pytest.mark.slow
-def test_the_answer_follows_the_health_and_the_end_of_tasks(service, registry):
+def test_dns_returns_the_healthy_running_tasks_or_all_tasks_if_none_is_healthy(service, registry):
     name = f"nodes.{service.name}.test"
     definition = define(service, healthCheck=READY | {"retries": 10_000})
     one, two = launch(service, definition, 2, serviceRegistries=registry())
@@ -61,7 +63,7 @@ def test_the_answer_follows_the_health_and_the_end_of_tasks(service, registry):
         until(lambda: sorted(inside(two, lookup(name))) == expected)
         assert sorted(service.engine.resolve(name)) == expected
 
-    becomes(one, two)  # none is healthy
+    becomes(one, two)  # no task is healthy, so DNS returns all of them
     (disk(service, one) / "ready").touch()
     becomes(one)
     discovered = service.world.client("servicediscovery").discover_instances(
@@ -79,7 +81,7 @@ def test_the_answer_follows_the_health_and_the_end_of_tasks(service, registry):
 
 
 @pytest.mark.slow
-def test_tasks_of_both_task_sets_are_registered_and_an_answer_has_eight(service, registry):
+def test_both_task_sets_are_registered_and_dns_returns_at_most_eight_addresses(service, registry):
     definition, registries = define(service, ["sleep", "600"]), registry()
     controller = {"type": "CODE_DEPLOY"}
     launch(service, definition, 5, serviceRegistries=registries, deploymentController=controller)
@@ -116,7 +118,7 @@ def test_a_program_that_is_not_python_resolves_names_too(service, registry):
 
 
 @pytest.mark.slow
-def test_a_mount_that_fails_is_reported_once_and_programs_still_run(service, monkeypatch, tmp_path):
+def test_a_failed_etc_hosts_mount_warns_once_and_programs_still_run(service, monkeypatch, tmp_path):
     (tmp_path / "hosts").mkdir()  # a folder cannot be mounted over a file
     monkeypatch.setattr(service.engine.cloud_map, "etc", tmp_path)
     monkeypatch.setattr(service.engine.cloud_map, "_warned", False)
@@ -128,7 +130,7 @@ def test_a_mount_that_fails_is_reported_once_and_programs_still_run(service, mon
 
 
 @pytest.mark.slow
-def test_a_registry_that_cannot_work_is_refused(service, registry):
+def test_an_srv_or_missing_service_registry_is_refused(service, registry):
     definition = define(service, ["sleep", "600"])
     with pytest.raises(ClientError, match=r"StageDoesNotImplement.*SRV records"):
         launch(service, definition, serviceRegistries=registry("SRV"))
@@ -156,7 +158,8 @@ except socket.gaierror as error:
 
 @pytest.fixture
 def resolve(tmp_path):
-    """Evaluates an expression in a new Python that has the resolver, and no stage."""
+    """Evaluates an expression in a new Python process with the resolver but no running
+    simulator."""
     many = [f"127.0.1.{n}" for n in range(1, 11)]
     write_hosts(tmp_path / "hosts", {"one.a.test": ["127.0.0.9"], "many.a.test": many}, ["a.test"])
 
@@ -168,7 +171,7 @@ def resolve(tmp_path):
     return run
 
 
-def test_the_resolver_needs_no_stage(resolve):
+def test_the_resolver_reads_its_hosts_file_without_a_running_simulator(resolve):
     assert resolve(lookup("One.a.test.")) == resolve(lookup(b"one.a.test")) == ["127.0.0.9"]
     assert resolve("socket.gethostbyname('one.a.test')") == "127.0.0.9"
     assert resolve("socket.gethostbyname_ex('one.a.test')[2]") == ["127.0.0.9"]
@@ -188,7 +191,7 @@ def test_a_program_s_own_sitecustomize_still_runs(resolve, tmp_path):
 
 
 @pytest.mark.slow
-def test_a_function_in_the_vpc_resolves_the_names(service, registry, role):
+def test_a_lambda_function_in_the_vpc_resolves_cloud_map_names(service, registry, role):
     (task,) = launch(service, define(service), serviceRegistries=registry())
     name, client = f"nodes.{service.name}.test", service.world.client("lambda")
     until(lambda: service.engine.resolve(name))

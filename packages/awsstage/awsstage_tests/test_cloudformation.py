@@ -1,4 +1,4 @@
-"""Templates come up as they are, or not at all."""
+"""Tests that simulated CloudFormation either applies a template as written or reports an error."""
 
 from __future__ import annotations
 
@@ -22,15 +22,16 @@ __all__ = ["create"]
 
 
 def refused(create: Create, resources: dict[str, Any]) -> str:
+    """Assert that creating a stack with these resources fails, and return the error message."""
     with pytest.raises(ClientError) as caught:
         create(resources)
     assert caught.value.response["ResponseMetadata"]["HTTPStatusCode"] == 400
     return str(caught.value.response["Error"]["Message"])
 
 
-def test_an_unknown_type_names_its_logical_id(create: Create) -> None:
-    said = refused(create, {"Cache": resource("ElastiCache::CacheCluster", Engine="redis")})
-    assert "Cache (AWS::ElastiCache::CacheCluster): awsstage does not support" in said
+def test_an_unsupported_resource_type_is_refused_with_its_logical_id(create: Create) -> None:
+    message = refused(create, {"Cache": resource("ElastiCache::CacheCluster", Engine="redis")})
+    assert "Cache (AWS::ElastiCache::CacheCluster): awsstage does not support" in message
 
 
 @pytest.mark.parametrize(
@@ -63,29 +64,29 @@ def test_a_failed_stack_cannot_roll_back_over_a_bucket_with_objects(
     assert ("failed to delete [Logs]" in str(caught.value)) is (status == "ROLLBACK_FAILED")
 
 
-def test_a_property_that_moto_would_drop(create: Create) -> None:
-    said = refused(create, {"Group": resource("Logs::LogGroup", LogGroupClass="DELIVERY")})
-    assert "Group (AWS::Logs::LogGroup): awsstage would ignore the properties" in said
-    assert "LogGroupClass" in said
+def test_a_property_that_moto_would_ignore_is_refused(create: Create) -> None:
+    message = refused(create, {"Group": resource("Logs::LogGroup", LogGroupClass="DELIVERY")})
+    assert "Group (AWS::Logs::LogGroup): awsstage would ignore the properties" in message
+    assert "LogGroupClass" in message
 
 
-def test_a_property_that_the_api_does_not_know(create: Create) -> None:
-    said = refused(create, {"App": resource("CodeDeploy::Application", Colour="green")})
-    assert "App (AWS::CodeDeploy::Application): property .Colour" in said
+def test_a_property_unknown_to_the_service_api_is_refused(create: Create) -> None:
+    message = refused(create, {"App": resource("CodeDeploy::Application", Colour="green")})
+    assert "App (AWS::CodeDeploy::Application): property .Colour" in message
 
 
-def test_an_attribute_that_is_not_there(create: Create) -> None:
-    said = refused(
+def test_get_att_of_an_unknown_attribute_is_refused(create: Create) -> None:
+    message = refused(
         create,
         {
             "App": resource("CodeDeploy::Application", ComputePlatform="ECS"),
             "Topic": resource("SNS::Topic", DisplayName=att("App", "Arn")),
         },
     )
-    assert "Topic (AWS::SNS::Topic): Fn::GetAtt Arn of AWS::CodeDeploy::Application" in said
+    assert "Topic (AWS::SNS::Topic): Fn::GetAtt Arn of AWS::CodeDeploy::Application" in message
 
 
-def test_a_call_that_fails_names_its_resource(create: Create) -> None:
+def test_a_failed_api_call_is_reported_with_the_logical_id_of_its_resource(create: Create) -> None:
     rule = resource(
         "ElasticLoadBalancingV2::Listener",
         LoadBalancerArn="arn:aws:elasticloadbalancing:us-east-1:1:loadbalancer/app/x/0",
@@ -93,11 +94,11 @@ def test_a_call_that_fails_names_its_resource(create: Create) -> None:
         Protocol="HTTP",
         DefaultActions=[{"Type": "fixed-response", "FixedResponseConfig": {"StatusCode": "404"}}],
     )
-    said = refused(create, {"Web": rule})
-    assert said.startswith("Web (AWS::ElasticLoadBalancingV2::Listener): An error occurred")
+    message = refused(create, {"Web": rule})
+    assert message.startswith("Web (AWS::ElasticLoadBalancingV2::Listener): An error occurred")
 
 
-def test_a_document_is_given_as_it_is() -> None:
+def test_free_form_hook_details_are_passed_to_the_api_unchanged() -> None:
     shape = botocore.session.get_session().get_service_model("ecs").operation_model("CreateService")
     hook = {"HookTargetArn": "f", "HookDetails": {"Any": [1, {"Thing": True}]}}
     properties = {"DeploymentConfiguration": {"LifecycleHooks": [hook]}}
@@ -106,14 +107,18 @@ def test_a_document_is_given_as_it_is() -> None:
     assert hook == {"hookTargetArn": "f", "hookDetails": {"Any": [1, {"Thing": True}]}}
 
 
-def test_a_key_can_be_described(world: World, create: Create) -> None:
+def test_a_kms_key_from_a_template_can_be_described_by_its_alias(
+    world: World, create: Create
+) -> None:
     name, kms = unique("alias/key"), world.client("kms")
     key = resource("KMS::Key", KeyPolicy={"Statement": []})
     create({"Key": key, "Alias": resource("KMS::Alias", AliasName=name, TargetKeyId=ref("Key"))})
     assert kms.describe_key(KeyId=name)["KeyMetadata"]["Enabled"]
 
 
-def test_alarms(world: World, create: Create) -> None:
+def test_an_alarm_is_created_with_its_properties_and_exposes_its_name_and_arn(
+    world: World, create: Create
+) -> None:
     name = unique("alarm")
     alarm = resource(
         "CloudWatch::Alarm",
@@ -136,9 +141,9 @@ def test_alarms(world: World, create: Create) -> None:
     assert made["TreatMissingData"] == "notBreaching"
 
 
-def test_a_topic_with_an_address_to_write_to(world: World, create: Create) -> None:
+def test_an_email_subscription_is_created_for_a_topic(world: World, create: Create) -> None:
     address = "someone@example.com"
-    made = create(
+    outputs = create(
         {
             "Topic": resource("SNS::Topic", TopicName=unique("topic")),
             "Mail": resource(
@@ -147,12 +152,14 @@ def test_a_topic_with_an_address_to_write_to(world: World, create: Create) -> No
         },
         {"topic": ref("Topic"), "mail": ref("Mail")},
     )
-    told = world.client("sns").list_subscriptions_by_topic(TopicArn=made["topic"])
-    (mail,) = told["Subscriptions"]
-    assert (mail["SubscriptionArn"], mail["Endpoint"]) == (made["mail"], address)
+    response = world.client("sns").list_subscriptions_by_topic(TopicArn=outputs["topic"])
+    (mail,) = response["Subscriptions"]
+    assert (mail["SubscriptionArn"], mail["Endpoint"]) == (outputs["mail"], address)
 
 
-def test_a_bucket_that_refuses_plain_http_takes_it_here(world: World, create: Create) -> None:
+def test_a_bucket_policy_that_requires_tls_does_not_block_the_simulators_plain_http(
+    world: World, create: Create
+) -> None:
     name = unique("bucket")
     plain = {"Bool": {"aws:SecureTransport": "false"}}
     refuses = {"Effect": "Deny", "Principal": "*", "Action": "s3:*", "Resource": "*"}
@@ -167,7 +174,9 @@ def test_a_bucket_that_refuses_plain_http_takes_it_here(world: World, create: Cr
     assert s3.get_object(Bucket=name, Key="one")["Body"].read() == b"data"
 
 
-def test_secrets_are_made_up(world: World, create: Create) -> None:
+def test_generate_secret_string_honours_length_punctuation_and_template(
+    world: World, create: Create
+) -> None:
     generated = {"PasswordLength": 40, "ExcludePunctuation": True}
     keyed = {"SecretStringTemplate": '{"user": "app"}', "GenerateStringKey": "password"}
     outputs = create(
@@ -186,7 +195,9 @@ def test_secrets_are_made_up(world: World, create: Create) -> None:
     assert len(value["password"]) == 32
 
 
-def test_a_machine_with_substitutions_runs(world: World, create: Create, role: str) -> None:
+def test_a_state_machine_with_definition_substitutions_runs(
+    world: World, create: Create, role: str
+) -> None:
     source = "def handler(event, context): return event"
     name = unique("echo")
     function = resource(
@@ -219,7 +230,7 @@ def test_a_machine_with_substitutions_runs(world: World, create: Create, role: s
     assert json.loads(result["output"]) == {"a": 1}
 
 
-def test_a_function_logs_to_the_group_that_it_names(
+def test_a_function_logs_to_the_group_in_its_logging_config(
     world: World, create: Create, role: str
 ) -> None:
     function = resource(
@@ -234,11 +245,13 @@ def test_a_function_logs_to_the_group_that_it_names(
     create({"Function": function})
     world.client("lambda").invoke(FunctionName="sharing")
     events = world.client("logs").filter_log_events(logGroupName="/somewhere/else")["events"]
-    (said,) = (one for one in events if "hello" in one["message"])
-    assert "/sharing[$LATEST]" in said["logStreamName"]
+    (log_event,) = (one for one in events if "hello" in one["message"])
+    assert "/sharing[$LATEST]" in log_event["logStreamName"]
 
 
-def test_a_layer_and_the_function_that_uses_it(world: World, create: Create, role: str) -> None:
+def test_a_layer_version_is_created_and_attached_to_its_function(
+    world: World, create: Create, role: str
+) -> None:
     package = io.BytesIO()
     with zipfile.ZipFile(package, "w") as archive:
         archive.writestr("python/README", "nothing")
@@ -270,7 +283,7 @@ def test_a_layer_and_the_function_that_uses_it(world: World, create: Create, rol
     assert outputs["Arn"].endswith(":1")
 
 
-def test_an_update_changes_what_differs_and_removes_what_is_gone(world: World, role: str) -> None:
+def test_a_stack_update_adds_modifies_and_removes_resources(world: World, role: str) -> None:
     client, name = world.client("cloudformation"), unique("updated")
     group = resource(
         "CodeDeploy::DeploymentGroup",
@@ -320,7 +333,7 @@ def granting(action: str) -> dict[str, Any]:
     return resource("IAM::Role", AssumeRolePolicyDocument={}, Policies=policies)
 
 
-def test_what_another_stack_uses_is_not_removed(world: World) -> None:
+def test_an_export_that_another_stack_imports_cannot_be_removed(world: World) -> None:
     client, name = world.client("cloudformation"), unique("exports")
     export = {"Name": {"Value": name, "Export": {"Name": name}}}
     topics = {"Topic": resource("SNS::Topic", TopicName=name)}
@@ -332,7 +345,7 @@ def test_what_another_stack_uses_is_not_removed(world: World) -> None:
         client.update_stack(StackName=name, TemplateBody=json.dumps({"Resources": topics}))
 
 
-def test_the_policy_of_a_queue_is_changed(world: World) -> None:
+def test_a_stack_update_changes_a_queue_policy(world: World) -> None:
     client, sqs, name = world.client("cloudformation"), world.client("sqs"), unique("queue")
     for call, effect in ((client.create_stack, "Allow"), (client.update_stack, "Deny")):
         policy = {"Statement": [{"Effect": effect, "Action": "sqs:SendMessage"}]}
@@ -346,7 +359,7 @@ def test_the_policy_of_a_queue_is_changed(world: World) -> None:
         assert json.loads(found["Attributes"]["Policy"]) == policy
 
 
-def test_a_change_that_nobody_built_is_refused(world: World) -> None:
+def test_a_property_update_that_the_simulator_does_not_support_is_refused(world: World) -> None:
     client, name = world.client("cloudformation"), unique("changed")
     for display in ("one", "two"):
         made = {"Topic": resource("SNS::Topic", TopicName=name, DisplayName=display)}
@@ -358,7 +371,7 @@ def test_a_change_that_nobody_built_is_refused(world: World) -> None:
             client.update_stack(StackName=name, TemplateBody=template)
 
 
-def test_zones_of_the_region(create: Create) -> None:
+def test_get_azs_returns_the_three_zones_of_the_region(create: Create) -> None:
     zones = {"Fn::GetAZs": {"Ref": "AWS::Region"}}
     outputs = create(
         {"Topic": resource("SNS::Topic")},
@@ -367,13 +380,13 @@ def test_zones_of_the_region(create: Create) -> None:
     assert outputs == {"Second": "us-east-1b", "All": "us-east-1a,us-east-1b,us-east-1c"}
 
 
-def test_what_a_rule_delivers_to_is_checked(create: Create) -> None:
+def test_an_eventbridge_rule_with_an_unsupported_target_is_refused(create: Create) -> None:
     target = {"Arn": "arn:aws:kinesis:us-east-1:123456789012:stream/x", "Id": "1"}
     rule = resource("Events::Rule", EventPattern={"source": ["x"]}, Targets=[target])
     assert "Rule (AWS::Events::Rule): events for arn:aws:kinesis" in refused(create, {"Rule": rule})
 
 
-def test_every_kind_names_an_operation_that_exists() -> None:
+def test_resource_type_tables_use_real_api_operations_and_do_not_overlap() -> None:
     session = botocore.session.get_session()
     for kind in CREATED_BY_API.values():
         session.get_service_model(kind.service).operation_model(kind.operation)
@@ -381,16 +394,16 @@ def test_every_kind_names_an_operation_that_exists() -> None:
     assert not RECORDED.keys() & (CREATED_BY_API.keys() | NATIVE.keys())
 
 
-def test_parameters_get_the_apis_spelling_and_types() -> None:
+def test_template_properties_are_converted_to_api_parameter_names_and_types() -> None:
     model = botocore.session.get_session().get_service_model("ecs")
     shape = model.operation_model("CreateService").input_shape
-    given = {
+    properties = {
         "ServiceName": "sample",
         "DesiredCount": "3",
         "EnableECSManagedTags": "false",
         "LoadBalancers": [{"ContainerPort": "8080", "ContainerName": "app"}],
     }
-    assert to_api_parameters(given, shape) == {
+    assert to_api_parameters(properties, shape) == {
         "serviceName": "sample",
         "desiredCount": 3,
         "enableECSManagedTags": False,
@@ -400,7 +413,7 @@ def test_parameters_get_the_apis_spelling_and_types() -> None:
         to_api_parameters({"LoadBalancers": [{"Colour": "blue"}]}, shape)
 
 
-def test_documents_and_maps_are_kept() -> None:
+def test_policy_documents_and_map_keys_survive_conversion_to_api_parameters() -> None:
     session = botocore.session.get_session()
     sns = session.get_service_model("sns").operation_model("SetTopicAttributes").input_shape
     policy = to_api_parameters({"AttributeValue": {"Statement": [{"Sid": "A"}]}}, sns)
@@ -412,7 +425,7 @@ def test_documents_and_maps_are_kept() -> None:
     assert made["containerDefinitions"][0]["logConfiguration"]["options"] == options
 
 
-def test_a_task_definition_keeps_its_disk_its_processor_and_its_command(create, world):
+def test_a_task_definition_keeps_its_storage_runtime_platform_and_command(create, world):
     definition = resource(
         "ECS::TaskDefinition",
         RequiresCompatibilities=["FARGATE"],
@@ -453,9 +466,9 @@ def test_a_target_group_that_needs_http_2_is_refused(create, version):
     group = resource(
         "ElasticLoadBalancingV2::TargetGroup", Protocol="HTTP", Port=80, ProtocolVersion=version
     )
-    said = refused(create, {"Group": group})
-    assert "Group (AWS::ElasticLoadBalancingV2::TargetGroup)" in said
-    assert f"has ProtocolVersion {version}" in said
+    message = refused(create, {"Group": group})
+    assert "Group (AWS::ElasticLoadBalancingV2::TargetGroup)" in message
+    assert f"has ProtocolVersion {version}" in message
 
 
 def test_a_bucket_blocks_public_access_as_its_template_says(create: Create, world: World) -> None:
@@ -494,7 +507,7 @@ def test_a_name_that_is_taken_fails_the_stack(create, kind, key, more):
 
 @pytest.mark.parametrize("operation", ["create_stack", "update_stack"])
 @pytest.mark.parametrize("keys", [["Team"], ["environment", "Environment"]])
-def test_a_role_takes_no_tags_of_its_stack_that_differ_only_in_case(world, operation, keys):
+def test_role_and_stack_tag_keys_that_differ_only_in_case_fail_the_stack(world, operation, keys):
     def tags(*keys):
         return [{"Key": key, "Value": "any"} for key in keys]
 

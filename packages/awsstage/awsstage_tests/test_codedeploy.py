@@ -1,4 +1,10 @@
-"""CodeDeploy: whole deployments of a real service, and every way in which they can end."""
+"""Tests complete simulated CodeDeploy deployments, and each way in which they can end.
+
+``group`` is a deployment group, and ``group.stage`` is its ECS service. ``group.end`` waits for a
+final status, and ``group.undone`` for a successful rollback. ``questions`` stands in for the hooks'
+Lambda functions: ``asked`` lists their invocations, and ``answers`` sets the status that each
+function reports (``None`` for no response).
+"""
 
 from __future__ import annotations
 
@@ -76,15 +82,17 @@ def test_two_deployments_in_a_row_succeed_and_swap_the_target_groups(
     a_second_one_swaps_back(group, info)
 
 
-def each_hook_was_asked_once(group: DeploymentGroup, questions: HookCalls, first: str) -> None:
+def each_hook_was_asked_once(group: DeploymentGroup, questions: HookCalls, deployment: str) -> None:
     assert [name.rpartition("-")[2] for name, _ in questions.asked] == list(group.hooks)
     for _, ids in questions.asked:
         assert set(ids) == {"DeploymentId", "LifecycleEventHookExecutionId"}
-        assert ids["DeploymentId"] == first
+        assert ids["DeploymentId"] == deployment
     with pytest.raises(ClientError, match="LifecycleEventAlreadyCompleted"):
         questions.answer(questions.asked[0][1], "Failed")
     with pytest.raises(ClientError, match="InvalidLifecycleEventHookExecutionId"):
-        questions.answer({"DeploymentId": first, "LifecycleEventHookExecutionId": "x"}, "Failed")
+        questions.answer(
+            {"DeploymentId": deployment, "LifecycleEventHookExecutionId": "x"}, "Failed"
+        )
 
 
 def a_second_one_swaps_back(group: DeploymentGroup, info: dict[str, Any]) -> None:
@@ -108,8 +116,9 @@ def a_second_one_swaps_back(group: DeploymentGroup, info: dict[str, Any]) -> Non
     assert described["alarmConfiguration"]["alarms"] == [{"name": group.alarm}]
 
 
-def test_a_real_function_is_asked_and_a_failed_hook_rolls_back(group: DeploymentGroup) -> None:
-    """A Lambda of the embedded AWS answers Failed; the deployment's own rollback follows."""
+def test_a_lambda_hook_that_reports_failed_rolls_the_deployment_back(
+    group: DeploymentGroup,
+) -> None:
     group.create()
     code = (
         "import boto3, os\n"
@@ -141,7 +150,7 @@ def test_a_real_function_is_asked_and_a_failed_hook_rolls_back(group: Deployment
 
 
 @pytest.mark.slow
-def test_protected_blue_holds_the_end_and_protected_green_the_rollback(
+def test_protected_blue_tasks_delay_success_and_protected_green_tasks_delay_rollback(
     group: DeploymentGroup, questions: HookCalls
 ) -> None:
     group.create()
@@ -173,7 +182,7 @@ def test_protected_blue_holds_the_end_and_protected_green_the_rollback(
 
 
 @pytest.mark.slow
-def test_a_stop_rolls_back_but_not_before_install(
+def test_stop_deployment_rolls_back_unless_the_install_has_not_started(
     group: DeploymentGroup, questions: HookCalls
 ) -> None:
     group.create()
@@ -205,28 +214,30 @@ def test_a_stop_rolls_back_but_not_before_install(
 def held_at(
     percent: int, group: DeploymentGroup, monkeypatch: pytest.MonkeyPatch
 ) -> list[tuple[int, float]]:
-    """The step to ``percent`` lasts until the deployment is interrupted. The list gets green's
-    weight at the listener before each step and after it, each with its time."""
-    seen: list[tuple[int, float]] = []
+    """Make the traffic step to ``percent`` last until the deployment is interrupted.
+
+    The returned list receives green's listener weight and the time, before and after each step.
+    """
+    samples: list[tuple[int, float]] = []
     shift = Run.shift
 
-    def look() -> None:
+    def record_weight() -> None:
         weights = group.weights(group.stage.production)
-        seen.append((weights.get(group.stage.green, 0), time.monotonic()))
+        samples.append((weights.get(group.stage.green, 0), time.monotonic()))
 
-    def watched(run: Run, green_percent: int, production: str) -> None:
-        look()
+    def shift_and_record(run: Run, green_percent: int, production: str) -> None:
+        record_weight()
         shift(run, green_percent, production)
-        look()
+        record_weight()
         if green_percent == percent:
             run.wait(lambda: False, float("inf"))
 
-    monkeypatch.setattr(Run, "shift", watched)
-    return seen
+    monkeypatch.setattr(Run, "shift", shift_and_record)
+    return samples
 
 
 @pytest.mark.slow
-def test_traffic_moves_in_steps_and_an_alarm_turns_it_back(
+def test_linear_traffic_shifts_in_steps_and_an_alarm_rolls_the_deployment_back(
     group: DeploymentGroup, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     group.create()
@@ -239,10 +250,10 @@ def test_traffic_moves_in_steps_and_an_alarm_turns_it_back(
             "timeBasedLinear": {"linearPercentage": 40, "linearInterval": 5},
         },
     )
-    seen = held_at(80, group, monkeypatch)
+    samples = held_at(80, group, monkeypatch)
     deployment = group.deploy(deploymentConfigName=config)
-    until(lambda: len(seen) >= 4)
-    weights, times = zip(*seen, strict=True)
+    until(lambda: len(samples) >= 4)
+    weights, times = zip(*samples, strict=True)
     assert weights == (0, 40, 40, 80)
     assert times[2] - times[1] >= group.stage.world.real(5 * 60)
     shares = {
@@ -283,7 +294,7 @@ def test_the_termination_wait_can_be_cut_short_and_rolled_back(group: Deployment
     group.end(second, "Succeeded")
 
 
-def test_a_hook_without_an_answer_and_one_without_a_function(
+def test_a_hook_that_times_out_or_has_no_function_fails_the_deployment(
     group: DeploymentGroup, questions: HookCalls, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     group.create()
@@ -304,7 +315,7 @@ def test_a_hook_without_an_answer_and_one_without_a_function(
     assert info["errorInformation"]["code"] == "INVALID_LAMBDA_FUNCTION"
 
 
-def test_green_that_exits_at_its_start_never_gets_steady(
+def test_green_tasks_that_exit_at_startup_time_out_the_install_and_roll_back(
     group: DeploymentGroup, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     group.create()
@@ -316,13 +327,13 @@ def test_green_that_exits_at_its_start_never_gets_steady(
     group.undone(deployment)
 
 
-def test_what_create_deployment_refuses(group: DeploymentGroup) -> None:
+def test_create_deployment_refuses_invalid_requests(group: DeploymentGroup) -> None:
     group.create()
     refused: tuple[tuple[str, dict[str, Any]], ...] = (
         ("DescriptionTooLong", {"description": "x" * 257}),
         ("DeploymentConfigDoesNotExist", {"deploymentConfigName": "CodeDeployDefault.Magic"}),
-        ("InvalidRevision", {"revision": _revision("{}")}),
-        ("InvalidRevision", {"revision": _revision(group.appspec("x:1"), "0" * 64)}),
+        ("InvalidRevision", {"revision": _build_revision("{}")}),
+        ("InvalidRevision", {"revision": _build_revision(group.appspec("x:1"), "0" * 64)}),
         ("DeploymentGroupDoesNotExist", {"deploymentGroupName": "other"}),
     )
     for code, wrong in refused:
@@ -339,15 +350,16 @@ def test_what_create_deployment_refuses(group: DeploymentGroup) -> None:
     )
 
 
-def _revision(content: str, sha256: str | None = None) -> dict[str, Any]:
+def _build_revision(content: str, sha256: str | None = None) -> dict[str, Any]:
     inner = {"content": content, **({"sha256": sha256} if sha256 else {})}
     return {"revisionType": "AppSpecContent", "appSpecContent": inner}
 
 
 @pytest.mark.slow
-def test_a_service_scaled_while_traffic_shifts_must_get_steady(
+def test_a_scale_out_that_cannot_finish_during_the_traffic_shift_fails_the_deployment(
     group: DeploymentGroup, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """``engine.lacking`` lists the zones that have no capacity for new tasks."""
     monkeypatch.setattr(lifecycle, "MIN_SCALING_REAL_SECONDS", 0.0)
     group.create()
     deployment = group.deploy(
@@ -364,7 +376,7 @@ def test_a_service_scaled_while_traffic_shifts_must_get_steady(
     group.undone(deployment)
 
 
-def test_a_service_has_one_group_and_a_group_ten_alarms(world) -> None:
+def test_a_second_deployment_group_per_service_and_an_eleventh_alarm_are_refused(world) -> None:
     api = world.client("codedeploy")
 
     def create(name: str, service: str, alarms: int) -> None:
@@ -395,6 +407,8 @@ def test_a_load_balancer_must_name_a_port_that_its_container_maps(group: Deploym
     ("moves_rules", "shares"), [("all", [100, 100]), ("first", [100, 0]), ("none", [0, 0])]
 )
 def test_a_deployment_moves_the_configured_listener_rules(group, moves_rules, shares, monkeypatch):
+    """``moves_rules`` is a simulator setting, and ``shares`` is green's final weight in each
+    rule."""
     monkeypatch.setattr(Responses.engine.uncertain, "moves_rules", moves_rules)
     stage = group.stage
     rules = [

@@ -1,4 +1,7 @@
-"""The parts of the engines that are plain functions of what they are given."""
+"""Unit tests for CodeDeploy traffic steps, AppSpec parsing and ECS container health checks.
+
+A traffic step is a pair of green's percentage and the minutes to wait afterwards.
+"""
 
 from __future__ import annotations
 
@@ -19,19 +22,19 @@ from awsstage.ecs.tasks.health import CannotCheck, parse_health_check
 
 @pytest.fixture
 def quick(tmp_path: Path) -> World:
-    """A world that nothing runs in; only its pace counts."""
+    """A simulation at 60 times real speed, in which nothing runs."""
     with (tmp_path / "lock").open("w") as lock:
         return World(Block("127.71.0", lock), speed=60, directory=tmp_path)
 
 
-def test_linear_takes_its_first_step_at_once_and_ends_with_all() -> None:
+def test_a_linear_config_shifts_its_first_step_immediately_and_ends_at_100_percent() -> None:
     steps = codedeploy_configs.list_traffic_steps(
         BUILT_IN[f"{PREFIX}ECSLinear10PercentEvery3Minutes"]
     )
     assert steps == [(n, 3.0) for n in range(10, 100, 10)] + [(100, 0.0)]
 
 
-def test_canary_and_all_at_once() -> None:
+def test_a_canary_config_has_two_traffic_steps_and_the_default_has_one() -> None:
     configs = Configs()
     assert configs.steps(f"{PREFIX}ECSCanary10Percent15Minutes") == [(10, 15.0), (100, 0.0)]
     assert configs.steps(codedeploy_configs.DEFAULT) == [(100, 0.0)]
@@ -45,12 +48,12 @@ def test_canary_and_all_at_once() -> None:
         {"type": "Sometimes"},
     ],
 )
-def test_a_configuration_without_sense_is_refused(routing: dict[str, Any]) -> None:
+def test_an_invalid_traffic_routing_config_is_refused(routing: dict[str, Any]) -> None:
     with pytest.raises(CodeDeployException, match="percentage"):
         Configs().create("mine", "ECS", routing)
 
 
-def test_an_appspec_in_yaml_with_everything() -> None:
+def test_a_yaml_appspec_is_parsed_with_its_network_capacity_providers_and_hooks() -> None:
     content = """
 version: 0.0
 Resources:
@@ -81,7 +84,9 @@ Hooks:
     assert spec.hooks == {"BeforeInstall": "sample-before-install"}
 
 
-def test_health_check_times_are_scaled_with_floors(quick: World) -> None:
+def test_a_curl_health_check_targets_the_task_and_scales_its_times_with_minimums(
+    quick: World,
+) -> None:
     command = ["CMD-SHELL", "curl -f http://localhost:3001/api/health || exit 1"]
     check = parse_health_check(
         quick, {"command": command, "interval": 30, "startPeriod": 60}, "127.71.0.10"
@@ -111,7 +116,8 @@ def test_health_check_times_are_scaled_with_floors(quick: World) -> None:
 def test_a_process_that_is_still_starting_is_not_unhealthy(
     monkeypatch: pytest.MonkeyPatch, answers: list[bool | None], told: list[bool]
 ) -> None:
-    """``None``: nobody listens."""
+    """``answers`` are successive probe results, where ``None`` is a refused connection. ``told``
+    lists the health changes that must be reported (``True`` is healthy)."""
     left = iter(answers)
 
     def ask(url: str, timeout: float) -> bool:

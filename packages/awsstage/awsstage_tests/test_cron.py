@@ -1,4 +1,4 @@
-"""``cron(…)`` as EventBridge Scheduler reads it."""
+"""Tests the parsing of EventBridge Scheduler ``cron(…)`` expressions."""
 
 from __future__ import annotations
 
@@ -26,30 +26,32 @@ from awsstage.eventbridge.cron import Cron, Days, parse_cron
         ("0 4 * APR ? *", []),
     ],
 )
-def test_the_days_of_the_first_weeks_of_march_2026(fields: str, days: list[int]) -> None:
+def test_day_fields_match_the_expected_days_from_1_to_20_march_2026(
+    fields: str, days: list[int]
+) -> None:
     """The 1st is a Sunday."""
-    found = parse_cron(f"cron({fields})")
-    assert [day for day in range(1, 21) if found.falls_on(date(2026, 3, day))] == days
+    cron = parse_cron(f"cron({fields})")
+    assert [day for day in range(1, 21) if cron.falls_on(date(2026, 3, day))] == days
 
 
 @pytest.mark.parametrize(
     ("fields", "days"),
     [("0 4 L * ? *", [28]), ("0 4 ? * 6L *", [27]), ("0 4 28W * ? *", [27]), ("0 4 31W * ? *", [])],
 )
-def test_the_end_of_february_2026(fields: str, days: list[int]) -> None:
-    """The 28th is a Saturday, and no weekday of March is near enough."""
-    found, begin = parse_cron(f"cron({fields})"), date(2026, 2, 20)
+def test_last_day_and_nearest_weekday_stay_within_february(fields: str, days: list[int]) -> None:
+    """28 February 2026 is a Saturday."""
+    cron, begin = parse_cron(f"cron({fields})"), date(2026, 2, 20)
     all_of_it = (begin + timedelta(days=after) for after in range(12))
-    assert [day.day for day in all_of_it if found.falls_on(day)] == days
+    assert [day.day for day in all_of_it if cron.falls_on(day)] == days
 
 
-def test_the_times_of_a_day() -> None:
+def test_times_combine_every_hour_with_every_minute() -> None:
     assert parse_cron("cron(0/20,5 3-4 * * ? *)").times() == tuple(
         time(hour, minute) for hour in (3, 4) for minute in (0, 5, 20, 40)
     )
 
 
-def test_each_field_has_the_values_that_scheduler_gives_it() -> None:
+def test_a_wildcard_covers_the_full_range_of_each_field() -> None:
     all_of_them = Cron(
         minutes=frozenset(range(60)),
         hours=frozenset(range(24)),
@@ -67,11 +69,13 @@ def test_each_field_has_the_values_that_scheduler_gives_it() -> None:
     ("names", "field"),
     [("JAN FEB MAR APR MAY JUN JUL AUG SEP OCT NOV DEC", 3), ("SUN MON TUE WED THU FRI SAT", 4)],
 )
-def test_names_stand_for_their_numbers(names: str, field: int) -> None:
+def test_month_and_weekday_names_are_equivalent_to_their_numbers(names: str, field: int) -> None:
     for number, name in enumerate(names.split(), 1):
-        said, meant = (["0", "0", "?", "1", "1", "2026"] for _ in "12")
-        said[field], meant[field] = name.lower(), str(number)
-        assert parse_cron(f"cron({' '.join(said)})") == parse_cron(f"cron({' '.join(meant)})")
+        by_name, by_number = (["0", "0", "?", "1", "1", "2026"] for _ in "12")
+        by_name[field], by_number[field] = name.lower(), str(number)
+        assert parse_cron(f"cron({' '.join(by_name)})") == parse_cron(
+            f"cron({' '.join(by_number)})"
+        )
 
 
 @pytest.mark.parametrize(
@@ -86,34 +90,34 @@ def test_names_stand_for_their_numbers(names: str, field: int) -> None:
         ("1,3-4,22/1", {1, 3, 4, 22, 23}),
     ],
 )
-def test_ranges_steps_and_lists(hours: str, values: set[int]) -> None:
+def test_ranges_steps_and_lists_expand_to_their_values(hours: str, values: set[int]) -> None:
     assert parse_cron(f"cron(0 {hours} * * ? *)").hours == values
 
 
 @pytest.mark.parametrize(
     "hours", ["*/24", "7/0", "7/", "24", "7-24", "8-7", "00007", "*-5", "1-2-3"]
 )
-def test_what_no_hour_can_be(hours: str) -> None:
+def test_an_invalid_hours_field_is_refused(hours: str) -> None:
     with pytest.raises(ValueError, match=r"hours \(field 2\)"):
         parse_cron(f"cron(0 {hours} * * ? *)")
 
 
 def dates(fields: str, year: int, month: int) -> list[int]:
-    """The days of a month on which it falls."""
-    found = parse_cron(f"cron(0 4 {fields} *)")
+    """Return the days of a month that match the day-of-month, month and day-of-week ``fields``."""
+    cron = parse_cron(f"cron(0 4 {fields} *)")
     length = (date(year + month // 12, month % 12 + 1, 1) - date(year, month, 1)).days
-    return [day for day in range(1, length + 1) if found.falls_on(date(year, month, day))]
+    return [day for day in range(1, length + 1) if cron.falls_on(date(year, month, day))]
 
 
 @pytest.mark.parametrize(
     ("fields", "year", "month", "days"),
     [
-        ("1W * ?", 2026, 8, [3]),  # a Saturday, and what is before it is of another month
+        ("1W * ?", 2026, 8, [3]),  # a Saturday, and the Friday before is in another month
         ("1W * ?", 2026, 3, [2]),  # a Sunday
         ("2W * ?", 2026, 8, [3]),  # a Sunday
         ("2W * ?", 2026, 5, [1]),  # a Saturday
         ("15W * ?", 2026, 6, [15]),  # a Monday
-        ("31W * ?", 2026, 5, [29]),  # a Sunday, and what is after it is of another month
+        ("31W * ?", 2026, 5, [29]),  # a Sunday, and the Monday after is in another month
         ("30W * ?", 2026, 5, [29]),  # a Saturday
         ("30W * ?", 2026, 8, [31]),  # a Sunday
         ("31W * ?", 2026, 6, []),
@@ -128,15 +132,17 @@ def dates(fields: str, year: int, month: int) -> list[int]:
         ("? * 3#2", 2026, 4, [14]),
     ],
 )
-def test_days_that_depend_on_the_month(fields: str, year: int, month: int, days: list[int]) -> None:
+def test_nearest_last_and_nth_weekday_are_resolved_for_each_month(
+    fields: str, year: int, month: int, days: list[int]
+) -> None:
     assert dates(fields, year, month) == days
 
 
-def test_only_in_the_months_and_years_that_it_names() -> None:
-    found = parse_cron("cron(0 4 1 3 ? 2026)")
-    assert found.falls_on(date(2026, 3, 1))
-    assert not found.falls_on(date(2026, 4, 1))
-    assert not found.falls_on(date(2027, 3, 1))
+def test_an_expression_matches_only_its_months_and_years() -> None:
+    cron = parse_cron("cron(0 4 1 3 ? 2026)")
+    assert cron.falls_on(date(2026, 3, 1))
+    assert not cron.falls_on(date(2026, 4, 1))
+    assert not cron.falls_on(date(2027, 3, 1))
 
 
 def test_times_are_in_order_however_they_are_written() -> None:
@@ -149,16 +155,16 @@ def test_times_are_in_order_however_they_are_written() -> None:
 
 
 @pytest.mark.parametrize("fields", ["? * FRIL", "? * 6L", "? * fril"])
-def test_the_last_weekday_by_its_name(fields: str) -> None:
+def test_the_last_friday_can_be_written_by_name_or_number(fields: str) -> None:
     assert dates(fields, 2026, 4) == [24]
 
 
 @pytest.mark.parametrize(("which", "day"), [(1, 3), (2, 10), (3, 17), (4, 24), (5, 31)])
-def test_which_tuesday(which: int, day: int) -> None:
+def test_the_hash_sign_selects_the_nth_weekday_of_the_month(which: int, day: int) -> None:
     assert dates(f"? * TUE#{which}", 2026, 3) == [day]
 
 
-def test_a_step_may_stand_in_a_list_and_is_smaller_than_the_field() -> None:
+def test_a_step_is_allowed_in_a_list_and_must_be_smaller_than_the_field_range() -> None:
     assert parse_cron("cron(*/20,5 4 * * ? *)").minutes == {0, 5, 20, 40}
     assert parse_cron("cron(0 4 */30 * ? *)").days.of_month == {1, 31}
     with pytest.raises(ValueError, match="must be 1 to 30"):

@@ -1,4 +1,5 @@
-"""The requests that a custom resource's function receives, and what its responses do."""
+"""Tests the requests that CloudFormation sends to a custom resource, and how it handles
+responses."""
 
 from __future__ import annotations
 
@@ -42,6 +43,13 @@ CLEANED_UP = ("Delete", None, "old", "UPDATE_COMPLETE_CLEANUP_IN_PROGRESS")
 
 @pytest.fixture
 def template(stack, role):
+    """A factory for templates with a custom resource, and a parameter (``User``) that holds the
+    resource's value in upper case.
+
+    ``Fails`` is the request type that the function rejects, and ``Id`` is the physical ID that it
+    returns.
+    """
+
     def build(value, **properties):
         function = resource(
             "Lambda::Function",

@@ -1,4 +1,4 @@
-"""Deleting an ECS service or cluster, directly or with its stack."""
+"""Tests deleting ECS services, clusters, repositories and buckets, directly or with their stack."""
 
 from __future__ import annotations
 

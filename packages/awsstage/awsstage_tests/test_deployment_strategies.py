@@ -1,5 +1,9 @@
-"""What else happens in ECS's own deployments: traffic in steps, a second one in the middle of the
-first, alarms, tasks that do not start, and who is told."""
+"""Tests the traffic steps, overlaps, alarms, circuit breaker and events of ECS-native deployments.
+
+``hook(stage, *statuses)`` configures a hook that returns those statuses in order. ``hook.weights``
+lists the (test, production) weights in its invocations, each as [new, old]. ``service.at`` waits
+for a lifecycle stage, and ``service.end`` for a final status (SUCCESSFUL by default).
+"""
 
 from __future__ import annotations
 
@@ -20,12 +24,12 @@ from awsstage.testing.waiting import capture_events
 __all__ = ["hook", "service"]
 
 LONG = 1440
-"""Minutes of baking: longer than a test."""
+"""A bake time that outlasts any test."""
 
 
 @pytest.fixture
 def uncertain(service: TrafficShiftingService, monkeypatch: pytest.MonkeyPatch) -> Uncertain:
-    """Settings of the test's own."""
+    """This test's own settings for undocumented ECS behaviour, which ``Uncertain`` explains."""
     deployments = service.stage.engine.deployments
     monkeypatch.setattr(deployments, "uncertain", Uncertain())
     return deployments.uncertain
@@ -47,7 +51,7 @@ def of(strategy: str, **settings: float) -> dict[str, Any]:
         ({"strategy": "BLUE_GREEN", "bakeTimeInMinutes": 0}, [(100, 0)]),
     ],
 )
-def test_the_steps_of_each_strategy(
+def test_each_strategy_is_parsed_into_traffic_percentages_and_bake_minutes(
     asked: Mapping[str, Any], steps: list[tuple[float, float]]
 ) -> None:
     assert list(configuration.parse_configuration(asked).steps) == steps
@@ -64,13 +68,13 @@ def test_the_steps_of_each_strategy(
         {"strategy": "SUDDEN"},
     ],
 )
-def test_a_strategy_without_sense_is_refused(asked: Mapping[str, Any]) -> None:
+def test_an_invalid_strategy_configuration_is_refused(asked: Mapping[str, Any]) -> None:
     with pytest.raises(ECSException):
         configuration.parse_configuration(asked)
 
 
 @pytest.mark.slow
-def test_a_canary_asks_before_each_step_and_is_rolled_back(
+def test_a_canary_invokes_hooks_before_each_step_and_rolls_back_when_a_hook_fails(
     service: TrafficShiftingService, hook: Hooks
 ) -> None:
     weights = service.weights(service.production)
@@ -101,9 +105,11 @@ def test_a_canary_asks_before_each_step_and_is_rolled_back(
 
 @pytest.mark.slow
 @pytest.mark.parametrize("survivor", ["serving", "completed"])
-def test_a_second_deployment_stops_the_first_and_settles_what_it_left(
+def test_a_second_deployment_stops_the_first_and_cleans_up_its_tasks(
     service: TrafficShiftingService, uncertain: Uncertain, hook: Hooks, survivor: SurvivorPolicy
 ) -> None:
+    """``survivor`` selects the second deployment's source revision: the one that's serving traffic,
+    or the last one that was deployed successfully."""
     uncertain.survivor = survivor
     (old,) = service.stage.tasks()
     first = service.deploy(bakeTimeInMinutes=LONG)
@@ -123,7 +129,7 @@ def test_a_second_deployment_stops_the_first_and_settles_what_it_left(
 
 
 @pytest.mark.slow
-def test_a_no_before_it_is_settled_what_the_first_deployment_has_left(
+def test_a_failed_reconcile_service_hook_rolls_back_to_the_serving_revision(
     service: TrafficShiftingService, hook: Hooks
 ) -> None:
     first = service.deploy(bakeTimeInMinutes=LONG)
@@ -137,7 +143,7 @@ def test_a_no_before_it_is_settled_what_the_first_deployment_has_left(
 
 
 @pytest.mark.slow
-def test_what_an_abort_leaves_the_next_deployment_settles(
+def test_an_abort_leaves_both_revisions_running_until_the_next_deployment(
     service: TrafficShiftingService, uncertain: Uncertain
 ) -> None:
     uncertain.takes_abort = True
@@ -153,24 +159,26 @@ def test_what_an_abort_leaves_the_next_deployment_settles(
 
 
 @pytest.mark.slow
-def test_a_no_in_a_rollback_leaves_both_and_the_next_deployment_settles_it(
+def test_a_hook_failure_in_a_rollback_leaves_both_revisions_until_the_next_deployment(
     service: TrafficShiftingService, hook: Hooks, uncertain: Uncertain
 ) -> None:
+    """``answer_back`` sets the status that hooks return during a rollback. With
+    ``tells_failed_hooks`` off, EventBridge gets no HOOK_FAILED event."""
     uncertain.tells_failed_hooks = False
-    told = capture_events(service.stage.world, {"detail-type": ["ECS Hook State Change"]})
+    hook_events = capture_events(service.stage.world, {"detail-type": ["ECS Hook State Change"]})
     hook.answer_back("FAILED")
     hooks = [hook("POST_SCALE_UP", "FAILED"), hook("TEST_TRAFFIC_SHIFT", "SUCCEEDED")]
     ended = service.end(service.deploy(lifecycleHooks=hooks), "ROLLBACK_FAILED")
     assert "TEST_TRAFFIC_SHIFT lifecycle hook(s) failed" in ended["statusReason"]
     assert "POST_SCALE_UP lifecycle hook(s) failed" in ended["rollback"]["reason"]
-    assert [one["detail"]["eventName"] for one in told()] == ["HOOK_IN_PROGRESS"] * 2
+    assert [one["detail"]["eventName"] for one in hook_events()] == ["HOOK_IN_PROGRESS"] * 2
     assert len(service.stage.tasks()) == 2
     service.end(service.deploy())
     assert len(service.stage.tasks()) == 1
 
 
 class Alarm:
-    """One that a test sets."""
+    """A CloudWatch alarm whose state the test sets directly."""
 
     def __init__(self, service: TrafficShiftingService) -> None:
         self._client = service.stage.world.client("cloudwatch")
@@ -192,7 +200,9 @@ class Alarm:
 
 
 @pytest.mark.slow
-def test_an_alarm_rolls_back_but_not_if_it_rang_before(service: TrafficShiftingService) -> None:
+def test_an_alarm_rolls_back_unless_it_was_firing_before_the_deployment(
+    service: TrafficShiftingService,
+) -> None:
     alarm = Alarm(service)
     watched = {"alarmNames": [alarm.name], "enable": True, "rollback": True}
     deployment = service.deploy(bakeTimeInMinutes=LONG, alarms=watched)
@@ -209,7 +219,7 @@ def test_an_alarm_rolls_back_but_not_if_it_rang_before(service: TrafficShiftingS
 
 
 @pytest.mark.slow
-def test_an_alarm_that_waits_for_the_hook(
+def test_an_alarm_rollback_can_be_set_to_wait_for_the_running_hook(
     service: TrafficShiftingService, hook: Hooks, uncertain: Uncertain
 ) -> None:
     uncertain.alarms_wait_for_hooks = True
@@ -226,7 +236,7 @@ def test_an_alarm_that_waits_for_the_hook(
 
 
 @pytest.mark.slow
-def test_alarms_may_bring_a_bake_time(
+def test_alarms_can_be_set_to_add_a_bake_time(
     service: TrafficShiftingService, uncertain: Uncertain, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("awsstage.ecs.deployments.models.ALARM_BAKE", LONG)
@@ -239,7 +249,9 @@ def test_alarms_may_bring_a_bake_time(
 
 
 @pytest.mark.slow
-def test_tasks_that_do_not_start_break_the_circuit(service: TrafficShiftingService) -> None:
+def test_tasks_that_exit_at_startup_trigger_the_circuit_breaker(
+    service: TrafficShiftingService,
+) -> None:
     rules = {"enable": True, "rollback": True}
     deployment = service.deploy("exit", deploymentCircuitBreaker=rules)
     ended = service.end(deployment, "ROLLBACK_SUCCESSFUL")
@@ -252,7 +264,7 @@ def test_tasks_that_do_not_start_break_the_circuit(service: TrafficShiftingServi
 
 
 @pytest.mark.slow
-def test_eventbridge_hears_of_deployments_and_hooks(
+def test_eventbridge_receives_deployment_and_hook_state_changes(
     service: TrafficShiftingService, hook: Hooks
 ) -> None:
     name = service.stage.name
@@ -288,7 +300,7 @@ def test_eventbridge_hears_of_deployments_and_hooks(
 
 @pytest.mark.slow
 @pytest.mark.parametrize("protected", ["leave", "end"])
-def test_protected_tasks_that_do_not_hold_a_deployment(
+def test_a_deployment_can_be_set_to_leave_or_stop_protected_tasks_instead_of_waiting(
     service: TrafficShiftingService, uncertain: Uncertain, protected: ProtectedTaskPolicy
 ) -> None:
     uncertain.protected = protected
@@ -303,10 +315,11 @@ def test_protected_tasks_that_do_not_hold_a_deployment(
 
 
 @pytest.mark.slow
-def test_what_is_described_under_the_other_settings(
+def test_uncertain_settings_can_omit_response_fields_and_run_hooks_after_the_shift(
     service: TrafficShiftingService, uncertain: Uncertain, hook: Hooks
 ) -> None:
-    """All that say less, and a hook of a shift that is asked when the weights have moved."""
+    """With these settings off, the weights change while the shift's hook is still in progress, each
+    hook invocation has a new ID, and the circuit breaker is disabled."""
     uncertain.shows_hook_details = uncertain.shows_pre_production = False
     uncertain.keeps_execution_id = uncertain.asks_before_shift = uncertain.breaks_circuit = False
     before = service.weights(service.production)

@@ -1,4 +1,4 @@
-"""A person changes the desired count: tasks start and end, and which of them is ECS's choice."""
+"""Tests which tasks ECS starts and stops when a service's desired count changes."""
 
 from __future__ import annotations
 
@@ -24,12 +24,12 @@ def zones(tasks: list[dict[str, Any]]) -> dict[str, int]:
 
 
 def running(service: SampleService, count: int) -> list[dict[str, Any]]:
-    """The service's tasks when so many run, and no more should."""
+    """Wait until the service has exactly ``count`` tasks, all running, and return them."""
 
     def settled() -> list[dict[str, Any]]:
         tasks = service.tasks()
-        right = len(tasks) == count and all(t["lastStatus"] == "RUNNING" for t in tasks)
-        return tasks if right else []
+        is_settled = len(tasks) == count and all(task["lastStatus"] == "RUNNING" for task in tasks)
+        return tasks if is_settled else []
 
     return list(until(settled))
 
@@ -51,21 +51,23 @@ def test_tasks_follow_the_count_and_stay_spread_over_the_zones(
     assert spared in arns(two)
     ended = service.tasks(desiredStatus="STOPPED")
     assert {task["stopCode"] for task in ended} == {"ServiceSchedulerInitiated"}
-    (told,) = service.events("has stopped")
-    assert "has stopped 2 running tasks: " in told
+    (message,) = service.events("has stopped")
+    assert "has stopped 2 running tasks: " in message
     for arn in arns(ended):
-        assert f"(task {arn.rpartition('/')[2]})" in told
+        assert f"(task {arn.rpartition('/')[2]})" in message
 
 
-def test_nothing_ends_while_all_are_protected_and_ecs_says_so_once(service: SampleService) -> None:
+def test_scale_in_waits_while_all_tasks_are_protected_and_logs_one_service_event(
+    service: SampleService,
+) -> None:
     service.create(desired=2)
     both = arns(running(service, 2))
     service.protect(sorted(both))
     service.steady()
     service.scale(1)
-    (told,) = until(lambda: service.events("under protection"))
+    (message,) = until(lambda: service.events("under protection"))
     (task_set,) = service.task_sets()
-    assert told == (
+    assert message == (
         f"(service {service.name}) was unable to reach steady state because (taskSet"
         f" {task_set['id']}) was unable to scale in due to (reason 2 tasks under protection)"
     )
@@ -75,7 +77,7 @@ def test_nothing_ends_while_all_are_protected_and_ecs_says_so_once(service: Samp
     service.protect([given_up], on=False)
     assert arns(running(service, 1)) == both - {given_up}
     service.steady()
-    assert service.events("under protection") == [told]
+    assert service.events("under protection") == [message]
 
 
 def test_in_a_deployment_each_task_set_has_its_share_of_the_count(service: SampleService) -> None:

@@ -1,4 +1,4 @@
-"""An execution environment, seen from the engine's side, with another process in its place."""
+"""Tests killing a Lambda execution environment, with ``sleep`` standing in for its process."""
 
 from __future__ import annotations
 
@@ -37,10 +37,10 @@ def process() -> Iterator[subprocess.Popen[bytes]]:
         process.kill()
 
 
-def test_it_is_killed_by_a_python_without_pidfd_open(
+def test_an_environment_can_be_killed_on_a_python_without_pidfd_open(
     process: subprocess.Popen[bytes], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """conda-forge's has none (3.12 to 3.15), and no function could run."""
+    """conda-forge's Python (3.12 to 3.15) has no ``pidfd_open``."""
     monkeypatch.delattr("os.pidfd_open", raising=False)
     monkeypatch.delattr("signal.pidfd_send_signal", raising=False)
     with contextlib.ExitStack() as kept:
@@ -56,11 +56,11 @@ def test_it_is_killed_by_a_python_without_pidfd_open(
             Environment(FUNCTION, tmp_path, tmp_path, "http://aws.example", fork)
 
 
-def test_a_kill_that_comes_while_it_is_closed_signals_nobody(
+def test_killing_an_environment_while_it_closes_does_not_use_the_closed_descriptor(
     process: subprocess.Popen[bytes], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """The stage ends while a function does: the descriptor that the signal goes to may be gone, or
-    another process's by then."""
+    """The simulator can shut down just as a function ends. By then, the descriptor for the signal
+    may be closed or refer to another process."""
 
     theirs: list[socket.socket] = []
 
@@ -69,13 +69,13 @@ def test_a_kill_that_comes_while_it_is_closed_signals_nobody(
         send(theirs[0], {"pid": process.pid})
 
     environment = Environment(FUNCTION, tmp_path, tmp_path, "http://aws.example", fork)
-    close, wrong = os.close, list[OSError]()
+    close, errors = os.close, list[OSError]()
 
     def kill() -> None:
         try:
             environment.kill()
         except OSError as error:
-            wrong.append(error)
+            errors.append(error)
 
     killer = threading.Thread(target=kill)
 
@@ -83,12 +83,12 @@ def test_a_kill_that_comes_while_it_is_closed_signals_nobody(
         close(descriptor)
         if killer.ident is None:
             killer.start()
-            killer.join(0.2)  # it may have to wait for this end
+            killer.join(0.2)  # kill() may block until end() returns
 
     monkeypatch.setattr(os, "close", closing)
     environment.end()
     killer.join(10)
     theirs[0].close()
-    assert wrong == []
+    assert errors == []
     assert not killer.is_alive()
     assert process.wait(10) != 0

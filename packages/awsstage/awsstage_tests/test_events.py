@@ -1,4 +1,5 @@
-"""Events reach functions, topics, queues and state machines; messages are seen."""
+"""Tests that simulated EventBridge and SNS deliver to functions, topics, queues and state
+machines."""
 
 from __future__ import annotations
 
@@ -19,7 +20,7 @@ from awsstage.testing.waiting import ECHO, wait_for_event
 
 
 def rule(world: World, pattern: dict[str, Any], *targets: dict[str, Any]) -> str:
-    """A rule on the default bus with these targets; its name."""
+    """Create a rule with these targets on the default bus, and return its name."""
     name = f"rule-{uuid.uuid4().hex[:8]}"
     events = world.client("events")
     events.put_rule(Name=name, EventPattern=json.dumps(pattern))
@@ -31,14 +32,17 @@ def rule(world: World, pattern: dict[str, Any], *targets: dict[str, Any]) -> str
 
 
 def topic(world: World) -> str:
-    made = world.client("sns").create_topic(Name=f"topic-{uuid.uuid4().hex[:8]}")
-    return str(made["TopicArn"])
+    response = world.client("sns").create_topic(Name=f"topic-{uuid.uuid4().hex[:8]}")
+    return str(response["TopicArn"])
 
 
 def messages(world: World, arn: str) -> list[str]:
-    """What has been published to a topic."""
     name = arn.rpartition(":")[2]
-    return [e.data["message"] for e in world.events.all("notification") if e.data["topic"] == name]
+    return [
+        event.data["message"]
+        for event in world.events.all("notification")
+        if event.data["topic"] == name
+    ]
 
 
 def test_an_aws_services_event_reaches_function_topic_and_queue(
@@ -70,7 +74,7 @@ def test_an_aws_services_event_reaches_function_topic_and_queue(
     assert json.loads(received[0]["Body"]) == event
 
 
-def test_put_events_and_a_disabled_rule(world: World) -> None:
+def test_put_events_delivers_only_while_the_rule_is_enabled(world: World) -> None:
     events, arn, source = world.client("events"), topic(world), f"own-{uuid.uuid4().hex[:8]}"
     name = rule(world, {"source": [source]}, {"Arn": arn})
     entry = {"Source": source, "DetailType": "x", "Detail": '{"n": 1}'}
@@ -80,8 +84,11 @@ def test_put_events_and_a_disabled_rule(world: World) -> None:
     assert [json.loads(message)["detail"] for message in messages(world, arn)] == [{"n": 1}]
 
 
-def test_an_execution_that_ends_starts_another(world: World, role: str) -> None:
-    """What the watchdog's rule does, with a state machine in the watchdog's place."""
+def test_an_aborted_execution_triggers_a_rule_that_starts_another_state_machine(
+    world: World, role: str
+) -> None:
+    """The rule mirrors that of quorumshift's watchdog, which reacts to executions that end
+    abnormally."""
     client, arn = world.client("stepfunctions"), topic(world)
     machines = {}
     for name in ("watched", "watching"):
@@ -118,7 +125,9 @@ def test_an_execution_that_ends_starts_another(world: World, role: str) -> None:
     assert json.loads(given)["status"] == "ABORTED"
 
 
-def test_a_target_that_is_gone_is_told_and_kept(world: World) -> None:
+def test_an_event_for_a_missing_target_logs_an_error_and_goes_to_the_dead_letter_queue(
+    world: World,
+) -> None:
     source = f"aws.test-{uuid.uuid4().hex[:8]}"
     queue = world.client("sqs").create_queue(QueueName=f"dead-{uuid.uuid4().hex[:8]}")["QueueUrl"]
     dead = f"arn:aws:sqs:us-east-1:123456789012:{queue.rpartition('/')[2]}"
@@ -128,8 +137,8 @@ def test_a_target_that_is_gone_is_told_and_kept(world: World) -> None:
         {"Arn": function_arn("no-such-function"), "DeadLetterConfig": {"Arn": dead}},
     )
     emit(world, source, "x", {"n": 1})
-    told = wait_for_event(world, "error", lambda event: event.data.get("rule") == name)
-    assert "no-such-function" in told.text
+    logged = wait_for_event(world, "error", lambda event: event.data.get("rule") == name)
+    assert "no-such-function" in logged.text
     (kept,) = world.client("sqs").receive_message(QueueUrl=queue)["Messages"]
     assert json.loads(kept["Body"])["detail"] == {"n": 1}
 
@@ -159,7 +168,9 @@ EVENT = {"source": "aws.x", "detail": {"name": 'say "hi"', "count": 3, "list": [
         ),
     ],
 )
-def test_what_a_target_is_given(target: dict[str, Any], expected: Any) -> None:
+def test_target_input_follows_input_input_path_and_input_transformer(
+    target: dict[str, Any], expected: Any
+) -> None:
     assert json.loads(build_target_input(target, EVENT)) == expected
 
 
@@ -170,27 +181,31 @@ def test_what_a_target_is_given(target: dict[str, Any], expected: Any) -> None:
         {"InputTransformer": {"InputTemplate": '"<unknown>"'}},
     ],
 )
-def test_what_a_target_cannot_be_given(target: dict[str, Any]) -> None:
+def test_a_json_path_filter_or_unknown_placeholder_in_target_input_is_refused(
+    target: dict[str, Any],
+) -> None:
     with pytest.raises(NotStaged):
         build_target_input(target, EVENT)
 
 
-def test_messages_are_seen(world: World) -> None:
+def test_an_sns_message_appears_in_the_simulator_event_log(world: World) -> None:
     arn = topic(world)
     world.client("sns").publish(TopicArn=arn, Subject="Deployed sample v2", Message="All\nwell")
     name = arn.rpartition(":")[2]
-    told = wait_for_event(world, "notification", lambda event: event.data["topic"] == name)
-    assert told.text == "Deployed sample v2"
-    assert told.data["message"] == "All\nwell"
+    logged = wait_for_event(world, "notification", lambda event: event.data["topic"] == name)
+    assert logged.text == "Deployed sample v2"
+    assert logged.data["message"] == "All\nwell"
 
 
 @pytest.mark.parametrize("subject", ["x" * 100, "two\nlines"])
-def test_a_subject_that_sns_refuses_is_refused(world: World, subject: str) -> None:
+def test_an_overlong_or_multiline_sns_subject_is_refused(world: World, subject: str) -> None:
     with pytest.raises(ClientError, match="Invalid parameter: Subject"):
         world.client("sns").publish(TopicArn=topic(world), Subject=subject, Message="m")
 
 
-def test_a_function_that_listens_to_a_topic(world: World, functions: Functions) -> None:
+def test_a_function_subscribed_to_a_topic_receives_its_messages(
+    world: World, functions: Functions
+) -> None:
     name, arn = functions(ECHO, "echo")["echo"], topic(world)
     sns = world.client("sns")
     sns.subscribe(TopicArn=arn, Protocol="lambda", Endpoint=function_arn(name))
@@ -202,7 +217,7 @@ def test_a_function_that_listens_to_a_topic(world: World, functions: Functions) 
     assert (record["Sns"]["Message"], record["Sns"]["Subject"]) == ("m", "s")
 
 
-def test_events_can_be_lost_and_those_that_were_do_not_come_later(
+def test_dropped_events_are_not_delivered_after_delivery_is_restored(
     world: World, aws: EmbeddedAws
 ) -> None:
     source, arn = f"aws.test-{uuid.uuid4().hex[:8]}", topic(world)

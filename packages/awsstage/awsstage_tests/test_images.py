@@ -1,4 +1,4 @@
-"""Images are manifests in ECR; what they say is what a task runs."""
+"""Tests pushing and pulling simulated images: ECR manifests that specify what a task runs."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from awsstage.ecr import images
 SLOW = {"VERSION": "2", "BEHAVIOUR": "slow"}
 
 
-def test_what_is_pushed_can_be_pulled_by_tag_and_by_digest(world: World) -> None:
+def test_a_pushed_image_can_be_pulled_by_tag_and_by_digest(world: World) -> None:
     repository = f"repo-{uuid.uuid4().hex[:6]}"
     reference = images.push(world, repository, "v2", "some.module", SLOW)
     by_digest = images.pull(world, reference)
@@ -22,7 +22,7 @@ def test_what_is_pushed_can_be_pulled_by_tag_and_by_digest(world: World) -> None
     assert images.push(world, repository, "v2", "some.module", SLOW) == reference
 
 
-def test_a_tag_moves_and_the_digest_tells_images_apart(world: World) -> None:
+def test_pushing_again_moves_the_tag_and_keeps_the_old_image_under_its_digest(world: World) -> None:
     repository = f"repo-{uuid.uuid4().hex[:6]}"
     first = images.push(world, repository, "latest", "one")
     second = images.push(world, repository, "latest", "two")
@@ -31,7 +31,7 @@ def test_a_tag_moves_and_the_digest_tells_images_apart(world: World) -> None:
     assert images.pull(world, first).module == "one"
 
 
-def test_what_cannot_be_pulled_is_said(world: World) -> None:
+def test_pulling_from_an_unknown_repository_tag_or_registry_reports_the_cause(world: World) -> None:
     repository = f"repo-{uuid.uuid4().hex[:6]}"
     with pytest.raises(images.CannotPull, match="no repository"):
         images.pull(world, f"{repository}:v1")

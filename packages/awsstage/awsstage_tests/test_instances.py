@@ -1,4 +1,4 @@
-"""Container instances: network modes, ports, and draining."""
+"""Tests ECS tasks on container instances: network modes, host ports and draining."""
 
 import urllib.request
 
@@ -16,13 +16,15 @@ __all__ = ["engine"]
 
 @pytest.fixture
 def on(world, engine):
-    made = OnInstances(prepare_sample_service(world, engine), 2)
-    yield made
-    made.stage.end()
+    """A cluster of two container instances. ``on.create(mode, count, port)`` creates its service,
+    ``on.stage``. Host port 0 means a dynamic port."""
+    cluster = OnInstances(prepare_sample_service(world, engine), 2)
+    yield cluster
+    cluster.stage.end()
 
 
 @pytest.mark.parametrize(("mode", "port"), [("host", PORT), ("bridge", 18099), ("bridge", 0)])
-def test_a_task_is_reached_at_its_instance_and_a_static_port_is_taken_once(on, mode, port):
+def test_tasks_listen_on_their_instance_and_a_static_port_allows_one_per_instance(on, mode, port):
     on.create(mode, 3, port)
     tasks = on.running(2 if port else 3)
     assert bool(port) == bool(on.stage.events("unable to place"))
@@ -36,7 +38,10 @@ def test_a_task_is_reached_at_its_instance_and_a_static_port_is_taken_once(on, m
 
 
 @pytest.mark.parametrize("protects", [True, False])
-def test_draining_moves_a_task_and_termination_ends_it_anyway(on, engine, protects, monkeypatch):
+def test_draining_replaces_tasks_and_termination_stops_even_a_protected_task(
+    on, engine, protects, monkeypatch
+):
+    """``protects`` sets whether task protection keeps a task on a draining instance."""
     monkeypatch.setattr(engine.uncertain, "protects_draining", protects)
     on.create("bridge", 2, 0)
     first, second = on.running(2)
@@ -57,7 +62,7 @@ def test_a_sixth_unfinished_deployment_is_refused(on):
     on.create("bridge", 4, 0)
     kept = set()
     for _ in range(4):
-        new = until(lambda: [t for t in on.stage.tasks() if _is_current(on, t)])
+        new = until(lambda: [t for t in on.stage.tasks() if _is_in_primary_deployment(on, t)])
         kept.add(new[0]["taskArn"])
         on.stage.protect([new[0]["taskArn"]])
         on.stage.update(forceNewDeployment=True)
@@ -68,12 +73,12 @@ def test_a_sixth_unfinished_deployment_is_refused(on):
     on.stage.update(forceNewDeployment=True)
 
 
-def _is_current(on, task):
+def _is_in_primary_deployment(on, task):
     return task["startedBy"] == on.stage.described()["deployments"][0]["id"]
 
 
-def test_instances_that_moto_has_forgotten_stop_no_later_service(world, engine):
-    """``mock_aws`` clears all records of its process, also those of a stage."""
+def test_instances_erased_by_a_moto_reset_do_not_block_a_later_service(world, engine):
+    """``mock_aws`` clears all of moto's state in the process, including the simulator's."""
     OnInstances(prepare_sample_service(world, engine), 1)
     with mock_aws():
         pass

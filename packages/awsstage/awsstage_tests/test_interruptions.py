@@ -1,4 +1,4 @@
-"""AWS takes tasks away: Fargate Spot with its notice, and retirement."""
+"""Tests capacity providers, Fargate Spot interruptions, task retirement and host failures."""
 
 from __future__ import annotations
 
@@ -21,17 +21,17 @@ SPOT = [{"capacityProvider": "FARGATE_SPOT", "weight": 1}]
 
 
 def stopped(service: SampleService, arn: str) -> dict[str, Any]:
-    """The task, when it has stopped."""
+    """Wait for a task to stop, and return its description."""
 
-    def look() -> dict[str, Any] | None:
+    def describe_if_stopped() -> dict[str, Any] | None:
         (task,) = service.ecs.describe_tasks(cluster=service.name, tasks=[arn])["tasks"]
         return task if task["lastStatus"] == "STOPPED" else None
 
-    return dict(until(look))
+    return dict(until(describe_if_stopped))
 
 
 @pytest.mark.slow
-def test_an_interrupted_spot_task_gets_its_notice_and_a_successor_at_once(
+def test_an_interrupted_spot_task_gets_a_notice_and_is_replaced_before_it_stops(
     service: SampleService, engine: EcsEngine, world: World
 ) -> None:
     service.create(strategy=SPOT, behaviour="stubborn", stopTimeout=120)
@@ -51,21 +51,21 @@ def test_an_interrupted_spot_task_gets_its_notice_and_a_successor_at_once(
     assert successor["capacityProviderName"] == "FARGATE_SPOT"
     assert successor["createdAt"] < ended["executionStoppedAt"]
     until(lambda: any(event["detail"]["lastStatus"] == "STOPPED" for event in events()))
-    told = [event["detail"] for event in events()]
-    assert [detail["lastStatus"] for detail in told] == [
+    details = [event["detail"] for event in events()]
+    assert [detail["lastStatus"] for detail in details] == [
         "RUNNING",
         "DEACTIVATING",
         "STOPPING",
         "DEPROVISIONING",
         "STOPPED",
     ]
-    assert {detail["desiredStatus"] for detail in told} == {"STOPPED"}
-    assert {detail["stopCode"] for detail in told} == {"SpotInterruption"}
+    assert {detail["desiredStatus"] for detail in details} == {"STOPPED"}
+    assert {detail["stopCode"] for detail in details} == {"SpotInterruption"}
     assert {event["detail-type"] for event in events()} == {"ECS Task State Change"}
 
 
 @pytest.mark.slow
-def test_base_and_weight_decide_which_tasks_are_spot_and_the_others_are_never_interrupted(
+def test_base_and_weight_select_spot_tasks_and_on_demand_tasks_cannot_be_interrupted(
     service: SampleService, engine: EcsEngine
 ) -> None:
     service.create(
@@ -108,7 +108,7 @@ def test_after_the_base_tasks_are_shared_by_weight() -> None:
         ([{"capacityProvider": "mine", "weight": 1}], "StageDoesNotImplement"),
     ],
 )
-def test_strategies_that_ecs_refuses(
+def test_an_invalid_or_unsupported_capacity_provider_strategy_is_refused(
     service: SampleService, strategy: list[dict[str, Any]], why: str
 ) -> None:
     service.create(desired=0)

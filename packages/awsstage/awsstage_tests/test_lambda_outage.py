@@ -1,4 +1,4 @@
-"""Lambda itself fails: what waits for an answer is told so, and events are kept."""
+"""Tests simulated Lambda failures: synchronous calls get an error, and events are queued."""
 
 from __future__ import annotations
 
@@ -47,14 +47,13 @@ def lines(world: World, name: str) -> list[str]:
 
 
 def call(aws: EmbeddedAws, name: str, event: Any) -> Outcome:
-    """As Step Functions does."""
     from awsstage.stepfunctions.engine import StepFunctionsEngine
 
     engine = next(e for e in aws.engines if isinstance(e, StepFunctionsEngine))
     return engine.invoke(function_arn(name), json.dumps(event).encode())
 
 
-def test_a_state_machine_is_told_that_lambda_failed(
+def test_step_functions_gets_a_service_exception_during_a_lambda_outage(
     aws: EmbeddedAws, engine: LambdaEngine, functions: Functions
 ) -> None:
     name = functions(SOURCE, "tells")["tells"]
@@ -68,7 +67,7 @@ def test_a_state_machine_is_told_that_lambda_failed(
     assert [line for line in lines(aws.world, name) if "told" in line] == ["told 1", "told 3"]
 
 
-def test_who_calls_the_api_gets_an_error_of_the_service(
+def test_invoke_returns_a_service_exception_during_a_lambda_outage(
     world: World, engine: LambdaEngine, functions: Functions
 ) -> None:
     name = functions(SOURCE, "tells")["tells"]
@@ -79,10 +78,10 @@ def test_who_calls_the_api_gets_an_error_of_the_service(
     assert refused.value.response["ResponseMetadata"]["HTTPStatusCode"] == 500
 
 
-def test_an_invocation_is_killed_once(
+def test_an_invocation_can_be_killed_only_once(
     aws: EmbeddedAws, engine: LambdaEngine, functions: Functions
 ) -> None:
-    """Who kills each of three tries must not take one that is dying for the next."""
+    """A test that kills three successive attempts must not mistake a dying attempt for the next."""
     name = functions(SOURCE, "hangs", timeout=60)["hangs"]
     waits = threading.Thread(target=call, args=(aws, name, {}))
     waits.start()
@@ -92,7 +91,9 @@ def test_an_invocation_is_killed_once(
     assert not waits.is_alive()
 
 
-def test_what_runs_is_killed(aws: EmbeddedAws, engine: LambdaEngine, functions: Functions) -> None:
+def test_a_lambda_outage_kills_running_invocations(
+    aws: EmbeddedAws, engine: LambdaEngine, functions: Functions
+) -> None:
     name = functions(SOURCE, "hangs", timeout=60)["hangs"]
     outcomes: list[Outcome] = []
     caller = threading.Thread(target=lambda: outcomes.append(call(aws, name, {})))
@@ -121,7 +122,7 @@ def test_events_are_kept_until_lambda_is_back(
     until(lambda: sum("told" in line for line in lines(world, name)) == 3)
 
 
-def test_an_event_that_is_too_old_goes_to_the_on_failure_destination(
+def test_an_event_that_exceeds_its_maximum_age_during_an_outage_is_abandoned(
     world: World, engine: LambdaEngine, functions: Functions
 ) -> None:
     name = functions(SOURCE, "tells")["tells"]
@@ -139,19 +140,19 @@ def test_an_event_that_is_too_old_goes_to_the_on_failure_destination(
     assert lines(world, name) == []
 
 
-def test_somebody_stands_around_the_invocations_of_one_function(
+def test_an_around_wrapper_intercepts_only_the_invocations_of_its_function(
     aws: EmbeddedAws, engine: LambdaEngine, functions: Functions
 ) -> None:
     names = functions(SOURCE, "tells")["tells"], functions(SOURCE, "tells")["tells"]
-    seen: list[Any] = []
+    intercepted: list[Any] = []
 
     def around(event: Any, proceed: Callable[[], Outcome]) -> Outcome:
-        seen.append((event, json.loads(proceed().payload)))
+        intercepted.append((event, json.loads(proceed().payload)))
         return build_service_failure("Lambda.SdkClientException", "reset")
 
     engine.around(names[0], around)
     outcomes = [call(aws, name, {"n": 7}) for name in names]
-    assert seen == [({"n": 7}, {"n": 7})]
+    assert intercepted == [({"n": 7}, {"n": 7})]
     assert [outcome.failed for outcome in outcomes] == [True, False]
     assert json.loads(outcomes[0].payload)["errorType"] == "Lambda.SdkClientException"
 

@@ -1,4 +1,4 @@
-"""Which roles Lambda takes for a function in a VPC."""
+"""Tests which role trust policies Lambda accepts for a function in a VPC."""
 
 from __future__ import annotations
 
@@ -37,7 +37,10 @@ def create(world, condition, network):
     )
 
 
-def test_a_source_condition_keeps_a_function_out_of_a_vpc(aws, world, monkeypatch):
+def test_a_vpc_function_is_refused_if_its_trust_policy_has_a_source_condition(
+    aws, world, monkeypatch
+):
+    """The simulator's ``names_source`` setting lifts the restriction."""
     create(world, {}, IN_A_VPC)
     create(world, OF_THE_ACCOUNT, {})
     with pytest.raises(ClientError, match="has a source condition"):

@@ -1,4 +1,8 @@
-"""Functions run as on Lambda: their own code, variables, time and log, and nothing of ours."""
+"""Tests simulated Lambda functions: isolation, timeouts, errors, logs and asynchronous invocations.
+
+``functions(SOURCE, "look")`` creates a function for each listed handler, and returns the functions'
+names by handler. Upper-case keyword arguments become environment variables.
+"""
 
 from __future__ import annotations
 
@@ -106,12 +110,12 @@ def fails_twice(event, context):
 
 
 def invoke(world: World, name: str, event: Any = None) -> tuple[Any, str | None]:
-    """The payload, and the kind of error if it is one."""
-    answer = world.client("lambda").invoke(FunctionName=name, Payload=json.dumps(event or {}))
-    return json.loads(answer["Payload"].read()), answer.get("FunctionError")
+    """Invoke a function, and return its payload and its ``FunctionError``, if any."""
+    response = world.client("lambda").invoke(FunctionName=name, Payload=json.dumps(event or {}))
+    return json.loads(response["Payload"].read()), response.get("FunctionError")
 
 
-def test_it_sees_its_own_variables_alone(
+def test_a_function_gets_its_event_context_and_only_its_own_environment_variables(
     world: World, functions: Functions, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setenv("SECRET_OF_THE_DEVELOPER", "x")
@@ -135,7 +139,9 @@ def test_it_sees_its_own_variables_alone(
     assert 6999 - passed <= warm["left"] <= 7000  # it is rounded down
 
 
-def test_it_sees_nothing_of_the_checkout(world: World, functions: Functions) -> None:
+def test_a_function_cannot_import_from_the_source_checkout(
+    world: World, functions: Functions
+) -> None:
     names = functions(SOURCE, "look", "imports")
     seen, _ = invoke(world, names["look"])
     assert seen["checkout"] == []
@@ -145,9 +151,10 @@ def test_it_sees_nothing_of_the_checkout(world: World, functions: Functions) -> 
     assert found == {"quorumshift": None, "tasks": None, "infra": None}
 
 
-def test_it_finds_what_a_layer_would_hold_and_nobody_loads_it_in_advance(
+def test_third_party_libraries_are_importable_in_a_function_but_not_preloaded(
     world: World, functions: Functions
 ) -> None:
+    """On AWS, these libraries would come from a layer."""
     found, _ = invoke(world, functions(SOURCE, "libraries")["libraries"])
     assert found == {"before": [], "found": ["flask", "click"]}
 
@@ -161,7 +168,9 @@ def test_errors_carry_class_message_and_trace(world: World, functions: Functions
     assert "in refuse" in answer["stackTrace"][0]
 
 
-def test_it_stays_warm_and_is_alone(world: World, functions: Functions) -> None:
+def test_a_warm_environment_is_reused_but_not_shared_between_functions(
+    world: World, functions: Functions
+) -> None:
     one, other = functions(SOURCE, "counts")["counts"], functions(SOURCE, "counts")["counts"]
     seen = [invoke(world, one)[0] for _ in range(3)]
     assert [answer["count"] for answer in seen] == [1, 2, 3]
@@ -196,7 +205,9 @@ def test_new_variables_mean_a_new_environment(world: World, functions: Functions
     assert first["pid"] != second["pid"]
 
 
-def test_time_is_up(world: World, functions: Functions) -> None:
+def test_a_function_that_exceeds_its_timeout_fails_and_logs_the_timeout(
+    world: World, functions: Functions
+) -> None:
     name = functions(SOURCE, "hangs", timeout=1)["hangs"]
     began = time.monotonic()
     answer, error = invoke(world, name)
@@ -231,16 +242,20 @@ def spins(event, context):
 """
 
 
-def test_the_wait_for_a_busy_processor_does_not_count(world: World, functions: Functions) -> None:
+def test_time_spent_waiting_for_a_busy_cpu_does_not_count_towards_the_timeout(
+    world: World, functions: Functions
+) -> None:
     names = functions(STARVES, "starves", "spins", timeout=1)
     assert invoke(world, names["starves"])[0] == "done"
     assert invoke(world, names["spins"])[0]["errorType"] == "Sandbox.Timedout"
 
 
-def test_the_process_ends(world: World, functions: Functions) -> None:
+def test_a_function_whose_process_exits_fails_with_runtime_exit_error(
+    world: World, functions: Functions
+) -> None:
     names = functions(SOURCE, "dies", "leaves")
     for name in names.values():
-        for _ in range(2):  # the second time too: it was not given back
+        for _ in range(2):  # the dead environment must not be reused
             answer, error = invoke(world, name)
             assert error == "Unhandled"
             assert answer["errorType"] == "Runtime.ExitError"
@@ -254,7 +269,7 @@ def test_the_process_ends(world: World, functions: Functions) -> None:
         ("unspeakable", "Runtime.MarshalError", "Unable to marshal response: .*set"),
     ],
 )
-def test_errors_of_the_runtime(
+def test_a_missing_handler_or_unserializable_result_is_a_runtime_error(
     world: World, functions: Functions, handler: str, kind: str, said: str
 ) -> None:
     answer, error = invoke(world, functions(SOURCE, handler)[handler])
@@ -263,7 +278,9 @@ def test_errors_of_the_runtime(
     assert re.match(said, answer["errorMessage"])
 
 
-def test_code_that_cannot_be_imported(world: World, functions: Functions) -> None:
+def test_an_error_while_importing_the_handler_is_returned_to_the_caller(
+    world: World, functions: Functions
+) -> None:
     answer, _ = invoke(world, functions("import no_such_module", "any")["any"])
     assert answer["errorType"] == "Runtime.ImportModuleError"
     assert "No module named 'no_such_module'" in answer["errorMessage"]
@@ -273,12 +290,13 @@ def test_code_that_cannot_be_imported(world: World, functions: Functions) -> Non
 
 
 def log(world: World, name: str) -> list[str]:
-    """What CloudWatch Logs has of a function."""
-    found = world.client("logs").filter_log_events(logGroupName=f"/aws/lambda/{name}")
-    return [event["message"] for event in found["events"]]
+    response = world.client("logs").filter_log_events(logGroupName=f"/aws/lambda/{name}")
+    return [event["message"] for event in response["events"]]
 
 
-def test_what_it_writes_is_in_cloudwatch_logs(world: World, functions: Functions) -> None:
+def test_function_output_reaches_cloudwatch_logs_in_lambda_format(
+    world: World, functions: Functions
+) -> None:
     name = functions(SOURCE, "writes")["writes"]
     invoke(world, name, {"term": 3})
     start, first, second, warning, stderr, end, report = log(world, name)
@@ -299,7 +317,7 @@ def test_what_it_writes_is_in_cloudwatch_logs(world: World, functions: Functions
 
 
 def test_asynchronous_invocations_are_tried_three_times(world: World, functions: Functions) -> None:
-    """After one of AWS's minutes and after two more: three seconds here."""
+    """Lambda retries after one minute and after two more, which takes three real seconds here."""
     names = functions(SOURCE, "fails_twice", "refuse")
     client = world.client("lambda")
     client.put_function_event_invoke_config(FunctionName=names["refuse"], MaximumRetryAttempts=0)
@@ -308,7 +326,7 @@ def test_asynchronous_invocations_are_tried_three_times(world: World, functions:
         assert answer["StatusCode"] == 202
         assert answer["Payload"].read() == b""
     deadline = time.monotonic() + 20
-    while "third time" not in _log_or_nothing(world, names["fails_twice"]):
+    while "third time" not in _read_log_lines_if_any(world, names["fails_twice"]):
         assert time.monotonic() < deadline
         time.sleep(0.1)
     starts = [line for line in log(world, names["fails_twice"]) if line.startswith("START")]
@@ -319,7 +337,7 @@ def test_asynchronous_invocations_are_tried_three_times(world: World, functions:
     assert names["refuse"] in [event.data["function"] for event in said]
 
 
-def test_what_is_given_up_goes_to_the_on_failure_destination(
+def test_a_failed_asynchronous_invocation_goes_to_the_on_failure_destination(
     world: World, functions: Functions
 ) -> None:
     names = functions(SOURCE, "refuse", "tells")
@@ -333,7 +351,7 @@ def test_what_is_given_up_goes_to_the_on_failure_destination(
     event = {"DeploymentId": "d-1"}
     client.invoke(FunctionName=names["refuse"], InvocationType="Event", Payload=json.dumps(event))
     deadline = time.monotonic() + 20
-    while not (told := [x for x in _log_or_nothing(world, names["tells"]) if "told" in x]):
+    while not (told := [x for x in _read_log_lines_if_any(world, names["tells"]) if "told" in x]):
         assert time.monotonic() < deadline
         time.sleep(0.1)
     record = json.loads(told[0].partition("told ")[2])
@@ -343,10 +361,11 @@ def test_what_is_given_up_goes_to_the_on_failure_destination(
     assert record["requestContext"]["approximateInvokeCount"] == 1
 
 
-def test_a_record_is_handed_over_in_the_function_s_own_name(
+def test_on_failure_delivery_uses_the_role_of_the_failed_function(
     aws: EmbeddedAws, world: World, functions: Functions
 ) -> None:
-    """What its role does not grant is not delivered; what it does is the function's call."""
+    """Delivery fails if the role doesn't allow it. Otherwise it's recorded as the function's
+    call."""
     names, client = functions(SOURCE, "refuse", "tells"), world.client("lambda")
     watcher = client.get_function_configuration(FunctionName=names["tells"])["FunctionArn"]
     client.put_function_event_invoke_config(
@@ -370,7 +389,9 @@ def test_a_record_is_handed_over_in_the_function_s_own_name(
     assert mine == ["lambda:InvokeFunction"]
 
 
-def test_a_record_for_a_deleted_queue_is_dropped(world: World, functions: Functions) -> None:
+def test_on_failure_delivery_to_a_missing_queue_is_logged_as_failed(
+    world: World, functions: Functions
+) -> None:
     name, client = functions(SOURCE, "refuse")["refuse"], world.client("lambda")
     client.put_function_event_invoke_config(
         FunctionName=name,
@@ -381,21 +402,23 @@ def test_a_record_for_a_deleted_queue_is_dropped(world: World, functions: Functi
     wait_for_event(world, "lambda", lambda event: f"{name}: failed to deliver" in event.text)
 
 
-def _log_or_nothing(world: World, name: str) -> list[str]:
+def _read_log_lines_if_any(world: World, name: str) -> list[str]:
     groups = world.client("logs").describe_log_groups(logGroupNamePrefix=f"/aws/lambda/{name}")
     return log(world, name) if groups["logGroups"] else []
 
 
-def test_each_invocation_is_told(world: World, functions: Functions) -> None:
+def test_an_invocation_appears_in_the_simulator_event_log(
+    world: World, functions: Functions
+) -> None:
     name = functions(SOURCE, "refuse")["refuse"]
     invoke(world, name)
-    told = [e for e in world.events.all("lambda") if e.data.get("function") == name]
-    assert [e.data["error"] for e in told] == ["Refused"]
-    assert told[0].data["ms"] >= 0
-    assert told[0].text.startswith(name)
+    events = [e for e in world.events.all("lambda") if e.data.get("function") == name]
+    assert [e.data["error"] for e in events] == ["Refused"]
+    assert events[0].data["ms"] >= 0
+    assert events[0].text.startswith(name)
 
 
-def test_the_log_tail_is_given_when_asked_for(world: World, functions: Functions) -> None:
+def test_the_log_tail_is_returned_only_on_request(world: World, functions: Functions) -> None:
     name = functions(SOURCE, "writes")["writes"]
     client = world.client("lambda")
     asked = client.invoke(FunctionName=name, LogType="Tail")
@@ -403,7 +426,7 @@ def test_the_log_tail_is_given_when_asked_for(world: World, functions: Functions
     assert "LogResult" not in client.invoke(FunctionName=name)
 
 
-def test_after_the_end_nothing_is_started_any_more(
+def test_a_stopped_lambda_engine_fails_invocations_without_starting_an_environment(
     world: World, functions: Functions, tmp_path: Path
 ) -> None:
     from moto.awslambda.models import lambda_backends
@@ -437,7 +460,9 @@ def test_reserved_concurrency_throttles_calls_and_delays_events(
     until(lambda: len(os.listdir(tmp_path)) == 4)
 
 
-def test_embedded_metrics_become_metrics(world: World, functions: Functions) -> None:
+def test_embedded_metric_format_logs_become_cloudwatch_metrics(
+    world: World, functions: Functions
+) -> None:
     name = functions("def say(event, context): print(event)", "say")["say"]
     metrics = [{"Namespace": name, "Dimensions": [["Of"]], "Metrics": [{"Name": "Gaps"}]}]
     now = time.time()

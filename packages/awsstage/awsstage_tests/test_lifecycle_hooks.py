@@ -1,4 +1,11 @@
-"""Hooks of ECS's own deployments: functions that answer by what they return, both ways."""
+"""Tests the lifecycle hooks, stops and rollbacks of ECS-native blue/green deployments.
+
+``hook(stage, *statuses)`` configures a hook that returns those statuses in order, and
+``hook.answer_back`` sets its status during a rollback. ``hook.weights`` lists the (test,
+production) weights in its invocations, each as [new, old]. ``service.at`` waits for a lifecycle
+stage, and ``service.end`` for a final status (SUCCESSFUL by default). ``uncertain`` holds the
+settings for undocumented ECS behaviour, which ``awsstage.ecs.uncertain`` explains.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +31,7 @@ pytestmark = pytest.mark.slow
 __all__ = ["hook", "service"]
 
 
-def test_each_stage_asks_its_hook_until_it_says_yes(
+def test_each_lifecycle_stage_invokes_its_hook_until_the_hook_succeeds(
     service: TrafficShiftingService, hook: Hooks
 ) -> None:
     asked = [hook(stage, "SUCCEEDED") for stage in HOOKED if stage != "POST_SCALE_UP"]
@@ -62,7 +69,7 @@ HOOKED = (
 )
 
 
-def test_a_no_rolls_back_and_asks_the_hooks_of_both_shifts_again(
+def test_a_failed_hook_rolls_back_and_invokes_both_traffic_shift_hooks_again(
     service: TrafficShiftingService, hook: Hooks
 ) -> None:
     weights, (blue,) = service.weights(service.production), service.stage.tasks()
@@ -85,12 +92,14 @@ def test_a_no_rolls_back_and_asks_the_hooks_of_both_shifts_again(
 
 
 @pytest.mark.parametrize("order", ["ask-move-end", "move-ask-end", "move-end-ask"])
-def test_what_stands_while_a_hook_holds_a_rollback(
+def test_a_rollback_runs_hooks_shifts_traffic_and_stops_tasks_in_the_configured_order(
     service: TrafficShiftingService,
     hook: Hooks,
     order: RollbackOrder,
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
+    """In ``order``, ``ask`` invokes the hooks, ``move`` shifts the traffic back, and ``end`` stops
+    the green tasks. The test inspects the service while the hook is in progress."""
     uncertain = service.stage.engine.deployments.uncertain
     monkeypatch.setattr(uncertain, "rollback", order)
     before = service.weights(service.production)
@@ -121,7 +130,7 @@ def test_what_stands_while_a_hook_holds_a_rollback(
         ("PERHAPS", "due to: HookStatus must not be null"),
     ],
 )
-def test_what_is_no_answer_is_a_no(
+def test_a_hook_that_crashes_or_returns_an_unknown_status_causes_a_rollback(
     service: TrafficShiftingService, hook: Hooks, answer: str, said: str
 ) -> None:
     ended = service.end(
@@ -130,7 +139,7 @@ def test_what_is_no_answer_is_a_no(
     assert said in ended["statusReason"]
 
 
-def test_a_role_that_may_not_invoke_the_function(
+def test_a_hook_role_without_invoke_permission_causes_a_rollback(
     service: TrafficShiftingService, hook: Hooks
 ) -> None:
     role = make_role(service.stage.world, "s3:GetObject")
@@ -139,7 +148,7 @@ def test_a_role_that_may_not_invoke_the_function(
     assert "is not authorized to perform: lambda:InvokeFunction" in ended["statusReason"]
 
 
-def test_a_hook_while_lambda_is_unavailable(
+def test_a_lambda_outage_fails_a_hook_unless_ecs_is_set_to_retry(
     aws: EmbeddedAws, service: TrafficShiftingService, hook: Hooks, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     yes = [hook("PRE_SCALE_UP", "SUCCEEDED")]
@@ -156,26 +165,28 @@ def test_a_hook_while_lambda_is_unavailable(
     service.end(deployment)
 
 
-def test_a_silent_hook_is_timed_out(
+def test_a_hook_that_stays_in_progress_times_out_with_its_configured_action(
     service: TrafficShiftingService, hook: Hooks, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(hooks, "MIN_TIMEOUT_REAL_SECONDS", 0.0)
-    told = capture_events(service.stage.world, {"detail": {"eventName": ["HOOK_TIMED_OUT"]}})
+    timeout_events = capture_events(
+        service.stage.world, {"detail": {"eventName": ["HOOK_TIMED_OUT"]}}
+    )
     for action, status in (("CONTINUE", "SUCCESSFUL"), ("ROLLBACK", "ROLLBACK_SUCCESSFUL")):
         timeout = {"timeoutInMinutes": 2, "action": action}
         silent = hook("PRE_SCALE_UP", "IN_PROGRESS", timeoutConfiguration=timeout)
         deployment = service.deploy(lifecycleHooks=[silent])
         service.end(deployment, status)
-        assert told()[-1]["detail"]["serviceDeploymentArn"] == deployment
+        assert timeout_events()[-1]["detail"]["serviceDeploymentArn"] == deployment
 
 
-def test_a_stop_rolls_back_until_the_old_tasks_end(
+def test_stop_service_deployment_rolls_back_a_running_deployment_and_refuses_others(
     service: TrafficShiftingService, hook: Hooks
 ) -> None:
     (blue,) = service.stage.tasks()
     deployment = service.deploy(lifecycleHooks=[hook("POST_SCALE_UP", "IN_PROGRESS")])
-    (told,) = until(lambda: service.look(deployment)["lifecycleHookDetails"])
-    assert (told["targetType"], told["timeoutAction"]) == ("AWS_LAMBDA", "ROLLBACK")
+    (hook_details,) = until(lambda: service.look(deployment)["lifecycleHookDetails"])
+    assert (hook_details["targetType"], hook_details["timeoutAction"]) == ("AWS_LAMBDA", "ROLLBACK")
     stop = service.ecs.stop_service_deployment
     with pytest.raises(ClientError, match="Valid values are: ROLLBACK"):
         stop(serviceDeploymentArn=deployment, stopType="ABORT")
@@ -189,22 +200,28 @@ def test_a_stop_rolls_back_until_the_old_tasks_end(
         stop(serviceDeploymentArn=f"{deployment}x")
 
 
-def test_a_new_service_has_nothing_to_go_back_to(
+def test_the_first_deployment_of_a_service_cannot_roll_back(
     world: World, role: str, service: TrafficShiftingService, hook: Hooks
 ) -> None:
     new = prepare_shifting_service(world, service.stage.engine, role)
-    no = [hook("PRE_SCALE_UP", "FAILED")]
-    configuration = {"strategy": "BLUE_GREEN", "bakeTimeInMinutes": 0, "lifecycleHooks": no}
+    failing_hooks = [hook("PRE_SCALE_UP", "FAILED")]
+    configuration = {
+        "strategy": "BLUE_GREEN",
+        "bakeTimeInMinutes": 0,
+        "lifecycleHooks": failing_hooks,
+    }
     ended = new.end(new.create(deploymentConfiguration=configuration), "ROLLBACK_FAILED")
     assert ended["statusReason"] == "No rollback candidate was found to run the rollback."
     assert "PRE_SCALE_UP lifecycle hook(s) failed" in ended["rollback"]["reason"]
-    (told,) = new.stage.events("deployment failed")
-    assert "PRE_SCALE_UP lifecycle hook(s) failed" in told
+    (message,) = new.stage.events("deployment failed")
+    assert "PRE_SCALE_UP lifecycle hook(s) failed" in message
     assert not new.stage.tasks()
     new.stage.end()
 
 
-def test_a_pause_lasts_until_somebody_ends_it(service: TrafficShiftingService) -> None:
+def test_a_pause_hook_waits_for_continue_service_deployment(
+    service: TrafficShiftingService,
+) -> None:
     awaited = capture_events(
         service.stage.world, {"detail": {"eventName": ["HOOK_AWAITING_ACTION"]}}
     )
@@ -215,11 +232,11 @@ def test_a_pause_lasts_until_somebody_ends_it(service: TrafficShiftingService) -
         strategy="CANARY", canaryConfiguration=steps, lifecycleHooks=[pause]
     )
     ids: list[str] = []
-    for action in ("CONTINUE", "ROLLBACK"):  # before each step it pauses anew
+    for action in ("CONTINUE", "ROLLBACK"):  # the deployment pauses before each step
         until(lambda: len(awaited()) > len(ids))
-        (told,) = service.look(deployment)["lifecycleHookDetails"]
-        assert (told["targetType"], told["status"]) == ("PAUSE", "AWAITING_ACTION")
-        ids.append(told["hookId"])
+        (hook_details,) = service.look(deployment)["lifecycleHookDetails"]
+        assert (hook_details["targetType"], hook_details["status"]) == ("PAUSE", "AWAITING_ACTION")
+        ids.append(hook_details["hookId"])
         assert [event["detail"]["hookId"] for event in awaited()] == ids
         proceed(serviceDeploymentArn=deployment, hookId=ids[-1], action=action)
         with pytest.raises(ClientError, match="does not wait for the hook"):
@@ -228,13 +245,15 @@ def test_a_pause_lasts_until_somebody_ends_it(service: TrafficShiftingService) -
     assert "rolled back by user request" in ended["statusReason"]
 
 
-def test_where_no_pause_can_be(service: TrafficShiftingService) -> None:
+def test_a_pause_hook_is_refused_in_the_test_traffic_shift_stage(
+    service: TrafficShiftingService,
+) -> None:
     pause = {"targetType": "PAUSE", "lifecycleStages": ["TEST_TRAFFIC_SHIFT"]}
     with pytest.raises(ClientError, match="Invalid lifecycle stage provided for Pause Hook"):
         service.deploy(lifecycleHooks=[pause])
 
 
-def test_protected_old_tasks_hold_the_end(service: TrafficShiftingService) -> None:
+def test_protected_old_tasks_keep_a_deployment_in_clean_up(service: TrafficShiftingService) -> None:
     (blue,) = service.stage.tasks()
     service.stage.protect([blue["taskArn"]])
     deployment = service.deploy()
@@ -247,7 +266,7 @@ def test_protected_old_tasks_hold_the_end(service: TrafficShiftingService) -> No
     until(lambda: len(service.stage.tasks()) == 1)
 
 
-def test_old_tasks_that_do_not_end_within_a_day(
+def test_clean_up_can_be_set_to_time_out_and_roll_back_if_old_tasks_stay_protected(
     service: TrafficShiftingService, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(service.stage.engine.deployments.uncertain, "limits_clean_up", True)
@@ -260,7 +279,7 @@ def test_old_tasks_that_do_not_end_within_a_day(
     service.stage.protect([blue["taskArn"]], on=False)
 
 
-def test_a_stop_while_the_old_tasks_end(
+def test_a_stop_during_clean_up_can_be_set_to_roll_back_and_replace_stopped_tasks(
     service: TrafficShiftingService, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     uncertain = service.stage.engine.deployments.uncertain

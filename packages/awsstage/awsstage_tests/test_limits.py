@@ -1,4 +1,4 @@
-"""A limit counts only the time in which the machine could work."""
+"""Tests load-aware timeouts, which count only the time in which the host had CPU available."""
 
 import asyncio
 import itertools
@@ -19,7 +19,9 @@ from awsstage.core.limits import LoadAwareTimeout, communicate, processor_share,
     [(0, 1, 2), (0, 0.25, 8), (60, 1, 61.5)],
     ids=["idle", "busy", "stalled"],
 )
-def test_two_seconds_last(stall, share, ends_at):
+def test_a_two_second_timeout_is_extended_by_cpu_contention_and_stalls(stall, share, ends_at):
+    """``stall`` is the seconds before the first poll, and ``share`` is the available fraction of a
+    CPU."""
     now = 0
     limit = LoadAwareTimeout(2, lambda: now, lambda: share)
     for poll in itertools.count():
@@ -30,7 +32,11 @@ def test_two_seconds_last(stall, share, ends_at):
 
 
 @pytest.mark.parametrize(("runnable", "share"), [(1, 1), (3, 1), (9, 0.25), (900, 0.1)])
-def test_two_processors_are_shared_by_all_but_the_reader(runnable, share, tmp_path, monkeypatch):
+def test_cpu_share_divides_the_processors_among_the_other_runnable_processes(
+    runnable, share, tmp_path, monkeypatch
+):
+    """The count in loadavg includes the process that reads it. The share stays between 0.1 and
+    1."""
     monkeypatch.setattr(os, "sched_getaffinity", lambda _: {0, 5})
     monkeypatch.setattr(limits, "cpu_quota", lambda: math.inf)
     (file := tmp_path / "loadavg").write_text(f"0.20 0.18 0.12 {runnable}/980 11206\n")
@@ -65,13 +71,13 @@ def test_a_planned_pause_between_polls_is_not_a_stall():
     assert [limit.is_over(), limit.is_over()] == [False, True]
 
 
-def test_a_process_is_killed_at_its_limit():
+def test_a_process_is_killed_at_its_timeout():
     with subprocess.Popen(["sleep", "600"]) as process, pytest.raises(subprocess.TimeoutExpired):
         communicate(process, 0.001)
     assert process.returncode == -signal.SIGKILL
 
 
-def test_a_coroutine_is_cancelled_at_its_limit():
+def test_a_coroutine_is_cancelled_at_its_timeout():
     async def hang():
         async with within_limit(0.001):
             await asyncio.Event().wait()

@@ -1,4 +1,4 @@
-"""The load balancer's engine, through the AWS APIs and real requests."""
+"""Tests the simulated load balancer through the ELB API and real HTTP requests."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ from awsstage.testing.balancer_rig import occupy_port
 pytestmark = pytest.mark.slow
 
 _numbers = itertools.count(1)
-_addresses = itertools.count(200)  # the tasks of other tests take theirs from below
+_addresses = itertools.count(200)  # other tests' tasks use the lower addresses
 
 
 class Site:
@@ -45,10 +45,10 @@ class Site:
         subnet = ec2.create_subnet(
             VpcId=vpc, CidrBlock="10.0.0.0/24", AvailabilityZone="us-east-1a"
         )
-        made = self.elb.create_load_balancer(
+        balancer = self.elb.create_load_balancer(
             Name=self.name, Subnets=[subnet["Subnet"]["SubnetId"]]
         )["LoadBalancers"][0]
-        self.arn, self.dns = made["LoadBalancerArn"], made["DNSName"]
+        self.arn, self.dns = balancer["LoadBalancerArn"], balancer["DNSName"]
         self.blue = self._group("blue", vpc)
         self.green = self._group("green", vpc)
         self.listener = self.listen(self.port)
@@ -67,7 +67,7 @@ class Site:
             server.server_close()
 
     def _group(self, colour: str, vpc: str) -> str:
-        made = self.elb.create_target_group(
+        arn = self.elb.create_target_group(
             Name=f"{self.name}-{colour}",
             Protocol="HTTP",
             Port=8080,
@@ -78,8 +78,8 @@ class Site:
             HealthyThresholdCount=2,
             UnhealthyThresholdCount=2,
         )["TargetGroups"][0]["TargetGroupArn"]
-        self.drain_for(made, 30)
-        return str(made)
+        self.drain_for(arn, 30)
+        return str(arn)
 
     def drain_for(self, group: str, seconds: int) -> None:
         self.elb.modify_target_group_attributes(
@@ -89,7 +89,7 @@ class Site:
 
     @contextlib.contextmanager
     def held(self) -> Iterator[None]:
-        """Meanwhile no target answers, so that no health check comes to a verdict."""
+        """Block all targets' responses inside this context, so that no health check completes."""
         self._answering.clear()
         try:
             yield
@@ -97,10 +97,10 @@ class Site:
             self._answering.set()
 
     def listen(self, port: int) -> str:
-        made = self.elb.create_listener(
+        response = self.elb.create_listener(
             LoadBalancerArn=self.arn, Protocol="HTTP", Port=port, DefaultActions=[self.action(100)]
         )
-        return str(made["Listeners"][0]["ListenerArn"])
+        return str(response["Listeners"][0]["ListenerArn"])
 
     def action(self, blue: int) -> dict[str, Any]:
         shares = ((self.blue, blue), (self.green, 100 - blue))
@@ -108,10 +108,11 @@ class Site:
         return {"Type": "forward", "ForwardConfig": {"TargetGroups": groups}}
 
     def weigh(self, blue: int) -> None:
+        """Send ``blue`` percent of the traffic to the blue group, and the rest to green."""
         self.elb.modify_listener(ListenerArn=self.listener, DefaultActions=[self.action(blue)])
 
     def start(self, group: str, colour: str, status: int = 200) -> str:
-        """A target that answers its colour, registered; its address."""
+        """Start and register a target that responds with ``colour``, and return its address."""
         address, answering = self.world.block.task(next(_addresses)), self._answering
 
         class Handler(BaseHTTPRequestHandler):
@@ -126,7 +127,7 @@ class Site:
                 self.wfile.write(colour.encode())
 
             def log_message(self, format: str, *args: Any) -> None:
-                """Nothing."""
+                """Suppress the request log."""
 
         server = ThreadingHTTPServer((address, 8080), Handler)
         server.daemon_threads = True
@@ -136,44 +137,51 @@ class Site:
         return address
 
     def ask(self, times: int, link: http.client.HTTPConnection | None = None) -> Counter[str]:
+        """Send ``times`` requests, and count the responses by body, or by status if it isn't
+        200."""
         link = link or http.client.HTTPConnection(self.dns, self.port, timeout=5)
-        answers: Counter[str] = Counter()
+        counts: Counter[str] = Counter()
         for _ in range(times):
             link.request("GET", "/")
-            answer = link.getresponse()
-            answers[answer.read().decode() if answer.status == 200 else str(answer.status)] += 1
-        return answers
+            response = link.getresponse()
+            counts[
+                response.read().decode() if response.status == 200 else str(response.status)
+            ] += 1
+        return counts
 
     def health(self, group: str, *ids: str) -> dict[str, tuple[str, str | None]]:
-        """Address → state and reason."""
+        """Return each target's health state and reason, by address."""
         targets = {"Targets": [{"Id": id} for id in ids]} if ids else {}
-        found = self.elb.describe_target_health(TargetGroupArn=group, **targets)
+        response = self.elb.describe_target_health(TargetGroupArn=group, **targets)
         return {
-            one["Target"]["Id"]: (one["TargetHealth"]["State"], one["TargetHealth"].get("Reason"))
-            for one in found["TargetHealthDescriptions"]
+            target["Target"]["Id"]: (
+                target["TargetHealth"]["State"],
+                target["TargetHealth"].get("Reason"),
+            )
+            for target in response["TargetHealthDescriptions"]
         }
 
 
 @pytest.fixture
 def engine(aws: EmbeddedAws) -> BalancerEngine:
-    return next(one for one in aws.engines if isinstance(one, BalancerEngine))
+    return next(candidate for candidate in aws.engines if isinstance(candidate, BalancerEngine))
 
 
 @pytest.fixture
 def site(world: World, engine: BalancerEngine) -> Iterator[Site]:
-    made = Site(world, engine)
-    yield made
-    made.close()
+    new_site = Site(world, engine)
+    yield new_site
+    new_site.close()
 
 
-def until(holds: Callable[[], object], seconds: float = 60) -> None:
-    end = time.monotonic() + seconds
-    while not holds():
-        assert time.monotonic() < end, "it did not come to pass"
+def until(condition: Callable[[], object], seconds: float = 60) -> None:
+    deadline = time.monotonic() + seconds
+    while not condition():
+        assert time.monotonic() < deadline, "it did not come to pass"
         time.sleep(0.02)
 
 
-def test_the_listener_shows_and_does_what_it_was_told(site: Site) -> None:
+def test_modified_listener_weights_are_described_and_apply_to_open_connections(site: Site) -> None:
     blue, green = site.start(site.blue, "blue"), site.start(site.green, "green")
     assert site.dns == site.world.block.balancer
     until(lambda: site.health(site.blue) == {blue: ("healthy", None)})
@@ -200,7 +208,7 @@ def test_the_listener_shows_and_does_what_it_was_told(site: Site) -> None:
     )
 
 
-def test_target_health_through_a_target_s_life(site: Site) -> None:
+def test_target_health_follows_registration_failed_checks_and_deregistration(site: Site) -> None:
     nobody = site.world.block.task(next(_addresses))
     assert site.health(site.blue, nobody) == {nobody: ("unused", "Target.NotRegistered")}
     with site.held():
@@ -230,7 +238,7 @@ def test_target_health_through_a_target_s_life(site: Site) -> None:
     assert site.health(site.blue, address) == {address: ("unused", "Target.NotRegistered")}
 
 
-def test_targets_of_a_group_that_no_listener_uses(site: Site) -> None:
+def test_targets_are_unused_while_no_listener_forwards_to_their_group(site: Site) -> None:
     only = [{"Type": "forward", "TargetGroupArn": site.blue}]
     site.elb.modify_listener(ListenerArn=site.listener, DefaultActions=only)
     site.engine.settle()
@@ -256,7 +264,7 @@ def test_deregistered_targets_get_no_requests(site: Site) -> None:
     assert site.ask(1) == {"503": 1}
 
 
-def test_rules_stickiness_and_what_is_not_known(site: Site) -> None:
+def test_rules_and_stickiness_apply_and_an_unsupported_redirect_returns_501(site: Site) -> None:
     site.start(site.blue, "blue")
     site.start(site.green, "green")
     for group in (site.blue, site.green):
@@ -291,14 +299,14 @@ def test_rules_stickiness_and_what_is_not_known(site: Site) -> None:
     )
     site.engine.settle()
     assert site.ask(1, link) == {"501": 1}
-    said = f"listener {site.port} of app/{site.name}/"
+    prefix = f"listener {site.port} of app/{site.name}/"
     assert any(
-        event.text.startswith(said) and "redirect" in event.text
+        event.text.startswith(prefix) and "redirect" in event.text
         for event in site.world.events.all("error")
     )
 
 
-def test_a_busy_port_fails_where_the_listener_is_created(site: Site) -> None:
+def test_create_listener_fails_while_its_port_is_in_use(site: Site) -> None:
     port = 19080 + next(_numbers)
     with contextlib.closing(occupy_port(site.world.block.balancer, port)):
         with pytest.raises(
@@ -351,9 +359,9 @@ def test_metrics_reach_cloudwatch_with_albs_dimensions(site: Site) -> None:
     assert sums("UnHealthyHostCount", group, whole, zone)[1] == 0
 
 
-def test_a_balancer_that_dies_is_not_overlooked(tmp_path: Path) -> None:
+def test_a_killed_load_balancer_process_is_logged_as_an_error(tmp_path: Path) -> None:
     world = World(block=take_block(), speed=60, directory=tmp_path)
-    engine = BalancerEngine(world)  # not installed: the shared one keeps moto
+    engine = BalancerEngine(world)  # not installed, so moto still uses the shared engine
     engine.start()
     assert engine.pid is not None
     os.kill(engine.pid, signal.SIGKILL)
@@ -365,7 +373,7 @@ def test_a_balancer_that_dies_is_not_overlooked(tmp_path: Path) -> None:
     world.block.lock.close()
 
 
-def test_a_listener_may_follow_its_weights_later_than_the_api_shows_them(site: Site) -> None:
+def test_a_configured_delay_postpones_new_listener_weights(site: Site) -> None:
     site.start(site.blue, "blue")
     site.start(site.green, "green")
     until(lambda: site.ask(1) == {"blue": 1})

@@ -1,4 +1,5 @@
-"""GetLogEvents, read from the end of a stream."""
+"""Tests paging backwards through a log stream with GetLogEvents. A page covers a limited time
+span."""
 
 from __future__ import annotations
 
@@ -12,25 +13,26 @@ pytestmark = pytest.mark.slow
 HOUR = 3600 * 1000
 
 
-def pages(world, hours_ago, **more):
-    """The messages of each page, until the token stays the same."""
+def pages(world, hours_ago, **options):
+    """Log a line for each age in ``hours_ago``, and return each page's messages, newest page first.
+    A line's message is its age in hours."""
     logs, now = world.client("logs"), int(time.time() * 1000)
-    where = {"logGroupName": uuid.uuid4().hex, "logStreamName": "lines"}
-    logs.create_log_group(logGroupName=where["logGroupName"])
-    logs.create_log_stream(**where)
+    stream = {"logGroupName": uuid.uuid4().hex, "logStreamName": "lines"}
+    logs.create_log_group(logGroupName=stream["logGroupName"])
+    logs.create_log_stream(**stream)
     for hours in hours_ago:
         line = {"timestamp": now - hours * HOUR, "message": str(hours)}
-        logs.put_log_events(**where, logEvents=[line])
-    found, token = [], {}
+        logs.put_log_events(**stream, logEvents=[line])
+    messages_by_page, token = [], {}
     while True:
-        page = logs.get_log_events(**where, **token, **more)
+        page = logs.get_log_events(**stream, **token, **options)
         if token.get("nextToken") == page["nextBackwardToken"]:
-            return found
-        found.append([one["message"] for one in page["events"]])
+            return messages_by_page
+        messages_by_page.append([event["message"] for event in page["events"]])
         token = {"nextToken": page["nextBackwardToken"]}
 
 
-def test_each_quiet_stretch_costs_empty_pages(world):
+def test_a_long_gap_between_log_events_produces_empty_pages(world):
     assert pages(world, [12, 11, 0]) == [["0"], [], [], ["11"], ["12"]]
 
 
@@ -38,5 +40,5 @@ def test_a_full_page_loses_no_line(world):
     assert pages(world, [1, 0, 0], limit=2) == [["0", "0"], ["1"]]
 
 
-def test_a_start_time_ends_the_search(world):
+def test_backward_paging_stops_at_the_start_time(world):
     assert pages(world, [200, 0], startTime=int(time.time() * 1000) - HOUR) == [["0"]]

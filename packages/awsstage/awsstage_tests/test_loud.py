@@ -1,4 +1,4 @@
-"""What the embedded AWS does not do ends in an error, in every protocol, and is told."""
+"""Tests that the simulator reports unsupported requests as errors, in every AWS protocol."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ from awsstage.server import EmbeddedAws, Gate
         ("lambda", "list_code_signing_configs", {}),
     ],
 )
-def test_missing_operations(
+def test_an_unsupported_operation_returns_400_and_logs_an_error(
     world: World, service: str, method: str, arguments: dict[str, Any]
 ) -> None:
     with pytest.raises(ClientError) as caught:
@@ -36,15 +36,15 @@ def test_missing_operations(
     assert answer["ResponseMetadata"]["HTTPStatusCode"] == 400
     name = caught.value.operation_name
     assert f"{service}:{name} is not supported by the AWS simulator" in answer["Error"]["Message"]
-    told = [event for event in world.events.all("error") if event.data.get("operation") == name]
-    assert told
-    assert told[-1].data["service"] == service
+    errors = [event for event in world.events.all("error") if event.data.get("operation") == name]
+    assert errors
+    assert errors[-1].data["service"] == service
 
 
-def test_an_error_inside_is_no_internal_failure(
+def test_a_simulator_bug_is_reported_with_its_own_error_code_and_logged(
     aws: EmbeddedAws, world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Status 500 would be retried, and read as an outage of AWS."""
+    """Clients would retry an InternalFailure (status 500), and mistake it for an AWS outage."""
 
     def broken(*_: Any) -> Any:
         raise ZeroDivisionError("a bug of ours")
@@ -57,7 +57,7 @@ def test_an_error_inside_is_no_internal_failure(
     assert "a bug of ours" in (world.directory / "aws.log").read_text()
 
 
-def test_what_is_not_found_stays_not_found(world: World) -> None:
+def test_a_missing_resource_keeps_its_normal_not_found_error(world: World) -> None:
     with pytest.raises(ClientError) as caught:
         world.client("lambda").get_function(FunctionName="no-such-function")
     assert caught.value.response["Error"]["Code"] == "ResourceNotFoundException"
@@ -84,7 +84,7 @@ def test_what_is_not_found_stays_not_found(world: World) -> None:
         ({}, "scheduler", b'"message": "a < b"'),
     ],
 )
-def test_the_error_speaks_the_callers_protocol(
+def test_an_error_response_uses_the_protocol_of_the_request(
     environ: dict[str, str], service: str, expected: bytes
 ) -> None:
     status, _, body = build_error_response(environ, service, "Code", "a < b")
@@ -92,16 +92,17 @@ def test_the_error_speaks_the_callers_protocol(
     assert expected in body
 
 
-def test_the_gate_is_what_the_server_serves(aws: EmbeddedAws) -> None:
+def test_the_http_server_routes_requests_through_the_gate_middleware(aws: EmbeddedAws) -> None:
+    """``Gate`` wraps moto, and produces the errors that this module tests."""
     assert isinstance(aws._server.app, Gate)
 
 
-def test_a_rule_that_would_never_fire(world: World) -> None:
+def test_a_scheduled_eventbridge_rule_is_refused(world: World) -> None:
     with pytest.raises(ClientError, match="scheduled rules are not supported"):
         world.client("events").put_rule(Name="hourly", ScheduleExpression="rate(1 hour)")
 
 
-def test_a_target_that_nothing_delivers_to(world: World) -> None:
+def test_an_unsupported_eventbridge_target_is_refused(world: World) -> None:
     events = world.client("events")
     events.put_rule(Name="to-nowhere", EventPattern='{"source": ["x"]}')
     with pytest.raises(ClientError, match="targets can be lambda, logs, sns, sqs, states"):
@@ -111,7 +112,8 @@ def test_a_target_that_nothing_delivers_to(world: World) -> None:
         )
 
 
-def test_filter_patterns_that_moto_would_ignore(world: World) -> None:
+def test_json_log_filter_patterns_are_refused_and_plain_terms_are_applied(world: World) -> None:
+    """moto would silently ignore the JSON pattern."""
     logs = world.client("logs")
     logs.create_log_group(logGroupName="filtered")
     logs.create_log_stream(logGroupName="filtered", logStreamName="one")

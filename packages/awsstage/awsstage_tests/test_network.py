@@ -1,4 +1,4 @@
-"""A function in a VPC reaches what its routes and security groups let it, and IAM simulates."""
+"""Tests how routes and security groups restrict a Lambda function, and IAM's policy simulator."""
 
 import json
 import uuid
@@ -28,23 +28,27 @@ def reach(event, context):
 
 @pytest.fixture
 def inside(service, functions):
-    """Its group, and what calls it."""
+    """Create a function in the service's VPC, and return its security group's ID and ``reaches``.
+
+    ``reaches(task=[address, port])`` reports whether the function can connect to a task, and
+    ``reaches()`` whether it can call the ECS API.
+    """
     subnets, lambdas = service.subnets(), service.world.client("lambda")
-    made = service.world.client("ec2").create_security_group(
+    group = service.world.client("ec2").create_security_group(
         GroupName="functions", Description="functions", VpcId=subnets[0]["VpcId"]
     )
-    where = {
-        "SubnetIds": [one["SubnetId"] for one in subnets],
-        "SecurityGroupIds": [made["GroupId"]],
+    vpc_config = {
+        "SubnetIds": [subnet["SubnetId"] for subnet in subnets],
+        "SecurityGroupIds": [group["GroupId"]],
     }
     name = functions(SOURCE, "reach")["reach"]
-    lambdas.update_function_configuration(FunctionName=name, VpcConfig=where)
+    lambdas.update_function_configuration(FunctionName=name, VpcConfig=vpc_config)
 
     def reaches(**event):
         return json.load(lambdas.invoke(FunctionName=name, Payload=json.dumps(event))["Payload"])
 
     service.create()
-    return made["GroupId"], reaches
+    return group["GroupId"], reaches
 
 
 def admit(ec2, group, source, port):
@@ -54,7 +58,9 @@ def admit(ec2, group, source, port):
     )
 
 
-def test_a_task_is_reached_only_at_a_port_that_its_group_opens(aws, service, inside):
+def test_a_function_reaches_a_task_only_on_a_port_that_the_security_group_allows(
+    aws, service, inside
+):
     (own, reaches), ec2 = inside, service.world.client("ec2")
     (group,) = service.network["awsvpcConfiguration"]["securityGroups"]
     (task,) = until(
@@ -66,7 +72,7 @@ def test_a_task_is_reached_only_at_a_port_that_its_group_opens(aws, service, ins
     assert reaches(task=[task.address, PORT]) is True
 
 
-def test_aws_is_reached_by_a_route_unless_an_endpoint_has_its_name(service, inside):
+def test_a_function_reaches_aws_only_by_a_default_route_or_an_open_vpc_endpoint(service, inside):
     (own, reaches), ec2, (subnet, _) = inside, service.world.client("ec2"), service.subnets()
     vpc = subnet["VpcId"]
     assert reaches() is True
@@ -89,7 +95,7 @@ def test_aws_is_reached_by_a_route_unless_an_endpoint_has_its_name(service, insi
     assert reaches() is True
 
 
-def test_the_simulator_applies_the_role_and_the_organization(aws, world, monkeypatch):
+def test_simulate_principal_policy_applies_role_and_organization_policies(aws, world, monkeypatch):
     iam, name = world.client("iam"), uuid.uuid4().hex
     role = iam.create_role(RoleName=name, AssumeRolePolicyDocument="{}")["Role"]["Arn"]
     allowed = {"Effect": "Allow", "Action": "sqs:Create*", "Resource": "arn:aws:sqs:*:*:ours-*"}

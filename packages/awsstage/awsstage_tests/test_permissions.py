@@ -1,4 +1,7 @@
-"""A function may do what its role grants, and nothing else."""
+"""Tests that a simulated Lambda function can only make the calls that its role allows.
+
+``refusal`` and ``denial`` return the access-denied message, or an empty string for an allowed call.
+"""
 
 from __future__ import annotations
 
@@ -31,7 +34,7 @@ def ask(event, context):
 
 @pytest.fixture
 def lister(world: World, functions: Functions) -> str:
-    """A function that may list clusters alone."""
+    """The name of a function whose role allows only ``ecs:ListClusters``."""
     name = functions(SOURCE, "ask")["ask"]
     world.client("lambda").update_function_configuration(
         FunctionName=name, Role=make_role(world, "ecs:ListClusters")
@@ -39,7 +42,9 @@ def lister(world: World, functions: Functions) -> str:
     return name
 
 
-def test_what_is_not_granted_is_refused_loudly(aws: EmbeddedAws, world: World, lister: str) -> None:
+def test_a_call_that_the_role_does_not_allow_is_denied_and_logged(
+    aws: EmbeddedAws, world: World, lister: str
+) -> None:
     event = [("ecs", "list_clusters"), ("ecs", "list_services"), ("sns", "list_topics")]
     answer = world.client("lambda").invoke(FunctionName=lister, Payload=json.dumps(event))
     denied = "AccessDeniedException"
@@ -50,15 +55,15 @@ def test_what_is_not_granted_is_refused_loudly(aws: EmbeddedAws, world: World, l
         ("ecs:ListServices", denied),
         ("sns:ListTopics", denied),
     ]
-    said = [event.text for event in world.events.all("error") if lister in event.text]
-    assert len(said) == 2
-    assert said[0].endswith(
+    errors = [event.text for event in world.events.all("error") if lister in event.text]
+    assert len(errors) == 2
+    assert errors[0].endswith(
         f"/{lister} is not authorized to perform: ecs:ListServices, because of no allow in its "
         "role's policies"
     )
 
 
-def test_an_invocation_that_outlasts_its_function_and_role_has_no_rights(
+def test_an_invocation_of_a_deleted_function_loses_access_once_its_role_is_deleted(
     world: World, functions: Functions
 ) -> None:
     source = f"""{SOURCE}
@@ -79,7 +84,9 @@ def leave(event, context):
     assert json.loads(answer["Payload"].read()) == ["", "AccessDeniedException"]
 
 
-def test_any_function_may_ask_who_it_is(world: World, functions: Functions) -> None:
+def test_get_caller_identity_needs_no_permission_and_returns_the_assumed_role(
+    world: World, functions: Functions
+) -> None:
     source = f"""{SOURCE}
 def who(event, context):
     return botocore.session.get_session().create_client("sts").get_caller_identity()["Arn"]
@@ -90,10 +97,10 @@ def who(event, context):
     assert arn == f"arn:aws:sts::{ACCOUNT}:assumed-role/{role.rpartition('/')[2]}/{name}"
 
 
-def test_a_role_may_be_made_while_another_is_looked_up(
+def test_a_role_lookup_tolerates_the_concurrent_creation_of_another_role(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """A stack makes its roles one after the other, and functions of it run already."""
+    """A stack can still be creating roles while its first functions are running."""
     make_role(world, "ecs:ListClusters")
     roles = iam_backends[ACCOUNT]["aws"].roles
 
@@ -107,7 +114,7 @@ def test_a_role_may_be_made_while_another_is_looked_up(
     assert "because of no allow" in denial("arn:aws:iam::1:role/gone", "me", "ecs:ListClusters")
 
 
-def test_a_denial_is_stronger_than_any_number_of_grants(world: World, lister: str) -> None:
+def test_an_explicit_deny_overrides_an_allow(world: World, lister: str) -> None:
     iam, name = world.client("iam"), make_role(world, "ecs:List*").rpartition("/")[2]
     world.client("lambda").update_function_configuration(
         FunctionName=lister, Role=f"arn:aws:iam::123456789012:role/{name}"
@@ -120,7 +127,7 @@ def test_a_denial_is_stronger_than_any_number_of_grants(world: World, lister: st
     assert refusal(lister, "ecs:ListServices") == ""
 
 
-def test_a_policy_that_is_attached_counts_as_well(world: World, lister: str) -> None:
+def test_an_attached_managed_policy_grants_its_actions(world: World, lister: str) -> None:
     iam, role = world.client("iam"), make_role(world, "ecs:ListClusters")
     statement = {"Effect": "Allow", "Action": ["sns:Publish"], "Resource": "*"}
     policy = {"Version": "2012-10-17", "Statement": [statement]}
@@ -141,7 +148,7 @@ def test_a_role_without_policies_grants_nothing(world: World, lister: str) -> No
         assert "because of no allow" in refusal(lister, "ecs:ListClusters")
 
 
-def test_who_overrides_alarms_may_change_the_group_as_well() -> None:
+def test_overriding_alarms_also_requires_the_update_deployment_group_permission() -> None:
     create, change = "codedeploy:CreateDeployment", "codedeploy:UpdateDeploymentGroup"
     override = json.dumps({"overrideAlarmConfiguration": {"enabled": False}}).encode()
     assert needed(create, b"{}") == (create,)

@@ -1,4 +1,8 @@
-"""A task runs any program, with what Fargate gives it, and leaves no process behind."""
+"""Tests tasks that run arbitrary programs: their environment, health checks, volumes and cleanup.
+
+``define`` registers a task definition, and ``launch`` creates the service and returns its tasks.
+``task.wanted`` is true while a task's desired status is RUNNING.
+"""
 
 from __future__ import annotations
 
@@ -45,17 +49,22 @@ def test_the_metadata_endpoint_describes_the_task(service):
 
 
 @pytest.mark.slow
-def test_a_program_gets_its_command_its_disk_and_nothing_of_the_user(service, monkeypatch):
+def test_a_program_gets_its_command_and_directory_but_not_the_users_environment(
+    service, monkeypatch
+):
     monkeypatch.setattr(service.engine, "stage_variables", False)
     monkeypatch.setenv("PYTHONSTARTUP", "the user's")
     monkeypatch.setenv("VIRTUAL_ENV", "the user's")
     (task,) = launch(service, define(service, env={"COLOUR": "blue"}, command=["a b", "c"]))
-    arguments, folder, seen = inside(task, "sys.argv[1:], os.getcwd(), dict(os.environ)")
+    arguments, folder, variables = inside(task, "sys.argv[1:], os.getcwd(), dict(os.environ)")
     assert arguments == ["a b", "c"]
-    assert folder == seen["HOME"] == str(disk(service, task))
-    assert (seen["AWS_REGION"], seen["AWS_EXECUTION_ENV"]) == ("us-east-1", "AWS_ECS_FARGATE")
-    assert os.listdir(seen["PYTHONPATH"]).count("sitecustomize.py") == 1
-    assert {name for name in seen if not name.startswith(("AWS_", "LC_"))} == {
+    assert folder == variables["HOME"] == str(disk(service, task))
+    assert (variables["AWS_REGION"], variables["AWS_EXECUTION_ENV"]) == (
+        "us-east-1",
+        "AWS_ECS_FARGATE",
+    )
+    assert os.listdir(variables["PYTHONPATH"]).count("sitecustomize.py") == 1
+    assert {name for name in variables if not name.startswith(("AWS_", "LC_"))} == {
         *("PATH", "HOME", "COLOUR", "PYTHONPATH"),
         *("AWSSTAGE_HOSTS", "ECS_CONTAINER_METADATA_URI_V4"),
     }
@@ -63,7 +72,7 @@ def test_a_program_gets_its_command_its_disk_and_nothing_of_the_user(service, mo
 
 
 @pytest.mark.slow
-def test_no_task_starts_sooner_than_the_floor(service, monkeypatch):
+def test_a_task_takes_at_least_the_configured_minimum_time_to_start(service, monkeypatch):
     monkeypatch.setattr(service.engine, "least_start_seconds", 2)
     launch(service, define(service))
     (task,) = service.tasks()
@@ -71,7 +80,9 @@ def test_no_task_starts_sooner_than_the_floor(service, monkeypatch):
 
 
 @pytest.mark.slow
-def test_a_module_runs_without_the_stage_s_variables(service, monkeypatch):
+def test_a_python_module_task_runs_and_stops_without_simulator_environment_variables(
+    service, monkeypatch
+):
     monkeypatch.setattr(service.engine, "stage_variables", False)
     service.create()
     service.steady()
@@ -82,7 +93,7 @@ def test_a_module_runs_without_the_stage_s_variables(service, monkeypatch):
 
 
 @pytest.mark.slow
-def test_busybox_listens_without_the_stage_s_variables(service, monkeypatch):
+def test_busybox_httpd_listens_without_simulator_environment_variables(service, monkeypatch):
     monkeypatch.setattr(service.engine, "stage_variables", False)
     definition = define(service, image=images.BUSYBOX, command=["httpd", "-f", "-p", "8080"])
     (task,) = launch(service, definition)
@@ -94,7 +105,9 @@ def test_busybox_listens_without_the_stage_s_variables(service, monkeypatch):
 @pytest.mark.parametrize(
     ("program", "advice"), [("/no/node", "on this machine"), ("./node", "an absolute path")]
 )
-def test_a_path_that_is_missing_gets_advice_that_fits(service, program, advice):
+def test_a_missing_program_gets_different_advice_for_absolute_and_relative_paths(
+    service, program, advice
+):
     (task,) = launch(service, define(service, [program]))
     assert advice in task.stopped_reason
 
@@ -118,7 +131,9 @@ def either_start(request, engine, monkeypatch, tmp_path):
         ("\x7fELF", 0o755, "exec format error"),
     ],
 )
-def test_a_program_that_cannot_start_names_the_cause(service, tmp_path, text, mode, cause):
+def test_the_stopped_reason_explains_why_a_program_cannot_start(
+    service, tmp_path, text, mode, cause
+):
     if text is not None:
         (tmp_path / "node").write_text(text)
         (tmp_path / "node").chmod(mode)
@@ -129,7 +144,7 @@ def test_a_program_that_cannot_start_names_the_cause(service, tmp_path, text, mo
 
 
 @pytest.mark.parametrize("entrypoint", [[], "./node --join"])
-def test_an_entrypoint_is_a_list_of_words(world, entrypoint):
+def test_an_empty_or_string_entrypoint_is_refused(world, entrypoint):
     with pytest.raises(ValueError, match="give a list"):
         images.push_program(world, "node", "v1", entrypoint)
 
@@ -163,7 +178,7 @@ with Stage(folder, speed=600) as aws:
 
 
 @pytest.mark.slow
-def test_no_process_outlives_a_stage_that_is_killed(tmp_path):
+def test_no_task_process_outlives_a_killed_simulator(tmp_path):
     with subprocess.Popen(
         [sys.executable, "-c", STAGE, str(tmp_path), FAMILY],
         env={**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)},
@@ -206,7 +221,7 @@ def test_failed_health_commands_count_once_the_program_listens(service):
 
 
 @pytest.mark.slow
-def test_a_health_command_that_is_missing_is_named(service):
+def test_a_missing_health_command_is_reported_in_the_container_reason(service):
     check = {"command": ["CMD", "no-such-check"], "retries": 1}
     (task,) = launch(service, define(service, ["sleep", "600"], healthCheck=check))
     until(lambda: not task.wanted, 30)
@@ -241,6 +256,8 @@ def test_a_health_command_runs_less_often_after_its_first_success(world):
 def test_only_a_health_check_that_times_out_is_followed_by_the_real_interval(
     world, timeout, after_the_failure
 ):
+    """A timeout of 0 makes the failed check count as timed out, so the full 20-second interval
+    follows. Otherwise the simulator shortens it to 3 seconds."""
     given = {"command": ["CMD", "true"], "interval": 20, "timeout": timeout}
     answers, pauses = iter([True, False, True]), []
 
@@ -253,7 +270,7 @@ def test_only_a_health_check_that_times_out_is_followed_by_the_real_interval(
     assert pauses == [0.5, 3.0, after_the_failure, 3.0]
 
 
-def test_localhost_in_a_health_command_s_url_is_the_task(world):
+def test_localhost_in_a_health_command_url_is_replaced_by_the_task_address(world):
     command = ["CMD", "wget", "http://localhost:80/", "http://localhost.example/"]
     check = health.parse_health_check(world, {"command": command}, "127.0.0.9")
     assert check.command == ("wget", "http://127.0.0.9:80/", "http://localhost.example/")
@@ -261,7 +278,7 @@ def test_localhost_in_a_health_command_s_url_is_the_task(world):
 
 @pytest.mark.slow
 @pytest.mark.parametrize("path", ["/srv", "/no-such-folder"])
-def test_a_volume_on_efs_outlives_its_task(service, path):
+def test_an_efs_volume_outlives_its_task_and_needs_an_existing_mount_path(service, path):
     efs = service.world.client("efs").create_file_system(CreationToken=service.name)
     volume = {"name": "data", "efsVolumeConfiguration": {"fileSystemId": efs["FileSystemId"]}}
     mounts = [{"sourceVolume": "data", "containerPath": path}]

@@ -1,4 +1,4 @@
-"""RedriveExecution goes on from the state that did not succeed, as AWS documents it."""
+"""Tests that RedriveExecution resumes from the unsuccessful state, as AWS documents."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ REST = {"Rest": {"Type": "Wait", "Seconds": 6000, "End": True}}
 
 @pytest.fixture
 def notes(tmp_path: Path) -> Callable[[str], list[Any]]:
-    """``notes("slow")``: the inputs that a function was called with."""
+    """``notes("slow")`` returns the inputs that a function has recorded in the file ``slow``."""
 
     def read(name: str) -> list[Any]:
         file = tmp_path / name
@@ -52,16 +52,16 @@ def stop(world: World, execution: str) -> None:
     world.client("stepfunctions").stop_execution(executionArn=execution, error="ByHand")
 
 
-def redrive(world: World, execution: str, **more: str) -> Any:
-    answer = world.client("stepfunctions").redrive_execution(executionArn=execution, **more)
-    return answer["redriveDate"]
+def redrive(world: World, execution: str, **options: str) -> Any:
+    response = world.client("stepfunctions").redrive_execution(executionArn=execution, **options)
+    return response["redriveDate"]
 
 
 def describe(world: World, execution: str) -> dict[str, Any]:
     return dict(world.client("stepfunctions").describe_execution(executionArn=execution))
 
 
-def test_a_stopped_execution_runs_its_state_again_and_nothing_that_succeeded(
+def test_redrive_reruns_the_interrupted_state_but_not_the_states_that_succeeded(
     world: World,
     machine: Machines,
     functions: Functions,
@@ -115,11 +115,11 @@ def the_history_shows_both_tries(world: World, execution: str) -> None:
     ]
     history = world.client("stepfunctions").get_execution_history(executionArn=execution)["events"]
     assert [event["id"] for event in history] == list(range(1, len(history) + 1))
-    (redriven,) = [each for each in history if each["type"] == "ExecutionRedriven"]
+    (redriven,) = [event for event in history if event["type"] == "ExecutionRedriven"]
     assert redriven["executionRedrivenEventDetails"] == {"redriveCount": 1}
 
 
-def test_a_stopped_wait_begins_anew(
+def test_redrive_restarts_a_stopped_wait_state(
     world: World, machine: Machines, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     execution = start(world, machine(REST))
@@ -129,7 +129,9 @@ def test_a_stopped_wait_begins_anew(
     assert (wait_for_execution(world, execution)["stopDate"] - date).total_seconds() >= 0.99
 
 
-def test_retriers_begin_anew(world: World, machine: Machines, functions: Functions) -> None:
+def test_redrive_resets_the_retry_count(
+    world: World, machine: Machines, functions: Functions
+) -> None:
     retry = {"ErrorEquals": ["RuntimeError"], "IntervalSeconds": 1, "MaxAttempts": 2}
     name = functions(SOURCE, "refuse")["refuse"]
     execution = start(world, machine({"Try": task(name, Retry=[retry], End=True)}))
@@ -141,7 +143,7 @@ def test_retriers_begin_anew(world: World, machine: Machines, functions: Functio
     assert found.count("ExecutionFailed") == 2
 
 
-def test_the_machines_time_begins_anew(world: World, machine: Machines) -> None:
+def test_redrive_resets_the_execution_timeout(world: World, machine: Machines) -> None:
     execution = start(world, machine(REST, timeout=1))
     assert wait_for_execution(world, execution)["status"] == "TIMED_OUT"
     date = redrive(world, execution)
@@ -157,7 +159,7 @@ def test_the_machines_time_begins_anew(world: World, machine: Machines) -> None:
     ]
 
 
-def test_the_context_object_counts(
+def test_the_context_object_includes_the_redrive_count(
     world: World, machine: Machines, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     states = {
@@ -179,7 +181,9 @@ def test_the_context_object_counts(
     assert json.loads(wait_for_execution(world, execution)["output"]) == {"redrives": 1}
 
 
-def test_what_runs_or_has_succeeded_is_not_redriven(world: World, machine: Machines) -> None:
+def test_a_running_succeeded_or_missing_execution_cannot_be_redriven(
+    world: World, machine: Machines
+) -> None:
     running = start(world, machine(REST))
     succeeded = start(world, machine({"Done": {"Type": "Succeed"}}))
     wait_for_execution(world, succeeded)
@@ -194,7 +198,7 @@ def test_what_runs_or_has_succeeded_is_not_redriven(world: World, machine: Machi
     stop(world, running)
 
 
-def test_of_two_redrives_at_once_one_is_refused(world: World, machine: Machines) -> None:
+def test_only_one_of_two_concurrent_redrives_succeeds(world: World, machine: Machines) -> None:
     execution = start(world, machine(REST))
     stop(world, execution)
     barrier, found = threading.Barrier(2), []
@@ -217,7 +221,7 @@ def test_of_two_redrives_at_once_one_is_refused(world: World, machine: Machines)
     stop(world, execution)
 
 
-def test_a_request_that_is_repeated_redrives_once(world: World, machine: Machines) -> None:
+def test_redrive_is_idempotent_for_the_same_client_token(world: World, machine: Machines) -> None:
     execution = start(world, machine(REST))
     stop(world, execution)
     date = redrive(world, execution, clientToken="once")
@@ -230,7 +234,9 @@ def test_a_request_that_is_repeated_redrives_once(world: World, machine: Machine
     stop(world, execution)
 
 
-def test_status_changes_tell_of_it(world: World, machine: Machines) -> None:
+def test_status_change_events_include_the_redrive_count_status_and_date(
+    world: World, machine: Machines
+) -> None:
     arn = machine(REST)
     sqs, events = world.client("sqs"), world.client("events")
     name = arn.rpartition(":")[2]
@@ -254,11 +260,15 @@ def test_status_changes_tell_of_it(world: World, machine: Machines) -> None:
     assert details[1]["redriveDate"] is None
     assert details[1]["stopDate"] <= details[2]["redriveDate"] <= time.time() * 1000
     assert details[2]["stopDate"] is None
-    said = [event.text for event in world.events.all("execution") if event.data["machine"] == name]
-    assert f"{name} {execution.rpartition(':')[2]}: RUNNING (redriven, 1)" in said
+    messages = [
+        event.text for event in world.events.all("execution") if event.data["machine"] == name
+    ]
+    assert f"{name} {execution.rpartition(':')[2]}: RUNNING (redriven, 1)" in messages
 
 
-def test_single_branches_are_not_redriven_and_that_is_said(world: World, machine: Machines) -> None:
+def test_redriving_a_parallel_state_is_refused_as_unsupported(
+    world: World, machine: Machines
+) -> None:
     branch = {"StartAt": "Rest", "States": REST}
     both = {"Type": "Parallel", "Branches": [branch, branch], "End": True}
     execution = start(world, machine({"Both": both}))

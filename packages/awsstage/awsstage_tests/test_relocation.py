@@ -1,4 +1,4 @@
-"""Without user namespaces, a task gets rewritten paths instead of mounts."""
+"""Tests that a task gets rewritten paths instead of mounts if user namespaces are unavailable."""
 
 from pathlib import Path
 
@@ -27,7 +27,7 @@ def test_a_mount_path_becomes_the_folder_of_its_volume(text, expected):
 
 
 @pytest.mark.parametrize("text", ["/srv2", "/srv.old", "/var/srv", "./srv", "http://srv/srv"])
-def test_other_paths_are_left_alone(text):
+def test_paths_outside_a_mount_are_not_rewritten(text):
     assert relocation.relocate_paths(text, VOLUMES) == text
 
 
@@ -59,6 +59,8 @@ def test_a_relocated_volume_outlives_its_task(service, launch_with_volume):
     assert inside(started(service, 2)[1], "open(sys.argv[1]).read()") == "kept"
 
 
-def test_a_program_with_a_built_in_path_does_not_start(launch_with_volume):
+def test_a_task_fails_to_start_if_no_argument_or_variable_contains_its_mount_path(
+    launch_with_volume,
+):
     reason = launch_with_volume().stopped_reason
     assert "cannot mount /no-such-folder without user namespaces" in reason

@@ -1,4 +1,4 @@
-"""Rolling deployments, with real tasks."""
+"""Tests simulated ECS rolling deployments with real task processes."""
 
 from __future__ import annotations
 
@@ -38,8 +38,11 @@ BREAKER = {"enable": True, "thresholdConfiguration": {"type": "COUNT", "value": 
 
 
 class Rolling:
-    """A service of the stage's cluster that has finished its first deployment, without a load
-    balancer unless one is given. ``old``: its first tasks."""
+    """Creates an ECS service in the cluster of ``stage``, and waits for its first deployment.
+
+    ``percents`` is ``minimumHealthyPercent/maximumPercent``. ``first`` is the service's description
+    at creation, and ``old`` lists the ARNs of its first tasks. There's no load balancer by default.
+    """
 
     def __init__(
         self,
@@ -47,42 +50,48 @@ class Rolling:
         count: int = 1,
         percents: str = "100/200",
         name: str = "",
-        **more: Any,
+        **overrides: Any,
     ) -> None:
         self.stage, self.ecs, self.name = stage, stage.ecs, name or stage.name
-        least, most = map(int, percents.split("/"))
+        minimum, maximum = map(int, percents.split("/"))
         self.first = self.ecs.create_service(
             cluster=stage.name,
             serviceName=self.name,
             desiredCount=count,
             launchType="FARGATE",
             networkConfiguration=stage.network,
-            deploymentConfiguration={"minimumHealthyPercent": least, "maximumPercent": most},
-            **{"taskDefinition": stage.definition(), **more},
+            deploymentConfiguration={"minimumHealthyPercent": minimum, "maximumPercent": maximum},
+            **{"taskDefinition": stage.definition(), **overrides},
         )["service"]
         self.end(self.first["currentServiceDeployment"])
         self.old = self.arns()
 
     def update(self, **change: Any) -> str:
-        made = self.ecs.update_service(cluster=self.stage.name, service=self.name, **change)
-        return made["service"]["currentServiceDeployment"]
+        response = self.ecs.update_service(cluster=self.stage.name, service=self.name, **change)
+        return response["service"]["currentServiceDeployment"]
 
     def deploy(self, behaviour: str = "normal", **configuration: Any) -> str:
         definition = self.stage.definition(behaviour)
         return self.update(taskDefinition=definition, deploymentConfiguration=configuration)
 
     def described(self) -> dict[str, Any]:
-        found = self.ecs.describe_services(cluster=self.stage.name, services=[self.name])
-        return found["services"][0]
+        response = self.ecs.describe_services(cluster=self.stage.name, services=[self.name])
+        return response["services"][0]
 
     def shown(self, *keys: str) -> list[tuple[Any, ...]]:
-        return [tuple(one[key] for key in keys) for one in self.described()["deployments"]]
+        """Return these fields of each deployment in DescribeServices."""
+        return [
+            tuple(deployment[key] for key in keys) for deployment in self.described()["deployments"]
+        ]
 
     def look(self, arn: str) -> dict[str, Any]:
-        found = self.ecs.describe_service_deployments(serviceDeploymentArns=[arn])
-        return found["serviceDeployments"][0]
+        """Return a service deployment's description."""
+        response = self.ecs.describe_service_deployments(serviceDeploymentArns=[arn])
+        return response["serviceDeployments"][0]
 
     def end(self, arn: str, status: str = "SUCCESSFUL") -> dict[str, Any]:
+        """Wait for a deployment to end, assert that it has ``status``, and return its
+        description."""
         until(lambda: self.look(arn)["status"] in ENDED)
         assert self.look(arn)["status"] == status, self.look(arn)
         return self.look(arn)
@@ -95,20 +104,24 @@ class Rolling:
         return self.ecs.describe_tasks(cluster=self.stage.name, tasks=[arn])["tasks"][0]
 
     def held(self) -> list[str]:
-        """Wait until protection holds the deployment; the new tasks."""
+        """Wait until task protection blocks the deployment, and return the new tasks' ARNs."""
         until(lambda: self.stage.events("under protection"))
         return [arn for arn in self.arns() if arn not in self.old]
 
 
 @pytest.fixture(autouse=True)
 def uncertain(engine: EcsEngine, monkeypatch: pytest.MonkeyPatch) -> Iterator[Uncertain]:
+    """This test's own settings for undocumented ECS behaviour, which ``Uncertain`` explains. Also
+    fails the test if the simulator logs an error."""
     monkeypatch.setattr(engine.deployments, "uncertain", Uncertain())
     errors = engine.world.events.all("error")
     yield engine.uncertain
     assert engine.world.events.all("error") == errors
 
 
-def test_two_services_roll_at_once_and_waiters_see_the_end(service: SampleService) -> None:
+def test_stop_first_and_start_first_services_deploy_concurrently_and_become_stable(
+    service: SampleService,
+) -> None:
     stops_first, starts_first = Rolling(service, 1, "0/100", "other"), Rolling(service)
     began = datetime.now(UTC)
     arns = stops_first.deploy(), starts_first.update(forceNewDeployment=True)
@@ -123,7 +136,7 @@ def test_two_services_roll_at_once_and_waiters_see_the_end(service: SampleServic
         assert (old["stoppedAt"] < new["createdAt"]) == (one is stops_first)
         assert (new["startedAt"] < old["stoppingAt"]) == (one is starts_first)
         assert new["group"] == f"service:{one.name}"
-        # Terraform finds the service deployment by the number of a PRIMARY that is new.
+        # Terraform finds the service deployment by the number in the new PRIMARY's ID.
         ((primary, created),) = one.shown("id", "createdAt")
         assert (primary, created > began) == (new["startedBy"], True)
         (listed,) = service.ecs.list_service_deployments(
@@ -135,7 +148,9 @@ def test_two_services_roll_at_once_and_waiters_see_the_end(service: SampleServic
     service.ecs.delete_service(cluster=service.name, service="other", force=True)
 
 
-def test_protection_releases_one_task_at_a_time(service: SampleService) -> None:
+def test_a_deployment_stops_each_old_task_only_after_its_protection_is_removed(
+    service: SampleService,
+) -> None:
     balancer = {"targetGroupArn": service.blue, "containerName": "app", "containerPort": PORT}
     rolling = Rolling(service, 2, "100/150", loadBalancers=[balancer])
     service.protect(rolling.old)
@@ -189,7 +204,7 @@ def test_the_circuit_breaker_rolls_back(
 
 
 @pytest.mark.parametrize("consistency", ["enabled", "disabled"])
-def test_a_deployment_keeps_the_digest_of_its_first_task(
+def test_version_consistency_pins_the_image_digest_until_the_next_deployment(
     service: SampleService, world: World, consistency: str
 ) -> None:
     def push(version: str) -> str:
@@ -225,7 +240,7 @@ def test_without_rollback_a_failed_deployment_stays_until_the_next(service: Samp
 @pytest.mark.parametrize(
     ("rollback", "status"), [(True, "ROLLBACK_SUCCESSFUL"), (False, "STOPPED")]
 )
-def test_an_alarm_counts_after_the_last_old_task(
+def test_an_alarm_fails_a_baking_deployment_after_the_last_old_task_has_stopped(
     service: SampleService, world: World, rollback: bool, status: str
 ) -> None:
     rolling, cloudwatch = Rolling(service), world.client("cloudwatch")
@@ -267,7 +282,7 @@ def test_a_requested_rollback_waits_for_a_protected_new_task(service: SampleServ
 
 
 @pytest.mark.parametrize("superseded", ["leave", "wait", "end"])
-def test_a_second_deployment_and_the_protected_task_of_the_first(
+def test_a_superseded_deployments_protected_task_is_left_awaited_or_stopped_as_set(
     service: SampleService, uncertain: Uncertain, superseded: ProtectedTaskPolicy
 ) -> None:
     uncertain.superseded = superseded
@@ -287,7 +302,10 @@ def test_a_second_deployment_and_the_protected_task_of_the_first(
     assert (between[0] in rolling.arns()) == (superseded == "leave")
 
 
-def test_early_success_and_a_late_stop(service: SampleService, uncertain: Uncertain) -> None:
+def test_early_success_skips_a_protected_task_and_ecs_can_be_set_to_stop_it_late(
+    service: SampleService, uncertain: Uncertain
+) -> None:
+    """With ``stops_released = "late"``, ECS stops a task five minutes after its protection ends."""
     uncertain.stops_released = "late"
     rolling = Rolling(service)
     service.protect(rolling.old)
@@ -312,7 +330,7 @@ def test_ecs_may_refuse_to_protect_a_task_that_a_deployment_replaces(
     arn = rolling.deploy()
     new = until(lambda: [one for one in rolling.held() if service.protect([one])["protectedTasks"]])
     assert refusals(old, new[0]) == ["DEPLOYMENT_BLOCKED"]
-    assert old in rolling.arns()  # the protection that it has stays
+    assert old in rolling.arns()  # its existing protection still applies
     uncertain.protects_outdated = True
     assert refusals(old) == []
     uncertain.protects_outdated = False
@@ -320,9 +338,11 @@ def test_ecs_may_refuse_to_protect_a_task_that_a_deployment_replaces(
     rolling.end(arn)
 
 
-def test_a_stopping_task_and_the_number_of_protected_ones(
+def test_a_stopping_task_counts_towards_the_protection_limit_by_default(
     service: SampleService, uncertain: Uncertain
 ) -> None:
+    """ECS protects at most ``desiredCount`` tasks. The long deregistration delay keeps the old task
+    from stopping completely."""
     slow = [{"Key": "deregistration_delay.timeout_seconds", "Value": "3000"}]
     service.elb.modify_target_group_attributes(TargetGroupArn=service.blue, Attributes=slow)
     balancer = {"targetGroupArn": service.blue, "containerName": "app", "containerPort": PORT}
@@ -339,7 +359,7 @@ def test_a_stopping_task_and_the_number_of_protected_ones(
     ("hooks", "stages"),
     [("none", []), ("pre-scale-up", ["PRE_SCALE_UP"]), ("all", ["PRE_SCALE_UP", "POST_SCALE_UP"])],
 )
-def test_which_hooks_are_invoked(
+def test_the_rolling_hooks_setting_selects_the_stages_that_run_hooks(
     service: SampleService, uncertain: Uncertain, hooks: RollingHooks, stages: list[str]
 ) -> None:
     uncertain.rolling_hooks = hooks
@@ -354,7 +374,11 @@ def test_which_hooks_are_invoked(
     rolling.end(arn)
 
 
-def test_what_begins_no_deployment_and_what_blocks_one(service: SampleService) -> None:
+def test_scaling_starts_no_deployment_and_a_low_maximum_percent_blocks_a_deployment(
+    service: SampleService,
+) -> None:
+    """Invalid updates change nothing. With one task, 100/133 leaves no room to start or stop a
+    task."""
     rolling = Rolling(service, 0, "100/133")
     unmapped = {"targetGroupArn": service.blue, "containerName": "app", "containerPort": 1}
     for change, message in [
@@ -373,7 +397,9 @@ def test_what_begins_no_deployment_and_what_blocks_one(service: SampleService) -
     rolling.end(deployment)
 
 
-def test_behind_a_network_load_balancer_and_in_cloud_map(world: World, engine: EcsEngine) -> None:
+def test_a_deployment_registers_its_task_with_a_network_load_balancer_and_cloud_map(
+    world: World, engine: EcsEngine
+) -> None:
     made = prepare_sample_service(world, engine)
     elb, names, vpc = made.elb, world.client("servicediscovery"), made.subnets()[0]["VpcId"]
     subnets = made.network["awsvpcConfiguration"]["subnets"]
@@ -401,7 +427,7 @@ def test_behind_a_network_load_balancer_and_in_cloud_map(world: World, engine: E
         loadBalancers=[{"targetGroupArn": group, "containerName": "app", "containerPort": PORT}],
         serviceRegistries=[{"registryArn": registry}],
     )
-    # It answers 500, which a health check by TCP does not notice.
+    # The new task responds with 500, which a TCP health check doesn't notice.
     rolling.end(rolling.update(taskDefinition=made.definition("unhealthy", healthCheck=None)))
     assert engine.resolve(f"node.{made.name}.local") == list(map(address, made.tasks()))
     connection = http.client.HTTPConnection(nlb["DNSName"], 17379, timeout=10)
@@ -411,7 +437,7 @@ def test_behind_a_network_load_balancer_and_in_cloud_map(world: World, engine: E
     made.end()
 
 
-def test_after_blue_green_it_rolls_in_the_group_that_has_the_traffic(
+def test_a_rolling_deployment_after_blue_green_uses_the_serving_target_group(
     world: World, engine: EcsEngine, role: str
 ) -> None:
     made = prepare_shifting_service(world, engine, role)
@@ -432,7 +458,7 @@ def test_a_first_deployment_has_nothing_to_roll_back_to(service: SampleService) 
     assert [one["status"] for one in listed["serviceDeployments"]] == ["ROLLBACK_FAILED"]
 
 
-def test_without_health_checks_a_successor_counts_after_a_while(
+def test_without_health_checks_a_retired_task_stops_after_its_replacement_warms_up(
     service: SampleService, world: World
 ) -> None:
     rolling = Rolling(service, taskDefinition=service.definition(healthCheck=None))

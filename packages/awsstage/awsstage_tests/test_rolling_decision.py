@@ -1,6 +1,10 @@
-"""What the rolling scheduler starts and stops, without processes.
+"""Tests which tasks the rolling scheduler decides to start and stop, without running processes.
 
-A task is its deployment's letter (``n`` is the primary), its state, and ``!`` if it is protected.
+A task is written like ``o+!``, which is old, healthy and protected:
+
+- The letter is its deployment: ``n`` is the new (primary) one, and ``o`` and ``p`` are older.
+- The state is ``~`` starting, ``+`` healthy, ``r`` retiring, ``-`` unhealthy or ``x`` stopping.
+- A final ``!`` means that the task is protected.
 """
 
 from __future__ import annotations
@@ -20,18 +24,25 @@ from awsstage.ecs.rolling.decision import (
 )
 
 STATES = dict(zip("~+r-x", State, strict=True))
-"""Starting, healthy, retiring, unhealthy, stopping."""
 
 
 def decided(desired: int, percents: str, tasks: str, *, launches: bool = True) -> Decision:
-    seen = [
+    """Parse ``tasks`` and return the scheduler's decision. ``launches`` is false if the primary
+    deployment has failed."""
+    parsed_tasks = [
         Task(f"{word} {n}", word[0], STATES[word[1]], word.endswith("!"))
         for n, word in enumerate(tasks.split())
     ]
-    old = [Deployment(name, desired) for name in sorted({t.deployment for t in seen} - {"n"})]
-    least, most = map(int, percents.split("/"))
+    old = [
+        Deployment(name, desired)
+        for name in sorted({task.deployment for task in parsed_tasks} - {"n"})
+    ]
+    minimum, maximum = map(int, percents.split("/"))
     return decide(
-        Deployment("n", desired, launches), old, seen, *compute_task_limits(desired, least, most)
+        Deployment("n", desired, launches),
+        old,
+        parsed_tasks,
+        *compute_task_limits(desired, minimum, maximum),
     )
 
 
@@ -52,13 +63,13 @@ def words(tasks: tuple[Task, ...]) -> str:
         (3, "50/200", "o+ o+ o+", "nnn", "o+"),
         (3, "100/134", "o+ o+ o+", "n", ""),
         (3, "100/134", "n+ ox o+ o+", "", ""),
-        # Protection holds against deployments and scale-in, and not against health checks.
+        # Protection applies to deployments and scale-in, but not to failed health checks.
         (1, "0/100", "o+!", "", ""),
         (3, "100/200", "n+ n+ n+ o+! o+ o+!", "", "o+"),
         (1, "100/200", "n+! n+ n~", "", "n~ n+"),
         (1, "100/200", "n+ o-!", "", "o-!"),
         (1, "100/200", "n+ o~!", "", ""),
-        # An unhealthy task: its successor first, if there is room.
+        # An unhealthy task's replacement starts first, if there is room.
         (1, "100/200", "n-", "n", ""),
         (1, "100/200", "n- n~", "", ""),
         (1, "100/200", "n- n+", "", "n-"),
@@ -78,7 +89,10 @@ def words(tasks: tuple[Task, ...]) -> str:
         (1, "100/200", "p+! o+", "", "o+"),
     ],
 )
-def test_a_pass(desired: int, percents: str, tasks: str, start: str, stop: str) -> None:
+def test_a_scheduler_pass_starts_and_stops_the_expected_tasks(
+    desired: int, percents: str, tasks: str, start: str, stop: str
+) -> None:
+    """``start`` has the deployment's letter for each task to start."""
     decision = decided(desired, percents, tasks)
     assert ("".join(decision.start), words(decision.stop)) == (start, stop)
     assert not decision.blocked
@@ -89,7 +103,7 @@ def test_a_failed_deployment_starts_nothing_and_stops_only_its_unhealthy_tasks()
     assert (decision.start, words(decision.stop)) == ((), "n-")
 
 
-def test_what_keeps_a_deployment_waiting() -> None:
+def test_a_decision_reports_when_percent_limits_or_protection_block_the_deployment() -> None:
     assert decided(3, "100/133", "o+ o+ o+").blocked
     assert decided(2, "75/100", "o+ o+").blocked
     assert words(decided(2, "100/200", "n+ n~ o+! o+!").held) == "o+! o+!"
@@ -97,7 +111,9 @@ def test_what_keeps_a_deployment_waiting() -> None:
 
 
 @pytest.mark.parametrize("desired", range(1, 8))
-def test_every_deployment_ends_and_stays_within_both_limits(desired: int) -> None:
+def test_a_deployment_stays_within_both_task_limits_and_finishes_unless_they_are_equal(
+    desired: int,
+) -> None:
     for percents in itertools.product((0, 34, 50, 67, 100), (100, 134, 150, 200)):
         least, most = compute_task_limits(desired, *percents)
         tasks = [Task(f"o{n}", "o", State.HEALTHY) for n in range(desired)]

@@ -1,4 +1,4 @@
-"""Application Auto Scaling: target tracking, its limits, and what it does in a deployment."""
+"""Tests simulated Application Auto Scaling: target tracking, capacity limits and deployments."""
 
 from __future__ import annotations
 
@@ -26,7 +26,8 @@ __all__ = ["engine", "service"]
 
 
 class Scaled:
-    """A service as a scalable target. Its load is what the test puts into CloudWatch."""
+    """An ECS service as a scalable target, whose load the test publishes to CloudWatch. ``which``
+    holds the API parameters that identify the target."""
 
     def __init__(self, service: SampleService) -> None:
         self.service = service
@@ -37,12 +38,13 @@ class Scaled:
             "ScalableDimension": "ecs:service:DesiredCount",
         }
 
-    def register(self, **more: Any) -> None:
-        self.api.register_scalable_target(**self.which, **more)
+    def register(self, **options: Any) -> None:
+        self.api.register_scalable_target(**self.which, **options)
 
-    def track(self, target: float, name: str = "load", **more: Any) -> None:
+    def track(self, target: float, name: str = "load", **options: Any) -> None:
+        """Add a target tracking policy on a custom metric, both called ``name``."""
         metric = {"Namespace": self.service.name, "MetricName": name, "Statistic": "Average"}
-        self.policy(name, CustomizedMetricSpecification=metric, TargetValue=target, **more)
+        self.policy(name, CustomizedMetricSpecification=metric, TargetValue=target, **options)
 
     def policy(self, name: str, **configuration: Any) -> None:
         self.api.put_scaling_policy(
@@ -53,7 +55,7 @@ class Scaled:
         )
 
     def measure(self, value: float, minutes: int = 1, name: str = "load") -> None:
-        """So much in each of the last scaled minutes."""
+        """Publish ``value`` for each of the last ``minutes`` simulated minutes."""
         length = self.service.world.real(60)
         now = time.time()
         data = [
@@ -68,23 +70,24 @@ class Scaled:
         cloudwatch.put_metric_data(Namespace=self.service.name, MetricData=data)
 
     def alarm(self, policy: str, which: str) -> dict[str, Any]:
-        """``High`` or ``Low``, of a policy."""
-        found = self.api.describe_scaling_policies(**self.which)["ScalingPolicies"]
-        names = [a["AlarmName"] for p in found if p["PolicyName"] == policy for a in p["Alarms"]]
+        """Return a policy's ``High`` or ``Low`` alarm."""
+        policies = self.api.describe_scaling_policies(**self.which)["ScalingPolicies"]
+        names = [a["AlarmName"] for p in policies if p["PolicyName"] == policy for a in p["Alarms"]]
         alarms = self.service.world.client("cloudwatch").describe_alarms(AlarmNames=names)
         return next(a for a in alarms["MetricAlarms"] if f"-Alarm{which}-" in a["AlarmName"])
 
     def ring(self, which: str, measured: float) -> None:
-        """What CloudWatch does in each minute in which the alarm is in ALARM state."""
+        """Trigger the ``load`` policy, as CloudWatch does every minute while its alarm is in
+        ALARM."""
         alarm = self.alarm("load", which)
         cloudwatch = self.service.world.client("cloudwatch")
         cloudwatch.set_alarm_state(
             AlarmName=alarm["AlarmName"], StateValue="ALARM", StateReason="test"
         )
         (record,) = (
-            one
-            for one in cloudwatch_backends[ACCOUNT][REGION].alarms.values()
-            if one.name == alarm["AlarmName"]
+            candidate
+            for candidate in cloudwatch_backends[ACCOUNT][REGION].alarms.values()
+            if candidate.name == alarm["AlarmName"]
         )
         trigger_policy(alarm["AlarmActions"][0], record, measured)
 
@@ -92,17 +95,23 @@ class Scaled:
         return int(self.service.described()["desiredCount"])
 
     def activities(self) -> list[dict[str, Any]]:
-        found = self.api.describe_scaling_activities(ServiceNamespace="ecs")["ScalingActivities"]
-        return [one for one in found if one["ResourceId"] == self.which["ResourceId"]]
+        activities = self.api.describe_scaling_activities(ServiceNamespace="ecs")[
+            "ScalingActivities"
+        ]
+        return [
+            activity
+            for activity in activities
+            if activity["ResourceId"] == self.which["ResourceId"]
+        ]
 
 
 @pytest.fixture
 def scaled(service: SampleService, monkeypatch: pytest.MonkeyPatch) -> Iterator[Scaled]:
-    """The alarms' minute is that of the stage: a second."""
+    """A scalable service at the alarm engine's speed of one simulated minute per second."""
     monkeypatch.setattr(service.world, "speed", 60)
-    made = Scaled(service)
-    yield made
-    made.api.deregister_scalable_target(**made.which)
+    target = Scaled(service)
+    yield target
+    target.api.deregister_scalable_target(**target.which)
 
 
 @pytest.mark.slow
@@ -134,7 +143,7 @@ def test_a_service_scales_out_with_its_load_up_to_its_maximum(scaled: Scaled, wo
 
 
 @pytest.mark.slow
-def test_it_scales_in_only_when_all_policies_are_ready(scaled: Scaled) -> None:
+def test_a_service_scales_in_only_when_the_low_alarm_of_every_policy_fires(scaled: Scaled) -> None:
     scaled.service.create(desired=3)
     scaled.service.steady()
     scaled.register(MinCapacity=1, MaxCapacity=3)
@@ -146,7 +155,7 @@ def test_it_scales_in_only_when_all_policies_are_ready(scaled: Scaled) -> None:
         return bool(scaled.alarm(policy, "Low")["StateValue"] == "ALARM")
 
     until(lambda: rings("load"))
-    assert scaled.activities() == []  # of the other nothing is known yet
+    assert scaled.activities() == []  # the other policy has no data yet
     until(lambda: rings("other") and rings("load") and scaled.desired() == 1)
     (activity,) = scaled.activities()
     assert "AlarmLow" in activity["Cause"]
@@ -172,7 +181,9 @@ def test_suspended_scaling_and_scale_in_during_a_deployment_do_nothing(scaled: S
 
 
 @pytest.mark.slow
-def test_registering_moves_the_count_between_the_limits(scaled: Scaled) -> None:
+def test_registering_a_target_clamps_the_desired_count_to_its_capacity_limits(
+    scaled: Scaled,
+) -> None:
     scaled.service.create(desired=1)
     scaled.register(MinCapacity=2, MaxCapacity=3)
     assert scaled.desired() == 2
@@ -186,7 +197,7 @@ def test_registering_moves_the_count_between_the_limits(scaled: Scaled) -> None:
 
 
 @pytest.mark.slow
-def test_the_alarm_on_requests_for_each_target_reads_what_the_balancer_counts(
+def test_the_request_count_per_target_alarm_uses_a_metric_that_the_balancer_publishes(
     scaled: Scaled, world: World
 ) -> None:
     service = scaled.service
@@ -206,7 +217,7 @@ def test_the_alarm_on_requests_for_each_target_reads_what_the_balancer_counts(
 
 
 @pytest.mark.slow
-def test_what_is_not_staged_is_refused(scaled: Scaled) -> None:
+def test_step_scaling_and_scheduled_actions_are_refused_as_unsupported(scaled: Scaled) -> None:
     scaled.service.create(desired=1)
     scaled.register(MinCapacity=1, MaxCapacity=2)
     with pytest.raises(ClientError, match="StageDoesNotImplement"):
@@ -222,10 +233,13 @@ def test_what_is_not_staged_is_refused(scaled: Scaled) -> None:
         )
 
 
-def test_the_arithmetic_of_target_tracking() -> None:
+def test_target_tracking_rounds_up_and_respects_capacity_limits_and_the_cooldown() -> None:
+    """``compute_required_tasks`` takes the running count, the metric and its target.
+    ``plan_scale_out`` takes the capacity, the proposed count and, in a cooldown, the count before
+    the last scale-out. A result of ``None`` means no change."""
     assert compute_required_tasks(3, 100, 50) == 6
     assert compute_required_tasks(3, 51, 50) == 4
-    assert compute_required_tasks(3, 40, 50) == 3  # 2.4 tasks: it waits until fewer are enough
+    assert compute_required_tasks(3, 40, 50) == 3  # 2.4 tasks are rounded up
     three = Capacity(running=3, desired=3, minimum=2, maximum=8)
     assert plan_scale_out(three, 6, None) == 6
     assert plan_scale_out(three, 12, None) == 8
@@ -233,7 +247,7 @@ def test_the_arithmetic_of_target_tracking() -> None:
     assert plan_scale_in(three, 1) == 2
     assert plan_scale_in(three, 3) is None
     grown = Capacity(running=6, desired=6, minimum=2, maximum=20)
-    assert plan_scale_out(grown, 8, 3) is None  # in the cooldown of 3 → 6: a smaller step than that
+    assert plan_scale_out(grown, 8, 3) is None  # in the cooldown of 3 → 6, +2 is too small
     assert plan_scale_out(grown, 12, 3) == 9
     deployed = Capacity(running=6, desired=3, minimum=2, maximum=20)  # blue and green
     assert plan_scale_out(deployed, compute_required_tasks(6, 60, 50), None) == 8

@@ -1,4 +1,4 @@
-"""Tags of scalable targets in the embedded AWS, as Application Auto Scaling documents them."""
+"""Tests tagging scalable targets, as Application Auto Scaling documents it."""
 
 from __future__ import annotations
 
@@ -18,25 +18,25 @@ def scaling(world: World) -> Any:
 
 
 def target(scaling: Any) -> tuple[str, dict[str, str]]:
-    """ARN of a new scalable target, and what deregisters it."""
-    which = {
+    """Register a scalable target, and return its ARN and the API parameters that identify it."""
+    identity = {
         "ServiceNamespace": "dynamodb",
         "ResourceId": f"table/{uuid.uuid4().hex[:8]}",
         "ScalableDimension": "dynamodb:table:ReadCapacityUnits",
     }
-    scaling.register_scalable_target(**which, MinCapacity=1, MaxCapacity=9)
-    namespace, resource = which["ServiceNamespace"], which["ResourceId"]
-    (found,) = scaling.describe_scalable_targets(
+    scaling.register_scalable_target(**identity, MinCapacity=1, MaxCapacity=9)
+    namespace, resource = identity["ServiceNamespace"], identity["ResourceId"]
+    (description,) = scaling.describe_scalable_targets(
         ServiceNamespace=namespace, ResourceIds=[resource]
     )["ScalableTargets"]
-    return found["ScalableTargetARN"], which
+    return description["ScalableTargetARN"], identity
 
 
 def tags(scaling: Any, arn: str) -> dict[str, str]:
     return dict(scaling.list_tags_for_resource(ResourceARN=arn)["Tags"])
 
 
-def test_each_target_has_its_own_and_setting_one_leaves_the_others(scaling: Any) -> None:
+def test_tagging_changes_only_the_specified_keys_of_the_specified_target(scaling: Any) -> None:
     (one, _), (other, _) = target(scaling), target(scaling)
     assert tags(scaling, one) == {}
     scaling.tag_resource(ResourceARN=one, Tags={"a": "1", "b": "2"})
@@ -55,10 +55,9 @@ def test_each_target_has_its_own_and_setting_one_leaves_the_others(scaling: Any)
         ("list_tags_for_resource", {}),
     ],
 )
-def test_a_target_that_is_not_there_is_not_found(
+def test_tag_operations_fail_for_a_deregistered_or_unknown_target(
     scaling: Any, operation: str, more: dict[str, Any]
 ) -> None:
-    """One that was never there, and one that went with its tags."""
     arn, which = target(scaling)
     scaling.tag_resource(ResourceARN=arn, Tags={"a": "1"})
     scaling.deregister_scalable_target(**which)

@@ -1,4 +1,4 @@
-"""The embedded AWS comes up, answers, records who called, and goes down."""
+"""Tests the simulator's HTTP server: startup, concurrent requests, the call log and shutdown."""
 
 from __future__ import annotations
 
@@ -24,13 +24,13 @@ from awsstage.server import EmbeddedAws, _server
 from awsstage.testing.plugin import Functions
 
 
-def test_a_port_in_use_is_named(aws: EmbeddedAws, world: World) -> None:
+def test_starting_on_a_port_in_use_reports_the_address(aws: EmbeddedAws, world: World) -> None:
     second = EmbeddedAws(world)
     with pytest.raises(RuntimeError, match=rf"{world.block.aws}:{AWS_PORT}.*in use"):
         second.start()
 
 
-def test_while_one_thread_parses_no_other_may(world: World) -> None:
+def test_ast_parse_holds_a_lock_that_excludes_other_threads(world: World) -> None:
     class Name:
         def __fspath__(self) -> str:  # the parser asks for it
             with ThreadPoolExecutor() as other:
@@ -40,8 +40,8 @@ def test_while_one_thread_parses_no_other_may(world: World) -> None:
     ast.parse("1", Name())
 
 
-def test_calls_at_once_do_not_meet_in_motos_records(world: World) -> None:
-    """moto looks through its target groups while another call adds one."""
+def test_concurrent_calls_do_not_race_on_moto_state(world: World) -> None:
+    """moto iterates over its target groups while another call adds one."""
     balancing, names = world.client("elbv2"), [f"at-once-{number}" for number in range(120)]
 
     def make(name: str) -> str:
@@ -61,7 +61,7 @@ def test_calls_at_once_do_not_meet_in_motos_records(world: World) -> None:
     assert not {one["TargetGroupName"] for one in left} & set(names)
 
 
-def test_connections_are_kept(world: World) -> None:
+def test_http_connections_are_kept_alive(world: World) -> None:
     connection = http.client.HTTPConnection(world.block.aws, AWS_PORT, timeout=5)
     headers = {
         "Authorization": "AWS4-HMAC-SHA256 Credential=x/20260101/us-east-1/ecs/aws4_request, ",
@@ -79,7 +79,7 @@ def test_connections_are_kept(world: World) -> None:
     connection.close()
 
 
-def test_many_callers_at_once(world: World) -> None:
+def test_concurrent_callers_all_get_responses(world: World) -> None:
     answers: list[int] = []
 
     def ask() -> None:
@@ -94,7 +94,7 @@ def test_many_callers_at_once(world: World) -> None:
     assert len(answers) == 80
 
 
-def test_large_bodies_in_both_directions(world: World) -> None:
+def test_a_large_s3_object_can_be_uploaded_and_downloaded(world: World) -> None:
     s3, body = world.client("s3"), b"x" * 3_000_000
     s3.create_bucket(Bucket="large-bodies")
     s3.put_object(Bucket="large-bodies", Key="a key/with + signs", Body=body)
@@ -104,7 +104,7 @@ def test_large_bodies_in_both_directions(world: World) -> None:
     )
 
 
-def test_the_calls_of_functions_are_counted(
+def test_the_call_log_records_the_api_calls_of_a_lambda_function(
     aws: EmbeddedAws, world: World, functions: Functions
 ) -> None:
     source = """
@@ -164,7 +164,7 @@ def ask(event, context):
         ),
     ],
 )
-def test_service_and_operation_are_read_off_any_protocol(
+def test_service_and_operation_are_identified_in_each_aws_protocol(
     environ: dict[str, str], body: bytes, expected: tuple[str, str]
 ) -> None:
     signed, name = expected
@@ -180,7 +180,7 @@ def test_service_and_operation_are_read_off_any_protocol(
     assert identify_operation(whole, body, found.signing_name) == name
 
 
-def test_an_unknown_key_is_nobody() -> None:
+def test_a_call_with_an_unknown_access_key_is_not_attributed_to_a_function() -> None:
     calls = CallLog()
     calls.register_access_key("A", "function")
     calls.add("ecs", "ListTasks", calls.caller("A"), "")
@@ -189,7 +189,7 @@ def test_an_unknown_key_is_nobody() -> None:
     assert (calls.count(), calls.count(functions_only=False)) == (1, 2)
 
 
-def test_another_moto_is_refused() -> None:
+def test_the_signature_check_detects_a_changed_or_missing_moto_method() -> None:
     class Part:
         def method(self, one: str) -> None: ...
 
@@ -200,7 +200,7 @@ def test_another_moto_is_refused() -> None:
         check_signature(Part, "gone", "self")
 
 
-_UP_AND_DOWN = """
+_START_AND_STOP_SCRIPT = """
 import sys
 from pathlib import Path
 from awsstage.server import EmbeddedAws
@@ -222,9 +222,11 @@ sys.stdin.read()
 
 @pytest.mark.slow
 @pytest.mark.parametrize("how", ["stop", "kill"])
-def test_nothing_is_left(tmp_path: Path, how: str) -> None:
+def test_a_stopped_or_killed_simulator_leaves_no_listener_or_lambda_runtime(
+    tmp_path: Path, how: str
+) -> None:
     child = subprocess.Popen(
-        [sys.executable, "-c", _UP_AND_DOWN, str(tmp_path), how],
+        [sys.executable, "-c", _START_AND_STOP_SCRIPT, str(tmp_path), how],
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
         text=True,
@@ -240,39 +242,40 @@ def test_nothing_is_left(tmp_path: Path, how: str) -> None:
         with pytest.raises(ConnectionRefusedError):
             http.client.HTTPConnection(address, AWS_PORT, timeout=2).connect()
         deadline = time.monotonic() + 10
-        while (left := _runtimes_of(tmp_path)) and time.monotonic() < deadline:
-            time.sleep(0.05)  # one that was only just starting finds out for itself
+        while (left := _list_lambda_runtimes(tmp_path)) and time.monotonic() < deadline:
+            time.sleep(0.05)  # a runtime that was still starting exits on its own
         assert left == []
     finally:
         child.kill()
         child.communicate(timeout=10)
 
 
-def _runtimes_of(directory: Path) -> list[str]:
-    """Processes that still have this stage's log open, the asking ones left out."""
+def _list_lambda_runtimes(directory: Path) -> list[str]:
+    """Return the command lines of the processes that have this simulator's Lambda runtime log
+    open."""
     log = str((directory / "lambda-runtime.log").resolve())
-    found = []
+    command_lines = []
     for process in Path("/proc").glob("[0-9]*"):
         try:
             if any(str(fd.readlink()) == log for fd in (process / "fd").iterdir()):
-                found.append((process / "cmdline").read_text())
+                command_lines.append((process / "cmdline").read_text())
         except OSError:
             continue  # it has ended, or is not ours
-    return found
+    return command_lines
 
 
-def test_blocks_have_addresses_of_their_own() -> None:
+def test_the_balancer_address_differs_from_the_api_and_task_addresses() -> None:
     block = Block(prefix="127.71.9", lock=open("/dev/null"))  # noqa: SIM115 # closed below
     assert block.aws != block.balancer != block.task(0)
     block.lock.close()
 
 
-def test_an_operation_may_be_granted_under_another_name() -> None:
+def test_an_api_operation_maps_to_its_iam_action_even_if_the_names_differ() -> None:
     assert iam_action("s3", "UploadPart") == "s3:PutObject"
     assert iam_action("s3", "AbortMultipartUpload") == "s3:AbortMultipartUpload"
 
 
-def test_a_client_that_gives_up_causes_no_traceback(capsys):
+def test_a_client_that_disconnects_early_causes_no_traceback(capsys):
     with socket.create_server(("127.0.0.1", 0)) as listening:
         client = socket.create_connection(listening.getsockname())
         client.sendall(b"GET / HTTP/1.1\r\nHost: aws\r\n\r\n")

@@ -1,4 +1,4 @@
-"""What ECS tells EventBridge of a service."""
+"""Tests the ECS Service Action events that ECS sends to EventBridge."""
 
 from __future__ import annotations
 
@@ -20,25 +20,25 @@ __all__ = ["engine", "service"]
         ("CODE_DEPLOY", ["TASKSET_STEADY_STATE", "SERVICE_STEADY_STATE"]),
     ],
 )
-def test_steady_services_and_held_scale_ins_are_service_actions(
+def test_steady_state_and_a_scale_in_blocked_by_protection_emit_service_actions(
     service: SampleService, world: World, controller: str, names: list[str]
 ) -> None:
-    told = capture_events(
+    events = capture_events(
         world, {"detail-type": ["ECS Service Action"], "resources": [service.arn]}
     )
     service.create(desired=1, controller=controller)
-    until(lambda: len(told()) == len(names))
-    assert [event["detail"]["eventName"] for event in told()] == names
-    detail = told()[0]["detail"]
+    until(lambda: len(events()) == len(names))
+    assert [event["detail"]["eventName"] for event in events()] == names
+    detail = events()[0]["detail"]
     assert detail["eventType"] == "INFO"
     assert detail["clusterArn"] == service.described()["clusterArn"]
     service.protect([service.tasks()[0]["taskArn"]])
     service.scale(0)
     held = "TASKSET_SCALE_IN_FAILURE_BY_TASK_PROTECTION"
-    until(lambda: [event["detail"]["eventName"] for event in told()] == [*names, held])
+    until(lambda: [event["detail"]["eventName"] for event in events()] == [*names, held])
 
 
-def test_tasks_that_fail_to_start_again_and_again_are_told_once(
+def test_repeated_task_start_failures_emit_a_single_warning(
     service: SampleService, world: World
 ) -> None:
     pattern = {"resources": [service.arn], "detail": {"eventType": ["WARN"]}}

@@ -1,4 +1,9 @@
-"""ECS's own blue/green: whole deployments of a real service, and what their API tells."""
+"""Tests complete ECS-native blue/green deployments, and how the ECS API describes them.
+
+``service.at`` waits for a lifecycle stage, and ``service.end`` for a final status (SUCCESSFUL by
+default). ``service.weights`` reads a listener rule's (blue, green) weights, and ``service.weigh``
+sets them. ``service.stage`` is the underlying ECS service with its load balancer.
+"""
 
 from __future__ import annotations
 
@@ -98,14 +103,14 @@ def it_is_listed_first(
         createdAt={"before": newest["createdAt"]},
         status=["SUCCESSFUL"],
     )["serviceDeployments"]
-    assert deployment not in [one["serviceDeploymentArn"] for one in older]
+    assert deployment not in [summary["serviceDeploymentArn"] for summary in older]
     assert older
 
 
 def test_a_service_moves_from_codedeploy_to_ecs_and_not_back(
     world: World, role: str, service: TrafficShiftingService
 ) -> None:
-    """With the listeners' default rules, whose weights CodeDeploy has moved until now."""
+    """ECS takes over the listeners' default rules, whose weights CodeDeploy controlled."""
     moving = prepare_shifting_service(world, service.stage.engine, role)
     stage = moving.stage
     for rule in (moving.production, moving.test):
@@ -143,12 +148,12 @@ def test_a_service_moves_from_codedeploy_to_ecs_and_not_back(
         moving.update(deploymentController={"type": "CODE_DEPLOY"})
     last = moving.deploy(bakeTimeInMinutes=1440)
     moving.at(last, "BAKE_TIME")
-    stage.end()  # which takes its deployments with it
+    stage.end()  # deletes the service and its deployments
     found = service.ecs.describe_service_deployments(serviceDeploymentArns=[first, last])
     assert [failure["reason"] for failure in found["failures"]] == ["MISSING"] * 2
 
 
-def test_a_template_makes_such_a_service(
+def test_cloudformation_creates_a_service_with_a_linear_strategy(
     world: World, role: str, service: TrafficShiftingService
 ) -> None:
     stage = (made := prepare_shifting_service(world, service.stage.engine, role)).stage
@@ -176,7 +181,7 @@ def test_a_template_makes_such_a_service(
     stage.end()
 
 
-def test_a_target_group_that_no_rule_names(
+def test_a_deployment_fails_if_no_listener_rule_includes_the_green_target_group(
     world: World, role: str, service: TrafficShiftingService
 ) -> None:
     made = prepare_shifting_service(world, service.stage.engine, role)
@@ -189,7 +194,9 @@ def test_a_target_group_that_no_rule_names(
     stage.end()
 
 
-def test_a_role_that_may_not_change_the_rules(service: TrafficShiftingService) -> None:
+def test_a_role_without_modify_rule_permission_causes_a_rollback(
+    service: TrafficShiftingService,
+) -> None:
     weights = service.weights(service.production)
     role = make_role(service.stage.world, "elasticloadbalancing:Describe*")
     ended = service.end(
@@ -200,7 +207,7 @@ def test_a_role_that_may_not_change_the_rules(service: TrafficShiftingService) -
     assert service.weights(service.production) == weights
 
 
-def test_without_a_load_balancer_no_traffic_moves(
+def test_a_deployment_without_a_load_balancer_still_runs_every_stage(
     world: World, role: str, service: TrafficShiftingService
 ) -> None:
     headless = prepare_shifting_service(world, service.stage.engine, role)
@@ -211,7 +218,9 @@ def test_without_a_load_balancer_no_traffic_moves(
     headless.stage.end()
 
 
-def test_what_is_no_new_revision_begins_no_deployment(service: TrafficShiftingService) -> None:
+def test_an_update_without_a_new_revision_starts_no_deployment_unless_forced(
+    service: TrafficShiftingService,
+) -> None:
     described = service.stage.described()
     last = described["currentServiceDeployment"]
     assert service.update(taskDefinition=described["taskDefinition"]) == last
@@ -221,7 +230,9 @@ def test_what_is_no_new_revision_begins_no_deployment(service: TrafficShiftingSe
     service.end(forced)
 
 
-def test_a_rule_that_was_set_back_mixes_the_colours(service: TrafficShiftingService) -> None:
+def test_externally_swapped_weights_put_old_and_new_tasks_in_the_same_target_group(
+    service: TrafficShiftingService,
+) -> None:
     """ECS does not notice: https://github.com/aws/aws-cdk/issues/36649."""
     (old,) = service.stage.tasks()
     blue, green = service.weights(service.production)
@@ -237,7 +248,7 @@ def test_a_rule_that_was_set_back_mixes_the_colours(service: TrafficShiftingServ
     assert old["taskArn"] not in [task["taskArn"] for task in service.stage.tasks()]
 
 
-def test_a_rule_that_shares_its_traffic_rolls_the_deployment_back(
+def test_a_production_rule_that_splits_its_traffic_causes_a_rollback(
     service: TrafficShiftingService,
 ) -> None:
     before, weights = service.stage.described(), service.weights(service.production)
@@ -260,7 +271,7 @@ def test_a_rule_that_shares_its_traffic_rolls_the_deployment_back(
         ({"testListenerRule": "production"}, "both production and test"),
     ],
 )
-def test_what_the_load_balancers_of_a_service_must_have(
+def test_an_invalid_rule_arn_or_the_same_rule_for_production_and_test_is_refused(
     service: TrafficShiftingService, advanced: dict[str, str], message: str
 ) -> None:
     same = {name: service.production for name, value in advanced.items() if value == "production"}
@@ -268,7 +279,9 @@ def test_what_the_load_balancers_of_a_service_must_have(
         service.update(loadBalancers=[service.balancer(**advanced | same)])
 
 
-def test_what_a_deployment_configuration_must_have(service: TrafficShiftingService) -> None:
+def test_blue_green_requires_a_bake_time_of_at_most_1440_minutes(
+    service: TrafficShiftingService,
+) -> None:
     refused: tuple[tuple[dict[str, Any], str], ...] = (
         ({"strategy": "BLUE_GREEN", "bakeTimeInMinutes": 1441}, "between 0 and 1440"),
         ({"strategy": "BLUE_GREEN"}, "bakeTimeInMinutes"),
@@ -301,7 +314,9 @@ def test_a_stack_that_changes_the_service_deploys_the_newest_revision(
     found.delete_service(cluster=service.stage.name, service=name, force=True)
 
 
-def test_a_stack_cannot_change_a_service_of_codedeploys(service: TrafficShiftingService) -> None:
+def test_a_stack_cannot_update_a_service_that_codedeploy_controls(
+    service: TrafficShiftingService,
+) -> None:
     client, name = service.stage.world.client("cloudformation"), f"owned-{service.stage.name}"
     template = stacked(name, service)
     properties = template["Resources"]["Service"]["Properties"]
@@ -309,14 +324,14 @@ def test_a_stack_cannot_change_a_service_of_codedeploys(service: TrafficShifting
     del properties["DeploymentConfiguration"]
     client.create_stack(StackName=name, TemplateBody=json.dumps(template))
     properties["HealthCheckGracePeriodSeconds"] = 90
-    for _ in range(2):  # the stack stays as it was, so the same update is still one
+    for _ in range(2):  # the failed update changes nothing, so a retry fails in the same way
         with pytest.raises(ClientError, match="on services with a CODE_DEPLOY deployment"):
             client.update_stack(StackName=name, TemplateBody=json.dumps(template))
     service.stage.ecs.delete_service(cluster=service.stage.name, service=name, force=True)
 
 
 def stacked(name: str, service: TrafficShiftingService) -> dict[str, Any]:
-    """A template of a service without tasks."""
+    """Return a template for a service with no tasks."""
     definition = {
         "Family": name,
         "Cpu": "256",
@@ -325,7 +340,7 @@ def stacked(name: str, service: TrafficShiftingService) -> dict[str, Any]:
         "ContainerDefinitions": [{"Name": "app", "Image": "none"}],
     }
     network = service.stage.network["awsvpcConfiguration"]
-    wanted = {
+    properties = {
         "ServiceName": name,
         "Cluster": service.stage.name,
         "TaskDefinition": name,
@@ -345,7 +360,7 @@ def stacked(name: str, service: TrafficShiftingService) -> dict[str, Any]:
             },
             "Service": {
                 "Type": "AWS::ECS::Service",
-                "Properties": wanted,
+                "Properties": properties,
                 "DependsOn": ["Definition"],
             },
         }
@@ -353,7 +368,7 @@ def stacked(name: str, service: TrafficShiftingService) -> dict[str, Any]:
 
 
 def deployments(ecs: Any, name: str) -> list[dict[str, Any]]:
-    """The newest first."""
+    """Return a service's deployments, newest first."""
     cluster = name.partition("-")[2]
-    found = ecs.list_service_deployments(cluster=cluster, service=name)
-    return list(found["serviceDeployments"])
+    response = ecs.list_service_deployments(cluster=cluster, service=name)
+    return list(response["serviceDeployments"])

@@ -1,4 +1,4 @@
-"""With the shortcuts moto answers as it does without them."""
+"""Tests that the simulator's speedups for moto don't change moto's results."""
 
 from __future__ import annotations
 
@@ -17,9 +17,9 @@ from awsstage.core.speedups import fast_deepcopy, install_moto_speedups
 
 
 def respelled(value: Any) -> Any:
-    """Of three keys one stays, one is written as in Python, and one is left out."""
+    """Of every three keys, keep the first, convert the second to snake case, and drop the third."""
     if isinstance(value, list):
-        return [respelled(one) for one in value]
+        return [respelled(item) for item in value]
     if not isinstance(value, dict):
         return value
     keys = list(value)
@@ -28,7 +28,7 @@ def respelled(value: Any) -> Any:
 
 
 @pytest.mark.parametrize("name", ["DescribeServices", "DescribeTasks"])
-def test_an_answer_is_the_same(name: str) -> None:
+def test_the_fast_serializer_produces_the_same_response_as_moto(name: str) -> None:
     import_moto()
     install_moto_speedups()
     from moto.core.serialize import JSONSerializer, XFormedAttributePicker
@@ -49,7 +49,7 @@ def test_an_answer_is_the_same(name: str) -> None:
     assert json.loads(ours)["failures"] == [{"arn": "arn", "reason": "REASON"}]
 
 
-def test_a_definition_is_read_once_and_each_execution_gets_a_program_of_its_own() -> None:
+def test_parsing_a_state_machine_again_reuses_the_tree_but_builds_a_new_program() -> None:
     import_moto()
     install_moto_speedups()
     from moto.stepfunctions.parser.asl.parse import asl_parser
@@ -64,8 +64,8 @@ def test_a_definition_is_read_once_and_each_execution_gets_a_program_of_its_own(
 
 
 @pytest.mark.parametrize("item", [1.5, True, None, "a", date(2026, 1, 1), OrderedDict(a=1)])
-def test_a_copy_keeps_the_types_and_shares_nothing(item: Any) -> None:
+def test_fast_deepcopy_preserves_types_and_copies_nested_lists(item: Any) -> None:
     value = {"items": [item]}
-    made = fast_deepcopy(value)
-    assert repr(made) == repr(value)
-    assert made["items"] is not value["items"]
+    copy = fast_deepcopy(value)
+    assert repr(copy) == repr(value)
+    assert copy["items"] is not value["items"]

@@ -1,4 +1,4 @@
-"""A container that is not essential has a health of its own."""
+"""Tests the health status of non-essential containers."""
 
 import sys
 

@@ -1,4 +1,5 @@
-"""A stack update changes, replaces and removes resources, and a rollback restores them."""
+"""Tests that stack updates change, replace and remove resources, and that rollbacks restore
+them."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The contract: what the README shows, run as a program of its own."""
+"""Tests the example in awsstage's README by running it as a separate program."""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""The interpreter does what Amazon States Language and the API say, in the stage's time."""
+"""Tests that simulated Step Functions follows the Amazon States Language and the AWS API.
+
+One simulated minute takes one real second.
+"""
 
 from __future__ import annotations
 
@@ -46,7 +49,7 @@ def third(event, context):
 """
 
 
-def test_waits_take_awss_time(world: World, machine: Machines) -> None:
+def test_wait_states_run_in_simulated_time(world: World, machine: Machines) -> None:
     states = {
         "Fixed": {"Type": "Wait", "Seconds": 15, "Next": "FromState"},
         "FromState": {"Type": "Wait", "SecondsPath": "$.timing.pollSeconds", "End": True},
@@ -54,10 +57,10 @@ def test_waits_take_awss_time(world: World, machine: Machines) -> None:
     result = run(world, machine(states), {"timing": {"pollSeconds": 15}})
     took = (result["stopDate"] - result["startDate"]).total_seconds()
     assert result["status"] == "SUCCEEDED"
-    assert 0.5 <= took < 15  # 30 of AWS's seconds, not of ours
+    assert 0.5 <= took < 15  # 30 simulated seconds are 0.5 real seconds
 
 
-def test_retries_back_off_in_awss_time(
+def test_retries_back_off_in_simulated_time_up_to_the_maximum_delay(
     world: World, machine: Machines, functions: Functions
 ) -> None:
     name = functions(SOURCE, "third")["third"]
@@ -71,10 +74,12 @@ def test_retries_back_off_in_awss_time(
     result = run(world, machine({"Try": task(name, Retry=[retry], End=True)}))
     took = (result["stopDate"] - result["startDate"]).total_seconds()
     assert result["output"] == "3"
-    assert 0.6 <= took < 10  # 6 s and 30 s of AWS's, not 6 and 600
+    assert 0.6 <= took < 10  # 6 + 30 simulated seconds, not 6 + 600
 
 
-def test_retries_run_out(world: World, machine: Machines, functions: Functions) -> None:
+def test_a_task_fails_once_its_retries_are_exhausted(
+    world: World, machine: Machines, functions: Functions
+) -> None:
     retry = {
         "ErrorEquals": ["Refused"],
         "IntervalSeconds": 1,
@@ -88,7 +93,7 @@ def test_retries_run_out(world: World, machine: Machines, functions: Functions) 
     assert list_event_types(world, execution).count("LambdaFunctionFailed") == 3
 
 
-def test_catch_keeps_the_state_and_fail_says_why(
+def test_catch_preserves_the_input_and_fail_reports_the_caught_error_and_cause(
     world: World, machine: Machines, functions: Functions
 ) -> None:
     catch = {"ErrorEquals": ["Refused"], "ResultPath": "$.failure", "Next": "Ask"}
@@ -113,7 +118,9 @@ def test_catch_keeps_the_state_and_fail_says_why(
     assert cause["errorType"] == "Refused"
 
 
-def test_the_context_object(world: World, machine: Machines, functions: Functions) -> None:
+def test_the_context_object_has_the_execution_id_name_and_start_time(
+    world: World, machine: Machines, functions: Functions
+) -> None:
     parameters = {
         "input.$": "$",
         "id.$": "$$.Execution.Id",
@@ -130,12 +137,14 @@ def test_the_context_object(world: World, machine: Machines, functions: Function
     assert kept == {"input": {"a": 1}, "id": execution, "name": "release-7"}
 
 
-def test_executions_without_a_name_are_told_apart(world: World, machine: Machines) -> None:
+def test_unnamed_executions_get_distinct_arns(world: World, machine: Machines) -> None:
     arn = machine({"Nothing": {"Type": "Pass", "End": True}})
     assert len({start(world, arn), start(world, arn), start(world, arn)}) == 3
 
 
-def test_a_name_is_an_idempotency_key(world: World, machine: Machines) -> None:
+def test_an_execution_name_is_idempotent_only_while_running_with_the_same_input(
+    world: World, machine: Machines
+) -> None:
     arn = machine({"Rest": {"Type": "Wait", "Seconds": 6000, "End": True}})
     first = start(world, arn, {"a": 1}, name="once")
     assert start(world, arn, {"a": 1}, name="once") == first
@@ -146,7 +155,9 @@ def test_a_name_is_an_idempotency_key(world: World, machine: Machines) -> None:
         start(world, arn, {"a": 1}, name="once")
 
 
-def test_a_name_is_one_execution_however_many_ask_at_once(world: World, machine: Machines) -> None:
+def test_concurrent_starts_with_the_same_name_create_a_single_execution(
+    world: World, machine: Machines
+) -> None:
     arn = machine({"Rest": {"Type": "Wait", "Seconds": 6000, "End": True}})
     threads = [threading.Thread(target=start, args=(world, arn, {}), kwargs={"name": "once"})]
     threads += [threading.Thread(target=start, args=(world, arn, {}), kwargs={"name": "once"})]
@@ -159,7 +170,9 @@ def test_a_name_is_one_execution_however_many_ask_at_once(world: World, machine:
     world.client("stepfunctions").stop_execution(executionArn=listed[0]["executionArn"])
 
 
-def test_stopping_a_wait(world: World, machine: Machines) -> None:
+def test_stop_execution_aborts_a_wait_and_records_the_error_and_cause(
+    world: World, machine: Machines
+) -> None:
     arn = machine({"Rest": {"Type": "Wait", "Seconds": 6000, "End": True}})
     execution = start(world, arn)
     client = world.client("stepfunctions")
@@ -171,7 +184,7 @@ def test_stopping_a_wait(world: World, machine: Machines) -> None:
 
 
 @pytest.mark.slow
-def test_stopping_a_task_is_not_undone_by_its_end(
+def test_a_stopped_execution_stays_aborted_when_its_function_returns(
     world: World, machine: Machines, functions: Functions, tmp_path: Path
 ) -> None:
     hold = tmp_path / "hold"  # the function makes it, and runs until it is gone
@@ -192,14 +205,18 @@ def test_stopping_a_task_is_not_undone_by_its_end(
     assert client.describe_execution(executionArn=execution)["status"] == "ABORTED"
 
 
-def test_the_machines_time_is_up(world: World, machine: Machines) -> None:
+def test_an_execution_times_out_after_the_state_machine_timeout(
+    world: World, machine: Machines
+) -> None:
     arn = machine({"Rest": {"Type": "Wait", "Seconds": 6000, "End": True}}, timeout=1)
     result = run(world, arn)
     assert result["status"] == "TIMED_OUT"
     assert (result["stopDate"] - result["startDate"]).total_seconds() >= 1
 
 
-def test_a_states_time_is_up(world: World, machine: Machines, functions: Functions) -> None:
+def test_a_task_state_timeout_can_be_caught_as_states_timeout(
+    world: World, machine: Machines, functions: Functions
+) -> None:
     name = functions("import time\ndef hang(event, context): time.sleep(3)\n", "hang")["hang"]
     catch = {"ErrorEquals": ["States.Timeout"], "ResultPath": "$.failure", "Next": "Late"}
     states = {
@@ -209,12 +226,16 @@ def test_a_states_time_is_up(world: World, machine: Machines, functions: Functio
     assert run(world, machine(states))["error"] == "Late"
 
 
-def test_a_function_that_is_not_there(world: World, machine: Machines) -> None:
+def test_a_missing_function_fails_the_execution_with_resource_not_found(
+    world: World, machine: Machines
+) -> None:
     result = run(world, machine({"Try": task("no-such-function", End=True)}))
     assert result["error"] == "Lambda.ResourceNotFoundException"
 
 
-def test_the_history_in_pages_and_backwards(world: World, machine: Machines) -> None:
+def test_execution_history_can_be_paginated_in_reverse_order(
+    world: World, machine: Machines
+) -> None:
     execution = start(world, machine({"Nothing": {"Type": "Pass", "End": True}}))
     wait_for_execution(world, execution)
     client = world.client("stepfunctions")
@@ -232,14 +253,16 @@ def test_the_history_in_pages_and_backwards(world: World, machine: Machines) -> 
     assert backwards == forward[::-1]
 
 
-def test_without_http_the_answers_are_the_same(world: World, machine: Machines) -> None:
+def test_the_in_process_client_returns_the_same_responses_as_the_http_client(
+    world: World, machine: Machines
+) -> None:
     arn = machine({"Only": {"Type": "Pass", "End": True}})
     execution = start(world, arn, name="near")
     wait_for_execution(world, execution)
-    near, far = InProcessStepFunctions(), world.client("stepfunctions")
+    in_process, over_http = InProcessStepFunctions(), world.client("stepfunctions")
 
-    def told(client: Any) -> tuple[dict[str, Any], list[float]]:
-        """Without its times, and the times: HTTP cuts them off after a millisecond."""
+    def read_execution(client: Any) -> tuple[dict[str, Any], list[float]]:
+        """Return the responses and, separately, their times, which HTTP cuts to milliseconds."""
         found = client.get_execution_history(
             executionArn=execution, reverseOrder=True, maxResults=3
         ) | client.describe_execution(executionArn=execution)
@@ -249,22 +272,24 @@ def test_without_http_the_answers_are_the_same(world: World, machine: Machines) 
         times += [event.pop("timestamp") for event in found["events"]]
         return found, [datetime.fromisoformat(str(time)).timestamp() for time in times]
 
-    (here, at), (there, when) = told(near), told(far)
+    (here, at), (there, when) = read_execution(in_process), read_execution(over_http)
     assert here == there
     assert at == pytest.approx(when, abs=0.002)
-    for client in (near, far):
+    for client in (in_process, over_http):
         with pytest.raises(ClientError) as refused:
             client.get_execution_history(executionArn=f"{execution}-not")
         assert refused.value.response["Error"]["Code"] == "ExecutionDoesNotExist"
 
 
-def test_the_live_view_is_told(world: World, machine: Machines) -> None:
+def test_execution_and_state_changes_appear_in_the_simulator_event_log(
+    world: World, machine: Machines
+) -> None:
     arn = machine({"First": {"Type": "Pass", "Next": "Last"}, "Last": {"Type": "Succeed"}})
     execution = start(world, arn, name="seen")
     wait_for_execution(world, execution)
     name = arn.rpartition(":")[2]
-    told = [event for event in world.events.all() if event.data.get("machine") == name]
-    assert [event.text for event in told] == [
+    events = [event for event in world.events.all() if event.data.get("machine") == name]
+    assert [event.text for event in events] == [
         f"{name} seen: RUNNING",
         "First entered",
         "First left",
@@ -272,8 +297,8 @@ def test_the_live_view_is_told(world: World, machine: Machines) -> None:
         "Last left",
         f"{name} seen: SUCCEEDED",
     ]
-    assert told[1].kind == "state"
-    assert told[1].data == {
+    assert events[1].kind == "state"
+    assert events[1].data == {
         "machine": name,
         "execution": "seen",
         "state": "First",

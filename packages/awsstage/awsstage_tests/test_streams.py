@@ -1,4 +1,4 @@
-"""A TCP listener's connections."""
+"""Tests how the load balancer's TCP listener forwards a connection."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ async def shout(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> N
     writer.close()
 
 
-def test_what_a_client_sends_before_the_target_is_connected_arrives() -> None:
+def test_data_sent_before_the_target_is_connected_still_reaches_the_target() -> None:
     async def exchange() -> bytes:
         async with await asyncio.start_server(shout, "127.0.0.1") as server:
             spec: Any = None

@@ -1,4 +1,4 @@
-"""The interpreter is as strict as Step Functions: what would fail in an account fails here."""
+"""Tests that state machines that would fail on AWS also fail in the simulator."""
 
 from __future__ import annotations
 
@@ -14,20 +14,28 @@ from awsstage.testing.plugin import Functions
 END = {"Type": "Succeed"}
 
 
-def _choice(rule: dict[str, Any]) -> dict[str, Any]:
-    ask = {"Type": "Choice", "Choices": [{**rule, "Next": "Yes"}], "Default": "No"}
-    return {"Ask": ask, "Yes": END, "No": END}
+def _build_choice_states(rule: dict[str, Any]) -> dict[str, Any]:
+    choice = {"Type": "Choice", "Choices": [{**rule, "Next": "Yes"}], "Default": "No"}
+    return {"Ask": choice, "Yes": END, "No": END}
 
 
-def test_a_choice_on_a_variable_that_is_not_there_fails(world: World, machine: Machines) -> None:
-    result = run(world, machine(_choice({"Variable": "$.plan.goal", "StringEquals": "green"})))
+def test_a_choice_on_a_missing_variable_fails_the_execution(
+    world: World, machine: Machines
+) -> None:
+    result = run(
+        world, machine(_build_choice_states({"Variable": "$.plan.goal", "StringEquals": "green"}))
+    )
     assert (result["status"], result["error"]) == ("FAILED", "States.Runtime")
     assert "Invalid path '$.plan.goal'" in result["cause"]
     assert any("Invalid path '$.plan.goal'" in e.text for e in world.events.all("error"))
 
 
-def test_a_choice_may_ask_whether_a_variable_is_there(world: World, machine: Machines) -> None:
-    result = run(world, machine(_choice({"Variable": "$.plan.goal", "IsPresent": True})))
+def test_a_choice_can_test_a_missing_variable_with_is_present(
+    world: World, machine: Machines
+) -> None:
+    result = run(
+        world, machine(_build_choice_states({"Variable": "$.plan.goal", "IsPresent": True}))
+    )
     assert result["status"] == "SUCCEEDED"
 
 
@@ -35,7 +43,10 @@ def test_a_choice_may_ask_whether_a_variable_is_there(world: World, machine: Mac
     ("states", "says"),
     [
         ({"A": {"Type": "Pass", "Next": "B"}}, "A leads to 'B'"),
-        (_choice({"Variable": "$", "IsNull": True}) | {"No": None}, "Ask leads to 'No'"),
+        (
+            _build_choice_states({"Variable": "$", "IsNull": True}) | {"No": None},
+            "Ask leads to 'No'",
+        ),
         (
             {
                 "A": {
@@ -49,7 +60,7 @@ def test_a_choice_may_ask_whether_a_variable_is_there(world: World, machine: Mac
         ),
     ],
 )
-def test_a_transition_to_nowhere_is_refused(
+def test_a_transition_to_an_undefined_state_is_refused(
     machine: Machines, states: dict[str, Any], says: str
 ) -> None:
     with pytest.raises(ClientError, match="MISSING_TRANSITION_TARGET") as refused:
@@ -58,7 +69,7 @@ def test_a_transition_to_nowhere_is_refused(
 
 
 @pytest.mark.parametrize("how", ["Catch", "Retry"])
-def test_states_all_does_not_match_what_aws_excludes(
+def test_states_all_does_not_match_a_states_runtime_error(
     world: World, machine: Machines, functions: Functions, how: str
 ) -> None:
     name = functions("def echo(event, context): return event", "echo")["echo"]
@@ -70,7 +81,7 @@ def test_states_all_does_not_match_what_aws_excludes(
     assert any("States.ALL does not match it" in e.text for e in world.events.all("error"))
 
 
-def test_an_operations_model_is_motos_from_its_first_moment(world: World) -> None:
+def test_the_operation_cache_only_ever_holds_motos_operation_model_class(world: World) -> None:
     """Another thread may read the cache between any two of its writes."""
     from moto.core.model import OperationModel, ServiceModel
     from moto.core.utils import get_service_model

@@ -1,4 +1,4 @@
-"""Looking up task definitions."""
+"""Tests looking up ECS task definitions by family."""
 
 import pytest
 from botocore.exceptions import ClientError

@@ -1,4 +1,4 @@
-"""The limits of task scale-in protection, as ECS documents them."""
+"""Tests the limits of task scale-in protection, as ECS documents them."""
 
 from __future__ import annotations
 
@@ -15,14 +15,14 @@ __all__ = ["engine", "service"]
 
 
 def running(service: SampleService, count: int) -> list[str]:
-    """ARNs of the service's tasks, which all run."""
+    """Create the service, wait for its ``count`` tasks to run, and return their ARNs."""
     service.create(desired=count)
     service.steady()
     return [task["taskArn"] for task in service.tasks()]
 
 
-def reasons(answer: dict[str, Any]) -> list[str]:
-    return [failure["reason"] for failure in answer["failures"]]
+def reasons(response: dict[str, Any]) -> list[str]:
+    return [failure["reason"] for failure in response["failures"]]
 
 
 def test_protection_lasts_from_one_minute_to_two_days(service: SampleService) -> None:
@@ -33,10 +33,10 @@ def test_protection_lasts_from_one_minute_to_two_days(service: SampleService) ->
     for minutes in (2880, 1):
         assert not service.protect([task], minutes=minutes)["failures"]
     service.scale(0)
-    until(lambda: not service.tasks())  # nobody took the protection back: it ended
+    until(lambda: not service.tasks())  # the one-minute protection expires
 
 
-def test_a_call_names_few_tasks(service: SampleService) -> None:
+def test_a_call_can_protect_at_most_10_tasks_and_read_at_most_100(service: SampleService) -> None:
     service.create(desired=0)
     ids = [f"{number:032x}" for number in range(101)]
     assert reasons(service.protect(ids[:10])) == ["MISSING"] * 10

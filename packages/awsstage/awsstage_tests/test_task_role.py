@@ -1,4 +1,4 @@
-"""A task may do what its task role grants, and nothing else."""
+"""Tests that a task can only make the AWS calls that its task role allows."""
 
 from __future__ import annotations
 
@@ -13,6 +13,7 @@ __all__ = ["create", "engine", "service"]
 
 
 def list_tasks(task, cluster):
+    """Call ListTasks from inside ``task``, and return the ARNs or the error's text."""
     ecs = "__import__('botocore.session').session.get_session().create_client('ecs')"
     return inside(task, f"{ecs}.list_tasks(cluster={cluster!r})['taskArns']")
 

@@ -1,4 +1,5 @@
-"""ECS reads a task's secrets at every start, with the execution role's current policy."""
+"""Tests that ECS reads a task's secrets at every start, with the execution role's current
+policy."""
 
 from __future__ import annotations
 
@@ -15,7 +16,7 @@ DENIED = "is not authorized to perform: secretsmanager:GetSecretValue"
 
 
 def template(name, suffix):
-    """A secret, and a role that may read the secret's partial ARN followed by ``suffix``."""
+    """Return a secret, and a role that may read the secret's partial ARN followed by ``suffix``."""
     document = policy_document("secretsmanager:GetSecretValue", PREFIX + name + suffix)
     return {
         "Secret": resource("SecretsManager::Secret", Name=name, SecretString="value"),
@@ -43,6 +44,8 @@ def start_failure(service):
 
 @pytest.mark.parametrize("suffix", ["", "-?????", "-other*"])
 def test_the_grant_must_match_the_complete_arn(stack, service, suffix):
+    """A secret's complete ARN ends in a hyphen and six characters, which none of these suffixes
+    match."""
     stack.deploy(template(stack.name, suffix))
     create_service(service, stack.name)
     assert DENIED in start_failure(service)

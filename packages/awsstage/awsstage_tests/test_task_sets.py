@@ -1,4 +1,4 @@
-"""One look at a task set, with tasks that are records alone."""
+"""Tests a task set's reconciliation, using task records without processes."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ PLACE = Place("subnet-1", "us-east-1a")
 
 
 class Owner:
-    """A service that starts records, and keeps no events."""
+    """A service that creates task records instead of processes, and ignores all other calls."""
 
     most_percent = 200.0
 
@@ -40,7 +40,7 @@ class Owner:
         return lambda *_: None
 
 
-def test_a_task_that_fails_in_the_middle_of_a_look_is_not_replaced_without_a_pause(
+def test_a_task_that_fails_during_reconciliation_is_not_replaced_immediately(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     owner: Any = Owner()
@@ -56,16 +56,18 @@ def test_a_task_that_fails_in_the_middle_of_a_look_is_not_replaced_without_a_pau
     assert owner.started == [first]
 
 
-def test_a_task_that_was_never_healthy_gets_the_time_that_a_real_process_needs(
+def test_a_new_task_survives_failed_target_health_checks_until_it_was_once_healthy(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    """A real process needs real time to start, so a task that's 20 seconds old is still in its
+    grace period."""
     owner: Any = Owner()
     balancers: Any = [{"targetGroupArn": "blue"}]
     task_set = TaskSet(world, "", "", "", "", {}, balancers, {}, {}, 0.0, owner, (PLACE,))
     health = "unhealthy"
     monkeypatch.setattr(targets, "states", lambda *_: [{task.address: health}])
 
-    def look(health_now: str) -> bool:
+    def survives(health_now: str) -> bool:
         nonlocal health
         health, task_set._looked = health_now, 0.0
         task_set.reconcile(1)
@@ -74,6 +76,6 @@ def test_a_task_that_was_never_healthy_gets_the_time_that_a_real_process_needs(
     task_set.reconcile(1)
     (task,) = owner.started
     task.last_status, task.times["startedAt"] = RUNNING, now() - timedelta(seconds=20)
-    assert look("unhealthy")
-    assert look("healthy")
-    assert not look("unhealthy")
+    assert survives("unhealthy")
+    assert survives("healthy")
+    assert not survives("unhealthy")

@@ -1,4 +1,4 @@
-"""A state that waits for its task token, and the queue that has the token."""
+"""Tests Step Functions task tokens, and the SQS queues that deliver them."""
 
 from __future__ import annotations
 
@@ -13,13 +13,13 @@ from awsstage.core.world import World
 from awsstage.testing.machines import Machines, start, wait_for_execution
 
 
-def waits(queue: str, seconds: int, **more: Any) -> dict[str, Any]:
+def waits(queue: str, seconds: int, **fields: Any) -> dict[str, Any]:
     return {
         "Type": "Task",
         "Resource": "arn:aws:states:::sqs:sendMessage.waitForTaskToken",
         "Parameters": {"QueueUrl": queue, "MessageBody.$": "$$.Task.Token"},
         "TimeoutSeconds": seconds,
-        **more,
+        **fields,
     }
 
 
@@ -42,7 +42,7 @@ def test_a_token_works_only_while_its_state_waits(world: World, machine: Machine
     assert json.loads(wait_for_execution(world, execution)["output"]) == {"by": "me"}
 
 
-def test_a_message_is_kept_in_awss_time(world: World) -> None:
+def test_an_sqs_message_expires_in_simulated_time(world: World) -> None:
     sqs, kept = world.client("sqs"), {"MessageRetentionPeriod": "60"}
     queue = sqs.create_queue(QueueName=uuid.uuid4().hex, Attributes=kept)["QueueUrl"]
     sqs.send_message(QueueUrl=queue, MessageBody="old")

@@ -1,4 +1,4 @@
-"""Tasks are spread over the zones of their subnets, and ECS puts that right when it has changed."""
+"""Tests how ECS spreads tasks across Availability Zones and rebalances them."""
 
 from __future__ import annotations
 
@@ -23,7 +23,8 @@ def zones(service: SampleService) -> dict[str, int]:
 
 
 def crowded(service: SampleService) -> list[dict[str, Any]]:
-    """Two tasks in zone a and none in zone b, in a service that does not mind; the two."""
+    """Create a service with rebalancing disabled, two tasks in zone a and none in zone b. Return
+    the tasks."""
     service.create(desired=4)
     service.steady()
     service.update(availabilityZoneRebalancing="DISABLED")
@@ -39,7 +40,7 @@ def crowded(service: SampleService) -> list[dict[str, Any]]:
 
 
 @pytest.mark.slow
-def test_the_zone_is_that_of_the_subnet(service: SampleService) -> None:
+def test_a_task_is_in_the_availability_zone_of_its_subnet(service: SampleService) -> None:
     service.create(desired=2)
     subnets = {s["SubnetId"]: s["AvailabilityZone"] for s in service.subnets()}
     tasks = until(lambda: service.tasks() if len(service.tasks()) == 2 else [])
@@ -50,7 +51,9 @@ def test_the_zone_is_that_of_the_subnet(service: SampleService) -> None:
 
 
 @pytest.mark.slow
-def test_a_full_zone_gives_a_task_up_after_an_empty_one_has_got_one(service: SampleService) -> None:
+def test_rebalancing_starts_a_task_in_the_empty_zone_before_stopping_a_task(
+    service: SampleService,
+) -> None:
     both = crowded(service)
     assert service.described()["availabilityZoneRebalancing"] == "DISABLED"
     service.update(availabilityZoneRebalancing="ENABLED")
@@ -78,7 +81,7 @@ def test_a_full_zone_gives_a_task_up_after_an_empty_one_has_got_one(service: Sam
 
 
 @pytest.mark.slow
-def test_protected_tasks_are_not_moved(service: SampleService) -> None:
+def test_rebalancing_does_not_move_protected_tasks(service: SampleService) -> None:
     both = [task["taskArn"] for task in crowded(service)]
     service.protect(both)
     service.update(availabilityZoneRebalancing="ENABLED")
@@ -89,8 +92,8 @@ def test_protected_tasks_are_not_moved(service: SampleService) -> None:
     assert both[1] in {task["taskArn"] for task in service.tasks()}
 
 
-def test_of_two_zones_that_are_equally_full_both_can_give_a_task_up() -> None:
-    """One of them may hold protected tasks alone."""
+def test_tasks_in_all_equally_crowded_zones_are_candidates_for_rebalancing() -> None:
+    """One of the zones might contain only protected tasks."""
     places = [Place(f"subnet-{zone}", zone) for zone in "abc"]
     tasks: Any = [SimpleNamespace(provider="", place=place) for place in places[:2] * 2]
     assert find_crowded_tasks(places, tasks) == tasks
@@ -99,7 +102,7 @@ def test_of_two_zones_that_are_equally_full_both_can_give_a_task_up() -> None:
 
 
 @pytest.mark.slow
-def test_a_new_service_is_rebalanced_unless_it_has_no_room_for_a_task_more(
+def test_rebalancing_is_enabled_by_default_unless_maximum_percent_is_100(
     service: SampleService,
 ) -> None:
     service.create(desired=0)
@@ -140,7 +143,7 @@ def test_a_lost_zone_loses_all_its_tasks_and_gets_none_until_it_is_back(
 
 
 @pytest.mark.slow
-def test_without_capacity_nothing_starts_and_ecs_says_why(
+def test_without_capacity_no_task_starts_and_ecs_reports_a_placement_failure(
     service: SampleService, engine: EcsEngine, world: World
 ) -> None:
     pattern = {"resources": [service.arn], "detail": {"eventType": ["ERROR"]}}
@@ -148,8 +151,8 @@ def test_without_capacity_nothing_starts_and_ecs_says_why(
     engine.lacking.add("FARGATE_SPOT")
     try:
         service.create(strategy=[{"capacityProvider": "FARGATE_SPOT", "weight": 1}])
-        (told,) = until(lambda: service.events("unable to place a task"))
-        assert "Capacity is unavailable at this time." in told
+        (message,) = until(lambda: service.events("unable to place a task"))
+        assert "Capacity is unavailable at this time." in message
         (failure,) = until(failures)
         assert failure["detail-type"] == "ECS Service Action"
         assert failure["detail"]["eventName"] == "SERVICE_TASK_PLACEMENT_FAILURE"
