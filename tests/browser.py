@@ -1,4 +1,4 @@
-"""The Chromium of this machine, which shows pages as people see them."""
+"""Launches the locally installed Chromium for tests of the HTML report."""
 
 from __future__ import annotations
 
@@ -25,15 +25,15 @@ _FLAGS = (
 
 @contextlib.contextmanager
 def chromium() -> Iterator[Browser]:
-    """Without a window, and with a profile of its own. While it is open, ``asyncio.run`` does not
-    work in this thread: Playwright has a loop there."""
+    """Launch a headless browser with a fresh profile. While the browser is open, ``asyncio.run``
+    doesn't work in this thread, because Playwright runs an event loop there."""
     from playwright.sync_api import sync_playwright
 
     with sync_playwright() as playwright:
         browser = playwright.chromium.launch(
             executable_path=CHROMIUM,
             args=_FLAGS,
-            chromium_sandbox=os.geteuid() != 0,  # with one, it does not start as root
+            chromium_sandbox=os.geteuid() != 0,  # as root, Chromium can't start with a sandbox
             timeout=0,
         )
         with contextlib.closing(browser):

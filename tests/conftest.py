@@ -27,23 +27,29 @@ settings.load_profile("untimed")
 
 def pytest_configure() -> None:
     isolate_from_aws()
-    gc.set_threshold(100_000, 50, 100)  # with Python's own, a simulation takes a sixth longer
+    gc.set_threshold(100_000, 50, 100)  # the defaults make a simulation take a sixth longer
 
 
 @pytest.fixture(autouse=True)
 def _signals_as_before() -> Iterator[None]:
-    """A command sets its handlers for the rest of its process. Here that process goes on, and what
-    a later test forks would inherit them, and could outlive SIGTERM."""
-    before = {number: signal.getsignal(number) for number in SIGNALS}
+    """Restore the signal handlers after each test.
+
+    A CLI command sets handlers for the rest of its process. A child that a later test forks would
+    inherit them, and could survive SIGTERM.
+    """
+    handlers = {number: signal.getsignal(number) for number in SIGNALS}
     yield
-    for number, handler in before.items():
+    for number, handler in handlers.items():
         signal.signal(number, handler)
 
 
 @pytest.hookimpl(wrapper=True)
 def pytest_collection() -> Iterator[None]:
-    """What is collected stays until the end, and is six hundred thousand objects: to look for
-    garbage among them took a quarter of the collection's time, and slowed the tests down."""
+    """Exempt the objects that test collection creates from garbage collection.
+
+    These 600,000 objects live until pytest exits. Scanning them would take a quarter of the
+    collection time, and slow down the tests.
+    """
     gc.disable()
     try:
         return (yield)
@@ -53,13 +59,15 @@ def pytest_collection() -> Iterator[None]:
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
-    """Say what the crash matrix ran."""
+    """Print how many fault simulations (tests/crash) ran, by kind and outcome."""
     counts: dict[str, Counter[str]] = {}
     for reports in terminalreporter.stats.values():
         for report in reports:
             for name, value in getattr(report, "user_properties", ()):
                 if name == "crash" and report.when == "call":
                     counts.setdefault(value[0], Counter()).update(value[1])
-    for kind, ends in counts.items():
-        told = ", ".join(f"{end} {many:,}" for end, many in ends.most_common())
-        terminalreporter.write_line(f"crash matrix, {kind}: {ends.total():,} runs ({told})")
+    for kind, outcomes in counts.items():
+        breakdown = ", ".join(f"{outcome} {count:,}" for outcome, count in outcomes.most_common())
+        terminalreporter.write_line(
+            f"crash matrix, {kind}: {outcomes.total():,} runs ({breakdown})"
+        )

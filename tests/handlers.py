@@ -1,4 +1,4 @@
-"""The handlers that the specs of all engines name."""
+"""Lists the Lambda handler modules of all engines."""
 
 from quorumshift import registry
 from quorumshift.function_specs import SLACK_SPEC, build_engine_specs
@@ -7,4 +7,4 @@ _SPECS = [
     spec for name in registry.ENGINES for spec in build_engine_specs(registry.engine(name)).values()
 ]
 HANDLERS = {spec.module: spec.name for spec in (*_SPECS, SLACK_SPEC)}
-"""Module → the name of its function."""
+"""Maps each handler module to its Lambda function's name."""

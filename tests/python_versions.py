@@ -1,4 +1,4 @@
-"""TODO"""
+"""Lists the minor versions of Python 3 that quorumshift supports."""
 
 from __future__ import annotations
 

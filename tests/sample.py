@@ -1,4 +1,4 @@
-"""The service that the tests deploy: its names, and the settings of its functions."""
+"""Provides the names and Lambda function settings of the sample service that tests deploy."""
 
 from __future__ import annotations
 
@@ -68,11 +68,11 @@ SNAKETRON = replace(
 
 
 def wired(settings: Settings) -> RaftControl:
-    """The client that the functions get with these settings, which need nothing of AWS."""
+    """Build the Raft client that the functions would use. The settings must not require AWS."""
     return Wiring(settings, {}.__getitem__).raft
 
 
 FUNCTIONS_OF = {name: build_engine_specs(registry.engine(name)) for name in registry.ENGINES}
-"""Engine → function → its spec, with IAM actions."""
+"""Each Lambda function's spec, including its IAM actions, by engine and function name."""
 EVERY_SPEC = [spec for name in ("codedeploy", "ecs") for spec in FUNCTIONS_OF[name].values()]
-"""Those of the engines whose functions each have their own role."""
+"""The specs of the blue/green engines, in which each function has its own role."""

@@ -43,12 +43,12 @@ def pytest_itemcollected(item):
 
 
 def pytest_collection_modifyitems(config, items):
-    is_selected = _selection(config)
+    is_selected = _build_selector(config)
     selected, deselected = [], []
     for item in items:
         (selected if is_selected(item) else deselected).append(item)
     config.hook.pytest_deselected(items=deselected)
-    if all(_suite(item) == QUICK for item in selected):
+    if all(_get_suite(item) == QUICK for item in selected):
         # Start the end-to-end test first, so that the other workers don't end up waiting for it.
         selected.sort(key=lambda item: item.get_closest_marker("slow") is None)
     items[:] = selected
@@ -57,34 +57,36 @@ def pytest_collection_modifyitems(config, items):
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_makereport(item):
     report = yield
-    if report.skipped and _suite(item) == QUICK:
+    if report.skipped and _get_suite(item) == QUICK:
         fail_unexpected_skip(item, report)
     return report
 
 
 def pytest_terminal_summary(terminalreporter, config):
-    if not (config.option.suite or config.option.markexpr or _named_files(config)):
+    if not (config.option.suite or config.option.markexpr or _list_named_files(config)):
         terminalreporter.write_line(
             "Only quick tests run by default. For the others, name a test file or pass --suite."
         )
 
 
-def _selection(config):
+def _build_selector(config):
     """Return a function that decides whether a test runs."""
     if suite := config.option.suite:
-        return lambda item: suite in (ALL, _suite(item))
+        return lambda item: suite in (ALL, _get_suite(item))
     if config.option.markexpr:
         return lambda item: True
-    files = _named_files(config)
+    files = _list_named_files(config)
     # A full function name counts as naming a test, but `-k etcd` mustn't start hours of them.
     keywords = re.findall(r"\w+", config.option.keyword)
-    return lambda item: _suite(item) == QUICK or item.path in files or item.originalname in keywords
+    return lambda item: (
+        _get_suite(item) == QUICK or item.path in files or item.originalname in keywords
+    )
 
 
-def _named_files(config):
+def _list_named_files(config):
     paths = (config.invocation_params.dir / arg.partition("::")[0] for arg in config.args)
     return {path.resolve() for path in paths if path.is_file()}
 
 
-def _suite(item):
+def _get_suite(item):
     return suite_of({marker.name for marker in item.iter_markers()})

@@ -1,4 +1,4 @@
-"""The templates that tests read, kept by content like a rehearsal's.
+"""Synthesizes the CloudFormation templates that tests read, and caches them by content.
 
 The CDK takes several seconds to import and about one more for each configuration, so they are
 synthesized in two batches. The quick suite uses only ``_common``. Add any new configuration to
@@ -21,6 +21,7 @@ from quorumshift_rehearsal.synthesis import ROOT, Described, assemblies
 from tests.config.sample_keys import ALL, CERTIFICATE, VPC
 
 LAUNCHED = ROOT / "examples" / "etcd" / "quorumshift.toml"
+"""The etcd example, which uses the launcher."""
 HTTP = ROOT / "examples" / "http" / "quorumshift.toml"
 ETCD = ROOT / "tests" / "testdata" / "own_supervisor.toml"
 SNAKETRON = ROOT / "quorumshift.toml"
@@ -74,7 +75,6 @@ OWN = {
         {"name": "migrate", "when": "pre-deploy", "function": "migrate"},
     ],
 }
-"""Alarms and checks of the team's own."""
 PRIVATE_BUILD = {
     "build.repository": "https://github.com/owner/name",
     "build.connection": "arn:aws:codeconnections:us-east-1:123456789012:connection/1234-abcd",
@@ -101,7 +101,7 @@ STOCK = {
     "build.repository": "https://github.com/owner/name",
     "rehearsal.command": ["./only-rehearsed"],
 }
-"""The keys that a stock server needs."""
+"""The keys that an unmodified third-party server image needs."""
 STOCK_BY_ECS = {
     **STOCK,
     **BY_ECS,
@@ -115,7 +115,7 @@ STOCK_BY_ECS = {
     "load_balancer.host": "stock.example.com",
     "raft.bootstrap_port": 2382,
 }
-"""The same with the other engine and gRPC, in an adopted VPC."""
+"""``STOCK`` with the ``ecs`` engine and gRPC, in an adopted VPC."""
 OF_AN_ACCOUNT = {
     **BY_ECS,
     **OPEN_TO_GITHUB,
@@ -126,7 +126,7 @@ OF_AN_ACCOUNT = {
     "scaling.alarms_via_service": False,
     "deployment.hook_minutes": 580,
 }
-"""What an account's rules or limits may ask for."""
+"""Settings that an account's policies or quotas may require."""
 AT_THE_LIMITS = {
     "service.name": "n" * 25,
     "service.container": "TaskRole",
@@ -136,7 +136,7 @@ AT_THE_LIMITS = {
         for key in ("service", "cluster", "family", "application", "topic")
     },
 }
-"""The longest names that load, and one that the CDK uses itself."""
+"""The longest valid names, and a container name that the CDK also uses internally."""
 GUARDS_NINE = {
     "service.name": "nine",
     "names.cluster": "c" * 40,
@@ -165,7 +165,8 @@ GUARDS_ONE = {
     "adopt.execution_role": "",
     "adopt.functions_security_group": "sg-0123456789abcdef1",
 }
-"""One service with all nodes, whose tasks have no role. Its owner lets the functions in."""
+"""One service runs all nodes, and its tasks have no role. The user provides the functions' security
+group."""
 NAMED_AFTER_A_SERVICE = {"names.service": "zk-1"}
 IN_A_COMPANY = {
     **NAMED_AFTER_A_SERVICE,
@@ -200,31 +201,31 @@ AS_IT_IS: Mapping[str, Any] = MappingProxyType({})
 
 
 def with_database(**more: Any) -> dict[str, Any]:
-    """SnakeTron with the certificates of a rehearsed database."""
+    """Return overrides that make SnakeTron trust the rehearsal database's certificate."""
     return {"database.ca_file": str(ca_file()), **more}
 
 
 def rehearsed_snaketron() -> dict[str, Any]:
-    """SnakeTron as it is rehearsed."""
+    """Return the overrides that a rehearsal applies to SnakeTron's configuration."""
     return with_database(**in_the_clear(load(SNAKETRON)))
 
 
 def synthesized(file: Path, overrides: Mapping[str, Any] = AS_IT_IS) -> Path:
-    """The folder of the cloud assembly."""
+    """Return the cloud assembly's folder for a configuration in ``_common`` or ``_variants``."""
     wanted = (file, dict(overrides))
     batch = _common if wanted in _common() else _variants
-    return _folders(batch)[batch().index(wanted)]
+    return _synthesize_batch(batch)[batch().index(wanted)]
 
 
 def list_assemblies() -> list[Path]:
     """Return the folders of all configurations' cloud assemblies."""
-    return [*_folders(_common), *_folders(_variants)]
+    return [*_synthesize_batch(_common), *_synthesize_batch(_variants)]
 
 
 @functools.cache
 def _common() -> list[Described]:
     return [
-        *((ETCD, changed) for changed in ({}, BY_ECS, ADOPTS_EVERYTHING)),
+        *((ETCD, overrides) for overrides in ({}, BY_ECS, ADOPTS_EVERYTHING)),
         (SNAKETRON, with_database(**SLACK_SECRET)),
         (ADOPT, BASE_ON_DEMAND),
         (ROLLING, {}),
@@ -237,8 +238,8 @@ def _variants() -> list[Described]:
         *((file, {}) for file in SHIPPED),
         (SNAKETRON, rehearsed_snaketron()),
         (ADOPT, BY_ECS),
-        *((ETCD, changed) for changed in (OPEN_TO_GITHUB, GITHUB_REGISTERS)),
-        *((ETCD, changed) for changed in (WITHOUT_RECONCILE, SECURED, MOVED)),
+        *((ETCD, overrides) for overrides in (OPEN_TO_GITHUB, GITHUB_REGISTERS)),
+        *((ETCD, overrides) for overrides in (WITHOUT_RECONCILE, SECURED, MOVED)),
         (ETCD, {**MOVED, **ADOPTS_EVERYTHING}),
         *((ETCD, {**BY_ECS, **more}) for more in (SCALING, OWN, SLOWLY)),
         (ETCD, ADOPTED_FROM_ECS),
@@ -249,10 +250,10 @@ def _variants() -> list[Described]:
         (ETCD, DAILY_SNAPSHOTS),
         (ETCD, OF_AN_ACCOUNT),
         *((HTTP, BOOTSTRAPPED | more) for more in ({}, BY_ECS, BY_ECS | WITHOUT_RECONCILE)),
-        *((SMALLEST, changed) for changed in (STOCK, STOCK_BY_ECS, AT_THE_LIMITS)),
-        *((ROLLING, changed) for changed in (GUARDS_NINE, GUARDS_ONE)),
-        *((ROLLING, changed) for changed in (READY_BY_HTTP, READY_BY_ECS)),
-        *((ROLLING, changed) for changed in (NAMED_AFTER_A_SERVICE, IN_A_COMPANY)),
+        *((SMALLEST, overrides) for overrides in (STOCK, STOCK_BY_ECS, AT_THE_LIMITS)),
+        *((ROLLING, overrides) for overrides in (GUARDS_NINE, GUARDS_ONE)),
+        *((ROLLING, overrides) for overrides in (READY_BY_HTTP, READY_BY_ECS)),
+        *((ROLLING, overrides) for overrides in (NAMED_AFTER_A_SERVICE, IN_A_COMPANY)),
         (ROLLING, TEAM_TOPIC),
         (ROLLING, OBSERVES),
         (SMALLEST, CREATED_ROLLING),
@@ -260,5 +261,5 @@ def _variants() -> list[Described]:
 
 
 @functools.cache
-def _folders(batch: Callable[[], list[Described]]) -> list[Path]:
+def _synthesize_batch(batch: Callable[[], list[Described]]) -> list[Path]:
     return assemblies(batch(), lambda text: print(text, file=sys.stderr))

@@ -1,4 +1,4 @@
-"""The one reader of people's files."""
+"""Tests ``quorumshift.files``, which reads all the TOML, JSON and text files that users provide."""
 
 import io
 import json
@@ -30,10 +30,13 @@ SAVED = {
     "no-break": lambda text: text.replace(" =", "\u00a0=").replace(": ", ":\u202f").encode(),
     "no width": lambda text: text.replace("b", "b\u200b").replace('b\u200b"', 'b"\u200b').encode(),
 }  # fmt: skip
+"""Ways in which an editor might save the same text."""
 
 
 @pytest.fixture
 def saved(tmp_path):
+    """Return a function that writes text or bytes to a temporary file, and returns its path."""
+
     def save(content):
         (tmp_path / "f").write_bytes(content if isinstance(content, bytes) else content.encode())
         return tmp_path / "f"
@@ -42,12 +45,12 @@ def saved(tmp_path):
 
 
 @pytest.mark.parametrize("form", SAVED)
-def test_a_saved_form_gives_the_clean_result(saved, form):
+def test_encoding_line_endings_and_invisible_characters_do_not_affect_parsing(saved, form):
     assert read_toml(saved(SAVED[form](TOML)))[1] == tomllib.loads(TOML)
     assert read_json(saved(SAVED[form](JSON))) == json.loads(JSON)
 
 
-def test_a_comment_may_be_in_an_old_encoding(saved):
+def test_non_utf8_bytes_are_accepted_in_a_comment(saved):
     file = saved("# Zoë\na = 1\n".encode("cp1252"))
     assert read_toml(file)[1] == {"a": 1}
     assert read_text(file, comment="#") == "# Zo?\na = 1\n"
@@ -96,12 +99,12 @@ REFUSED = [
 
 
 @pytest.mark.parametrize(("read", "content", "says"), REFUSED, ids=[one[2] for one in REFUSED])
-def test_a_refusal_names_the_cause(saved, read, content, says):
+def test_invalid_file_is_rejected_with_a_specific_reason(saved, read, content, says):
     with pytest.raises(BadFile, match=says):
         read(saved(content))
 
 
-def test_a_file_at_the_limits_is_read(saved):
+def test_file_at_the_size_or_nesting_limit_is_accepted(saved):
     assert read_toml(saved("#" * MAX_FILE_BYTES))[1] == {}
     assert read_json(saved("[" * MAX_NESTING_LEVELS + "]" * MAX_NESTING_LEVELS))
 
@@ -111,7 +114,7 @@ def test_a_file_at_the_limits_is_read(saved):
     st.sampled_from(['"', "'", '"""', "'''"]),
     st.lists(st.sampled_from([*"\"'\\#\n\u00a0“a", "[" * 40, '""', "''"]), max_size=6).map("".join),
 )
-def test_valid_toml_keeps_its_meaning(tmp_path_factory, quote, inside):
+def test_valid_toml_strings_are_parsed_the_same_as_by_tomllib(tmp_path_factory, quote, inside):
     text = f"a = {quote}{inside}{quote}\nb = '\u00a0'"
     try:
         clean = tomllib.loads(text)

@@ -1,4 +1,4 @@
-"""Both suites ignore the AWS settings of whoever runs them."""
+"""Tests that the quorumshift and awsstage test suites ignore the developer's AWS settings."""
 
 import os
 import subprocess
@@ -26,7 +26,7 @@ def test_nothing_of_the_user_is_seen():
 
 
 @pytest.mark.parametrize("conftest", ["tests.conftest", "awsstage_tests.conftest"])
-def test_a_suite_sees_neither_the_variables_nor_the_files_of_the_user(conftest, tmp_path):
+def test_conftest_hides_the_developers_aws_variables_and_credential_files(conftest, tmp_path):
     keys = "aws_access_key_id = a\naws_secret_access_key = b\n"
     (tmp_path / ".aws").mkdir()
     (tmp_path / ".aws" / "config").write_text("[default]\nregion = eu-west-1\n")

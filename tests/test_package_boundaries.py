@@ -1,5 +1,8 @@
-"""Outside its own package, no server kind or engine is imported or recognised by its name.
-Nobody asks an engine which sort it is, and no import circle crosses a package."""
+"""Tests that code specific to one server type or engine stays in that server's or engine's package.
+
+Other code must not import such a package, compare a value with its name, or branch on the type of
+engine. Import cycles must not span packages.
+"""
 
 import ast
 from pathlib import Path
@@ -14,11 +17,11 @@ pytestmark = pytest.mark.extended
 ROOT = Path(__file__).parents[1]
 ROOMS = {**registry.SERVERS, **registry.ENGINES}
 SELECTORS = {"dialect", "engine", "server", "server_kind", "kind"}
-"""Variables and attributes that hold a kind, an engine, or its name."""
+"""Names of variables and attributes that hold a server type, an engine, or the name of either."""
 AMBIGUOUS = {"http", "ecs"}
-"""Also a scheme, or a service of AWS. They count only beside a selector."""
+"""Names that are also a URL scheme or an AWS service. They count only next to a selector."""
 CAST = "quorumshift.engines.blue_green.__init__"
-"""It checks the class only to raise an error."""
+"""This module checks the engine's class only to raise an error."""
 FLAGS = {"shifts_traffic", "polls_in_function", "node_by_node"}
 READS_THE_GUARD = dict.fromkeys(
     (
@@ -30,16 +33,17 @@ READS_THE_GUARD = dict.fromkeys(
     ),
     frozenset({"node_by_node"}),
 )
-"""The guard's own commands, and ``stop``, which follows a hold's rollback, take its reader."""
+"""The guard's own commands need its reader, and so does ``stop``, to follow a hold's rollback."""
 OF_PRESETS = ("quorumshift.doctor.preset_", "quorumshift.servers.declared.upgrades")
 """In these modules, "kafka" names the preset, and not the server kind."""
 
 
 def leaks(source, module):
+    """Yield each location where a module imports or names another package's server or engine."""
     foreign = {
-        name: room
-        for name, room in ROOMS.items()
-        if not f"{module}.".startswith((f"{room}.", f"tasks.{name}.", f"infra.engines.{name}."))
+        name: package
+        for name, package in ROOMS.items()
+        if not f"{module}.".startswith((f"{package}.", f"tasks.{name}.", f"infra.engines.{name}."))
     }
     tree = ast.parse(source)
     constants = {
@@ -52,39 +56,45 @@ def leaks(source, module):
     for node in ast.walk(tree):
         imported, compared = [], []
         if isinstance(node, ast.ImportFrom):
-            imported = [f"{node.module}.{one.name}" for one in node.names]
+            imported = [f"{node.module}.{alias.name}" for alias in node.names]
         elif isinstance(node, ast.Import):
-            imported = [one.name for one in node.names]
+            imported = [alias.name for alias in node.names]
         elif isinstance(node, ast.Compare):
             compared = list(ast.walk(node))
         elif isinstance(node, ast.Match):
             patterns = (case.pattern for case in node.cases)
-            compared = [part for one in (node.subject, *patterns) for part in ast.walk(one)]
+            compared = [part for root in (node.subject, *patterns) for part in ast.walk(root)]
         elif isinstance(node, ast.Dict):
             compared = node.keys
-        words = {getattr(one, "id", None) or getattr(one, "attr", None) for one in compared}
-        texts = {one.value for one in compared if isinstance(one, ast.Constant)}
-        names = (texts | {constants.get(word) for word in words}) & foreign.keys()
+        identifiers = {
+            getattr(part, "id", None) or getattr(part, "attr", None) for part in compared
+        }
+        literals = {part.value for part in compared if isinstance(part, ast.Constant)}
+        names = (literals | {constants.get(word) for word in identifiers}) & foreign.keys()
         if module.startswith(OF_PRESETS):
             names -= {"kafka"}
-        if names - (set() if words & SELECTORS else AMBIGUOUS) or any(
-            f"{one}.".startswith(f"{room}.") for one in imported for room in foreign.values()
+        if names - (set() if identifiers & SELECTORS else AMBIGUOUS) or any(
+            f"{name}.".startswith(f"{package}.")
+            for name in imported
+            for package in foreign.values()
         ):
             yield f"{module}:{node.lineno}"
 
 
 def in_the_source(find):
     return [
-        place
+        location
         for package in ("quorumshift", "infra", "tasks", "workflows")
         for file in (ROOT / package).rglob("*.py")
         if file != ROOT / "quorumshift/config/choices.py"
         if file != ROOT / "quorumshift/cli/commands/manual.py"  # an earlier page is called rolling
-        for place in find(file.read_text(), ".".join(file.relative_to(ROOT).with_suffix("").parts))
+        for location in find(
+            file.read_text(), ".".join(file.relative_to(ROOT).with_suffix("").parts)
+        )
     ]
 
 
-def test_no_room_leaks():
+def test_servers_and_engines_are_not_referenced_outside_their_packages():
     assert in_the_source(leaks) == []
 
 
@@ -102,22 +112,22 @@ def test_no_room_leaks():
         "match engine:\n    case 'ecs': pass",
     ],
 )
-def test_a_planted_leak_is_found(planted):
+def test_scanner_detects_a_planted_server_or_engine_reference(planted):
     assert list(leaks(planted, "quorumshift.cli.main"))
 
 
 def questions(source, module):
-    """Where code asks for the sort of an engine, by a flag or by its class."""
+    """Yield each location where code checks the type of engine, through a flag or its class."""
     for node in ast.walk(ast.parse(source)):
-        named = getattr(node, "attr", None) or getattr(node, "id", None)
+        identifier = getattr(node, "attr", None) or getattr(node, "id", None)
         by_class = isinstance(node, ast.Call) and getattr(node.func, "id", "") == "isinstance"
-        if named in FLAGS - READS_THE_GUARD.get(module, set()) or (
+        if identifier in FLAGS - READS_THE_GUARD.get(module, set()) or (
             by_class and "BlueGreen" in ast.unparse(node) and module != CAST
         ):
             yield f"{module}:{node.lineno}"
 
 
-def test_nobody_asks_which_sort_of_engine_it_is():
+def test_product_code_does_not_branch_on_the_engine_type():
     assert in_the_source(questions) == []
 
 
@@ -130,12 +140,12 @@ def test_nobody_asks_which_sort_of_engine_it_is():
         "isinstance(engine, BlueGreen)",
     ],
 )
-def test_a_planted_question_is_found(planted):
+def test_scanner_detects_a_planted_engine_type_check(planted):
     assert list(questions(planted, "quorumshift.cli.main"))
 
 
 def imports():
-    """With those for type annotations, which the import contracts leave out."""
+    """Include imports for type annotations, which the import contracts leave out."""
     return grimp.build_graph("quorumshift", cache_dir=None)
 
 
@@ -153,14 +163,14 @@ def circles_across_packages(graph):
     ]
 
 
-def test_no_import_circle_crosses_a_package():
+def test_no_import_cycle_spans_packages():
     assert circles_across_packages(imports()) == []
 
 
 @pytest.mark.parametrize(
     ("importer", "imported"), [("config.configuration", "registry"), ("engines.base", "wiring")]
 )
-def test_a_planted_circle_is_found(importer, imported):
+def test_scanner_detects_a_planted_import_cycle(importer, imported):
     graph, planted = imports(), (f"quorumshift.{importer}", f"quorumshift.{imported}")
     graph.add_import(importer=planted[0], imported=planted[1])
     assert planted in circles_across_packages(graph)

@@ -1,5 +1,8 @@
-"""The README asks for "Python 3.11 or newer", and for no compiler. The tests run on one Python, so
-this holds for the others what the lock can tell."""
+"""Tests that the dependencies install without a compiler on every supported Python version.
+
+The README promises "Python 3.11 or newer". The tests run on only one version, so the other versions
+are checked through ``uv.lock``.
+"""
 
 from __future__ import annotations
 
@@ -17,9 +20,9 @@ from tests.python_versions import MINORS
 pytestmark = pytest.mark.extended
 LINUX = [f"manylinux{tag}_x86_64" for tag in (1, 2010, 2014, *(f"_2_{n}" for n in range(5, 35)))]
 NEED_NO_WHEEL = {"pysyncobj", "stepfunctions", "pywin32"}
-"""Two are plain Python; one is for Windows."""
+"""The first two are pure Python, and pywin32 is only installed on Windows."""
 NOT_YET = {15: {"orjson"}}
-"""Only the tests need it; CONTRIBUTING.md says so."""
+"""By minor version. Only the tests need orjson, as CONTRIBUTING.md explains."""
 ONLY_ON = {"pyyaml-ft": 13}
 """Packages that are installed on only one minor version. This one is for mutmut's parser."""
 
@@ -27,16 +30,19 @@ ONLY_ON = {"pyyaml-ft": 13}
 @pytest.mark.parametrize("minor", MINORS)
 def test_every_locked_package_has_a_wheel(minor: int) -> None:
     python = (3, minor)
-    fits = {*cpython_tags(python, [f"cp3{minor}"], LINUX), *compatible_tags(python, None, LINUX)}
+    supported_tags = {
+        *cpython_tags(python, [f"cp3{minor}"], LINUX),
+        *compatible_tags(python, None, LINUX),
+    }
     lock = tomllib.loads((ROOT / "uv.lock").read_text(encoding="utf-8"))
     without = {
-        one["name"]
-        for one in lock["package"]
-        if "registry" in one["source"]
-        and ONLY_ON.get(one["name"], minor) == minor
+        package["name"]
+        for package in lock["package"]
+        if "registry" in package["source"]
+        and ONLY_ON.get(package["name"], minor) == minor
         and not any(
-            fits & parse_wheel_filename(wheel["url"].rpartition("/")[2])[3]
-            for wheel in one.get("wheels", ())
+            supported_tags & parse_wheel_filename(wheel["url"].rpartition("/")[2])[3]
+            for wheel in package.get("wheels", ())
         )
     }
     assert without == NEED_NO_WHEEL | NOT_YET.get(minor, set())
@@ -46,5 +52,7 @@ def test_the_generated_code_runs_on_the_oldest_protobuf_that_is_allowed() -> Non
     """A newer generator writes code that refuses every protobuf older than itself."""
     (oldest,) = set(re.findall(r"protobuf>=([\d.]+),", (ROOT / "pyproject.toml").read_text()))
     files = (ROOT / "quorumshift").rglob("*_pb2.py")
-    made = [re.findall(r"Protobuf Python Version: (.+)", file.read_text())[0] for file in files]
-    assert max(map(Version, made)) <= Version(oldest)
+    generator_versions = [
+        re.findall(r"Protobuf Python Version: (.+)", file.read_text())[0] for file in files
+    ]
+    assert max(map(Version, generator_versions)) <= Version(oldest)

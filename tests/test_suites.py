@@ -1,4 +1,4 @@
-"""Which tests a pytest command line runs, and whether the usual installations can run them."""
+"""Tests which suites a pytest command line selects, and that the test dependency lists agree."""
 
 import os
 import re

@@ -1,4 +1,4 @@
-"""The strict type check finds what it is there for."""
+"""Tests that the strict mypy configuration catches a planted mistake."""
 
 import subprocess
 import sys
@@ -11,7 +11,7 @@ LIFE = "quorumshift/guard/decisions/change/transitions.py"
 
 
 @pytest.mark.slow
-def test_a_misspelt_field_in_a_change_of_the_guards_state_fails_it(tmp_path):
+def test_mypy_rejects_an_unknown_field_in_a_guard_state_transition(tmp_path):
     planted = tmp_path / "transitions.py"
     planted.write_text(
         (ROOT / LIFE).read_text().replace("(record, status=", "(record, no_such_field=")

@@ -1,4 +1,9 @@
-"""The harness that compares plain ECS, two serial scripts and the guard."""
+"""Tests the benchmark that compares plain ECS, two deployment scripts and the guard.
+
+Both scripts update one service at a time, and the careful script also watches a canary. A result
+such as ``Result(0, 180)``, or ``0 / 180`` in a table, means 0 seconds without quorum and 180
+seconds degraded. ``O`` means that an operator had to act.
+"""
 
 import pytest
 
@@ -17,6 +22,7 @@ RESTART = 62
 
 
 def run(match, approach, size=3):
+    """Run the scenario whose number or title matches, on a cluster of ``size`` nodes."""
     (scenario,) = report.select(match)
     return report.run(scenario, approach, size)
 
@@ -73,6 +79,7 @@ def test_the_guard_has_the_settings_that_init_writes(tmp_path):
 
 
 def test_the_tables_weight_scenarios_and_highlight_where_the_guard_loses():
+    """The scenarios happen 10 and 0.5 times. The totals are in minutes."""
     others = {PLAIN: Result(60, 60), SERIAL: Result(0, 180), CAREFUL: Result(0, 190)}
     results = {
         Scenario(1, "Common", 10, print): {**others, GUARD: Result(0, 180)},
@@ -95,7 +102,7 @@ def test_publishing_replaces_only_the_generated_part(tmp_path):
 
 
 @pytest.mark.extended
-def test_the_page_has_the_current_unguarded_results():
+def test_published_results_are_current_for_the_approaches_without_a_guard():
     page = report.DETAILS_PAGE.read_text(encoding="utf-8")
     for scenario in SCENARIOS:
         results = (report.run(scenario, approach, 3) for approach in (PLAIN, SERIAL, CAREFUL))

@@ -1,4 +1,4 @@
-"""The benchmark of the handover: what it makes of histories and seconds."""
+"""Tests how the handover benchmark orders its runs and summarizes its measurements."""
 
 from __future__ import annotations
 
@@ -15,13 +15,17 @@ from quorumshift_rehearsal.load import Second
 NOON = datetime(2026, 1, 1, 12, tzinfo=UTC)
 
 
-def test_a_window_is_of_the_seconds_it_touches() -> None:
+def test_load_window_covers_every_whole_second_that_the_interval_overlaps() -> None:
+    """A ``Window`` holds the total requests, the failed requests and the slowest write in ms. The
+    interval from 1.5 to 3.9 overlaps seconds 1, 2 and 3."""
     seconds = [Second(at, 10 + at, at % 2, {}, 5.0 * at) for at in range(6)]
     assert window(seconds, 1.5, 3.9) == Window(11 + 12 + 13, 2, 15.0)
     assert window(seconds, 9.0, 12.0) == Window(0, 0, 0.0)
 
 
-def test_arms_take_turns_and_votes_always_come_back() -> None:
+def test_benchmark_variants_are_interleaved_and_end_with_blue_voting() -> None:
+    """An ``Arm`` is a variant of the benchmark. ``PRODUCT`` and ``BARE`` hand the votes to green
+    and back, so their counts are rounded up to even numbers. The other two move no votes."""
     order = turns({Arm.PRODUCT: 5, Arm.BARE: 3, Arm.QUIET: 2, Arm.KILL: 2})
     count = {arm: sum(one is arm for one, _ in order) for arm in Arm}
     assert count == {Arm.PRODUCT: 6, Arm.BARE: 4, Arm.QUIET: 2, Arm.KILL: 2}
@@ -33,10 +37,10 @@ def test_arms_take_turns_and_votes_always_come_back() -> None:
     assert {arm for arm, _ in order[:6]} > {Arm.PRODUCT}
 
 
-def history(*stays: tuple[str, float, dict[str, Any]]) -> list[dict[str, Any]]:
-    """Events of states, one after another, each so many seconds long."""
+def history(*states: tuple[str, float, dict[str, Any]]) -> list[dict[str, Any]]:
+    """Build Step Functions events for consecutive states, each given as (name, seconds, output)."""
     now, events = NOON, []
-    for name, seconds, output in stays:
+    for name, seconds, output in states:
         events.append({"timestamp": now, "stateEnteredEventDetails": {"name": name}})
         events.append({"timestamp": now, "lambdaFunctionScheduledEventDetails": {}})
         now += timedelta(seconds=seconds)
@@ -46,14 +50,14 @@ def history(*stays: tuple[str, float, dict[str, Any]]) -> list[dict[str, Any]]:
 
 
 def act(kind: str, refused: str = "") -> dict[str, Any]:
-    """What ``Act`` leaves."""
+    """Build the output of the ``Act`` state, which performs one handover step."""
     return {
         "plan": {"plan": {"step": {"kind": kind, "address": "10.0.0.1"}}},
         "act": {"refused": refused},
     }
 
 
-def test_time_is_spent_on_the_step_that_it_leads_to() -> None:
+def test_time_in_each_state_is_attributed_to_the_next_successful_step() -> None:
     stays = visits(
         history(
             ("Observe", 0.5, {}),

@@ -1,4 +1,8 @@
-"""The rows of faults, and when they are wrong."""
+"""Tests how the fault benchmark compares each rehearsal's result with the expected outcome.
+
+``faults.read`` builds a table row that starts with the fault's name and its expected outcome.
+``faults.wrong`` returns what's wrong with a row, or an empty string.
+"""
 
 from __future__ import annotations
 
@@ -8,7 +12,11 @@ from benchmarks import faults
 def result(
     outcome: str, lost_seconds: float = 0.0, lost: int = 0, failed: int = 0, **others: object
 ) -> dict[str, object]:
-    """Of a rehearsal, as far as the table reads it."""
+    """Build the fields of a rehearsal's JSON result that the benchmark reads.
+
+    ``lost_seconds`` is the time without quorum, ``lost`` counts writes, and ``failed`` counts
+    requests. Version 1 is the old version, and 2 is the new one.
+    """
     return {
         "outcome": outcome,
         "versionServed": "2" if outcome == "Deployed" else "1",
@@ -22,7 +30,7 @@ def result(
     }
 
 
-def test_a_fault_is_wrong_when_its_end_its_quorum_or_its_writes_are() -> None:
+def test_unexpected_outcome_lost_quorum_or_lost_writes_are_flagged() -> None:
     def judged(name: str, found: dict[str, object] | None) -> str:
         return faults.wrong(faults.read(name, found))
 
@@ -37,7 +45,7 @@ def test_a_fault_is_wrong_when_its_end_its_quorum_or_its_writes_are() -> None:
     assert judged("degraded", result("Failed")) == ""
 
 
-def test_a_fault_is_wrong_when_another_version_serves_or_another_cause_is_told() -> None:
+def test_wrong_version_wrong_cause_failed_requests_or_stale_reads_are_flagged() -> None:
     def judged(name: str, found: dict[str, object]) -> str:
         return faults.wrong(faults.read(name, found))
 
@@ -54,7 +62,7 @@ def test_a_fault_is_wrong_when_another_version_serves_or_another_cause_is_told()
     assert "instead of Deployed" in judged(faults.MIGRATION, result("Failed"))
 
 
-def test_each_engine_has_its_own_faults_and_ends() -> None:
+def test_faults_and_expected_outcomes_depend_on_the_engine() -> None:
     names = faults.all_names()
     assert "hook-silent" not in names
     assert "hook-silent --engine ecs" in names
@@ -62,6 +70,6 @@ def test_each_engine_has_its_own_faults_and_ends() -> None:
     assert faults.read("stack-update@during --engine ecs", None)[1] == "RolledBack"
 
 
-def test_every_fault_has_an_end_that_the_benchmark_compares() -> None:
-    """One that nobody wrote down raises."""
+def test_every_fault_has_an_expected_outcome() -> None:
+    """``faults.read`` raises an error for a fault whose outcome isn't listed."""
     assert [name for name in faults.all_names() if not faults.read(name, None)[1]] == []

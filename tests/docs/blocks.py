@@ -1,4 +1,4 @@
-"""What the pages tell people to type, taken from the pages."""
+"""Extracts code blocks and shell commands from the Markdown documentation."""
 
 from __future__ import annotations
 
@@ -20,18 +20,18 @@ PAGES = (
     *sorted((ROOT / "examples").glob("http/*/README.md")),
     *sorted((ROOT / "packages").glob("*/README.md")),
 )
-_ENDS = {"|", "&&", ";", "||"}
+_COMMAND_SEPARATORS = {"|", "&&", ";", "||"}
 _PROGRAMS = ("quorumshift ", ".venv/bin/quorumshift ", "make ", "aws ", "npx ")
 
 
 @dataclass(frozen=True, slots=True)
 class Block:
-    """A fenced block.
+    """A fenced code block.
 
-    ``page``: relative to the repository.
-    ``heading``: the last one above it.
-    ``language``: as the fence says.
-    ``text``: without the fences.
+    ``page``: the file's path, relative to the repository.
+    ``heading``: the nearest heading above the block.
+    ``language``: the tag on the opening fence.
+    ``text``: the content, without the fences.
     """
 
     page: str
@@ -41,7 +41,7 @@ class Block:
 
 
 def blocks() -> Iterator[Block]:
-    """Of all pages."""
+    """Yield the fenced blocks of all ``PAGES``."""
     for path in PAGES:
         heading, language, lines = "", None, []
         for line in path.read_text(encoding="utf-8").splitlines():
@@ -58,7 +58,7 @@ def blocks() -> Iterator[Block]:
 
 
 def commands(text: str) -> Iterator[list[str]]:
-    """The words of each command in a block for the shell, also of those inside ``$(…)``."""
+    """Yield the words of each command in a shell script, including commands inside ``$(…)``."""
     for inner in re.findall(r"\$\(([^()]*)\)", text):
         yield from commands(inner)
     for line in re.sub(r"\\\n\s*", " ", text).splitlines():
@@ -66,7 +66,7 @@ def commands(text: str) -> Iterator[list[str]]:
         lexer.whitespace_split = True
         words: list[str] = []
         for word in lexer:
-            if word in _ENDS:
+            if word in _COMMAND_SEPARATORS:
                 yield words
                 words = []
             else:
@@ -76,16 +76,18 @@ def commands(text: str) -> Iterator[list[str]]:
 
 
 def in_block(page: str, heading: str) -> list[list[str]]:
-    """The commands below one heading of a page, as they stand there."""
-    found = [
-        one for one in blocks() if (one.page, one.heading, one.language) == (page, heading, "sh")
+    """Return the commands in the ``sh`` blocks under one heading of a page."""
+    shell_blocks = [
+        block
+        for block in blocks()
+        if (block.page, block.heading, block.language) == (page, heading, "sh")
     ]
-    assert found, f"{page} has no commands below {heading!r}"
-    return [words for one in found for words in commands(one.text)]
+    assert shell_blocks, f"{page} has no commands below {heading!r}"
+    return [words for block in shell_blocks for words in commands(block.text)]
 
 
 def in_sentences() -> Iterator[tuple[str, list[str]]]:
-    """Commands that stand in the text or in a table, each with its page."""
+    """Yield the page and the words of each command that's written as inline code."""
     for path in PAGES:
         text = re.sub(r"^\s*```.*?^\s*```", "", path.read_text(encoding="utf-8"), flags=re.S | re.M)
         for code in re.findall(r"`([^`]+)`", text):
@@ -95,12 +97,14 @@ def in_sentences() -> Iterator[tuple[str, list[str]]]:
 
 
 def shown(block: Block) -> list[tuple[str, str]]:
-    """Each command of a ``console`` block, without the program's name, and its output."""
+    """Return the arguments and the output of each quorumshift command in a ``console`` block."""
     parts = re.split(r"^\$ quorumshift (.*)\n?", block.text, flags=re.M)[1:]
     return [(line, text.rstrip("\n")) for line, text in zip(parts[::2], parts[1::2], strict=True)]
 
 
 def is_excerpt(excerpt: str, printed: str) -> bool:
-    """Whether these are the printed lines, with ``…`` for those that are left out."""
-    lines = (r"(?:.*\n)*?" if one == "…" else re.escape(f"{one}\n") for one in excerpt.split("\n"))
-    return bool(re.fullmatch("".join(lines), printed))
+    """Return whether ``excerpt`` matches the output. A line with only ``…`` matches any lines."""
+    patterns = (
+        r"(?:.*\n)*?" if line == "…" else re.escape(f"{line}\n") for line in excerpt.split("\n")
+    )
+    return bool(re.fullmatch("".join(patterns), printed))

@@ -1,7 +1,7 @@
-"""Deployments that fail, each in another way, with the real state machines and functions.
+"""Simulates deployments that fail in different ways, with the real state machines and functions.
 
-``make golden`` writes what they say into tests/testdata/failures.txt, so that a review shows
-every changed message.
+``make golden`` writes their failure messages to tests/testdata/failures.txt, so that every changed
+message shows up in review.
 """
 
 from __future__ import annotations
@@ -34,14 +34,15 @@ Prepare = Callable[[World], object]
 
 @dataclass(frozen=True)
 class Failure:
-    """What people must read, and what causes it.
+    """A failure scenario, and the message that it must produce.
 
-    ``name``: of the error.
-    ``seen``: a part of the evidence.
-    ``done``: a part of how things stand.
-    ``faults``: of the crash matrix (``tests/crash/faults.py``).
-    ``prepare``: what else is wrong with the world.
-    ``engine``: who deploys.
+    ``name``: the error's name.
+    ``seen``: part of the message that describes what went wrong.
+    ``done``: part of the message that describes the service's state afterwards.
+    ``faults``: a fault schedule (see tests/crash/faults.py). For example, ``outage:ecs@0.5+3600``
+    makes ECS unreachable for 3,600 seconds, starting at second 0.5.
+    ``prepare``: makes any other changes to the simulation before it runs.
+    ``engine``: the deployment engine, with any options (see tests/crash/rolling/world.py).
     """
 
     name: str
@@ -60,9 +61,9 @@ def described(**settings: Any) -> Prepare:
     return lambda world: setattr(world, "settings", replace(world.settings, **settings))
 
 
-def answers(call: str, answer: Callable[..., Any]) -> Prepare:
+def answers(call: str, handler: Callable[..., Any]) -> Prepare:
     api, operation = call.split(":")
-    return lambda world: world.aws.operations.setdefault(api, {}).update({operation: answer})
+    return lambda world: world.aws.operations.setdefault(api, {}).update({operation: handler})
 
 
 def refuses(call: str, code: str, message: str) -> Prepare:
@@ -74,12 +75,12 @@ def refuses(call: str, code: str, message: str) -> Prepare:
     return answers(call, refuse)
 
 
-def both(*parts: Prepare) -> Prepare:
-    return lambda world: [part(world) for part in parts]
+def both(*steps: Prepare) -> Prepare:
+    return lambda world: [step(world) for step in steps]
 
 
-def raft_refuses(step: str, why: str) -> Prepare:
-    return lambda world: setattr(world.raft, step, mock.Mock(side_effect=ChangeRefused(why)))
+def raft_refuses(step: str, reason: str) -> Prepare:
+    return lambda world: setattr(world.raft, step, mock.Mock(side_effect=ChangeRefused(reason)))
 
 
 def green_exits(world: World) -> None:
@@ -92,10 +93,10 @@ def green_exits(world: World) -> None:
 
 def the_build_fails(world: World) -> None:
     builds = world.aws.source.builds.values()
-    world.hub.after(60, lambda: [setattr(one, "status", "FAILED") for one in builds])
+    world.hub.after(60, lambda: [setattr(build, "status", "FAILED") for build in builds])
 
 
-def a_person_deploys(at: float) -> Prepare:
+def a_person_deploys(delay_seconds: float) -> Prepare:
     def deploy(world: World) -> None:
         if update := world.aws.operations["ecs"].get("update_service"):
             update(
@@ -105,12 +106,12 @@ def a_person_deploys(at: float) -> Prepare:
         else:
             world.engine.create("by hand", f"{DEFINITION}11", ignores_alarms=False)
 
-    return lambda world: world.hub.after(at, lambda: deploy(world))
+    return lambda world: world.hub.after(delay_seconds, lambda: deploy(world))
 
 
 _CREATE = "codedeploy:create_deployment"
-_SMOKE = described(checks=(OwnCheck("smoke", function="orders-smoke"),))
-_NO = b'{"ok": false, "reason": "3 of 40 payments failed"}'
+_ADD_SMOKE_CHECK = described(checks=(OwnCheck("smoke", function="orders-smoke"),))
+_FAILED_CHECK_RESPONSE = b'{"ok": false, "reason": "3 of 40 payments failed"}'
 FAILURES = {
     "a key of the request is misspelt": Failure(
         "InvalidRequest", "imag", NOTHING, "", asked(imag="v2")
@@ -229,7 +230,10 @@ FAILURES = {
         "3 of 40 payments",
         UNDONE,
         "",
-        both(_SMOKE, answers("lambda:invoke", lambda **_: {"Payload": io.BytesIO(_NO)})),
+        both(
+            _ADD_SMOKE_CHECK,
+            answers("lambda:invoke", lambda **_: {"Payload": io.BytesIO(_FAILED_CHECK_RESPONSE)}),
+        ),
     ),
     "nobody approves": Failure("NotApproved", "was not approved", UNDONE, "", asked(approval=True)),
     "nobody approves the handover": Failure(
@@ -295,33 +299,40 @@ FAILURES = {
 
 
 @functools.cache
-def after(what: str) -> World:
-    """The world when everything has ended."""
-    failure = FAILURES[what]
-    kind = RollingWorld if failure.engine.startswith(ROLLING) else World
-    world = kind(read(failure.faults, KINDS), engine=failure.engine)
+def after(scenario: str) -> World:
+    """Run a scenario from ``FAILURES``, and return the finished simulation."""
+    failure = FAILURES[scenario]
+    world_class = RollingWorld if failure.engine.startswith(ROLLING) else World
+    world = world_class(read(failure.faults, KINDS), engine=failure.engine)
     failure.prepare(world)
     world.run()
     return world
 
 
-def told(what: str) -> tuple[Execution, Position]:
-    """What Step Functions knows of it in the end."""
-    one = after(what).first
-    end = one.ended
+def told(scenario: str) -> tuple[Execution, Position]:
+    """Return a scenario's finished execution, and its last state with that state's data."""
+    simulated = after(scenario).first
+    end = simulated.ended
     assert end is not None
     execution = Execution(
-        one.arn, one.name, one.status, one.started, one.stopped, {}, end.error, end.cause
+        simulated.arn,
+        simulated.name,
+        simulated.status,
+        simulated.started,
+        simulated.stopped,
+        {},
+        end.error,
+        end.cause,
     )
-    return execution, Position(one.state, dict(end.state))
+    return execution, Position(simulated.state, dict(end.state))
 
 
 def messages() -> str:
-    """A paragraph for each failure."""
-    records = {what: build_execution_record(*told(what), 0) for what in FAILURES}
+    """Return the golden file's text, which has a paragraph for each scenario."""
+    records = {scenario: build_execution_record(*told(scenario), 0) for scenario in FAILURES}
     return "\n".join(
-        f"{what}\n{one['error']}: {one['cause']}\nnext: {one['next']}\n"
-        for what, one in records.items()
+        f"{scenario}\n{record['error']}: {record['cause']}\nnext: {record['next']}\n"
+        for scenario, record in records.items()
     )
 
 

@@ -24,8 +24,12 @@ _OMITTED = re.compile(r" +\d+:\d\d  (state|request|revision|stage|check|waits|ra
 
 def block(language: str) -> str:
     """Return the page's only code block in this language."""
-    (found,) = (one.text for one in blocks() if (one.page, one.language) == (PAGE, language))
-    return found
+    (text,) = (
+        candidate.text
+        for candidate in blocks()
+        if (candidate.page, candidate.language) == (PAGE, language)
+    )
+    return text
 
 
 def install_example(playground: LivePlayground) -> None:

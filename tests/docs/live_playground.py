@@ -28,7 +28,7 @@ class LivePlayground:
 
     def run(self, *arguments: str, code: int = 0) -> str:
         """Run a quorumshift command, check its exit code, and return all of its output."""
-        done = subprocess.run(
+        process = subprocess.run(
             [*_CLI, *arguments],
             cwd=self.folder,
             env=os.environ | self.variables,
@@ -37,8 +37,8 @@ class LivePlayground:
             text=True,
             check=False,
         )
-        assert done.returncode == code, done.stdout
-        return done.stdout
+        assert process.returncode == code, process.stdout
+        return process.stdout
 
     def client(self, service: str) -> Any:
         """Return a boto3 client for the simulated account."""

@@ -97,5 +97,7 @@ class OperatorCalls:
 
     def _delete_task_set(self, cluster, service, taskSet, force):
         assert (cluster, service) == (SETTINGS.cluster, SETTINGS.service)
-        self._service.drain(next(one for one in self._service.sets if one.id == taskSet))
+        self._service.drain(
+            next(task_set for task_set in self._service.sets if task_set.id == taskSet)
+        )
         return {}

@@ -1,8 +1,9 @@
 """Makes the simulated services look like the playground's, for the manual's examples.
 
-The simulation has one family, which begins at ``sample:11``, and no zones. In the playground each
-service has its own family and zone. ECS's answers are translated, so the output stays the real one.
-The guard and its ECS cluster get the names that ``init`` writes there.
+The simulation has no zones and one task definition family, which starts at ``sample:11``. In the
+playground, each service has its own family and zone. This module translates ECS's responses, so the
+CLI's output needs no editing. The guard and its ECS cluster get the names that ``init`` writes in
+the playground.
 """
 
 from __future__ import annotations
@@ -22,34 +23,34 @@ from tests.sample import DEFINITION
 
 GUARD, CLUSTER = "node", "main"
 _ZONES = {"node-1": "us-east-1a", "node-2": "us-east-1b", "node-3": "us-east-1c"}
-_REVISIONS_BEFORE = 10
-_NAME_A_SERVICE = ("group", "serviceName", "serviceArn", "service", "taskDefinition")
+_REVISION_OFFSET = 10
+_KEYS_WITH_SERVICE_NAME = ("group", "serviceName", "serviceArn", "service", "taskDefinition")
 
 
 @contextlib.contextmanager
 def playground(shape: str, folder: Path, faults: str = "") -> Iterator[terminal.Terminal]:
-    """A guarded cluster at rest, as ``terminal`` gives it."""
-    with like_the_playground(), terminal.terminal(shape, folder, faults) as at:
-        yield at
+    """Yield a ``Terminal`` for an idle guarded cluster that has the playground's names."""
+    with like_the_playground(), terminal.terminal(shape, folder, faults) as cli:
+        yield cli
 
 
 @contextlib.contextmanager
 def like_the_playground() -> Iterator[None]:
     """Rename the simulated clusters that are created in this block."""
     make_settings = RollingWorld._make_settings
-    simulated = RollingWorld._call
-    stored = RollingWorld._installed
+    original_call = RollingWorld._call
+    original_installed = RollingWorld._installed
 
     def call(world: RollingWorld, api: str, operation: str, request: Any) -> Any:
-        send = partial(simulated, world, api, operation)
+        send = partial(original_call, world, api, operation)
         if operation == "invoke":
             request = {**request, "FunctionName": request["FunctionName"].replace(GUARD, "sample")}
         return _call_ecs(send, {**request}) if api == "ecs" else send(request)
 
     def installed(world: RollingWorld) -> Any:
-        state = stored(world)
+        state = original_installed(world)
         good = {
-            service: replace(version, revision=_translated(version.revision, service))
+            service: replace(version, revision=_translate_response(version.revision, service))
             for service, version in state.good.items()
         }
         return replace(state, good=good)
@@ -71,25 +72,25 @@ def like_the_playground() -> Iterator[None]:
 
 
 def _call_ecs(send: Callable[[Any], Any], request: dict[str, Any]) -> Any:
-    service = _service_of(request)
-    if own := re.search(r"node-\d:(\d+)$", request.get("taskDefinition", "")):
-        request["taskDefinition"] = f"{DEFINITION}{int(own[1]) + _REVISIONS_BEFORE}"
-    return _translated(send(request), service)
+    service = _find_service_name(request)
+    if revision_match := re.search(r"node-\d:(\d+)$", request.get("taskDefinition", "")):
+        request["taskDefinition"] = f"{DEFINITION}{int(revision_match[1]) + _REVISION_OFFSET}"
+    return _translate_response(send(request), service)
 
 
-def _service_of(fields: dict[str, Any]) -> str:
-    named = re.search(r"node-\d", str([fields.get(key) for key in _NAME_A_SERVICE]))
-    return named[0] if named else ""
+def _find_service_name(fields: dict[str, Any]) -> str:
+    match = re.search(r"node-\d", str([fields.get(key) for key in _KEYS_WITH_SERVICE_NAME]))
+    return match[0] if match else ""
 
 
-def _translated(value: Any, service: str) -> Any:
+def _translate_response(value: Any, service: str) -> Any:
     if isinstance(value, list):
-        return [_translated(item, service) for item in value]
+        return [_translate_response(item, service) for item in value]
     if isinstance(value, dict):
-        service = _service_of(value) or service
+        service = _find_service_name(value) or service
         zone = {"availabilityZone": _ZONES[service]} if "group" in value else {}
-        return {key: _translated(item, service) for key, item in value.items()} | zone
+        return {key: _translate_response(item, service) for key, item in value.items()} | zone
     if service and isinstance(value, str) and value.startswith(DEFINITION):
-        revision = int(value.removeprefix(DEFINITION)) - _REVISIONS_BEFORE
+        revision = int(value.removeprefix(DEFINITION)) - _REVISION_OFFSET
         return f"{DEFINITION.removesuffix('sample:')}{service}:{revision}"
     return value

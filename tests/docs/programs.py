@@ -1,4 +1,5 @@
-"""Whether a program takes the words of a command: asked of its own parser, without running it."""
+"""Checks a documented command against its program's argument parser, without running the
+command."""
 
 from __future__ import annotations
 
@@ -23,17 +24,17 @@ CDK = {
     "destroy": {"--app"},
     "diff": {"--app"},
 }
-"""What the pages use of the CDK's own command, which comes from npm."""
+"""The CDK CLI's commands and options that the manual uses. The CLI itself comes from npm."""
 PLAIN = {
     *(".", "cd", "curl", "date", "docker", "export", "git", "gh", "jq", "kill"),
     *("done", "for", "./target/debug/kv"),
     *("mkdir", "openssl", "pip", "pipx", "printenv", "python3", "pytest", "uv", "vault"),
 }
-"""Anybody's programs. What the README does with them is run: tests/wheels/test_readme.py."""
+"""Programs whose arguments aren't checked. tests/wheels/test_readme.py runs the README's uses."""
 
 
 def refusal(words: Sequence[str]) -> str:
-    """Why the program would not take these words; empty if it would."""
+    """Return why the program would reject this command, or an empty string if it's valid."""
     program, *rest = words
     if program == "do" or re.match(r"\w+\+?=\(", program):  # a loop's body, or an array assignment
         return refusal(rest) if rest else ""
@@ -43,15 +44,15 @@ def refusal(words: Sequence[str]) -> str:
     return "" if program in PLAIN else f"nothing checks {program!r}; teach tests/docs/programs.py"
 
 
-def _quorumshift(words: list[str]) -> str:
+def _check_quorumshift(words: list[str]) -> str:
     if words[0] in ("--help", "--version") or words[0] == "COMMAND":
         return ""
     if words[0] not in COMMANDS:
         return f"there is no command {words[0]!r}"
-    return _parsed(lambda: _without_unknown(words))
+    return _capture_parse_error(lambda: _parse_strictly(words))
 
 
-def _without_unknown(words: list[str]) -> None:
+def _parse_strictly(words: list[str]) -> None:
     _, unknown = build_parser(words[0]).parse_known_args(words)
     if unknown:
         raise ValueError(f"unknown: {unknown}")
@@ -65,45 +66,45 @@ def _make(words: list[str]) -> str:
     if target not in recipes:
         return f"there is no target {target!r}"
     for variable in variables:
-        name, _, given = variable.partition("=")
+        name, _, value = variable.partition("=")
         if name == "PART" and "$(PART)" in recipes[target]:
-            return "" if set(given.split()) <= set(PARTS) else f"there is no part {given!r}"
+            return "" if set(value.split()) <= set(PARTS) else f"there is no part {value!r}"
         if name != "ARGS" or "$(ARGS)" not in recipes[target]:
             return f"{target} takes no {name}"
-        (words,) = _split(given)
+        (words,) = _split_arguments(value)
         if "quorumshift rehearse" in recipes[target]:
-            return _quorumshift(["rehearse", *words])
+            return _check_quorumshift(["rehearse", *words])
         if module := re.search(r"python -m (\S+) \$\(ARGS\)", recipes[target]):
-            return _module(module[1], words)
+            return _check_python_module(module[1], words)
     return ""
 
 
-def _split(given: str) -> list[list[str]]:
+def _split_arguments(text: str) -> list[list[str]]:
     from tests.docs.blocks import commands
 
-    return list(commands(given)) or [[]]
+    return list(commands(text)) or [[]]
 
 
 class _Parsed(BaseException):
-    """The program got as far as to have read its options."""
+    """Stops a program as soon as it has parsed its options."""
 
 
-def _module(name: str, words: list[str]) -> str:
-    """A module that is a program: run until it has parsed its options."""
+def _check_python_module(name: str, words: list[str]) -> str:
+    """Run a module as ``python -m`` would, but only until it has parsed its options."""
     parse = argparse.ArgumentParser.parse_args
 
     def parse_and_leave(self: argparse.ArgumentParser, *_: Any) -> None:
         parse(self, words)
         raise _Parsed
 
-    sys.modules.pop(f"{name}.__main__", None)  # runpy warns of one that is imported already
+    sys.modules.pop(f"{name}.__main__", None)  # runpy warns if the module is already imported
     with pytest.MonkeyPatch.context() as patched:
         patched.setattr(argparse.ArgumentParser, "parse_args", parse_and_leave)
-        return _parsed(lambda: runpy.run_module(name, run_name="__main__"))
+        return _capture_parse_error(lambda: runpy.run_module(name, run_name="__main__"))
 
 
-def _parsed(parse: Callable[[], Any]) -> str:
-    """What a parser says, which ends the process when something is wrong."""
+def _capture_parse_error(parse: Callable[[], Any]) -> str:
+    """Call a parser, which may try to exit, and return its error or an empty string."""
     try:
         with contextlib.suppress(_Parsed):
             parse()
@@ -115,27 +116,31 @@ def _parsed(parse: Callable[[], Any]) -> str:
 
 
 @functools.cache
-def _aws_services() -> Any:
+def _load_aws_services() -> Any:
     from awscli.clidriver import create_clidriver
 
     return create_clidriver()._get_command_table()
 
 
 def _aws(words: list[str]) -> str:
-    if words == ["login"]:  # of version 2 of the AWS CLI; it is no call of an API
+    if words == ["login"]:  # only in version 2 of the AWS CLI, and not an API call
         return ""
     service, operation, *rest = words
-    if service not in _aws_services():
+    if service not in _load_aws_services():
         return f"AWS's command knows no {service!r}"
-    operations = _aws_services()[service]._get_command_table()
+    operations = _load_aws_services()[service]._get_command_table()
     if operation not in operations:
         return f"{service} has no {operation!r}"
-    known = {"query", "output", "region", "profile", *operations[operation].arg_table}
+    valid_options = {"query", "output", "region", "profile", *operations[operation].arg_table}
     options = {word[2:] for word in rest if word.startswith("--")}
-    return "" if options <= known else f"{service} {operation} has no {options - known}"
+    return (
+        ""
+        if options <= valid_options
+        else f"{service} {operation} has no {options - valid_options}"
+    )
 
 
-def _npx(words: list[str]) -> str:
+def _check_npx(words: list[str]) -> str:
     package, *rest = words
     verb = next((word for word in rest if word in CDK), "")
     options = {word for word in rest if word.startswith("--")}
@@ -144,4 +149,4 @@ def _npx(words: list[str]) -> str:
     return ""
 
 
-_CHECKS = {"quorumshift": _quorumshift, "make": _make, "aws": _aws, "npx": _npx}
+_CHECKS = {"quorumshift": _check_quorumshift, "make": _make, "aws": _aws, "npx": _check_npx}

@@ -25,16 +25,16 @@ _READ_ONLY = re.compile(
 def recipes_in(page: str) -> set[str]:
     """Return the recipes in a page's text. Any command that isn't known to be read-only counts."""
     inline = re.findall(r"`([^`]+)`", _FENCED.sub("", page))
-    found = {" ".join(code.split()) for code in inline if code.startswith(_INLINE_PROGRAMS)}
+    commands = {" ".join(code.split()) for code in inline if code.startswith(_INLINE_PROGRAMS)}
     for language, text in _FENCED.findall(page):
         if language == "console":
-            found.update(re.findall(r"^ *\$ (.*)", text, re.M))
+            commands.update(re.findall(r"^ *\$ (.*)", text, re.M))
         elif language == "sh":
-            found.update(_scripts(text))
-    return {recipe for recipe in found if not _READ_ONLY.fullmatch(recipe)}
+            commands.update(_split_scripts(text))
+    return {recipe for recipe in commands if not _READ_ONLY.fullmatch(recipe)}
 
 
-def _scripts(block: str) -> Iterator[str]:
+def _split_scripts(block: str) -> Iterator[str]:
     """Split a block into alternatives. Each starts at a comment line or a quorumshift command."""
     for part in re.split(r"^ *#.*\n|^(?= *quorumshift )", block, flags=re.M):
         if script := re.sub(r"  # .*", "", part).strip():
@@ -48,6 +48,6 @@ RECIPES = frozenset(
 
 def matching(pattern: str) -> list[str]:
     """Return the recipes that match a regular expression in full. There must be at least one."""
-    found = sorted(recipe for recipe in RECIPES if re.fullmatch(pattern, recipe))
-    assert found, f"no recipe in the on-call pages matches {pattern!r}"
-    return found
+    matches = sorted(recipe for recipe in RECIPES if re.fullmatch(pattern, recipe))
+    assert matches, f"no recipe in the on-call pages matches {pattern!r}"
+    return matches

@@ -1,6 +1,6 @@
-"""Writes the reference pages from the parser, the configuration's dataclasses and the grants.
+"""Generates the reference pages from the CLI parser, the config dataclasses and the IAM grants.
 
-``make golden`` runs this; test_reference.py holds that the pages are current.
+``make golden`` runs this module, and test_reference.py checks that the pages are up to date.
 """
 
 from __future__ import annotations
@@ -35,91 +35,97 @@ from tests.docs.blocks import ROOT
 from tests.docs.workflow import readme
 from tests.sample import EVERY_SPEC, FUNCTIONS_OF
 
-_MARK = "<!-- Written by make golden, from tests/docs/reference.py. -->"
+_GENERATED_MARKER = "<!-- Written by make golden, from tests/docs/reference.py. -->"
 _COMMON_OPTIONS = ("--output", "--config", "--guard", "--region", "--profile", "--debug")
 _COMMON_CODES = re.compile(r"; (1 the command failed|2 bad usage|130 interrupted)(?=[;.])")
-_CHARACTERS_OF_A_NAME = re.compile(r"up to (100|255) characters from A-Z")
-"""Of a name in AWS. The error states them to the few who exceed them."""
-_READS = re.compile(r"\w[\w-]*:(BatchGet|Describe|Get|List)")
+_AWS_NAME_RULE = re.compile(r"up to (100|255) characters from A-Z")
+"""The page omits the limits on AWS names. The few users who exceed them see them in the error."""
+_READ_ACTION = re.compile(r"\w[\w-]*:(BatchGet|Describe|Get|List)")
 
 
-def _page(title: str, *parts: str) -> str:
-    return "\n\n".join((f"# {title}", _MARK, *filter(None, parts))) + "\n"
+def _format_page(title: str, *parts: str) -> str:
+    return "\n\n".join((f"# {title}", _GENERATED_MARKER, *filter(None, parts))) + "\n"
 
 
-def _markdown(text: str) -> str:
-    """A docstring or a help text as one line, with links to the pages that it names."""
+def _to_markdown(text: str) -> str:
+    """Convert a docstring or help text to one line of Markdown, with links to the manual."""
     line = " ".join(text.replace("``", "`").split())
     return "".join(
-        part if part.startswith("`") else _linked(part.replace("<", r"\<").replace("*", r"\*"))
+        part if part.startswith("`") else _link_pages(part.replace("<", r"\<").replace("*", r"\*"))
         for part in re.split(r"(`[^`]*`)", line)
     )
 
 
-def _linked(text: str) -> str:
-    def link(named: re.Match[str]) -> str:
-        file = list_pages().get(resolve_link(named[0])[0], ROOT / named[0])
+def _link_pages(text: str) -> str:
+    def link(match: re.Match[str]) -> str:
+        file = list_pages().get(resolve_link(match[0])[0], ROOT / match[0])
         return f"[{file.name}]({os.path.relpath(file, ROOT / 'docs' / 'reference')})"
 
     return re.sub(r"docs/[\w/-]+\.(?:md|yaml)", link, text)
 
 
-def _codes(words: Iterable[str]) -> str:
+def _format_code_list(words: Iterable[str]) -> str:
     return ", ".join(f"`{word}`" for word in words)
 
 
 def command_parsers() -> dict[str, argparse.ArgumentParser]:
-    """Command → its parser."""
+    """Return each CLI command's parser, by command name."""
     (action,) = (
-        one for one in build_parser()._actions if isinstance(one, argparse._SubParsersAction)
+        candidate
+        for candidate in build_parser()._actions
+        if isinstance(candidate, argparse._SubParsersAction)
     )
     return dict(action.choices)
 
 
-def _option(action: argparse.Action) -> tuple[str, str]:
-    """How an option is typed, and what it does."""
+def _describe_option(action: argparse.Action) -> tuple[str, str]:
+    """Return an option's syntax and its description."""
     choices = "|".join(map(str, action.choices or ()))
     value = "" if action.nargs == 0 else str(action.metavar or choices or action.dest.upper())
-    typed = f"{', '.join(action.option_strings)} {value}".strip()
-    does = _markdown((action.help or "") % vars(action))
-    return typed, does.replace("listed below", "listed by `--help`")
+    syntax = f"{', '.join(action.option_strings)} {value}".strip()
+    description = _to_markdown((action.help or "") % vars(action))
+    return syntax, description.replace("listed below", "listed by `--help`")
 
 
 def commands() -> str:
-    """docs/reference/commands.md. An option is explained at the first command that has it."""
+    """Render docs/reference/commands.md. Each option is described under its first command."""
     parsers = command_parsers()
-    common = [_option(parsers["status"]._option_string_actions[name]) for name in _COMMON_OPTIONS]
-    home = dict.fromkeys(common, "common-options")
-    exits: dict[str, str] = {}
+    common = [
+        _describe_option(parsers["status"]._option_string_actions[name]) for name in _COMMON_OPTIONS
+    ]
+    section_by_option = dict.fromkeys(common, "common-options")
+    first_command_by_codes: dict[str, str] = {}
     parts = []
     for name, command in parsers.items():
         assert command.epilog, f"{name} is not installed; `quorumshift {name}` says why"
         own, shared = [], []
-        has_common = set(common) <= set(map(_option, command._actions))
+        has_common = set(common) <= set(map(_describe_option, command._actions))
         for action in command._actions:
             if isinstance(action, argparse._HelpAction) or action.help == argparse.SUPPRESS:
                 continue
-            typed, does = option = _option(action)
-            if home.setdefault(option, name) == name:
-                own.append(f"- `{typed}`: {does}")
+            syntax, description = option = _describe_option(action)
+            if section_by_option.setdefault(option, name) == name:
+                own.append(f"- `{syntax}`: {description}")
             elif not (has_common and option in common):
-                shared.append(f"[`{typed.split()[0].rstrip(',')}`](#{home[option]})")
+                shared.append(f"[`{syntax.split()[0].rstrip(',')}`](#{section_by_option[option]})")
         if has_common:
             shared.append("[common options](#common-options)")
-        also = f"{'Other options' if own else 'Options'}: {', '.join(shared)}." if shared else ""
+        shared_line = (
+            f"{'Other options' if own else 'Options'}: {', '.join(shared)}." if shared else ""
+        )
         # The paragraphs before the last list the rehearsal's faults, which only --help shows.
-        codes = _markdown((command.epilog or "").rpartition("\n\n")[2])
+        codes = _to_markdown((command.epilog or "").rpartition("\n\n")[2])
         codes = _COMMON_CODES.sub("", codes)
-        first = exits.setdefault(codes, name)
+        first = first_command_by_codes.setdefault(codes, name)
         codes = (
             codes[:1].upper() + codes[1:]
             if first == name
             else f"The exit codes are the same as for `{first}`."
         )
-        parts += [f"## {name}", _markdown(command.description or ""), "\n".join(own)]
-        parts.append(f"{also} {codes}".strip())
+        parts += [f"## {name}", _to_markdown(command.description or ""), "\n".join(own)]
+        parts.append(f"{shared_line} {codes}".strip())
     endings = itertools.groupby(sorted(ExecutionResult, key=exit_code_for), exit_code_for)
-    return _page(
+    return _format_page(
         "Commands",
         "This page lists every command and its options. For examples, see "
         "[Operations](operations.md). An option that several commands share is described once, "
@@ -131,16 +137,16 @@ def commands() -> str:
         "Every command exits with 1 if it fails with an error, 2 for invalid usage, and 130 if "
         "it's interrupted. Other exit codes are listed under each command. For a deployment, the "
         "exit code corresponds to the `ending` field in the JSON output:",
-        "\n".join(f"- {code:d}: {_codes(same)}" for code, same in endings),
+        "\n".join(f"- {code:d}: {_format_code_list(results)}" for code, results in endings),
         "## Common options",
-        "\n".join(f"- `{typed}`: {does}" for typed, does in common),
+        "\n".join(f"- `{syntax}`: {description}" for syntax, description in common),
         *parts,
     )
 
 
-def docstrings(kind: type[Any]) -> dict[str, str]:
-    """Field → the docstring below it."""
-    (source,) = ast.parse(inspect.getsource(kind)).body
+def docstrings(config_class: type[Any]) -> dict[str, str]:
+    """Return the docstring below each of a dataclass's fields, by field name."""
+    (source,) = ast.parse(inspect.getsource(config_class)).body
     assert isinstance(source, ast.ClassDef)
     return {
         ast.unparse(field.target): ast.literal_eval(below.value)
@@ -149,64 +155,75 @@ def docstrings(kind: type[Any]) -> dict[str, str]:
     }
 
 
-def _toml(value: Any) -> str:
+def _format_toml(value: Any) -> str:
     if isinstance(value, Mapping):
-        return "{" + ", ".join(f"{name} = {_toml(one)}" for name, one in value.items()) + "}"
+        return (
+            "{" + ", ".join(f"{name} = {_format_toml(item)}" for name, item in value.items()) + "}"
+        )
     return json.dumps(value)
 
 
-def _default(field: dataclasses.Field[Any]) -> str:
+def _describe_default(field: dataclasses.Field[Any]) -> str:
     if field.default_factory is not dataclasses.MISSING:
-        return f"default `{_toml(field.default_factory())}`"
+        return f"default `{_format_toml(field.default_factory())}`"
     if field.default is dataclasses.MISSING:
         return "required"
-    return "" if field.default in ("", None) else f"default `{_toml(field.default)}`"
+    return "" if field.default in ("", None) else f"default `{_format_toml(field.default)}`"
 
 
-def _allowed(rule: KeyRule) -> str:
-    if _CHARACTERS_OF_A_NAME.match(rule.allowed or ""):
+def _describe_allowed_values(rule: KeyRule) -> str:
+    if _AWS_NAME_RULE.match(rule.allowed or ""):
         return ""
     if rule.allowed:
         text = re.sub(r"[,;] or empty$| in Secrets Manager", "", rule.allowed)
-        return _markdown(text)
+        return _to_markdown(text)
     if rule.most is None or rule == KeyRule(**PORT):
         return ""
     return f"{rule.least:,}\N{EN DASH}{rule.most:,}"
 
 
-def _keys(table: str, kind: type[Any]) -> Iterator[str]:
-    meanings = (docstrings(Policy) if table == "raft" else {}) | docstrings(kind)
-    for field in get_key_fields(kind).values():
+def _describe_keys(table: str, config_class: type[Any]) -> Iterator[str]:
+    meanings = (docstrings(Policy) if table == "raft" else {}) | docstrings(config_class)
+    for field in get_key_fields(config_class).values():
         assert field.name in meanings, f"{table}.{field.name} needs a docstring below it"
         effect = f"*{field.metadata['effect']}*"
-        form = "; ".join(filter(None, (_default(field), _allowed(resolve_rule(field)), effect)))
-        meaning = _markdown(meanings[field.name]).replace(r"\*\*", "**")  # keep warnings bold
-        yield f"- `{field.name}` ({form}): {meaning}"
+        details = "; ".join(
+            filter(
+                None,
+                (_describe_default(field), _describe_allowed_values(resolve_rule(field)), effect),
+            )
+        )
+        meaning = _to_markdown(meanings[field.name]).replace(r"\*\*", "**")  # keep warnings bold
+        yield f"- `{field.name}` ({details}): {meaning}"
 
 
-def _keys_of_a_guard() -> str:
-    """Say which keys belong to which way to deploy, from the rules that refuse the others."""
+def _describe_engine_specific_keys() -> str:
+    """List the guard-only and blue/green-only keys, based on the validation rules."""
     engines = dict(load_extensions("deployment"))
-    own = engines.pop("rolling").exclusive
-    others = {key for engine in engines.values() for key in engine.exclusive}
-    others |= {"checks.holds", "checks.when", *" ".join(_UNUSED.values()).split()}
+    guard_keys = engines.pop("rolling").exclusive
+    blue_green_keys = {key for engine in engines.values() for key in engine.exclusive}
+    blue_green_keys |= {"checks.holds", "checks.when", *" ".join(_UNUSED.values()).split()}
     return (
         'To configure a guard, set `deployment.engine = "rolling"`. The other two engines are '
         "blue/green. The keys listed below apply to only one of these deployment types. If you "
         "guard an existing service, the tasks' settings come from its current task definition, so "
         "keys such as `service.cpu` have no effect.\n\n"
-        f"- **Only for a guard:** {_codes(sorted(own))}.\n"
-        f"- **Only for blue/green:** {_codes(sorted(others))}."
+        f"- **Only for a guard:** {_format_code_list(sorted(guard_keys))}.\n"
+        f"- **Only for blue/green:** {_format_code_list(sorted(blue_green_keys))}."
     )
 
 
 def configuration() -> str:
-    """docs/reference/configuration.md."""
+    """Render docs/reference/configuration.md."""
     parts = []
-    for table, kind in list_tables():
-        heading, _, about = _markdown(inspect.getdoc(kind) or "").partition(": ")
-        parts += [f"## {heading}", about[:1].upper() + about[1:], "\n".join(_keys(table, kind))]
-    return _page(
+    for table, config_class in list_tables():
+        heading, _, about = _to_markdown(inspect.getdoc(config_class) or "").partition(": ")
+        parts += [
+            f"## {heading}",
+            about[:1].upper() + about[1:],
+            "\n".join(_describe_keys(table, config_class)),
+        ]
+    return _format_page(
         "Configuration",
         "This page lists every key in `quorumshift.toml`, which configures one service. For "
         "complete files, see the [guard example](../guard-example.md) and the "
@@ -230,20 +247,21 @@ def configuration() -> str:
         "without a byte-order mark, and can use any line endings. Files are limited to "
         f"{MAX_FILE_BYTES // 2**20} MiB and {MAX_NESTING_LEVELS} levels of nesting.",
         "## Which keys a guard reads",
-        _keys_of_a_guard(),
+        _describe_engine_specific_keys(),
         *parts,
     )
 
 
 def _actions(actions: Iterable[str]) -> str:
-    """Each prefix stands once, before the first of its actions."""
+    """Format IAM actions, with each service prefix only on the first of its actions."""
     groups = itertools.groupby(actions, lambda action: action.partition(":")[0])
     return "; ".join(
-        _codes([first, *(one.partition(":")[2] for one in rest)]) for _, (first, *rest) in groups
+        _format_code_list([first, *(action.partition(":")[2] for action in rest)])
+        for _, (first, *rest) in groups
     )
 
 
-def _needs(needs: callers.CallerPermissions) -> str:
+def _describe_permissions(needs: callers.CallerPermissions) -> str:
     if needs.note.endswith("prints the whole policy."):
         return needs.note
     others = " and ".join(f"`{name}`" for name in needs.includes)
@@ -251,14 +269,14 @@ def _needs(needs: callers.CallerPermissions) -> str:
     return f"{includes}{_actions(needs.list_actions())}.\n\n{needs.note}".strip()
 
 
-def _commands() -> dict[tuple[str, ...], callers.CallerPermissions]:
+def _collect_command_permissions() -> dict[tuple[str, ...], callers.CallerPermissions]:
     """Add the actions that the doctor's queries declare, unless `status` needs them too."""
-    of_status = {
-        one
+    status_actions = {
+        action
         for names in (("status", "plan"), ("verify",))
-        for one in callers.COMMANDS[names].list_actions()
+        for action in callers.COMMANDS[names].list_actions()
     }
-    declared = {action for query in list_all_queries() for action in query.actions} - of_status
+    declared = {action for query in list_all_queries() for action in query.actions} - status_actions
     doctor = dataclasses.replace(callers.COMMANDS["doctor",], actions=" ".join(sorted(declared)))
     return {**callers.COMMANDS, ("doctor",): doctor}
 
@@ -268,14 +286,16 @@ def _granted_actions(specs: Iterable[FunctionSpec]) -> set[str]:
 
 
 def _list_writes(specs: Iterable[FunctionSpec]) -> str:
-    return _actions(sorted(one for one in _granted_actions(specs) if not _READS.match(one)))
+    return _actions(
+        sorted(action for action in _granted_actions(specs) if not _READ_ACTION.match(action))
+    )
 
 
 def permissions() -> str:
-    """docs/reference/permissions.md. The text above the marker isn't generated, and is kept."""
+    """Render docs/reference/permissions.md, keeping the existing text above the marker."""
     page = (ROOT / "docs/reference/permissions.md").read_text(encoding="utf-8")
     parts = (
-        page[: page.index(_MARK)] + _MARK,
+        page[: page.index(_GENERATED_MARKER)] + _GENERATED_MARKER,
         "## Commands",
         "To keep the lists short, each service "
         "prefix appears once: `ecs:ListTasks`, `StopTask` means `ecs:ListTasks` and "
@@ -283,12 +303,15 @@ def permissions() -> str:
         "`/quorumshift/<ECS service>/evidence`, records hook results, approvals and stops.",
         "The lists assume the `codedeploy` engine. Adjust them if you use "
         "[the `ecs` engine](#with-the-ecs-engine) or [the guard](#with-the-guard).",
-        f"These commands don't need an AWS account: {_codes(callers.WITHOUT_AWS)}.",
-        *(f"### {_codes(names)}\n\n{_needs(one)}" for names, one in _commands().items()),
+        f"These commands don't need an AWS account: {_format_code_list(callers.WITHOUT_AWS)}.",
+        *(
+            f"### {_format_code_list(names)}\n\n{_describe_permissions(required)}"
+            for names, required in _collect_command_permissions().items()
+        ),
         "### With the `ecs` engine",
-        f"Replace the CodeDeploy actions above with {_needs(callers.ECS_ENGINE)}",
+        f"Replace the CodeDeploy actions above with {_describe_permissions(callers.ECS_ENGINE)}",
         "### With the guard",
-        f"Replace the CodeDeploy and load balancer actions above with {_needs(callers.ROLLING)}",
+        f"Replace the CodeDeploy and load balancer actions above with {_describe_permissions(callers.ROLLING)}",
         "## Functions",
         "The roles of quorumshift's Lambda functions are scoped to your service's resources "
         "wherever IAM allows it. Between them, they have the write permissions below. To see each "

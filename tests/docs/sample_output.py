@@ -1,4 +1,4 @@
-"""TODO"""
+"""Indexes the manual's ``console`` blocks by page, heading and first quorumshift command."""
 
 from __future__ import annotations
 
@@ -7,12 +7,13 @@ import re
 from tests.docs.blocks import blocks
 
 BLOCKS = {
-    (one.page, one.heading, re.findall(r"\$ quorumshift (\w+)", one.text)[0]): one
-    for one in blocks()
-    if one.language == "console"
+    (block.page, block.heading, re.findall(r"\$ quorumshift (\w+)", block.text)[0]): block
+    for block in blocks()
+    if block.language == "console"
 }
-INSTALLS = [BLOCKS.pop(place) for place in list(BLOCKS) if place[2] == "install"]
+INSTALLS = [BLOCKS.pop(key) for key in list(BLOCKS) if key[2] == "install"]
 LIST = BLOCKS.pop(
     ("docs/reference/operations.md", "Manage guards without a configuration file", "list")
 )
-"""They need a stage: tests/rehearsal/test_rolling_commands.py."""
+"""``install`` and ``list`` need the embedded AWS, so tests/rehearsal/test_rolling_commands.py
+checks their output."""

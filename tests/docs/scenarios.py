@@ -1,4 +1,7 @@
-"""Fixtures and steps for the tests that act as an on-call engineer."""
+"""Fixtures and steps for the tests that act as an on-call engineer.
+
+``V2`` and ``V3`` are the digests of the images tagged ``v2`` and ``v3``.
+"""
 
 import re
 
@@ -14,11 +17,13 @@ RECONCILE_SECONDS = 700
 
 @pytest.fixture
 def faults():
+    """Inject no faults, unless a test parametrizes this with a schedule (tests/crash/faults.py)."""
     return ""
 
 
 @pytest.fixture
 def shell(layout, faults, tmp_path):
+    """Yield a ``Shell`` for a healthy three-node cluster in the test's ``layout``."""
     with open_shell(layout, tmp_path, faults) as opened:
         opened.world.aws.source.tags.update(v2=V2, v3=V3)
         yield opened
@@ -33,6 +38,7 @@ def locked(shell):
 
 
 def voters(shell):
+    """Return the tasks of the voters that are up."""
     addresses = {node.address for node in shell.world.cluster.voters() if node.up}
     return [task for task in tasks(shell) if task.address in addresses]
 
@@ -42,6 +48,7 @@ def images(shell):
 
 
 def assert_settles_on(shell, image):
+    """Wait for any deployment to end. Three locked voters must remain, all running ``image``."""
     shell.until_ended()
     shell.wait(RECONCILE_SECONDS)
     assert images(shell) == [image] * 3

@@ -34,6 +34,7 @@ from tests.sample import ACCOUNT, SETTINGS
 
 SHARED, PER_NODE, PER_NODE_MANAGED = "rolling:double", "rolling:static", "rolling:each"
 GUARDED = (SHARED, PER_NODE)
+"""Rolling layouts: one service for all nodes, or one per node with static membership."""
 BLUE_GREEN = ("codedeploy", "ecs")
 TASKS = f"arn:aws:ecs:us-east-1:{ACCOUNT}:task/{SETTINGS.cluster}/"
 """Turns the ID of a simulated task into a full ARN."""
@@ -137,8 +138,8 @@ def open_shell(layout: str, folder: Path, faults: str) -> Iterator[Shell]:
     """Start a healthy three-node cluster. The test fails if it violates a safety invariant."""
     import awscli  # noqa: F401 # sets AWS_DATA_PATH only once, so do it before os.environ is patched
 
-    kind = _BlueGreenWorld if layout in BLUE_GREEN else RollingWorld
-    world = kind(read(faults, KINDS), engine=layout, strict=True)
+    world_class = _BlueGreenWorld if layout in BLUE_GREEN else RollingWorld
+    world = world_class(read(faults, KINDS), engine=layout, strict=True)
     world.settings = replace(world.settings, recovery_port=2381)
     # Rereading the execution history every two simulated seconds would dominate the run time.
     slow_polls = mock.patch("quorumshift.cli.commands.watch.PAUSE_SECONDS", 60)

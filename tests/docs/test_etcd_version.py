@@ -5,9 +5,9 @@ import re
 from tests.docs.blocks import ROOT
 
 
-def version_after(words, file):
-    found = re.search(rf"{words}(\d+)\.(\d+)\.(\d+)", (ROOT / file).read_text(encoding="utf-8"))
-    return tuple(map(int, found.groups()))
+def version_after(prefix, file):
+    match = re.search(rf"{prefix}(\d+)\.(\d+)\.(\d+)", (ROOT / file).read_text(encoding="utf-8"))
+    return tuple(map(int, match.groups()))
 
 
 def test_init_pins_an_etcd_without_the_bugs_that_the_manual_lists():

@@ -1,4 +1,4 @@
-"""What the pages say of the embedded AWS: its tests, its sources and its settings."""
+"""Tests the references to awsstage (the simulated AWS) in its README and in ``probe``."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ PAGE = (ROOT / "packages" / "awsstage" / "README.md").read_text(encoding="utf-8"
 TESTS = ROOT / "packages" / "awsstage" / "awsstage_tests"
 
 
-def test_every_test_that_it_names_is_there() -> None:
+def test_every_test_cited_in_the_awsstage_readme_exists() -> None:
     named = re.findall(r"`(test_\w+\.py)::(test_\w+)`", PAGE)
     assert len(named) > 15
     gone = [
@@ -23,10 +23,11 @@ def test_every_test_that_it_names_is_there() -> None:
     assert not gone
 
 
-def test_each_name_that_probe_lists_is_a_setting_of_the_rehearsal() -> None:
+def test_every_probe_question_has_a_matching_simulator_setting() -> None:
+    """``quorumshift probe`` measures uncertain ECS behaviour, which ``Uncertain`` configures."""
     assert set(QUESTIONS) <= set(vars(Uncertain()))
 
 
-def test_every_source_has_an_address() -> None:
+def test_reference_links_in_the_awsstage_readme_match_their_url_definitions() -> None:
     used = {name for _, name in re.findall(r"\[([^\]]+)\]\[([^\]]+)\]", PAGE)}
     assert used == set(re.findall(r"^\[([^\]]+)\]: https://", PAGE, re.M))

@@ -29,6 +29,7 @@ def test_the_example_matches_what_init_writes_plus_an_email_address(example, acc
 
 
 def test_the_example_passes_doctor(example, account):
+    """In the JSON output of ``doctor``, a failed check has the state ``ng``."""
     checks = account.doctor(example)
     assert checks["deployment/percentages"]["state"] == "ok"
     assert [name for name, check in checks.items() if check["state"] == "ng"] == []

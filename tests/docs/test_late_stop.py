@@ -1,4 +1,8 @@
-"""A deployment is stopped in CodeDeploy's console after green has become the primary task set."""
+"""Tests stopping a deployment in CodeDeploy's console after green became the primary task set.
+
+Blue runs the image ``V1``, and green runs ``V3``. ``shell.run(4, "rollback")`` runs a quorumshift
+command against the simulation and expects exit code 4 (refused).
+"""
 
 import re
 
@@ -41,7 +45,7 @@ def list_reverse_handovers(shell):
 
 
 @pytest.mark.parametrize("after_handover", [False, True])
-def test_the_votes_stay_on_green_and_the_advice_leads_back(shell, after_handover):
+def test_votes_stay_on_green_until_the_rollback_command_in_the_alert_is_run(shell, after_handover):
     old = deploy_until_green_is_primary(shell, after_handover=after_handover)
     stop_without_rollback(shell)
     shell.wait(100)
@@ -67,7 +71,7 @@ def test_losing_a_voter_later_does_not_move_the_votes_back(shell):
     assert list_reverse_handovers(shell) == []
 
 
-def test_a_rollback_that_is_listed_late_still_gets_the_votes(shell):
+def test_votes_return_to_blue_when_codedeploy_starts_its_rollback_late(shell):
     deploy_until_green_is_primary(shell)
     engine = shell.world.engine
     start_rollback = engine._undo

@@ -1,5 +1,4 @@
-"""What a page points at is there: pages, headings, files of the repository. So are the pages
-that the source points at."""
+"""Tests that the links and paths in the documentation, and the pages cited in the source, exist."""
 
 from __future__ import annotations
 
@@ -16,18 +15,20 @@ _FOLDERS = "benchmarks|docs|examples|infra|packages|quorumshift|tasks|tests|work
 
 
 def text_of(page: Path) -> str:
-    """Without the blocks."""
+    """Return a page's text without its code blocks."""
     return re.sub(r"^\s*```.*?^\s*```", "", page.read_text(encoding="utf-8"), flags=re.S | re.M)
 
 
 def anchors(page: Path) -> set[str]:
-    """Of its headings, as GitHub makes them."""
+    """Return the anchors that GitHub generates for a page's headings."""
     headings = re.findall(r"^#+ (.*)$", text_of(page), re.M)
-    return {re.sub(r"[^\w\- ]", "", one).strip().lower().replace(" ", "-") for one in headings}
+    return {
+        re.sub(r"[^\w\- ]", "", heading).strip().lower().replace(" ", "-") for heading in headings
+    }
 
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))
-def test_every_link_leads_somewhere(page: Path) -> None:
+def test_relative_links_point_to_existing_files_and_headings(page: Path) -> None:
     for link in re.findall(r'(?:\]\(|<img src=")([^)\s"]+)', text_of(page)):
         if not link.startswith("http"):
             target, _, anchor = link.partition("#")
@@ -37,24 +38,24 @@ def test_every_link_leads_somewhere(page: Path) -> None:
 
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))
-def test_every_file_that_is_named_is_there(page: Path) -> None:
+def test_repository_paths_in_the_documentation_exist(page: Path) -> None:
     named = re.findall(rf"`((?:{_FOLDERS})/[\w./-]*)`", text_of(page))
     assert [one for one in named if not (ROOT / one).exists()] == []
 
 
 def git(*arguments: str) -> list[str]:
-    """The lines that it prints."""
+    """Run git, and return its output lines."""
     return subprocess.check_output(["git", *arguments], cwd=ROOT, text=True).splitlines()
 
 
 def is_there(path: str) -> bool:
-    """Messages name a page without its folder, as `quorumshift manual` takes it."""
+    """Also accept a page without its folder, the form that messages and ``manual`` use."""
     return (ROOT / path).exists() or (
         path.count("/") == 1 and resolve_link(path)[0] in list_pages()
     )
 
 
-def test_every_page_that_the_source_names_is_there() -> None:
+def test_manual_pages_cited_in_the_source_exist() -> None:
     pattern = r"(^|[^[:alnum:]/._-])(docs|findings)/[[:alnum:]/._-]*[[:alnum:]]"
     named = [one.split(":", 1) for one in git("grep", "--untracked", "-IoE", pattern, ":!*.md")]
     assert len(named) > 50, "the search has gone wrong"

@@ -1,4 +1,9 @@
-"""Traffic that goes to the wrong tasks is reported, and the printed command fixes it."""
+"""Tests that traffic sent to the wrong tasks is reported, and that the printed command fixes it.
+
+The service starts with the image ``V1`` in the blue target group, and one deployment moves it to
+the green group. ``service.production`` and ``service.test`` hold the two listeners' weights.
+``shell.run(0, "status")`` runs a quorumshift command and expects exit code 0.
+"""
 
 import os
 import re
@@ -87,7 +92,7 @@ def test_a_console_stop_announces_no_rollback_and_pages_with_the_fix(shell, mome
 
 
 @pytest.mark.parametrize("layout", ["codedeploy"])
-def test_the_command_is_safe_while_the_quorum_depends_on_green(shell):
+def test_listener_fix_is_safe_while_the_quorum_needs_green(shell):
     shell.run(0, "deploy --image v3 --no-wait")
     shell.until(lambda: MOMENTS["green-majority"](shell))
     stop_without_rollback(shell)
@@ -100,6 +105,7 @@ def test_the_command_is_safe_while_the_quorum_depends_on_green(shell):
 @both_engines
 @pytest.mark.parametrize("is_stopped", [False, True])
 def test_a_normal_shift_or_rollback_pages_nobody(shell, is_stopped):
+    """``Keep`` is the periodic reconciler, which is invoked throughout the deployment here."""
     world = shell.world
     shell.run(0, "deploy --image v3 --no-wait")
     shell.until(lambda: MOMENTS["traffic-shift"](shell))
@@ -114,7 +120,7 @@ def test_a_normal_shift_or_rollback_pages_nobody(shell, is_stopped):
 
 
 @both_engines
-def test_an_unreadable_listener_blocks_nothing(shell):
+def test_unreadable_listener_does_not_block_status_dry_runs_or_lock_renewal(shell):
     def deny(**_):
         raise ACCESS_DENIED
 
@@ -127,7 +133,11 @@ def test_an_unreadable_listener_blocks_nothing(shell):
 
 @pytest.fixture
 def listener(shell, monkeypatch):
-    """Three rules on a shared listener, after one deployment."""
+    """Return a shared listener with three rules, after one deployment.
+
+    ``stuck`` overrides the weights of production rules, by priority, and ``stuck_test_rule`` those
+    of the test listener's rule.
+    """
     shared = SharedListener(shell.world, rules=3)
     groups = shell.world.settings.rule_groups
     monkeypatch.setattr("quorumshift.engines.codedeploy.config._list_rule_groups", lambda _: groups)
@@ -151,7 +161,8 @@ def test_the_command_fixes_exactly_the_listener_rules_that_were_reset(shell, lis
 
 
 @pytest.mark.parametrize("layout", ["codedeploy"])
-def test_a_deleted_rule_gets_no_command_that_takes_over_the_default_action(shell, listener):
+def test_deleted_listener_rules_page_and_status_recommends_doctor(shell, listener):
+    """The recommended command must not take over the shared listener's default action."""
     listener.priorities.clear()
     shell.wait(2 * RECONCILE_SECONDS)
     assert "No rule on the production listener" in dict(pages(shell))["misrouted"]
@@ -172,7 +183,7 @@ def test_one_command_fixes_both_listeners(shell):
 
 
 @pytest.mark.parametrize("layout", ["codedeploy"])
-def test_a_reset_test_rule_gets_a_command_but_pages_nobody(shell, listener):
+def test_reset_test_listener_rule_gets_a_fix_command_but_pages_nobody(shell, listener):
     listener.stuck_test_rule = {"blue": 1}
     shell.wait(2 * RECONCILE_SECONDS)
     assert pages(shell) == []

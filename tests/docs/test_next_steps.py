@@ -1,4 +1,8 @@
-"""Blue/green recommends the command that helps, and pages only when someone must act."""
+"""Tests that blue/green recommends the right command, and pages only when someone must act.
+
+``shell.run(4, "verify")`` runs a quorumshift command against a simulated three-node cluster, and
+expects exit code 4 (refused). ``V1`` is the image that the cluster starts with.
+"""
 
 import pytest
 

@@ -1,4 +1,10 @@
-"""Each ``console`` block is what its commands print. A line ``…`` stands for any lines."""
+"""Tests that each ``console`` block in the manual matches what its commands really print.
+
+``SITUATIONS`` maps each block to a function that sets up a simulated cluster, runs the block's
+command lines and returns their output. In a block, a line with only ``…`` stands for any lines. The
+fault ``bad:voter@0+120`` crashes a new node 120 seconds after it starts voting.
+tests/crash/rolling/world.py explains the other faults, and shapes such as ``static,hold``.
+"""
 
 from __future__ import annotations
 
@@ -27,12 +33,12 @@ pytestmark = pytest.mark.extended
 
 
 def before_the_guard(lines, folder):
-    """Three services with ECS's default percentages."""
+    """Run the commands against three unguarded services with ECS's default percentages."""
     account = RollingAccount("node-1", "node-2", "node-3")
     for name in account.services:
         account.percentages(name, 100, 200)
-    answers, absent = account._answers(), refusal("ResourceNotFoundException")
-    account._answers = lambda: {**answers, "invoke": absent}
+    responses, not_found = account._answers(), refusal("ResourceNotFoundException")
+    account._answers = lambda: {**responses, "invoke": not_found}
     printed = (run(account, Path("quorumshift.toml"), *line.split())[1] for line in lines)
     return [text.replace("doctor --region us-east-1", "doctor") for text in printed]  # run adds it
 
@@ -42,53 +48,58 @@ def after_init(lines, folder):
 
 
 def guarded(*, deploying_for=None, faults="", code=0):
+    """Return a function that runs one command, optionally some seconds into a deployment."""
+
     def play(lines, folder):
-        with playground("static", folder, faults) as at:
+        with playground("static", folder, faults) as cli:
             if deploying_for is not None:
-                at.somebody_deploys()
-                at.wait(deploying_for)
+                cli.somebody_deploys()
+                cli.wait(deploying_for)
             (line,) = lines
-            at.run(code, line)
-        return [at.printed.partition("\n")[2]]
+            cli.run(code, line)
+        return [cli.printed.partition("\n")[2]]
 
     return play
 
 
-def after(*deeds, shape="static", faults=""):
-    """Each deed is done to a guarded cluster; a number is so many seconds that pass."""
+def after(*steps, shape="static", faults=""):
+    """Return a function that applies ``steps`` to a guarded cluster and then runs the commands. A
+    step is a function, or a number of seconds to wait."""
 
     def play(lines, folder):
         printed = []
-        with playground(shape, folder, faults) as at:
-            for deed in deeds:
-                deed(at) if callable(deed) else at.wait(deed)
+        with playground(shape, folder, faults) as cli:
+            for step in steps:
+                step(cli) if callable(step) else cli.wait(step)
             for line in lines:
-                at.printed = ""
-                at.run(0, line)
-                printed.append(at.printed.partition("\n")[2])
-            at.world.watcher.wrong.clear()  # the page may have asked for a lost quorum
+                cli.printed = ""
+                cli.run(0, line)
+                printed.append(cli.printed.partition("\n")[2])
+            cli.world.watcher.wrong.clear()  # some examples lose the quorum on purpose
         return printed
 
     return play
 
 
 def emptied(lines, folder):
-    with like_the_playground(), saving(folder) as (at, data):
+    with like_the_playground(), saving(folder) as (cli, data):
         data.content = bytes(1500 * 4096 + 32)  # etcd sends whole pages, and their SHA-256
-        at.wait(700)
+        cli.wait(700)
         data.entries = 0
-        at.run(4, lines[0])
-    return [at.printed.partition("\n")[2]]
+        cli.run(4, lines[0])
+    return [cli.printed.partition("\n")[2]]
 
 
 def hangs(*numbers):
-    return lambda at: hang(at, *(f"node-{number}" for number in numbers))
+    return lambda cli: hang(cli, *(f"node-{number}" for number in numbers))
 
 
 def declared_node(lines, folder):
-    """The page's own declaration, against a node on this machine."""
-    page = (one for one in blocks() if one.page == "docs/servers/any-server.md")
-    Path("quorumshift.toml").write_text(next(one.text for one in page if one.language == "toml"))
+    """Run the command with the page's own configuration, against a local fake node."""
+    page = (block for block in blocks() if block.page == "docs/servers/any-server.md")
+    Path("quorumshift.toml").write_text(
+        next(block.text for block in page if block.language == "toml")
+    )
     with serving() as node, contextlib.redirect_stdout(io.StringIO()) as printed:
         assert main(lines[0].replace("10.0.0.1:8080", node.address).split()) == 0
     return [printed.getvalue().replace("127.0.0.1", "10.0.0.1")]
@@ -104,7 +115,7 @@ SITUATIONS = {
     ("docs/install.md", "1. Describe the cluster", "init"): before_the_guard,
     ("docs/install.md", "3. Check the account", "doctor"): after_init,
     ("docs/install.md", "Observe, then guard", "status"): after(
-        60, lambda at: at.world.update_all(at.world.register("v2")), 300, shape="static,observes"
+        60, lambda cli: cli.world.update_all(cli.world.register("v2")), 300, shape="static,observes"
     ),
     ("docs/install.md", "4. Install the guard", "status"): guarded(),
     ("docs/deploy.md", "Preview and follow", "plan"): guarded(),
@@ -132,11 +143,11 @@ BLUE_GREEN = BLOCKS.pop(("docs/blue-green/getting-started.md", "4. Deploy", "dep
 GUARD_EXAMPLE = BLOCKS.pop(("docs/guard-example.md", "A deployment", "watch"))
 """Compared in test_guard_transcript.py."""
 SELFTESTS = [BLOCKS.pop(place) for place in list(BLOCKS) if place[2] == "selftest"]
-"""So do these: tests/selftest."""
+"""Compared in tests/selftest."""
 
 
 @pytest.mark.parametrize("place", BLOCKS, ids=": ".join)
-def test_the_commands_print_what_the_page_shows(place, tmp_path, monkeypatch):
+def test_console_blocks_in_the_manual_match_the_real_output(place, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     lines, excerpts = zip(*shown(BLOCKS[place]), strict=True)
     for excerpt, printed in zip(excerpts, SITUATIONS[place](lines, tmp_path), strict=True):
@@ -150,12 +161,12 @@ def test_the_examples_have_the_names_that_init_writes_in_the_tutorial(tmp_path, 
     assert (written.service.name, written.names.cluster) == (GUARD, CLUSTER)
 
 
-def test_the_runbook_shows_a_real_message_and_has_each_section_that_one_names(tmp_path):
-    (shown_,) = (one for one in blocks() if (one.page, one.language) == (RUNBOOK, "text"))
-    with playground("static", tmp_path, CRASHES) as at:
-        at.somebody_deploys()
-        at.until_ended()
-        assert at.world.aws.messages[-1][2].startswith(f"{shown_.text}\n\n")
+def test_runbook_quotes_a_real_notification_and_has_the_sections_that_alerts_link_to(tmp_path):
+    (shown_,) = (block for block in blocks() if (block.page, block.language) == (RUNBOOK, "text"))
+    with playground("static", tmp_path, CRASHES) as cli:
+        cli.somebody_deploys()
+        cli.until_ended()
+        assert cli.world.aws.messages[-1][2].startswith(f"{shown_.text}\n\n")
     named = (guard.WAITS, guard.ROLLED_BACK, guard.NODE_DOWN, guard.QUORUM_LOST)
     found = split_sections((ROOT / RUNBOOK).read_text())
     restores = ("data-was-lost", guard.NO_SNAPSHOT)
@@ -166,5 +177,5 @@ def test_the_runbook_shows_a_real_message_and_has_each_section_that_one_names(tm
     ("excerpt", "fits"),
     [("a\nb\nc", True), ("…\nb\n…", True), ("a\nc", False), ("…\nb", False), ("c\n…\na", False)],
 )
-def test_an_excerpt_marks_what_it_leaves_out(excerpt, fits):
+def test_excerpt_matches_only_if_omitted_lines_are_marked_with_an_ellipsis(excerpt, fits):
     assert is_excerpt(excerpt, "a\nb\nc\n") is fits

@@ -1,6 +1,11 @@
-"""Each recipe in the on-call pages has the effect that the page describes.
+"""Tests that each recipe in the on-call pages has the effect that the page describes.
 
-To cover a new recipe, pass a pattern for it to ``recipe`` on a test that runs it.
+A recipe is a documented command that changes something. To cover a new recipe, pass a pattern for
+it to ``recipe`` on a test that runs it.
+
+``shell`` controls a simulated three-node cluster that starts on the image ``V1``. Both
+``shell.paste(script, 4)`` and ``shell.run(4, "verify")`` expect exit code 4 (refused), and 2 means
+invalid usage. ``shell.wait`` takes simulated seconds.
 """
 
 from __future__ import annotations
@@ -92,7 +97,7 @@ def test_every_recipe_has_a_test():
         ("`quorumshift plan && rm data`", {"quorumshift plan && rm data"}),
     ],
 )
-def test_a_new_recipe_is_found(page, found):
+def test_every_command_not_known_to_be_read_only_counts_as_a_recipe(page, found):
     assert recipes_in(page) == found
 
 
@@ -232,6 +237,7 @@ def test_skipping_the_bake_replaces_the_next_node_early(shell, script):
 @pytest.mark.parametrize("faults", ["save@0+86400"])
 @recipe("quorumshift resume --skip snapshot", GUARDED)
 def test_skipping_a_failed_snapshot_continues_the_deployment(shell, script):
+    """The fault enables snapshots, and makes the server refuse them for a day."""
     deploy_with_another_tool(shell)
     shell.wait(600)
     assert images(shell) == [V1] * 3
@@ -476,6 +482,8 @@ def test_deleting_the_leftover_task_set_completes_a_missing_rollback(shell, scri
 @recipe(r"aws stepfunctions start-execution .* \$HANDOVER .*", BLUE_GREEN)
 @pytest.mark.parametrize("has_given_up", [False, True])
 def test_restoring_the_old_version_ends_a_stuck_rollback(shell, script, has_given_up, monkeypatch):
+    """The rollback is stuck until two lost blue tasks are replaced. If the reverse handover has
+    timed out by then (``has_given_up``), the recipe restarts it."""
     monkeypatch.setattr("quorumshift.domain.handover.iteration.LONGEST_SECONDS", 200)
     world, service = shell.world, shell.world.service
     old = service.primary

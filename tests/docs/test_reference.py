@@ -1,4 +1,4 @@
-"""The reference pages are what the code says, and the table of callers is complete."""
+"""Tests that the reference pages and the README agree with the code."""
 
 from __future__ import annotations
 
@@ -21,11 +21,11 @@ from tests.synthesized import ETCD
 
 
 @pytest.mark.parametrize("page", GENERATED)
-def test_the_page_is_current(page: str) -> None:
+def test_generated_page_is_up_to_date(page: str) -> None:
     assert (ROOT / page).read_text(encoding="utf-8") == GENERATED[page](), "run: make golden"
 
 
-def test_the_diagram_leads_from_the_build_to_both_ends() -> None:
+def test_readme_diagram_has_the_build_success_and_rollback_transitions() -> None:
     arrows = {line.strip() for line in diagram().splitlines()}
     assert arrows >= {
         "StartBuild --> RegisterTaskDefinition",
@@ -41,7 +41,7 @@ def test_every_option_has_a_help_text() -> None:
 
 
 @pytest.mark.parametrize("page", ["docs/reference/github-actions.md", "action.yml"])
-def test_the_action_names_every_ending_that_it_can_tell(page: str) -> None:
+def test_github_action_documents_every_final_execution_result(page: str) -> None:
     text = (ROOT / page).read_text()
     assert [
         one
@@ -50,13 +50,13 @@ def test_the_action_names_every_ending_that_it_can_tell(page: str) -> None:
     ] == []
 
 
-def test_every_command_says_what_its_caller_needs() -> None:
+def test_every_command_is_listed_in_the_iam_permissions_table() -> None:
     listed = [name for names in (*callers.COMMANDS, callers.WITHOUT_AWS) for name in names]
     assert sorted(listed) == sorted(command_parsers())
 
 
-def test_who_stops_a_deployment_of_ecs_is_told_what_that_needs() -> None:
-    """The command makes the same calls as the state."""
+def test_documented_ecs_engine_permissions_cover_stopping_a_deployment() -> None:
+    """``quorumshift stop`` makes the same AWS calls as the ``StopDeployment`` state."""
     state = FUNCTIONS_OF["ecs"]["StopDeployment"]
     assert set(state.actions) <= set(callers.ECS_ENGINE.list_actions())
 
@@ -64,46 +64,46 @@ def test_who_stops_a_deployment_of_ecs_is_told_what_that_needs() -> None:
 # The README's figures are those of docs/internals/performance.md.
 
 
-def test_the_headline_is_what_was_measured() -> None:
+def test_readme_request_counts_match_the_performance_page() -> None:
     readme, page = (
         (ROOT / one).read_text() for one in ("README.md", "docs/internals/performance.md")
     )
     sentences = r"alone fails (\S+) of (\S+) requests.*? With quorumshift, (\S+) of (\S+) fail"
-    (told,) = re.findall(sentences, " ".join(readme.split()))
+    (readme_counts,) = re.findall(sentences, " ".join(readme.split()))
     sent, failed = re.findall(r"^\| requests (?:sent|failed) \| (\S+) \| (\S+) \|", page, re.M)
-    assert told == (failed[0], sent[0], failed[1], sent[1])
+    assert readme_counts == (failed[0], sent[0], failed[1], sent[1])
 
 
-# What docs/reference/checks.md says that a team's function gets, and what it may return.
+# The examples of custom checks in docs/reference/checks.md.
 
 
 _BLOCKS = {one.language: one.text for one in blocks() if one.heading == "Paths and functions"}
 
 
-def test_the_function_gets_what_the_page_says() -> None:
-    told = json.loads(_BLOCKS["json"])
-    service, revision = told["taskDefinition"].split(":")
+def test_check_function_receives_the_documented_event() -> None:
+    documented = json.loads(_BLOCKS["json"])
+    service, revision = documented["taskDefinition"].split(":")
     rollout = Deployment(
-        told["deployment"],
+        documented["deployment"],
         DeploymentStatus.RUNNING,
         traffic=Traffic(90, 10),
         revision=int(revision),
     )
-    assert build_check_event(service, service, told["testUrl"], rollout) == told
+    assert build_check_event(service, service, documented["testUrl"], rollout) == documented
 
 
-def test_what_the_page_lets_it_return_is_read() -> None:
+def test_documented_check_function_responses_are_parsed() -> None:
     page = (ROOT / "docs" / "reference" / "checks.md").read_text(encoding="utf-8")
     yes, no = re.findall(r'`(\{"ok": .*?\})`', page)
     assert parse_function_response(yes).ok is True
     assert parse_function_response(no) == Answer(False, "3 of 40 payments failed")
 
 
-def test_the_checks_on_the_page_can_be_configured() -> None:
+def test_documented_path_and_function_checks_load() -> None:
     checks = tomllib.loads(_BLOCKS["toml"])["checks"]
     assert [check.name for check in load(ETCD, {"checks": checks}).checks] == ["cart", "smoke"]
 
 
-def test_the_comparisons_on_the_page_can_be_configured() -> None:
+def test_documented_metric_comparison_checks_load() -> None:
     (block,) = (one for one in blocks() if one.heading == "Compare green with blue")
     assert len(load(ETCD, tomllib.loads(block.text)).checks) == 3

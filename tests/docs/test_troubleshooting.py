@@ -1,5 +1,7 @@
-"""docs/reference/troubleshooting.md has every name that an execution can end with, and every
-output explains each failure in the same words: what happened, how things stand, what to do next.
+"""Tests that every deployment error is documented, and is explained the same way in every output.
+
+The parameter ``what`` names a scenario in ``FAILURES``. The scenario's ``seen`` and ``done`` are
+the parts of the message that describe what went wrong and the service's state afterwards.
 """
 
 from __future__ import annotations
@@ -30,16 +32,16 @@ pytestmark = pytest.mark.extended
 
 PAGE = ROOT / "docs" / "reference" / "troubleshooting.md"
 OF_COMMANDS = {"InvalidConfiguration", "ObservationFailed"}
-"""They end a command, which prints the whole message."""
+"""Errors that end a CLI command, which prints the whole message."""
 NEVER_LAST = {"QuorumshiftError", "ChangeRefused", "ChecksFailed", "MessageRefused"}
-"""They are answered where they are raised: by the next plan, by a hook's no, by the watchdog."""
+"""Errors that never end an execution. The next plan, a failed hook or the watchdog handles them."""
 
 
 def names() -> set[str]:
-    """Every name that an execution can end with."""
-    raised = {name for name, one in vars(errors).items() if isinstance(one, type)}
+    """Return the name of every error that an execution can end with."""
+    raised = {name for name, value in vars(errors).items() if isinstance(value, type)}
     calls = ast.walk(ast.parse(Path(str(poll.__file__)).read_text(encoding="utf-8")))
-    judged = {
+    assessed = {
         str(call.args[1].value)
         for call in calls
         if isinstance(call, ast.Call)
@@ -47,57 +49,57 @@ def names() -> set[str]:
         and len(call.args) > 1
         and isinstance(call.args[1], ast.Constant)
     }
-    rolling = Path(str(verdict.__file__)).read_text(encoding="utf-8")
-    judged |= set(re.findall(r'fault\(\s*"(\w+)"', rolling)) | {
+    guard_source = Path(str(verdict.__file__)).read_text(encoding="utf-8")
+    assessed |= set(re.findall(r'fault\(\s*"(\w+)"', guard_source)) | {
         verdict.TWINS,
         verdict.LOCKS_RUN_OUT,
     }
-    return (raised | judged | {poll.REPLACED}) - OF_COMMANDS - NEVER_LAST
+    return (raised | assessed | {poll.REPLACED}) - OF_COMMANDS - NEVER_LAST
 
 
-def test_the_page_has_every_name() -> None:
+def test_troubleshooting_page_lists_every_execution_error() -> None:
     listed = set(re.findall(r"^\| `(\w+)` \|", PAGE.read_text(encoding="utf-8"), re.M))
     assert listed == names() | {"ClientError"}
 
 
-def test_the_messages_are_the_reviewed_ones() -> None:
+def test_failure_messages_match_the_golden_file() -> None:
     assert GOLDEN.read_text(encoding="utf-8") == messages(), "run: make golden"
 
 
 @pytest.mark.parametrize("what", FAILURES)
-def test_every_output_has_the_name_the_evidence_what_was_done_and_the_next_command(
+def test_every_output_format_has_the_error_name_cause_and_next_command(
     what: str,
 ) -> None:
-    failure, (execution, place) = FAILURES[what], told(what)
+    failure, (execution, position) = FAILURES[what], told(what)
     assert execution.error == failure.name
     assert failure.seen in execution.cause
     assert failure.done in execution.cause
-    found, story = build_execution_record(execution, place, 0), PageModel(Policy())
-    story.add_event(Event(1, execution.started, EventType.LEFT, place.state, place.document))
-    page = story.build_full_data(execution, execution.started) | {
+    record, model = build_execution_record(execution, position, 0), PageModel(Policy())
+    model.add_event(Event(1, execution.started, EventType.LEFT, position.state, position.document))
+    page = model.build_full_data(execution, execution.started) | {
         "news": []
-    }  # nobody has to read the log
-    sent = (_as_one_text(text) for _, _, text in after(what).aws.messages)
+    }  # the page must explain the failure without its event log
+    sent = (_strip_guard_details(text) for _, _, text in after(what).aws.messages)
     message = next(text for text in sent if letters(execution.cause) in letters(text))
     outputs = {
         "message": message,
-        "terminal": format_record(found),
-        "JSON": json.dumps(found),
-        "GitHub's summary": format_job_summary(found, Timeline()),
+        "terminal": format_record(record),
+        "JSON": json.dumps(record),
+        "GitHub's summary": format_job_summary(record, Timeline()),
         "page": " ".join(str(page[key]) for key in ("title", "cause", "next")),
         "report": render_html(page).replace(r"\n", " "),  # its data is JSON
     }
     for output, text in outputs.items():
-        for part in (failure.name, execution.cause, found["next"]):
+        for part in (failure.name, execution.cause, record["next"]):
             assert letters(part) in letters(text), output
-    assert f"\nCommands:\n  {found['next']} " in message
+    assert f"\nCommands:\n  {record['next']} " in message
     assert "quorumshift report" not in json.dumps(remove_report_advice(page))
 
 
 @pytest.mark.parametrize("what", FAILURES)
-def test_the_text_names_no_other_command_than_the_next_one(what: str) -> None:
-    execution, place = told(what)
-    failure = get_failure(execution, place)
+def test_failure_text_mentions_only_the_recommended_next_command(what: str) -> None:
+    execution, position = told(what)
+    failure = get_failure(execution, position)
     assert failure.state, "it is the stored value"
     text = failure.text().replace(HOW_TO_END_A_HOLD[1:], "")  # the operator chooses
     for named in re.findall(r"`(quorumshift \w+)", text):
@@ -105,21 +107,23 @@ def test_the_text_names_no_other_command_than_the_next_one(what: str) -> None:
 
 
 @pytest.mark.parametrize("what", FAILURES)
-def test_an_execution_of_a_release_that_stored_no_failure_reads_the_same(what: str) -> None:
-    execution, place = told(what)
-    outcome = {key: value for key, value in place.document["outcome"].items() if key != "failure"}
-    earlier = replace(place, document={**place.document, "outcome": outcome})
+def test_older_execution_without_a_stored_failure_produces_the_same_record(what: str) -> None:
+    execution, position = told(what)
+    outcome = {
+        key: value for key, value in position.document["outcome"].items() if key != "failure"
+    }
+    earlier = replace(position, document={**position.document, "outcome": outcome})
     assert build_execution_record(execution, earlier, 0) == build_execution_record(
-        execution, place, 0
+        execution, position, 0
     )
 
 
-def _as_one_text(message: str) -> str:
+def _strip_guard_details(message: str) -> str:
     """Take out what a guard adds: the line about the cluster, and its own name in commands."""
     first, _, *rest = message.replace(ADDRESS, "").splitlines()
     return "\n".join((first, *rest))
 
 
 def letters(text: str) -> str:
-    """Each output folds and escapes in its own way."""
+    """Reduce text to letters and digits, because each output wraps and escapes it differently."""
     return re.sub(r"&#?\w+;|\\u[0-9a-f]{4}|[\W_]", "", text)

@@ -1,4 +1,4 @@
-"""Plays docs/try-it.md in the playground, with a real etcd and without user namespaces."""
+"""Runs the tutorial (docs/try-it.md) in the playground, with real etcd and no user namespaces."""
 
 from __future__ import annotations
 
@@ -21,16 +21,16 @@ COMMAND = (sys.executable, "-m", "quorumshift.cli.main")
 
 def run_and_confirm(command, **options):
     """Run the command in a terminal, and answer its question with y."""
-    ours, theirs = os.openpty()
-    with open(ours, "r+b", buffering=0) as terminal, ThreadPoolExecutor() as reader:
+    parent_fd, child_fd = os.openpty()
+    with open(parent_fd, "r+b", buffering=0) as terminal, ThreadPoolExecutor() as reader:
         screen = reader.submit(read_until_closed, terminal)
-        with open(theirs, "r+b", buffering=0) as tty:
+        with open(child_fd, "r+b", buffering=0) as tty:
             terminal.write(b"y\n")
-            done = subprocess.run(
+            process = subprocess.run(
                 command, stdin=tty, stdout=subprocess.PIPE, stderr=tty, text=True, **options
             )
-        done.stderr = screen.result()
-    return done
+        process.stderr = screen.result()
+    return process
 
 
 def read_until_closed(terminal):

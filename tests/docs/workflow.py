@@ -31,25 +31,25 @@ BRANCHES = {
 """The label of each arrow that leaves a state with several successors."""
 
 
-def _after(states: dict, name: str) -> Iterator[str]:
-    """Yield the shown states that follow this one, past those that are not shown. It leaves out
-    what a state does when its function fails."""
-    seen, waiting = set(), [name]
-    while waiting:
-        state = states[waiting.pop(0)]
-        ways = (state.get("Next"), *(one["Next"] for one in state.get("Choices", ())))
-        for target in filter(None, (*ways, state.get("Default"))):
-            if target in seen:
+def _find_successors(states: dict, name: str) -> Iterator[str]:
+    """Yield the diagram states that follow ``name``, skipping over the states that aren't drawn.
+    ``Catch`` transitions are ignored."""
+    visited, queue = set(), [name]
+    while queue:
+        state = states[queue.pop(0)]
+        targets = (state.get("Next"), *(choice["Next"] for choice in state.get("Choices", ())))
+        for target in filter(None, (*targets, state.get("Default"))):
+            if target in visited:
                 continue
-            seen.add(target)
+            visited.add(target)
             if target in SHOWN:
                 yield target
             else:
-                waiting.append(target)
+                queue.append(target)
 
 
 def diagram() -> str:
-    """In Mermaid's language. A state with a function is a box."""
+    """Return the Mermaid flowchart, in which ``Task`` states are boxes."""
     states = json.loads((GOLDEN / "deploy.asl.json").read_text(encoding="utf-8"))["States"]
 
     def node(name: str) -> str:
@@ -57,7 +57,7 @@ def diagram() -> str:
 
     lines = ["flowchart TD"]
     for name in SHOWN:
-        targets = list(_after(states, name))
+        targets = list(_find_successors(states, name))
         for target in targets:
             label = f"|{BRANCHES[name][target]}|" if len(targets) > 1 else ""
             lines.append(f"    {name} -->{label} {node(target)}")
@@ -65,7 +65,7 @@ def diagram() -> str:
 
 
 def readme() -> str:
-    """README.md, with today's diagram."""
+    """Return the text of README.md with an up-to-date diagram."""
     text = (ROOT / "README.md").read_text(encoding="utf-8")
     before, _, after = re.split(r"(?<=```mermaid\n)(.*?)(?=\n```)", text, flags=re.S)
     return before + diagram() + after

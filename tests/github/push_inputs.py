@@ -1,4 +1,4 @@
-"""TODO"""
+"""Reads the GitHub workflows, and runs the example workflow's step that chooses what to deploy."""
 
 import os
 import subprocess
@@ -13,11 +13,16 @@ def jobs(workflow):
 
 
 def inputs_of_a_push(folder, commit):
-    """What the example workflow gives to the action after a push of this folder."""
+    """Return the inputs that the example workflow passes to the action when ``folder`` is
+    pushed."""
     steps = {step.get("id"): step for step in jobs("deploy")["deploy"]["steps"]}
-    job = {"GITHUB_REPOSITORY": "a/b", "GITHUB_SHA": commit, "GITHUB_OUTPUT": "/dev/stdout"}
+    job_variables = {
+        "GITHUB_REPOSITORY": "a/b",
+        "GITHUB_SHA": commit,
+        "GITHUB_OUTPUT": "/dev/stdout",
+    }
     script = ["bash", "-ec", steps["push"]["run"]]
-    printed = subprocess.check_output(script, cwd=folder, env=os.environ | job, text=True)
+    printed = subprocess.check_output(script, cwd=folder, env=os.environ | job_variables, text=True)
     outputs = dict(line.split("=") for line in printed.splitlines())
     assert all(f"steps.push.outputs.{key} " in steps["deploy"]["with"][key] for key in outputs)
     return outputs

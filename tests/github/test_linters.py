@@ -1,4 +1,4 @@
-"""zizmor and actionlint over every workflow and action of this repository, without findings."""
+"""Runs zizmor and actionlint on the GitHub workflows, the action and the manual's examples."""
 
 from __future__ import annotations
 
@@ -17,11 +17,11 @@ PINNED = re.compile(r"uses: [\w.-]+(/[\w.-]+)+@[0-9a-f]{40} # v\d+\.\d+\.\d+$")
 
 
 def run(tool: str, *arguments: object) -> subprocess.CompletedProcess[str]:
-    """A tool of the development group, beside this Python."""
-    found = shutil.which(tool, path=str(Path(sys.executable).parent))
-    assert found, f"{tool} is missing; run scripts/setup.sh dev"
+    """Run a linter from the ``dev`` dependency group, which is installed next to this Python."""
+    executable = shutil.which(tool, path=str(Path(sys.executable).parent))
+    assert executable, f"{tool} is missing; run scripts/setup.sh dev"
     return subprocess.run(
-        [found, *map(str, arguments)], cwd=ROOT, capture_output=True, text=True, check=False
+        [executable, *map(str, arguments)], cwd=ROOT, capture_output=True, text=True, check=False
     )
 
 
@@ -31,7 +31,7 @@ def test_actionlint_finds_nothing() -> None:
 
 
 def test_zizmor_finds_nothing() -> None:
-    """In its strictest reading that still aims at few false positives; it asks no server."""
+    """``pedantic`` is the strictest persona that still aims for few false positives."""
     files = [*LINTED, ROOT / ".github" / "dependabot.yml"]
     linted = run("zizmor", "--offline", "--persona=pedantic", "--strict-collection", *files)
     assert linted.returncode == 0, linted.stdout + linted.stderr
@@ -42,7 +42,9 @@ def test_zizmor_finds_nothing() -> None:
     ("tool", "arguments"),
     [("actionlint", ()), ("zizmor", ("--offline",))],
 )
-def test_the_linters_do_look(tmp_path: Path, tool: str, arguments: tuple[str, ...]) -> None:
+def test_linters_reject_a_workflow_with_script_injection(
+    tmp_path: Path, tool: str, arguments: tuple[str, ...]
+) -> None:
     broken = tmp_path / ".github" / "workflows" / "broken.yml"
     broken.parent.mkdir(parents=True)
     broken.write_text(
@@ -53,7 +55,7 @@ def test_the_linters_do_look(tmp_path: Path, tool: str, arguments: tuple[str, ..
 
 
 @pytest.mark.parametrize("file", LINTED, ids=lambda file: file.name)
-def test_every_action_of_others_is_pinned_by_commit(file: Path) -> None:
+def test_third_party_actions_are_pinned_by_commit(file: Path) -> None:
     uses = re.findall(r"uses: .*", file.read_text(encoding="utf-8"))
     assert all(PINNED.fullmatch(line) or line.startswith("uses: ./") for line in uses), uses
 

@@ -1,4 +1,7 @@
-"""What the workflows run, and what they wait for."""
+"""Tests the jobs in this repository's GitHub workflows.
+
+A part is a named group of tests (see tests/parts/table.py).
+"""
 
 import shutil
 
@@ -8,25 +11,26 @@ from tests.parts.table import PARTS
 from tests.python_versions import MINORS
 
 
-def test_each_part_has_a_job_with_the_history():
+def test_every_test_part_has_a_ci_job_with_the_full_git_history():
     job = jobs("parts")["part"]
     assert job["strategy"]["matrix"]["part"] == list(PARTS)
     assert job["steps"][0]["with"]["fetch-depth"] == 0
 
 
-def test_the_parts_run_each_night_and_before_the_wheels_of_a_tag():
+def test_all_test_parts_run_nightly_and_before_release_wheels_are_built():
     wheels = jobs("release")["wheels"]
     for job in (jobs("nightly")["parts"], jobs("release")[wheels["needs"]]):
         assert job["uses"] == "./.github/workflows/parts.yml"
     assert "if" not in wheels
 
 
-def test_the_gate_runs_on_the_oldest_and_the_newest_python():
+def test_ci_runs_on_the_oldest_and_newest_supported_python():
     pythons = jobs("ci")["test"]["strategy"]["matrix"]["python"]
     assert pythons == [f"3.{MINORS[0]}", f"3.{MINORS[-1]}"]
 
 
-def test_a_push_is_built_only_if_the_configuration_has_a_build(tmp_path):
+def test_deploy_workflow_builds_from_source_only_if_a_build_is_configured(tmp_path):
+    """The configuration in ``ROOT`` has a ``[build]`` table, and rolling.toml has none."""
     shutil.copy(ROOT / "tests/testdata/rolling.toml", tmp_path / "quorumshift.toml")
     config = {"config": "quorumshift.toml"}
     assert inputs_of_a_push(tmp_path, "0a1b2c3") == config | {"image": "0a1b2c3"}

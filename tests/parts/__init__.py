@@ -1,6 +1,6 @@
 """Schedules the heavy test suites, so that they don't starve each other of CPU.
 
-``table`` gives each test a part and a job. A job is one pytest process, so it inherits no thread,
-server or garbage from another. ``machine`` decides which jobs run at once, ``running`` runs them,
-and ``plugin`` is the other end, inside pytest.
+``table`` assigns each test to a part (a named group of tests) and a job. A job is one pytest
+process, so it inherits no threads, servers or garbage from another job. ``machine`` decides which
+jobs run at the same time, ``running`` runs them, and ``plugin`` runs inside each pytest process.
 """

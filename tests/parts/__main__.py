@@ -24,8 +24,8 @@ LOGS = Path("build", "test-logs")
 
 def main() -> int:
     """Return 0 if every chosen test has run, and none has failed."""
-    options = _options()
-    jobs = _chosen(options)
+    options = _parse_options()
+    jobs = _select_jobs(options)
     parts = dict.fromkeys(job.part for job in jobs)
     programs = sorted({name for part in parts for name in PARTS[part]})
     if programs and subprocess.call(["scripts/servers.sh", *programs]):
@@ -38,11 +38,11 @@ def main() -> int:
         print(f"{_line([result])}  {result.job.name}", flush=True)
         if result.logs:
             print((result.logs / OUTPUT).read_text(errors="replace"), flush=True)
-    _summarise(results)
-    return 1 if any(one.logs for one in results) else 0
+    _print_summary(results)
+    return 1 if any(result.logs for result in results) else 0
 
 
-def _options() -> argparse.Namespace:
+def _parse_options() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="python -m tests.parts")
     parser.add_argument("parts", nargs="*", metavar="PART", help=f"of {', '.join(PARTS)}")
     parser.add_argument("--seams", action="store_true", help="only the extended suite")
@@ -60,7 +60,7 @@ def _options() -> argparse.Namespace:
     return options
 
 
-def _chosen(options: argparse.Namespace) -> list[Job]:
+def _select_jobs(options: argparse.Namespace) -> list[Job]:
     cases = collect()
     if options.seams:
         cases = [case for case in cases if case.suite == EXTENDED]
@@ -69,26 +69,26 @@ def _chosen(options: argparse.Namespace) -> list[Job]:
 
 
 def _line(results: Sequence[Result]) -> str:
-    """The verdict, the number of tests and the times of some jobs of one part."""
-    verdict = "FAIL" if any(one.logs for one in results) else "ok"
-    tests = sum(one.outcomes.total() for one in results)
-    seconds = max(one.ended for one in results) - min(one.began for one in results)
-    used = sum(one.processor_seconds for one in results)
+    """Format the verdict, test count and run times of jobs that belong to one part."""
+    verdict = "FAIL" if any(result.logs for result in results) else "ok"
+    tests = sum(result.outcomes.total() for result in results)
+    seconds = max(result.ended for result in results) - min(result.began for result in results)
+    cpu_seconds = sum(result.processor_seconds for result in results)
     part = results[0].job.part
-    return f"{verdict:4} {part:10} {tests:4} tests {seconds:4.0f} s, CPU {used:4.0f} s"
+    return f"{verdict:4} {part:10} {tests:4} tests {seconds:4.0f} s, CPU {cpu_seconds:4.0f} s"
 
 
-def _summarise(results: Sequence[Result]) -> None:
+def _print_summary(results: Sequence[Result]) -> None:
     print()
     for part in PARTS:
-        if its := [one for one in results if one.job.part == part]:
-            print(_line(its))
+        if part_results := [result for result in results if result.job.part == part]:
+            print(_line(part_results))
     for result in results:
         for skip in result.skips:
             print(skip)
         if result.logs:
             print(f"the logs of {result.job.name} are in {result.logs}")
-    total = sum((one.outcomes for one in results), Counter())
+    total = sum((result.outcomes for result in results), Counter())
     if total["xfailed"]:
         print(f"{total['xfailed']} tests of known defects failed as expected")
     print(f"{total['passed']} passed, {total['failed']} failed, {total['skipped']} skipped")

@@ -1,10 +1,11 @@
-"""Decides which job starts next. Pure.
+"""Decides which job starts next, without doing any I/O.
 
-A job in real time reserves cores, and never are more reserved than the machine has. A job in
-virtual time reserves none: it runs at a lower priority, so the kernel prefers the others.
+A real-time job reserves cores, and the reservations never exceed the machine's cores. A background
+job, whose tests use a simulated clock, reserves none and runs at a lower priority.
 
-A slow machine needs more for a job than it has reserved, and a busy one has less to give. So the
-job's share must also have been seen free, unless it would be the only one in real time.
+On a slow machine a job needs more CPU than it reserved, and a busy machine has less to offer. So a
+real-time job also waits until its share is measured as free, unless no other real-time job is
+running.
 """
 
 from __future__ import annotations
@@ -16,8 +17,11 @@ from tests.parts.table import BACKGROUND, Job
 
 
 def next_job(waiting: Sequence[Job], running: Sequence[Job], cores: int, free: float) -> Job | None:
-    """Return the job that may start now. No job overtakes one of its kind, so a large one gets its
-    turn. One that wants more cores than there are gets them all. ``free``: in cores."""
+    """Return the job that may start now, given that ``free`` cores are unused.
+
+    Real-time jobs and background jobs each start in order, so a large job isn't starved. A job that
+    asks for more cores than the machine has gets all of them.
+    """
     reserved = math.fsum(job.cores for job in running)
     first = next((job for job in waiting if job.cores != BACKGROUND), None)
     if first and (not reserved or (reserved + first.cores <= cores and first.cores <= free)):
@@ -28,7 +32,7 @@ def next_job(waiting: Sequence[Job], running: Sequence[Job], cores: int, free: f
 
 
 def free_seconds(stat: str, ticks_a_second: int) -> float:
-    """Return the processor time since the boot that a job in real time could have had: it was
-    idle, or spent at a lower priority. ``stat``: the text of ``/proc/stat`` (``man proc_stat``)."""
+    """Return the CPU seconds since boot that were idle or spent at a lower priority, and so were
+    available to a real-time job. ``stat`` is the text of ``/proc/stat`` (see ``man proc_stat``)."""
     _, _, nice, _, idle, iowait, *_ = stat.split()
     return (int(nice) + int(idle) + int(iowait)) / ticks_a_second

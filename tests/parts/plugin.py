@@ -1,4 +1,4 @@
-"""The side of pytest: lists the tests, runs those of one job, and reports how each has ended."""
+"""A pytest plugin that lists the tests, selects one job's tests, and records their outcomes."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def pytest_configure():
 
 def pytest_collection_modifyitems(config, items):
     if file := config.getoption("list_to"):
-        file.write_text(json.dumps([(item.nodeid, _marks(item)) for item in items]))
+        file.write_text(json.dumps([(item.nodeid, _list_marks(item)) for item in items]))
     if folder := config.getoption("job"):
         wanted = set(json.loads((folder / WANTED).read_text()))
         items[:] = [item for item in items if item.nodeid in wanted]
@@ -36,21 +36,21 @@ def pytest_collectreport(report):
         raise pytest.UsageError(f"{report.nodeid} skips itself, so its tests would be in no part")
 
 
-def _marks(item):
+def _list_marks(item):
     seams = [f"seam:{name}" for mark in item.iter_markers("seam") for name in mark.args]
-    stage = ["aws"] if "aws" in item.fixturenames else []
-    return [mark.name for mark in item.iter_markers()] + seams + stage
+    aws_marks = ["aws"] if "aws" in item.fixturenames else []
+    return [mark.name for mark in item.iter_markers()] + seams + aws_marks
 
 
 @pytest.hookimpl(wrapper=True, tryfirst=True)
 def pytest_runtest_makereport(item):
-    """All that a job needs has been installed. So a skip is a failure, unless it is foreseen."""
+    """Record the outcome. A job's prerequisites are all installed, so an unexpected skip fails."""
     report = yield
-    expected = hasattr(report, "wasxfail")
-    why = report.longrepr[2] if report.skipped and not expected else ""
+    is_xfail = hasattr(report, "wasxfail")
+    skip_reason = report.longrepr[2] if report.skipped and not is_xfail else ""
     fail_unexpected_skip(item, report)
     if report.when == "call" or not report.passed:
-        outcome = "xfailed" if expected and report.skipped else report.outcome
+        outcome = "xfailed" if is_xfail and report.skipped else report.outcome
         with (item.config.getoption("job") / OUTCOMES).open("a") as file:
-            print(json.dumps((item.nodeid, outcome, why)), file=file)
+            print(json.dumps((item.nodeid, outcome, skip_reason)), file=file)
     return report

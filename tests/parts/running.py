@@ -1,4 +1,4 @@
-"""Runs jobs as processes of pytest, and keeps the logs of those that fail."""
+"""Runs each job in a pytest process, and keeps the logs of the jobs that fail."""
 
 from __future__ import annotations
 
@@ -21,28 +21,28 @@ from tests.parts.table import BACKGROUND, Case, Job
 
 PYTEST = (
     *(sys.executable, "-m", "pytest", "-p", "tests.parts.plugin", "-p", "no:cacheprovider"),
-    "--config-file=pyproject.toml",  # or a package's own gives its tests other ids
+    "--config-file=pyproject.toml",  # a package's own config would change its test IDs
 )
 OUTPUT = "pytest.log"
-_IN_BACKGROUND = ("nice", "-n", "12", *PYTEST, "--timeout=3600")
-"""It gets a fifteenth of a core that another process wants, so it may take much longer."""
+_BACKGROUND_PYTEST = ("nice", "-n", "12", *PYTEST, "--timeout=3600")
+"""A background job gets only a fifteenth of a contended core, so it needs a longer timeout."""
 _POLL_SECONDS = 0.1
-_MEASURED_SECONDS = 2.0
+_SAMPLE_SECONDS = 2.0
 
 
 def collect() -> list[Case]:
     """Return all tests. Exits with pytest's output if a file cannot be collected."""
     with tempfile.NamedTemporaryFile() as file:
         command = [*PYTEST, "--collect-only", "-qq", "--suite=all", f"--list-to={file.name}"]
-        ran = subprocess.run(command, capture_output=True, text=True)
-        if ran.returncode:
-            sys.exit(ran.stdout + ran.stderr)
+        process = subprocess.run(command, capture_output=True, text=True)
+        if process.returncode:
+            sys.exit(process.stdout + process.stderr)
         return [Case(name, frozenset(marks)) for name, marks in json.load(file)]
 
 
 @dataclass(frozen=True)
 class Result:
-    """How a job has ended. A test that never ran has failed."""
+    """A finished job's outcome. A test that never ran counts as failed."""
 
     job: Job
     outcomes: Counter[str]
@@ -51,11 +51,11 @@ class Result:
     ended: float
     processor_seconds: float
     logs: Path | None
-    """Where they are kept; ``None``: the job has passed."""
+    """The folder with a failed job's logs, or ``None`` if the job passed."""
 
 
 class _Process:
-    """A job that runs. All its temporary files are in one folder, also those of its rehearsals."""
+    """A running job. All of its temporary files, including its rehearsals', are in one folder."""
 
     def __init__(self, job: Job) -> None:
         self.job, self._began = job, time.monotonic()
@@ -63,7 +63,7 @@ class _Process:
         self._folder.chmod(0o755)  # PostgreSQL and OpenSearch refuse to run as root
         (self._folder / WANTED).write_text(json.dumps([case.id for case in job.cases]))
         (self._folder / OUTCOMES).touch()
-        program = _IN_BACKGROUND if job.cores == BACKGROUND else PYTEST
+        program = _BACKGROUND_PYTEST if job.cores == BACKGROUND else PYTEST
         files = dict.fromkeys(case.file for case in job.cases)
         with (self._folder / OUTPUT).open("w") as output:
             self.child = subprocess.Popen(
@@ -76,37 +76,41 @@ class _Process:
 
     def result(self, status: int, processor_seconds: float, logs: Path) -> Result:
         code = self.child.returncode = os.waitstatus_to_exitcode(status)
-        lines = [json.loads(one) for one in (self._folder / OUTCOMES).read_text().splitlines()]
-        last = {name: outcome for name, outcome, _ in lines}  # a teardown may fail after a pass
-        outcomes = Counter(last.get(case.id, "failed") for case in self.job.cases)
-        skips = tuple(f"{name}: {why}" for name, outcome, why in lines if outcome == "skipped")
-        kept = None
+        lines = [json.loads(line) for line in (self._folder / OUTCOMES).read_text().splitlines()]
+        last_outcomes = {
+            name: outcome for name, outcome, _ in lines
+        }  # a teardown may fail after a pass
+        outcomes = Counter(last_outcomes.get(case.id, "failed") for case in self.job.cases)
+        skips = tuple(
+            f"{name}: {reason}" for name, outcome, reason in lines if outcome == "skipped"
+        )
+        log_folder = None
         if code or outcomes["failed"]:
             with (self._folder / OUTPUT).open("a") as output:
-                ran = f"{len(last)} of {len(self.job.cases)} tests"
-                print(f"\npytest ended with {code}, after {ran}", file=output)
-            kept = self._keep_logs(logs)
+                progress = f"{len(last_outcomes)} of {len(self.job.cases)} tests"
+                print(f"\npytest ended with {code}, after {progress}", file=output)
+            log_folder = self._keep_logs(logs)
         times = (self._began, time.monotonic(), processor_seconds)
-        return Result(self.job, outcomes, skips, *times, kept)
+        return Result(self.job, outcomes, skips, *times, log_folder)
 
     def _keep_logs(self, logs: Path) -> Path:
         name = re.sub(r"\W+", "-", self.job.name.rpartition("/")[2])[:60]
-        kept = logs / self.job.part / f"{name}-{self.child.pid}"
+        log_folder = logs / self.job.part / f"{name}-{self.child.pid}"
         for file in filter(Path.is_file, self._folder.rglob("*.log")):
-            copy = kept / file.relative_to(self._folder)
+            copy = log_folder / file.relative_to(self._folder)
             copy.parent.mkdir(parents=True, exist_ok=True)
             shutil.copyfile(file, copy)
-        return kept
+        return log_folder
 
     def close(self) -> None:
-        """End it if it still runs, and remove its files."""
+        """Stop the process if it's still running, and remove its files."""
         self.child.terminate()
         self.child.wait()
         shutil.rmtree(self._folder, ignore_errors=True)
 
 
 class _Meter:
-    """Measures how many cores are free. ``free`` is that of the last whole period."""
+    """Measures how many cores are free. ``free`` is the average over the last sampling period."""
 
     def __init__(self) -> None:
         self.free = 0.0
@@ -114,7 +118,7 @@ class _Meter:
 
     def poll(self) -> None:
         now, seconds = self._read()
-        if now - self._since >= _MEASURED_SECONDS:
+        if now - self._since >= _SAMPLE_SECONDS:
             self.free = (seconds - self._before) / (now - self._since)
             self._since, self._before = now, seconds
 
@@ -130,14 +134,16 @@ def run(jobs: Sequence[Job], cores: int, logs: Path) -> Iterator[Result]:
     try:
         while waiting or running:
             meter.poll()
-            if job := next_job(waiting, [one.job for one in running.values()], cores, meter.free):
+            if job := next_job(
+                waiting, [active.job for active in running.values()], cores, meter.free
+            ):
                 waiting.remove(job)
                 meter.free -= job.cores
                 process = _Process(job)
                 running[process.child.pid] = process
-            pid, status, used = os.wait3(os.WNOHANG)
+            pid, status, usage = os.wait3(os.WNOHANG)
             if process := running.get(pid):
-                yield process.result(status, used.ru_utime + used.ru_stime, logs)
+                yield process.result(status, usage.ru_utime + usage.ru_stime, logs)
                 running.pop(pid).close()
             else:
                 time.sleep(_POLL_SECONDS)

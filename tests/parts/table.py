@@ -1,4 +1,4 @@
-"""Which part each test belongs to, what that part installs, and how much of the machine it gets."""
+"""Assigns each test to a part, and defines the programs and the CPU share that it needs."""
 
 from __future__ import annotations
 
@@ -37,15 +37,15 @@ PARTS = {
     "rust": ("rust",),
     "go": ("go",),
 }
-"""Part → what ``scripts/servers.sh`` installs for it. etcd and PostgreSQL come with ``.venv``."""
+"""What ``scripts/servers.sh`` installs for each part. etcd and PostgreSQL come with ``.venv``."""
 
 BACKGROUND = 0.0
-"""The share of a job in virtual time, which takes whatever the others leave."""
+"""The share for a job on a simulated clock, which uses whatever CPU the other jobs leave."""
 
 
 class Case(NamedTuple):
-    """A collected test. ``marks`` also has ``seam:NAME`` for each of its seams, and ``aws`` if it
-    runs the embedded AWS in its own process."""
+    """A collected test. ``marks`` also has ``seam:NAME`` for each real integration that the test
+    covers, and ``aws`` if it runs the embedded AWS in its own process."""
 
     id: str
     marks: frozenset[str]
@@ -56,7 +56,7 @@ class Case(NamedTuple):
 
     @property
     def is_unit(self) -> bool:
-        """Whether it is quick, and needs neither the embedded AWS nor a server to be installed."""
+        """Whether the test is fast, and needs neither the embedded AWS nor an installed server."""
         return not self.marks & {"slow", "seam", "aws"}
 
     @property
@@ -77,8 +77,11 @@ def by_test(case: Case) -> str:
 
 
 class Row(NamedTuple):
-    """The tests whose id has ``pattern``. ``split`` cuts them into jobs, and each job reserves
-    ``cores`` while it runs: its average use, and room for its peaks."""
+    """A rule for the tests whose ID matches ``pattern``.
+
+    Tests for which ``split`` returns the same key share a job. Each running job reserves ``cores``,
+    which covers its average use plus headroom for peaks.
+    """
 
     part: str
     pattern: str
@@ -168,12 +171,12 @@ OTHERS = (
     Row("aws", r"^packages/awsstage/", 0.5, together),
     Row("aws", r"", 0.5),
 )
-"""The first row that matches counts."""
+"""The rules for all tests except unit tests. The first matching row applies."""
 
 
 @dataclass(frozen=True)
 class Job:
-    """The tests of one process."""
+    """The tests that run in one pytest process."""
 
     part: str
     cores: float
@@ -181,11 +184,11 @@ class Job:
 
     @property
     def name(self) -> str:
-        """Its one test, its one file, or its first file."""
+        """The test's ID if the job has only one test, or else a label based on its first file."""
         first, *others = self.cases
-        more = len({one.file for one in others} - {first.file})
-        if more:
-            return f"{first.file} and {more} more"
+        other_file_count = len({case.file for case in others} - {first.file})
+        if other_file_count:
+            return f"{first.file} and {other_file_count} more"
         return first.file if others else first.id
 
 
@@ -202,6 +205,6 @@ def jobs_of(cases: Iterable[Case]) -> list[Job]:
         groups[row].setdefault(row.split(case), []).append(case)
     return [
         Job(row.part, row.cores, tuple(group))
-        for row, its in groups.items()
-        for group in its.values()
+        for row, row_groups in groups.items()
+        for group in row_groups.values()
     ]

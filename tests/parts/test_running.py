@@ -1,4 +1,8 @@
-"""The jobs share the machine, and only what was seen to pass counts as passed."""
+"""Tests how the test runner schedules jobs (pytest processes) and counts their outcomes.
+
+A job reserves a number of cores, except for a ``BACKGROUND`` job, which runs at low priority.
+``next_job`` takes the waiting jobs, the running jobs, the total cores and the free cores.
+"""
 
 import math
 
@@ -16,12 +20,12 @@ pytestmark = pytest.mark.extended
 
 def job(cores, *names):
     return Job(
-        "part", cores, tuple(Case(f"package/test_it.py::{one}", frozenset()) for one in names)
+        "part", cores, tuple(Case(f"package/test_it.py::{name}", frozenset()) for name in names)
     )
 
 
 @given(st.lists(st.sampled_from([BACKGROUND, 0.3, 0.65, 1, 2])), st.integers(1, 4), st.randoms())
-def test_each_job_gets_its_turn_and_no_core_is_reserved_twice(shares, cores, random):
+def test_every_job_eventually_starts_and_cores_are_never_overbooked(shares, cores, random):
     waiting, running = [job(share, number) for number, share in enumerate(shares)], []
     while waiting:
         while started := next_job(waiting, running, cores, random.uniform(0, cores)):
@@ -33,7 +37,7 @@ def test_each_job_gets_its_turn_and_no_core_is_reserved_twice(shares, cores, ran
         running.remove(random.choice(running))
 
 
-def test_small_jobs_do_not_starve_one_that_needs_the_machine():
+def test_small_job_does_not_overtake_a_job_waiting_for_all_cores():
     assert next_job([job(2, "large"), job(0.3, "small")], [job(0.3, "running")], 2, 2) is None
 
 
@@ -47,7 +51,8 @@ def test_a_job_starts_beside_another_only_if_its_share_is_free(running, free, st
     assert bool(found) is starts
 
 
-def test_what_runs_at_a_low_priority_counts_as_free():
+def test_low_priority_cpu_time_counts_as_free():
+    """In this ``/proc/stat``, nice (100), idle (20) and iowait (3) add up to 123 ticks."""
     stat = "cpu  9000 100 7000 20 3 50 60 70 0 0\ncpu0 4500 50 3500 10 1 25 30 35 0 0\n"
     assert free_seconds(stat, 100) == 1.23
 
@@ -72,7 +77,10 @@ def test_gives_way(): assert os.nice(0) >= 12
 
 @pytest.fixture
 def result_of(tmp_path, monkeypatch):
-    """The tests are in a package with settings of its own, as awsstage's are."""
+    """Return a function that runs the named tests from ``TESTS`` as one job.
+
+    Like awsstage's tests, they're in a package that has its own pytest settings.
+    """
     (tmp_path / "package").mkdir()
     (tmp_path / "package" / "test_it.py").write_text(TESTS)
     for folder in (tmp_path, tmp_path / "package"):
@@ -89,7 +97,7 @@ def result_of(tmp_path, monkeypatch):
     return run_one
 
 
-def test_a_job_runs_only_its_tests_and_says_what_it_has_skipped(result_of):
+def test_job_runs_only_its_own_tests_and_reports_skip_reasons(result_of):
     result = result_of(BACKGROUND, "test_gives_way", "test_may_skip", "test_known")
     assert (result.outcomes, result.logs) == ({"passed": 1, "skipped": 1, "xfailed": 1}, None)
     assert "it did not arise" in result.skips[0]
@@ -98,7 +106,9 @@ def test_a_job_runs_only_its_tests_and_says_what_it_has_skipped(result_of):
 @pytest.mark.parametrize(
     "name", ["lacks_a_server", "mended", "ends_its_process", "fails_afterwards", "is_not_there"]
 )
-def test_what_was_not_seen_to_pass_has_failed(result_of, name):
+def test_test_without_a_clean_pass_counts_as_failed(result_of, name):
+    """The cases are an unexpected skip, an xfail that passes, an early process exit, a teardown
+    error, and a test that doesn't exist."""
     result = result_of(1, "test_passes", f"test_{name}")
     assert result.outcomes == {"passed": 1, "failed": 1}
     assert result.logs

@@ -1,4 +1,8 @@
-"""The parts together are all tests, and the quick runs have both real ends of each seam."""
+"""Tests that the parts (named groups of tests) cover every test, and that CI runs the key tests.
+
+A seam is an integration that's tested with real components on both sides. CI runs the quick and
+extended suites, but not the slow suite.
+"""
 
 import re
 import subprocess
@@ -14,7 +18,7 @@ from tests.suites import EXTENDED, QUICK, SLOW
 pytestmark = pytest.mark.seam("parts")
 
 SEAMS = {"command", *SERVERS, *ENGINES, "postgres", "action", "aws-cli", "cdk", "wheel", "browser"}
-"""``command``: the command, the packaged functions, the state machines and a real etcd."""
+"""The ``command`` seam covers the CLI, the packaged functions, the state machines and real etcd."""
 ONLY_NIGHTLY = {"kafka"}
 """CI must not need Maven, so it tests the Kafka adapter with recorded responses."""
 
@@ -26,23 +30,23 @@ def cases():
         return collect()
 
 
-def test_each_test_is_in_one_job_of_a_part(cases):
+def test_every_test_is_in_exactly_one_job_and_no_part_is_empty(cases):
     jobs = jobs_of(cases)
     assert sorted(case.id for job in jobs for case in job.cases) == sorted({c.id for c in cases})
     assert {job.part for job in jobs} == set(PARTS)
 
 
-def test_each_file_of_tests_is_collected(cases):
+def test_every_test_file_is_collected(cases):
     command = ["git", "ls-files", "-co", "--exclude-standard", ":(glob)**/test_*.py"]
     files = subprocess.check_output(command, cwd=ROOT, text=True).split()
     assert set(files) - {case.file for case in cases} == set()
 
 
-def test_no_row_is_unused(cases):
+def test_every_row_in_the_parts_table_matches_a_test(cases):
     assert {row_of(case) for case in cases} == {*UNIT, *OTHERS}
 
 
-def test_each_seam_is_in_a_quick_run(cases):
+def test_every_required_integration_is_tested_outside_the_slow_suite(cases):
     marks = {mark for case in cases if case.suite != SLOW for mark in case.marks}
     assert {f"seam:{name}" for name in SEAMS - ONLY_NIGHTLY} - marks == set()
 
@@ -60,7 +64,7 @@ def test_the_quick_suite_has_one_end_to_end_deployment(cases):
     assert [row_of(case).part for case in heavy] == ["blue-green"]
 
 
-def test_the_seams_install_five_servers_and_a_browser(cases):
+def test_extended_suite_needs_only_five_servers_and_three_tools(cases):
     needed = {name for case in cases if case.suite == EXTENDED for name in PARTS[row_of(case).part]}
     servers = {"zookeeper", "nats", "consul", "nomad", "vault"}
     assert needed == servers | {"chromium", "etcdutl", "aws-cdk"}

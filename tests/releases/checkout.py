@@ -10,11 +10,11 @@ ROOT = Path(__file__).parents[2]
 
 def check_out(commit: str, folder: Path) -> Path:
     """Extract the commit into a new subfolder of ``folder``, and return the subfolder."""
-    packed = subprocess.run(["git", "archive", commit], cwd=ROOT, capture_output=True)
-    assert packed.returncode == 0, (
+    archive = subprocess.run(["git", "archive", commit], cwd=ROOT, capture_output=True)
+    assert archive.returncode == 0, (
         f"this test needs the commit {commit}; use a clone with its history, or run "
-        f"`git fetch --unshallow`. git says: {packed.stderr.decode()}"
+        f"`git fetch --unshallow`. git says: {archive.stderr.decode()}"
     )
     (checkout := folder / "release").mkdir()
-    subprocess.run(["tar", "-x"], input=packed.stdout, cwd=checkout, check=True)
+    subprocess.run(["tar", "-x"], input=archive.stdout, cwd=checkout, check=True)
     return checkout

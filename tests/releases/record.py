@@ -1,13 +1,16 @@
-"""Records what a release offers and what it stores.
+"""Records a release's public interface and stored data, for the compatibility tests.
 
     python -m tests.releases.record tests/releases/VERSION
 
-Run it once, when the release is made. Never edit a record to make a test pass: keep the old name.
+Run it once, when you make the release. Never edit a recording to make a test pass; keep the old
+name in the product instead. The recording consists of:
 
-``interface.txt`` has a line for each subject, with one word for each promise. A later release must
-have all of these words. ``stored.json.xz`` has the state machines, the events that their functions
-got in simulated deployments, an answer of ``Observe``, and the items written to DynamoDB.
-``manual.txt`` has each page with its anchors. Add a file by hand for new keys that no example sets.
+- ``interface.txt``: a line for each subject (such as ``command deploy``), with a word for each
+  promise (such as ``--image=``). Later releases must keep all of these words.
+- ``stored.json.xz``: the state machines, the events that their functions received in simulated
+  deployments, a response from ``Observe``, and the items written to DynamoDB.
+- ``manual.txt``: each page of the manual, with its anchors.
+- The example configurations. Add a file by hand for new keys that no example sets.
 """
 
 from __future__ import annotations
@@ -48,89 +51,107 @@ from workflows.rendered import VARIANTS
 Promises = Iterator[tuple[str, str]]
 ROOT = Path(quorumshift.config.__file__).parents[2]
 RUNS = {"build@0": "Deployed", "alarm@80+600": "RolledBack"}
-"""Faults of the crash matrix → how the execution ends. Together they call most functions."""
+"""The expected outcome of each fault schedule (see tests/crash/faults.py). Together, these
+deployments invoke most of the Lambda functions."""
 GUARDED_RUNS = {
     "checks@0 save@0 retire@900+86400": "rolling:static",
     "bad:voter@0+20 update@600": "rolling:static,outside",
     "bad:crashes@0 revert@3000": "rolling:static,outside,hold",
 }
-"""Faults → the engine: a good version and a retirement, a rollback, and a hold."""
+"""The engine for each fault schedule. They cover a successful deployment with a task retirement, a
+rollback, and a hold."""
 PRESET = "valkey"
 """A declared server that has the newest keys."""
 EVENTS_OF_A_FUNCTION = 2
-"""The second one has what the first has added to the state."""
+"""The second event includes whatever the first invocation added to the execution's state."""
 
 
 def interface() -> dict[str, set[str]]:
-    """Subject → promises, of the code that is imported."""
-    found = defaultdict(set)
-    for subject, word in (*_commands(), *_documents(), *_python(), *_files()):
-        found[subject].add(word)
-    found["request"] = set(KEYS)
-    found["faults"] = set(FAULTS)
-    found["exit codes"] = {f"{code.name}={code.value}" for code in ExitCode}
-    found["errors"] = {name for name, one in vars(errors).items() if inspect.isclass(one)}
-    return found
+    """Return the current code's promises, by subject."""
+    promises = defaultdict(set)
+    for subject, word in (
+        *_list_cli_promises(),
+        *_list_json_promises(),
+        *_list_config_promises(),
+        *_list_action_and_http_promises(),
+    ):
+        promises[subject].add(word)
+    promises["request"] = set(KEYS)
+    promises["faults"] = set(FAULTS)
+    promises["exit codes"] = {f"{code.name}={code.value}" for code in ExitCode}
+    promises["errors"] = {name for name, value in vars(errors).items() if inspect.isclass(value)}
+    return promises
 
 
-def _commands() -> Promises:
-    (verbs,) = (
-        one for one in build_parser()._actions if isinstance(one, argparse._SubParsersAction)
+def _list_cli_promises() -> Promises:
+    (subparsers,) = (
+        action
+        for action in build_parser()._actions
+        if isinstance(action, argparse._SubParsersAction)
     )
-    for name, command in verbs.choices.items():
+    for name, command in subparsers.choices.items():
         for action in command._actions:
             for option in action.option_strings:
                 yield f"command {name}", option + ("" if action.nargs == 0 else "=")
-                yield from ((f"command {name}", f"{option}={one}") for one in action.choices or ())
+                yield from (
+                    (f"command {name}", f"{option}={choice}") for choice in action.choices or ()
+                )
 
 
-def _documents() -> Promises:
+def _list_json_promises() -> Promises:
 
-    for verb, document in DOCUMENTS.items():
-        whole = schema(verb, document)
-        yield from _keys(f"json {verb} ", whole, whole["$defs"], ())
-
-
-def _keys(place: str, node: Any, defs: Any, above: tuple[str, ...]) -> Promises:
-    """``key:string`` says that a value is a string and nothing else, ``key!`` that it is always
-    there, and ``key=a`` that it may be ``a``."""
-    for one, seen in _alternatives(node, defs, above):
-        if "items" in one:
-            yield from _keys(f"{place}[]", one["items"], defs, seen)
-        for key, value in one.get("properties", {}).items():
-            forms = [each for each, _ in _alternatives(value, defs, ())]
-            types = [each.get("type", "string" if "enum" in each else "any") for each in forms]
-            names = {name for each in types for name in ([each] if isinstance(each, str) else each)}
-            yield place.strip(), f"{key}:{'|'.join(sorted(names))}"
-            words = [key, *(f"{key}={word}" for each in forms for word in each.get("enum", ()))]
-            words += [f"{key}!"] if key in one["required"] else []
-            yield from ((place.strip(), word) for word in words)
-            yield from _keys(f"{place}.{key}", value, defs, seen)
+    for command, document in DOCUMENTS.items():
+        json_schema = schema(command, document)
+        yield from _list_key_promises(f"json {command} ", json_schema, json_schema["$defs"], ())
 
 
-def _alternatives(node: Any, defs: Any, above: tuple[str, ...]) -> Iterator[tuple[Any, Any]]:
+def _list_key_promises(path: str, node: Any, defs: Any, ancestors: tuple[str, ...]) -> Promises:
+    """Yield the promises for each key in a JSON schema. ``key:string`` means that the value is
+    always a string, ``key!`` that the key is required, and ``key=a`` that the value may be ``a``.
+    """
+    for alternative, visited in _expand_alternatives(node, defs, ancestors):
+        if "items" in alternative:
+            yield from _list_key_promises(f"{path}[]", alternative["items"], defs, visited)
+        for key, value in alternative.get("properties", {}).items():
+            forms = [form for form, _ in _expand_alternatives(value, defs, ())]
+            types = [form.get("type", "string" if "enum" in form else "any") for form in forms]
+            names = {
+                name
+                for json_type in types
+                for name in ([json_type] if isinstance(json_type, str) else json_type)
+            }
+            yield path.strip(), f"{key}:{'|'.join(sorted(names))}"
+            words = [key, *(f"{key}={word}" for form in forms for word in form.get("enum", ()))]
+            words += [f"{key}!"] if key in alternative["required"] else []
+            yield from ((path.strip(), word) for word in words)
+            yield from _list_key_promises(f"{path}.{key}", value, defs, visited)
+
+
+def _expand_alternatives(
+    node: Any, defs: Any, ancestors: tuple[str, ...]
+) -> Iterator[tuple[Any, Any]]:
     if name := node.get("$ref", "").rpartition("/")[2]:
-        if name not in above:
-            yield defs[name], (*above, name)
+        if name not in ancestors:
+            yield defs[name], (*ancestors, name)
     elif "anyOf" in node:
-        for each in node["anyOf"]:
-            yield from _alternatives(each, defs, above)
+        for alternative in node["anyOf"]:
+            yield from _expand_alternatives(alternative, defs, ancestors)
     else:
-        yield node, above
+        yield node, ancestors
 
 
-def _python() -> Promises:
+def _list_config_promises() -> Promises:
     for name in quorumshift.config.__all__:
-        found = inspect.signature(getattr(quorumshift.config, name)).parameters.values()
-        for place, one in enumerate(found):
-            position = "" if one.kind is one.KEYWORD_ONLY else f"@{place}"
-            yield f"python {name}", one.name + position
+        parameters = inspect.signature(getattr(quorumshift.config, name)).parameters.values()
+        for index, parameter in enumerate(parameters):
+            position = "" if parameter.kind is parameter.KEYWORD_ONLY else f"@{index}"
+            yield f"python {name}", parameter.name + position
     for table, (_, hint) in get_sections(quorumshift.config.Configuration).items():
         for field in get_key_fields(getattr(hint, "__args__", [hint])[0]).values():
             yield f"table {table}", field.name
 
 
-def _files() -> Promises:
+def _list_action_and_http_promises() -> Promises:
     action = yaml.safe_load((ROOT / "action.yml").read_text())
     for part in ("inputs", "outputs"):
         yield from ((f"action {part}", name) for name in action[part])
@@ -140,18 +161,19 @@ def _files() -> Promises:
 
 
 def stored() -> dict[str, Any]:
-    """What running executions hold, and what ``Observe`` answers to a command."""
+    """Simulate ``RUNS``, and return the state machines, the functions' events, and the response
+    that ``Observe`` sends to the CLI."""
     events: dict[str, dict[str, list[Any]]] = {}
-    real, answers = functions.handler, []
+    real_handler, responses = functions.handler, []
 
     def handler(state):
         def recording(event, context):
-            if not answers:
-                answers.append(real("Observe")({}, context))
-            kept = events[faults].setdefault(state, [])
-            if len(kept) < EVENTS_OF_A_FUNCTION:
-                kept.append(json.loads(json.dumps(event)))
-            return real(state)(event, context)
+            if not responses:
+                responses.append(real_handler("Observe")({}, context))
+            state_events = events[faults].setdefault(state, [])
+            if len(state_events) < EVENTS_OF_A_FUNCTION:
+                state_events.append(json.loads(json.dumps(event)))
+            return real_handler(state)(event, context)
 
         return recording
 
@@ -160,11 +182,11 @@ def stored() -> dict[str, Any]:
         with mock.patch.object(functions, "handler", handler):
             World(read(faults), strict=True).run()
     definitions = {name: machines.definition(name) for name in (*machines.ARNS, *VARIANTS)}
-    return {"machines": definitions, "events": events, "observe": answers[0]}
+    return {"machines": definitions, "events": events, "observe": responses[0]}
 
 
 def table_writes() -> list[tuple[str, Any]]:
-    """Each item that a simulated guard or blue/green pipeline writes, with its value."""
+    """Return the ID and value of each DynamoDB item that a simulated guard or pipeline writes."""
     with mock.patch.object(Tables, "_put", autospec=True, side_effect=Tables._put) as put:
         for faults, engine in GUARDED_RUNS.items():
             RollingWorld(read(faults, KINDS), engine=engine).run()
@@ -177,7 +199,7 @@ def table_writes() -> list[tuple[str, Any]]:
 
 
 def manual_names() -> str:
-    """A line for each page: its name, and its anchors."""
+    """Return a line for each page of the manual, with its name and anchors."""
     return "".join(
         " ".join((name, *manual.split_sections(file.read_text(encoding="utf-8")))) + "\n"
         for name, file in sorted(manual.list_pages().items())
@@ -185,7 +207,7 @@ def manual_names() -> str:
 
 
 def configurations() -> dict[str, str]:
-    """Name → text of the shipped files, and of two that ``init`` writes for a guard."""
+    """Return the shipped configurations, and two that ``init`` writes for a guard, by name."""
     examples = ROOT.glob("examples/*/quorumshift.toml")
     return {
         **{file.parent.name: file.read_text() for file in examples},
@@ -196,17 +218,19 @@ def configurations() -> dict[str, str]:
 
 
 def as_text(promises: dict[str, set[str]]) -> str:
-    """Subjects with the same promises share a line."""
+    """Return the text of ``interface.txt``. Subjects with the same promises share a line."""
     subjects = defaultdict(list)
     for subject, words in promises.items():
         subjects[" ".join(sorted(words))].append(subject)
-    return "".join(sorted(f"{', '.join(each)}\t{words}\n" for words, each in subjects.items()))
+    return "".join(sorted(f"{', '.join(names)}\t{words}\n" for words, names in subjects.items()))
 
 
 def from_text(text: str) -> dict[str, set[str]]:
-    """The reverse of :func:`as_text`."""
+    """Parse the output of :func:`format_interface`."""
     lines = (line.split("\t") for line in text.splitlines())
-    return {one: set(words.split()) for subjects, words in lines for one in subjects.split(", ")}
+    return {
+        subject: set(words.split()) for subjects, words in lines for subject in subjects.split(", ")
+    }
 
 
 def main(folder: Path) -> None:

@@ -1,4 +1,4 @@
-"""TODO"""
+"""Loads the interface and the stored data that record.py saved for each release."""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""A stack update never resets the weights: the real templates and guard, in the embedded AWS."""
+"""Tests that a stack update can't reset the listeners' weights while green serves traffic.
+
+Updating a route (a listener or listener rule) resets its weights to blue. The listener guard is a
+custom resource that refuses such an update, and is unrelated to the guard for rolling deployments.
+The tests deploy the real templates to the embedded AWS.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +30,7 @@ FILES = {
     "codedeploy": (OWN, {**OWN, "load_balancer.listener_port": 18081}),
     "ecs": (BY_ECS, {**BY_ECS, "load_balancer.rule_priority": 7}),
 }
-"""Engine → a configuration, and one with another listener or rule."""
+"""For each engine, the original configuration and one that changes a listener or rule."""
 REFUSED = (
     r"CustomResource\): Cannot update a listener or listener rule while \S+-green is receiving"
 )
@@ -45,26 +50,33 @@ class Balancing:
     def __init__(self, world, engine):
         self.world, self.name = world, f"g{uuid.uuid4().hex[:6]}"
         self.client, self.engine = world.client("cloudformation"), engine
-        self.folders = assemblies([(ETCD.configuration, one) for one in FILES[engine]], print)
+        self.folders = assemblies(
+            [(ETCD.configuration, overrides) for overrides in FILES[engine]], print
+        )
         network = self._template("network")
         network["Resources"] = select(network, lambda name: "UpdateCheck" not in name)
         self.client.create_stack(**self._stack("network", network))
 
     def _template(self, part, changed=False):
-        whole = stacks(self.folders[changed])[f"guarded-{part}"]
-        return json.loads(json.dumps(whole).replace("guarded", self.name))
+        template = stacks(self.folders[changed])[f"guarded-{part}"]
+        return json.loads(json.dumps(template).replace("guarded", self.name))
 
     def _stack(self, part, template):
         kept = {key: template[key] for key in ("Resources", "Outputs") if key in template}
         return {"StackName": f"{self.name}-{part}", "TemplateBody": json.dumps(kept)}
 
-    def deploy(self, how, *, changed=False, guard=True, sticky=True, team="one"):
+    def deploy(self, operation, *, changed=False, guard=True, sticky=True, team="one"):
+        """Create or update the stack.
+
+        ``changed`` selects the configuration with a changed route, ``guard`` includes the listener
+        guard, ``sticky`` enables target group stickiness, and ``team`` is a stack tag's value.
+        """
         resources = select(
             self._template("service", changed),
             lambda name: name.startswith("LoadBalancing") and (guard or "Guard" not in name),
         )
-        for one in resources.values():
-            properties = one["Properties"]
+        for resource in resources.values():
+            properties = resource["Properties"]
             for action in properties.get("DefaultActions", properties.get("Actions", ())):
                 action["ForwardConfig"]["TargetGroupStickinessConfig"]["Enabled"] = sticky
             if "TargetGroupAttributes" in properties:  # AWS wants sticky actions for sticky groups
@@ -72,7 +84,7 @@ class Balancing:
             if "StackTags" in properties:
                 properties["StackTags"].append({"Key": "team", "Value": team})
         stack = self._stack("service", {"Resources": resources})
-        getattr(self.client, f"{how}_stack")(**stack, Tags=[{"Key": "team", "Value": team}])
+        getattr(self.client, f"{operation}_stack")(**stack, Tags=[{"Key": "team", "Value": team}])
 
     def listeners(self):
         elb = self.world.client("elbv2")
@@ -80,29 +92,41 @@ class Balancing:
         return elb.describe_listeners(LoadBalancerArn=balancer["LoadBalancerArn"])["Listeners"]
 
     def _routes(self):
-        arns = [one["ListenerArn"] for one in self.listeners()]
+        arns = [listener["ListenerArn"] for listener in self.listeners()]
         if self.engine == "codedeploy":
             return arns
         rules = (self.world.client("elbv2").describe_rules(ListenerArn=arn) for arn in arns)
-        return [one["RuleArn"] for each in rules for one in each["Rules"] if not one["IsDefault"]]
+        return [
+            rule["RuleArn"]
+            for response in rules
+            for rule in response["Rules"]
+            if not rule["IsDefault"]
+        ]
 
     def serve(self, colour):
+        """Send all traffic to the blue or the green target group."""
         for route in self._routes():
             groups = forwarding.read_weights(self.world, route)
             forwarding.set_weights(
-                self.world, route, {one: 100 * (colour in one) for one in groups}
+                self.world, route, {arn: 100 * (colour in arn) for arn in groups}
             )
 
     def serving(self):
+        """Return the colours that receive traffic."""
         shares = (forwarding.read_weights(self.world, route).items() for route in self._routes())
-        return {"green" if "-green/" in arn else "blue" for each in shares for arn, n in each if n}
+        return {
+            "green" if "-green/" in arn else "blue"
+            for weights in shares
+            for arn, weight in weights
+            if weight
+        }
 
 
 @pytest.fixture(params=FILES)
 def balancing(world, request):
-    made = Balancing(world, request.param)
-    yield made
-    for listener in made.listeners():
+    stack = Balancing(world, request.param)
+    yield stack
+    for listener in stack.listeners():
         world.client("elbv2").delete_listener(ListenerArn=listener["ListenerArn"])
 
 
@@ -113,7 +137,7 @@ def test_without_the_guard_a_changed_route_sends_users_to_blue(balancing):
     assert "blue" in balancing.serving()
 
 
-def test_a_route_changes_only_while_blue_serves(balancing):
+def test_route_and_tag_updates_are_refused_while_green_serves(balancing):
     balancing.deploy("create")
     balancing.serve("green")
     for change in ({"changed": True}, {"team": "two"}):
@@ -125,7 +149,7 @@ def test_a_route_changes_only_while_blue_serves(balancing):
     assert balancing.serving() == {"blue"}
 
 
-def test_a_stack_without_a_guard_gets_one_while_green_serves_if_no_route_changes(balancing):
+def test_listener_guard_can_be_added_while_green_serves_only_if_no_route_changes(balancing):
     balancing.deploy("create", guard=False)
     balancing.serve("green")
     with pytest.raises(ClientError, match=REFUSED):
@@ -134,7 +158,8 @@ def test_a_stack_without_a_guard_gets_one_while_green_serves_if_no_route_changes
     assert balancing.serving() == {"green"}
 
 
-def test_the_listeners_of_format_1_would_change_so_they_are_guarded_too(balancing):
+def test_upgrading_non_sticky_listeners_is_refused_while_green_serves(balancing):
+    """Stacks from configuration format 1 have no stickiness, so an upgrade changes their routes."""
     balancing.deploy("create", guard=False, sticky=False)
     balancing.serve("green")
     with pytest.raises(ClientError, match=REFUSED):

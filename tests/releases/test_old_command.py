@@ -1,4 +1,9 @@
-"""Runs the real 0.4.0 CLI, taken from git, against today's guard in the simulated AWS account."""
+"""Runs the real 0.4.0 CLI, taken from git, against the current guard in the simulated AWS account.
+
+``static`` has one service per node, and ``double`` has one shared service. With ``outside``,
+another tool deploys, and with ``hold``, a failed deployment is held instead of rolled back.
+``bad:voter@0+60`` crashes a new node after 60 seconds as a voter. See tests/crash/rolling/world.py.
+"""
 
 import importlib
 import re
@@ -31,55 +36,56 @@ def run_old(tmp_path_factory):
     for path in folder.rglob("*.py"):
         path.write_text(MODULE_NAME.sub(PACKAGE, path.read_text()))
 
-    def run(at, command):
+    def run(cli, command):
         main = importlib.import_module(f"{PACKAGE}.cli.main").main
         with (
             mock.patch(f"{PACKAGE}.cli.service.Service.account", Service.account),
             mock.patch("tests.engines.rolling.terminal.main", main),
         ):
-            at.run(0, command)
+            cli.run(0, command)
 
     with pytest.MonkeyPatch.context() as patch:
         patch.syspath_prepend(folder)
         yield run
 
 
-def security_groups(at):
-    return [at.world.service.security_groups[task.set] for task in at.world.service.staying]
+def security_groups(cli):
+    return [cli.world.service.security_groups[task.set] for task in cli.world.service.staying]
 
 
-def change_network(at, revision=OLD):
-    at.wait(610)
-    at.world.update_all(revision, security_group=OTHER_GROUP)
-    at.wait(120)
-    assert OTHER_GROUP in security_groups(at)
+def change_network(cli, revision=OLD):
+    """Start a deployment that moves the tasks from ``FIRST_GROUP`` to ``OTHER_GROUP``."""
+    cli.wait(610)
+    cli.world.update_all(revision, security_group=OTHER_GROUP)
+    cli.wait(120)
+    assert OTHER_GROUP in security_groups(cli)
 
 
 @pytest.mark.parametrize("shape", ["static", "double"])
 @pytest.mark.parametrize("new_revision", [False, True], ids=["network", "network and revision"])
 def test_stop_rolls_back_a_network_change(run_old, tmp_path, shape, new_revision):
-    with terminal(f"{shape},outside", tmp_path) as at:
-        change_network(at, at.world.register(FIRST) if new_revision else OLD)
-        run_old(at, "stop --no-wait")
-        at.wait(900)
-        assert security_groups(at) == [FIRST_GROUP] * 3
-        assert at.world.aws.attributes[-1]["event"] == "rolled-back"
+    with terminal(f"{shape},outside", tmp_path) as cli:
+        change_network(cli, cli.world.register(FIRST) if new_revision else OLD)
+        run_old(cli, "stop --no-wait")
+        cli.wait(900)
+        assert security_groups(cli) == [FIRST_GROUP] * 3
+        assert cli.world.aws.attributes[-1]["event"] == "rolled-back"
 
 
 def test_stop_rolls_back_a_held_network_change(run_old, tmp_path):
     """No execution runs during a hold, so the old CLI calls ECS itself, with only the revision."""
-    with terminal("static,outside,hold", tmp_path, "bad:voter@0+60") as at:
-        change_network(at, at.world.register(FIRST))
-        at.until_ended()
-        run_old(at, "stop --no-wait")
-        at.wait(900)
-        assert at.message("restored")
-        assert security_groups(at) == [FIRST_GROUP] * 3
+    with terminal("static,outside,hold", tmp_path, "bad:voter@0+60") as cli:
+        change_network(cli, cli.world.register(FIRST))
+        cli.until_ended()
+        run_old(cli, "stop --no-wait")
+        cli.wait(900)
+        assert cli.message("restored")
+        assert security_groups(cli) == [FIRST_GROUP] * 3
 
 
-def test_a_network_change_can_be_rolled_back_after_an_old_pause(run_old, tmp_path):
-    with terminal("static,outside", tmp_path) as at:
-        change_network(at)
-        run_old(at, "pause")
-        at.run(3, "stop")
-        assert security_groups(at) == [FIRST_GROUP] * 3
+def test_network_change_can_be_rolled_back_after_the_old_cli_paused_the_guard(run_old, tmp_path):
+    with terminal("static,outside", tmp_path) as cli:
+        change_network(cli)
+        run_old(cli, "pause")
+        cli.run(3, "stop")
+        assert security_groups(cli) == [FIRST_GROUP] * 3

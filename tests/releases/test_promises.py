@@ -1,4 +1,8 @@
-"""What each release offered still works, and what it stored still opens (see record.py)."""
+"""Tests that the current code keeps each earlier release's interface and can read its data.
+
+record.py explains what's recorded for a release. ``FORMAT_1`` and ``FORMAT_2`` are recordings of
+0.1.0 with the first two configuration formats.
+"""
 
 from __future__ import annotations
 
@@ -48,13 +52,16 @@ LOST = {
         "json plan .plan.step": ["voters"],
     }
 }
-"""What format 2 had dropped already; docs/reference/upgrading.md lists it. Nothing may be added
-here."""
+"""JSON keys that format 2 removed, as listed in docs/reference/upgrading.md. Don't add to this."""
 EACH = pytest.mark.parametrize("release", sorted(RECORDS))
 EACH_RUN = pytest.mark.parametrize(
     ("release", "faults"),
     # docs/reference/upgrading.md: the stacks of format 1 are updated only while nothing runs.
-    [(one, faults) for one in sorted(RECORDS.keys() - {FORMAT_1}) for faults in record.RUNS],
+    [
+        (release, faults)
+        for release in sorted(RECORDS.keys() - {FORMAT_1})
+        for faults in record.RUNS
+    ],
 )
 
 
@@ -64,12 +71,16 @@ def test_the_three_distributions_have_the_version_that_the_stacks_report():
 
 
 @EACH
-def test_no_word_of_its_interface_is_gone(release):
+def test_nothing_is_removed_from_the_public_interface_of_an_earlier_release(release):
     was, now = promised(release), record.interface()
     for name in was.pop("faults"):
         parse_fault(name)
     del was["outputs"]  # tests/infra/test_upgrades.py
-    gone = {one: sorted(words - now[one]) for one, words in was.items() if words - now[one]}
+    gone = {
+        subject: sorted(words - now[subject])
+        for subject, words in was.items()
+        if words - now[subject]
+    }
     assert gone == LOST.get(release, {})
 
 
@@ -78,18 +89,18 @@ def test_no_word_of_its_interface_is_gone(release):
     sorted(file for folder in RECORDS.values() for file in folder.glob("*.toml")),
     ids=lambda file: f"{file.parent.name}/{file.name}",
 )
-def test_its_files_load_with_every_value(file):
-    found, tables = load(file), tomllib.loads(file.read_text())
+def test_configurations_from_earlier_releases_load_with_every_value(file):
+    configuration, tables = load(file), tomllib.loads(file.read_text())
     tables.pop("format", None)
     tables.get("database", {}).pop("ca_file", None)  # it becomes absolute
     raft = tables.get("raft", {})
     for key, value in raft.pop(raft.get("dialect"), {}).items():
         lines = "\n".join(value) if isinstance(value, list) else value
-        assert getattr(found.raft.options, key) == lines
-    for check, values in zip(found.checks, tables.pop("checks", ()), strict=True):
+        assert getattr(configuration.raft.options, key) == lines
+    for check, values in zip(configuration.checks, tables.pop("checks", ()), strict=True):
         assert {key: to_json(getattr(check, key)) for key in values} == values
     for table, values in tables.items():
-        loaded = getattr(found, "given_names" if table == "names" else table)
+        loaded = getattr(configuration, "given_names" if table == "names" else table)
         for key, value in values.items():
             assert getattr(loaded, key) == (tuple(value) if isinstance(value, list) else value)
 
@@ -112,12 +123,12 @@ def test_its_files_load_with_every_value(file):
         (parse_lock_record, "until:1790000000 before:-", LockRecord(1790000000.0)),
     ],
 )
-def test_marks_and_tags_keep_their_meaning(reader, text, means):
+def test_stored_deployment_metadata_and_lock_tags_are_still_parsed(reader, text, means):
     assert reader(text) == means
 
 
 def opened(key, value):
-    """Return what today's store reads of an item."""
+    """Parse a recorded DynamoDB item with the current code."""
     table = SimpleNamespace(get=lambda _: Item(json.dumps(value), 1))
     store = Store(table, None, "guard", None)
     match key.split("/"):
@@ -139,15 +150,16 @@ def opened(key, value):
 
 
 @pytest.mark.parametrize("release", [one for one in sorted(RECORDS) if "table" in stored(one)])
-def test_each_dynamodb_item_of_a_release_is_read_whole(release):
+def test_dynamodb_items_from_earlier_releases_are_read_without_losing_fields(release):
     for key, value in stored(release)["table"]:
-        found = opened(key, value)
-        assert leaves(to_json(found)).items() >= leaves(value).items(), key
-        assert list(unknown_keys(found)) == [], key
+        parsed = opened(key, value)
+        assert leaves(to_json(parsed)).items() >= leaves(value).items(), key
+        assert list(unknown_keys(parsed)) == [], key
 
 
 def unknown_keys(value):
-    """The store writes these back, so the comparison alone would miss a renamed field."""
+    """Yield the keys that the parser didn't recognize. The store writes these back, so a round-trip
+    comparison alone would miss a renamed field."""
     yield from getattr(value, "unknown_keys", ())
     if is_dataclass(value):
         value = [getattr(value, field.name) for field in stored_fields(value)]
@@ -158,25 +170,27 @@ def unknown_keys(value):
             yield from unknown_keys(part)
 
 
-def look_at(answer):
-    payload = io.BytesIO(json.dumps(answer).encode())
+def look_at(response):
+    """Parse a response from the ``Observe`` Lambda function, as the CLI does."""
+    payload = io.BytesIO(json.dumps(response).encode())
     lambdas = SimpleNamespace(invoke=lambda **_: {"Payload": payload})
     return ObserveFunction(lambdas, None, Names("sample")).observe(None)
 
 
 @EACH
-def test_its_stacks_are_recognized_by_their_answer(release):
-    found = look_at(stored(release)["observe"]).release
-    assert set(found.request_keys) == promised(release)["request"]
-    assert ("replace" in found.cannot) == ("command replace" not in promised(release))
+def test_features_of_older_stacks_are_detected_from_their_observe_response(release):
+    detected = look_at(stored(release)["observe"]).release
+    assert set(detected.request_keys) == promised(release)["request"]
+    assert ("replace" in detected.cannot) == ("command replace" not in promised(release))
 
 
-def test_todays_stacks_report_themselves():
-    found = look_at(record.stored()["observe"]).release
-    assert (found.version, found.request_keys, found.cannot) == (VERSION, KEYS, ())
+def test_current_stacks_report_their_version_and_support_every_request_key():
+    detected = look_at(record.stored()["observe"]).release
+    assert (detected.version, detected.request_keys, detected.cannot) == (VERSION, KEYS, ())
 
 
-def test_a_node_that_was_stored_as_joins_only_is_limited():
+def test_legacy_joins_only_flag_is_read_as_a_limited_node():
+    """A limited node can admit and promote members, but can't make other membership changes."""
     answer = stored(FORMAT_1)["observe"]
     nodes = answer["cluster"]["nodes"]
     marked = tuple(one["address"] for one in nodes if (one["report"] or {}).get("joinsOnly"))
@@ -205,21 +219,25 @@ ROLLBACK = {**BACK, "approval": False, "overrideFreeze": "a rollback"}
         (FORMAT_1, {}, {"approval": True}, {"approval": True}, "upgrade the stacks first"),
     ],
 )
-def test_a_request_has_only_what_the_stacks_read_or_is_refused(
+def test_request_keys_that_older_stacks_lack_are_dropped_if_harmless_or_else_refused(
     release, usual, asked, sent, refusal
 ):
+    """``release`` is the stacks' release, or ``None`` if it's unknown. ``usual`` is the
+    ``[deployment]`` table, ``asked`` is the user's request, and ``sent`` is the adapted request."""
     service = SimpleNamespace(
         release=release and look_at(stored(release)["observe"]).release,
         configuration=SimpleNamespace(deployment=Deployment(**usual)),
     )
-    found, why = adapt_request_to_stacks(service, asked)
-    assert found == sent
-    assert bool(why) == bool(refusal)
-    assert refusal in why
+    adapted, reason = adapt_request_to_stacks(service, asked)
+    assert adapted == sent
+    assert bool(reason) == bool(refusal)
+    assert refusal in reason
 
 
 @EACH_RUN
-def test_its_state_machines_end_right_with_todays_functions(release, faults, monkeypatch):
+def test_older_state_machines_reach_the_expected_outcome_with_current_functions(
+    release, faults, monkeypatch
+):
     """An execution keeps its definition when the stack is updated."""
     monkeypatch.setattr(machines, "definition", stored(release)["machines"].get)
     ran = World(read(faults), strict=True).run()
@@ -227,8 +245,9 @@ def test_its_state_machines_end_right_with_todays_functions(release, faults, mon
 
 
 @EACH_RUN
-def test_todays_functions_read_the_state_of_its_executions(release, faults, monkeypatch):
-    """Each gets the recorded events at the moment when the same deployment calls it first."""
+def test_current_functions_accept_events_recorded_by_earlier_releases(release, faults, monkeypatch):
+    """The same deployment is simulated again, and each Lambda function receives its recorded events
+    just before its first real invocation."""
     events, real, misread = stored(release)["events"][faults], functions.handler, []
 
     def handler(state):
@@ -237,7 +256,7 @@ def test_todays_functions_read_the_state_of_its_executions(release, faults, monk
                 try:
                     real(state)(old, context)
                 except (QuorumshiftError, ClientError):
-                    pass  # it has read the event, and the world is not the recorded one
+                    pass  # the event was parsed, but the simulation differs from the recording
                 except Exception as error:  # noqa: BLE001 # the simulation would hide it
                     misread.append(f"{state}: {error!r}")
             return real(state)(event, context)

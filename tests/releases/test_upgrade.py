@@ -1,4 +1,7 @@
-"""An earlier release's stacks are updated to today's, under load."""
+"""Tests upgrading each earlier release's stacks to the current code, under load.
+
+The scenarios and most assertions are in upgrade.py (blue/green) and upgrade_guard.py (rolling).
+"""
 
 from __future__ import annotations
 
@@ -11,20 +14,20 @@ from tests.releases.checkout import ROOT, check_out
 from tests.releases.upgrade_guard import UPDATED
 
 RELEASES = ("45e7a142", "6a49cf22", "10044edb", "fe861c22", "4d80d968", "c1fcd7d3")
-"""0.1.0 to 0.6.0. The guard came with 0.2.0, and its table with 0.4.0."""
+"""The commits of 0.1.0 to 0.6.0. The guard exists since 0.2.0, and its table since 0.4.0."""
 
 
 def upgrade(script, release, folder):
     checkout = check_out(release, folder)
-    line = [sys.executable, "-m", f"tests.releases.{script}", checkout, folder]
-    ran = subprocess.run(line, cwd=ROOT, capture_output=True, text=True)
-    assert ran.returncode == 0, ran.stdout + ran.stderr[-8000:]
-    return ran.stderr
+    command = [sys.executable, "-m", f"tests.releases.{script}", checkout, folder]
+    process = subprocess.run(command, cwd=ROOT, capture_output=True, text=True)
+    assert process.returncode == 0, process.stdout + process.stderr[-8000:]
+    return process.stderr
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("release", RELEASES)
-def test_an_upgrade_under_load_then_a_deployment_and_a_rollback(release, tmp_path):
+def test_upgrade_then_deployment_and_rollback_lose_no_requests_writes_or_quorum(release, tmp_path):
     upgrade("upgrade", release, tmp_path)
 
 
@@ -32,6 +35,7 @@ def test_an_upgrade_under_load_then_a_deployment_and_a_rollback(release, tmp_pat
 @pytest.mark.timeout(1500)
 @pytest.mark.parametrize("release", RELEASES[1:])
 def test_a_guard_keeps_its_hold_through_the_upgrade(release, tmp_path):
-    """The update that fails before takes the grants from the new functions that still run."""
+    """Permission errors count only after the successful update. The script may first make an update
+    fail, which revokes the permissions of new functions that are still running."""
     _, afterwards = upgrade("upgrade_guard", release, tmp_path).split(UPDATED)
     assert "not authorized" not in afterwards

@@ -1,6 +1,7 @@
-"""Rehearses an upgrade under load. Arguments: the earlier release's checkout, and a folder.
+"""Rehearses a blue/green upgrade under load, and exits with a traceback if it fails.
 
-A process of its own, because a rehearsal has its own embedded AWS. It fails with a traceback.
+The arguments are the earlier release's checkout and a working folder. This runs as a separate
+process, because a rehearsal has its own embedded AWS.
 """
 
 from __future__ import annotations
@@ -29,10 +30,10 @@ from tests.rehearsal.quick import quick
 
 SPEED = 30.0
 FIRST = "0.1.0"
-_RENAMED = {one: one for one in ("TASK_ADDRESS", "TASK_DIRECTORY", "INSTANCES")} | {
+_RENAMED_VARIABLES = {name: name for name in ("TASK_ADDRESS", "TASK_DIRECTORY", "INSTANCES")} | {
     "CLUSTER_SIZE": "FOUNDERS"
 }
-"""What the stage of format 1 called its variables → what they are called today."""
+"""Maps the simulator's environment variables in format 1 to their current names."""
 
 
 def version_of(checkout: Path) -> str:
@@ -40,23 +41,25 @@ def version_of(checkout: Path) -> str:
 
 
 class Upgrade(run.Rehearsal):
-    """Begins with the stacks of the release in ``checkout``, and that release's own file."""
+    """A rehearsal that starts with the stacks and configuration of the release in ``checkout``."""
 
     def __init__(self, checkout: Path, folder: Path) -> None:
-        theirs = replace(ETCD, configuration=checkout / "examples" / "etcd" / "quorumshift.toml")
-        file, self._is_format_1 = quick(theirs, folder), not (checkout / "packages").exists()
-        if self._is_format_1:  # it has no such alarm
+        old_sample = replace(
+            ETCD, configuration=checkout / "examples" / "etcd" / "quorumshift.toml"
+        )
+        file, self._is_format_1 = quick(old_sample, folder), not (checkout / "packages").exists()
+        if self._is_format_1:  # format 1 has no such alarm
             file.write_text(file.read_text().replace("failed_percent = 100\n", ""))
         super().__init__(Options(3, 20, 50, SPEED, None, file))
         self._checkout, self._folder, self._version = checkout, folder, version_of(checkout)
-        # 0.1.0 has no bootstrap, so its sample learns of its peers from the stage.
+        # 0.1.0 has no bootstrap, so its sample gets its peers from the simulator.
         self.ecs.stage_variables |= self._version == FIRST
 
     def _push(self, world, repository, tag, version, behaviour, contract, last_seconds) -> str:
         """Push an image of that release's sample: an upgrade does not change the user's program."""
         packages = [self._checkout, *self._checkout.glob("packages/*")]
         path = f"PYTHONPATH={os.pathsep.join(map(str, packages))}"
-        says = {
+        variables = {
             "QUORUMSHIFT_IMAGE_VERSION": version,
             "QUORUMSHIFT_IMAGE_BEHAVIOUR": behaviour,
             "QUORUMSHIFT_IMAGE_CONTRACT": contract,
@@ -64,10 +67,12 @@ class Upgrade(run.Rehearsal):
             **with_etcd(world.directory),
         }
         module = f"quorumshift{'.' if self._is_format_1 else '_'}rehearsal.service"
-        renamed = " ".join(f'QUORUMSHIFT_{old}="$AWSSTAGE_{new}"' for old, new in _RENAMED.items())
+        renamed = " ".join(
+            f'QUORUMSHIFT_{old}="$AWSSTAGE_{new}"' for old, new in _RENAMED_VARIABLES.items()
+        )
         script = f'{renamed if self._is_format_1 else ""} exec "$@"'
         command = ["/usr/bin/env", path, "sh", "-c", script, "sh", sys.executable, "-m", module]
-        return push_program(world, repository, tag, command, says)
+        return push_program(world, repository, tag, command, variables)
 
     def bring_up(self) -> None:
         old = self._old_assembly()
@@ -89,11 +94,22 @@ class Upgrade(run.Rehearsal):
         libraries, output = self._folder / "libraries", self._folder / "old.out"
         (libraries / "python").mkdir(parents=True)
         (libraries / "python" / "README").write_text("The functions use the test's own.\n")
-        known = next((self._checkout / "docs").rglob("configuration.md")).read_text()
-        overrides = {k: v for k, v in self.overrides.items() if k.rpartition(".")[2] in known}
-        given = ("--config", self.options.configuration, "--overrides", json.dumps(overrides))
+        old_reference = next((self._checkout / "docs").rglob("configuration.md")).read_text()
+        overrides = {
+            k: v for k, v in self.overrides.items() if k.rpartition(".")[2] in old_reference
+        }
+        arguments = ("--config", self.options.configuration, "--overrides", json.dumps(overrides))
         subprocess.run(
-            [sys.executable, "-m", "infra", *given, "--libraries", libraries, "--output", output],
+            [
+                sys.executable,
+                "-m",
+                "infra",
+                *arguments,
+                "--libraries",
+                libraries,
+                "--output",
+                output,
+            ],
             cwd=self._checkout,
             env={**os.environ, "CDK_VALIDATION": "false"},
             check=True,
@@ -101,7 +117,7 @@ class Upgrade(run.Rehearsal):
         return output
 
     def command(self, *words: str):
-        """Run today's command, which must succeed; return what it prints."""
+        """Run a command with the current CLI, which must succeed, and return its parsed JSON."""
         self.world.events.say("stage", f"quorumshift {' '.join(words)}")
         file = self.options.described(self.world.directory)
         aws = {
@@ -109,60 +125,68 @@ class Upgrade(run.Rehearsal):
             **dict.fromkeys(("AWS_REGION", "AWS_DEFAULT_REGION"), REGION),
             "AWS_ENDPOINT_URL": self.world.endpoint,
         }
-        line = [sys.executable, "-m", "quorumshift.cli.main", *words]
-        line += ["--config", file, "--output", "json"]
-        ran = subprocess.run(line, env={**os.environ, **aws}, stdout=subprocess.PIPE, check=True)
-        return json.loads(ran.stdout)
+        argv = [sys.executable, "-m", "quorumshift.cli.main", *words]
+        argv += ["--config", file, "--output", "json"]
+        process = subprocess.run(
+            argv, env={**os.environ, **aws}, stdout=subprocess.PIPE, check=True
+        )
+        return json.loads(process.stdout)
 
     def release(self) -> str | None:
-        """What the deployed functions say of themselves."""
+        """Return the version that the deployed Lambda functions report."""
         name = self.configuration.names.function("Observe")
-        answer = json.load(self.world.client("lambda").invoke(FunctionName=name)["Payload"])
-        assert "cluster" in answer, answer
-        return answer.get("release", {}).get("version")
+        response = json.load(self.world.client("lambda").invoke(FunctionName=name)["Payload"])
+        assert "cluster" in response, response
+        return response.get("release", {}).get("version")
 
     def serving(self) -> set[str]:
-        """The target groups to which the listeners give a weight."""
+        """Return the names of the target groups that receive traffic."""
         elb = self.world.client("elbv2")
         (balancer,) = elb.describe_load_balancers()["LoadBalancers"]
         listeners = elb.describe_listeners(LoadBalancerArn=balancer["LoadBalancerArn"])
-        actions = (action for one in listeners["Listeners"] for action in one["DefaultActions"])
-        groups = (one for action in actions for one in action["ForwardConfig"]["TargetGroups"])
-        return {one["TargetGroupArn"].split("/")[1] for one in groups if one["Weight"]}
+        actions = (
+            action for listener in listeners["Listeners"] for action in listener["DefaultActions"]
+        )
+        groups = (group for action in actions for group in action["ForwardConfig"]["TargetGroups"])
+        return {group["TargetGroupArn"].split("/")[1] for group in groups if group["Weight"]}
 
     def update(self) -> None:
-        """Update the stacks to today's. The traffic must stay where it is."""
+        """Update the stacks to the current release, and check that no traffic moves."""
         serving = self.serving()
-        if not self._is_format_1:  # ECS refuses how its functions ask for task sets
+        if not self._is_format_1:  # ECS rejects the task set requests of format 1's functions
             assert self.release() == (None if self._version == FIRST else self._version)
         outputs = provision(self.world, self._assembly({}))
         assert outputs["DeploymentVersion"] == VERSION
         assert (self.release(), self.serving()) == (VERSION, serving)
 
     def rehearse(self) -> None:
-        """The update comes while green serves and an execution of the old release runs. Format 1
-        must be updated at rest (docs/reference/upgrading.md)."""
+        """Upgrade while green serves and an old execution is running, then deploy and roll back.
+
+        Format 1 stacks must be upgraded while idle (see docs/reference/upgrading.md).
+        """
         self.bring_up()
         if self._is_format_1:
             self.update()
-        waits = ("--approval-at", "before-handover", "--wait-until", "handover-approval")
-        self.command("deploy", "--yes", "--image", self._request["image"], *waits)
+        approval_options = ("--approval-at", "before-handover", "--wait-until", "handover-approval")
+        self.command("deploy", "--yes", "--image", self._request["image"], *approval_options)
         assert self.serving() == {"sample-green"}
         if not self._is_format_1:
             self.update()
 
         self.command("approve")
-        ended = [self.command(*words) for words in (["watch"], ["deploy", "--yes"])]
-        ended.append(self.command("rollback", "--yes"))
-        found = [(one["ending"], one["revision"]["to"].rpartition("/")[2]) for one in ended]
-        assert found == [("deployed", f"sample:{number}") for number in (2, 2, 1)], found
+        results = [self.command(*words) for words in (["watch"], ["deploy", "--yes"])]
+        results.append(self.command("rollback", "--yes"))
+        outcomes = [
+            (result["ending"], result["revision"]["to"].rpartition("/")[2]) for result in results
+        ]
+        assert outcomes == [("deployed", f"sample:{number}") for number in (2, 2, 1)], outcomes
         assert self.command("verify")["decision"] == "proceed"
 
-        load, seen = self.load.finish(quorum=True), self.observer.finish()
+        load, observed = self.load.finish(quorum=True), self.observer.finish()
         writes = run.Writes.of(load, measured=True)
         print(f"{load.total} requests, {load.failed} failed; {writes}")
         assert min(load.total, writes.acknowledged) > 0
-        assert (load.failed, writes.lost, seen.quorum_lost_seconds) == (0, 0, 0)
+        assert (load.failed, writes.lost, observed.quorum_lost_seconds) == (0, 0, 0)
         assert load.version_served == "1"
 
 

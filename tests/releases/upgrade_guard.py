@@ -1,5 +1,8 @@
-"""Updates the guard of an earlier release while it holds a deployment, under load. Arguments: that
-release's checkout, and a folder. The embedded AWS refuses what a role does not grant."""
+"""Upgrades an earlier release's guard under load, while the guard holds a deployment.
+
+The arguments are that release's checkout and a working folder. The embedded AWS enforces the roles'
+IAM permissions.
+"""
 
 from __future__ import annotations
 
@@ -29,7 +32,7 @@ UPDATED = "the stack is updated"
 
 
 class GuardUpgrade(run.Rehearsal):
-    """Begins with the stack of the release in ``checkout``."""
+    """A rehearsal that starts with the guard of the release in ``checkout``."""
 
     command = Upgrade.command
 
@@ -53,15 +56,16 @@ class GuardUpgrade(run.Rehearsal):
         except subprocess.CalledProcessError as error:  # it exits with 1 during a hold
             return json.loads(error.stdout)
 
-    def fail_without_dynamodb(self, todays: Path) -> None:
-        """Afterwards the old functions run again, and still get no answer from DynamoDB."""
+    def fail_without_dynamodb(self, new_assembly: Path) -> None:
+        """Check that the update fails while DynamoDB is unreachable, and that the restored old
+        functions work without DynamoDB."""
         world = self.world
         self.running.aws.outage.unrouted.add("dynamodb")
         with pytest.raises(ProvisionFailed, match=r"endpoint com\.amazonaws\.REGION\.dynamodb"):
-            provision(world, todays)
+            provision(world, new_assembly)
         assert world.client("dynamodb").list_tables()["TableNames"] == []
-        keeper = self.configuration.names.function("Keep")
-        assert "FunctionError" not in world.client("lambda").invoke(FunctionName=keeper)
+        reconciler = self.configuration.names.function("Keep")
+        assert "FunctionError" not in world.client("lambda").invoke(FunctionName=reconciler)
         self.running.aws.outage.unrouted.clear()
 
     def rehearse(self) -> None:
@@ -72,12 +76,12 @@ class GuardUpgrade(run.Rehearsal):
         assert self.deploy("bad") is Outcome.FAILED
         held = self.status()["hold"]
 
-        todays = run.Rehearsal._assembly(self, {})
+        new_assembly = run.Rehearsal._assembly(self, {})
         if StackRelease(version_of(self._checkout), ()).predates_table:
-            self.fail_without_dynamodb(todays)
+            self.fail_without_dynamodb(new_assembly)
             assert self.status()["hold"] == held
 
-        provision(world, todays)
+        provision(world, new_assembly)
         world.events.say("stage", UPDATED)
         assert self.status()["hold"] == held is not None
         self.command("stop", "--no-wait")
@@ -87,8 +91,8 @@ class GuardUpgrade(run.Rehearsal):
 
         assert self.deploy(NEW_TAG) is Outcome.DEPLOYED
         assert self.command("rollback", "--yes")["ending"] == "deployed"
-        load, seen = self.load.finish(quorum=True), self.observer.finish()
-        assert (load.lost, seen.quorum_lost_seconds, load.version_served) == (0, 0, "1")
+        load, observed = self.load.finish(quorum=True), self.observer.finish()
+        assert (load.lost, observed.quorum_lost_seconds, load.version_served) == (0, 0, "1")
 
 
 if __name__ == "__main__":
