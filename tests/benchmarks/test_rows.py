@@ -1,7 +1,7 @@
 """Tests how the fault benchmark compares each rehearsal's result with the expected outcome.
 
-``faults.read`` builds a table row that starts with the fault's name and its expected outcome.
-``faults.wrong`` returns what's wrong with a row, or an empty string.
+A table row starts with the fault's name and its expected outcome. Checking a row returns what's
+wrong with it, or an empty string.
 """
 
 from __future__ import annotations
@@ -71,5 +71,5 @@ def test_faults_and_expected_outcomes_depend_on_the_engine() -> None:
 
 
 def test_every_fault_has_an_expected_outcome() -> None:
-    """``faults.read`` raises an error for a fault whose outcome isn't listed."""
+    """Building a row raises an error for a fault whose outcome isn't listed."""
     assert [name for name in faults.all_names() if not faults.read(name, None)[1]] == []

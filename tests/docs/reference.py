@@ -311,7 +311,8 @@ def permissions() -> str:
         "### With the `ecs` engine",
         f"Replace the CodeDeploy actions above with {_describe_permissions(callers.ECS_ENGINE)}",
         "### With the guard",
-        f"Replace the CodeDeploy and load balancer actions above with {_describe_permissions(callers.ROLLING)}",
+        "Replace the CodeDeploy and load balancer actions above with "
+        f"{_describe_permissions(callers.ROLLING)}",
         "## Functions",
         "The roles of quorumshift's Lambda functions are scoped to your service's resources "
         "wherever IAM allows it. Between them, they have the write permissions below. To see each "

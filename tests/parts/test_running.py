@@ -106,7 +106,7 @@ def test_job_runs_only_its_own_tests_and_reports_skip_reasons(result_of):
 @pytest.mark.parametrize(
     "name", ["lacks_a_server", "mended", "ends_its_process", "fails_afterwards", "is_not_there"]
 )
-def test_test_without_a_clean_pass_counts_as_failed(result_of, name):
+def test_runner_counts_a_test_without_a_clean_pass_as_failed(result_of, name):
     """The cases are an unexpected skip, an xfail that passes, an early process exit, a teardown
     error, and a test that doesn't exist."""
     result = result_of(1, "test_passes", f"test_{name}")

@@ -1,4 +1,4 @@
-"""Holds what a verb printed against the schema that ``quorumshift schema`` shows for it."""
+"""Validates a command's JSON output against the schema that ``quorumshift schema`` prints."""
 
 from __future__ import annotations
 
@@ -13,33 +13,33 @@ from quorumshift.cli.documents import DOCUMENTS, schema
 
 
 def closed(schema: Any) -> Any:
-    """The same, and no object may have a key that the schema does not name."""
+    """Return a copy of the schema in which objects may have only the listed properties."""
     if isinstance(schema, list):
-        return [closed(each) for each in schema]
+        return [closed(item) for item in schema]
     if not isinstance(schema, dict):
         return schema
-    found = {key: closed(value) for key, value in schema.items()}
-    names_its_keys = isinstance(schema.get("properties"), dict) and schema.get("type") == "object"
-    return {**found, "additionalProperties": False} if names_its_keys else found
+    strict = {key: closed(value) for key, value in schema.items()}
+    lists_properties = isinstance(schema.get("properties"), dict) and schema.get("type") == "object"
+    return {**strict, "additionalProperties": False} if lists_properties else strict
 
 
 @functools.cache
-def validator(verb: str) -> Any:
-    found = schema(verb, DOCUMENTS.get(verb) or find_plugin_output_type(verb))
-    Draft202012Validator.check_schema(found)
-    return Draft202012Validator(closed(found))
+def validator(command: str) -> Any:
+    json_schema = schema(command, DOCUMENTS.get(command) or find_plugin_output_type(command))
+    Draft202012Validator.check_schema(json_schema)
+    return Draft202012Validator(closed(json_schema))
 
 
-def misfits(verb: str, document: Any) -> list[str]:
-    """Where the document is not as the schema says, and how."""
+def misfits(command: str, document: Any) -> list[str]:
+    """Return the JSON path and the message of each violation of the command's schema."""
     return [
-        f"{error.json_path}: {error.message}" for error in validator(verb).iter_errors(document)
+        f"{error.json_path}: {error.message}" for error in validator(command).iter_errors(document)
     ]
 
 
-def fitting(verb: str, text: str) -> Any:
-    """The document that a verb printed, which must be as its schema says."""
+def fitting(command: str, text: str) -> Any:
+    """Parse a command's JSON output, and assert that it matches the command's schema."""
     document = json.loads(text)
-    found = misfits(verb, document)
-    assert not found, found
+    errors = misfits(command, document)
+    assert not errors, errors
     return document

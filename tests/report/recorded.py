@@ -1,5 +1,9 @@
-"""Executions as the AWS CLI told them, recorded in rehearsals: without what functions were given,
-and without looks that saw nothing new."""
+"""Replays Step Functions executions that were recorded in rehearsals.
+
+The recordings are AWS CLI output, without the Lambda functions' inputs and without polls that found
+nothing new. ``deployed`` succeeds, ``rolled-back`` has green tasks that exit, and ``stopped`` is
+stopped by a user during the handover.
+"""
 
 from __future__ import annotations
 
@@ -29,7 +33,7 @@ Events = Iterable[Mapping[str, Any]]
 
 @dataclass(frozen=True)
 class Told:
-    """An execution, and the chronicle that has taken its events."""
+    """An execution and the timeline that was built from its events."""
 
     execution: Execution
     timeline: Timeline
@@ -40,7 +44,8 @@ class Told:
 
     @property
     def lines(self) -> list[str]:
-        return [format_entry(news) for news in select_notable_entries(self.timeline.entries)]
+        """The progress lines that the CLI prints."""
+        return [format_entry(entry) for entry in select_notable_entries(self.timeline.entries)]
 
     @property
     def record(self) -> dict[str, Any]:
@@ -50,47 +55,51 @@ class Told:
 
     @property
     def page(self) -> str:
+        """The final summary that the CLI prints."""
         return format_record(self.record)
 
     def markdown(self, console: str = "", footer: str = "") -> str:
+        """Return the GitHub Actions job summary."""
         return format_job_summary(self.record, self.timeline, console, footer)
 
 
 def recording(name: str) -> dict[str, Any]:
-    """``described``, and ``events`` in their order."""
+    """Return a recording's ``described`` (the DescribeExecution response) and its ``events``."""
     return dict(json.loads((RECORDED / f"{name}.json").read_text(encoding="utf-8")))
 
 
 def told(described: Mapping[str, Any], events: Events) -> Told:
-    """What these events tell."""
     timeline = Timeline()
     for event in events:
-        if read := read_event(event):
-            timeline.add_event(read)
+        if parsed := read_event(event):
+            timeline.add_event(parsed)
     return Told(read_execution(described), timeline)
 
 
 def entries(events: list[dict[str, Any]], state: str) -> list[int]:
-    """Which of the events enter a state."""
+    """Return the indexes of the events that enter ``state``."""
     return [
-        number
-        for number, event in enumerate(events)
+        index
+        for index, event in enumerate(events)
         if event.get("stateEnteredEventDetails", {}).get("name") == state
     ]
 
 
 def replayed(name: str, until: str = "", *, times: int = 1, **described: Any) -> Told:
-    """A recording, or its part until the state ``until`` was entered for the n-th time."""
-    found = recording(name)
-    events = found["events"]
+    """Replay a recording, optionally only until the state ``until`` is entered ``times`` times.
+
+    Other keyword arguments override fields of the DescribeExecution response.
+    """
+    recorded = recording(name)
+    events = recorded["events"]
     if until:
         events = events[: entries(events, until)[times - 1] + 1]
         described = {"status": "RUNNING", "stopDate": None, "error": "", "cause": "", **described}
-    return told({**found["described"], **described}, events)
+    return told({**recorded["described"], **described}, events)
 
 
 def is_as_kept(name: str, page: str) -> None:
-    """``page`` is what was kept as ``name``; ``QUORUMSHIFT_REGENERATE=1`` writes that anew."""
+    """Compare ``page`` with the file ``name``. Set ``QUORUMSHIFT_REGENERATE=1`` to update it."""
     if os.environ.get("QUORUMSHIFT_REGENERATE"):
         (RECORDED / name).write_text(page)
     assert page == (RECORDED / name).read_text()

@@ -1,4 +1,4 @@
-"""TODO"""
+"""Builds handover previews from the planner's named test cases (see tests/domain/cases.py)."""
 
 from __future__ import annotations
 
@@ -10,8 +10,11 @@ from tests.domain import cases
 
 
 def prospect(name: str) -> PlanPreview:
-    asked = cases.question("handover", name)
-    dialect, policy = from_json(Capabilities, asked["dialect"]), from_json(Policy, asked["policy"])
+    inputs = cases.question("handover", name)
+    dialect, policy = (
+        from_json(Capabilities, inputs["dialect"]),
+        from_json(Policy, inputs["policy"]),
+    )
     return preview_handover(
-        cases.observation("handover", name), Colour(asked["goal"]), dialect, policy
+        cases.observation("handover", name), Colour(inputs["goal"]), dialect, policy
     )

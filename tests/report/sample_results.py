@@ -1,4 +1,4 @@
-"""TODO"""
+"""Provides a sample deployment preview, and rehearsal results with and without a lost quorum."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""TODO"""
+"""Renders the live terminal screen of ``quorumshift watch`` as plain text."""
 
 from __future__ import annotations
 
@@ -10,14 +10,15 @@ from quorumshift.report.watch_screen import Picture, Scene, build_scene
 from tests.report.recorded import Told
 
 
-def seen(told: Told) -> Scene:
-    return build_scene(told.execution, told.timeline, told.timeline.entries[-1].at)
+def seen(replay: Told) -> Scene:
+    return build_scene(replay.execution, replay.timeline, replay.timeline.entries[-1].at)
 
 
-def drawn(seen: Scene, after: float = 1.0, width: int = 80, height: int = 40) -> str:
+def drawn(scene: Scene, after: float = 1.0, width: int = 80, height: int = 40) -> str:
+    """Render the screen as it looks ``after`` seconds after the last poll."""
     stream = io.StringIO()
     console = Console(
         file=stream, width=width, height=height, force_terminal=True, color_system=None
     )
-    console.print(Picture(seen, seen.polled_at + after))
+    console.print(Picture(scene, scene.polled_at + after))
     return stream.getvalue()

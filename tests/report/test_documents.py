@@ -1,5 +1,7 @@
-"""The schemas of what the command prints. Whole outputs are held against them where a stage is up:
-``tests/rehearsal/test_every_verb.py``."""
+"""Tests the JSON schemas of the CLI's output, and that reports tolerate malformed data.
+
+tests/rehearsal/test_every_verb.py validates complete outputs against a running service.
+"""
 
 from __future__ import annotations
 
@@ -38,30 +40,34 @@ from tests.report.sample_results import PREVIEW
 from tests.report.web.histories import RESULTS
 
 OF_THE_REHEARSAL = {"rehearse"}
-"""Its own distribution says what it prints."""
+"""The rehearsal package provides this command's schema."""
 
 
-def test_every_verb_that_prints_json_has_a_schema() -> None:
+def test_every_command_with_json_output_has_a_schema() -> None:
     (verbs,) = (
         one for one in build_parser()._actions if isinstance(one, argparse._SubParsersAction)
     )
     prints = {
         verb
-        for verb, its in verbs.choices.items()
-        if any("json" in (option.choices or ()) for option in its._actions)
+        for verb, parser in verbs.choices.items()
+        if any("json" in (option.choices or ()) for option in parser._actions)
     }
     assert prints - OF_THE_REHEARSAL == set(DOCUMENTS) - {"actions"}
 
 
 @pytest.mark.parametrize("name", NAMES)
-def test_a_recorded_execution_fits(name: str) -> None:
-    told = replayed(name)
-    followed = {**told.record, "timeline": to_json(told.timeline.entries)}
-    for verb, document in {"watch": followed, "deploy": followed, "history": [told.record]}.items():
+def test_recorded_executions_match_the_watch_deploy_and_history_schemas(name: str) -> None:
+    replay = replayed(name)
+    followed = {**replay.record, "timeline": to_json(replay.timeline.entries)}
+    for verb, document in {
+        "watch": followed,
+        "deploy": followed,
+        "history": [replay.record],
+    }.items():
         assert misfits(verb, json.loads(json.dumps(document))) == []
 
 
-def test_what_is_made_without_an_execution_fits() -> None:
+def test_refused_deploy_doctor_and_plan_outputs_match_their_schemas() -> None:
     declined = {"execution": None, "ending": "refused", "preview": to_json(PREVIEW)}
     assert misfits("deploy", declined) == []
     assert misfits("doctor", json.loads(json.dumps(as_json(TREE)))) == []
@@ -77,7 +83,9 @@ def test_what_is_made_without_an_execution_fits() -> None:
         ({"colour": "red"}, "'colour' was unexpected"),
     ],
 )
-def test_a_misfit_is_found(change: dict[str, Any], said: str) -> None:
+def test_schema_validation_reports_a_wrong_value_wrong_type_or_unknown_key(
+    change: dict[str, Any], said: str
+) -> None:
     (found,) = misfits("watch", {**replayed("deployed").record, **change})
     assert said in found
 
@@ -87,7 +95,9 @@ def printed(verb: str, capsys: pytest.CaptureFixture[str]) -> dict[str, Any]:
     return dict(json.loads(capsys.readouterr().out))
 
 
-def test_a_schema_says_what_the_keys_mean(capsys: pytest.CaptureFixture[str]) -> None:
+def test_schema_includes_descriptions_types_and_defaults(
+    capsys: pytest.CaptureFixture[str],
+) -> None:
     found = printed("status", capsys)
     assert found["$schema"] == "https://json-schema.org/draft/2020-12/schema"
     row = found["$defs"]["NodeRow"]["properties"]["lockedUntil"]
@@ -97,7 +107,9 @@ def test_a_schema_says_what_the_keys_mean(capsys: pytest.CaptureFixture[str]) ->
 
 
 @pytest.mark.parametrize("verb", DOCUMENTS)
-def test_every_key_is_described(verb: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_every_schema_property_has_a_description(
+    verb: str, capsys: pytest.CaptureFixture[str]
+) -> None:
     bare = {
         f"{name}.{key}"
         for name, one in printed(verb, capsys)["$defs"].items()
@@ -107,7 +119,7 @@ def test_every_key_is_described(verb: str, capsys: pytest.CaptureFixture[str]) -
     assert bare == set()
 
 
-def test_without_rehearsals_it_says_how_to_install_them(
+def test_schema_rehearse_reports_that_the_rehearsal_extra_is_missing(
     capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr("quorumshift.cli.installation.find_spec", lambda _: None)
@@ -137,36 +149,38 @@ RECORDED = {name: json.dumps(replayed(name).timeline.document) for name in NAMES
 
 
 def spots(value: Any) -> list[tuple[Any, Any]]:
-    """Every place of a document: what holds it, and under which key or number."""
-    rows = value.items() if isinstance(value, dict) else enumerate(value)
-    found = []
-    for key, inner in rows:
-        found.append((value, key))
+    """Return the container and the key or index of every value in a JSON document."""
+    items = value.items() if isinstance(value, dict) else enumerate(value)
+    locations = []
+    for key, inner in items:
+        locations.append((value, key))
         if isinstance(inner, (dict, list)):
-            found += spots(inner)
-    return found
+            locations += spots(inner)
+    return locations
 
 
 @st.composite
 def documents(draw: st.DrawFn) -> dict[str, Any]:
-    """A real document with strange values in some places."""
+    """Generate a recorded execution's data, with up to four values replaced by arbitrary JSON."""
     document = json.loads(RECORDED[draw(st.sampled_from(NAMES))])
     for _ in range(draw(st.integers(1, 4))):
-        places = spots(document)
-        holder, key = places[draw(st.integers(0, len(places) - 1))]
-        holder[key] = json.loads(draw(st.sampled_from(STRANGE)))
+        locations = spots(document)
+        container, key = locations[draw(st.integers(0, len(locations) - 1))]
+        container[key] = json.loads(draw(st.sampled_from(STRANGE)))
     return dict(document)
 
 
 def of_votes(document: dict[str, Any]) -> list[Event]:
-    """The same document, as the states of the handover would have left it."""
+    """Return events in which each handover state outputs ``document``."""
     return [Event(n, 1.0, EventType.LEFT, state, document) for n, state in enumerate(RESULTS)]
 
 
 @pytest.mark.extended
 @settings(max_examples=60, deadline=None)
 @given(documents(), st.sampled_from(["RUNNING", "FAILED", "ABORTED"]))
-def test_a_document_of_any_shape_can_be_shown(document: dict[str, Any], status: str) -> None:
+def test_every_report_renders_corrupted_execution_data_and_unknown_states(
+    document: dict[str, Any], status: str
+) -> None:
     timeline = Timeline()
     timeline.add_event(Event(1, 0.0, EventType.ENTERED, "FromTomorrow"))
     news = timeline.add_event(Event(2, 1.0, EventType.LEFT, "FromTomorrow", document))
@@ -175,10 +189,10 @@ def test_a_document_of_any_shape_can_be_shown(document: dict[str, Any], status: 
     found = build_execution_record(execution, timeline.position, 2.0)
     assert format_record(found)
     assert format_job_summary(found, timeline)
-    story = PageModel(Policy())
-    story.add_histories(
+    model = PageModel(Policy())
+    model.add_histories(
         [Event(2, 1.0, EventType.LEFT, "FromTomorrow", document)], of_votes(document)
     )
-    assert render_html(story.build_full_data(execution, 2.0))
+    assert render_html(model.build_full_data(execution, 2.0))
     console = Console(file=io.StringIO(), width=80)
     console.print(Picture(build_scene(execution, timeline, 2.0), 2.0))

@@ -1,5 +1,17 @@
-"""What the end of a task would do: compared with every failure, with the handover's own turns, and
-in examples."""
+"""Tests the forecast in ``quorumshift plan``: what happens if a task is lost during a handover.
+
+A plan's ``path`` has a row for the cluster's current state, and a row for its state after each
+step. For each row, ``forecast`` has a ``TaskLoss`` per task, with its address, its role, the
+remaining tolerance, whether an election follows, and the predicted outcome (``outlook``). The
+handover then continues (``GOES_ON``), waits, reverses (``TURNS_BACK``), is stuck, or loses the
+quorum.
+
+``fleet(3, 2, silent="b3")`` observes blue tasks b1 to b3 and green tasks g1 and g2. Blue votes, b1
+leads, and b3 doesn't respond. ``Sketch("stale b3; leader b2").seen`` builds such an observation
+from text (see tests/domain/handover/sketch.py). ``NEITHER`` is a server with neither learners nor
+leadership transfer. In a case's name, "first contract" means that the blue nodes can only admit and
+promote members.
+"""
 
 from __future__ import annotations
 
@@ -55,21 +67,24 @@ from tests.domain.strategies import (
 
 
 def case(name: str) -> PlanPreview:
-    """The prospect in one of the planner's cases."""
-    asked = cases.question("handover", name)
-    dialect, policy = from_json(Capabilities, asked["dialect"]), from_json(Policy, asked["policy"])
+    """Preview the handover for one of the planner's test cases (see tests/domain/cases.py)."""
+    inputs = cases.question("handover", name)
+    dialect, policy = (
+        from_json(Capabilities, inputs["dialect"]),
+        from_json(Policy, inputs["policy"]),
+    )
     return preview_handover(
-        cases.observation("handover", name), Colour(asked["goal"]), dialect, policy
+        cases.observation("handover", name), Colour(inputs["goal"]), dialect, policy
     )
 
 
-def ahead(seen: ClusterObservation, goal: Colour = Colour.GREEN) -> PlanPreview:
-    """The prospect with etcd and the default policy."""
-    return preview_handover(seen, goal, ETCD, Policy())
+def ahead(observation: ClusterObservation, goal: Colour = Colour.GREEN) -> PlanPreview:
+    """Preview a handover with etcd and the default policy."""
+    return preview_handover(observation, goal, ETCD, Policy())
 
 
 def spare(row: PathRow, dead: str) -> int:
-    """By trying all: how many more voters may fail, whichever they are; -1: the quorum is lost."""
+    """Return how many more voters can fail after ``dead``, or -1 if the quorum is already lost."""
     alive = set(row.voters) - set(row.unhealthy) - {dead}
     for count in range(len(alive) + 1):
         for lost in combinations(sorted(alive), count):
@@ -78,8 +93,8 @@ def spare(row: PathRow, dead: str) -> int:
     raise AssertionError("without voters there is no majority")
 
 
-def test_healthy_voters_stay_healthy_under_a_leader_with_a_longer_log() -> None:
-    """A follower may have entries that the leader has not, and win the next election."""
+def test_leader_loss_keeps_the_quorum_when_a_follower_has_a_longer_log() -> None:
+    """b2 has entries that the leader lacks, and may win the election. b3 must stay healthy."""
     seen = fleet(3, 0)
     logs = {"b1": 750, "b2": 1000, "b3": 749}
     nodes = tuple(
@@ -87,8 +102,8 @@ def test_healthy_voters_stay_healthy_under_a_leader_with_a_longer_log() -> None:
         for node, log in zip(seen.nodes, logs.values(), strict=True)
         if node.report is not None
     )
-    found = ahead(replace(seen, nodes=nodes), Colour.BLUE)
-    (leader,) = (death for death in found.forecast[0] if death.address == seen.nodes[0].address)
+    preview = ahead(replace(seen, nodes=nodes), Colour.BLUE)
+    (leader,) = (loss for loss in preview.forecast[0] if loss.address == seen.nodes[0].address)
     assert leader.election
     assert leader.outlook is not PredictedOutcome.QUORUM_LOST
 
@@ -96,133 +111,140 @@ def test_healthy_voters_stay_healthy_under_a_leader_with_a_longer_log() -> None:
 @pytest.mark.slow
 @settings(max_examples=200, deadline=None)
 @given(observations() | under_way(), dialects(), policies())
-def test_every_observation_has_a_forecast(
+def test_forecast_covers_every_task_and_matches_the_brute_force_tolerance(
     seen: ClusterObservation, dialect: Capabilities, policy: Policy
 ) -> None:
     for goal in (Colour.GREEN, Colour.BLUE):
-        found = preview_handover(seen, goal, dialect, policy)
-        assert len(found.forecast) == len(found.plan.path)
-        assert found.safe or found.plan.decision in (PlanDecision.WAIT, PlanDecision.BLOCKED)
-        for row, deaths in zip(found.plan.path, found.forecast, strict=True):
-            tasks = {node.address for node in found.observation.nodes if node.task}
-            assert {death.address for death in deaths} == tasks
-            for death in deaths:
-                counted = spare(row, death.address)
-                assert max(-1, death.tolerance) == counted
-                assert death.tolerance == row.without(frozenset({death.address}))
-                assert (death.outlook is PredictedOutcome.QUORUM_LOST) is (counted < 0)
-                assert death.election is (death.address == row.leader)
+        preview = preview_handover(seen, goal, dialect, policy)
+        assert len(preview.forecast) == len(preview.plan.path)
+        assert preview.safe or preview.plan.decision in (PlanDecision.WAIT, PlanDecision.BLOCKED)
+        for row, losses in zip(preview.plan.path, preview.forecast, strict=True):
+            tasks = {node.address for node in preview.observation.nodes if node.task}
+            assert {loss.address for loss in losses} == tasks
+            for loss in losses:
+                counted = spare(row, loss.address)
+                assert max(-1, loss.tolerance) == counted
+                assert loss.tolerance == row.without(frozenset({loss.address}))
+                assert (loss.outlook is PredictedOutcome.QUORUM_LOST) is (counted < 0)
+                assert loss.election is (loss.address == row.leader)
 
 
 @pytest.mark.slow
 @settings(max_examples=200, deadline=None)
 @given(observations() | under_way(), dialects(), policies())
-def test_a_row_read_back_as_an_observation_is_that_row(
+def test_rows_of_random_plans_round_trip_through_simulated_observations(
     seen: ClusterObservation, dialect: Capabilities, policy: Policy
 ) -> None:
     check_rows(preview_handover(seen, Colour.GREEN, dialect, policy))
 
 
-def test_a_path_after_a_renewal_begins_with_the_present_locks() -> None:
+def test_path_starts_with_the_current_locks_when_a_lock_needs_renewal() -> None:
     seen = fleet(1, 2, desired=2, voters="b1 g1 g2", locked="g2", silent="g2")
     soon = replace(seen.nodes[-1], locked_until=seen.at + 60)
     seen = replace(seen, nodes=(*seen.nodes[:-1], soon))
-    found = preview_handover(seen, Colour.GREEN, ETCD, Policy(tolerance=0, minimum_voters=1))
-    assert "is about to expire" in found.plan.reason
-    assert found.plan.path[0].locked == ("g2",)
+    preview = preview_handover(seen, Colour.GREEN, ETCD, Policy(tolerance=0, minimum_voters=1))
+    assert "is about to expire" in preview.plan.reason
+    assert preview.plan.path[0].locked == ("g2",)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", cases.names("handover"))
-def test_a_row_of_a_case_read_back_is_that_row(name: str) -> None:
+def test_rows_of_planner_cases_round_trip_through_simulated_observations(name: str) -> None:
     check_rows(case(name))
 
 
-def test_silent_and_slow_voters_stay_so_in_later_rows() -> None:
+def test_unresponsive_and_lagging_voters_stay_unhealthy_in_later_rows() -> None:
     for seen in (fleet(3, 3, silent="b3"), fleet(5, 5, behind="b5", silent="b4")):
-        found = ahead(seen)
-        assert any(row.step and row.unhealthy for row in found.plan.path)
-        check_rows(found)
+        preview = ahead(seen)
+        assert any(row.step and row.unhealthy for row in preview.plan.path)
+        check_rows(preview)
 
 
-def check_rows(found: PlanPreview) -> None:
-    """From the observation of each row the planner finds the rest of the path."""
-    course = Objective(found.goal, found.dialect, found.policy)
-    for row in found.plan.path:
-        then = simulate_observation(found.observation, row, course)
-        scene = PlannerInput(
-            analyse_cluster(then, found.dialect, found.policy),
-            course.choose_goal(then),
-            found.dialect,
-            found.policy,
+def check_rows(preview: PlanPreview) -> None:
+    """Assert that the planner derives each row again from an observation simulated for that row."""
+    objective = Objective(preview.goal, preview.dialect, preview.policy)
+    for row in preview.plan.path:
+        simulated = simulate_observation(preview.observation, row, objective)
+        planner_input = PlannerInput(
+            analyse_cluster(simulated, preview.dialect, preview.policy),
+            objective.choose_goal(simulated),
+            preview.dialect,
+            preview.policy,
         )
-        assert build_current_row(scene) == replace(row, step=None, point_of_no_return=False)
+        assert build_current_row(planner_input) == replace(row, step=None, point_of_no_return=False)
 
 
-def test_from_each_row_the_rest_of_the_path_is_planned() -> None:
+def test_replanning_from_any_row_gives_the_remaining_steps() -> None:
     for size in (3, 4, 5):
         seen = fleet(size, size)
-        course = Objective(Colour.GREEN, ETCD, Policy())
-        path = course.plan(seen).path
+        objective = Objective(Colour.GREEN, ETCD, Policy())
+        path = objective.plan(seen).path
         for at, row in enumerate(path):
-            onward = course.plan(simulate_observation(seen, row, course))
+            onward = objective.plan(simulate_observation(seen, row, objective))
             assert kinds(onward.path[1:]) == kinds(path[at + 1 :])
 
 
 def kinds(rows: tuple[PathRow, ...]) -> list[StepKind]:
-    """What the steps do. Which of two equal nodes they take does not matter."""
+    """Return only the steps' kinds, because the choice between equivalent nodes doesn't matter."""
     return [row.step.kind for row in rows if row.step]
 
 
-# The turns themselves
+# The forecast, compared with the real handover's decisions
 
 
-def later(found: PlanPreview, row: PathRow, death: TaskLoss) -> tuple[Iteration, Iteration]:
-    """What the handover decides after this loss: at once, and after the deadline."""
-    course = Objective(found.goal, found.dialect, found.policy)
-    seen = simulate_observation(found.observation, row, course)
+def later(preview: PlanPreview, row: PathRow, loss: TaskLoss) -> tuple[Iteration, Iteration]:
+    """Return the real handover's decisions right after a loss, and after the settle deadline."""
+    objective = Objective(preview.goal, preview.dialect, preview.policy)
+    observation = simulate_observation(preview.observation, row, objective)
     nodes = [
         replace(n, colour=Colour.NONE, task=None, ready=False, locked_until=None, report=None)
-        if n.address == death.address
+        if n.address == loss.address
         else n
-        for n in seen.nodes
-        if n.address != death.address or n.role is not RaftRole.NON_MEMBER
+        for n in observation.nodes
+        if n.address != loss.address or n.role is not RaftRole.NON_MEMBER
     ]
-    dead = replace(seen, nodes=tuple(nodes))
+    after_loss = replace(observation, nodes=tuple(nodes))
     first = next_iteration(
-        ClusterState(dead, False), found.goal, None, None, found.dialect, found.policy
+        ClusterState(after_loss, False), preview.goal, None, None, preview.dialect, preview.policy
     )
-    late = replace(dead, at=seen.at + found.policy.settle_deadline_seconds + 1)
+    after_deadline = replace(
+        after_loss, at=observation.at + preview.policy.settle_deadline_seconds + 1
+    )
     second = next_iteration(
-        ClusterState(late, False), found.goal, first, None, found.dialect, found.policy
+        ClusterState(after_deadline, False),
+        preview.goal,
+        first,
+        None,
+        preview.dialect,
+        preview.policy,
     )
     return first, second
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("name", cases.names("handover"))
-def test_the_handover_does_what_was_forecast(name: str) -> None:
-    found = case(name)
-    for row, deaths in zip(found.plan.path, found.forecast, strict=True):
-        for death in deaths:
-            if death.election or death.outlook is PredictedOutcome.QUORUM_LOST:
+def test_real_handover_decisions_after_a_task_loss_match_the_forecast(name: str) -> None:
+    preview = case(name)
+    for row, losses in zip(preview.plan.path, preview.forecast, strict=True):
+        for loss in losses:
+            if loss.election or loss.outlook is PredictedOutcome.QUORUM_LOST:
                 continue  # an election comes first; a lost quorum has nothing to plan
-            first, second = later(found, row, death)
-            if death.outlook is PredictedOutcome.GOES_ON:
+            first, second = later(preview, row, loss)
+            if loss.outlook is PredictedOutcome.GOES_ON:
                 going = (
                     first.decision in (IterationDecision.STEP, IterationDecision.DONE)
                     or first.plan.baking
                 )
-                assert first.goal is found.goal
-                last_resort = found.goal is Colour.BLUE and second.plan.cover is LockCover.NONE
+                assert first.goal is preview.goal
+                last_resort = preview.goal is Colour.BLUE and second.plan.cover is LockCover.NONE
                 assert going or first.memory.unhealthy or (last_resort and second.plan.step)
-            elif death.outlook is PredictedOutcome.WAITS:
-                assert first.goal is found.goal
+            elif loss.outlook is PredictedOutcome.WAITS:
+                assert first.goal is preview.goal
                 assert first.decision in (IterationDecision.STEP, IterationDecision.WAIT)
-            elif death.outlook is PredictedOutcome.TURNS_BACK:
+            elif loss.outlook is PredictedOutcome.TURNS_BACK:
                 waiting = (
                     first.decision is IterationDecision.WAIT and "ECS" in first.reason
-                )  # and then turns
+                )  # it reverses after the wait
                 assert waiting or Colour.BLUE in (first.goal, second.goal)
             else:
                 assert IterationDecision.DONE not in (first.decision, second.decision)
@@ -231,45 +253,45 @@ def test_the_handover_does_what_was_forecast(name: str) -> None:
 # By example
 
 
-def test_from_three_to_three_no_single_loss_costs_the_quorum() -> None:
-    found = ahead(fleet(3, 3))
-    outlooks = {death.outlook for deaths in found.forecast for death in deaths}
+def test_three_node_handover_survives_any_single_task_loss() -> None:
+    preview = ahead(fleet(3, 3))
+    outlooks = {loss.outlook for losses in preview.forecast for loss in losses}
     assert outlooks == {PredictedOutcome.GOES_ON, PredictedOutcome.WAITS}
-    assert found.ending is not None
-    assert found.ending.decision is Decision.PROCEED
+    assert preview.ending is not None
+    assert preview.ending.decision is Decision.PROCEED
 
 
-def test_a_lost_green_task_is_waited_for_and_a_blue_one_is_not() -> None:
-    for deaths in ahead(fleet(3, 3)).forecast:
-        for death in deaths:
-            waits = death.address.startswith("g")
-            assert death.outlook is (PredictedOutcome.WAITS if waits else PredictedOutcome.GOES_ON)
+def test_handover_waits_after_a_green_task_loss_but_continues_after_a_blue_loss() -> None:
+    for losses in ahead(fleet(3, 3)).forecast:
+        for loss in losses:
+            waits = loss.address.startswith("g")
+            assert loss.outlook is (PredictedOutcome.WAITS if waits else PredictedOutcome.GOES_ON)
 
 
-def test_with_a_silent_voter_the_next_loss_costs_the_quorum() -> None:
+def test_losing_a_healthy_voter_loses_the_quorum_if_another_is_unresponsive() -> None:
     now, *_ = ahead(fleet(3, 3, silent="b3")).forecast
-    outlooks = {death.address: death.outlook for death in now}
+    outlooks = {loss.address: loss.outlook for loss in now}
     assert outlooks["b1"] is outlooks["b2"] is PredictedOutcome.QUORUM_LOST
     assert outlooks["b3"] is PredictedOutcome.GOES_ON
 
 
-def test_too_few_green_nodes_turn_back() -> None:
-    found = ahead(fleet(3, 2, desired=2))
-    assert found.plan.decision is PlanDecision.BLOCKED
-    assert found.outlook is PredictedOutcome.TURNS_BACK
-    assert not found.safe
+def test_too_few_green_nodes_are_predicted_to_reverse_the_handover() -> None:
+    preview = ahead(fleet(3, 2, desired=2))
+    assert preview.plan.decision is PlanDecision.BLOCKED
+    assert preview.outlook is PredictedOutcome.TURNS_BACK
+    assert not preview.safe
 
 
-def test_a_raft_that_does_not_tell_its_members_is_stuck() -> None:
-    found = case("a-raft-that-does-not-tell-its-members-is-refused")
-    assert found.outlook is PredictedOutcome.STUCK
-    assert not found.safe
+def test_handover_is_predicted_stuck_if_the_server_reports_no_member_list() -> None:
+    preview = case("a-raft-that-does-not-tell-its-members-is-refused")
+    assert preview.outlook is PredictedOutcome.STUCK
+    assert not preview.safe
 
 
-def test_without_a_deployment_new_green_tasks_are_imagined() -> None:
-    found = ahead(fleet(3, 0))
-    assert found.imagined == ("green-1", "green-2", "green-3")
-    assert found.plan.path[-1].voters == found.imagined
+def test_preview_uses_placeholder_green_tasks_when_none_are_running() -> None:
+    preview = ahead(fleet(3, 0))
+    assert preview.imagined == ("green-1", "green-2", "green-3")
+    assert preview.plan.path[-1].voters == preview.imagined
     assert ahead(fleet(3, 1)).imagined == ()
     assert ahead(fleet(3, 0), Colour.BLUE).imagined == ()
 
@@ -288,41 +310,45 @@ def test_without_a_deployment_new_green_tasks_are_imagined() -> None:
         ("one-task-cannot-be-locked", False),
     ],
 )
-def test_a_wait_is_safe_only_if_it_ends_by_itself(name: str, safe: bool) -> None:
+def test_waiting_plan_is_safe_only_if_the_wait_is_sure_to_end_automatically(
+    name: str, safe: bool
+) -> None:
     assert case(name).safe is safe
 
 
-def test_a_renewal_comes_first_and_the_path_is_still_known() -> None:
-    found = case("a-lock-about-to-end-is-renewed")
-    assert found.plan.step is not None
-    assert len(found.plan.path) > 1
+def test_preview_includes_the_path_when_a_lock_must_be_renewed_first() -> None:
+    preview = case("a-lock-about-to-end-is-renewed")
+    assert preview.plan.step is not None
+    assert len(preview.plan.path) > 1
 
 
-def test_a_new_task_does_not_help_if_there_is_no_path() -> None:
+def test_green_task_loss_predicts_a_reversal_if_the_handover_is_impossible_anyway() -> None:
+    """Waiting for a replacement task wouldn't help, because the server can't move leadership."""
     (now,) = case("a-raft-that-cannot-move-leadership-is-refused").forecast
-    outlooks = {death.outlook for death in now if death.address.startswith("g")}
+    outlooks = {loss.outlook for loss in now if loss.address.startswith("g")}
     assert outlooks == {PredictedOutcome.TURNS_BACK}
 
 
-def test_the_loss_of_the_only_node_that_can_remove_others_is_stuck() -> None:
-    """Between the first green vote and the second green node, blue can neither admit nor remove."""
-    found = case("a-first-contract-cluster-moves-to-green")
+def test_losing_the_only_node_that_can_remove_members_leaves_the_handover_stuck() -> None:
+    """From g1's promotion until a second green node joins, blue can neither admit nor remove."""
+    preview = case("a-first-contract-cluster-moves-to-green")
     stuck = [
-        (row.step.kind, death.address)
-        for row, deaths in zip(found.plan.path, found.forecast, strict=True)
-        for death in deaths
-        if row.step and row.green and death.outlook is PredictedOutcome.STUCK
+        (row.step.kind, loss.address)
+        for row, losses in zip(preview.plan.path, preview.forecast, strict=True)
+        for loss in losses
+        if row.step and row.green and loss.outlook is PredictedOutcome.STUCK
     ]
     assert stuck == [
         (StepKind(kind), "g1") for kind in ["promote", "transfer", "remove", "release", "lock"]
     ]
 
 
-def test_green_may_not_end_after_a_way_back_that_leaves_a_green_voter() -> None:
-    found = case("back-under-a-first-contract-leader-moves-leadership-first")
-    assert found.plan.path[-1].voters == ("b1", "b2", "b3", "g1")
-    assert found.ending is not None
-    assert found.ending.decision is Decision.ABORT
+def test_stopping_green_is_refused_if_a_reverse_handover_leaves_a_green_voter() -> None:
+    """``ending`` is the verdict on stopping the outgoing tasks after the last step."""
+    preview = case("back-under-a-first-contract-leader-moves-leadership-first")
+    assert preview.plan.path[-1].voters == ("b1", "b2", "b3", "g1")
+    assert preview.ending is not None
+    assert preview.ending.decision is Decision.ABORT
 
 
 @pytest.mark.parametrize(
@@ -337,26 +363,27 @@ def test_green_may_not_end_after_a_way_back_that_leaves_a_green_voter() -> None:
         ("", "misinformed b1", ""),
     ],
 )
-def test_at_a_later_row_all_went_well_but_for_unhealthy_voters(
+def test_simulated_observation_assumes_steps_succeed_and_unhealthy_voters_stay_unhealthy(
     always: str, now: str, then: str
 ) -> None:
+    """``now`` sketches the current cluster, ``then`` the expected one, and ``always`` both."""
     expected = Sketch(f"{always}; {then}").seen
     assert at_row_of(expected, Sketch(f"{always}; {now}").seen) == expected
 
 
 def at_row_of(then: ClusterObservation, now: ClusterObservation) -> ClusterObservation:
-    """What is forecast ``now`` for a row at which the cluster stands as it does ``then``."""
-    course = Objective(Colour.GREEN, ETCD, Policy(lock_minutes=120))
+    """Starting from ``now``, simulate the observation for the row that describes ``then``."""
+    objective = Objective(Colour.GREEN, ETCD, Policy(lock_minutes=120))
     row = build_current_row(
         PlannerInput(
-            analyse_cluster(then, ETCD, course.policy),
-            course.choose_goal(then),
+            analyse_cluster(then, ETCD, objective.policy),
+            objective.choose_goal(then),
             ETCD,
-            course.policy,
+            objective.policy,
         )
     )
     return simulate_observation(
-        now, replace(row, step=Step(StepKind.LOCK, "b1", None, None, "")), course
+        now, replace(row, step=Step(StepKind.LOCK, "b1", None, None, "")), objective
     )
 
 
@@ -365,28 +392,31 @@ def test_a_voter_in_an_old_term_does_not_learn_of_a_new_leader() -> None:
     assert at_row_of(Sketch("stale b3; leader b2").seen, now).node("b3") == now.node("b3")
 
 
-def test_no_row_is_reached_without_a_leader() -> None:
+def test_simulating_a_later_row_fails_without_a_leader() -> None:
     with pytest.raises(
         ValueError, match="cannot plan a handover without a leader: There is no leader"
     ):
         at_row_of(fleet(3, 3), fleet(3, 3, leader=""))
 
 
-def test_an_election_does_not_reach_an_old_leader_that_is_cut_off() -> None:
+def test_partitioned_former_leader_stays_unhealthy_after_a_predicted_election() -> None:
+    """g3 still claims to lead an old term. Losing b1 leaves three healthy voters out of five."""
     seen = fleet(3, 3, voters="b1 b2 g1 g2 g3", locked="b2 g1 g2")
     old = node("g3", RaftRole.VOTER, leader="g3", term=TERM - 1)
     (leader, *_), *_ = ahead(replace(seen, nodes=(*seen.nodes[:-1], old))).forecast
     assert leader == TaskLoss("b1", RaftRole.VOTER, 0, True, PredictedOutcome.TURNS_BACK)
 
 
-def test_a_lost_voter_is_no_silent_one_for_which_the_tolerance_is_given_up() -> None:
+def test_required_tolerance_is_not_waived_for_a_voter_whose_task_is_lost() -> None:
+    """The planner can waive the required tolerance for an unresponsive voter. The forecast must not
+    treat the lost g1 that way, so the reverse handover is stuck."""
     seen = fleet(3, 1, voters="b1 b2 b3 g1")
-    course = Objective(Colour.BLUE, ETCD, Policy(tolerance=2))
-    (losses,) = predict_task_losses(seen, ahead(seen).plan.path[:1], course)
+    objective = Objective(Colour.BLUE, ETCD, Policy(tolerance=2))
+    (losses,) = predict_task_losses(seen, ahead(seen).plan.path[:1], objective)
     assert losses[-1] == TaskLoss("g1", RaftRole.VOTER, 0, False, PredictedOutcome.STUCK)
 
 
-def test_a_new_voter_catches_up_and_a_leader_that_was_ended_is_silent() -> None:
+def test_forecast_assumes_a_new_voter_catches_up_and_a_stopped_leader_stays_down() -> None:
     seen, objective = fleet(5, 5), Objective(Colour.GREEN, NEITHER, Policy())
     rows = {row.step.kind: row for row in objective.plan(seen).path if row.step}
     admitted, ended = rows[StepKind.ADMIT], rows[StepKind.END]
@@ -397,51 +427,52 @@ def test_a_new_voter_catches_up_and_a_leader_that_was_ended_is_silent() -> None:
 
 
 @pytest.mark.parametrize("dialect", [ETCD, NEITHER], ids=["learners", "none"])
-def test_only_without_learners_an_admission_gives_a_vote(dialect: Capabilities) -> None:
-    found = Objective(Colour.GREEN, dialect, Policy()).plan(fleet(5, 5))
-    admits = next(row.step for row in found.path if row.step and row.step.kind is StepKind.ADMIT)
-    assert replace(found, step=admits).admits_voter is (dialect is NEITHER)
+def test_admit_step_adds_a_voter_only_if_the_server_has_no_learners(dialect: Capabilities) -> None:
+    plan = Objective(Colour.GREEN, dialect, Policy()).plan(fleet(5, 5))
+    admits = next(row.step for row in plan.path if row.step and row.step.kind is StepKind.ADMIT)
+    assert replace(plan, step=admits).admits_voter is (dialect is NEITHER)
 
 
-# A whole handover, seen from now.
+# Previews of a whole handover
 
 
-def test_blue_is_not_kept_unless_the_command_says_so() -> None:
+def test_preview_has_no_bake_time_by_default() -> None:
     assert preview_handover(fleet(3, 3), Colour.GREEN, ETCD, Policy()).bake_minutes == 0
 
 
-def test_a_replacement_is_one_ready_task_more_that_takes_the_vote() -> None:
+def test_node_replacement_preview_adds_a_task_that_takes_over_the_vote() -> None:
     policy = Policy(voters="odd")
     seen = simulate_node_replacement(fleet(3, 0, locked="b1 b2 b3"), "b2", policy)
     assert (seen.desired, seen.desired_voters) == (4, 3)
-    found = preview_handover(seen, Colour.BLUE, ETCD, policy).plan
-    assert found.step == found.path[1].step
-    assert found.path[-1].voters == ("a new task", "b1", "b3")
+    plan = preview_handover(seen, Colour.BLUE, ETCD, policy).plan
+    assert plan.step == plan.path[1].step
+    assert plan.path[-1].voters == ("a new task", "b1", "b3")
 
 
-def test_the_plan_is_that_of_the_handover_also_if_it_locks_during_a_wait() -> None:
+def test_preview_matches_the_real_plan_while_a_green_task_is_not_ready() -> None:
     seen = fleet(3, 3, unready="g1")
     expected = plan_handover(seen, goal_for(seen, Colour.GREEN), ETCD, Policy())
     assert preview_handover(seen, Colour.GREEN, ETCD, Policy()).plan == expected
 
 
-# What `plan` lists is what the functions call. The same against real processes, where nothing
-# is built and nothing scales: tests/rehearsal/test_every_verb.py.
+# `plan` lists the API calls that the Lambda functions make. tests/rehearsal/test_every_verb.py
+# checks this against real processes, but without a build or auto scaling.
 
 
 @pytest.mark.parametrize("engine", ["codedeploy", "ecs"])
-def test_a_commit_is_deployed_to_a_service_that_scales(engine: str) -> None:
+def test_plan_lists_exactly_the_write_calls_that_a_simulated_deployment_makes(engine: str) -> None:
+    """The simulation builds a commit, and deploys it to a service that has auto scaling."""
     world = World(read("build@0 events@0"), engine=engine)
     world.run()
     seen = next(one.value for one in world.functions.invocations if one.state == "Observe")
-    found = preview_handover(
+    preview = preview_handover(
         parse_cluster_state(seen).cluster,
         Colour.GREEN,
         server_kind("etcd").capabilities(),
         world.settings.policy,
     )
     listed = list_deployment_changes(
-        found.plan.path,
+        preview.plan.path,
         registry.engine(engine),
         has_build=True,
         saves_snapshots=False,
@@ -455,7 +486,7 @@ def test_a_commit_is_deployed_to_a_service_that_scales(engine: str) -> None:
     }
 
 
-def test_what_only_some_services_do() -> None:
+def test_builds_snapshots_and_custom_checks_add_their_api_calls_to_the_plan() -> None:
     least = list_deployment_changes(
         (), registry.engine("ecs"), has_build=False, saves_snapshots=False, has_lambda_checks=False
     )
@@ -475,7 +506,9 @@ def test_what_only_some_services_do() -> None:
     ]
 
 
-def test_a_raft_that_lacks_calls_is_not_asked_for_them() -> None:
+def test_plan_omits_promote_and_transfer_calls_if_the_server_lacks_them() -> None:
+    """``capabilities`` takes the features that the server lacks. The leader's task is stopped
+    instead of transferring leadership."""
     seen, raft = fleet(4, 4), server_kind("http").capabilities(("learners", "transfer"))
     path = plan_handover(seen, goal_for(seen, Colour.GREEN), raft, Policy()).path
     listed = list_deployment_changes(

@@ -1,4 +1,7 @@
-"""Hostile texts from every source cannot harm anybody through any output."""
+"""Tests that every output escapes control characters and CI commands in untrusted text.
+
+``HOSTILE`` is planted in each input. Newlines are the only control characters that may remain.
+"""
 
 from __future__ import annotations
 
@@ -49,6 +52,7 @@ ROOT = Path(__file__).parents[2]
 HOSTILE = (
     "\x1b]0;x\x07\x1b[2J\x9b31m\x7f\u202ehidden\u2066\ud800\r\n::add-mask::x\n##[error]y\u2028"
 )
+"""Terminal escapes, bidirectional overrides, a lone surrogate and GitHub workflow commands."""
 SAFE = (
     "escape_control_characters",
     "one_line",
@@ -56,42 +60,46 @@ SAFE = (
     "escape_and_colour",
     "wrap_for_terminal",
 )
-"""What a print may be given: the value of one of these, which all escape."""
+"""The product may print only literals and the results of these functions."""
 
 
 # Every place that writes
 
 
 def written() -> Iterator[tuple[str, ast.Call]]:
-    """Each call in the product by which text leaves, with its file and line."""
+    """Yield the location and the AST node of each call in the product that outputs text."""
     for folder in ("quorumshift", "tasks"):
         for path in sorted((ROOT / folder).rglob("*.py")):
             name = str(path.relative_to(ROOT))
             if name.startswith("packages/rehearsal/quorumshift_rehearsal/"):
                 continue
             for node in ast.walk(ast.parse(path.read_text(encoding="utf-8"))):
-                if isinstance(node, ast.Call) and _leaves(node, name):
+                if isinstance(node, ast.Call) and _is_output_call(node, name):
                     yield f"{name}:{node.lineno}", node
 
 
-def _leaves(call: ast.Call, name: str) -> bool:
-    """Whether this is a print or a write in the code of the commands and reports."""
+def _is_output_call(call: ast.Call, name: str) -> bool:
+    """Return whether this calls ``print``, or a write method in the CLI or report code."""
     if isinstance(call.func, ast.Name):
         return call.func.id == "print"
-    told = name.startswith(("quorumshift/cli/", "quorumshift/report/"))
-    return told and isinstance(call.func, ast.Attribute) and call.func.attr in ("write", "print")
+    is_cli_or_report = name.startswith(("quorumshift/cli/", "quorumshift/report/"))
+    return (
+        is_cli_or_report
+        and isinstance(call.func, ast.Attribute)
+        and call.func.attr in ("write", "print")
+    )
 
 
 @pytest.mark.extended
-def test_every_output_goes_through_one_safe_function() -> None:
+def test_every_print_call_uses_an_escaping_function() -> None:
     found = list(written())
     assert len(found) > 15, "the search itself has gone wrong"
     for place, call in found:
-        given = call.args[0]
-        if isinstance(given, ast.Constant):
-            continue  # our own words
+        argument = call.args[0]
+        if isinstance(argument, ast.Constant):
+            continue  # a literal contains no untrusted text
         if place.startswith("quorumshift/report/terminal.py"):
-            assert ast.unparse(given) == "Shown(picture())", place
+            assert ast.unparse(argument) == "Shown(picture())", place
             continue
         if place.startswith("quorumshift/cli/live_page.py"):
             continue  # for a browser: tests/report/web/test_page.py
@@ -100,44 +108,46 @@ def test_every_output_goes_through_one_safe_function() -> None:
         if place.startswith("quorumshift/cli/entry.py"):
             assert isinstance(call.args[-1], ast.Constant), place
             continue
-        assert isinstance(given, ast.Call), place
-        assert ast.unparse(given.func) in SAFE, f"{place}: print page(…), one_line(…) or as_json(…)"
+        assert isinstance(argument, ast.Call), place
+        assert ast.unparse(argument.func) in SAFE, (
+            f"{place}: print page(…), one_line(…) or as_json(…)"
+        )
 
 
 # Every output
 
 
 def told(name: str) -> Told:
-    """A recorded execution whose texts were all replaced by hostile ones."""
-    found = replayed(name)
-    found.timeline.document = spoilt(dict(found.timeline.document))
-    news = [replace(one, text=f"{one.text}{HOSTILE}") for one in found.timeline.entries]
-    found.timeline.entries[:] = news
-    return found
+    """Replay a recorded execution, with ``HOSTILE`` appended to all of its free text."""
+    replay = replayed(name)
+    replay.timeline.document = spoilt(dict(replay.timeline.document))
+    entries = [replace(entry, text=f"{entry.text}{HOSTILE}") for entry in replay.timeline.entries]
+    replay.timeline.entries[:] = entries
+    return replay
 
 
 WORDS = ("message", "reason", "reasons", "cause", "error", "image", "initiator", "description")
 
 
-def spoilt(value: Any, word: bool = False) -> Any:
+def spoilt(value: Any, is_free_text: bool = False) -> Any:
     if isinstance(value, dict):
-        return {key: spoilt(one, word or key in WORDS) for key, one in value.items()}
+        return {key: spoilt(item, is_free_text or key in WORDS) for key, item in value.items()}
     if isinstance(value, list):
-        return [spoilt(one, word) for one in value]
-    return f"{value}{HOSTILE}" if word and isinstance(value, str) else value
+        return [spoilt(item, is_free_text) for item in value]
+    return f"{value}{HOSTILE}" if is_free_text and isinstance(value, str) else value
 
 
-def record_of(told: Told) -> dict[str, Any]:
-    """As the commands make it, with a hostile cause and request."""
+def record_of(replay: Told) -> dict[str, Any]:
+    """Build the execution record as the CLI does, with a hostile cause and request."""
     request = {"image": HOSTILE, "initiator": HOSTILE, "description": HOSTILE}
-    execution = replace(told.execution, cause=f"it failed{HOSTILE}", request=request)
-    return records.build_execution_record(execution, told.timeline.position, 2.0)
+    execution = replace(replay.execution, cause=f"it failed{HOSTILE}", request=request)
+    return records.build_execution_record(execution, replay.timeline.position, 2.0)
 
 
 def plain(capsys: pytest.CaptureFixture[str], lines: bool = True) -> str:
-    """What was printed, which must be safe; ``lines``: newlines are the page's own."""
-    spoken = capsys.readouterr()
-    text = spoken.out + spoken.err
+    """Return the captured output, and assert that its only control characters are newlines."""
+    captured = capsys.readouterr()
+    text = captured.out + captured.err
     assert text
     assert set(unsafe(text)) <= {"\n"}
     assert not any(line.lstrip().startswith("::add-mask") for line in text.splitlines()) or lines
@@ -145,7 +155,9 @@ def plain(capsys: pytest.CaptureFixture[str], lines: bool = True) -> str:
 
 
 @pytest.mark.parametrize("name", NAMES)
-def test_an_execution_as_page_table_and_json(name: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_execution_summary_history_table_and_json_escape_hostile_text(
+    name: str, capsys: pytest.CaptureFixture[str]
+) -> None:
     record = record_of(told(name))
     print_result(records.format_record(record))
     print_result(history.format_history_page([record, record]))
@@ -157,7 +169,9 @@ def test_an_execution_as_page_table_and_json(name: str, capsys: pytest.CaptureFi
 
 
 @pytest.mark.parametrize("name", NAMES)
-def test_a_line_of_news_is_one_line(name: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_timeline_entry_with_hostile_text_prints_as_a_single_line(
+    name: str, capsys: pytest.CaptureFixture[str]
+) -> None:
     news = told(name).timeline.entries
     for one in news:
         service.tell(records.format_entry(one))
@@ -165,7 +179,9 @@ def test_a_line_of_news_is_one_line(name: str, capsys: pytest.CaptureFixture[str
 
 
 @pytest.mark.parametrize("name", NAMES)
-def test_a_jobs_log_and_its_summary(name: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_hostile_text_cannot_inject_commands_into_the_github_log_or_job_summary(
+    name: str, capsys: pytest.CaptureFixture[str]
+) -> None:
     found, stream = told(name), io.StringIO()
     log = JobLog(stream)
     log.show(found.timeline.entries, HOSTILE)
@@ -183,7 +199,7 @@ def test_a_jobs_log_and_its_summary(name: str, capsys: pytest.CaptureFixture[str
 
 
 @pytest.mark.parametrize("name", NAMES)
-def test_a_picture_on_a_terminal(name: str) -> None:
+def test_watch_screen_escapes_hostile_text(name: str) -> None:
     found = told(name)
     stream = io.StringIO()
     stream.isatty = lambda: True
@@ -201,7 +217,9 @@ def test_a_picture_on_a_terminal(name: str) -> None:
     assert "\\x1b]0;x" in shown
 
 
-def test_what_a_verb_finds(capsys: pytest.CaptureFixture[str]) -> None:
+def test_verify_status_doctor_and_preview_output_escape_hostile_text(
+    capsys: pytest.CaptureFixture[str],
+) -> None:
     print_result(
         status.format_verdict(
             replace(assess_health(fleet(3, 0), Policy()), reasons=(HOSTILE,)), HOSTILE
@@ -241,7 +259,7 @@ def test_what_a_verb_finds(capsys: pytest.CaptureFixture[str]) -> None:
     plain(capsys)
 
 
-def test_an_error_a_question_and_bad_usage_are_one_line(
+def test_errors_prompts_and_usage_messages_with_hostile_text_stay_on_one_line(
     capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     report_exit("watch", HOSTILE, ExitCode.BROKEN)
@@ -255,7 +273,7 @@ def test_an_error_a_question_and_bad_usage_are_one_line(
 
 
 class Rehearsed:
-    """Only what the log of a rehearsal reads."""
+    """Has only the attributes that a rehearsal's log view reads."""
 
     load = players = None
 
@@ -265,7 +283,7 @@ class Rehearsed:
 
 
 @pytest.mark.parametrize("view", [Log, Kept])
-def test_a_rehearsals_events(view: Any) -> None:
+def test_rehearsal_logs_escape_hostile_text(view: Any) -> None:
     rehearsed, stream = Rehearsed(), io.StringIO()
     shown = view(rehearsed, stream)
     rehearsed.events.say("alarm", f"it rang{HOSTILE}")
@@ -275,7 +293,7 @@ def test_a_rehearsals_events(view: Any) -> None:
     assert stream.getvalue().count("it rang") == 1
 
 
-def test_messages_to_people() -> None:
+def test_notifications_and_slack_messages_escape_hostile_text() -> None:
     for one in (notice(), build_unreconciled_notice("app", HOSTILE)):
         assert unsafe(one.subject) == []
         assert set(unsafe(one.message)) <= {"\n"}

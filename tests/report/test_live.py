@@ -1,4 +1,8 @@
-"""What a person sees while a rehearsal runs: lines in a log, or one picture on a terminal."""
+"""Tests the progress views of a running rehearsal.
+
+``Log`` prints lines, ``Terminal`` redraws a live screen, and ``Kept`` prints the events of a
+rehearsal that's kept running. Players are simulated game clients with long-lived connections.
+"""
 
 from __future__ import annotations
 
@@ -41,7 +45,7 @@ SAID = "299 of 300 connected (210 blue, 91 green), 82 reconnects, longest gap 0.
 
 
 def rehearsal(world: World, *, players: bool) -> Any:
-    """Only what a view reads."""
+    """Return an object with only the attributes that a view reads."""
     return SimpleNamespace(
         configuration=SimpleNamespace(layout=SimpleNamespace(has_load_balancer=True)),
         world=world,
@@ -60,7 +64,7 @@ def world(tmp_path: Path) -> Any:
 
 
 @pytest.mark.parametrize("players", [True, False])
-def test_a_log_shows_the_figures_from_time_to_time(
+def test_log_prints_load_and_player_statistics_periodically(
     world: World, players: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(Log, "EVERY_SECONDS", 0.05)
@@ -74,7 +78,9 @@ def test_a_log_shows_the_figures_from_time_to_time(
 
 
 @pytest.mark.parametrize("players", [True, False])
-def test_the_picture_shows_the_players_if_there_are_any(world: World, players: bool) -> None:
+def test_live_screen_shows_player_statistics_only_if_there_are_players(
+    world: World, players: bool
+) -> None:
     stream = io.StringIO()
     terminal = Terminal(rehearsal(world, players=players), stream)
     terminal.close()
@@ -85,7 +91,7 @@ def test_the_picture_shows_the_players_if_there_are_any(world: World, players: b
     assert (f"players   {SAID}" in text) is players
 
 
-def test_a_rehearsal_that_stays_up_shows_whole_messages(world: World) -> None:
+def test_kept_rehearsal_prints_full_notifications_and_errors_until_closed(world: World) -> None:
     stream = io.StringIO()
     kept = Kept(rehearsal(world, players=False), stream)
     world.events.say("notification", "sample: started", message="app:2 is deployed.\nNext: watch")

@@ -1,4 +1,8 @@
-"""`watch` counts a voter as new only if it runs the version that is being deployed."""
+"""Tests that ``watch`` counts a voter as new only if it runs the version being deployed.
+
+The ``static`` playground is a simulated guarded cluster with one ECS service for each of its three
+nodes. ``somebody_deploys`` updates the services as another tool, such as Terraform, would.
+"""
 
 import re
 

@@ -1,4 +1,7 @@
-"""The result as a page and as JSON with stable keys."""
+"""Tests the text summary and the JSON output of a rehearsal's result.
+
+Players are simulated game clients with long-lived connections.
+"""
 
 from __future__ import annotations
 
@@ -61,7 +64,7 @@ PLAYERS = PlayersResult(
 )
 
 
-def test_the_page_is_no_wider_than_it_says_and_tells_everything() -> None:
+def test_summary_fits_80_columns_and_includes_the_main_results() -> None:
     page = as_text(RESULT)
     assert max(len(line) for line in page.splitlines()) <= 80
     for said in ("Rolled back", "slow-green", "3,258 sent, 0 failed", "1 change;", "0.25 s"):
@@ -70,7 +73,7 @@ def test_the_page_is_no_wider_than_it_says_and_tells_everything() -> None:
     assert "initiator schedule" in page
 
 
-def test_states_and_reasons_are_for_debugging_and_the_verdict_is_last() -> None:
+def test_summary_ends_with_the_outcome_and_shows_states_and_hook_reasons_only_in_debug() -> None:
     plain, whole = as_text(RESULT), as_text(RESULT, debug=True)
     for detail in ("Receive → ValidateRequest", "10 requests were answered"):
         assert detail not in plain
@@ -81,14 +84,14 @@ def test_states_and_reasons_are_for_debugging_and_the_verdict_is_last() -> None:
     assert as_text(lossy).endswith("stale reads: 2\noutcome   Deployed, with LOSSES")
 
 
-def test_lesser_rows_give_way_to_a_long_cause() -> None:
+def test_summary_drops_minor_rows_to_fit_a_long_cause_in_24_lines() -> None:
     crowded = replace(RESULT, players=PlayersFound.of(PLAYERS), cause="it went wrong " * 60)
     page = as_text(crowded)
     assert len(page.splitlines()) < 24 < len(as_text(crowded, debug=True).splitlines())
     assert " ".join(page.split()).count("it went wrong") == 60
 
 
-def test_an_end_without_a_fault_names_a_machine_that_was_too_busy() -> None:
+def test_high_cpu_usage_is_reported_only_for_a_rollback_without_an_injected_fault() -> None:
     busy = replace(RESULT, fault=None, busy_percent=97)
     assert "machine   CPU usage was 97%" in as_text(busy)
     assert "--rate 10" in " ".join(as_text(replace(busy, rate=40)).split())
@@ -98,7 +101,7 @@ def test_an_end_without_a_fault_names_a_machine_that_was_too_busy() -> None:
         assert "machine" not in as_text(replace(busy, **other))
 
 
-def test_the_keys_of_the_json_do_not_change() -> None:
+def test_result_json_keys_are_stable() -> None:
     document = json.loads(as_json(RESULT))
     assert document["outcome"] == "RolledBack"
     assert document["requests"] == {"total": 3258, "failed": 0, "p50Ms": 3.5, "p99Ms": 1513.6}
@@ -114,7 +117,7 @@ def test_the_keys_of_the_json_do_not_change() -> None:
     assert document["duration"] == {"seconds": 24.9}
 
 
-def test_what_was_not_measured_shows_no_number() -> None:
+def test_unmeasured_statistics_are_labelled_not_measured() -> None:
     unseen = {
         name: replace(getattr(RESULT, name), measured=False)
         for name in ("writes", "quorum", "leader")
@@ -123,12 +126,12 @@ def test_what_was_not_measured_shows_no_number() -> None:
     assert [line.split()[0] for line in lines if "  not measured (" in line] == list(unseen)
 
 
-def test_a_service_without_players_says_nothing_of_them() -> None:
+def test_player_statistics_are_omitted_without_players() -> None:
     assert "players" not in as_text(RESULT)
     assert json.loads(as_json(RESULT))["players"] is None
 
 
-def test_players_stand_on_the_page_and_in_json() -> None:
+def test_player_statistics_appear_in_the_summary_and_json() -> None:
     result = replace(RESULT, players=PlayersFound.of(PLAYERS))
     page = as_text(result)
     assert max(len(line) for line in page.splitlines()) <= 80
@@ -156,6 +159,6 @@ def test_players_stand_on_the_page_and_in_json() -> None:
     }
 
 
-def test_writes_that_nobody_could_read_back_are_not_called_safe() -> None:
+def test_lost_count_is_unknown_if_player_commands_could_not_be_read_back() -> None:
     found = replace(PlayersFound.of(PLAYERS), commands_unreadable=7)
     assert "unknown lost" in " ".join(as_text(replace(RESULT, players=found)).split())

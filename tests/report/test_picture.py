@@ -1,4 +1,9 @@
-"""The picture of a deployment at several moments of recorded executions."""
+"""Tests the live terminal screen of ``quorumshift watch``, using recorded executions.
+
+``replay_recording("deployed", "WaitForDeployment", times=8)`` replays the ``deployed`` recording
+until it enters that state for the eighth time, which is during the traffic shift. By the 15th time,
+the handover has started. ``after`` is the number of seconds since the last poll.
+"""
 
 from __future__ import annotations
 
@@ -18,48 +23,48 @@ from tests.report.recorded import is_as_kept, replayed
 from tests.report.screens import drawn, seen
 
 
-def test_before_anything_is_known() -> None:
-    told = replayed("deployed", "Receive")
-    text = drawn(build_scene(told.execution, Timeline(), told.execution.started))
+def test_screen_shows_the_request_and_stop_command_before_the_first_event() -> None:
+    replay = replayed("deployed", "Receive")
+    text = drawn(build_scene(replay.execution, Timeline(), replay.execution.started))
     assert "In progress" in text
     assert "image v1" in text
     assert "quorumshift stop github-1001-deploy" in text
 
 
-def test_while_a_commit_is_built() -> None:
-    told = replayed("deployed", "Receive")
-    told.timeline.document = {"build": {"id": "b:1", "status": "running", "phase": "BUILD"}}
-    assert "build    b:1 running, phase BUILD" in drawn(seen(told))
-    told.timeline.document = {**told.timeline.document, "revision": {"to": "app:2"}}
-    assert "build " not in drawn(seen(told))
+def test_screen_shows_the_build_until_a_revision_is_registered() -> None:
+    replay = replayed("deployed", "Receive")
+    replay.timeline.document = {"build": {"id": "b:1", "status": "running", "phase": "BUILD"}}
+    assert "build    b:1 running, phase BUILD" in drawn(seen(replay))
+    replay.timeline.document = {**replay.timeline.document, "revision": {"to": "app:2"}}
+    assert "build " not in drawn(seen(replay))
 
 
-def test_while_the_cluster_is_verified() -> None:
+def test_screen_shows_state_and_revisions_but_no_traffic_during_cluster_verification() -> None:
     text = drawn(seen(replayed("deployed", "VerifyRaft")), after=65)
     assert "RegisterTaskDefinition → VerifyRaft for 1:05" in " ".join(text.split())
     assert "sample:2 → sample:3" in text
     assert "traffic" not in text
 
 
-def test_while_a_person_is_waited_for() -> None:
-    told = replayed("deployed", "WaitForDeployment", times=8)
+def test_screen_shows_approve_and_reject_commands_only_while_approval_is_pending() -> None:
+    replay = replayed("deployed", "WaitForDeployment", times=8)
     stages = [{"name": "AfterAllowTraffic", "status": "running"}]
     checks = [to_json(build_handover_approval_request("", 0))]
-    told.timeline.document = {"observation": {"rollout": {"stages": stages}, "checks": checks}}
+    replay.timeline.document = {"observation": {"rollout": {"stages": stages}, "checks": checks}}
     wanted = "approval  waiting for `quorumshift approve` or `quorumshift reject`"
-    assert wanted in drawn(seen(told))
+    assert wanted in drawn(seen(replay))
     checks.clear()
-    assert wanted not in drawn(seen(told))
+    assert wanted not in drawn(seen(replay))
 
 
-def test_while_the_traffic_moves() -> None:
-    told = replayed("deployed", "WaitForDeployment", times=8)
-    text = drawn(seen(told))
+def test_screen_shows_stages_weights_alarms_and_voters_during_the_traffic_shift() -> None:
+    replay = replayed("deployed", "WaitForDeployment", times=8)
+    text = drawn(seen(replay))
     assert "▶ AllowTraffic" in text
     assert "✔ BeforeAllowTraffic" in text
     assert "· AfterAllowTraffic" in text
     traffic = next(line for line in text.splitlines() if "traffic  █" in line)
-    weights = told.record["traffic"]
+    weights = replay.record["traffic"]
     assert f"blue {weights['blue']:g}%, green {weights['green']:g}%" in traffic
     assert traffic.count("▒") == round(40 * weights["green"] / 100)
     assert traffic.count("█") + traffic.count("▒") == 40
@@ -69,12 +74,12 @@ def test_while_the_traffic_moves() -> None:
     assert "learner" not in text
 
 
-def test_while_the_votes_move() -> None:
-    told = replayed("deployed", "VerifyOutcome")
-    news = [one.text for one in told.timeline.entries if one.kind == "votes"]
+def test_screen_lists_voters_by_colour_during_and_after_the_handover() -> None:
+    replay = replayed("deployed", "VerifyOutcome")
+    news = [one.text for one in replay.timeline.entries if one.kind == "votes"]
     assert news[0] == "3 blue"
     assert news[-1] == "3 green"
-    text = drawn(seen(told))
+    text = drawn(seen(replay))
     assert "green    3 voters: 127.71.2.16 (leader), 127.71.2.17, 127.71.2.18" in text
     assert "│ blue " not in text
     text = drawn(seen(replayed("deployed", "WaitForDeployment", times=15)))
@@ -82,19 +87,19 @@ def test_while_the_votes_move() -> None:
     assert "green    1 voter: 127.71.2.16" in text
 
 
-def test_the_reviewed_picture_is_what_the_command_draws() -> None:
-    told = replayed("deployed", "WaitForDeployment", times=17)
-    is_as_kept("picture.txt", drawn(seen(told), height=22))
+def test_screen_matches_the_golden_file() -> None:
+    replay = replayed("deployed", "WaitForDeployment", times=17)
+    is_as_kept("picture.txt", drawn(seen(replay), height=22))
 
 
-def test_while_it_is_rolled_back_who_votes_is_as_the_rollback_sees_it() -> None:
+def test_screen_shows_the_members_from_the_latest_poll_during_a_rollback() -> None:
     text = drawn(seen(replayed("stopped", "WaitForRollback", times=2)))
     assert "rollback    the votes are being handed back to blue" in text
     assert "blue      2 voters: 127.71.2.19, 127.71.2.21" in text
     assert "others    1 learner: 127.71.2.24" in text
 
 
-def test_a_hook_that_says_no_and_the_end() -> None:
+def test_final_screen_of_a_stopped_deployment_shows_the_failed_hook_and_the_rollback() -> None:
     text = drawn(seen(replayed("stopped")))
     assert text.startswith("╭─ Rolled back (StoppedByRequest) · github-1003-deploy · 0:34 ─")
     assert "AfterAllowTraffic FAIL" in text
@@ -109,47 +114,49 @@ def test_a_hook_that_says_no_and_the_end() -> None:
     assert "quorumshift stop" not in text
 
 
-def test_tasks_of_green_that_stopped() -> None:
+def test_screen_shows_how_many_green_tasks_stopped_and_why() -> None:
     text = drawn(seen(replayed("rolled-back", "StopDeployment")))
     assert "tasks    5 green tasks stopped. Latest reason: Essential container in task" in text
     assert "▶ Install" in text
 
 
-def test_an_alarm_in_alarm_state() -> None:
-    told = replayed("deployed", "WaitForDeployment", times=8)
-    document = told.timeline.document
+def test_screen_shows_a_firing_alarm_and_whether_alarms_are_ignored() -> None:
+    replay = replayed("deployed", "WaitForDeployment", times=8)
+    document = replay.timeline.document
     observation = document["observation"]
     alarm = {**observation["alarms"][0], "ringing": True, "reason": "too slow"}
-    told.timeline.document = {
+    replay.timeline.document = {
         **document,
         "observation": {**observation, "alarms": [alarm, *observation["alarms"][1:]]},
     }
-    assert f"{alarm['name']} in ALARM: too slow" in drawn(seen(told))
+    assert f"{alarm['name']} in ALARM: too slow" in drawn(seen(replay))
     rollout = {**observation["rollout"], "ignoresAlarms": True}
-    told.timeline.document["observation"] |= {"rollout": rollout}
-    unwrapped = " ".join(drawn(seen(told)).replace("│", "").split())
+    replay.timeline.document["observation"] |= {"rollout": rollout}
+    unwrapped = " ".join(drawn(seen(replay)).replace("│", "").split())
     assert f"{alarm['name']} in ALARM (all alarms are ignored): too slow" in unwrapped
 
 
-def test_alarms_that_are_switched_off_are_not_called_quiet() -> None:
-    told = replayed("deployed", "WaitForDeployment", times=8)
-    document = told.timeline.document
+def test_screen_labels_disabled_alarms_as_disabled() -> None:
+    replay = replayed("deployed", "WaitForDeployment", times=8)
+    document = replay.timeline.document
     observation = document["observation"]
     alarms = [{**one, "off": True} for one in observation["alarms"]]
-    told.timeline.document = {**document, "observation": {**observation, "alarms": alarms}}
-    assert f"{len(alarms)} disabled in the deployment group" in drawn(seen(told))
+    replay.timeline.document = {**document, "observation": {**observation, "alarms": alarms}}
+    assert f"{len(alarms)} disabled in the deployment group" in drawn(seen(replay))
 
 
 @pytest.mark.parametrize("name", ["deployed", "stopped", "rolled-back"])
 @pytest.mark.parametrize(("width", "height"), [(80, 24), (40, 10), (200, 60)])
-def test_the_picture_fits_the_terminal(name: str, width: int, height: int) -> None:
+def test_screen_fits_the_width_and_fills_spare_lines_with_up_to_eight_events(
+    name: str, width: int, height: int
+) -> None:
     lines = drawn(seen(replayed(name)), width=width, height=height).splitlines()
     assert max(map(len, lines)) <= width
-    news = sum(bool(re.match(r" +\d+:\d\d  ", line)) for line in lines)
-    assert news == max(0, min(8, height - (len(lines) - news)))
+    event_count = sum(bool(re.match(r" +\d+:\d\d  ", line)) for line in lines)
+    assert event_count == max(0, min(8, height - (len(lines) - event_count)))
 
 
-def test_a_command_with_the_longest_name_stays_whole(monkeypatch) -> None:
+def test_stop_command_with_an_80_character_execution_name_is_not_truncated(monkeypatch) -> None:
     monkeypatch.setenv("COLUMNS", "80")
     monkeypatch.setenv("TERM", "xterm-256color")
     now, name, stream = seen(replayed("deployed", "VerifyRaft")), "n" * 80, io.StringIO()
@@ -162,35 +169,37 @@ def test_a_command_with_the_longest_name_stays_whole(monkeypatch) -> None:
     assert "n…" not in stream.getvalue()
 
 
-def test_the_picture_says_if_aws_is_slow_or_fails() -> None:
-    told = replayed("deployed", "VerifyRaft")
-    assert "No response from AWS" not in drawn(seen(told), after=9)
-    assert "No response from AWS for 0:42" in drawn(seen(told), after=42)
-    view = WatchScreen(told.execution)
-    view.show(told.execution, told.timeline, [])
+def test_screen_warns_while_aws_is_slow_or_failing() -> None:
+    replay = replayed("deployed", "VerifyRaft")
+    assert "No response from AWS" not in drawn(seen(replay), after=9)
+    assert "No response from AWS for 0:42" in drawn(seen(replay), after=42)
+    view = WatchScreen(replay.execution)
+    view.show(replay.execution, replay.timeline, [])
     view.complain("no reply from AWS")
-    text = drawn(replace(seen(told), note="no reply from AWS"))
+    text = drawn(replace(seen(replay), note="no reply from AWS"))
     assert "note     no reply from AWS" in text
     assert "no reply from AWS" in drawn(view.build_picture().scene)
-    view.show(told.execution, told.timeline, [])
+    view.show(replay.execution, replay.timeline, [])
     assert "no reply from AWS" not in drawn(view.build_picture().scene)
 
 
-def test_data_of_another_version_can_be_drawn() -> None:
-    told = replayed("deployed", "VerifyRaft")
-    told.timeline.document = {"observation": {"rollout": "?", "checks": 1}, "revision": []}
-    assert "VerifyRaft" in drawn(seen(told))
+def test_screen_renders_execution_data_with_unexpected_types() -> None:
+    replay = replayed("deployed", "VerifyRaft")
+    replay.timeline.document = {"observation": {"rollout": "?", "checks": 1}, "revision": []}
+    assert "VerifyRaft" in drawn(seen(replay))
 
 
-def test_without_colours_there_is_no_colour(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_no_color_variable_disables_colour_codes(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("NO_COLOR", "1")
     stream = io.StringIO()
-    told = replayed("stopped")
-    Console(file=stream, width=80, force_terminal=True).print(Picture(seen(told), 0.0))
+    replay = replayed("stopped")
+    Console(file=stream, width=80, force_terminal=True).print(Picture(seen(replay), 0.0))
     assert "\N{ESCAPE}[3" not in stream.getvalue().replace("\N{ESCAPE}[3m", "")
 
 
-def test_only_a_terminal_that_can_redraw_is_drawn_on(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_live_screen_is_disabled_for_pipes_and_dumb_terminals(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     class Terminal(io.StringIO):
         encoding = "utf-8"
 

@@ -1,4 +1,9 @@
-"""The page of ``quorumshift plan``: its text, its width, and its legend."""
+"""Tests the text and JSON output of ``quorumshift plan`` for a blue/green handover.
+
+The text has a table of steps, whose last two columns are "green can stop" and "blue can stop". A
+failure grid then shows the effect of losing each node at each step. ``fleet(3, 2)`` observes blue
+voters at the addresses b1 to b3, and green tasks at g1 and g2 (see tests/domain/strategies.py).
+"""
 
 from __future__ import annotations
 
@@ -41,7 +46,7 @@ PAGES = Path(__file__).parent.parent / "testdata" / "plan"
         ("back-under-a-first-contract-leader-moves-leadership-first", 100),
     ],
 )
-def test_page(name: str, width: int) -> None:
+def test_plan_text_matches_the_golden_file(name: str, width: int) -> None:
     page = format_handover_plan(prospect(name), width) + "\n"
     path = PAGES / f"{name}.{width}.txt"
     if os.environ.get("QUORUMSHIFT_REGENERATE"):
@@ -50,13 +55,13 @@ def test_page(name: str, width: int) -> None:
 
 
 @pytest.mark.parametrize("width", [80, 100, 120])
-def test_three_nodes_fit(width: int) -> None:
+def test_three_node_plan_fits_the_terminal_width(width: int) -> None:
     page = format_handover_plan(preview_handover(fleet(3, 0), Colour.GREEN, ETCD, Policy()), width)
     assert max(len(line) for line in page.splitlines()) <= width
 
 
 @pytest.mark.extended
-def test_many_nodes_are_split_into_several_grids() -> None:
+def test_failure_grid_is_split_to_fit_the_width_with_many_nodes() -> None:
     page = format_handover_plan(preview_handover(fleet(9, 9), Colour.GREEN, ETCD, Policy()), 100)
     grid = page[page.index("If a node fails") :]
     assert max(len(line) for line in grid.splitlines()) <= 100
@@ -65,22 +70,24 @@ def test_many_nodes_are_split_into_several_grids() -> None:
     assert {f"{colour}{at}" for colour in "bg" for at in range(1, 10)} <= set(heads.split())
 
 
-def test_a_line_stands_before_the_step_from_which_the_quorum_needs_green() -> None:
+def test_divider_precedes_the_first_step_at_which_the_quorum_needs_green() -> None:
     lines = format_handover_plan(prospect("locks-come-before-the-first-change")).splitlines()
     (mark,) = [at for at, line in enumerate(lines) if "the quorum needs green" in line]
     assert "yes" in lines[mark - 1].split()
     assert lines[mark + 1].split()[-2:] == ["no", "no"]
 
 
-def test_a_line_stands_before_the_step_from_which_blue_is_a_quorum_again() -> None:
+def test_divider_precedes_the_first_step_at_which_blue_has_a_quorum_again() -> None:
     lines = format_handover_plan(prospect("back-past-the-point-of-no-return")).splitlines()
     (mark,) = [at for at, line in enumerate(lines) if "blue alone has a quorum again" in line]
     assert [lines[at].split()[-2] for at in (mark - 1, mark + 1)] == ["no", "yes"]
 
 
 def test_nodes_have_short_names_in_the_order_of_their_addresses() -> None:
-    seen = fleet(11, 2, gone="b1")
-    nodes = NodeNames(seen)
+    """The member at address b1 has no task, so it's named x1, and address b2 gets the name b1.
+    Consecutive names with the same suffix are collapsed into a range."""
+    observation = fleet(11, 2, gone="b1")
+    nodes = NodeNames(observation)
     assert nodes["b1"] == "x1"
     assert (nodes["b2"], nodes["b9"], nodes["b10"]) == ("b1", "b8", "b9")
     three = ["b2", "b3", "b4"]
@@ -101,16 +108,20 @@ def test_nodes_have_short_names_in_the_order_of_their_addresses() -> None:
         (TaskLoss("a", RaftRole.NON_MEMBER, 1, False, PredictedOutcome.WAITS), "1 wait"),
     ],
 )
-def test_a_cell(death: TaskLoss, says: str) -> None:
+def test_failure_grid_cell_shows_the_tolerance_outcome_and_election_marker(
+    death: TaskLoss, says: str
+) -> None:
+    """``TaskLoss`` takes the address, role, remaining tolerance, whether an election follows
+    (``~``), and the outcome. A dot means that the loss has no effect."""
     assert format_loss_cell(death) == says
 
 
-def test_every_word_of_the_grid_is_explained() -> None:
+def test_every_predicted_outcome_has_a_label_in_the_legend() -> None:
     assert set(OUTCOME_LABELS) == set(PredictedOutcome)
     assert set(OUTCOME_LABELS.values()) <= set(LOSS_LEGEND)
 
 
-def test_the_keys_of_the_json_do_not_change() -> None:
+def test_plan_json_keys_are_stable() -> None:
     document = json.loads(format_plan_json(prospect("locks-come-before-the-first-change")))
     assert sorted(document) == [
         "bakeMinutes",
@@ -148,11 +159,16 @@ def test_the_keys_of_the_json_do_not_change() -> None:
     assert {"greenMayVanish", "blueMayVanish", "pointOfNoReturn", "step"} <= set(row)
 
 
-def test_the_page_in_the_docs_is_what_the_command_says() -> None:
-    seen = from_json(ClusterObservation, json.loads((PAGES / "nobody-deploys.json").read_text()))
+def test_plan_in_the_manual_matches_the_real_output() -> None:
+    observation = from_json(
+        ClusterObservation, json.loads((PAGES / "nobody-deploys.json").read_text())
+    )
     page = (
         format_handover_plan(
-            preview_handover(seen, Colour.GREEN, server_kind("etcd").capabilities(), Policy()), 80
+            preview_handover(
+                observation, Colour.GREEN, server_kind("etcd").capabilities(), Policy()
+            ),
+            80,
         )
         + "\n"
     )
@@ -169,25 +185,27 @@ def test_the_page_in_the_docs_is_what_the_command_says() -> None:
     assert f"```text\n{path}```\n" in docs.read_text()
 
 
-def test_the_page_names_the_step_after_which_a_deployment_cannot_be_undone() -> None:
-    found = replace(preview_handover(fleet(3, 3), Colour.GREEN, ETCD, Policy()), irreversible=True)
-    page = " ".join(format_handover_plan(found).split())
+def test_irreversible_plan_shows_the_step_after_which_rollback_is_impossible() -> None:
+    preview = replace(
+        preview_handover(fleet(3, 3), Colour.GREEN, ETCD, Policy()), irreversible=True
+    )
+    page = " ".join(format_handover_plan(preview).split())
     removals = [
-        row.step is not None and row.step.kind is StepKind.REMOVE for row in found.plan.path
+        row.step is not None and row.step.kind is StepKind.REMOVE for row in preview.plan.path
     ]
     last = max(at for at, removal in enumerate(removals) if removal)
     assert f"cannot be rolled back once the last old voter is removed (step {last})." in page
-    rest = replace(found.plan, path=found.plan.path[last:])
-    over = replace(found, plan=rest, forecast=found.forecast[last:])
+    rest = replace(preview.plan, path=preview.plan.path[last:])
+    over = replace(preview, plan=rest, forecast=preview.forecast[last:])
     assert "this deployment can no longer be rolled back" in " ".join(
         format_handover_plan(over).split()
     )
-    assert "be rolled back" not in format_handover_plan(replace(found, goal=Colour.BLUE))
+    assert "be rolled back" not in format_handover_plan(replace(preview, goal=Colour.BLUE))
 
 
-def test_the_page_says_what_it_costs_that_a_raft_lacks_calls() -> None:
-    found = preview_handover(fleet(4, 4), Colour.GREEN, NEITHER, Policy())
-    page, ends = " ".join(format_handover_plan(found).split()), len(found.plan.path) - 2
+def test_plan_explains_the_cost_of_a_server_without_learners_or_leadership_transfer() -> None:
+    preview = preview_handover(fleet(4, 4), Colour.GREEN, NEITHER, Policy())
+    page, ends = " ".join(format_handover_plan(preview).split()), len(preview.plan.path) - 2
     assert f"step {ends} stops the leader's task and writes pause for one election" in page
     assert "a new voter counts as failed until it has caught up" in page
     assert "The quorum survives a single node failure at every step" in page

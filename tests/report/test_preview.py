@@ -1,4 +1,4 @@
-"""The page that shows what a deployment would do."""
+"""Tests the preview text that shows what a deployment would do."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from quorumshift.report.pages import format_preview_page
 from tests.report.sample_results import PREVIEW
 
 
-def test_the_whole_page() -> None:
+def test_preview_lists_revisions_changes_traffic_shift_and_handover() -> None:
     assert format_preview_page(PREVIEW).splitlines() == [
         "from       app:3",
         "to         a new revision",
@@ -25,12 +25,12 @@ def test_the_whole_page() -> None:
     ]
 
 
-def test_refusals_are_at_the_end() -> None:
+def test_refusals_are_printed_last() -> None:
     page = format_preview_page(replace(PREVIEW, notes=("look",), refusals=("d-1 is under way",)))
     assert page.splitlines()[-2:] == ["note       look", "REFUSED    d-1 is under way"]
 
 
-def test_changes_of_every_kind() -> None:
+def test_preview_describes_changed_added_and_removed_settings_and_a_canary_shift() -> None:
     some = (
         Change("app.environment.A", "…", "…"),
         Change("app.environment.B", None, "…"),
@@ -43,25 +43,25 @@ def test_changes_of_every_kind() -> None:
     assert "green 10% immediately, 100% after 5 min" in page
 
 
-def test_nothing_changes_or_nobody_knows_yet() -> None:
+def test_preview_distinguishes_a_redeployment_from_an_image_that_is_not_built_yet() -> None:
     assert "the same revision is deployed again" in format_preview_page(
         replace(PREVIEW, changes=())
     )
     assert "which has not been built yet" in format_preview_page(replace(PREVIEW, changes=None))
 
 
-def test_all_at_once() -> None:
+def test_preview_describes_an_all_at_once_traffic_shift() -> None:
     assert "traffic    all to green at once (" in format_preview_page(
         replace(PREVIEW, steps=build_all_at_once_steps())
     )
 
 
-def test_what_cannot_be_undone_is_said_before_the_notes() -> None:
+def test_irreversible_warning_precedes_the_notes() -> None:
     page = format_preview_page(replace(PREVIEW, irreversible=True, notes=("look",)))
     assert page.splitlines()[-3].startswith("CAUTION    this deployment is irreversible")
 
 
-def test_who_must_approve_it_is_said_before_the_traffic() -> None:
+def test_traffic_approval_precedes_the_traffic_row_and_handover_approval_follows() -> None:
     page = format_preview_page(replace(PREVIEW, approve=("before-traffic", "before-handover")))
     assert page.index("traffic ") < page.index("within 15 minutes, before the votes move")
     assert page.index("approval   run `quorumshift approve`") < page.index("traffic ")

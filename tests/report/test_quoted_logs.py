@@ -1,4 +1,4 @@
-"""A failure that quotes a log, in the terminal."""
+"""Tests how the terminal summary formats a failure cause that quotes log lines."""
 
 from quorumshift.report.record import format_record
 from tests.report.recorded import replayed

@@ -1,4 +1,9 @@
-"""A rollback's summary starts with what failed and what is running now."""
+"""Tests that a rollback's summary starts with what failed and what is running now.
+
+In the simulated deployments, ``bad:voter@0+60`` crashes a new node after 60 seconds as a voter, and
+``decayed`` breaks any task of the old version that starts. With ``outside``, another tool deploys,
+and ``tagged`` and ``forced`` reuse one image tag. See tests/crash/rolling/world.py.
+"""
 
 from __future__ import annotations
 
@@ -30,9 +35,14 @@ BAD = version("etcd:bad")
 
 
 def title_of(tried, state="RolledBack", status="FAILED", stored=(), **sections):
-    mark = build_metadata("arn:execution", "node:2")
+    """Return the title for a deployment of ``tried`` over ``GOOD`` that failed on node-2.
+
+    ``stored`` overrides keys of the guard's deployment record, and ``sections`` overrides keys of
+    the execution's data.
+    """
+    metadata = build_metadata("arn:execution", "node:2")
     saved = DeploymentRecord(
-        "r-1", mark, 0, {}, versions={"node-2": GOOD}, target_versions={"node-2": tried}
+        "r-1", metadata, 0, {}, versions={"node-2": GOOD}, target_versions={"node-2": tried}
     )
     cache = {"record": to_json(saved) | dict(stored), "identity": {}}
     data = {
@@ -43,8 +53,8 @@ def title_of(tried, state="RolledBack", status="FAILED", stored=(), **sections):
         "stop": {"wasRunning": True},
     }
     execution = Execution("arn", "follow-1", status, 0, 1, {}, "", "")
-    found = build_execution_record(execution, Position(state, data | sections), 1)
-    return format_full_title(found)
+    record = build_execution_record(execution, Position(state, data | sections), 1)
+    return format_full_title(record)
 
 
 @pytest.mark.parametrize(
@@ -60,7 +70,7 @@ def title_of(tried, state="RolledBack", status="FAILED", stored=(), **sections):
         (version("etcd:v2"), "etcd:v2: a redeployment"),
     ],
 )
-def test_the_title_names_what_changed(tried, expected):
+def test_title_shows_the_difference_between_the_good_and_failed_versions(tried, expected):
     assert title_of(tried) == f"Rolled back to {expected} failed on node-2"
 
 
@@ -120,16 +130,18 @@ def test_digests_are_kept_when_the_nodes_run_different_images():
 
 @pytest.mark.extended
 @pytest.mark.parametrize("shape", ["static", "static,outside,tagged", "static,outside,forced"])
-def test_a_real_rollback_has_one_title_and_repeats_no_digest(shape, tmp_path):
-    with playground(shape, tmp_path, "bad:voter@0+60") as at:
-        at.somebody_deploys()
-        at.until_ended()
-        found = at.json(0, "history")[0]
-        title = format_full_title(found)
+def test_simulated_rollback_has_the_same_title_in_all_outputs_and_repeats_no_digest(
+    shape, tmp_path
+):
+    with playground(shape, tmp_path, "bad:voter@0+60") as cli:
+        cli.somebody_deploys()
+        cli.until_ended()
+        record = cli.json(0, "history")[0]
+        title = format_full_title(record)
         assert re.fullmatch(r"Rolled back to \S+: \S+ failed on node-\d \(VoterCrashed\)", title)
-        assert title in at.run(0, f"report -o {tmp_path}/page.html")
+        assert title in cli.run(0, f"report -o {tmp_path}/page.html")
         assert "`quorumshift report`" not in (tmp_path / "page.html").read_text()
-        for summary in (format_record(found), at.message("rolled back")):
+        for summary in (format_record(record), cli.message("rolled back")):
             assert " ".join(summary.split()).startswith(title)
             digests = re.findall(r"sha256:\w{12}", summary)
             assert len(digests) == len(set(digests)) == 2, summary
@@ -137,11 +149,11 @@ def test_a_real_rollback_has_one_title_and_repeats_no_digest(shape, tmp_path):
 
 @pytest.mark.extended
 def test_a_rollback_to_an_old_version_that_no_longer_starts_is_reported_as_held(tmp_path):
-    with playground("static,outside,tagged", tmp_path, "decayed@0+60#0 bad:voter@0+60") as at:
-        at.somebody_deploys()
-        at.until_ended()
-        found = at.json(0, "history")[0]
-    assert format_full_title(found).startswith(
+    with playground("static,outside,tagged", tmp_path, "decayed@0+60#0 bad:voter@0+60") as cli:
+        cli.somebody_deploys()
+        cli.until_ended()
+        record = cli.json(0, "history")[0]
+    assert format_full_title(record).startswith(
         "Held while rolling back to sample:stable@sha256:2222"
     )
-    assert "node-2 didn't recover on the old version either" in found["cause"]
+    assert "node-2 didn't recover on the old version either" in record["cause"]

@@ -1,4 +1,7 @@
-"""Two results side by side in 80 columns, and as JSON with stable keys."""
+"""Tests the comparison of two rehearsal results: a baseline without quorumshift, and a run with it.
+
+Players are simulated game clients with long-lived connections.
+"""
 
 from __future__ import annotations
 
@@ -39,11 +42,11 @@ outcome                   Deployed                Deployed
 baseline: the cluster never regained quorum, so all reads and writes fail"""
 
 
-def test_the_page() -> None:
+def test_comparison_prints_both_results_in_columns() -> None:
     assert as_text(BOTH) == PAGE
 
 
-def test_players_get_rows_of_their_own() -> None:
+def test_player_statistics_add_rows_above_the_outcome() -> None:
     happy = PlayersFound(300, 175, 0, 0.0, 0, 1914, 0, 0, 0, 0)
     angry = PlayersFound(112, 1_931, 1_902, 11.25, 243, 702, 12, 298, 0, 702)
     page = as_text(
@@ -59,7 +62,7 @@ commands unanswered       298                     0"""
     assert page == PAGE[:at] + rows + PAGE[at:]
 
 
-def test_the_page_fits_80_columns() -> None:
+def test_comparison_fits_80_columns_with_large_numbers() -> None:
     most = replace(
         BAD,
         requests=Requests(99_999, 99_999, 9_999.9, 99_999.9),
@@ -71,13 +74,13 @@ def test_the_page_fits_80_columns() -> None:
     assert "unknown (at least 1,234)" in page
 
 
-def test_a_way_that_was_rolled_back_says_why() -> None:
+def test_comparison_shows_the_cause_of_a_rollback() -> None:
     undone = replace(GOOD, outcome=Outcome.ROLLED_BACK, cause="an alarm rang")
     page = as_text({"baseline": undone, "quorumshift": GOOD})
     assert "Rolled back" in page
     assert "baseline: an alarm rang" in page
 
 
-def test_the_json_has_each_result_under_its_way() -> None:
+def test_json_has_each_result_under_its_column_name() -> None:
     document = json.loads(as_json(BOTH))
     assert {name: from_json(Result, result) for name, result in document.items()} == BOTH

@@ -1,4 +1,7 @@
-"""The page of ``quorumshift status``."""
+"""Tests the text output of ``quorumshift status``, ``verify`` and ``history``.
+
+``fleet(3, 0)`` observes three healthy blue voters, b1 to b3, and no green tasks.
+"""
 
 from __future__ import annotations
 
@@ -42,7 +45,7 @@ FOUND: dict[str, Any] = {
 }
 
 
-def test_nothing_is_under_way() -> None:
+def test_idle_status_shows_the_quorum_service_and_last_execution() -> None:
     assert format_status_page(FOUND).splitlines() == [
         "quorum     OK: 3 of 3 voters healthy (2 required)",
         "tolerance  1 more node can fail without losing quorum",
@@ -58,7 +61,7 @@ def test_nothing_is_under_way() -> None:
     ]
 
 
-def test_a_rollback_is_under_way() -> None:
+def test_status_during_a_rollback_shows_the_deployment_traffic_and_execution() -> None:
     deployment = {
         "id": "d-2",
         "stage": None,
@@ -74,7 +77,7 @@ def test_a_rollback_is_under_way() -> None:
     assert "last" not in page
 
 
-def test_a_cluster_that_nobody_can_ask() -> None:
+def test_status_reports_an_unreachable_cluster_as_unknown() -> None:
     found = {**FOUND, "cluster": None, "tasks": "", "trouble": "no reply"}
     page = format_status_page(found)
     assert page.endswith("cluster    unknown: no reply")
@@ -92,14 +95,15 @@ def test_a_cluster_that_nobody_can_ask() -> None:
         ({"due": {"rule": "approval"}, "risk": "some"}, True, 1, "`due`"),
     ],
 )
-def test_the_first_three_answers(more, quorum, tolerance, then):
-    said = summarize_status({**FOUND, **more})
-    assert said["quorum"] == quorum
-    assert said["tolerance"] == tolerance
-    assert then in said["next"]
+def test_status_summary_reports_the_quorum_tolerance_and_next_step(more, quorum, tolerance, then):
+    """``more`` overrides fields of an idle status, and ``then`` is part of the expected advice."""
+    summary = summarize_status({**FOUND, **more})
+    assert summary["quorum"] == quorum
+    assert summary["tolerance"] == tolerance
+    assert then in summary["next"]
 
 
-def test_the_nodes_come_after_the_answers() -> None:
+def test_node_table_follows_the_summary_and_lock_notes_come_last() -> None:
     rows = build_node_rows(fleet(3, 0, locked="b1 b3"), Policy(), deploying=True)
     lines = format_status_page(FOUND, rows, 80).splitlines()
     assert lines[3:9] == ["", *format_node_table(rows), ""]
@@ -109,22 +113,22 @@ def test_the_nodes_come_after_the_answers() -> None:
     ]
 
 
-def test_an_execution_that_has_no_deployment_yet() -> None:
+def test_status_shows_a_running_execution_that_has_no_deployment_yet() -> None:
     page = format_status_page({**FOUND, "execution": RECORD, "last": None})
     assert "deployment none right now\nexecution  one at PollDeployment" in page
     assert "last" not in page
 
 
-def test_a_verdict_while_a_deployment_is_under_way() -> None:
+def test_verify_warns_that_a_running_deployment_blocks_new_deployments() -> None:
     page = format_verdict(assess_health(fleet(3, 0), Policy()), "d-1")
     assert page.endswith("\n  deployment d-1 is in progress, so a new deployment would be rejected")
 
 
-def test_the_first_deployment_of_all() -> None:
+def test_status_reports_that_nothing_has_been_deployed_yet() -> None:
     assert "last       nothing has been deployed yet" in format_status_page({**FOUND, "last": None})
 
 
-def test_history_is_a_table() -> None:
+def test_history_prints_a_table_row_for_each_execution() -> None:
     row = {**RECORD, "revision": {"to": "arn:aws:ecs:r:1:task-definition/app:4"}}
     assert history([row, RECORD]).splitlines() == [
         "started              outcome      revision  took  started by  execution",
@@ -133,7 +137,8 @@ def test_history_is_a_table() -> None:
     ]
 
 
-def test_a_version_that_was_rolled_back_is_remembered_until_it_is_deployed() -> None:
+def test_rolled_back_image_gets_a_warning_until_a_later_deployment_succeeds() -> None:
+    """The executions are listed newest first."""
     bad = {**RECORD, "revision": {"image": "app@sha256:2"}, "error": "AlarmActive"}
     good = {**bad, "ending": "deployed", "error": ""}
     assert describe_previous_rollback([RECORD, bad, good], "app@sha256:2") == (

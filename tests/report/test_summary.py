@@ -1,4 +1,4 @@
-"""The page of Markdown about recorded executions."""
+"""Tests the Markdown job summary for GitHub Actions, using recorded executions."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ import re
 from tests.report.recorded import entries, recording, replayed, told
 
 
-def test_the_page_tells_the_end_the_hooks_with_evidence_the_states_and_the_times() -> None:
+def test_job_summary_shows_the_outcome_duration_hook_evidence_and_timeline() -> None:
     page = replayed("deployed").markdown("https://console", "Nothing is left to do.")
     assert page.startswith("## ✅ Deployed: sample:3\n")
     assert "[github-1001-deploy](https://console)" in page
@@ -23,36 +23,38 @@ def test_the_page_tells_the_end_the_hooks_with_evidence_the_states_and_the_times
     )
 
 
-def test_the_picture_counts_the_ways_and_marks_what_failed() -> None:
-    found = recording("deployed")
-    events = list(found["events"])
-    at = entries(events, "VerifyRaft")[0]
+def test_state_diagram_counts_repeated_transitions_and_marks_failed_states() -> None:
+    recorded = recording("deployed")
+    events = list(recorded["events"])
+    index = entries(events, "VerifyRaft")[0]
     failed = {
         "id": 9000,
         "type": "LambdaFunctionFailed",
-        "timestamp": events[at]["timestamp"],
+        "timestamp": events[index]["timestamp"],
         "lambdaFunctionFailedEventDetails": {
             "error": "Transient",
             "cause": '{"errorMessage": "nobody answers\\nyet", "errorType": "Transient"}',
         },
     }
-    page = told(found["described"], [*events[: at + 1], failed, *events[at + 1 :]]).markdown()
+    page = told(
+        recorded["described"], [*events[: index + 1], failed, *events[index + 1 :]]
+    ).markdown()
     assert "| ERROR | VerifyRaft failed: Transient: nobody answers yet |" in page
     assert "    class VerifyRaft failed\n" in page
     assert re.search(r"WaitForDeployment -->\|\d\d times\| PollDeployment\n", page)
     assert "    style Deployed fill:#2da44e" in page
 
 
-def test_texts_of_others_cannot_break_the_markdown() -> None:
-    found = recording("stopped")
+def test_job_summary_escapes_markdown_html_and_mentions_in_untrusted_text() -> None:
+    recorded = recording("stopped")
     cause = 'a|b <img src=x> [x](y) @team\n## "new"'
-    for event in found["events"]:
+    for event in recorded["events"]:
         details = event.get("stateExitedEventDetails", {})
         if "output" in details:
             details["output"] = details["output"].replace(
                 "3 green tasks run", "```\\n<b>|@team 3 green tasks run"
             )
-    page = told({**found["described"], "cause": cause}, found["events"]).markdown()
+    page = told({**recorded["described"], "cause": cause}, recorded["events"]).markdown()
     assert "<img" not in page
     assert "<b>" not in page
     assert "@team" not in page

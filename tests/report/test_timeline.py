@@ -1,4 +1,8 @@
-"""The news of real executions, recorded in rehearsals, as lines and as a page."""
+"""Tests the progress lines and the final summary that the CLI prints for an execution.
+
+The executions were recorded in rehearsals (see recorded.py). A replay's ``lines`` are the progress
+lines, ``page`` is the final summary, and ``record`` is the JSON output.
+"""
 
 from __future__ import annotations
 
@@ -27,28 +31,28 @@ from tests.domain.strategies import fleet
 from tests.report.recorded import NAMES, is_as_kept, replayed
 
 
-def test_a_deployment_is_told_from_its_history_alone() -> None:
-    told = replayed("deployed")
-    text = "\n".join(told.lines)
+def test_progress_lines_are_built_from_the_execution_history_alone() -> None:
+    replay = replayed("deployed")
+    text = "\n".join(replay.lines)
     assert "revision    sample:2 → sample:3 (registered), " in text
     assert "hook        BeforeInstall: pass. 3 of 3 voters are healthy" in text
     assert "traffic     blue 50%, green 50%" in text
     assert "learners 127.71.2.18; leader 127.71.2.13" in text
     assert "WaitForDeployment" not in text
-    assert not any("alarm" in one for one in told.lines)  # quiet ones are no news
-    assert told.ending is ExecutionResult.DEPLOYED
+    assert not any("alarm" in one for one in replay.lines)  # no alarm is firing
+    assert replay.ending is ExecutionResult.DEPLOYED
 
 
-def test_only_the_cluster_is_described_twice() -> None:
+def test_only_raft_votes_and_traffic_lines_may_repeat() -> None:
     for name in NAMES:
         lines = replayed(name).lines
         again = {text.split()[0] for text in lines if lines.count(text) > 1}
         assert again <= {"raft", "votes", "traffic"}
 
 
-def test_a_rollback_tells_why() -> None:
-    told = replayed("rolled-back")
-    text = "\n".join(told.lines)
+def test_progress_lines_explain_the_cause_of_a_rollback() -> None:
+    replay = replayed("rolled-back")
+    text = "\n".join(replay.lines)
     assert re.search(
         r"green task \w+ stopped: Essential container in task exited, exit code 1\n", text
     )
@@ -58,22 +62,22 @@ def test_a_rollback_tells_why() -> None:
     assert "stop        the deployment was stopped\n" in text
     assert "rollback    rolling back with deployment d-MMF82CK64\n" in text
     assert "outcome     5 green tasks stopped; the last one: " in text
-    assert told.ending is ExecutionResult.ROLLED_BACK
+    assert replay.ending is ExecutionResult.ROLLED_BACK
 
 
-def test_a_stopped_deployment_says_where_it_was_and_how_it_was_rolled_back() -> None:
-    told = replayed("stopped")
-    text = "\n".join(told.lines)
+def test_stopped_deployment_reports_the_failed_stage_and_the_restored_revision() -> None:
+    replay = replayed("stopped")
+    text = "\n".join(replay.lines)
     assert "stage       AfterAllowTraffic failed: The deployment was stopped by a user." in text
     assert "ERROR       StoppedByRequest: somebody stopped the rollout (after " in text
-    assert told.page.startswith("Rolled back to revision sample:4: revision sample:5 ")
-    assert "(StoppedByRequest)\n  execution " in told.page
-    assert "serves all traffic: 3 healthy targets" in told.page
-    assert "started by octocat" in told.page
-    assert all(len(one) <= 100 or "sha256" in one for one in told.page.splitlines())
+    assert replay.page.startswith("Rolled back to revision sample:4: revision sample:5 ")
+    assert "(StoppedByRequest)\n  execution " in replay.page
+    assert "serves all traffic: 3 healthy targets" in replay.page
+    assert "started by octocat" in replay.page
+    assert all(len(one) <= 100 or "sha256" in one for one in replay.page.splitlines())
 
 
-def test_the_record_is_plain_data() -> None:
+def test_execution_record_is_json_serializable_and_describes_the_rollback() -> None:
     document = replayed("rolled-back").record
     assert json.loads(json.dumps(document)) == document
     assert document["ending"] == "rolledBack"
@@ -87,11 +91,11 @@ def test_the_record_is_plain_data() -> None:
 @pytest.mark.parametrize(
     ("seconds", "text"), [(0, "0:00"), (65, "1:05"), (3600, "1:00:00"), (-1, "0:00")]
 )
-def test_the_clock(seconds: float, text: str) -> None:
+def test_elapsed_time_is_formatted_as_hours_minutes_and_seconds(seconds: float, text: str) -> None:
     assert format_elapsed(seconds) == text
 
 
-def test_every_ending_has_its_words() -> None:
+def test_every_execution_result_has_a_title() -> None:
     for ending in ExecutionResult:
         assert format_full_title({"ending": ending.value, "revision": {"to": "app:2"}}).startswith(
             f"{RESULT_HEADINGS[ending]}: app:2"
@@ -102,35 +106,37 @@ def test_every_ending_has_its_words() -> None:
 @pytest.mark.parametrize(
     ("status", "cause"), [("ABORTED", "was stopped manually"), ("TIMED_OUT", "timed out")]
 )
-def test_an_end_without_a_cause_is_given_one(status: str, cause: str) -> None:
-    told = replayed("deployed", "WaitForDeployment", status=status)
-    assert told.record["cause"] == f"the execution {cause}"
-    assert "the deployment's result is unknown" in told.page
+def test_aborted_or_timed_out_execution_gets_a_default_cause(status: str, cause: str) -> None:
+    replay = replayed("deployed", "WaitForDeployment", status=status)
+    assert replay.record["cause"] == f"the execution {cause}"
+    assert "the deployment's result is unknown" in replay.page
 
 
-def test_the_end_of_a_stopped_deployment_reads_as_kept() -> None:
-    told = replayed("stopped")
-    began = told.execution.started
-    news = select_notable_entries(told.timeline.entries)
+def test_final_output_of_a_stopped_deployment_matches_the_golden_file() -> None:
+    replay = replayed("stopped")
+    began = replay.execution.started
+    news = select_notable_entries(replay.timeline.entries)
     lines = [f"{format_elapsed(one.at - began):>8}  {format_entry(one)}" for one in news]
-    page = "\n".join([*lines[-8:], told.page]) + "\n"
+    page = "\n".join([*lines[-8:], replay.page]) + "\n"
     is_as_kept("stopped.txt", page)
 
 
-def test_no_name_of_a_fact_runs_into_its_text() -> None:
-    """``in a freeze`` did."""
+def test_summary_labels_fit_their_column() -> None:
+    """The column is 11 characters wide, including the space before the value."""
     request = {"overrideFreeze": "a fix", "description": "why"}
-    found = build_execution_record(
+    record = build_execution_record(
         Execution("arn:e", "e", "RUNNING", 0.0, None, request, "", ""),
         Position("", {}),
         1.0,
     )
-    assert "  freeze     overridden: a fix" in format_record(found).splitlines()
-    assert all(len(name) < 11 for name in describe_record_fields(found))
+    assert "  freeze     overridden: a fix" in format_record(record).splitlines()
+    assert all(len(name) < 11 for name in describe_record_fields(record))
 
 
-def test_the_end_fits_a_narrow_terminal(monkeypatch: pytest.MonkeyPatch) -> None:
-    """It was folded at 100 columns, so the terminal broke its words. Only the image is longer."""
+def test_summary_fits_an_80_column_terminal_except_for_image_digests(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """Otherwise the terminal would wrap lines in the middle of words."""
     monkeypatch.setenv("COLUMNS", "80")
     monkeypatch.setattr("sys.stdout.isatty", lambda: True)
     lines = replayed("stopped").page.splitlines()

@@ -1,4 +1,9 @@
-"""Reading the history: news, states, chapters, also of a redriven execution."""
+"""Tests how ``Timeline`` turns Step Functions history events into progress entries.
+
+``Event`` takes an ID, a time, a type, a state name and the state's data. ``add_event`` returns the
+new entries. A ``Visit`` records when a state was entered and left, and a chapter is the heading
+that entries are grouped under. recorded.py describes the recorded executions.
+"""
 
 from __future__ import annotations
 
@@ -29,13 +34,14 @@ and NotifyRollingBack."""
 
 
 def poll(**observation: Any) -> list[TimelineEntry]:
+    """Return the timeline entries for a single ``PollDeployment`` result."""
     document = {"observation": observation}
     return Timeline().add_event(Event(1, 0.0, EventType.LEFT, "PollDeployment", document))
 
 
-def test_news_is_told_once_and_in_order() -> None:
-    news = replayed("deployed").timeline.entries
-    lines = [f"{one.kind} {one.text}" for one in news if one.kind != "state"]
+def test_entries_are_unique_and_in_chronological_order() -> None:
+    new_entries = replayed("deployed").timeline.entries
+    lines = [f"{entry.kind} {entry.text}" for entry in new_entries if entry.kind != "state"]
     assert len(lines) == len(set(lines))
     order = [
         "revision sample:2 → sample:3 (registered), ",
@@ -51,9 +57,9 @@ def test_news_is_told_once_and_in_order() -> None:
     assert found == sorted(found)
 
 
-def test_news_of_a_deployment_are_in_the_chapter_of_its_stage() -> None:
-    news = replayed("rolled-back").timeline.entries
-    chapters = {one.text: one.chapter for one in news}
+def test_entries_are_grouped_into_chapters_by_deployment_stage() -> None:
+    new_entries = replayed("rolled-back").timeline.entries
+    chapters = {entry.text: entry.chapter for entry in new_entries}
     assert chapters["Install running"] == "Deployment: Install"
     assert chapters["the deployment was stopped"] == "Rollback"
     assert chapters["StopDeployment"] == "Rollback"
@@ -63,10 +69,10 @@ def test_news_of_a_deployment_are_in_the_chapter_of_its_stage() -> None:
 
 def test_a_cause_that_is_a_sentence_gets_no_second_full_stop() -> None:
     meaning = {"decision": "danger", "error": "Ill", "cause": "b1 is silent.", "advice": "Look."}
-    assert [one.text for one in poll(meaning=meaning)] == ["Ill: b1 is silent. Look."]
+    assert [entry.text for entry in poll(meaning=meaning)] == ["Ill: b1 is silent. Look."]
 
 
-def test_an_alarm_that_becomes_quiet_again_is_news() -> None:
+def test_alarm_adds_an_entry_only_when_starting_or_ceasing_to_fire() -> None:
     timeline = Timeline()
     for ringing, says in (
         (False, []),
@@ -75,16 +81,16 @@ def test_an_alarm_that_becomes_quiet_again_is_news() -> None:
     ):
         seen = {"alarms": [{"name": "slow", "ringing": ringing, "reason": "r"}]}
         event = Event(1, 0.0, EventType.LEFT, "PollDeployment", {"observation": seen})
-        assert [one.text for one in timeline.add_event(event)] == says
+        assert [entry.text for entry in timeline.add_event(event)] == says
 
 
-def test_a_step_that_failed_and_is_tried_again_is_told() -> None:
+def test_failed_attempt_adds_an_entry_and_is_counted_in_the_state_visit() -> None:
     timeline = Timeline()
     timeline.add_event(Event(1, 0.0, EventType.ENTERED, "VerifyRaft"))
-    news = timeline.add_event(
+    new_entries = timeline.add_event(
         Event(2, 0.0, EventType.FAILED, error="Transient", cause="nobody\nanswers")
     )
-    assert [one.text for one in news] == ["VerifyRaft failed: Transient: nobody answers"]
+    assert [entry.text for entry in new_entries] == ["VerifyRaft failed: Transient: nobody answers"]
     assert timeline.visits == [Visit("VerifyRaft", 0.0, failures=1)]
 
 
@@ -97,20 +103,20 @@ def test_a_step_that_failed_and_is_tried_again_is_told() -> None:
         {"observation": {"alarms": "many", "cluster": {"nodes": [{"address": "a"}]}}},
     ],
 )
-def test_data_and_states_of_another_version_can_be_read(
+def test_timeline_tolerates_unknown_states_and_malformed_data(
     document: dict[str, Any],
 ) -> None:
     timeline = Timeline()
     timeline.add_event(Event(1, 0.0, EventType.ENTERED, "StartBuild"))
-    news = timeline.add_event(Event(2, 1.0, EventType.ENTERED, "FromTomorrow"))
-    assert [(one.kind, one.text, one.chapter) for one in news] == [
+    new_entries = timeline.add_event(Event(2, 1.0, EventType.ENTERED, "FromTomorrow"))
+    assert [(entry.kind, entry.text, entry.chapter) for entry in new_entries] == [
         ("state", "FromTomorrow", "Build")
     ]
     assert timeline.add_event(Event(3, 2.0, EventType.LEFT, "FromTomorrow", document)) == []
     assert classify_execution("ABORTED", timeline.position) is ExecutionResult.REFUSED
 
 
-def test_every_recording_follows_the_definition() -> None:
+def test_recorded_transitions_match_the_state_machine_definition() -> None:
     for name in NAMES:
         visits = replayed(name).timeline.visits
         assert len(visits) > 15
@@ -125,7 +131,7 @@ def test_every_recording_follows_the_definition() -> None:
 
 
 @pytest.mark.parametrize("entered_anew", [True, False])
-def test_a_redriven_execution_goes_on_in_the_state_where_it_had_ended(entered_anew: bool) -> None:
+def test_redriven_execution_resumes_in_the_aborted_state(entered_anew: bool) -> None:
     found = recording("deployed")
     events = list(found["events"])
     at = entries(events, "VerifyRaft")[0]
@@ -152,14 +158,14 @@ def test_a_redriven_execution_goes_on_in_the_state_where_it_had_ended(entered_an
     assert midway.timeline.state == "VerifyRaft"
 
 
-def test_before_the_first_event_nothing_is_known() -> None:
+def test_timeline_has_no_state_or_chapter_until_the_first_event() -> None:
     timeline = Timeline()
     assert (timeline.state, timeline.chapter, timeline.visits) == ("", "", [])
     timeline.add_event(Event(1, 0.0, EventType.ENTERED, "CreateDeployment"))
     assert (timeline.state, timeline.chapter) == ("CreateDeployment", "Deployment")
 
 
-def test_each_stay_is_a_visit_whatever_of_it_was_told() -> None:
+def test_state_visit_is_recorded_even_if_the_enter_or_exit_event_is_missing() -> None:
     timeline = Timeline()
     for at, mark, state in (
         (0.0, EventType.ENTERED, "PollBuild"),
@@ -177,7 +183,7 @@ def test_each_stay_is_a_visit_whatever_of_it_was_told() -> None:
     ]
 
 
-def test_what_the_engine_says_is_news_with_its_data() -> None:
+def test_step_functions_event_types_map_to_the_expected_entry_kind_text_and_data() -> None:
     timeline = Timeline()
     for event, kind, text, data in (
         (Event(1, 0.0, EventType.STARTED), None, "", {}),
@@ -202,14 +208,14 @@ def test_what_the_engine_says_is_news_with_its_data() -> None:
             {"error": "Failed", "cause": "why"},
         ),
     ):
-        news = timeline.add_event(event)
-        assert [one.kind for one in news] == ([kind] if kind else [])
-        for one in news:
-            assert one.text == text.strip()
-            assert data is None or one.data == data
+        new_entries = timeline.add_event(event)
+        assert [entry.kind for entry in new_entries] == ([kind] if kind else [])
+        for entry in new_entries:
+            assert entry.text == text.strip()
+            assert data is None or entry.data == data
 
 
-def test_an_event_without_data_keeps_the_known_data() -> None:
+def test_enter_events_and_empty_outputs_do_not_overwrite_the_execution_data() -> None:
     timeline = Timeline()
     timeline.add_event(Event(1, 0.0, EventType.LEFT, "StartBuild", {"build": {"id": "b:1"}}))
     timeline.add_event(Event(2, 0.0, EventType.ENTERED, "VerifyRaft", {"build": {"id": "b:2"}}))
@@ -219,7 +225,8 @@ def test_an_event_without_data_keeps_the_known_data() -> None:
     assert timeline.position.state == "VerifyRaft"
 
 
-def test_a_wait_that_no_event_ended_is_no_news() -> None:
+def test_timeout_of_a_wait_state_adds_no_entry() -> None:
+    """Step Functions reports a failure when no event wakes ``WaitForDeployment`` early."""
     timeline = Timeline()
     timeline.add_event(Event(1, 0.0, EventType.ENTERED, "WaitForDeployment", {}))
     assert timeline.add_event(Event(2, 30.0, EventType.FAILED, "", {})) == []

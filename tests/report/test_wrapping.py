@@ -1,4 +1,4 @@
-"""Text and tables fit a terminal, and nothing that people copy is broken for that."""
+"""Tests that text and tables are wrapped to fit a terminal, without splitting commands or names."""
 
 import io
 from types import SimpleNamespace
@@ -34,7 +34,7 @@ TERMINAL = SimpleNamespace(isatty=lambda: True)
         ("the node ", "orders-etcd-node-1", " is down"),
     ],
 )
-def test_what_people_copy_is_never_broken(before, whole, after):
+def test_commands_options_and_node_names_are_never_split_across_lines(before, whole, after):
     for columns in range(10, 40):
         lines = wrap_with_prefix("", before + whole + after, columns)
         assert " ".join(lines) == before + whole + after
@@ -43,29 +43,29 @@ def test_what_people_copy_is_never_broken(before, whole, after):
 
 
 @pytest.mark.parametrize(("word", "shown"), [("\x1b[5m", r"\x1b[5m"), ("田中太郎", "田中太郎")])
-def test_a_word_is_measured_as_it_shows(word, shown):
+def test_wrapping_uses_the_display_width_of_escaped_and_wide_characters(word, shown):
     assert wrap_with_prefix("by ", f"{word} {word}", 16) == [f"by {shown}", f"   {shown}"]
 
 
-def test_a_shortened_line_has_no_half_address():
+def test_truncation_does_not_cut_through_an_ip_address():
     assert truncate_words("voters 10.0.0.11, 10.0.0.123", 27) == "voters 10.0.0.11, …"
 
 
-def test_only_a_terminal_gets_sentences_folded(monkeypatch):
+def test_sentences_are_wrapped_only_when_writing_to_a_terminal(monkeypatch):
     monkeypatch.setenv("COLUMNS", "9")
     text = "one two three\n  percent = 100"
     assert wrap_for_terminal(text, TERMINAL) == "one two\nthree\n  percent = 100"
     assert wrap_for_terminal(text, io.StringIO()) == text
 
 
-def test_a_page_fits_the_terminal_behind_a_pipe(monkeypatch):
+def test_terminal_width_is_used_when_only_stdout_is_piped(monkeypatch):
     monkeypatch.setenv("COLUMNS", "80")
     monkeypatch.setattr("sys.stdout", io.StringIO())
     monkeypatch.setattr("sys.stderr", TERMINAL)
     assert get_page_width() == 80
 
 
-def test_a_line_and_its_end_are_one_write_so_that_threads_do_not_mix(monkeypatch):
+def test_progress_line_and_newline_are_written_together_so_threads_cannot_interleave(monkeypatch):
     writes, stream = [], io.StringIO()
     stream.write = writes.append
     monkeypatch.setattr("sys.stderr", stream)

@@ -1,5 +1,8 @@
-"""A whole deployment with its handover, as the crash matrix runs it: real handlers in virtual
-time."""
+"""Simulates blue/green deployments, and builds the HTML report's data from their histories.
+
+The real handlers run on a simulated clock. ``schedule`` is a fault schedule, such as
+``stop:deployment@66`` to stop the deployment at second 66 (see tests/crash/faults.py).
+"""
 
 from __future__ import annotations
 
@@ -17,88 +20,104 @@ from tests.crash.recording import Invocation
 from tests.crash.world import World
 
 RESULTS = {"Observe": "observation", "Plan": "plan", "Act": "act"}
-"""Where the states of the handover put what their functions return."""
+"""The key under which each handover state stores its function's result."""
 
 
 @functools.cache
 def deployment(schedule: str = "") -> tuple[Execution, tuple[Event, ...], tuple[Event, ...]]:
-    """The execution, and the events of ``deploy`` and of ``handover``. ``schedule``: what goes
-    wrong."""
+    """Return the execution, and the events of the ``deploy`` and ``handover`` state machines."""
     world = World(read(schedule))
-    ran = world.run()
-    assert not ran.wrong
-    one = world.first
-    end = one.ended
+    result = world.run()
+    assert not result.wrong
+    simulated = world.first
+    end = simulated.ended
     assert end is not None
-    assert one.stopped is not None
+    assert simulated.stopped is not None
     execution = Execution(
-        one.arn, one.name, one.status, one.started, one.stopped, {}, end.error, end.cause
+        simulated.arn,
+        simulated.name,
+        simulated.status,
+        simulated.started,
+        simulated.stopped,
+        {},
+        end.error,
+        end.cause,
     )
-    made = world.functions.invocations
-    last = Event(2 * len(made), one.stopped, EventType.ENTERED, end.at)
-    return execution, (*_of_deploy(made), last), tuple(_of_handover(made))
+    invocations = world.functions.invocations
+    last = Event(2 * len(invocations), simulated.stopped, EventType.ENTERED, end.at)
+    return (
+        execution,
+        (*_build_deploy_events(invocations), last),
+        tuple(_build_handover_events(invocations)),
+    )
 
 
 def document(schedule: str = "") -> dict[str, Any]:
-    """What the page shows when everything has ended."""
+    """Return the page's data for a finished deployment."""
     execution, deploy, handover = deployment(schedule)
-    story = PageModel(Policy())
-    story.add_histories(deploy, handover)
-    return story.build_full_data(execution, execution.started + 1000)
+    model = PageModel(Policy())
+    model.add_histories(deploy, handover)
+    return model.build_full_data(execution, execution.started + 1000)
 
 
 def turned_back() -> dict[str, Any]:
-    """The same of a deployment that is stopped as soon as the quorum needs green."""
-    told = document()
-    at = next(frame["at"] for frame in told["frames"] if frame.get("votes", {}).get("crossed"))
-    return document(f"stop:deployment@{at - told['began']:.1f}")
+    """Return the page's data for a deployment that's stopped as soon as the quorum needs green."""
+    data = document()
+    stop_time = next(
+        frame["at"] for frame in data["frames"] if frame.get("votes", {}).get("crossed")
+    )
+    return document(f"stop:deployment@{stop_time - data['began']:.1f}")
 
 
 def replayed(schedule: str = "") -> Iterator[dict[str, Any]]:
-    """What is new on the page after each event; the end last."""
+    """Yield the live page's update after each event, and a final update when the execution ends."""
     execution, deploy, handover = deployment(schedule)
-    running, story = replace(execution, status="RUNNING", stopped=None), PageModel(Policy())
+    running, model = replace(execution, status="RUNNING", stopped=None), PageModel(Policy())
     for event in sorted((*deploy, *handover), key=lambda event: event.at):
         if event in handover:
-            story.add_handover_events([event])
+            model.add_handover_events([event])
         else:
-            story.add_event(event)
-        yield story.build_update(running, event.at)
-    yield story.build_update(execution, execution.started)
+            model.add_event(event)
+        yield model.build_update(running, event.at)
+    yield model.build_update(execution, execution.started)
 
 
-def long_story(events: int) -> dict[str, Any]:
-    """The same deployment again and again on one page, until so many events are told."""
-    told = document()
-    lasted, again = told["ended"] - told["began"], -(-events // len(told["news"]))
+def long_story(event_count: int) -> dict[str, Any]:
+    """Return page data that repeats one deployment until the log has ``event_count`` events."""
+    data = document()
+    duration, repetitions = data["ended"] - data["began"], -(-event_count // len(data["news"]))
 
     def repeated(rows: list[dict[str, Any]]) -> list[dict[str, Any]]:
-        return [{**row, "at": row["at"] + n * lasted} for n in range(again) for row in rows]
+        return [{**row, "at": row["at"] + n * duration} for n in range(repetitions) for row in rows]
 
-    frames, news = repeated(told["frames"]), repeated(told["news"])[:events]
-    return {**told, "frames": frames, "news": news, "ended": told["began"] + again * lasted}
+    frames, news = repeated(data["frames"]), repeated(data["news"])[:event_count]
+    return {**data, "frames": frames, "news": news, "ended": data["began"] + repetitions * duration}
 
 
-def _of_deploy(made: list[Invocation]) -> Iterator[Event]:
+def _build_deploy_events(invocations: list[Invocation]) -> Iterator[Event]:
     document: dict[str, object] = {}
-    names = {"PollDeployment": "observation", "CreateDeployment": "deployment"}
-    for number, one in enumerate(
-        each for each in made if each.state in list_function_names(DEPLOY)
+    result_keys = {"PollDeployment": "observation", "CreateDeployment": "deployment"}
+    for number, invocation in enumerate(
+        candidate for candidate in invocations if candidate.state in list_function_names(DEPLOY)
     ):
-        yield Event(2 * number, _began(one), EventType.ENTERED, one.state)
-        if one.error is None and one.state in names:
-            document = {**document, names[one.state]: one.value}
-            yield Event(2 * number + 1, one.ended, EventType.LEFT, one.state, document)
+        yield Event(2 * number, _get_start_time(invocation), EventType.ENTERED, invocation.state)
+        if invocation.error is None and invocation.state in result_keys:
+            document = {**document, result_keys[invocation.state]: invocation.value}
+            yield Event(
+                2 * number + 1, invocation.ended, EventType.LEFT, invocation.state, document
+            )
 
 
-def _of_handover(made: list[Invocation]) -> Iterator[Event]:
-    for number, one in enumerate(
-        each for each in made if each.state in list_function_names(HANDOVER)
+def _build_handover_events(invocations: list[Invocation]) -> Iterator[Event]:
+    for number, invocation in enumerate(
+        candidate for candidate in invocations if candidate.state in list_function_names(HANDOVER)
     ):
-        if one.error is None and one.state in RESULTS:
-            document = {RESULTS[one.state]: one.value}
-            yield Event(number, one.ended, EventType.LEFT, one.state, document)
+        if invocation.error is None and invocation.state in RESULTS:
+            document = {RESULTS[invocation.state]: invocation.value}
+            yield Event(number, invocation.ended, EventType.LEFT, invocation.state, document)
 
 
-def _began(one: Invocation) -> float:
-    return next((deed[0].at for deed in one.deeds if isinstance(deed, tuple)), one.ended)
+def _get_start_time(invocation: Invocation) -> float:
+    return next(
+        (action[0].at for action in invocation.deeds if isinstance(action, tuple)), invocation.ended
+    )

@@ -1,4 +1,4 @@
-"""TODO"""
+"""Provides an HTML injection string, a parser for HTML reports, and a sample report of a crash."""
 
 from __future__ import annotations
 
@@ -13,7 +13,12 @@ HOSTILE = "</script><script>alert(1)</script><img src=x onerror=alert(1)>\u2028\
 
 
 class Parts(HTMLParser):
-    """``texts``: what stands in each script and style; ``links``: what the page refers to."""
+    """The security-relevant parts of an HTML page.
+
+    ``texts``: the kind and content of each script and style element.
+    ``links``: the value of each ``src`` and ``href`` attribute.
+    ``policy``: the Content Security Policy.
+    """
 
     def __init__(self, page: str) -> None:
         super().__init__()
@@ -24,11 +29,13 @@ class Parts(HTMLParser):
         self.feed(page)
 
     def handle_starttag(self, tag: str, attrs: list[tuple[str, str | None]]) -> None:
-        known = dict(attrs)
+        attributes = dict(attrs)
         self._inside = tag if tag in ("script", "style") else ""
-        self._inside += f" {known['type']}" if "type" in known and tag == "script" else ""
-        self.links += [str(known[name]) for name in ("src", "href") if name in known]
-        self.policy = self.policy or str(known.get("content") or "") * ("http-equiv" in known)
+        self._inside += f" {attributes['type']}" if "type" in attributes and tag == "script" else ""
+        self.links += [str(attributes[name]) for name in ("src", "href") if name in attributes]
+        self.policy = self.policy or str(attributes.get("content") or "") * (
+            "http-equiv" in attributes
+        )
 
     def handle_endtag(self, tag: str) -> None:
         self._inside = ""
@@ -39,10 +46,10 @@ class Parts(HTMLParser):
 
 
 def report_of_a_crash(folder: Path, options: str = "") -> dict[str, Any]:
-    """The data of the page that ``report`` writes after a new voter has crashed."""
-    with playground("static", folder, "bad:voter@0+120") as at:
-        at.somebody_deploys()
-        at.until_ended()
-        at.run(0, f"report -o {folder}/crash.html {options}")
+    """Run ``report`` after a new voter has crashed, and return the data embedded in the page."""
+    with playground("static", folder, "bad:voter@0+120") as cli:
+        cli.somebody_deploys()
+        cli.until_ended()
+        cli.run(0, f"report -o {folder}/crash.html {options}")
     parts = Parts((folder / "crash.html").read_text(encoding="utf-8"))
     return json.loads(dict(parts.texts)["script application/json"])

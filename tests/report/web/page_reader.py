@@ -1,4 +1,4 @@
-"""TODO"""
+"""Reads the HTML report's elements by ID, through Playwright."""
 
 from __future__ import annotations
 
@@ -8,14 +8,17 @@ if TYPE_CHECKING:
     from playwright.sync_api import Page
 
 
-def text(page: Page, name: str) -> str:
-    """What an element shows; empty if it is hidden."""
-    return page.locator(f"#{name}").inner_text() if page.locator(f"#{name}").is_visible() else ""
+def text(page: Page, element_id: str) -> str:
+    """Return an element's text, or an empty string if the element is hidden."""
+    return (
+        page.locator(f"#{element_id}").inner_text()
+        if page.locator(f"#{element_id}").is_visible()
+        else ""
+    )
 
 
-def shows(page: Page, name: str, said: str) -> None:
-    """Wait until it does."""
-    page.locator(f"#{name}", has_text=said).wait_for()
+def shows(page: Page, element_id: str, expected: str) -> None:
+    page.locator(f"#{element_id}", has_text=expected).wait_for()
 
 
 WRITE_DOWN = """() => {
@@ -23,4 +26,4 @@ WRITE_DOWN = """() => {
     window.told = [];
     new MutationObserver(() => told.push(link.textContent)).observe(link, { childList: true });
 }"""
-"""What the page says about its connection, from now on."""
+"""A script that appends each later connection status message to ``window.told``."""

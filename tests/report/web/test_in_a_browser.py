@@ -1,4 +1,10 @@
-"""The page as people see and use it, in a real Chromium if there is one."""
+"""Tests the HTML report and the live deployment page in a real Chromium, if one is installed.
+
+Elements are read by ID: ``says`` is the headline, ``link`` is the connection or action status,
+``path`` lists the steps, and ``lanes`` has a timeline for each node. In the page's data, ``frames``
+are the changes over time and ``news`` is the event log. ``LivePage.tell`` sends an update to the
+browser.
+"""
 
 from __future__ import annotations
 
@@ -39,18 +45,19 @@ WIDTHS = (320, 390, 768, 1280, 2560)
 """In CSS pixels: the narrowest that WCAG asks for (1.4.10), a phone, a tablet, a laptop, a wall."""
 ROLLED_BACK = "stop:deployment@66"
 APPROVED = "approve@40"
-"""Schedules of the crash matrix."""
+"""Fault schedules that stop or approve the deployment at that second (see
+tests/crash/faults.py)."""
 
 
 @pytest.fixture(scope="module")
 def browser() -> Iterator[Browser]:
-    with chromium() as found:
-        yield found
+    with chromium() as instance:
+        yield instance
 
 
 @pytest.fixture
 def page(browser: Browser) -> Iterator[Page]:
-    """A new one. It waits for as long as the test may take, and no error of a script is let by."""
+    """Yield a new page without Playwright's timeouts. Any JavaScript error fails the test."""
     errors: list[str] = []
     with contextlib.closing(browser.new_context()) as context:
         context.set_default_timeout(0)
@@ -65,21 +72,22 @@ Open = Callable[..., None]
 
 @pytest.fixture
 def opened(page: Page, tmp_path: Path) -> Open:
-    """``opened(story, seconds)``: the report of this story, at this moment or at the end."""
+    """Return a function that opens a report, either ``seconds`` after the start or at the end."""
     file = tmp_path / "page.html"
 
-    def show(story: dict[str, Any], seconds: float | None = None) -> None:
-        file.write_text(render_html(story))
+    def show(data: dict[str, Any], seconds: float | None = None) -> None:
+        file.write_text(render_html(data))
         page.goto(file.as_uri() + ("" if seconds is None else f"#at={seconds}"))
 
     return show
 
 
-def test_a_moment_of_a_deployment(page: Page, opened: Open) -> None:
-    """And its end, with a cause that somebody else wrote."""
-    told = document()
-    step = next(frame for frame in told["frames"] if "promote g1" in frame.get("says", ""))
-    opened({**told, "cause": HOSTILE}, step["at"] - told["began"])
+def test_report_shows_the_selected_moment_and_renders_a_hostile_cause_as_text(
+    page: Page, opened: Open
+) -> None:
+    data = document()
+    step = next(frame for frame in data["frames"] if "promote g1" in frame.get("says", ""))
+    opened({**data, "cause": HOSTILE}, step["at"] - data["began"])
     assert text(page, "says") == "Moving the votes to green: promote g1"
     assert text(page, "quorum").startswith(
         "3 of 3 voters healthy (2 required), so 1 can fail. Leader: b1"
@@ -90,7 +98,9 @@ def test_a_moment_of_a_deployment(page: Page, opened: Open) -> None:
     assert text(page, "cause").startswith("</script><script>alert(1)</script>")
 
 
-def test_a_turn_is_marked_among_the_steps_and_on_the_time_strip(page: Page, opened: Open) -> None:
+def test_handover_reversal_is_marked_in_the_step_list_and_on_the_timeline(
+    page: Page, opened: Open
+) -> None:
     opened(turned_back())
     before, after = text(page, "path").split("rolled back to blue: ")
     assert "from here the quorum needs green" in before
@@ -99,15 +109,17 @@ def test_a_turn_is_marked_among_the_steps_and_on_the_time_strip(page: Page, open
     assert page.locator("#legend li:visible").count() == page.locator("#track path").count()
 
 
-def test_a_screen_reader_tells_how_each_stage_stands(page: Page, opened: Open) -> None:
+def test_every_stage_has_an_accessible_status_label(page: Page, opened: Open) -> None:
     opened(document())
     stages = page.locator("#stages").get_by_role("img", name="done").all()
     assert len(stages) == len(STAGE_CAPTIONS)
 
 
-def test_a_report_of_what_still_ran_ends_when_it_was_written(page: Page, opened: Open) -> None:
-    told = document()
-    opened({**told, "ending": "running", "ended": None, "now": told["began"] + 200})
+def test_report_of_a_running_deployment_shows_the_elapsed_time_when_written(
+    page: Page, opened: Open
+) -> None:
+    data = document()
+    opened({**data, "ending": "running", "ended": None, "now": data["began"] + 200})
     assert text(page, "clock") == "running for 3:20"
 
 
@@ -119,28 +131,31 @@ def test_a_report_of_what_still_ran_ends_when_it_was_written(page: Page, opened:
         (APPROVED, "Waiting for approval", "Deployed"),
     ],
 )
-def test_a_deployment_while_it_runs(page: Page, schedule: str, seen: str, ends: str) -> None:
-    """What is new comes by itself, and what was told while nobody looked is there too."""
-    live, told, heard = LivePage(lambda action: action), document(schedule), False
+def test_live_page_updates_automatically_and_logs_every_event(
+    page: Page, schedule: str, seen: str, ends: str
+) -> None:
+    """The log includes events from before the page was opened. ``seen`` is a headline that must
+    appear along the way, and ``ends`` is the start of the final headline."""
+    live, data, heard = LivePage(lambda action: action), document(schedule), False
     with contextlib.closing(live):
-        for number, more in enumerate(replayed(schedule)):
-            live.tell(more)
+        for number, update in enumerate(replayed(schedule)):
+            live.tell(update)
             if number == 0:
                 page.goto(live.url)
-            if any(seen in frame.get("says", "") for frame in more["frames"]) and not heard:
+            if any(seen in frame.get("says", "") for frame in update["frames"]) and not heard:
                 shows(page, "says", seen)
                 heard = True
-        shows(page, "says", told["title"])
+        shows(page, "says", data["title"])
     assert heard
-    assert told["title"].startswith(ends)
-    assert " ".join(text(page, "cause").split()).lower() == told["cause"].lower()
+    assert data["title"].startswith(ends)
+    assert " ".join(text(page, "cause").split()).lower() == data["cause"].lower()
     assert text(page, "link") == ""
     log = page.locator("#log").text_content() or ""
-    assert [one["text"] for one in told["news"] if one["text"] not in log] == []
+    assert [one["text"] for one in data["news"] if one["text"] not in log] == []
 
 
 class Cut(LivePage):
-    """``cut``: the next thing that it sends is lost, and the connection with it."""
+    """A live page that drops its next message and the connection when ``cut`` is set."""
 
     def __init__(self, act: Callable[[str], str]) -> None:
         self.cut = threading.Event()
@@ -156,8 +171,9 @@ class Cut(LivePage):
         super().hear(after, send)
 
 
-def test_a_connection_that_was_lost(page: Page) -> None:
-    """It is said at once. Then the page comes back by itself and has missed nothing."""
+def test_live_page_reports_a_lost_connection_and_reconnects_without_missing_events(
+    page: Page,
+) -> None:
     live, (first, *rest) = Cut(lambda action: action), replayed()
     with contextlib.closing(live):
         live.tell(first)
@@ -165,18 +181,18 @@ def test_a_connection_that_was_lost(page: Page) -> None:
         page.evaluate(WRITE_DOWN)
         until(lambda: live.listeners)
         live.cut.set()
-        for more in rest:
-            live.tell(more)
+        for update in rest:
+            live.tell(update)
         shows(page, "says", "Deployed")
-    told = page.evaluate("told")
-    assert "no longer updating, because the quorumshift command has exited." in told[0]
-    assert told[-1] == text(page, "link") == ""
+    messages = page.evaluate("told")
+    assert "no longer updating, because the quorumshift command has exited." in messages[0]
+    assert messages[-1] == text(page, "link") == ""
     log = page.locator("#log").text_content() or ""
     assert [one["text"] for one in document()["news"] if one["text"] not in log] == []
 
 
-def test_a_page_that_is_opened_before_the_first_update(page: Page) -> None:
-    """It has a title: without one, the tab shows the address, which is the page's password."""
+def test_live_page_has_a_title_before_the_first_update(page: Page) -> None:
+    """Without a title, the tab would show the URL, which acts as the page's password."""
     first = next(iter(replayed()))
     with contextlib.closing(LivePage(lambda action: action)) as live:
         page.goto(live.url)
@@ -186,22 +202,22 @@ def test_a_page_that_is_opened_before_the_first_update(page: Page) -> None:
         assert first["execution"] in page.title()
 
 
-def test_when_the_command_has_ended(page: Page) -> None:
-    """What was seen stays, without its buttons, and the page says how to stop the deployment."""
-    live, told = LivePage(lambda action: action), list(replayed())
+def test_live_page_replaces_the_stop_button_with_a_command_after_the_cli_exits(page: Page) -> None:
+    live, updates = LivePage(lambda action: action), list(replayed())
     with contextlib.closing(live):
-        for more in told[:9]:
-            live.tell({**more, "actions": [{"name": "stop", "label": "Stop", "does": "Stop it."}]})
+        for update in updates[:9]:
+            live.tell(
+                {**update, "actions": [{"name": "stop", "label": "Stop", "does": "Stop it."}]}
+            )
         page.goto(live.url)
         page.get_by_role("button", name="Stop").wait_for()
-    shows(page, "link", f"To stop it, run: quorumshift stop {told[0]['execution']}")
+    shows(page, "link", f"To stop it, run: quorumshift stop {updates[0]['execution']}")
     assert page.get_by_role("button", name="Stop").count() == 0
 
 
 @pytest.mark.seam("browser")
-def test_a_person_approves(page: Page) -> None:
-    """With the keyboard alone. Who opens the question by mistake presses Enter, and nothing is
-    done."""
+def test_deployment_can_be_approved_with_the_keyboard_after_a_confirmation(page: Page) -> None:
+    """The dialog focuses Cancel, so pressing Enter twice by mistake approves nothing."""
     execution, deploy, _ = deployment(APPROVED)
     running = replace(execution, status="RUNNING", stopped=None)
     answers: list[tuple[str, bool]] = []
@@ -250,10 +266,10 @@ def test_a_person_approves(page: Page) -> None:
 
 
 def test_an_approval_shows_the_time_left_and_links_only_to_http(page: Page, opened: Open) -> None:
-    told = document()
-    asks = {"testUrl": "javascript:alert(1)", "until": told["began"] + 100}
-    told["frames"][0]["approval"] = asks
-    opened(told, 10)
+    data = document()
+    asks = {"testUrl": "javascript:alert(1)", "until": data["began"] + 100}
+    data["frames"][0]["approval"] = asks
+    opened(data, 10)
     assert text(page, "left").startswith("About 1:30 left")
     assert asks["testUrl"] in text(page, "trial")
     assert page.locator("#trial a").count() == 0
@@ -262,14 +278,13 @@ def test_an_approval_shows_the_time_left_and_links_only_to_http(page: Page, open
 
 
 def focused(page: Page) -> str:
-    """What the keyboard works on."""
-    said = page.evaluate(
+    label = page.evaluate(
         "document.activeElement.ariaLabel ?? document.activeElement.innerText.split('\\n')[0]"
     )
-    return str(said)
+    return str(label)
 
 
-def test_the_keyboard_goes_from_top_to_bottom(page: Page, opened: Open) -> None:
+def test_tab_order_runs_from_top_to_bottom(page: Page, opened: Open) -> None:
     opened(document(ROLLED_BACK))
     order, tops = [], []
     while True:
@@ -288,14 +303,15 @@ TOP_OF_ITS_PART = """() => {
 }"""
 
 
-def test_ten_thousand_events(page: Page, opened: Open) -> None:
-    """What is drawn does not grow with them: the events around the chosen moment are listed."""
-    told = long_story(10_000)
-    opened(told)
+def test_long_report_lists_only_the_500_events_around_the_selected_moment(
+    page: Page, opened: Open
+) -> None:
+    data = long_story(10_000)
+    opened(data)
     assert page.locator("body *").count() < 3000
     assert text(page, "unlisted").startswith("9,500 earlier events are not listed.")
     assert page.locator("#log li").last.is_visible()
-    halfway = told["news"][5000]["at"] - told["began"]
+    halfway = data["news"][5000]["at"] - data["began"]
     page.evaluate(f"location.hash = 'at={halfway}'")
     shows(page, "unlisted", "4,750 earlier and 4,750 later events are not listed.")
     assert page.locator("#log li").count() == 500
@@ -304,25 +320,25 @@ def test_ten_thousand_events(page: Page, opened: Open) -> None:
 
 
 def crowded() -> dict[str, Any]:
-    """A story with everything that a page can have, and with long words of others."""
-    told, long = document(ROLLED_BACK), "registry.example/a/very/long/name" * 4
+    """Return data that fills every section of the page, and contains long unbreakable words."""
+    data, long = document(ROLLED_BACK), "registry.example/a/very/long/name" * 4
     votes = {"goal": "green", "done": 0, "crossed": True, "refused": long}
-    last = {"at": told["ended"], "alarms": [f"alarm-{long}"], "votes": votes}
+    last = {"at": data["ended"], "alarms": [f"alarm-{long}"], "votes": votes}
     last["turns"] = [{"done": 0, "goal": "blue", "why": long}]
     return {
-        **told,
-        "facts": {**told["facts"], "image": long},
-        "frames": [*told["frames"], last],
+        **data,
+        "facts": {**data["facts"], "image": long},
+        "frames": [*data["frames"], last],
         "tasks": [{"task": "0123456789abcdef", "reason": long, "log": f"{long}\nno more"}],
         "load": [
-            {"at": told["began"] + n, "total": 50, "failed": n % 9, "slowest": 9.0 * n}
+            {"at": data["began"] + n, "total": 50, "failed": n % 9, "slowest": 9.0 * n}
             for n in range(60)
         ],
         "note": f"AWS does not answer: {long}",
     }
 
 
-def test_nothing_is_cut_off_on_any_screen(page: Page, opened: Open) -> None:
+def test_no_element_overflows_horizontally_at_any_screen_width(page: Page, opened: Open) -> None:
     opened(crowded())
     for width in WIDTHS:
         page.set_viewport_size({"width": width, "height": 800})
@@ -336,13 +352,13 @@ CUT_OFF = """() => [...document.querySelectorAll("body *")].filter((one) => {
 
 
 @pytest.mark.parametrize("scheme", ["light", "dark"])
-def test_everything_can_be_read(page: Page, opened: Open, scheme: Any) -> None:
-    """Each text has the contrast that WCAG asks for (1.4.3): 4.5 to 1."""
+def test_all_text_meets_the_wcag_contrast_ratio(page: Page, opened: Open, scheme: Any) -> None:
+    """WCAG 1.4.3 requires a ratio of 4.5 to 1."""
     page.emulate_media(color_scheme=scheme)
-    told = crowded()
-    halfway = next(frame["at"] for frame in told["frames"] if "votes" in frame) - told["began"]
+    data = crowded()
+    halfway = next(frame["at"] for frame in data["frames"] if "votes" in frame) - data["began"]
     for moment in (halfway, None):
-        opened(told, moment)
+        opened(data, moment)
         assert page.evaluate(HARD_TO_READ) == []
 
 
@@ -388,10 +404,10 @@ HARD_TO_READ = """() => {
 def test_a_phone_shows_the_guard_the_verdict_and_the_end_of_the_log_on_its_first_screen(
     page: Page, opened: Open, tmp_path: Path, width: int
 ) -> None:
-    story = report_of_a_crash(tmp_path)
+    data = report_of_a_crash(tmp_path)
     log = f"opening /data/{'x' * 90}\n" * 50 + "panic: no such table"
     page.set_viewport_size({"width": width, "height": 844})
-    opened({**story, "tasks": [{**story["tasks"][0], "log": log}] * 3})
+    opened({**data, "tasks": [{**data["tasks"][0], "log": log}] * 3})
     assert text(page, "where") == "Guard sample · cluster main · us-east-1"
     shown = page.locator("#tasks pre:visible")
     box = shown.bounding_box()
@@ -403,27 +419,33 @@ def test_a_phone_shows_the_guard_the_verdict_and_the_end_of_the_log_on_its_first
 
 
 def lanes(page: Page) -> dict[str, str]:
-    """Node → what its row tells. The marks and the axis have rows without a name."""
+    """Return each node's timeline label, by node name. The marker and axis rows have no name."""
     names = filter(None, page.locator("#lanes dt").all_inner_texts())
-    told = [one.get_attribute("aria-label") for one in page.locator("#lanes svg").all()]
-    return dict(zip(names, told, strict=True))
+    labels = [lane.get_attribute("aria-label") for lane in page.locator("#lanes svg").all()]
+    return dict(zip(names, labels, strict=True))
 
 
-def test_a_service_that_is_updated_a_moment_later_is_shown_as_old(page: Page, tmp_path) -> None:
-    with terminal("static", tmp_path) as at:
-        at.somebody_deploys()
-        at.wait(120)
-        at.run(0, f"report -o {tmp_path}/page.html")
+def test_every_node_lane_starts_as_old_when_services_are_updated_moments_apart(
+    page: Page, tmp_path
+) -> None:
+    """Each node has its own service. After 120 seconds, only the canary has been replaced."""
+    with terminal("static", tmp_path) as cli:
+        cli.somebody_deploys()
+        cli.wait(120)
+        cli.run(0, f"report -o {tmp_path}/page.html")
     page.goto((tmp_path / "page.html").as_uri())
     assert [*lanes(page)] == ["node-1", "node-2", "node-3"]
     assert page.locator("#lanes svg:has(.l-old)").count() == 3
     assert page.locator("#lanes svg:has(.l-new)").count() == 1
 
 
-def test_a_rolling_deployment_shows_its_steps_and_no_traffic(page: Page, tmp_path: Path) -> None:
-    with terminal("static", tmp_path) as at:
-        rolled_back_after_a_node(at)
-        at.run(0, f"report -o {tmp_path}/page.html")
+def test_rolling_report_shows_steps_and_node_lanes_without_blue_green_terms(
+    page: Page, tmp_path: Path
+) -> None:
+    """The deployment is rejected after the first node, and rolls back to ``sample:11``."""
+    with terminal("static", tmp_path) as cli:
+        rolled_back_after_a_node(cli)
+        cli.run(0, f"report -o {tmp_path}/page.html")
     page.goto((tmp_path / "page.html").as_uri())
     assert "release node-2" in text(page, "path")
     assert "rolled back: the deployment was rejected" in text(page, "path")

@@ -1,4 +1,4 @@
-"""The page of a deployment as a file."""
+"""Tests the HTML file that ``quorumshift report`` writes, and its redaction with ``--share``."""
 
 from __future__ import annotations
 
@@ -19,37 +19,39 @@ from tests.report.web.histories import deployment, document
 from tests.report.web.hostile_report import HOSTILE, Parts, report_of_a_crash
 
 
-def test_who_begins_to_watch_late_sees_the_same() -> None:
-    """Such a page reads both histories whole, one after the other."""
+def test_page_opened_late_gets_the_same_frames_as_a_page_that_was_updated_live() -> None:
+    """A late page reads the whole ``deploy`` history first, and then the ``handover`` history."""
     execution, deploy, handover = deployment()
-    late, there = PageModel(Policy()), PageModel(Policy())
+    late, live = PageModel(Policy()), PageModel(Policy())
     for event in deploy:
         late.add_event(event)
     late.add_handover_events(handover)
     frames = late.build_full_data(execution, 0.0)["frames"]
-    seen: list[Any] = []
+    live_frames: list[Any] = []
     for event in sorted((*deploy, *handover), key=lambda event: event.at):
-        (there.add_handover_events([event]) if event in handover else there.add_event(event))
-        seen += there.build_update(execution, 0.0)["frames"]
-    assert frames == seen
+        (live.add_handover_events([event]) if event in handover else live.add_event(event))
+        live_frames += live.build_update(execution, 0.0)["frames"]
+    assert frames == live_frames
     assert len({frame["at"] for frame in frames}) > 30
 
 
 @pytest.mark.extended
 @pytest.mark.parametrize("options", ["", "--share"])
-def test_a_report_names_its_guard_and_does_not_advise_itself(tmp_path: Path, options: str) -> None:
-    story = report_of_a_crash(tmp_path, options)
-    assert (story["name"], story["cluster"]) == ("sample", "main")
-    assert "Next: Check the task's logs, then fix the image" in story["cause"]
-    assert "quorumshift report" not in json.dumps(story)
+def test_report_identifies_the_guard_and_omits_the_advice_to_run_report(
+    tmp_path: Path, options: str
+) -> None:
+    report = report_of_a_crash(tmp_path, options)
+    assert (report["name"], report["cluster"]) == ("sample", "main")
+    assert "Next: Check the task's logs, then fix the image" in report["cause"]
+    assert "quorumshift report" not in json.dumps(report)
 
 
-def test_a_report_keeps_the_advice_of_another_command() -> None:
-    story = {**document(), "next": "quorumshift rollback"}
-    assert remove_report_advice(story) == story
+def test_report_keeps_advice_to_run_other_commands() -> None:
+    report = {**document(), "next": "quorumshift rollback"}
+    assert remove_report_advice(report) == report
 
 
-def test_one_file_holds_everything() -> None:
+def test_report_is_a_self_contained_file_under_150_kb() -> None:
     page = render_html(document())
     parts = Parts(page)
     assert parts.links == []
@@ -57,7 +59,7 @@ def test_one_file_holds_everything() -> None:
     assert [kind for kind, _ in parts.texts] == ["style", "script application/json", "script"]
 
 
-def test_only_its_own_style_and_script_may_run() -> None:
+def test_content_security_policy_allows_only_the_embedded_style_and_script() -> None:
     parts = Parts(render_html(document()))
     for kind in ("style", "script"):
         (text,) = (text for name, text in parts.texts if name == kind)
@@ -66,9 +68,9 @@ def test_only_its_own_style_and_script_may_run() -> None:
     assert parts.policy.startswith("default-src 'none'; ")
 
 
-def test_what_others_wrote_stays_data() -> None:
-    told = {**document(), "cause": HOSTILE}
-    parts = Parts(render_html(told))
+def test_untrusted_text_cannot_break_out_of_the_embedded_json() -> None:
+    report = {**document(), "cause": HOSTILE}
+    parts = Parts(render_html(report))
     (data,) = (text for kind, text in parts.texts if kind.endswith("json"))
     assert json.loads(data)["cause"] == HOSTILE
     assert len(parts.texts) == 3
@@ -97,16 +99,18 @@ def test_what_others_wrote_stays_data() -> None:
         ("quorumshift stop 20261123T065000Z-ada-laptop", "quorumshift stop 20261123T065000Z"),
     ],
 )
-def test_what_is_shared_names_nobody(text: str, becomes: str) -> None:
-    found = shared({**document(), "cause": text})
-    assert found["cause"].startswith(becomes)
-    everything = json.dumps(found)
+def test_shared_report_redacts_account_ids_addresses_and_user_names(
+    text: str, becomes: str
+) -> None:
+    redacted = shared({**document(), "cause": text})
+    assert redacted["cause"].startswith(becomes)
+    everything = json.dumps(redacted)
     assert "123456789012" not in everything
     assert "10.0.0." not in everything
 
 
-def test_what_is_shared_does_not_say_who_asked_or_approved() -> None:
-    """Their names need not look like an address: GitHub's action gives a name and a link."""
+def test_shared_report_redacts_the_initiator_and_the_approver() -> None:
+    """A name needn't look like an email address: the GitHub action passes a user name and a URL."""
     who = "octocat, https://github.com/owner/name/actions/runs/1"
     news = [
         {"at": 1.0, "kind": "request", "text": f"image v1; initiator {who}; whenBusy fail"},
@@ -114,13 +118,13 @@ def test_what_is_shared_does_not_say_who_asked_or_approved() -> None:
     ]
     check = {"name": "Approval", "passed": True, "reason": "approved by Ada L."}
     checks = [{**check, "evidence": {"by": "Ada L."}}]
-    told = {**document(), "facts": {"started by": who}, "news": news, "checks": checks}
-    found = shared(told)
-    assert found["facts"] == {"started by": "somebody"}
-    assert found["news"][0]["text"] == "image v1; initiator somebody; whenBusy fail"
-    assert "octocat" not in json.dumps(found)
-    assert "Ada" not in json.dumps(found)
-    assert told["facts"] == {"started by": who}
+    report = {**document(), "facts": {"started by": who}, "news": news, "checks": checks}
+    redacted = shared(report)
+    assert redacted["facts"] == {"started by": "somebody"}
+    assert redacted["news"][0]["text"] == "image v1; initiator somebody; whenBusy fail"
+    assert "octocat" not in json.dumps(redacted)
+    assert "Ada" not in json.dumps(redacted)
+    assert report["facts"] == {"started by": who}
 
 
 @pytest.mark.parametrize(
@@ -136,6 +140,6 @@ def test_a_shared_report_does_not_name_who_preempted_the_deployment(who: str) ->
             "news": [{"at": 1.0, "kind": "hook", "text": f"Continue: fail. {mark.reason}"}],
         }
 
-    found, expected = shared(preempted_by(who)), preempted_by(who and "somebody")
+    redacted, expected = shared(preempted_by(who)), preempted_by(who and "somebody")
     for key in ("cause", "checks", "news"):
-        assert found[key] == expected[key]
+        assert redacted[key] == expected[key]

@@ -1,4 +1,9 @@
-"""What a deployment looked like at each moment."""
+"""Tests ``SnapshotSeries``, which turns execution events into frames for the HTML report.
+
+A frame holds the keys that changed at the time ``at``. ``says`` is the headline, ``steps`` is the
+handover plan, ``votes`` is its progress, and ``turns`` lists its reversals. A schedule such as
+``approve@40`` acts on the simulated deployment at second 40 (see tests/crash/faults.py).
+"""
 
 from __future__ import annotations
 
@@ -19,27 +24,29 @@ from tests.report.recorded import NAMES, recording
 from tests.report.web.histories import deployment, document, turned_back
 
 
-def whole(film: SnapshotSeries) -> list[dict[str, Any]]:
-    """Each frame with all that is known at its time."""
-    return list(accumulate(film.frames, lambda before, frame: {**before, **frame}))
+def whole(series: SnapshotSeries) -> list[dict[str, Any]]:
+    """Return the complete state at each frame, by merging the frame into the earlier ones."""
+    return list(accumulate(series.frames, lambda before, frame: {**before, **frame}))
 
 
 @pytest.fixture(scope="module")
 def frames() -> list[dict[str, Any]]:
+    """Return the complete state at each frame of a successful three-node deployment."""
     _, deploy, handover = deployment()
-    film = SnapshotSeries(Policy())
+    series = SnapshotSeries(Policy())
     for event in sorted((*deploy, *handover), key=lambda event: event.at):
-        (film.add_handover_event if event in handover else film.add_event)(event)
-    return whole(film)
+        (series.add_handover_event if event in handover else series.add_event)(event)
+    return whole(series)
 
 
 def votes(frame: dict[str, Any]) -> dict[str, int]:
-    """How many votes each colour has."""
-    colours = [one["colour"] for one in frame["nodes"] if one["standing"] == "voter"]
+    colours = [node["colour"] for node in frame["nodes"] if node["standing"] == "voter"]
     return {colour: colours.count(colour) for colour in ("blue", "green")}
 
 
-def test_the_votes_move_one_by_one(frames: list[dict[str, Any]]) -> None:
+def test_frames_show_each_voter_change_and_a_tolerance_of_at_least_one(
+    frames: list[dict[str, Any]],
+) -> None:
     seen = [votes(frame) for frame in frames if "nodes" in frame]
     moved = [one for at, one in enumerate(seen) if at == 0 or one != seen[at - 1]]
     assert (moved[0], moved[-1]) == ({"blue": 3, "green": 0}, {"blue": 0, "green": 3})
@@ -55,7 +62,9 @@ def test_every_node_keeps_its_name(frames: list[dict[str, Any]]) -> None:
     assert sorted(names.values(), key=min) == [{f"{c}{n}"} for c in "bg" for n in (1, 2, 3)]
 
 
-def test_the_path_shows_what_is_done_and_what_comes(frames: list[dict[str, Any]]) -> None:
+def test_frames_track_progress_through_the_planned_handover_steps(
+    frames: list[dict[str, Any]],
+) -> None:
     votes = [frame["votes"] for frame in frames if "votes" in frame]
     steps = [frame["steps"] for frame in frames if "steps" in frame]
     assert (votes[0]["done"], votes[-1]["done"]) == (0, len(steps[-1]))
@@ -64,11 +73,15 @@ def test_the_path_shows_what_is_done_and_what_comes(frames: list[dict[str, Any]]
     assert any(frame["says"] == "Moving the votes to green: promote g1" for frame in frames)
 
 
-def test_it_is_known_where_a_handover_turned_back(frames: list[dict[str, Any]]) -> None:
+def test_frames_record_the_step_and_reason_of_a_handover_reversal(
+    frames: list[dict[str, Any]],
+) -> None:
     assert frames[-1]["turns"] == []
-    told = turned_back()["frames"]
-    (turn,) = [frame["turns"] for frame in told if "turns" in frame][-1]
-    steps = [one["step"] for one in [frame["steps"] for frame in told if "steps" in frame][-1]]
+    reversal_frames = turned_back()["frames"]
+    (turn,) = [frame["turns"] for frame in reversal_frames if "turns" in frame][-1]
+    steps = [
+        one["step"] for one in [frame["steps"] for frame in reversal_frames if "steps" in frame][-1]
+    ]
     before, after = (" ".join(part) for part in (steps[: turn["done"]], steps[turn["done"] :]))
     assert turn["goal"] == "blue"
     assert "stopped" in turn["why"]
@@ -86,123 +99,123 @@ def test_an_approval_has_the_test_url_and_a_deadline_until_it_is_answered() -> N
 
 def test_a_frame_holds_only_what_has_changed() -> None:
     _, deploy, _ = deployment()
-    film = SnapshotSeries(Policy())
+    series = SnapshotSeries(Policy())
     for event in (*deploy, *deploy[-1:]):
-        film.add_event(event)
-    shown = whole(film)
-    for before, frame in zip(shown, film.frames[1:], strict=False):
+        series.add_event(event)
+    shown = whole(series)
+    for before, frame in zip(shown, series.frames[1:], strict=False):
         assert all(before.get(key) != new for key, new in frame.items() if key != "at")
 
 
-def test_the_path_is_told_again_only_if_the_plan_changes() -> None:
+def test_step_list_is_resent_only_when_the_plan_changes() -> None:
     _, _, handover = deployment()
-    film = SnapshotSeries(Policy())
+    series = SnapshotSeries(Policy())
     for event in handover:
-        film.add_handover_event(event)
-    told = [frame["steps"] for frame in film.frames if "steps" in frame]
-    assert all(before != after for before, after in pairwise(told))
-    assert len(told) < len(told[0]) / 2
+        series.add_handover_event(event)
+    step_lists = [frame["steps"] for frame in series.frames if "steps" in frame]
+    assert all(before != after for before, after in pairwise(step_lists))
+    assert len(step_lists) < len(step_lists[0]) / 2
 
 
-def test_an_old_look_does_not_bring_the_votes_back() -> None:
-    """A look takes a while, and the handover may have ended meanwhile."""
-    film = overtaken("PollDeployment")
-    assert votes(whole(film)[-1]) == {"blue": 0, "green": 3}
+def test_stale_poll_does_not_overwrite_the_voters_after_the_handover() -> None:
+    """A poll takes a while, and the handover may finish in the meantime."""
+    series = overtaken("PollDeployment")
+    assert votes(whole(series)[-1]) == {"blue": 0, "green": 3}
 
 
-def test_the_end_of_a_wait_tells_nothing() -> None:
-    """It has the data of the look before it."""
+def test_leaving_a_wait_state_does_not_change_the_headline() -> None:
+    """A wait state's output only repeats the previous poll's data."""
     assert whole(overtaken("WaitForDeployment"))[-1]["says"] == "The green tasks are the voters"
 
 
 def overtaken(state: str) -> SnapshotSeries:
-    """The last look before the handover is what ``state`` leaves after it."""
+    """Replay a handover, and then let ``state`` output the last poll from before the handover."""
     _, deploy, handover = deployment()
-    film, begun = SnapshotSeries(Policy()), handover[0].at
-    early = [event for event in deploy if event.at < begun]
+    series, handover_start = SnapshotSeries(Policy()), handover[0].at
+    early = [event for event in deploy if event.at < handover_start]
     for event in early:
-        film.add_event(event)
+        series.add_event(event)
     for event in handover:
-        film.add_handover_event(event)
-    film.add_handover_event(Event(999, handover[-1].at, EventType.ENDED))
-    film.add_event(replace(early[-1], state=state, at=handover[-1].at + 1))
-    return film
+        series.add_handover_event(event)
+    series.add_handover_event(Event(999, handover[-1].at, EventType.ENDED))
+    series.add_event(replace(early[-1], state=state, at=handover[-1].at + 1))
+    return series
 
 
-def test_a_rollback_is_told() -> None:
+def test_frames_of_a_rollback_include_the_old_cluster_health_check() -> None:
     execution, deploy, _ = deployment("stop:deployment@66")
-    film = SnapshotSeries(Policy())
+    series = SnapshotSeries(Policy())
     for event in deploy:
-        film.add_event(event)
+        series.add_event(event)
     assert execution.status == "FAILED"
-    assert "Checks that the old Raft cluster is healthy" in str(film.frames)
+    assert "Checks that the old Raft cluster is healthy" in str(series.frames)
 
 
 @pytest.mark.parametrize("name", ["rolled-back", "stopped"])
-def test_what_was_stopped_does_not_seem_to_go_on(name: str) -> None:
-    """Until the first look at the rollback, its stages are as they were."""
-    film = SnapshotSeries(Policy())
+def test_headline_shows_the_rollback_instead_of_stale_stages_after_a_stop(name: str) -> None:
+    """Until the rollback is first polled, the execution's data still has the old stages."""
+    series = SnapshotSeries(Policy())
     for event in filter(None, map(read_event, recording(name)["events"])):
-        film.add_event(event)
-    says = [str(frame["says"]) for frame in film.frames if "says" in frame]
+        series.add_event(event)
+    says = [str(frame["says"]) for frame in series.frames if "says" in frame]
     stopped = next(at for at, text in enumerate(says) if text.startswith("Stops the deployment"))
     assert says[stopped + 1] == "The deployment is being rolled back"
     assert set(says[stopped:]).isdisjoint(STAGE_CAPTIONS.values())
 
 
 @pytest.mark.parametrize("name", NAMES)
-def test_every_stage_has_its_words(name: str) -> None:
+def test_every_stage_and_hook_has_a_caption(name: str) -> None:
     stages = {
         stage["name"]
         for event in recording(name)["events"]
-        for stage in _stages(event.get("stateExitedEventDetails", {}).get("output", "{}"))
+        for stage in _parse_stages(event.get("stateExitedEventDetails", {}).get("output", "{}"))
     }
     assert stages <= STAGE_CAPTIONS.keys()
     assert set(HOOKS) <= STAGE_CAPTIONS.keys()
 
 
-def _stages(output: str) -> list[dict[str, Any]]:
+def _parse_stages(output: str) -> list[dict[str, Any]]:
     import json
 
-    seen = json.loads(output).get("observation") or {}
-    return list((seen.get("rollout") or {}).get("stages") or [])
+    observation = json.loads(output).get("observation") or {}
+    return list((observation.get("rollout") or {}).get("stages") or [])
 
 
-def test_votes_that_wait_for_metrics_are_not_said_to_move() -> None:
+def test_headline_shows_the_metric_check_while_the_handover_waits_for_data() -> None:
     last = {"stages": [{"name": "AfterAllowTraffic", "status": "running"}]}
     seen = {"observation": {"rollout": last, "analysis": {"waits": "waiting for data"}}}
-    film = SnapshotSeries(Policy())
-    film.add_event(Event(1, 0.0, EventType.LEFT, "PollDeployment", seen))
+    series = SnapshotSeries(Policy())
+    series.add_event(Event(1, 0.0, EventType.LEFT, "PollDeployment", seen))
     assert (
-        film.frames[-1]["says"]
+        series.frames[-1]["says"]
         == "Green has all the traffic. Checking its metrics before the handover"
     )
 
 
-def test_a_stop_that_was_refused_is_no_rollback() -> None:
+def test_headline_reports_a_refused_stop_instead_of_a_rollback() -> None:
     found = {"serviceDeploymentArn": "arn:/one", "status": "IN_PROGRESS"}
     refused = {
         "observation": {"rollout": to_json(reading.parse_deployment(found, None))},
         "stop": {"wasRunning": True, "progress": "running", "unstoppable": True},
         "rollback": {"reason": "blue is ending"},
     }
-    film = SnapshotSeries(Policy())
-    film.add_event(Event(1, 0.0, EventType.LEFT, "PollRollback", refused))
-    assert film.frames[-1]["says"].startswith("The deployment can no longer be stopped")
+    series = SnapshotSeries(Policy())
+    series.add_event(Event(1, 0.0, EventType.LEFT, "PollRollback", refused))
+    assert series.frames[-1]["says"].startswith("The deployment can no longer be stopped")
 
 
-def test_a_rollback_that_ecs_began_is_told() -> None:
-    """ECS tells no stages of a deployment that it rolls back."""
+def test_headline_reports_a_rollback_that_ecs_started() -> None:
+    """ECS reports no stages for a deployment that it's rolling back."""
     found = {"serviceDeploymentArn": "arn:/one", "status": "ROLLBACK_IN_PROGRESS"}
     stopped = {
         "observation": {"rollout": to_json(reading.parse_deployment(found, None))},
         "stop": {"wasRunning": False, "progress": "failed"},
     }
     followed = {**stopped, "rollback": {"reason": "the votes are being handed back to blue"}}
-    film = SnapshotSeries(Policy())
-    film.add_event(Event(1, 0.0, EventType.LEFT, "StopDeployment", stopped))
-    film.add_event(Event(2, 1.0, EventType.LEFT, "PollRollback", followed))
-    assert [frame["says"] for frame in film.frames] == [
+    series = SnapshotSeries(Policy())
+    series.add_event(Event(1, 0.0, EventType.LEFT, "StopDeployment", stopped))
+    series.add_event(Event(2, 1.0, EventType.LEFT, "PollRollback", followed))
+    assert [frame["says"] for frame in series.frames] == [
         "The deployment is being rolled back",
         "Rolling back: the votes are being handed back to blue",
     ]
@@ -216,14 +229,17 @@ def test_a_rollback_that_ecs_began_is_told() -> None:
         ("voter", "Moving the votes to green"),
     ],
 )
-def test_votes_are_not_said_to_move_while_green_is_only_watched(green: str, says: str) -> None:
-    """With ECS the last stage runs for all of ``termination_wait_minutes`` before they do."""
+def test_headline_announces_the_handover_only_once_a_green_node_is_a_member(
+    green: str, says: str
+) -> None:
+    """With the ``ecs`` engine, the last stage runs for all of ``termination_wait_minutes`` before
+    the handover starts."""
     last = {"stages": [{"name": "AfterAllowTraffic", "status": "running"}]}
     known = [
         {"address": "b1", "colour": "blue", "standing": "voter"},
         {"address": "g1", "colour": "green", "standing": green},
     ]
     seen = {"observation": {"rollout": last, "cluster": {"nodes": known}}}
-    film = SnapshotSeries(Policy())
-    film.add_event(Event(1, 0.0, EventType.LEFT, "PollDeployment", seen))
-    assert film.frames[-1]["says"] == says
+    series = SnapshotSeries(Policy())
+    series.add_event(Event(1, 0.0, EventType.LEFT, "PollDeployment", seen))
+    assert series.frames[-1]["says"] == says
