@@ -49,7 +49,7 @@ class Scene:
         self.stale = 0
         self.busy = ""
 
-    def look(self, deployment: str | None) -> ClusterState:
+    def observe(self, deployment: str | None) -> ClusterState:
         service = self.service
         observation = Observer(service, service.raft, service.clock, POLICY).observe(deployment)
         if observation.replacement and self.stale:
@@ -106,8 +106,8 @@ def test_replace_reports_the_outcome_if_the_periodic_reconciler_ended_the_replac
 def test_replace_is_refused_without_changes_if_the_stacks_are_too_old(
     scene: Scene, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    look = replace(scene.look(None), release=infer_early_release({"stopped": False}))
-    monkeypatch.setattr(scene, "look", lambda _: look)
+    look = replace(scene.observe(None), release=infer_early_release({"stopped": False}))
+    monkeypatch.setattr(scene, "observe", lambda _: look)
     assert main(["replace", "b2", "--yes", "--no-wait"]) == 4
     assert "0.1.0 (format 1), which does not support replace" in capsys.readouterr().err
     assert (scene.service.size, scene.service.deeds, scene.service.replacement) == (3, [], None)
@@ -116,7 +116,7 @@ def test_replace_is_refused_without_changes_if_the_stacks_are_too_old(
 def test_a_task_id_prefix_selects_a_node_only_if_unique_and_at_least_six_characters(
     scene: Scene,
 ) -> None:
-    observation = scene.look(None).cluster
+    observation = scene.observe(None).cluster
     ids = ("3f9a2c01", "3f9a2c02", "77b0e1ff")
     nodes = [
         replace(node, task=f"task/{one}") for node, one in zip(observation.nodes, ids, strict=True)

@@ -99,7 +99,7 @@ def test_every_print_call_uses_an_escaping_function() -> None:
         if isinstance(argument, ast.Constant):
             continue  # a literal contains no untrusted text
         if place.startswith("quorumshift/report/terminal.py"):
-            assert ast.unparse(argument) == "Shown(picture())", place
+            assert ast.unparse(argument) == "EscapedRenderable(picture())", place
             continue
         if place.startswith("quorumshift/cli/live_page.py"):
             continue  # for a browser: tests/report/web/test_page.py

@@ -17,7 +17,7 @@ from tests.servers.member_ids import NOBODY, followers
 pytestmark = pytest.mark.extended
 
 
-def test_all_nodes_tell_one_story(bench: RaftBench) -> None:
+def test_healthy_voters_report_the_same_leader_term_and_members(bench: RaftBench) -> None:
     """Healthy voters report the same leader, term and members."""
     view = bench.control.observe([*bench.voters, bench.spare(0)])
 
@@ -109,7 +109,7 @@ def test_the_leader_is_not_removed(bench: RaftBench) -> None:
     assert ids(control.observe(via)) == ids(before)
 
 
-def test_a_dead_follower_is_seen_and_may_go_but_costs_no_healthy_one(bench: RaftBench) -> None:
+def test_dead_follower_can_be_removed_but_blocks_other_membership_changes(bench: RaftBench) -> None:
     """A dead follower can be removed. Until then, no node can join and no healthy voter can
     leave."""
     control = bench.control
@@ -179,7 +179,7 @@ def test_without_quorum_nothing_is_confirmed_and_nothing_changes(bench: RaftBenc
     assert len(view.unknown) == 1
 
 
-def test_members_that_do_not_exist(
+def test_unknown_member_cannot_be_promoted_or_lead_and_its_removal_is_a_no_op(
     bench: RaftBench,
 ) -> None:
     """An unknown member can't be promoted or made the leader, and removing it does nothing."""
@@ -192,7 +192,7 @@ def test_members_that_do_not_exist(
     assert set(ids(control.observe(via))) == set(via)
 
 
-def test_the_first_address_need_not_answer_and_one_must(
+def test_change_skips_an_unreachable_address_and_fails_if_no_address_is_left(
     bench: RaftBench,
 ) -> None:
     """A change skips an unreachable address, and fails if no address is left. ``ChangeRefused`` for

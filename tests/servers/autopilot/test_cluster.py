@@ -47,9 +47,9 @@ def test_member_list_is_confirmed_by_a_write_that_changes_no_setting(start, serv
 @pytest.mark.parametrize(
     "case",
     [
-        contract.test_all_nodes_tell_one_story,
-        contract.test_members_that_do_not_exist,
-        contract.test_the_first_address_need_not_answer_and_one_must,
+        contract.test_healthy_voters_report_the_same_leader_term_and_members,
+        contract.test_unknown_member_cannot_be_promoted_or_lead_and_its_removal_is_a_no_op,
+        contract.test_change_skips_an_unreachable_address_and_fails_if_no_address_is_left,
         contract.test_the_leader_is_not_removed,
     ],
 )
@@ -71,7 +71,7 @@ def test_wrong_dialect_is_reported_as_unsupported(shared):
 @pytest.mark.parametrize(
     "case",
     [
-        contract.test_a_dead_follower_is_seen_and_may_go_but_costs_no_healthy_one,
+        contract.test_dead_follower_can_be_removed_but_blocks_other_membership_changes,
         contract.test_another_voter_leads_after_the_leader_died,
         contract.test_without_quorum_nothing_is_confirmed_and_nothing_changes,
     ],

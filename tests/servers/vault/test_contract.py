@@ -16,10 +16,10 @@ from quorumshift.servers.vault.client import RAFT
 from tests.servers.bench import ids, leader, persist, until
 from tests.servers.member_ids import NOBODY, followers  # fixtures
 from tests.servers.test_contract import (  # noqa: F401 # fixtures
-    test_all_nodes_tell_one_story,
+    test_healthy_voters_report_the_same_leader_term_and_members,
     test_another_voter_leads_after_the_leader_died,
-    test_members_that_do_not_exist,
-    test_the_first_address_need_not_answer_and_one_must,
+    test_unknown_member_cannot_be_promoted_or_lead_and_its_removal_is_a_no_op,
+    test_change_skips_an_unreachable_address_and_fails_if_no_address_is_left,
 )
 from tests.servers.vault.cluster import NEW, OLD, VaultBench
 

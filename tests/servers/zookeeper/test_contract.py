@@ -35,9 +35,9 @@ def bench(ensemble):
 @pytest.mark.parametrize(
     "case",
     [
-        pytest.param(contract.test_all_nodes_tell_one_story, marks=pytest.mark.seam("zookeeper")),
-        pytest.param(contract.test_members_that_do_not_exist, marks=slow),
-        pytest.param(contract.test_the_first_address_need_not_answer_and_one_must, marks=slow),
+        pytest.param(contract.test_healthy_voters_report_the_same_leader_term_and_members, marks=pytest.mark.seam("zookeeper")),
+        pytest.param(contract.test_unknown_member_cannot_be_promoted_or_lead_and_its_removal_is_a_no_op, marks=slow),
+        pytest.param(contract.test_change_skips_an_unreachable_address_and_fails_if_no_address_is_left, marks=slow),
         pytest.param(contract.test_the_leader_is_not_removed, marks=slow),
         pytest.param(contract.test_another_voter_leads_after_the_leader_died, marks=slow),
         pytest.param(contract.test_a_lost_reply_is_no_error_when_the_change_was_made, marks=slow),
