@@ -12,24 +12,24 @@ import sys
 
 from benchmarks import (
     bad_versions,
-    between,
+    between_deployments,
     copies,
     cost,
     fargate_pace,
     faults,
     handover,
-    in_turn,
     launcher,
     listing,
     packages,
     partitions,
     planner,
     rolling,
+    serial_updates,
     streams,
 )
 from benchmarks.comparison import report as comparison
 from benchmarks.handover.arms import Arm
-from benchmarks.page import Section, section
+from benchmarks.page import Section, format_section
 from tests.crash.quiet_week import MOST, quiet_week
 
 
@@ -88,7 +88,7 @@ def _parse_options() -> argparse.Namespace:
     return options
 
 
-def handovers(options: argparse.Namespace) -> Section:
+def measure_handovers(options: argparse.Namespace) -> Section:
     """Compare quorumshift's handover with a bare script and with killing the leader."""
     counts = {
         Arm.PRODUCT: options.runs or 50,
@@ -101,51 +101,53 @@ def handovers(options: argparse.Namespace) -> Section:
         f"--quiet {options.quiet} --kills {options.kills} --pace {options.pace:g}"
     )
     measured = handover.measure(counts, options.pace)
-    return handover.report(measured, f"make bench ARGS='{arguments}'")
+    return handover.build_report(measured, f"make bench ARGS='{arguments}'")
 
 
-def plans(_options: argparse.Namespace) -> Section:
+def measure_planner(_options: argparse.Namespace) -> Section:
     """Time the handover planner and its model check."""
     return planner.measure("make bench ARGS='--only planner'")
 
 
-def packaging(_options: argparse.Namespace) -> Section:
+def measure_packaging(_options: argparse.Namespace) -> Section:
     """Measure the build time of the templates and Lambda packages, and the packages' size."""
     return packages.measure("make bench ARGS='--only package'")
 
 
-def launchers(_options: argparse.Namespace) -> Section:
+def measure_launcher(_options: argparse.Namespace) -> Section:
     """Measure the launcher's memory, and the latency that it adds to a forwarded write."""
     return launcher.measure("make bench ARGS='--only launcher'")
 
 
-def comparisons(_options: argparse.Namespace) -> Section:
+def measure_replica_comparison(_options: argparse.Namespace) -> Section:
     """Measure the cost of checking that all members have the same data."""
     return copies.measure("make bench ARGS='--only copies'")
 
 
-def many_streams(_options: argparse.Namespace) -> Section:
+def measure_nats_streams(_options: argparse.Namespace) -> Section:
     """Time a poll and a replica comparison of a NATS cluster with 1,000 streams."""
     return streams.measure("make bench ARGS='--only streams'")
 
 
-def many_partitions(_options: argparse.Namespace) -> Section:
+def measure_kafka_partitions(_options: argparse.Namespace) -> Section:
     """Measure a poll of a Kafka cluster with 1,000 and with 10,000 partitions."""
     return partitions.measure("make bench ARGS='--only partitions'")
 
 
-def all_faults(options: argparse.Namespace) -> Section:
+def measure_faults(options: argparse.Namespace) -> Section:
     """Rehearse every fault at every point of a deployment at which it can be injected."""
     command = f"make bench ARGS='--only faults --jobs {options.jobs}'"
     return faults.measure(options.match, options.jobs, command)
 
 
-def scenarios(options: argparse.Namespace) -> Section:
+def measure_between_deployments(options: argparse.Namespace) -> Section:
     """Rehearse the events that can happen between deployments, such as a scale-in."""
-    return between.measure(options.match, options.runs, "make bench ARGS='--only between'")
+    return between_deployments.measure(
+        options.match, options.runs, "make bench ARGS='--only between'"
+    )
 
 
-def rolling_deployments(options: argparse.Namespace) -> Section:
+def measure_rolling_deployments(options: argparse.Namespace) -> Section:
     """Compare consecutive rolling deployments of each service layout with a bare script."""
     runs, bare_runs, nine_node_runs = options.runs or 20, options.bare, options.nine
     command = (
@@ -154,19 +156,19 @@ def rolling_deployments(options: argparse.Namespace) -> Section:
     return rolling.measure(options.match, runs, bare_runs, nine_node_runs, command)
 
 
-def stock_servers(options: argparse.Namespace) -> Section:
+def measure_stock_servers(options: argparse.Namespace) -> Section:
     """Deploy each stock server in each service layout: guarded, by a script, and unguarded."""
     runs = options.runs or 1
     command = f"make bench ARGS='--only servers --runs {runs} --jobs {options.jobs}'"
     return rolling.measure_servers(options.match, runs, options.jobs, command)
 
 
-def bad_days(_options: argparse.Namespace) -> Section:
+def measure_bad_versions(_options: argparse.Namespace) -> Section:
     """Measure how long a bad version leaves a cluster without failure tolerance, in simulation."""
     return bad_versions.measure("make bench ARGS='--only bad-versions'")
 
 
-def week(_options: argparse.Namespace) -> Section:
+def measure_quiet_week(_options: argparse.Namespace) -> Section:
     """Count the Lambda calls and state transitions in a simulated week in which nothing happens."""
     usage = quiet_week()
     totals = {"function calls": sum(usage.calls.values()), "state transitions": usage.transitions}
@@ -175,26 +177,26 @@ def week(_options: argparse.Namespace) -> Section:
     missed = [
         f"{count:,} {label} (goal {MOST:,})" for label, count in totals.items() if count > MOST
     ]
-    text = section("make bench ARGS='--only week'", [*rows, ("the calls", calls_by_state)])
+    text = format_section("make bench ARGS='--only week'", [*rows, ("the calls", calls_by_state)])
     return Section(text, (*usage.wrong, *missed))
 
 
-def costs(_options: argparse.Namespace) -> Section:
+def measure_cost(_options: argparse.Namespace) -> Section:
     """Estimate what a guard costs at AWS's list prices."""
     return cost.measure("make bench ARGS='--only cost'")
 
 
-def many_guards(_options: argparse.Namespace) -> Section:
+def measure_list_command(_options: argparse.Namespace) -> Section:
     """Time ``quorumshift list`` with 100 guards."""
     return listing.measure("make bench ARGS='--only list'")
 
 
-def services_in_turn(_options: argparse.Namespace) -> Section:
+def measure_serial_updates(_options: argparse.Namespace) -> Section:
     """Time a simulated deployment that updates five services one after the other."""
-    return in_turn.measure("make bench ARGS='--only in-turn'")
+    return serial_updates.measure("make bench ARGS='--only in-turn'")
 
 
-def at_fargate_pace(_options: argparse.Namespace) -> Section:
+def measure_fargate_pace(_options: argparse.Namespace) -> Section:
     """Compare the guard with a bare script in a simulation where each task takes two minutes."""
     return fargate_pace.measure("make bench ARGS='--only fargate-pace'")
 
@@ -209,23 +211,23 @@ def compare_approaches(options: argparse.Namespace) -> Section:
 
 SECTIONS = {
     "comparison": compare_approaches,
-    "planner": plans,
-    "package": packaging,
-    "launcher": launchers,
-    "copies": comparisons,
-    "streams": many_streams,
-    "partitions": many_partitions,
-    "handover": handovers,
-    "faults": all_faults,
-    "between": scenarios,
-    "rolling": rolling_deployments,
-    "servers": stock_servers,
-    "bad-versions": bad_days,
-    "fargate-pace": at_fargate_pace,
-    "in-turn": services_in_turn,
-    "week": week,
-    "cost": costs,
-    "list": many_guards,
+    "planner": measure_planner,
+    "package": measure_packaging,
+    "launcher": measure_launcher,
+    "copies": measure_replica_comparison,
+    "streams": measure_nats_streams,
+    "partitions": measure_kafka_partitions,
+    "handover": measure_handovers,
+    "faults": measure_faults,
+    "between": measure_between_deployments,
+    "rolling": measure_rolling_deployments,
+    "servers": measure_stock_servers,
+    "bad-versions": measure_bad_versions,
+    "fargate-pace": measure_fargate_pace,
+    "in-turn": measure_serial_updates,
+    "week": measure_quiet_week,
+    "cost": measure_cost,
+    "list": measure_list_command,
 }
 
 

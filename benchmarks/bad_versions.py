@@ -9,14 +9,14 @@ from __future__ import annotations
 import statistics
 from dataclasses import dataclass
 
-from benchmarks.page import Section, measured_by, table
+from benchmarks.page import Section, format_caption, format_table
 from quorumshift.domain.cluster.observation import quorum
 from quorumshift.states import POLL_DEPLOYMENT
 from tests.crash.faults import read
 from tests.crash.rolling.scheduler import JOINING, SHAPES
 from tests.crash.rolling.world import KINDS, RollingWorld
 
-MOST_SECONDS = 10.0
+MAX_ROLLBACK_DELAY_SECONDS = 10.0
 """The goal for the time from the verdict to the rollback, at the 95th percentile."""
 FLAWS = {
     "crashes at its start": ("bad:crashes@0",),
@@ -40,7 +40,7 @@ class Cost:
     wrong: tuple[str, ...]
 
 
-def cost(shape: str, flaw: str) -> Cost:
+def simulate_bad_version(shape: str, flaw: str) -> Cost:
     """Simulate an external tool deploying a version with this flaw, and return the impact."""
     world = RollingWorld(read(flaw, KINDS), 3, engine=f"rolling:{shape},outside")
     check_invariants = world.watcher.look
@@ -71,16 +71,19 @@ def measure(command: str) -> Section:
     """Simulate each flaw in each shape, and tabulate the longest time without tolerance."""
     rows, costs = [], []
     for shape in SHAPES | JOINING:
-        costs_by_flaw = [[cost(shape, flaw) for flaw in flaws] for flaws in FLAWS.values()]
+        costs_by_flaw = [
+            [simulate_bad_version(shape, flaw) for flaw in flaws] for flaws in FLAWS.values()
+        ]
         cells = [f"{max(run.without_tolerance for run in runs):.0f}" for runs in costs_by_flaw]
         rows.append([shape, *cells])
         costs += [run for runs in costs_by_flaw for run in runs]
     p95 = statistics.quantiles([run.until_rollback for run in costs], n=20)[-1]
     text = (
-        f"{measured_by(command)}\n\n{table(['seconds without tolerance, at most', *FLAWS], rows)}\n"
+        f"{format_caption(command)}\n\n"
+        f"{format_table(['seconds without tolerance, at most', *FLAWS], rows)}\n"
         f"From the verdict to the rollback: {p95:.1f} s (p95 of {len(costs)} runs).\n"
     )
     missed = []
-    if p95 > MOST_SECONDS:
-        missed.append(f"{p95:.1f} s until the rollback (goal {MOST_SECONDS:g})")
+    if p95 > MAX_ROLLBACK_DELAY_SECONDS:
+        missed.append(f"{p95:.1f} s until the rollback (goal {MAX_ROLLBACK_DELAY_SECONDS:g})")
     return Section(text, (*missed, *(violation for run in costs for violation in run.wrong)))

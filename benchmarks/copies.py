@@ -16,12 +16,18 @@ from typing import Any
 from kazoo.protocol.serialization import Create
 from kazoo.security import OPEN_ACL_UNSAFE
 
-from benchmarks.page import Section, section
+from benchmarks.page import Section, format_section
 from quorumshift.adapters.connection import Deadline
 from quorumshift.servers.etcd.copies import MAX_HASHED_BYTES
-from tests.servers.bench import ids, leader, persist, until, writing
+from tests.servers.bench import (
+    find_agreed_leader,
+    get_ids_by_address,
+    retry_while_transient,
+    until,
+    write_in_background,
+)
 from tests.servers.etcd.cluster import EtcdBench, server_version
-from tests.servers.zookeeper.cluster import DYNAMIC, SERVER, Ensemble
+from tests.servers.zookeeper.cluster import RECONFIG_OPTIONS, SERVER, Ensemble
 
 SAMPLE_KEYS = 4000
 """About what the load of a rehearsal writes."""
@@ -57,7 +63,7 @@ def measure(command: str) -> Section:
                 missed.append(f"{name}: {share:.1%} of a deployment")
             if has_goal and stall > transfer:
                 missed.append(f"{name}: a write stalls longer than in a leader transfer")
-    return Section(section(command, rows), tuple(missed))
+    return Section(format_section(command, rows), tuple(missed))
 
 
 def _etcds(folder: Path) -> Iterator[tuple[str, Any, bool]]:
@@ -84,7 +90,7 @@ def _etcds(folder: Path) -> Iterator[tuple[str, Any, bool]]:
 
 def _ensembles(folder: Path) -> Iterator[tuple[str, Any, bool]]:
     for word, what in (("hash", "digest"), ("srvr", "count")) if SERVER else ():
-        options = (*DYNAMIC, f"4lw.commands.whitelist={word}")
+        options = (*RECONFIG_OPTIONS, f"4lw.commands.whitelist={word}")
         with contextlib.closing(Ensemble(folder / word, *options)) as bench:
             request = Create("/key-", bytes(32), OPEN_ACL_UNSAFE, 2)  # sequential
             with bench.found().client.session(bench.voters[0], Deadline(300)) as session:
@@ -103,8 +109,12 @@ def _agree(bench: Any) -> None:
 
 def _transfer(bench: EtcdBench) -> None:
     view = bench.control.observe(bench.voters)
-    other = next(raft_id for at, raft_id in ids(view).items() if at != leader(view))
-    persist(bench, lambda: bench.control.transfer(other, bench.voters))
+    other = next(
+        raft_id
+        for at, raft_id in get_ids_by_address(view).items()
+        if at != find_agreed_leader(view)
+    )
+    retry_while_transient(bench, lambda: bench.control.transfer(other, bench.voters))
 
 
 def _longest_stall(bench: Any, action: Callable[[], None]) -> tuple[float, float]:
@@ -116,7 +126,7 @@ def _longest_stall(bench: Any, action: Callable[[], None]) -> tuple[float, float
         if bench.write("load", str(number), bench.voters[0]):
             acknowledged.append(time.perf_counter())
 
-    with writing(write, writers=1):
+    with write_in_background(write, writers=1):
         until(bench, "a write", lambda: bool(acknowledged))
         for _ in range(COMPARISONS):
             began = time.perf_counter()
@@ -133,12 +143,12 @@ def _replace_all(bench: EtcdBench) -> float:
 
     def swap(old: str, new: str) -> None:
         via = [at for at in bench.addresses() if bench.running(at)]
-        persist(bench, lambda: raft.admit(new, via))
+        retry_while_transient(bench, lambda: raft.admit(new, via))
         bench.boot(new)
-        members = ids(raft.observe(via))
-        persist(bench, lambda: raft.promote(members[new], via))
-        persist(bench, lambda: raft.transfer(members[new], [*via, new]))
-        persist(bench, lambda: raft.remove(members[old], [new, *via]))
+        members = get_ids_by_address(raft.observe(via))
+        retry_while_transient(bench, lambda: raft.promote(members[new], via))
+        retry_while_transient(bench, lambda: raft.transfer(members[new], [*via, new]))
+        retry_while_transient(bench, lambda: raft.remove(members[old], [new, *via]))
         bench.crash(old)
 
     for number, old in enumerate(bench.voters):

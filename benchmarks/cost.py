@@ -11,12 +11,12 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from benchmarks.page import Section, measured_by, table
+from benchmarks.page import Section, format_caption, format_table
 from quorumshift.domain.recovery.periodic import RECONCILER_INTERVAL_SECONDS
 from quorumshift.guard.model.state import WATCH_SECONDS
 from tests.crash.recording import Invocation
 from tests.crash.rolling.world import FIRST, RollingWorld
-from tests.infra.template import merged
+from tests.infra.template import merge_stacks
 from tests.sample import FUNCTIONS_OF
 from tests.synthesized import OBSERVES, ROLLING, synthesized
 
@@ -62,13 +62,13 @@ class _Counted(RollingWorld):
         at_rest = _used(rest, self._entered() - entered)
         return {**_used(deployment, entered), **units}, {**at_rest, **self.units}
 
-    def _call(self, api: str, operation: str, given: Any) -> Any:
+    def _call(self, api: str, operation: str, arguments: Any) -> Any:
         """DynamoDB counts a consistent read by 4 KB, and a write by 1 KB."""
-        answer = super()._call(api, operation, given)
+        answer = super()._call(api, operation, arguments)
         if operation == "get_item":
             self.units["read units"] += math.ceil(len(str(answer)) / 4096)
         elif operation == "put_item":
-            self.units["write units"] += math.ceil(len(str(given["Item"])) / 1024)
+            self.units["write units"] += math.ceil(len(str(arguments["Item"])) / 1024)
         return answer
 
     def _entered(self) -> int:
@@ -95,7 +95,9 @@ def _dollars(counts: Counts) -> float:
 def measure(command: str, *, observes: bool = False) -> Section:
     """Three nodes, each a service of its own. ``observes``: the guard only does that."""
     keys = OBSERVES if observes else {}
-    kinds = Counter(one["Type"] for one in merged(synthesized(ROLLING, keys))["Resources"].values())
+    kinds = Counter(
+        one["Type"] for one in merge_stacks(synthesized(ROLLING, keys))["Resources"].values()
+    )
     deployment, day = _Counted(engine="rolling:static,outside" + ",observes" * observes).count()
     pings = kinds["AWS::Lambda::Function"] * DAYS * 2 / 7
     month = Counter({what: count * DAYS for what, count in day.items()})
@@ -113,7 +115,8 @@ def measure(command: str, *, observes: bool = False) -> Section:
     ]
     rows.append(("sum", f"${_dollars(month):.2f}", f"${_dollars(deployment):.3f}"))
     text = (
-        f"{measured_by(command)}\n\n{table(('what', 'a month at rest', 'a deployment'), rows)}\n"
+        f"{format_caption(command)}\n\n"
+        f"{format_table(('what', 'a month at rest', 'a deployment'), rows)}\n"
         f"{kinds.total()} resources, {kinds['AWS::IAM::Role']} of them roles. The dashboard adds "
         f"${PRICES['dashboard']:.2f} unless it is one of the account's first three.\n"
     )

@@ -10,13 +10,13 @@ import contextlib
 from collections.abc import Callable
 from typing import Any
 
-from benchmarks.page import Section, measured_by, table
+from benchmarks.page import Section, format_caption, format_table
 from quorumshift.domain.errors import ChangeRefused, Transient
 from tests.crash.faults import read
 from tests.crash.rolling.world import FIRST, KINDS, RollingWorld
 
 TASK_SECONDS = 120
-MOST_RATIO = 1.1
+MAX_RATIO = 1.1
 _SHAPES = {"one service": "double", "a service for each node": "static"}
 """The simulation's name for each service layout, by its label in the table."""
 _POLL_SECONDS, _TIMEOUT_SECONDS = 0.2, 3600
@@ -68,14 +68,14 @@ class _BareScript:
         if changes_membership:
             self._wait_until(self._list_spare_tasks)
             new_address = self._list_spare_tasks()[0].address
-            self._step("admit", new_address)
+            self._apply_raft_change("admit", new_address)
             self._service.admitted(new_address)
-            self._step("promote", self._cluster.at(new_address).raft_id)
+            self._apply_raft_change("promote", self._cluster.at(new_address).raft_id)
         if self._is_leader(task):
             others = (node for node in self._cluster.voters() if node.address != task.address)
-            self._step("transfer", next(others).raft_id)
+            self._apply_raft_change("transfer", next(others).raft_id)
         if changes_membership:
-            self._step("remove", self._cluster.at(task.address).raft_id)
+            self._apply_raft_change("remove", self._cluster.at(task.address).raft_id)
         task.locked_until = None
         self._service.sweep()
         self._wait_until(lambda: len({*self._world.watcher.voting()} - {task}) == self._world.size)
@@ -90,20 +90,20 @@ class _BareScript:
     def _is_leader(self, task: Any) -> bool:
         return bool(self._cluster.at(task.address).raft_id == self._cluster.leader)
 
-    def _step(self, operation: str, whom: str) -> None:
+    def _apply_raft_change(self, operation: str, target: str) -> None:
         """Ask the leader to apply ``operation`` to an address or member ID, until it accepts."""
 
         def is_accepted() -> bool:
             leader = self._cluster.nodes.get(self._cluster.leader)
             with contextlib.suppress(ChangeRefused, Transient):
-                getattr(self._world.raft, operation)(whom, [leader.address] if leader else [])
+                getattr(self._world.raft, operation)(target, [leader.address] if leader else [])
                 return True
             return False
 
         self._wait_until(is_accepted)
 
-    def _wait_until(self, holds: Callable[[], object]) -> None:
-        while not holds():
+    def _wait_until(self, condition: Callable[[], object]) -> None:
+        while not condition():
             if self._world.hub.now - self._world.began > _TIMEOUT_SECONDS:
                 raise RuntimeError("the bare script has not ended within an hour")
             self._sleep(_POLL_SECONDS)
@@ -123,7 +123,7 @@ def measure(command: str) -> Section:
         guarded = _time_guarded_deployment(shape)
         bare = _BareScript(shape).seconds()
         rows.append((name, f"{guarded:.0f}", f"{bare:.0f}", f"{guarded / bare:.2f}"))
-        if guarded / bare > MOST_RATIO:
+        if guarded / bare > MAX_RATIO:
             missed.append(f"{name}: {guarded / bare:.2f} times the bare script")
     head = ("shape", "guarded, s", "bare script, s", "ratio")
-    return Section(f"{measured_by(command)}\n\n{table(head, rows)}", tuple(missed))
+    return Section(f"{format_caption(command)}\n\n{format_table(head, rows)}", tuple(missed))

@@ -22,10 +22,10 @@ from benchmarks import page
 from quorumshift_rehearsal import CODEDEPLOY, ECS
 from quorumshift_rehearsal.faults.matrix import (
     all_faults,
-    cause_of,
-    expected,
+    expected_outcomes,
+    get_expected_cause,
     loses_quorum,
-    may_fail,
+    max_failed_requests,
 )
 from quorumshift_rehearsal.result import Outcome
 
@@ -43,7 +43,7 @@ RATE = 50
 """Requests a second: several rehearsals share the machine."""
 MIGRATION = "(migration)"
 """The row for the deployment that moves SnakeTron to the extended contract, with no fault."""
-SERVES = {Outcome.DEPLOYED: "2", Outcome.ROLLED_BACK: "1"}
+VERSION_BY_OUTCOME = {Outcome.DEPLOYED: "2", Outcome.ROLLED_BACK: "1"}
 """The version that serves afterwards. After ``Failed`` it may be either."""
 _ECS_OPTION = f"--engine {ECS}"
 _SNAKETRON = "--service snaketron --players 30"
@@ -79,7 +79,7 @@ Row = tuple[str, ...]
 
 def measure(match: str, jobs: int, command: str) -> page.Section:
     """Rehearse the rows whose names match the regular expression ``match``, ``jobs`` at a time."""
-    names = all_names()
+    names = list_row_names()
     rows: dict[str, Row] = {}
     chosen = [name for name in names if re.search(match, name)]
     if not chosen:
@@ -87,11 +87,11 @@ def measure(match: str, jobs: int, command: str) -> page.Section:
     for number, row in enumerate(_rehearse_all(chosen, jobs), 1):
         rows[row[0]] = row
         print(f"fault {number} of {len(chosen)}: {', '.join(row)}", file=sys.stderr, flush=True)
-    problems = [problem for name in chosen if (problem := wrong(rows[name]))]
-    return page.Section(text(names, rows, command), tuple(problems))
+    problems = [problem for name in chosen if (problem := explain_problem(rows[name]))]
+    return page.Section(format_report(names, rows, command), tuple(problems))
 
 
-def all_names() -> list[str]:
+def list_row_names() -> list[str]:
     names = (
         f"{fault} {options}"
         for options in _VARIANTS
@@ -115,15 +115,15 @@ def _parse_fault(name: str) -> str:
     return name.partition(" ")[0]
 
 
-def text(names: Sequence[str], rows: Mapping[str, Row], command: str) -> str:
+def format_report(names: Sequence[str], rows: Mapping[str, Row], command: str) -> str:
     """Format the number of rows that ended as expected, and a table in the order of ``names``."""
     ordered_rows = [rows[name] for name in names if name in rows]
-    passed = sum(not wrong(row) for row in ordered_rows)
+    passed = sum(not explain_problem(row) for row in ordered_rows)
     count = f"{passed} of {len(ordered_rows)} ended as expected, of {len(names)} there are."
-    return f"{page.measured_by(command)}\n\n{count}\n\n{page.table(HEAD, ordered_rows)}"
+    return f"{page.format_caption(command)}\n\n{count}\n\n{page.format_table(HEAD, ordered_rows)}"
 
 
-def wrong(row: Row) -> str:
+def explain_problem(row: Row) -> str:
     """Return how a row differs from what its fault should cause, or an empty string."""
     name, expected_outcomes, outcome, failed, lost, _, without_quorum = row
     if outcome == BROKEN or outcome not in expected_outcomes.split(" or "):
@@ -139,7 +139,7 @@ def wrong(row: Row) -> str:
     return ""
 
 
-def read(name: str, result: Mapping[str, Any] | None) -> Row:
+def build_row(name: str, result: Mapping[str, Any] | None) -> Row:
     """Build a rehearsal's table row. ``result`` is ``None`` if the rehearsal produced no result."""
     expected_outcomes = " or ".join(_list_expected_outcomes(name))
     if result is None:
@@ -159,12 +159,12 @@ def _list_expected_outcomes(name: str) -> tuple[Outcome, ...]:
     return (
         (Outcome.DEPLOYED,)
         if name == MIGRATION
-        else expected(_parse_fault(name), _parse_engine(name))
+        else expected_outcomes(_parse_fault(name), _parse_engine(name))
     )
 
 
 def _count_allowed_failures(name: str) -> int:
-    return 0 if name == MIGRATION else may_fail(_parse_fault(name))
+    return 0 if name == MIGRATION else max_failed_requests(_parse_fault(name))
 
 
 def _describe_outcome(name: str, result: Mapping[str, Any]) -> str:
@@ -175,9 +175,11 @@ def _describe_outcome(name: str, result: Mapping[str, Any]) -> str:
     outcome, version = Outcome(result["outcome"]), str(result["versionServed"])
     description = str(outcome)
     final = Outcome.DEPLOYED if name.startswith("preempt") else outcome  # the newer one succeeds
-    if version != SERVES.get(final, version):
+    if version != VERSION_BY_OUTCOME.get(final, version):
         description += f", yet version {version} serves"
-    expected_cause = "" if name == MIGRATION else cause_of(_parse_fault(name), _parse_engine(name))
+    expected_cause = (
+        "" if name == MIGRATION else get_expected_cause(_parse_fault(name), _parse_engine(name))
+    )
     if outcome is not Outcome.DEPLOYED and expected_cause not in str(result["cause"]):
         description += f", whose cause does not say: {expected_cause}"
     return ", and ".join((description, *result["losses"]))
@@ -211,9 +213,9 @@ def _rehearse(name: str) -> Row:
             process.terminate()  # it ends its own children
             output, progress = process.communicate()
     if process.returncode in _EXIT_CODES_WITH_RESULT and output.strip():
-        row = read(name, json.loads(output))
-        if wrong(row):
-            print(f"{wrong(row)}\n{progress}{output}", file=sys.stderr, flush=True)
+        row = build_row(name, json.loads(output))
+        if explain_problem(row):
+            print(f"{explain_problem(row)}\n{progress}{output}", file=sys.stderr, flush=True)
         return row
     took = time.monotonic() - began
     print(
@@ -221,4 +223,4 @@ def _rehearse(name: str) -> Row:
         file=sys.stderr,
         flush=True,
     )
-    return read(name, None)
+    return build_row(name, None)

@@ -60,18 +60,20 @@ Record = dict[str, dict[str, list[str]]]
 """Scenario → state or hook → IAM actions; functions that called nothing are left out."""
 
 
-def read(path: Path = RECORD) -> Record:
+def read_used_actions(path: Path = RECORD) -> Record:
     """Read the saved record, which is empty if the file doesn't exist."""
     return dict(json.loads(path.read_text(encoding="utf-8"))) if path.exists() else {}
 
 
-def write(record: Mapping[str, Mapping[str, Sequence[str]]], path: Path = RECORD) -> None:
+def write_used_actions(
+    record: Mapping[str, Mapping[str, Sequence[str]]], path: Path = RECORD
+) -> None:
     """Save the record in the order of ``SCENARIOS``, dropping scenarios that no longer exist."""
     ordered = {scenario: record[scenario] for scenario in SCENARIOS if scenario in record}
-    path.write_text(text(ordered), encoding="utf-8")
+    path.write_text(format_used_actions(ordered), encoding="utf-8")
 
 
-def text(record: Mapping[str, Mapping[str, Sequence[str]]]) -> str:
+def format_used_actions(record: Mapping[str, Mapping[str, Sequence[str]]]) -> str:
     """Format the record as JSON, with one line per Lambda function."""
     blocks = []
     for scenario, functions in record.items():
@@ -82,7 +84,7 @@ def text(record: Mapping[str, Mapping[str, Sequence[str]]]) -> str:
     return "{\n" + ",\n".join(blocks) + "\n}\n"
 
 
-def used_in(logs: Path) -> dict[str, list[str]]:
+def read_rehearsal_actions(logs: Path) -> dict[str, list[str]]:
     """Read the IAM actions that each Lambda function used from a rehearsal's folder.
 
     The bootstrap's DynamoDB actions are left out, because not every template grants them.
@@ -101,7 +103,7 @@ def main() -> int:
     parser.add_argument("--missing", action="store_true", help="only scenarios without a record")
     parser.add_argument("--jobs", type=int, default=2, help="side by side (default 2)")
     options = parser.parse_args()
-    record = read()
+    record = read_used_actions()
     failures = 0
     skipped = record if options.missing else {}
     chosen = [name for name in SCENARIOS if options.match in name and name not in skipped]
@@ -114,7 +116,7 @@ def main() -> int:
             except RuntimeError as error:
                 summary = f"broke: {error}"
                 failures += 1
-            write(record)
+            write_used_actions(record)
             text = f"{number} of {len(chosen)}: {scenario}: {summary}"
             print(text, file=sys.stderr, flush=True)
     return 1 if failures else 0
@@ -123,7 +125,9 @@ def main() -> int:
 def _rehearse(scenario: str) -> tuple[str, dict[str, list[str]]]:
     """Run a rehearsal, and return a summary of its outcome and the IAM actions that it used."""
     result = rehearse("--rate", RATE, *scenario.split())
-    return f"{result['outcome']}, {result['duration']['seconds']} s", used_in(Path(result["logs"]))
+    return f"{result['outcome']}, {result['duration']['seconds']} s", read_rehearsal_actions(
+        Path(result["logs"])
+    )
 
 
 if __name__ == "__main__":

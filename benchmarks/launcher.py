@@ -10,22 +10,22 @@ import time
 from http.client import HTTPConnection
 from pathlib import Path
 
-from benchmarks.page import Section, section
+from benchmarks.page import Section, format_section
 from quorumshift_rehearsal.programs.etcd import find_etcd
-from tests.launcher.tasks import b64, launched
-from tests.rehearsal.fleet import leader, until
+from tests.launcher.tasks import b64, launch_fleet
+from tests.rehearsal.fleet import find_etcd_leader, until
 
 WRITES = 2000
-MOST_MEGABYTES = 40
-MOST_RATIO = 2
+MAX_MEGABYTES = 40
+MAX_LATENCY_RATIO = 2
 
 
 def measure(command: str) -> Section:
     """Start three voters and a non-member task, and alternate between writing directly to the
     leader and writing through the non-member's launcher."""
-    with tempfile.TemporaryDirectory() as folder, launched(Path(folder)) as fleet:
+    with tempfile.TemporaryDirectory() as folder, launch_fleet(Path(folder)) as fleet:
         connections = (
-            HTTPConnection(until(lambda: leader(list(fleet.tasks))), 2379),
+            HTTPConnection(until(lambda: find_etcd_leader(list(fleet.tasks))), 2379),
             HTTPConnection(fleet.listening(), 8080),
         )
         timings = [
@@ -44,11 +44,13 @@ def measure(command: str) -> Section:
         ("ratio", f"{forwarded / direct:.2f}"),
     ]
     missed = {
-        f"more than {MOST_MEGABYTES} MB": megabytes > MOST_MEGABYTES,
-        f"more than {MOST_RATIO} times a direct write": forwarded > MOST_RATIO * direct,
+        f"more than {MAX_MEGABYTES} MB": megabytes > MAX_MEGABYTES,
+        f"more than {MAX_LATENCY_RATIO} times a direct write": forwarded
+        > MAX_LATENCY_RATIO * direct,
     }
     return Section(
-        section(command, rows), tuple(text for text, is_missed in missed.items() if is_missed)
+        format_section(command, rows),
+        tuple(text for text, is_missed in missed.items() if is_missed),
     )
 
 

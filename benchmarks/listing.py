@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import time
 
-from benchmarks.page import Section, section, spread
+from benchmarks.page import Section, format_section, format_spread
 from tests.cli.fake_region import Region
 
 GUARDS = 100
@@ -24,8 +24,11 @@ def measure(command: str) -> Section:
         if exit_code or len(output["guards"]) != GUARDS:
             raise SystemExit(f"`list` has failed: {output}")
     rows = [
-        (f"seconds for {GUARDS} guards, at {CALL_SECONDS * 1000:g} ms a call", spread(seconds)),
+        (
+            f"seconds for {GUARDS} guards, at {CALL_SECONDS * 1000:g} ms a call",
+            format_spread(seconds),
+        ),
         ("calls", f"{len(region.calls) // RUNS:,}"),
     ]
     missed = [f"`list` takes {GOAL_SECONDS:g} s or more"] if max(seconds) >= GOAL_SECONDS else []
-    return Section(section(command, rows), tuple(missed))
+    return Section(format_section(command, rows), tuple(missed))

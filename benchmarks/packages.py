@@ -13,26 +13,26 @@ from benchmarks import page
 from benchmarks.page import Section
 from quorumshift.function_specs import PACKAGES
 
-TIMES = 3
+RUNS = 3
 SYNTH_SECONDS, PACKAGE_SECONDS = 10.0, 20.0
-MOST_BYTES, MOST_BYTES_WITH_LAYER = 1_500_000, 4_000_000
+MAX_BYTES, MAX_BYTES_WITH_LAYER = 1_500_000, 4_000_000
 
 
 def measure(command: str) -> Section:
     """Build the templates and packages several times, and check their speed, size and
     reproducibility. Assumes that the libraries are in uv's cache and the modules are compiled."""
     with tempfile.TemporaryDirectory() as folder:
-        synths = [_time_module("infra", Path(folder) / f"synth-{n}") for n in range(TIMES)]
+        synths = [_time_module("infra", Path(folder) / f"synth-{n}") for n in range(RUNS)]
         packagings = [
-            _time_module("infra.packaging", Path(folder) / f"package-{n}") for n in range(TIMES)
+            _time_module("infra.packaging", Path(folder) / f"package-{n}") for n in range(RUNS)
         ]
-        outputs = [Path(folder) / f"package-{number}" for number in range(TIMES)]
+        outputs = [Path(folder) / f"package-{number}" for number in range(RUNS)]
         is_reproducible = len({_read_all_zips(output) for output in outputs}) == 1
         size = _file_size(outputs[0] / "functions.zip")
         layer_size = max(_file_size(file) for file in outputs[0].glob("libraries-*.zip"))
     rows = [
-        ("synthesis of the templates, s", page.spread(synths)),
-        ("make package, s", page.spread(packagings)),
+        ("synthesis of the templates, s", page.format_spread(synths)),
+        ("make package, s", page.format_spread(packagings)),
         ("packages made", f"one for {len(PACKAGES)} functions, layers for 2 processors"),
         ("the same bytes each time", "yes" if is_reproducible else "no"),
         ("the functions' zip, kB", f"{size / 1000:,.1f}"),
@@ -43,11 +43,11 @@ def measure(command: str) -> Section:
         f"synthesis at most {SYNTH_SECONDS:g} s": max(synths) <= SYNTH_SECONDS,
         f"make package at most {PACKAGE_SECONDS:g} s": max(packagings) <= PACKAGE_SECONDS,
         "the same bytes each time": is_reproducible,
-        "the zip at most 1.5 MB": size <= MOST_BYTES,
-        "with its layer at most 4 MB": size + layer_size <= MOST_BYTES_WITH_LAYER,
+        "the zip at most 1.5 MB": size <= MAX_BYTES,
+        "with its layer at most 4 MB": size + layer_size <= MAX_BYTES_WITH_LAYER,
     }
     return Section(
-        page.section(command, rows), tuple(goal for goal, met in goals.items() if not met)
+        page.format_section(command, rows), tuple(goal for goal, met in goals.items() if not met)
     )
 
 

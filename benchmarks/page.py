@@ -21,7 +21,7 @@ class Section:
     missed: tuple[str, ...] = ()
 
 
-def spread(values: Sequence[float], digits: int = 1) -> str:
+def format_spread(values: Sequence[float], digits: int = 1) -> str:
     """Format the values as minimum / median / maximum, or as a dash if there are none."""
     if not values:
         return "–"
@@ -29,13 +29,13 @@ def spread(values: Sequence[float], digits: int = 1) -> str:
     return " / ".join(f"{value:,.{digits}f}" for value in summary)
 
 
-def section(command: str, rows: Iterable[tuple[str, str]]) -> str:
+def format_section(command: str, rows: Iterable[tuple[str, str]]) -> str:
     """Format (label, value) rows as a table, below the command that measured them."""
     head = ("measured (three values: minimum / median / maximum)", "")
-    return f"{measured_by(command)}\n\n{table(head, rows)}"
+    return f"{format_caption(command)}\n\n{format_table(head, rows)}"
 
 
-def measured_by(command: str) -> str:
+def format_caption(command: str) -> str:
     """Format the line above a table: the command, today's date and the machine."""
     cores, day = os.cpu_count(), datetime.datetime.now(datetime.UTC).date()
     return (
@@ -44,7 +44,7 @@ def measured_by(command: str) -> str:
     )
 
 
-def table(head: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
+def format_table(head: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
     """Format a Markdown table."""
     lines = [head, ["---"] * len(head), *rows]
     return "".join(f"| {' | '.join(line)} |\n" for line in lines).replace("|  |", "| |")

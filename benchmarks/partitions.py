@@ -10,7 +10,7 @@ import time
 from pathlib import Path
 from typing import Any
 
-from benchmarks.page import Section, section
+from benchmarks.page import Section, format_section
 
 SIZES, RUNS, PER_TOPIC = (1_000, 10_000), 7, 10
 GOAL_SECONDS, GOAL_MEGABYTES, GOAL_GROWTH = 2.0, 200.0, 15.0
@@ -33,7 +33,9 @@ def measure(command: str) -> Section:
         f"under {GOAL_MEGABYTES:g} MB": megabytes < GOAL_MEGABYTES,
         "linear growth": seconds < GOAL_GROWTH * results[SIZES[0]][0],
     }
-    return Section(section(command, rows), tuple(goal for goal, met in goals.items() if not met))
+    return Section(
+        format_section(command, rows), tuple(goal for goal, met in goals.items() if not met)
+    )
 
 
 def _generate_responses(size: int) -> Any:
@@ -43,7 +45,7 @@ def _generate_responses(size: int) -> Any:
     from kafka.protocol import admin
     from kafka.protocol.metadata import MetadataResponse
 
-    from tests.servers.kafka.recordings import decode, load
+    from tests.servers.kafka.recordings import decode_response, load_recording
 
     names = [f"topic-{number}" for number in range(size // PER_TOPIC)]
 
@@ -64,22 +66,22 @@ def _generate_responses(size: int) -> Any:
     configs_request = admin.DescribeConfigsRequest(
         resources=copy_with_each(resource, "resource_name", names)
     )
-    responses = load("healthy")
+    responses = load_recording("healthy")
     response: Any
     for node_responses in responses.values():
         for request, text in list(node_responses.items()):
             if b"orders" not in (body := bytes.fromhex(text)):
                 continue
             if request.startswith("Metadata"):
-                response = decode(MetadataResponse, body, version=7)
+                response = decode_response(MetadataResponse, body, version=7)
                 response.topics = generate_topics(response.topics)
                 node_responses[request] = response.encode(version=7).hex()
             elif request.startswith("DescribeLogDirs"):  # its header has one more byte
-                response = decode(admin.DescribeLogDirsResponse, body[1:], version=3)
+                response = decode_response(admin.DescribeLogDirsResponse, body[1:], version=3)
                 response.results[0].topics = generate_topics(response.results[0].topics)
                 node_responses[request] = (body[:1] + response.encode(version=3)).hex()
             else:
-                response = decode(admin.DescribeConfigsResponse, body, version=2)
+                response = decode_response(admin.DescribeConfigsResponse, body, version=2)
                 response.results = copy_with_each(response.results[0], "resource_name", names)
                 key = f"DescribeConfigs v2 {configs_request.encode(version=2).hex()}"
                 node_responses[key] = response.encode(version=2).hex()

@@ -24,12 +24,12 @@ from quorumshift.domain.handover.goal import goal_for
 from quorumshift.domain.handover.planner import plan_handover
 from quorumshift.domain.handover.steps import Plan, PlanDecision, Step, StepKind
 from quorumshift.registry import server_kind
-from quorumshift_rehearsal.faults.matrix import before_the_handover
+from quorumshift_rehearsal.faults.matrix import build_pre_handover_observation
 
 VOTERS = 9
-MOST_MS = 50.0
-MOST_CHECK_SECONDS = 60.0
-TIMES = 3
+MAX_PLAN_MS = 50.0
+MAX_CHECK_SECONDS = 60.0
+RUNS = 3
 """How often each plan is timed; the median counts. The planner caches its searches, so each run
 uses a new process, like a Lambda cold start."""
 _LOCKED_UNTIL = 1e9
@@ -40,20 +40,20 @@ def measure(command: str) -> page.Section:
     """Time the planner at every step of a nine-voter handover, with and without an unresponsive
     voter, and then time the model check."""
     with multiprocessing.get_context("fork").Pool(1, maxtasksperchild=1) as pool:
-        healthy = pool.apply(journey, (VOTERS,))
+        healthy = pool.apply(simulate_handover, (VOTERS,))
         degraded = [
             variant
             for observation in healthy
-            for variant in pool.apply(with_one_silent, (observation,))
+            for variant in pool.apply(list_degraded_variants, (observation,))
         ]
         times = {"healthy": _time_plans(pool, healthy), "ill": _time_plans(pool, degraded)}
     check = _run_model_check()
     label = f"{VOTERS} → {VOTERS}, {len(healthy)} configurations on the way"
     rows = [
-        (f"{label}, to green and to blue, ms", page.spread(times["healthy"])),
+        (f"{label}, to green and to blue, ms", page.format_spread(times["healthy"])),
         (
             f"the same with any one voter silent, {len(degraded)} of them, ms",
-            page.spread(times["ill"]),
+            page.format_spread(times["ill"]),
         ),
         (
             "model check (tests/domain/handover/model/test_model_check.py in one process), s",
@@ -64,41 +64,41 @@ def measure(command: str) -> page.Section:
     ]
     worst = max(*times["healthy"], *times["ill"])
     missed = []
-    if worst > MOST_MS:
-        missed.append(f"a plan took {worst:.0f} ms (goal {MOST_MS:.0f})")
-    if check.seconds > MOST_CHECK_SECONDS:
-        took = f"{check.seconds:.0f} s (goal {MOST_CHECK_SECONDS:.0f})"
+    if worst > MAX_PLAN_MS:
+        missed.append(f"a plan took {worst:.0f} ms (goal {MAX_PLAN_MS:.0f})")
+    if check.seconds > MAX_CHECK_SECONDS:
+        took = f"{check.seconds:.0f} s (goal {MAX_CHECK_SECONDS:.0f})"
         missed.append(f"the model check took {took}")
-    return page.Section(page.section(command, rows), tuple(missed))
+    return page.Section(page.format_section(command, rows), tuple(missed))
 
 
-def start(voters: int) -> ClusterObservation:
+def build_first_observation(voters: int) -> ClusterObservation:
     """Build a cluster in which blue votes and leads, and green's tasks are running."""
-    observation = before_the_handover(voters)
+    observation = build_pre_handover_observation(voters)
     leader = next(node.report.leader for node in observation.voters if node.report)
     return _with_leader(observation, leader or "")
 
 
-def journey(voters: int) -> list[ClusterObservation]:
+def simulate_handover(voters: int) -> list[ClusterObservation]:
     """Return the observation before a handover to green, and the one after each step."""
-    observation = start(voters)
+    observation = build_first_observation(voters)
     observations = [observation]
     while (plan := _plan(observation, Colour.GREEN)).decision is PlanDecision.STEP:
         assert plan.step is not None
-        observation = after(observation, plan.step)
+        observation = apply_step(observation, plan.step)
         observations.append(observation)
     if plan.decision is not PlanDecision.DONE:
         raise RuntimeError(f"the handover does not end: {plan.sentence}")
     return observations
 
 
-def after(seen: ClusterObservation, step: Step) -> ClusterObservation:
+def apply_step(observation: ClusterObservation, step: Step) -> ClusterObservation:
     """Return the observation that would follow if the step succeeded."""
-    leader = next(n.report.leader for n in seen.nodes if n.report and n.report.leader)
+    leader = next(n.report.leader for n in observation.nodes if n.report and n.report.leader)
     if step.kind is StepKind.TRANSFER:
-        return _with_leader(seen, step.raft_id or "")
+        return _with_leader(observation, step.raft_id or "")
     nodes = []
-    for node in seen.nodes:
+    for node in observation.nodes:
         if node.task in step.tasks:
             until = _LOCKED_UNTIL if step.kind is StepKind.LOCK else None
             nodes.append(replace(node, locked_until=until))
@@ -112,10 +112,10 @@ def after(seen: ClusterObservation, step: Step) -> ClusterObservation:
             nodes.append(replace(node, role=RaftRole.NON_MEMBER, raft_id=None, report=None))
         else:
             raise ValueError(f"{step.kind} is not played here")
-    return _with_leader(replace(seen, nodes=tuple(nodes)), leader)
+    return _with_leader(replace(observation, nodes=tuple(nodes)), leader)
 
 
-def with_one_silent(observation: ClusterObservation) -> list[ClusterObservation]:
+def list_degraded_variants(observation: ClusterObservation) -> list[ClusterObservation]:
     """Return a copy of the observation for each follower, in which that voter doesn't respond."""
     followers = [n for n in observation.voters if n.report and n.report.leader != n.raft_id]
     return [
@@ -149,7 +149,7 @@ def _time_plans(pool: Pool, observations: list[ClusterObservation]) -> list[floa
     jobs = [
         (observation, goal) for observation in observations for goal in (Colour.GREEN, Colour.BLUE)
     ]
-    timings = [[pool.apply(_time_plan_ms, job) for _ in range(TIMES)] for job in jobs]
+    timings = [[pool.apply(_time_plan_ms, job) for _ in range(RUNS)] for job in jobs]
     return [statistics.median(runs) for runs in timings]
 
 
@@ -160,7 +160,7 @@ def _time_plan_ms(observation: ClusterObservation, goal: Colour) -> float:
 
 
 @dataclass(frozen=True, slots=True)
-class Checked:
+class ModelCheckResult:
     """The model check's elapsed seconds, its CPU seconds, and how many states it visited."""
 
     seconds: float
@@ -168,7 +168,7 @@ class Checked:
     worlds: int
 
 
-def _run_model_check() -> Checked:
+def _run_model_check() -> ModelCheckResult:
     began, before = time.monotonic(), os.times()
     result = subprocess.run(
         [
@@ -189,4 +189,4 @@ def _run_model_check() -> Checked:
     cpu_seconds = now.children_user + now.children_system
     cpu_seconds -= before.children_user + before.children_system
     worlds = sum(int(count) for count in re.findall(r"(?m): (\d+) worlds, ", result.stdout))
-    return Checked(seconds, cpu_seconds, worlds)
+    return ModelCheckResult(seconds, cpu_seconds, worlds)

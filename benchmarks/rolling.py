@@ -22,7 +22,7 @@ from dataclasses import dataclass, field
 from typing import cast
 
 from awsstage.core.quick import import_moto
-from benchmarks.page import Section, measured_by, spread, table
+from benchmarks.page import Section, format_caption, format_spread, format_table
 from quorumshift.adopt import presets
 from quorumshift.config.settings import Settings
 from quorumshift.domain.cluster.observation import RaftRole
@@ -34,7 +34,11 @@ from quorumshift_rehearsal import ROLLING
 from quorumshift_rehearsal.options import Options
 from quorumshift_rehearsal.programs.images import NEW_TAG
 from quorumshift_rehearsal.result import Outcome
-from quorumshift_rehearsal.rolling.deploying import Outside, Unguarded, update_service
+from quorumshift_rehearsal.rolling.deploying import (
+    ExternalDeployment,
+    UnguardedDeployment,
+    update_service,
+)
 from quorumshift_rehearsal.rolling.shapes import SERVICE_PER_NODE, SHAPES
 from quorumshift_rehearsal.run import Rehearsal
 from quorumshift_rehearsal.running import RunningService
@@ -87,11 +91,11 @@ def measure(match: str, runs: int, bare: int, nine: int, command: str) -> Sectio
             "writes acknowledged": f"{sum(one.acknowledged for one in both):,}",
             "of them lost": f"{lost:,}",
             "requests failed": f"{sum(one.failed for one in both):,}",
-            "guarded, s": spread(three.guarded),
-            "bare script, s": spread(three.bare),
+            "guarded, s": format_spread(three.guarded),
+            "bare script, s": format_spread(three.bare),
             "guarded / bare": f"{over_bare:.2f}",
             "until the release, p95, s": f"{p95:.1f} (of {len(three.releases)})",
-            "nine nodes, s": spread(large.guarded),
+            "nine nodes, s": format_spread(large.guarded),
             "nine / three": f"{over_three:.2f}",
         }
         goals = {
@@ -105,7 +109,7 @@ def measure(match: str, runs: int, bare: int, nine: int, command: str) -> Sectio
     names = next(iter(columns.values()), {})
     rows = [(name, *(column[name] for column in columns.values())) for name in names]
     head = ("measured (three values: minimum / median / maximum)", *columns)
-    return Section(f"{measured_by(command)}\n\n{table(head, rows)}", tuple(missed))
+    return Section(f"{format_caption(command)}\n\n{format_table(head, rows)}", tuple(missed))
 
 
 def measure_servers(match: str, runs: int, jobs: int, command: str) -> Section:
@@ -131,7 +135,7 @@ def measure_servers(match: str, runs: int, jobs: int, command: str) -> Section:
         if len(one.guarded) < runs or one.lost or one.quorum_lost or ratio > MOST_OVER_BARE:
             missed.append(f"{server}, {shape}: {ratio:.2f} times the bare script; {one}")
     head = ("server", "shape", "guarded, s", "script, s", "ratio", "failed requests", "unguarded")
-    return Section(f"{measured_by(command)}\n\n{table(head, rows)}", tuple(missed))
+    return Section(f"{format_caption(command)}\n\n{format_table(head, rows)}", tuple(missed))
 
 
 def _ratio(these: Sequence[float], those: Sequence[float]) -> float:
@@ -176,7 +180,7 @@ def _series(shape: str, nodes: int, runs: int, bare: int, sample: Sample) -> Ser
 
 def _unguarded(rehearsal: Rehearsal) -> str:
     now, load = rehearsal.running, rehearsal.start_users()
-    deployment = Unguarded(now)
+    deployment = UnguardedDeployment(now)
     deployment.start()
     wait_for(now.world, deployment.ended, "the end of the deployment", _DEPLOYMENT_SECONDS)
     time.sleep(_RECOVERY_SECONDS)  # the same window for each server
@@ -190,7 +194,7 @@ def _guarded(now: RunningService, tag: str, found: Series) -> None:
     """One service can spare a node when a further one votes; the other shape, when all are back."""
     events, configuration = now.world.events, now.configuration
     enough = configuration.service.desired_count + (not configuration.cluster.services)
-    execution, began = Outside(now, tag), events.now()
+    execution, began = ExternalDeployment(now, tag), events.now()
     could_spare, can = list[float](), bool(configuration.cluster.services)
 
     def ended() -> bool:
@@ -251,7 +255,7 @@ class _Script:
             if StepKind.DONE in self._requests:
                 self._repeat(lambda: cast("Ready", self._raft).done(sorted(_voters(now))))
             self._stabilise()
-        self._until(Unguarded(now).ended)
+        self._until(UnguardedDeployment(now).ended)
         if not configuration.cluster.services:
             self._protect(sorted(self._voters), enabled=False)
 

@@ -12,19 +12,19 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
-from benchmarks.page import Section, section, spread
+from benchmarks.page import Section, format_section, format_spread
 from quorumshift.domain.cluster.replica_consistency import Agreement
-from tests.servers.nats.cluster import NatsBench, binary
+from tests.servers.nats.cluster import NatsBench, find_nats_binary
 
 STREAMS, CONSUMERS = 1000, 100
-TIMES = 9
+RUNS = 9
 
 
 def measure(command: str) -> Section:
     """Create the streams, then time polls and comparisons while one client writes to them."""
     with (
         tempfile.TemporaryDirectory() as folder,
-        contextlib.closing(NatsBench(Path(folder), binary())) as bench,
+        contextlib.closing(NatsBench(Path(folder), find_nats_binary())) as bench,
     ):
         bench.wait_whole()
         for first in range(0, STREAMS, 20):
@@ -32,22 +32,22 @@ def measure(command: str) -> Section:
         bench.wait_whole()
         with _write_in_background(bench) as write_seconds:
             poll_seconds, compare_seconds, comparisons = [], [], []
-            for _ in range(TIMES):  # as in a deployment, each comparison follows a poll
+            for _ in range(RUNS):  # as in a deployment, each comparison follows a poll
                 poll_seconds.append(_time_call(bench.view)[0])
                 took, comparison = _time_call(lambda: bench.control.compare(bench.voters))
                 compare_seconds.append(took)
                 comparisons.append(comparison)
     agreed = sum(result.agreement is Agreement.AGREE for result in comparisons)
     rows = [
-        ("a poll under load, s", spread(poll_seconds, 2)),
-        ("a comparison under load, s", spread(compare_seconds, 2)),
-        (f"comparisons of {comparisons[-1].subjects:,} groups that agreed", f"{agreed} of {TIMES}"),
-        ("a write meanwhile, s", spread(write_seconds, 3)),
+        ("a poll under load, s", format_spread(poll_seconds, 2)),
+        ("a comparison under load, s", format_spread(compare_seconds, 2)),
+        (f"comparisons of {comparisons[-1].subjects:,} groups that agreed", f"{agreed} of {RUNS}"),
+        ("a write meanwhile, s", format_spread(write_seconds, 3)),
     ]
     missed = tuple(
         result.sentence for result in comparisons if result.agreement is not Agreement.AGREE
     )
-    return Section(section(command, rows), missed)
+    return Section(format_section(command, rows), missed)
 
 
 async def _create_streams(js: Any, numbers: range) -> None:

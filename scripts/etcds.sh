@@ -21,7 +21,7 @@ for release in "$@"; do
     version=$("$QUORUMSHIFT_TEST_ETCD" --version | sed -n 1p)
     echo "$version"
     if [[ $version == *" 3.4."* ]]; then # it is refused, so that is all there is to test
-        .venv/bin/pytest tests/servers/etcd/test_limits.py -k judged_by_the_version
+        .venv/bin/pytest tests/servers/etcd/test_unsupported_setups.py -k real_etcd_passes_the_health_check_only_from_version_3_5
     else
         .venv/bin/pytest --suite all -n 3 tests/servers -k etcd
         PATH=$here/usr/bin:$PATH .venv/bin/pytest --suite all -n 3 tests/launcher

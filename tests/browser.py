@@ -12,7 +12,7 @@ if TYPE_CHECKING:
     from playwright.sync_api import Browser
 
 CHROMIUM = shutil.which("chromium") or shutil.which("google-chrome") or ""
-MISSING = "no Chromium on the PATH (on Debian: apt-get install chromium)"
+CHROMIUM_MISSING = "no Chromium on the PATH (on Debian: apt-get install chromium)"
 _FLAGS = (
     "--disable-gpu",
     "--disable-quic",

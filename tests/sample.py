@@ -67,7 +67,7 @@ SNAKETRON = replace(
 )
 
 
-def wired(settings: Settings) -> RaftControl:
+def build_raft_client(settings: Settings) -> RaftControl:
     """Build the Raft client that the functions would use. The settings must not require AWS."""
     return Wiring(settings, {}.__getitem__).raft
 

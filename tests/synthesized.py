@@ -16,8 +16,8 @@ from typing import Any
 
 from quorumshift.config import load
 from quorumshift_rehearsal.database.authority import ca_file
-from quorumshift_rehearsal.greenfield import in_the_clear
-from quorumshift_rehearsal.synthesis import ROOT, Described, assemblies
+from quorumshift_rehearsal.greenfield import build_plain_http_overrides
+from quorumshift_rehearsal.synthesis import ROOT, ConfigInput, get_assemblies
 from tests.config.sample_keys import ALL, CERTIFICATE, VPC
 
 LAUNCHED = ROOT / "examples" / "etcd" / "quorumshift.toml"
@@ -48,10 +48,10 @@ WITHOUT_TRANSFER = {
 }
 BOOTSTRAPPED = {"raft.bootstrap_port": 2381}
 BY_ECS = {"deployment.engine": "ecs"}
-MOVED = {**BY_ECS, "deployment.moved_from_codedeploy": True}
+MOVED_TO_ECS_ENGINE = {**BY_ECS, "deployment.moved_from_codedeploy": True}
 HOOK_ROLE = "arn:aws:iam::123456789012:role/its-hooks"
 ADOPTED_FROM_ECS = {**BY_ECS, **ADOPTS_EVERYTHING, "adopt.hook_roles": [HOOK_ROLE]}
-SLOWLY = {
+SLOW_CANARY = {
     "deployment.config": "canary:10%/30m",
     "deployment.bake_minutes": 20,
     "deployment.termination_wait_minutes": 40,
@@ -65,7 +65,7 @@ OTHER_IMAGES = {
 }
 DAILY_SNAPSHOTS = {"raft.snapshot_days": 30, "raft.snapshot_daily": True}
 SCALING = {"scaling.enabled": True}
-OWN = {
+CUSTOM_ALARMS_AND_CHECKS = {
     "alarms.own": ["orders-errors"],
     "checks": [
         {"name": "smoke", "function": "orders-smoke:live"},
@@ -116,7 +116,7 @@ STOCK_BY_ECS = {
     "raft.bootstrap_port": 2382,
 }
 """``STOCK`` with the ``ecs`` engine and gRPC, in an adopted VPC."""
-OF_AN_ACCOUNT = {
+ACCOUNT_RESTRICTIONS = {
     **BY_ECS,
     **OPEN_TO_GITHUB,
     **PRIVATE_BUILD,
@@ -137,7 +137,7 @@ AT_THE_LIMITS = {
     },
 }
 """The longest valid names, and a container name that the CDK also uses internally."""
-GUARDS_NINE = {
+NINE_SERVICE_GUARD = {
     "service.name": "nine",
     "names.cluster": "c" * 40,
     "service.desired_count": 9,
@@ -152,13 +152,17 @@ GUARDS_NINE = {
     **PRIVATE_BUILD,
     "notifications.email": "someone@example.com",
     "schedule.enabled": True,
-    "alarms.own": OWN["alarms.own"],
-    "checks": [OWN["checks"][0], {"name": "cart", "path": "/cart"}, OWN["checks"][2]],
+    "alarms.own": CUSTOM_ALARMS_AND_CHECKS["alarms.own"],
+    "checks": [
+        CUSTOM_ALARMS_AND_CHECKS["checks"][0],
+        {"name": "cart", "path": "/cart"},
+        CUSTOM_ALARMS_AND_CHECKS["checks"][2],
+    ],
     **GITHUB_REGISTERS,
     **SLACK_SECRET,
 }
 """The largest guard: everything that a rolling cluster can use, with the longest names."""
-GUARDS_ONE = {
+SINGLE_SERVICE_GUARD = {
     "service.name": "one",
     "names.family": "one",
     "cluster.services": [],
@@ -184,7 +188,7 @@ _DECLARED = {"raft.dialect": "declared", "raft.http": {}, "raft.without": []}
 READY_BY_HTTP = {**_DECLARED, "raft.declared.ready": "/ready"}
 OBSERVES = {"cluster.membership": "managed", "deployment.observe_only": True}
 TEAM_TOPIC = {
-    **GUARDS_NINE,
+    **NINE_SERVICE_GUARD,
     "notifications.topic": "platform-alerts",
     "notifications.email": "",
     "notifications.slack_secret": "",
@@ -197,7 +201,7 @@ CREATED_ROLLING = {
     "discovery.cloud_map": "shop.internal",
     **BOOTSTRAPPED,
 }
-AS_IT_IS: Mapping[str, Any] = MappingProxyType({})
+NO_OVERRIDES: Mapping[str, Any] = MappingProxyType({})
 
 
 def with_database(**more: Any) -> dict[str, Any]:
@@ -207,10 +211,10 @@ def with_database(**more: Any) -> dict[str, Any]:
 
 def rehearsed_snaketron() -> dict[str, Any]:
     """Return the overrides that a rehearsal applies to SnakeTron's configuration."""
-    return with_database(**in_the_clear(load(SNAKETRON)))
+    return with_database(**build_plain_http_overrides(load(SNAKETRON)))
 
 
-def synthesized(file: Path, overrides: Mapping[str, Any] = AS_IT_IS) -> Path:
+def synthesized(file: Path, overrides: Mapping[str, Any] = NO_OVERRIDES) -> Path:
     """Return the cloud assembly's folder for a configuration in ``_common`` or ``_variants``."""
     wanted = (file, dict(overrides))
     batch = _common if wanted in _common() else _variants
@@ -223,7 +227,7 @@ def list_assemblies() -> list[Path]:
 
 
 @functools.cache
-def _common() -> list[Described]:
+def _common() -> list[ConfigInput]:
     return [
         *((ETCD, overrides) for overrides in ({}, BY_ECS, ADOPTS_EVERYTHING)),
         (SNAKETRON, with_database(**SLACK_SECRET)),
@@ -233,25 +237,25 @@ def _common() -> list[Described]:
 
 
 @functools.cache
-def _variants() -> list[Described]:
+def _variants() -> list[ConfigInput]:
     return [
         *((file, {}) for file in SHIPPED),
         (SNAKETRON, rehearsed_snaketron()),
         (ADOPT, BY_ECS),
         *((ETCD, overrides) for overrides in (OPEN_TO_GITHUB, GITHUB_REGISTERS)),
-        *((ETCD, overrides) for overrides in (WITHOUT_RECONCILE, SECURED, MOVED)),
-        (ETCD, {**MOVED, **ADOPTS_EVERYTHING}),
-        *((ETCD, {**BY_ECS, **more}) for more in (SCALING, OWN, SLOWLY)),
+        *((ETCD, overrides) for overrides in (WITHOUT_RECONCILE, SECURED, MOVED_TO_ECS_ENGINE)),
+        (ETCD, {**MOVED_TO_ECS_ENGINE, **ADOPTS_EVERYTHING}),
+        *((ETCD, {**BY_ECS, **more}) for more in (SCALING, CUSTOM_ALARMS_AND_CHECKS, SLOW_CANARY)),
         (ETCD, ADOPTED_FROM_ECS),
-        (ETCD, OWN),
+        (ETCD, CUSTOM_ALARMS_AND_CHECKS),
         (LAUNCHED, BY_ECS),
         (ETCD, WITHOUT_TRANSFER),
         (ETCD, OTHER_IMAGES),
         (ETCD, DAILY_SNAPSHOTS),
-        (ETCD, OF_AN_ACCOUNT),
+        (ETCD, ACCOUNT_RESTRICTIONS),
         *((HTTP, BOOTSTRAPPED | more) for more in ({}, BY_ECS, BY_ECS | WITHOUT_RECONCILE)),
         *((SMALLEST, overrides) for overrides in (STOCK, STOCK_BY_ECS, AT_THE_LIMITS)),
-        *((ROLLING, overrides) for overrides in (GUARDS_NINE, GUARDS_ONE)),
+        *((ROLLING, overrides) for overrides in (NINE_SERVICE_GUARD, SINGLE_SERVICE_GUARD)),
         *((ROLLING, overrides) for overrides in (READY_BY_HTTP, READY_BY_ECS)),
         *((ROLLING, overrides) for overrides in (NAMED_AFTER_A_SERVICE, IN_A_COMPANY)),
         (ROLLING, TEAM_TOPIC),
@@ -261,5 +265,5 @@ def _variants() -> list[Described]:
 
 
 @functools.cache
-def _synthesize_batch(batch: Callable[[], list[Described]]) -> list[Path]:
-    return assemblies(batch(), lambda text: print(text, file=sys.stderr))
+def _synthesize_batch(batch: Callable[[], list[ConfigInput]]) -> list[Path]:
+    return get_assemblies(batch(), lambda text: print(text, file=sys.stderr))

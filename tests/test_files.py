@@ -19,7 +19,7 @@ from quorumshift.files import (
 
 TOML = '# Zoë’s “service”\n[a]\nb = "x\u00a0é # [" # c\nd = """\n1\n"""\n'
 JSON = '{\n  "b": "x\u00a0é \\" [",\n  "d": [1]\n}\n'
-SAVED = {
+ENCODERS = {
     **{name: lambda text, name=name: text.encode(name) for name in (
         "utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32"
     )},
@@ -44,10 +44,10 @@ def saved(tmp_path):
     return save
 
 
-@pytest.mark.parametrize("form", SAVED)
+@pytest.mark.parametrize("form", ENCODERS)
 def test_encoding_line_endings_and_invisible_characters_do_not_affect_parsing(saved, form):
-    assert read_toml(saved(SAVED[form](TOML)))[1] == tomllib.loads(TOML)
-    assert read_json(saved(SAVED[form](JSON))) == json.loads(JSON)
+    assert read_toml(saved(ENCODERS[form](TOML)))[1] == tomllib.loads(TOML)
+    assert read_json(saved(ENCODERS[form](JSON))) == json.loads(JSON)
 
 
 def test_non_utf8_bytes_are_accepted_in_a_comment(saved):

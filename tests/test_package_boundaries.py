@@ -15,15 +15,15 @@ from quorumshift import registry
 pytestmark = pytest.mark.extended
 
 ROOT = Path(__file__).parents[1]
-ROOMS = {**registry.SERVERS, **registry.ENGINES}
+PLUGIN_PACKAGES = {**registry.SERVERS, **registry.ENGINES}
 SELECTORS = {"dialect", "engine", "server", "server_kind", "kind"}
 """Names of variables and attributes that hold a server type, an engine, or the name of either."""
 AMBIGUOUS = {"http", "ecs"}
 """Names that are also a URL scheme or an AWS service. They count only next to a selector."""
-CAST = "quorumshift.engines.blue_green.__init__"
+ISINSTANCE_EXEMPT_MODULE = "quorumshift.engines.blue_green.__init__"
 """This module checks the engine's class only to raise an error."""
-FLAGS = {"shifts_traffic", "polls_in_function", "node_by_node"}
-READS_THE_GUARD = dict.fromkeys(
+ENGINE_TYPE_FLAGS = {"shifts_traffic", "polls_in_function", "node_by_node"}
+ALLOWED_FLAGS_BY_MODULE = dict.fromkeys(
     (
         "quorumshift.cli.guard_fleet",
         *(
@@ -34,15 +34,15 @@ READS_THE_GUARD = dict.fromkeys(
     frozenset({"node_by_node"}),
 )
 """The guard's own commands need its reader, and so does ``stop``, to follow a hold's rollback."""
-OF_PRESETS = ("quorumshift.doctor.preset_", "quorumshift.servers.declared.upgrades")
+PRESET_MODULES = ("quorumshift.doctor.preset_", "quorumshift.servers.declared.upgrades")
 """In these modules, "kafka" names the preset, and not the server kind."""
 
 
-def leaks(source, module):
+def find_plugin_references(source, module):
     """Yield each location where a module imports or names another package's server or engine."""
     foreign = {
         name: package
-        for name, package in ROOMS.items()
+        for name, package in PLUGIN_PACKAGES.items()
         if not f"{module}.".startswith((f"{package}.", f"tasks.{name}.", f"infra.engines.{name}."))
     }
     tree = ast.parse(source)
@@ -71,7 +71,7 @@ def leaks(source, module):
         }
         literals = {part.value for part in compared if isinstance(part, ast.Constant)}
         names = (literals | {constants.get(word) for word in identifiers}) & foreign.keys()
-        if module.startswith(OF_PRESETS):
+        if module.startswith(PRESET_MODULES):
             names -= {"kafka"}
         if names - (set() if identifiers & SELECTORS else AMBIGUOUS) or any(
             f"{name}.".startswith(f"{package}.")
@@ -81,7 +81,7 @@ def leaks(source, module):
             yield f"{module}:{node.lineno}"
 
 
-def in_the_source(find):
+def scan_source(find):
     return [
         location
         for package in ("quorumshift", "infra", "tasks", "workflows")
@@ -95,7 +95,7 @@ def in_the_source(find):
 
 
 def test_servers_and_engines_are_not_referenced_outside_their_packages():
-    assert in_the_source(leaks) == []
+    assert scan_source(find_plugin_references) == []
 
 
 @pytest.mark.parametrize(
@@ -113,22 +113,22 @@ def test_servers_and_engines_are_not_referenced_outside_their_packages():
     ],
 )
 def test_scanner_detects_a_planted_server_or_engine_reference(planted):
-    assert list(leaks(planted, "quorumshift.cli.main"))
+    assert list(find_plugin_references(planted, "quorumshift.cli.main"))
 
 
-def questions(source, module):
+def find_engine_type_checks(source, module):
     """Yield each location where code checks the type of engine, through a flag or its class."""
     for node in ast.walk(ast.parse(source)):
         identifier = getattr(node, "attr", None) or getattr(node, "id", None)
         by_class = isinstance(node, ast.Call) and getattr(node.func, "id", "") == "isinstance"
-        if identifier in FLAGS - READS_THE_GUARD.get(module, set()) or (
-            by_class and "BlueGreen" in ast.unparse(node) and module != CAST
+        if identifier in ENGINE_TYPE_FLAGS - ALLOWED_FLAGS_BY_MODULE.get(module, set()) or (
+            by_class and "BlueGreen" in ast.unparse(node) and module != ISINSTANCE_EXEMPT_MODULE
         ):
             yield f"{module}:{node.lineno}"
 
 
 def test_product_code_does_not_branch_on_the_engine_type():
-    assert in_the_source(questions) == []
+    assert scan_source(find_engine_type_checks) == []
 
 
 @pytest.mark.parametrize(
@@ -141,15 +141,15 @@ def test_product_code_does_not_branch_on_the_engine_type():
     ],
 )
 def test_scanner_detects_a_planted_engine_type_check(planted):
-    assert list(questions(planted, "quorumshift.cli.main"))
+    assert list(find_engine_type_checks(planted, "quorumshift.cli.main"))
 
 
-def imports():
+def build_import_graph():
     """Include imports for type annotations, which the import contracts leave out."""
     return grimp.build_graph("quorumshift", cache_dir=None)
 
 
-def circles_across_packages(graph):
+def find_cross_package_cycles(graph):
     def package(module):
         parts = module.split(".")
         return parts[: 3 if parts[1:2] in (["engines"], ["servers"]) else 2]
@@ -164,13 +164,13 @@ def circles_across_packages(graph):
 
 
 def test_no_import_cycle_spans_packages():
-    assert circles_across_packages(imports()) == []
+    assert find_cross_package_cycles(build_import_graph()) == []
 
 
 @pytest.mark.parametrize(
     ("importer", "imported"), [("config.configuration", "registry"), ("engines.base", "wiring")]
 )
 def test_scanner_detects_a_planted_import_cycle(importer, imported):
-    graph, planted = imports(), (f"quorumshift.{importer}", f"quorumshift.{imported}")
+    graph, planted = build_import_graph(), (f"quorumshift.{importer}", f"quorumshift.{imported}")
     graph.add_import(importer=planted[0], imported=planted[1])
-    assert planted in circles_across_packages(graph)
+    assert planted in find_cross_package_cycles(graph)

@@ -21,7 +21,7 @@ pytestmark = pytest.mark.extended
 LINUX = [f"manylinux{tag}_x86_64" for tag in (1, 2010, 2014, *(f"_2_{n}" for n in range(5, 35)))]
 NEED_NO_WHEEL = {"pysyncobj", "stepfunctions", "pywin32"}
 """The first two are pure Python, and pywin32 is only installed on Windows."""
-NOT_YET = {15: {"orjson"}}
+KNOWN_MISSING_WHEELS = {15: {"orjson"}}
 """By minor version. Only the tests need orjson, as CONTRIBUTING.md explains."""
 ONLY_ON = {"pyyaml-ft": 13}
 """Packages that are installed on only one minor version. This one is for mutmut's parser."""
@@ -45,7 +45,7 @@ def test_every_locked_package_has_a_wheel(minor: int) -> None:
             for wheel in package.get("wheels", ())
         )
     }
-    assert without == NEED_NO_WHEEL | NOT_YET.get(minor, set())
+    assert without == NEED_NO_WHEEL | KNOWN_MISSING_WHEELS.get(minor, set())
 
 
 def test_the_generated_code_runs_on_the_oldest_protobuf_that_is_allowed() -> None:

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from benchmarks.comparison.scenarios import SCENARIOS, Scenario
 from benchmarks.comparison.team import Approach, Team
-from benchmarks.page import ROOT, Section, table
+from benchmarks.page import ROOT, Section, format_table
 
 SIZES = (3, 5)
 TOTALS_PAGE = ROOT / "docs/internals/performance.md"
@@ -87,12 +87,12 @@ def measure(scenarios: Sequence[Scenario]) -> Section:
                 timelines.append(f"{name}\n{result.timeline}")
                 if not result.recovered:
                     stuck.append(f"{name}: the cluster never became healthy on the wanted version")
-    opening = timelines if len(scenarios) == 1 else [totals(by_size)]
-    tables = [details(size, results) for size, results in by_size.items()]
+    opening = timelines if len(scenarios) == 1 else [format_totals(by_size)]
+    tables = [format_details(size, results) for size, results in by_size.items()]
     return Section("\n".join(opening + tables), tuple(stuck))
 
 
-def totals(by_size: dict[int, Results]) -> str:
+def format_totals(by_size: dict[int, Results]) -> str:
     """Format the sums over two years, with each scenario weighted by its frequency."""
     rows = []
     for size, results in by_size.items():
@@ -106,10 +106,12 @@ def totals(by_size: dict[int, Results]) -> str:
             )
             rows.append([f"{approach}, {size} nodes", *(f"{value:,.1f}" for value in sums)])
     minutes = ("Minutes without quorum", "Minutes with a node down")
-    return table(("Two-year total", *minutes, "Operator interventions", "Wrong CI results"), rows)
+    return format_table(
+        ("Two-year total", *minutes, "Operator interventions", "Wrong CI results"), rows
+    )
 
 
-def details(size: int, results: Results) -> str:
+def format_details(size: int, results: Results) -> str:
     """Format one row per scenario, with the guard in bold where another approach beats it."""
     rows = []
     for scenario, row in results.items():
@@ -118,7 +120,7 @@ def details(size: int, results: Results) -> str:
             cells[Approach.GUARD] = f"**{cells[Approach.GUARD]}**"
         title = f"{scenario.number}. {scenario.title}"
         rows.append([title, f"{scenario.times:g}", *cells.values()])
-    return table((f"Scenario, with {size} nodes", "Times in two years", *Approach), rows)
+    return format_table((f"Scenario, with {size} nodes", "Times in two years", *Approach), rows)
 
 
 def publish(

@@ -12,22 +12,22 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
 from benchmarks import page
-from benchmarks.handover.arms import Arm, Repetition, run, turns
-from benchmarks.handover.stage import Stuck, stage
+from benchmarks.handover.arms import Arm, Repetition, run_repetitions, schedule_repetitions
+from benchmarks.handover.stage import Stuck, start_stage
 from quorumshift_rehearsal.load import LoadResult
 from quorumshift_rehearsal.observer import ObserverResult
 
-WRITES = 200
+WRITES_PER_SECOND = 200
 SPEED = 60.0
 """Simulated seconds per real second, except during quorumshift's handovers."""
 PACE = 1.0
 """Simulated seconds per real second during quorumshift's handovers."""
-MOST_STALL_MS = 150.0
-MOST_OF_A_KILL = 0.1
+MAX_STALL_MS = 150.0
+MAX_STALL_RATIO_TO_KILL = 0.1
 
 
 @dataclass(frozen=True, slots=True)
-class Measured:
+class Measurements:
     """The results of the whole benchmark.
 
     ``load``, ``seen``: the totals from the load generator and from the cluster observer.
@@ -48,19 +48,19 @@ class Measured:
         ]
 
 
-def measure(counts: Mapping[Arm, int], pace: float) -> Measured:
+def measure(counts: Mapping[Arm, int], pace: float) -> Measurements:
     """Start blue and green tasks, and run the requested repetitions of all arms, interleaved."""
     repetitions: list[Repetition] = []
     abort_reason = ""
-    with stage(WRITES, SPEED) as environment:
+    with start_stage(WRITES_PER_SECOND, SPEED) as environment:
         try:
-            for repetition in run(environment, turns(counts), pace):
+            for repetition in run_repetitions(environment, schedule_repetitions(counts), pace):
                 repetitions.append(repetition)  # one at a time, to keep them if Stuck is raised
         except Stuck as error:
             abort_reason = str(error)
             print(f"it ends early: {abort_reason}", file=sys.stderr, flush=True)
         print("reading every acknowledged write back", file=sys.stderr, flush=True)
-        return Measured(
+        return Measurements(
             tuple(repetitions),
             environment.traffic.finish(),
             environment.observer.finish(),
@@ -68,14 +68,18 @@ def measure(counts: Mapping[Arm, int], pace: float) -> Measured:
         )
 
 
-def report(measured: Measured, command: str) -> page.Section:
+def build_report(measured: Measurements, command: str) -> page.Section:
     """Build the summary table, the breakdown of a handover's time, and the missed goals."""
-    text = page.section(command, rows(measured))
-    table = page.table(("seconds of a handover, mean", "product", "bare script"), shares(measured))
-    return page.Section(f"{text}\n{table}{_format_problems(measured)}", tuple(missed(measured)))
+    text = page.format_section(command, build_summary_rows(measured))
+    table = page.format_table(
+        ("seconds of a handover, mean", "product", "bare script"), build_time_rows(measured)
+    )
+    return page.Section(
+        f"{text}\n{table}{_format_problems(measured)}", tuple(find_missed_goals(measured))
+    )
 
 
-def rows(measured: Measured) -> list[tuple[str, str]]:
+def build_summary_rows(measured: Measurements) -> list[tuple[str, str]]:
     counts = " / ".join(str(len(measured.of(arm))) for arm in Arm)
     load_averages = [repetition.busy for repetition in measured.repetitions]
     return [
@@ -87,11 +91,11 @@ def rows(measured: Measured) -> list[tuple[str, str]]:
             "changes of the Raft cluster in the same order in both",
             _describe_matching_orders(measured),
         ),
-        ("load average of the machine", page.spread(load_averages)),
+        ("load average of the machine", page.format_spread(load_averages)),
     ]
 
 
-def _build_loss_rows(measured: Measured) -> list[tuple[str, str]]:
+def _build_loss_rows(measured: Measurements) -> list[tuple[str, str]]:
     """Build the rows for failed requests, lost writes and time without a quorum."""
     load = measured.load
     windows = [repetition.window for repetition in measured.of(Arm.PRODUCT)]
@@ -107,13 +111,13 @@ def _build_loss_rows(measured: Measured) -> list[tuple[str, str]]:
     ]
 
 
-def _build_stall_rows(measured: Measured) -> list[tuple[str, str]]:
+def _build_stall_rows(measured: Measurements) -> list[tuple[str, str]]:
     ratios = ", ".join(_format_ratio(*pair) for pair in _compare_stalls(measured))
     return [
         *(
             (
                 f"longest stall of a write in a repetition, {arm}, ms",
-                page.spread(_list_stalls_ms(measured.of(arm))),
+                page.format_spread(_list_stalls_ms(measured.of(arm))),
             )
             for arm in Arm
         ),
@@ -121,17 +125,17 @@ def _build_stall_rows(measured: Measured) -> list[tuple[str, str]]:
     ]
 
 
-def _build_duration_rows(measured: Measured) -> list[tuple[str, str]]:
+def _build_duration_rows(measured: Measurements) -> list[tuple[str, str]]:
     return [
         *(
-            (f"duration, {arm}, s", page.spread(_list_durations(measured.of(arm)), 2))
+            (f"duration, {arm}, s", page.format_spread(_list_durations(measured.of(arm)), 2))
             for arm in _HANDOVER_ARMS
         ),
         ("duration, handover ÷ bare script, medians", _format_ratio(*_compare_durations(measured))),
     ]
 
 
-def shares(measured: Measured) -> list[tuple[str, str, str]]:
+def build_time_rows(measured: Measurements) -> list[tuple[str, str, str]]:
     """Break down a handover's mean duration: by step for quorumshift and the bare script, then by
     state machine state for quorumshift. States under 0.05 seconds are left out."""
     product, bare = (measured.of(arm) for arm in _HANDOVER_ARMS)
@@ -155,7 +159,7 @@ def shares(measured: Measured) -> list[tuple[str, str, str]]:
     return [*by_step, *by_state]
 
 
-def missed(measured: Measured) -> list[str]:
+def find_missed_goals(measured: Measurements) -> list[str]:
     """Return a message for each missed goal. A goal that wasn't measured counts as missed."""
     load = measured.load
     stall, kill_stall = _compare_stalls(measured)[0]
@@ -175,11 +179,11 @@ def missed(measured: Measured) -> list[str]:
             f"the longest stall is {_format_ratio(stall, bare_stall)} of the bare script's "
             "(goal 1)",
         ),
-        (stall <= MOST_STALL_MS, f"a write stalled {stall:.0f} ms (goal {MOST_STALL_MS:.0f})"),
+        (stall <= MAX_STALL_MS, f"a write stalled {stall:.0f} ms (goal {MAX_STALL_MS:.0f})"),
         (
-            0 < stall <= kill_stall * MOST_OF_A_KILL,
+            0 < stall <= kill_stall * MAX_STALL_RATIO_TO_KILL,
             f"the longest stall is {_format_ratio(stall, kill_stall)} of a killed leader's "
-            f"(goal {MOST_OF_A_KILL})",
+            f"(goal {MAX_STALL_RATIO_TO_KILL})",
         ),
     )
     return [text for reached, text in goals if not reached]
@@ -188,7 +192,7 @@ def missed(measured: Measured) -> list[str]:
 _HANDOVER_ARMS = (Arm.PRODUCT, Arm.BARE)
 
 
-def _sum_seconds_without_quorum(measured: Measured, arm: Arm) -> float:
+def _sum_seconds_without_quorum(measured: Measurements, arm: Arm) -> float:
     return round(sum(repetition.without_quorum for repetition in measured.of(arm)), 1)
 
 
@@ -200,7 +204,7 @@ def _list_durations(repetitions: Iterable[Repetition]) -> list[float]:
     return [repetition.seconds for repetition in repetitions]
 
 
-def _compare_stalls(measured: Measured) -> tuple[tuple[float, float], tuple[float, float]]:
+def _compare_stalls(measured: Measurements) -> tuple[tuple[float, float], tuple[float, float]]:
     """Return the longest stalls and the median stalls, each as (handover, killed leader) in ms."""
     handovers = _list_stalls_ms(measured.of(Arm.PRODUCT))
     kills = _list_stalls_ms(measured.of(Arm.KILL))
@@ -208,7 +212,7 @@ def _compare_stalls(measured: Measured) -> tuple[tuple[float, float], tuple[floa
     return longest, (_median(handovers), _median(kills))
 
 
-def _compare_durations(measured: Measured) -> tuple[float, float]:
+def _compare_durations(measured: Measurements) -> tuple[float, float]:
     """Return the median seconds of quorumshift's handovers and of the bare script's."""
     product, bare = (_list_durations(measured.of(arm)) for arm in _HANDOVER_ARMS)
     return _median(product), _median(bare)
@@ -222,7 +226,7 @@ def _format_ratio(numerator: float, denominator: float) -> str:
     return f"{numerator / denominator:.3f}" if denominator else "–"
 
 
-def _describe_matching_orders(measured: Measured) -> str:
+def _describe_matching_orders(measured: Measurements) -> str:
     """Report how many handovers made their Raft changes in an order that the bare script used."""
     product, bare = (measured.of(arm) for arm in _HANDOVER_ARMS)
     orders = {repetition.changes for repetition in bare}
@@ -240,7 +244,7 @@ def _sort_largest_first(values: Mapping[str, float]) -> list[tuple[str, float]]:
     return sorted(values.items(), key=lambda entry: -entry[1])
 
 
-def _format_problems(measured: Measured) -> str:
+def _format_problems(measured: Measurements) -> str:
     problems = [
         f"- {repetition.arm} to {repetition.goal}: {repetition.problem}\n"
         for repetition in measured.repetitions

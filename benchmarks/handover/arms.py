@@ -16,16 +16,16 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 
 from benchmarks.handover.bare import Script
-from benchmarks.handover.executions import Executed, handover
+from benchmarks.handover.executions import FinishedExecution, run_handover
 from benchmarks.handover.stage import Stage, Stuck
 from benchmarks.handover.traffic import Window
 from quorumshift.domain.cluster.observation import Colour
 
-SETTLED_SECONDS = 90.0
-APART_SECONDS = 2.0
+SETTLE_TIMEOUT_SECONDS = 90.0
+GAP_SECONDS = 2.0
 """The pause between repetitions, so that no second of load statistics belongs to two of them."""
 QUIET_SECONDS = 12.0
-AFTER_SECONDS = 1.0
+WINDOW_MARGIN_SECONDS = 1.0
 """How long measuring continues after a repetition, to catch a write that stalls at its end."""
 
 
@@ -63,7 +63,7 @@ class Repetition:
     without_quorum: float = 0.0
 
 
-def turns(counts: Mapping[Arm, int]) -> list[tuple[Arm, Colour]]:
+def schedule_repetitions(counts: Mapping[Arm, int]) -> list[tuple[Arm, Colour]]:
     """Return the (arm, goal) pairs to run, with each arm spread evenly over the benchmark.
 
     A handover to green is directly followed by one back to blue, so handover counts are rounded up
@@ -86,17 +86,19 @@ _GOALS = {
 }
 
 
-def run(stage: Stage, order: Sequence[tuple[Arm, Colour]], pace: float) -> Iterator[Repetition]:
+def run_repetitions(
+    stage: Stage, order: Sequence[tuple[Arm, Colour]], pace: float
+) -> Iterator[Repetition]:
     """Run, print and yield each repetition, always starting from a healthy cluster.
 
     ``pace`` is the simulated seconds per real second during the product's handovers. After a kill
     or a problem, an extra handover repairs the cluster. Raises :class:`Stuck` if that fails.
     """
     runners: dict[Arm, Callable[[Stage, Colour, float], Repetition]] = {
-        Arm.PRODUCT: product,
-        Arm.BARE: bare,
-        Arm.QUIET: quiet,
-        Arm.KILL: kill,
+        Arm.PRODUCT: run_product_arm,
+        Arm.BARE: run_bare_arm,
+        Arm.QUIET: run_quiet_arm,
+        Arm.KILL: run_kill_arm,
     }
     done: Counter[Arm] = Counter()
     totals = Counter(arm for arm, _ in order)
@@ -112,7 +114,9 @@ def run(stage: Stage, order: Sequence[tuple[Arm, Colour]], pace: float) -> Itera
         repetition = replace(repetition, without_quorum=stage.without_quorum() - lost_before)
         done[arm] += 1
         print(
-            f"{arm} {done[arm]} of {totals[arm]}: {told(repetition)}", file=sys.stderr, flush=True
+            f"{arm} {done[arm]} of {totals[arm]}: {describe_repetition(repetition)}",
+            file=sys.stderr,
+            flush=True,
         )
         yield repetition
         _settle(stage, goal, heal=arm is Arm.KILL or bool(repetition.problem))
@@ -122,17 +126,17 @@ def _settle(stage: Stage, goal: Colour, *, heal: bool) -> None:
     """Wait until only the ``goal`` colour votes, or raise :class:`Stuck`. With ``heal``, first run
     a handover to repair the membership."""
     if heal:
-        execution = handover(stage, goal)
+        execution = run_handover(stage, goal)
         if execution.problem:
             raise Stuck(f"the product could not bring the votes to {goal}: {execution.problem}")
-    stage.wait_until(lambda: stage.settled(goal), f"{goal} alone to vote", SETTLED_SECONDS)
-    stage.pause(APART_SECONDS)
+    stage.wait_until(lambda: stage.settled(goal), f"{goal} alone to vote", SETTLE_TIMEOUT_SECONDS)
+    stage.pause(GAP_SECONDS)
 
 
-def product(stage: Stage, goal: Colour, pace: float) -> Repetition:
+def run_product_arm(stage: Stage, goal: Colour, pace: float) -> Repetition:
     """Measure quorumshift's handover, as it would run after a deployment's traffic has moved."""
     with stage.pace(pace):
-        execution = handover(stage, goal)
+        execution = run_handover(stage, goal)
     changes = tuple(kind for kind, _ in execution.changes)
     return _finish_repetition(
         stage,
@@ -140,14 +144,14 @@ def product(stage: Stage, goal: Colour, pace: float) -> Repetition:
         goal,
         execution.began,
         execution.ended,
-        spent=spent(execution),
-        states=by_state(execution),
+        spent=sum_seconds_by_step(execution),
+        states=sum_seconds_by_state(execution),
         changes=changes,
         problem=execution.problem,
     )
 
 
-def bare(stage: Stage, goal: Colour, _pace: float) -> Repetition:
+def run_bare_arm(stage: Stage, goal: Colour, _pace: float) -> Repetition:
     """Measure a script that makes only the handover's etcd calls."""
     script = Script(stage, goal)
     began = time.time()
@@ -159,14 +163,14 @@ def bare(stage: Stage, goal: Colour, _pace: float) -> Repetition:
     )
 
 
-def quiet(stage: Stage, goal: Colour, _pace: float) -> Repetition:
+def run_quiet_arm(stage: Stage, goal: Colour, _pace: float) -> Repetition:
     """Do nothing, to measure how long writes normally stall on this machine."""
     began = time.time()
     stage.pause(QUIET_SECONDS)
     return _finish_repetition(stage, Arm.QUIET, goal, began, time.time())
 
 
-def kill(stage: Stage, goal: Colour, _pace: float) -> Repetition:
+def run_kill_arm(stage: Stage, goal: Colour, _pace: float) -> Repetition:
     """Kill the leader's task, as an unguarded deployment would, and wait for writes to recover."""
     leader = stage.leader()
     if leader is None:
@@ -192,12 +196,12 @@ def _finish_repetition(
     problem: str = "",
 ) -> Repetition:
     """Wait for late writes, then build the result for ``began`` to ``ended`` (epoch seconds)."""
-    stage.pause(AFTER_SECONDS)
+    stage.pause(WINDOW_MARGIN_SECONDS)
     return Repetition(
         arm=arm,
         goal=goal,
         seconds=ended - began,
-        window=stage.traffic.window(began, ended + AFTER_SECONDS),
+        window=stage.traffic.window(began, ended + WINDOW_MARGIN_SECONDS),
         spent=spent or {},
         states=states or {},
         busy=os.getloadavg()[0],
@@ -206,7 +210,7 @@ def _finish_repetition(
     )
 
 
-def spent(execution: Executed) -> dict[str, float]:
+def sum_seconds_by_step(execution: FinishedExecution) -> dict[str, float]:
     """Attribute an execution's time to its steps.
 
     A step gets all the time since the previous one succeeded, including waits and rejected
@@ -222,7 +226,7 @@ def spent(execution: Executed) -> dict[str, float]:
     return _sum_by_name([*parts, ("answer", elapsed)])
 
 
-def by_state(execution: Executed) -> dict[str, float]:
+def sum_seconds_by_state(execution: FinishedExecution) -> dict[str, float]:
     """Total an execution's time in each state. Time outside any state is listed as ``between``."""
     seconds_in_states = sum(visit.seconds for visit in execution.visits)
     visits = [(visit.state, visit.seconds) for visit in execution.visits]
@@ -236,7 +240,7 @@ def _sum_by_name(parts: Iterable[tuple[str, float]]) -> dict[str, float]:
     return sums
 
 
-def told(repetition: Repetition) -> str:
+def describe_repetition(repetition: Repetition) -> str:
     window = repetition.window
     text = (
         f"to {repetition.goal}, {repetition.seconds:.2f} s, "

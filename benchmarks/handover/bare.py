@@ -57,7 +57,7 @@ class Script:
         began = time.monotonic()
         for step in self.steps:
             step_began = time.monotonic()
-            response = self._call(step)
+            response = self._apply_step(step)
             self._stage.traffic.look()
             if step.kind is StepKind.ADMIT:
                 self._ids[step.address] = response["member"]["ID"]
@@ -66,7 +66,7 @@ class Script:
             self.took.append((step.kind.value, step.address, time.monotonic() - step_began))
         return time.monotonic() - began
 
-    def _call(self, step: Step) -> Mapping[str, Any]:
+    def _apply_step(self, step: Step) -> Mapping[str, Any]:
         """Send the step to the leader until it succeeds, and return the response's body."""
         deadline = time.monotonic() + _STEP_TIMEOUT_SECONDS
         last_error = ""

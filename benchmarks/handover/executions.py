@@ -14,7 +14,7 @@ from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.handover.steps import RETURNED, HandoverInput
 from quorumshift.states import ACT
 
-LONGEST_SECONDS = 180.0
+EXECUTION_TIMEOUT_SECONDS = 180.0
 _RAFT_STEPS = ("admit", "promote", "transfer", "remove")
 
 
@@ -31,7 +31,7 @@ class Visit:
 
 
 @dataclass(frozen=True, slots=True)
-class Executed:
+class FinishedExecution:
     """A handover's execution. Times are epoch seconds, and ``problem`` is empty after a success."""
 
     began: float
@@ -54,7 +54,7 @@ class Executed:
 _execution_numbers = itertools.count(1)
 
 
-def asked(deployment: str, goal: Colour) -> HandoverInput:
+def build_handover_input(deployment: str, goal: Colour) -> HandoverInput:
     """Build the input that an ECS hook would send, where the execution's result answers the hook.
 
     If the input named no hook, the voters wouldn't change until the deployment had stopped.
@@ -62,12 +62,12 @@ def asked(deployment: str, goal: Colour) -> HandoverInput:
     return HandoverInput(deployment, RETURNED, goal)
 
 
-def handover(stage: Stage, goal: Colour) -> Executed:
+def run_handover(stage: Stage, goal: Colour) -> FinishedExecution:
     """Run a handover to the ``goal`` colour, and wait for it. Raises ``Stuck`` on a timeout."""
     client = stage.world.client("stepfunctions")
     machine = f"arn:aws:states:{REGION}:{ACCOUNT}:stateMachine:{stage.names.handover}"
     name = f"benchmark-{next(_execution_numbers)}-{goal.value}"
-    payload = asked(stage.deployment, goal).text()
+    payload = build_handover_input(stage.deployment, goal).text()
     arn = client.start_execution(stateMachineArn=machine, name=name, input=payload)["executionArn"]
     response: dict[str, Any] = {}
 
@@ -75,18 +75,18 @@ def handover(stage: Stage, goal: Colour) -> Executed:
         response.update(client.describe_execution(executionArn=arn))
         return bool(response["status"] != "RUNNING")
 
-    stage.wait_until(has_ended, f"the execution {name} to end", LONGEST_SECONDS)
+    stage.wait_until(has_ended, f"the execution {name} to end", EXECUTION_TIMEOUT_SECONDS)
     succeeded = response["status"] == "SUCCEEDED"
     pages = client.get_paginator("get_execution_history").paginate(executionArn=arn)
-    return Executed(
+    return FinishedExecution(
         began=response["startDate"].timestamp(),
         ended=response["stopDate"].timestamp(),
         problem="" if succeeded else f"{response['status']}: {response.get('cause') or 'no cause'}",
-        visits=visits(event for page in pages for event in page["events"]),
+        visits=parse_visits(event for page in pages for event in page["events"]),
     )
 
 
-def visits(history: Iterable[Mapping[str, Any]]) -> tuple[Visit, ...]:
+def parse_visits(history: Iterable[Mapping[str, Any]]) -> tuple[Visit, ...]:
     """List the states that an execution passed through. Assumes that none run in parallel."""
     state_visits: list[Visit] = []
     entered_at = None

@@ -35,7 +35,7 @@ from quorumshift_rehearsal.run import Rehearsal
 from quorumshift_rehearsal.samples import ETCD
 
 CONFIGURATION = ETCD.configuration
-PATIENCE = "termination_wait_minutes = 2880\ndeadline_minutes = 7200"
+MAX_WAIT_SETTINGS = "termination_wait_minutes = 2880\ndeadline_minutes = 7200"
 """The longest that CodeDeploy waits before it ends blue: 48 real minutes at speed 60."""
 NODES = 3
 _POLL_SECONDS = 0.2
@@ -119,7 +119,7 @@ class Stage:
         self.wait_until(lambda: False, "", seconds, fail=False)
 
     def wait_until(
-        self, condition: Callable[[], bool], what: str, seconds: float, *, fail: bool = True
+        self, condition: Callable[[], bool], description: str, seconds: float, *, fail: bool = True
     ) -> None:
         """Poll ``condition`` while collecting the load's statistics. A timeout raises
         :class:`Stuck`, unless ``fail`` is false."""
@@ -128,7 +128,7 @@ class Stage:
             self.traffic.look()
             return condition()
 
-        _wait(self.world.stopping.wait, poll, what, seconds, fail=fail)
+        _wait(self.world.stopping.wait, poll, description, seconds, fail=fail)
 
     def settled(self, colour: Colour) -> bool:
         """Whether all tasks are ready, this colour's tasks vote, and the rest aren't members."""
@@ -196,11 +196,11 @@ def _wait(
 
 
 @contextlib.contextmanager
-def stage(rate: int, speed: float) -> Iterator[Stage]:
+def start_stage(rate: int, speed: float) -> Iterator[Stage]:
     """Start a rehearsal at ``speed`` times real time, yield its stage, and shut it down."""
     with tempfile.TemporaryDirectory() as folder:
         configuration = Path(folder) / CONFIGURATION.name
-        configuration.write_text(patient(CONFIGURATION.read_text()))
+        configuration.write_text(extend_termination_wait(CONFIGURATION.read_text()))
         options = Options(
             nodes=NODES,
             rate=10,
@@ -215,10 +215,10 @@ def stage(rate: int, speed: float) -> Iterator[Stage]:
             yield Stage(rehearsal, rate)
 
 
-def patient(configuration: str) -> str:
+def extend_termination_wait(configuration: str) -> str:
     """Edit the configuration's text so that CodeDeploy keeps blue for as long as it can."""
     pattern = r"(?m)^termination_wait_minutes = \d+$"
-    changed, count = re.subn(pattern, PATIENCE, configuration)
+    changed, count = re.subn(pattern, MAX_WAIT_SETTINGS, configuration)
     if count != 1:
         raise ValueError(f"{CONFIGURATION} does not say termination_wait_minutes once")
     return changed

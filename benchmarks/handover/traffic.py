@@ -20,7 +20,7 @@ class Window:
     longest_write_ms: float
 
 
-def window(seconds: Iterable[Second], first: float, last: float) -> Window:
+def summarize_window(seconds: Iterable[Second], first: float, last: float) -> Window:
     """Combine the statistics from ``first`` to ``last``, in seconds since the load started."""
     inside = [second for second in seconds if math.floor(first) <= second.at <= last]
     return Window(
@@ -46,7 +46,7 @@ class Traffic:
 
     def window(self, began: float, ended: float) -> Window:
         """Summarize the load between two times, in epoch seconds."""
-        return window(self._seconds.values(), began - self._began, ended - self._began)
+        return summarize_window(self._seconds.values(), began - self._began, ended - self._began)
 
     def flows(self, since: float, rate: int) -> bool:
         """Whether any full second after ``since`` (epoch) had ``rate`` requests and no failure."""

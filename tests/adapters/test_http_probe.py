@@ -15,9 +15,9 @@ from pathlib import Path
 import pytest
 
 from quorumshift.adapters.http_probe import HttpProbe
-from quorumshift_rehearsal.database.authority import ca_file, certificate
+from quorumshift_rehearsal.database.authority import ca_file, issue_certificate
 
-GUID = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11"
+WEBSOCKET_GUID = "258EAFA5-E914-47DA-95CA-C5AB0DC85B11"
 
 
 class Site(BaseHTTPRequestHandler):
@@ -32,7 +32,7 @@ class Site(BaseHTTPRequestHandler):
         self.hosts.append(self.headers["Host"])
         if self.path in ("/ws", "/liar"):
             key = self.headers["Sec-WebSocket-Key"] if self.path == "/ws" else "other"
-            digest = hashlib.sha1((key + GUID).encode()).digest()
+            digest = hashlib.sha1((key + WEBSOCKET_GUID).encode()).digest()
             self.send_response(101)
             self.send_header("Upgrade", "websocket")
             self.send_header("Connection", "Upgrade")
@@ -59,7 +59,7 @@ class Site(BaseHTTPRequestHandler):
         """Suppress request logging."""
 
 
-def serve(certificates: Path | None = None) -> Iterator[str]:
+def serve_site(certificates: Path | None = None) -> Iterator[str]:
     Site.hosts = []
     server = ThreadingHTTPServer(("127.0.0.1", 0), Site)
     if certificates:
@@ -76,10 +76,10 @@ def serve(certificates: Path | None = None) -> Iterator[str]:
 
 @pytest.fixture
 def site() -> Iterator[str]:
-    yield from serve()
+    yield from serve_site()
 
 
-USERS_NAME = "127.64.0.1"
+PUBLIC_HOST = "127.64.0.1"
 """Stands for the public hostname. The certificate is for this host, but the server is on
 another."""
 
@@ -88,8 +88,8 @@ another."""
 def secured(tmp_path: Path) -> Iterator[str]:
     """Yield the URL of an HTTPS server whose certificate is for ``PUBLIC_HOST``."""
     file = tmp_path / "listener.pem"
-    file.write_bytes(certificate(USERS_NAME))
-    yield from serve(file)
+    file.write_bytes(issue_certificate(PUBLIC_HOST))
+    yield from serve_site(file)
 
 
 @pytest.fixture
@@ -144,10 +144,10 @@ def test_refused_connection_is_returned_as_a_failure_instead_of_raised() -> None
 
 @pytest.mark.usefixtures("trusted")
 def test_certificate_is_verified_against_the_configured_host(secured: str) -> None:
-    probe = HttpProbe(host=USERS_NAME)
+    probe = HttpProbe(host=PUBLIC_HOST)
     assert probe.get(f"{secured}/health").ok
     assert probe.websocket(f"{secured}/ws").ok
-    assert Site.hosts == [USERS_NAME, USERS_NAME]
+    assert Site.hosts == [PUBLIC_HOST, PUBLIC_HOST]
 
 
 @pytest.mark.usefixtures("trusted")
@@ -162,17 +162,17 @@ def test_a_certificate_for_another_name_is_refused(secured: str, host: str) -> N
 
 
 def test_certificate_from_an_unknown_ca_is_refused(secured: str) -> None:
-    reply = HttpProbe(host=USERS_NAME).get(f"{secured}/health")
+    reply = HttpProbe(host=PUBLIC_HOST).get(f"{secured}/health")
     assert "the certificate is not trusted" in reply.text
     assert Site.hosts == []
 
 
 @pytest.mark.usefixtures("trusted")
 def test_https_request_to_a_plaintext_server_is_returned_as_a_failure(site: str) -> None:
-    reply = HttpProbe(timeout=2, host=USERS_NAME).get(f"{site.replace('http:', 'https:')}/health")
+    reply = HttpProbe(timeout=2, host=PUBLIC_HOST).get(f"{site.replace('http:', 'https:')}/health")
     assert "no response (SSLError" in reply.text
 
 
 def test_plain_http_uses_the_urls_address_as_the_host_header(site: str) -> None:
-    assert HttpProbe(host=USERS_NAME).get(f"{site}/health").ok
+    assert HttpProbe(host=PUBLIC_HOST).get(f"{site}/health").ok
     assert Site.hosts == [site.removeprefix("http://")]

@@ -17,11 +17,11 @@ from quorumshift.config import load
 from quorumshift.config.settings import Settings
 
 PLAIN, SERIAL, CAREFUL, GUARD = Approach
-RESTART = 62
+RESTART_SECONDS = 62
 """ECS reacts in 2 seconds, and a task starts in 60."""
 
 
-def run(match, approach, size=3):
+def run_scenario(match, approach, size=3):
     """Run the scenario whose number or title matches, on a cluster of ``size`` nodes."""
     (scenario,) = report.select(match)
     return report.run(scenario, approach, size)
@@ -29,16 +29,20 @@ def run(match, approach, size=3):
 
 @pytest.mark.parametrize(
     ("approach", "size", "expected"),
-    [(PLAIN, 3, (RESTART, RESTART)), (SERIAL, 3, (0, 3 * RESTART)), (SERIAL, 5, (0, 5 * RESTART))],
+    [
+        (PLAIN, 3, (RESTART_SECONDS, RESTART_SECONDS)),
+        (SERIAL, 3, (0, 3 * RESTART_SECONDS)),
+        (SERIAL, 5, (0, 5 * RESTART_SECONDS)),
+    ],
 )
 def test_a_good_image_costs_one_restart_per_node(approach, size, expected):
-    result = run("1", approach, size)
+    result = run_scenario("1", approach, size)
     assert (result.without_quorum, result.degraded) == expected
 
 
 @pytest.mark.parametrize(("approach", "wrong_result"), [(PLAIN, True), (SERIAL, False)])
 def test_the_circuit_breaker_rolls_back_a_missing_image(approach, wrong_result):
-    result = run("can't be pulled", approach)
+    result = run_scenario("can't be pulled", approach)
     assert not result.operator_acted
     assert result.wrong_result == wrong_result
     assert result.recovered
@@ -46,18 +50,21 @@ def test_the_circuit_breaker_rolls_back_a_missing_image(approach, wrong_result):
 
 @pytest.mark.parametrize("scenario", ["never joins", "crashes after 2 min"])
 def test_the_careful_script_rolls_back_a_failed_canary(scenario):
-    assert run(scenario, SERIAL).without_quorum > 0
-    result = run(scenario, CAREFUL)
+    assert run_scenario(scenario, SERIAL).without_quorum > 0
+    result = run_scenario(scenario, CAREFUL)
     assert (result.without_quorum, result.operator_acted, result.wrong_result) == (0, False, False)
 
 
 def test_the_careful_script_does_not_delay_a_hotfix_during_an_outage():
-    assert run("All nodes hang", CAREFUL).cell() == run("All nodes hang", SERIAL).cell()
+    assert (
+        run_scenario("All nodes hang", CAREFUL).cell()
+        == run_scenario("All nodes hang", SERIAL).cell()
+    )
 
 
 @pytest.mark.extended
 def test_the_guarded_pipeline_gets_its_exit_code_from_wait():
-    result = run("crashes after 2 min", GUARD)
+    result = run_scenario("crashes after 2 min", GUARD)
     assert "CI job 1 exited with 3" in result.timeline
     assert (result.without_quorum, result.wrong_result, result.recovered) == (0, False, True)
 
@@ -85,8 +92,8 @@ def test_the_tables_weight_scenarios_and_highlight_where_the_guard_loses():
         Scenario(1, "Common", 10, print): {**others, GUARD: Result(0, 180)},
         Scenario(2, "Rare", 0.5, print): {**others, GUARD: Result(120, 120, operator_acted=True)},
     }
-    assert "| Guard, 3 nodes | 1.0 | 31.0 | 0.5 | 0.0 |" in report.totals({3: results})
-    assert report.details(3, results).splitlines()[2:] == [
+    assert "| Guard, 3 nodes | 1.0 | 31.0 | 0.5 | 0.0 |" in report.format_totals({3: results})
+    assert report.format_details(3, results).splitlines()[2:] == [
         "| 1. Common | 10 | 60 / 60 | 0 / 180 | 0 / 190 | 0 / 180 |",
         "| 2. Rare | 0.5 | 60 / 60 | 0 / 180 | 0 / 190 | **120 / 120 O** |",
     ]

@@ -6,9 +6,14 @@ import json
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
-from benchmarks.handover.arms import Arm, by_state, spent, turns
-from benchmarks.handover.executions import Executed, visits
-from benchmarks.handover.traffic import Window, window
+from benchmarks.handover.arms import (
+    Arm,
+    schedule_repetitions,
+    sum_seconds_by_state,
+    sum_seconds_by_step,
+)
+from benchmarks.handover.executions import FinishedExecution, parse_visits
+from benchmarks.handover.traffic import Window, summarize_window
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift_rehearsal.load import Second
 
@@ -19,14 +24,14 @@ def test_load_window_covers_every_whole_second_that_the_interval_overlaps() -> N
     """A ``Window`` holds the total requests, the failed requests and the slowest write in ms. The
     interval from 1.5 to 3.9 overlaps seconds 1, 2 and 3."""
     seconds = [Second(at, 10 + at, at % 2, {}, 5.0 * at) for at in range(6)]
-    assert window(seconds, 1.5, 3.9) == Window(11 + 12 + 13, 2, 15.0)
-    assert window(seconds, 9.0, 12.0) == Window(0, 0, 0.0)
+    assert summarize_window(seconds, 1.5, 3.9) == Window(11 + 12 + 13, 2, 15.0)
+    assert summarize_window(seconds, 9.0, 12.0) == Window(0, 0, 0.0)
 
 
 def test_benchmark_variants_are_interleaved_and_end_with_blue_voting() -> None:
     """An ``Arm`` is a variant of the benchmark. ``PRODUCT`` and ``BARE`` hand the votes to green
     and back, so their counts are rounded up to even numbers. The other two move no votes."""
-    order = turns({Arm.PRODUCT: 5, Arm.BARE: 3, Arm.QUIET: 2, Arm.KILL: 2})
+    order = schedule_repetitions({Arm.PRODUCT: 5, Arm.BARE: 3, Arm.QUIET: 2, Arm.KILL: 2})
     count = {arm: sum(one is arm for one, _ in order) for arm in Arm}
     assert count == {Arm.PRODUCT: 6, Arm.BARE: 4, Arm.QUIET: 2, Arm.KILL: 2}
     voting = Colour.BLUE
@@ -37,7 +42,7 @@ def test_benchmark_variants_are_interleaved_and_end_with_blue_voting() -> None:
     assert {arm for arm, _ in order[:6]} > {Arm.PRODUCT}
 
 
-def history(*states: tuple[str, float, dict[str, Any]]) -> list[dict[str, Any]]:
+def build_history(*states: tuple[str, float, dict[str, Any]]) -> list[dict[str, Any]]:
     """Build Step Functions events for consecutive states, each given as (name, seconds, output)."""
     now, events = NOON, []
     for name, seconds, output in states:
@@ -49,7 +54,7 @@ def history(*states: tuple[str, float, dict[str, Any]]) -> list[dict[str, Any]]:
     return events
 
 
-def act(kind: str, refused: str = "") -> dict[str, Any]:
+def build_act_output(kind: str, refused: str = "") -> dict[str, Any]:
     """Build the output of the ``Act`` state, which performs one handover step."""
     return {
         "plan": {"plan": {"step": {"kind": kind, "address": "10.0.0.1"}}},
@@ -58,21 +63,21 @@ def act(kind: str, refused: str = "") -> dict[str, Any]:
 
 
 def test_time_in_each_state_is_attributed_to_the_next_successful_step() -> None:
-    stays = visits(
-        history(
+    stays = parse_visits(
+        build_history(
             ("Observe", 0.5, {}),
-            ("Act", 0.25, act("admit", refused="not yet")),
+            ("Act", 0.25, build_act_output("admit", refused="not yet")),
             ("Settle", 2.0, {}),
-            ("Act", 0.25, act("admit")),
+            ("Act", 0.25, build_act_output("admit")),
             ("Observe", 0.5, {}),
-            ("Act", 1.0, act("remove")),
+            ("Act", 1.0, build_act_output("remove")),
             ("AnswerSucceeded", 0.5, {}),
         )
     )
-    done = Executed(0.0, 5.5, "", stays)
+    done = FinishedExecution(0.0, 5.5, "", stays)
     assert done.changes == (("admit", "10.0.0.1"), ("remove", "10.0.0.1"))
-    assert spent(done) == {"admit": 3.0, "remove": 1.5, "answer": 0.5}
-    assert by_state(done) == {
+    assert sum_seconds_by_step(done) == {"admit": 3.0, "remove": 1.5, "answer": 0.5}
+    assert sum_seconds_by_state(done) == {
         "Observe": 1.0,
         "Act": 1.5,
         "Settle": 2.0,

@@ -12,7 +12,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any
 
-from tests.adapters.aws.api import Api, refusal
+from tests.adapters.aws.api import Api, make_client_error
 
 ACCOUNT, REGION = "111122223333", "us-east-1"
 ELB = f"arn:aws:elasticloadbalancing:{REGION}:{ACCOUNT}"
@@ -23,7 +23,7 @@ DIGEST = f"sha256:{'1' * 64}"
 CODEDEPLOY, ECS = "CODE_DEPLOY", "ECS"
 
 
-def forward(group: str) -> list[dict[str, Any]]:
+def build_forward_actions(group: str) -> list[dict[str, Any]]:
     return [{"Type": "forward", "TargetGroupArn": group}]
 
 
@@ -109,12 +109,12 @@ class Account:
     def listen(self, port: int, group: str) -> None:
         """Add or replace a listener whose default action forwards to a target group."""
         self.listeners[port] = {"ListenerArn": listener_arn(port), "Port": port, "Protocol": "HTTP"}
-        self.listeners[port]["DefaultActions"] = forward(group)
+        self.listeners[port]["DefaultActions"] = build_forward_actions(group)
 
     def rule(self, port: int, priority: int, group: str) -> None:
         """Add a listener rule that forwards to a target group."""
         rule = {"RuleArn": rule_arn(port, priority), "Priority": str(priority)}
-        self.rules[port].append({**rule, "Actions": forward(group)})
+        self.rules[port].append({**rule, "Actions": build_forward_actions(group)})
 
     def alarms(self, *names: str) -> None:
         """Set the deployment alarms, for both ECS and CodeDeploy."""
@@ -145,7 +145,9 @@ class Account:
     def api(self, service: str) -> Api:
         """Return a fake client that denies every operation missing from ``_answers``."""
         api = Api(service)
-        api.answers = defaultdict(lambda: refusal("AccessDeniedException"), self._answers())
+        api.answers = defaultdict(
+            lambda: make_client_error("AccessDeniedException"), self._answers()
+        )
         return api
 
     def _answers(self) -> dict[str, Any]:
@@ -176,12 +178,12 @@ class Account:
             "get_deployment_config": {"deploymentConfigInfo": {"trafficRoutingConfig": linear}},
             "describe_scheduled_actions": {"ScheduledActions": self.scheduled},
             "describe_stacks": lambda StackName: self.stacks.get(
-                StackName, refusal("ValidationError")
+                StackName, make_client_error("ValidationError")
             ),
             "describe_repositories": self._repository,
             "describe_images": {"imageDetails": [{"imageDigest": DIGEST}]},
-            "get_function": refusal("ResourceNotFoundException"),
-            "describe_state_machine": refusal("StateMachineDoesNotExist"),
+            "get_function": make_client_error("ResourceNotFoundException"),
+            "describe_state_machine": make_client_error("StateMachineDoesNotExist"),
         }
 
     def _target_groups(self, TargetGroupArns: Any = (BLUE, GREEN), **_: Any) -> Any:
@@ -206,7 +208,7 @@ class Account:
     def _repository(self, repositoryNames: list[str], **_) -> Any:
         (name,) = repositoryNames
         if name not in self.repositories:
-            return refusal("RepositoryNotFoundException")
+            return make_client_error("RepositoryNotFoundException")
         return {
             "repositories": [{"repositoryUri": f"{ECR}/{name}", "imageTagMutability": "IMMUTABLE"}]
         }
@@ -233,31 +235,31 @@ class Trait:
     only: str = ""
 
 
-def rename(account: Account, name: str) -> None:
+def rename_container(account: Account, name: str) -> None:
     account.app["name"] = account.target["containerName"] = name
 
 
-def pull(account: Account, image: str) -> None:
+def use_external_image(account: Account, image: str) -> None:
     account.app["image"], account.repositories = image, set()
 
 
-def schedule(account: Account, when: str, **limits: int) -> None:
+def add_scheduled_scaling(account: Account, when: str, **limits: int) -> None:
     action = {"ScheduledActionName": "night", "ScheduledActionARN": "arn", "ResourceId": "id"}
     action |= {"ServiceNamespace": "ecs", "CreationTime": "2020-01-01", "Schedule": when}
     account.scheduled.append({**action, "ScalableTargetAction": limits})
 
 
-def variables(**values: str) -> Callable[[Account], object]:
+def make_environment_change(**values: str) -> Callable[[Account], object]:
     return lambda a: a.app.update(environment=[{"name": k, "value": v} for k, v in values.items()])
 
 
-def canary(percent: float) -> Callable[[Account], object]:
+def make_canary_change(percent: float) -> Callable[[Account], object]:
     steps = {"canaryPercent": percent, "canaryBakeTimeInMinutes": 300}
     return lambda a: a.deploys.update(strategy="CANARY", canaryConfiguration=steps)
 
 
-CENTRAL = f"444455556666.dkr.ecr.{REGION}.amazonaws.com/ledger"
-ABROAD = f"{ACCOUNT}.dkr.ecr.eu-west-1.amazonaws.com/team/ledger"
+OTHER_ACCOUNT_REPOSITORY = f"444455556666.dkr.ecr.{REGION}.amazonaws.com/ledger"
+OTHER_REGION_REPOSITORY = f"{ACCOUNT}.dkr.ecr.eu-west-1.amazonaws.com/team/ledger"
 APPSPEC = {"content": "Hooks:\n  - AfterInstall: 'smoke-test'\n# - BeforeInstall: old"}
 MANUAL = {"actionOnTimeout": "STOP_DEPLOYMENT", "waitTimeInMinutes": 600}
 ETCDCTL = {"command": ["CMD", "etcdctl", "endpoint", "health"]}
@@ -266,7 +268,7 @@ NIGHTLY = "cron(0 20 * * ? *)"
 # fmt: off
 TRAITS: dict[str, dict[str, Trait]] = {
     "containers": {
-        "named by the CDK": Trait(lambda a: rename(a, "App_Container"), {"service.container": "App_Container"}),
+        "named by the CDK": Trait(lambda a: rename_container(a, "App_Container"), {"service.container": "App_Container"}),
         "behind a proxy": Trait(lambda a: a.beside("web", f"{ECR}/nginx:1", 8080), {"service.container": "app", "service.port": 8080}, "only that container, not web"),
         "behind a public image": Trait(lambda a: a.beside("gate", "kong:3", 8080), {"service.container": "app"}, "only that container, not gate"),
         "beside an agent": Trait(lambda a: a.beside("logs", f"{ECR}/fluent-bit:2", stopTimeout=2), {"service.container": "app"}),
@@ -278,13 +280,13 @@ TRAITS: dict[str, dict[str, Trait]] = {
         "the peers' port is not mapped": Trait(lambda a: a.app["portMappings"].pop()),
     },
     "image": {
-        "of another account": Trait(lambda a: pull(a, f"{CENTRAL}@{DIGEST}"), {"images.allow": (CENTRAL,)}, CENTRAL),
-        "of another region, by tag": Trait(lambda a: pull(a, f"{ABROAD}:v1"), {"images.allow": (ABROAD,)}, ABROAD, "image is allowed"),
+        "of another account": Trait(lambda a: use_external_image(a, f"{OTHER_ACCOUNT_REPOSITORY}@{DIGEST}"), {"images.allow": (OTHER_ACCOUNT_REPOSITORY,)}, OTHER_ACCOUNT_REPOSITORY),
+        "of another region, by tag": Trait(lambda a: use_external_image(a, f"{OTHER_REGION_REPOSITORY}:v1"), {"images.allow": (OTHER_REGION_REPOSITORY,)}, OTHER_REGION_REPOSITORY, "image is allowed"),
         "by IPv6": Trait(lambda a: a.app.update(image=f"{ACCOUNT}.dkr-ecr.{REGION}.on.aws/ledger:v1"), {"given_names.repository": "ledger"}),
     },
     "variables": {
-        "labels": Trait(variables(ETCD_INITIAL_CLUSTER_TOKEN="ledger", USE_TOKEN="true")),
-        "a password": Trait(variables(DB_PASSWORD="hunter2"), says="DB_PASSWORD", fails="secrets"),
+        "labels": Trait(make_environment_change(ETCD_INITIAL_CLUSTER_TOKEN="ledger", USE_TOKEN="true")),
+        "a password": Trait(make_environment_change(DB_PASSWORD="hunter2"), says="DB_PASSWORD", fails="secrets"),
     },
     "health": {
         "the group's port is 80": Trait(lambda a: a.health.update(Port=80)),
@@ -320,8 +322,8 @@ TRAITS: dict[str, dict[str, Trait]] = {
         "by hand": Trait(lambda a: a.group["blueGreenDeploymentConfiguration"].update(deploymentReadyOption=MANUAL), says="continue-deployment", only=CODEDEPLOY),
         "hooks": Trait(lambda a: a.group.update(targetRevision={"appSpecContent": APPSPEC}), says="AfterInstall hook smoke-test", only=CODEDEPLOY),
         "hooks in S3": Trait(lambda a: a.group.update(targetRevision={"revisionType": "S3"}), says="in S3", only=CODEDEPLOY),
-        "a canary of ECS": Trait(canary(5.0), {"deployment.config": "canary:5%/300m"}, only=ECS),
-        "half a percent": Trait(canary(0.5), {"deployment.config": "canary:1%/300m"}, "0.5%", only=ECS),
+        "a canary of ECS": Trait(make_canary_change(5.0), {"deployment.config": "canary:5%/300m"}, only=ECS),
+        "half a percent": Trait(make_canary_change(0.5), {"deployment.config": "canary:1%/300m"}, "0.5%", only=ECS),
         "linear": Trait(lambda a: a.deploys.update(strategy="LINEAR"), {"deployment.config": "linear:10%/6m"}, only=ECS),
         "a pause": Trait(lambda a: a.deploys.update(lifecycleHooks=[{"targetType": "PAUSE", "lifecycleStages": ["POST_SCALE_UP"]}]), says="POST_SCALE_UP", only=ECS),
     },
@@ -336,10 +338,10 @@ TRAITS: dict[str, dict[str, Trait]] = {
         "the team's stack": Trait(lambda a: a.stacks.update({"ledger-network": {"Stacks": [{"StackName": "ledger-network", "CreationTime": "2020-01-01", "StackStatus": "CREATE_COMPLETE"}]}}), {"service.name": "ledger-qs"}, "ledger-network"),
     },
     "scaling": {
-        "to zero at night": Trait(lambda a: schedule(a, NIGHTLY, MinCapacity=0, MaxCapacity=0), fails="scheduled scaling"),
-        "at most one": Trait(lambda a: schedule(a, NIGHTLY, MaxCapacity=1), fails="scheduled scaling"),
-        "up": Trait(lambda a: schedule(a, NIGHTLY, MinCapacity=5)),
-        "long ago": Trait(lambda a: schedule(a, "at(2020-01-01T00:00:00)", MaxCapacity=0)),
+        "to zero at night": Trait(lambda a: add_scheduled_scaling(a, NIGHTLY, MinCapacity=0, MaxCapacity=0), fails="scheduled scaling"),
+        "at most one": Trait(lambda a: add_scheduled_scaling(a, NIGHTLY, MaxCapacity=1), fails="scheduled scaling"),
+        "up": Trait(lambda a: add_scheduled_scaling(a, NIGHTLY, MinCapacity=5)),
+        "long ago": Trait(lambda a: add_scheduled_scaling(a, "at(2020-01-01T00:00:00)", MaxCapacity=0)),
     },
     "kind": {
         "Express Mode": Trait(lambda a: a.service.update(resourceManagementType="ECS"), says="Express", ends="refused"),

@@ -12,17 +12,17 @@ from unittest import mock
 
 from quorumshift.cli.main import main
 from quorumshift.names import GUARD_DESCRIPTION_SUFFIX, Names
-from tests.adapters.aws.api import refusal
+from tests.adapters.aws.api import make_client_error
 from tests.crash.rolling.world import RollingWorld
 
-PAGE = 30
+PAGE_SIZE = 30
 
 
-def _paged(items, key, token):
+def make_paginated_operation(items, key, token):
     def page(**request):
         start = int(request.get(token, 0))
-        next_token = {token: str(start + PAGE)} if start + PAGE < len(items) else {}
-        return {key: items[start : start + PAGE], **next_token}
+        next_token = {token: str(start + PAGE_SIZE)} if start + PAGE_SIZE < len(items) else {}
+        return {key: items[start : start + PAGE_SIZE], **next_token}
 
     return page
 
@@ -50,7 +50,7 @@ class Region:
 
         def invoke(FunctionName, **_):
             if FunctionName.removesuffix("-observe") in mute:
-                raise refusal("AccessDeniedException", "Invoke")
+                raise make_client_error("AccessDeniedException", "Invoke")
             return {"Payload": io.BytesIO(json.dumps(process.value).encode())}
 
         stacks = [
@@ -58,11 +58,15 @@ class Region:
             for n in self.names
         ]
         ecs = {
-            "list_clusters": _paged(self.names, "clusterArns", "nextToken"),
-            "list_services": _paged(world.settings.services, "serviceArns", "nextToken"),
+            "list_clusters": make_paginated_operation(self.names, "clusterArns", "nextToken"),
+            "list_services": make_paginated_operation(
+                world.settings.services, "serviceArns", "nextToken"
+            ),
         }
         self.operations = world.aws.operations | {
-            "cloudformation": {"describe_stacks": _paged(stacks, "Stacks", "NextToken")},
+            "cloudformation": {
+                "describe_stacks": make_paginated_operation(stacks, "Stacks", "NextToken")
+            },
             "lambda": {"get_function": function, "invoke": invoke},
             "ecs": world.aws.operations["ecs"] | ecs,
         }

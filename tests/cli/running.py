@@ -14,7 +14,7 @@ from quorumshift.cli.main import main
 from tests.cli.accounts import REGION, Account
 
 
-def run(account: Account, file: Path, *words: str) -> tuple[int, str, str]:
+def run_in_account(account: Account, file: Path, *words: str) -> tuple[int, str, str]:
     """Run a command against a fake account. Return the exit code, stdout, and stderr as one
     line."""
     out, err = io.StringIO(), io.StringIO()
@@ -31,7 +31,7 @@ def run(account: Account, file: Path, *words: str) -> tuple[int, str, str]:
     return code, out.getvalue(), " ".join(err.getvalue().split())
 
 
-def on_a_terminal(monkeypatch: pytest.MonkeyPatch, user_input: str) -> None:
+def simulate_terminal_input(monkeypatch: pytest.MonkeyPatch, user_input: str) -> None:
     """Make stdin and stderr look like a terminal, on which the user types the given text."""
     monkeypatch.delenv("COLUMNS", raising=False)  # or the messages would be wrapped
     terminal = io.StringIO(user_input)

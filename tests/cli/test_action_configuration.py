@@ -21,12 +21,12 @@ from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.request.request import parse_request
 from quorumshift_rehearsal.samples import ETCD, ROOT
 from tests.crash.aws import ALARM
-from tests.rehearsal.push_workflow import inputs_of_push
+from tests.rehearsal.push_workflow import evaluate_push_inputs
 from tests.service_lifecycle.simulation import SimulatedService
 
 FILE = "quorumshift.toml"
 MACHINE = "arn:aws:states:us-east-1:123456789012:stateMachine:sample-deploy"
-SEED = '\n[[checks]]\nname = "seed"\nwhen = "pre-deploy"\nfunction = "seed"\n'
+SEED_STEP = '\n[[checks]]\nname = "seed"\nwhen = "pre-deploy"\nfunction = "seed"\n'
 CONFIGURATION = """format = 3
 service = {name = "sample", port = 8080}
 load_balancer = {plain_http = true}
@@ -40,7 +40,7 @@ def checkout(tmp_path, monkeypatch):
     """The commit adds the step "seed", which the simulated stacks don't have."""
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr("tests.rehearsal.push_workflow.ROOT", tmp_path)
-    Path(FILE).write_text(CONFIGURATION + SEED)
+    Path(FILE).write_text(CONFIGURATION + SEED_STEP)
 
 
 @pytest.fixture(params=["codedeploy", "ecs"])
@@ -67,7 +67,7 @@ def run_job(service, expected_end, **action_inputs):
 
 @pytest.mark.extended
 def test_a_push_is_refused_if_the_stacks_lack_its_migration(service):
-    push = inputs_of_push("team/app", service.push_image(), Path.cwd())
+    push = evaluate_push_inputs("team/app", service.push_image(), Path.cwd())
     revisions = len(service.source.revisions)
     assert 'lack: pre-deploy step "seed"' in run_job(service, "Failed", **push)
     assert (service.deployments, len(service.source.revisions)) == ({}, revisions)
@@ -75,7 +75,7 @@ def test_a_push_is_refused_if_the_stacks_lack_its_migration(service):
 
 @pytest.mark.extended
 def test_a_push_deploys_without_a_warning_if_the_stacks_have_its_safeguards(service):
-    step = SEED.replace("seed", "migrate")
+    step = SEED_STEP.replace("seed", "migrate")
     Path(FILE).write_text(f'{CONFIGURATION}alarms.own = ["{ALARM}"]{step}')
     assert run_job(service, "Deployed", config=FILE, image=service.push_image()) == ""
     assert service.migrations == ["v2"]
@@ -134,7 +134,9 @@ def test_an_invalid_file_blocks_only_a_new_version_that_sets_config():
 
 def test_a_push_without_quorumshift_toml_compares_no_safeguards():
     Path(FILE).unlink()
-    assert read_safeguards(read_inputs(**inputs_of_push("team/app", "v2", Path.cwd()))) is None
+    assert (
+        read_safeguards(read_inputs(**evaluate_push_inputs("team/app", "v2", Path.cwd()))) is None
+    )
 
 
 def test_a_step_that_only_waits_rejects_config():

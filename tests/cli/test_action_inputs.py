@@ -10,19 +10,19 @@ from quorumshift.cli.action.request import BadInput, asked
 from quorumshift.config import load
 from quorumshift.domain.request.containers import PENDING_IMAGE
 from tests.rehearsal.action_runner import ROOT
-from tests.rehearsal.push_workflow import WORKFLOW, inputs_of_push
+from tests.rehearsal.push_workflow import WORKFLOW, evaluate_push_inputs
 
 URI = "123456789012.dkr.ecr.us-east-1.amazonaws.com/app:v2"
 PLACEHOLDER = "<IMAGE1_NAME>"
 
 
-def read(job="deploy", **inputs):
+def read_inputs(job="deploy", **inputs):
     inputs["state_machine"] = "arn:aws:states:us-east-1:123456789012:stateMachine:app-deploy"
     variables = {f"QUORUMSHIFT_{name.upper()}": value for name, value in inputs.items()}
     return asked({"GITHUB_RUN_ID": "7", "GITHUB_JOB": job, **variables})
 
 
-def registered(folder, images, image):
+def resolve_images(folder, images, image):
     """Write a task definition with ``images``, and return its images after the action has applied
     its ``image`` input."""
     containers = [
@@ -31,13 +31,17 @@ def registered(folder, images, image):
     ]
     file = folder / "taskdef.json"
     file.write_text(json.dumps({"containerDefinitions": containers}))
-    definition = read(task_definition=str(file), image=image).definition
+    definition = read_inputs(task_definition=str(file), image=image).definition
     return [container["image"] for container in definition["containerDefinitions"]]
 
 
 def test_the_image_placeholder_is_replaced_in_every_container(tmp_path):
-    assert registered(tmp_path, [PLACEHOLDER, "envoy:1", PLACEHOLDER], URI) == [URI, "envoy:1", URI]
-    assert registered(tmp_path, [PLACEHOLDER], "v2") == [PENDING_IMAGE]
+    assert resolve_images(tmp_path, [PLACEHOLDER, "envoy:1", PLACEHOLDER], URI) == [
+        URI,
+        "envoy:1",
+        URI,
+    ]
+    assert resolve_images(tmp_path, [PLACEHOLDER], "v2") == [PENDING_IMAGE]
 
 
 @pytest.mark.parametrize(
@@ -50,42 +54,44 @@ def test_the_image_placeholder_is_replaced_in_every_container(tmp_path):
 )
 def test_a_placeholder_that_cannot_be_filled_is_rejected(tmp_path, images, image, problem):
     with pytest.raises(BadInput, match=problem):
-        registered(tmp_path, images, image)
+        resolve_images(tmp_path, images, image)
 
 
 def test_overrides_are_only_sent_when_they_are_set():
-    request = json.loads(read(ignore_firing_alarms="true", when_busy="replace").input)
+    request = json.loads(read_inputs(ignore_firing_alarms="true", when_busy="replace").input)
     assert (request["ignoreFiringAlarms"], request["whenBusy"]) == (True, "replace")
-    assert [*json.loads(read(ignore_firing_alarms="false", when_busy="").input)] == ["initiator"]
+    assert [*json.loads(read_inputs(ignore_firing_alarms="false", when_busy="").input)] == [
+        "initiator"
+    ]
     with pytest.raises(BadInput, match="fail, skip or replace"):
-        read(when_busy="wait")
+        read_inputs(when_busy="wait")
 
 
 def test_attempts_have_distinct_names_even_with_a_long_job_id():
     """Step Functions limits an execution name to 80 characters."""
-    names = {read("j" * 100).for_attempt(attempt).name for attempt in (1, 2, 3)}
+    names = {read_inputs("j" * 100).for_attempt(attempt).name for attempt in (1, 2, 3)}
     assert [len(name) for name in names] == [80] * 3
 
 
 def test_the_root_configuration_matches_the_workflow(tmp_path):
     configuration = load(ROOT / "quorumshift.toml")
     github, build = configuration.github, configuration.build
-    source = inputs_of_push(github.repository, "0a1b2c3", tmp_path)["source"]
+    source = evaluate_push_inputs(github.repository, "0a1b2c3", tmp_path)["source"]
     assert f"https://github.com/{source}" == f"{build.repository}@0a1b2c3"
     assert WORKFLOW["jobs"]["deploy"]["environment"] == github.environment
     assert WORKFLOW[True]["push"]["branches"] == [build.branch]  # YAML reads `on` as true
 
 
 def test_allow_degraded_is_only_sent_when_it_is_true():
-    assert json.loads(read(allow_degraded="true").input)["allowDegraded"] is True
-    assert "allowDegraded" not in json.loads(read(allow_degraded="false").input)
+    assert json.loads(read_inputs(allow_degraded="true").input)["allowDegraded"] is True
+    assert "allowDegraded" not in json.loads(read_inputs(allow_degraded="false").input)
 
 
 def test_apply_settings_is_only_sent_when_it_is_true():
-    assert json.loads(read(apply_settings="true").input)["applySettings"] is True
-    assert "applySettings" not in json.loads(read(apply_settings="false").input)
+    assert json.loads(read_inputs(apply_settings="true").input)["applySettings"] is True
+    assert "applySettings" not in json.loads(read_inputs(apply_settings="false").input)
 
 
 def test_skip_pre_deploy_is_only_sent_when_it_is_true():
-    assert json.loads(read(skip_pre_deploy="true").input)["skipPreDeploy"] is True
-    assert "skipPreDeploy" not in json.loads(read(skip_pre_deploy="false").input)
+    assert json.loads(read_inputs(skip_pre_deploy="true").input)["skipPreDeploy"] is True
+    assert "skipPreDeploy" not in json.loads(read_inputs(skip_pre_deploy="false").input)

@@ -15,13 +15,13 @@ import pytest
 from quorumshift.cli.action import main as action
 from quorumshift.cli.action.aws_cli import CallFailed, call_aws
 from quorumshift.cli.errors import ExitCode
-from tests.adapters.aws.loopback import DROPPED, PAGE, Reply, serving
+from tests.adapters.aws.loopback import DROPPED, SIGN_IN_PAGE, Reply, serve_fake_aws
 
 pytestmark = pytest.mark.slow
 
 MACHINE = "arn:aws:states:us-east-1:123456789012:stateMachine:sample-deploy"
 EXECUTION = "arn:aws:states:us-east-1:123456789012:execution:sample-deploy:github-1-job"
-DESCRIBED = {
+SUCCEEDED_EXECUTION = {
     "executionArn": EXECUTION,
     "stateMachineArn": MACHINE,
     "name": "github-1-job",
@@ -30,9 +30,9 @@ DESCRIBED = {
     "stopDate": 2.0,
     "input": "{}",
 }
-AWS = {
+AWS_RESPONSES = {
     "StartExecution": {"executionArn": EXECUTION, "startDate": 1.0},
-    "DescribeExecution": DESCRIBED,
+    "DescribeExecution": SUCCEEDED_EXECUTION,
     "GetExecutionHistory": {
         "events": [
             {
@@ -68,11 +68,11 @@ def runner(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Path:
     return tmp_path
 
 
-@pytest.mark.parametrize("reply", [PAGE, DROPPED], ids=["html", "dropped"])
+@pytest.mark.parametrize("reply", [SIGN_IN_PAGE, DROPPED], ids=["html", "dropped"])
 def test_an_html_or_dropped_response_is_a_transient_failure_without_an_error_code(
     runner: Path, monkeypatch: pytest.MonkeyPatch, reply: Reply
 ) -> None:
-    with serving(lambda *_: reply) as url:
+    with serve_fake_aws(lambda *_: reply) as url:
         monkeypatch.setenv("AWS_ENDPOINT_URL", url)
         with pytest.raises(CallFailed) as raised:
             call_aws("describe-execution", execution_arn=EXECUTION)
@@ -88,10 +88,10 @@ def test_the_action_retries_calls_that_get_an_html_page_and_still_deploys(
     def answer(operation: str, body: bytes) -> Reply:
         if operation in intercepted_once:
             intercepted_once.remove(operation)
-            return PAGE
-        return Reply(json.dumps(AWS[operation]).encode())
+            return SIGN_IN_PAGE
+        return Reply(json.dumps(AWS_RESPONSES[operation]).encode())
 
-    with serving(answer) as url:
+    with serve_fake_aws(answer) as url:
         monkeypatch.setenv("AWS_ENDPOINT_URL", url)
         assert action.main() == ExitCode.DEPLOYED
     assert (runner / "summary").read_text().startswith("## ✅ Deployed")
@@ -101,7 +101,7 @@ def test_the_summary_warns_that_the_execution_may_have_started_if_every_call_get
     runner: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.setattr("quorumshift.cli.action.aws_cli.MAX_RETRIES", 1)
-    with serving(lambda *_: PAGE) as url:
+    with serve_fake_aws(lambda *_: SIGN_IN_PAGE) as url:
         monkeypatch.setenv("AWS_ENDPOINT_URL", url)
         assert action.main() == ExitCode.BROKEN
     summary = (runner / "summary").read_text()

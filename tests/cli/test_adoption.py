@@ -18,24 +18,24 @@ from hypothesis import strategies as st
 
 from quorumshift.config import load
 from tests.cli.accounts import ACCOUNT, BLUE, CODEDEPLOY, ECS, OTHER, REGION, TRAITS, Account, Trait
-from tests.cli.running import run
+from tests.cli.running import run_in_account
 
 pytestmark = pytest.mark.extended
 
 
-def failed(account: Account, file: Path) -> dict[str, str]:
+def find_failed_checks(account: Account, file: Path) -> dict[str, str]:
     """Run ``doctor``, and map each failed check's name to its fix."""
-    groups = json.loads(run(account, file, "doctor", "--output", "json")[1])["groups"]
+    groups = json.loads(run_in_account(account, file, "doctor", "--output", "json")[1])["groups"]
     checks = (check for group in groups for check in group["checks"])
     return {check["name"]: check["fix"] for check in checks if check["state"] == "ng"}
 
 
-def adopt(controller: str, traits: list[Trait], folder: Path) -> None:
+def adopt_and_verify(controller: str, traits: list[Trait], folder: Path) -> None:
     """Apply the traits, run ``init`` and ``doctor``, and assert each trait's expected results."""
     account, file = Account(controller), folder / "quorumshift.toml"
     for trait in traits:
         trait.change(account)
-    code, _, stderr = run(account, file, "init", "--from-service", "main/ledger")
+    code, _, stderr = run_in_account(account, file, "init", "--from-service", "main/ledger")
     assert "hunter2" not in stderr + (file.read_text() if file.exists() else "")
     for end, expected in (("refused", (2, False)), ("beside", (0, True))):
         if fatal := [trait for trait in traits if trait.ends == end]:
@@ -53,10 +53,10 @@ def adopt(controller: str, traits: list[Trait], folder: Path) -> None:
     for trait in traits:
         assert {key: operator.attrgetter(key)(drafted) for key in trait.keeps} == trait.keeps
     expected_failures = {name for trait in traits if trait.fails for name in trait.fails.split("|")}
-    assert failed(account, file).keys() == expected_failures
+    assert find_failed_checks(account, file).keys() == expected_failures
 
 
-EACH = [
+SINGLE_TRAIT_CASES = [
     pytest.param(controller, trait, id=f"{controller}: {subject}: {name}")
     for subject, traits in TRAITS.items()
     for name, trait in traits.items()
@@ -65,15 +65,15 @@ EACH = [
 ]
 
 
-@pytest.mark.parametrize(("controller", "trait"), EACH)
+@pytest.mark.parametrize(("controller", "trait"), SINGLE_TRAIT_CASES)
 def test_adoption_preserves_each_service_trait_or_reports_it_as_an_obstacle(
     controller, trait, tmp_path
 ):
-    adopt(controller, [trait], tmp_path)
+    adopt_and_verify(controller, [trait], tmp_path)
 
 
 @st.composite
-def accounts(draw):
+def trait_combinations(draw):
     """Draw a deployment controller and at most one trait of each subject."""
     controller = draw(st.sampled_from((CODEDEPLOY, ECS)))
     subjects = [subject for subject in TRAITS if subject != "kind" or draw(st.integers(0, 5)) == 5]
@@ -89,16 +89,18 @@ def accounts(draw):
 
 @pytest.mark.slow
 @settings(max_examples=150, deadline=None)
-@given(accounts())
+@given(trait_combinations())
 def test_adoption_preserves_or_reports_service_traits_in_any_combination(account):
     controller, names = account
     with tempfile.TemporaryDirectory() as folder:
-        adopt(controller, [TRAITS[subject][name] for subject, name in names], Path(folder))
+        adopt_and_verify(
+            controller, [TRAITS[subject][name] for subject, name in names], Path(folder)
+        )
 
 
 def test_init_from_service_accepts_a_service_arn(tmp_path):
     arn, file = f"arn:aws:ecs:{REGION}:{ACCOUNT}:service/main/ledger", tmp_path / "q.toml"
-    assert run(Account(ECS), file, "init", "--from-service", arn)[0] == 0
+    assert run_in_account(Account(ECS), file, "init", "--from-service", arn)[0] == 0
     assert (load(file).names.cluster, load(file).names.service) == ("main", "ledger")
 
 
@@ -106,18 +108,18 @@ def test_init_from_service_accepts_a_service_arn(tmp_path):
 def test_doctor_fails_if_the_file_does_not_adopt_the_existing_deployment_group(also, tmp_path):
     """``also`` is a second line to delete from the generated file."""
     account, file = Account(CODEDEPLOY), tmp_path / "q.toml"
-    run(account, file, "init", "--from-service", "main/ledger")
+    run_in_account(account, file, "init", "--from-service", "main/ledger")
     file.write_text(file.read_text().replace("deployment_group = true", "").replace(also, ""))
-    ((name, fix),) = failed(account, file).items()
+    ((name, fix),) = find_failed_checks(account, file).items()
     assert name == "deployment group"
     assert 'adopt.deployment_group = true, names.application = "shop"' in fix
 
 
 def test_doctor_prints_one_entry_per_applicable_group_when_no_check_fails(tmp_path):
     account, file = Account(CODEDEPLOY), tmp_path / "q.toml"
-    run(account, file, "init", "--from-service", "main/ledger")
-    groups = json.loads(run(account, file, "doctor", "--output", "json")[1])["groups"]
-    code, page, _ = run(account, file, "doctor")
+    run_in_account(account, file, "init", "--from-service", "main/ledger")
+    groups = json.loads(run_in_account(account, file, "doctor", "--output", "json")[1])["groups"]
+    code, page, _ = run_in_account(account, file, "doctor")
     *lines, deferred, inapplicable, _ = page.replace("\n     ", " ").splitlines()
     assert "checks deferred" in deferred
     assert "checks not applicable" in inapplicable
@@ -127,7 +129,7 @@ def test_doctor_prints_one_entry_per_applicable_group_when_no_check_fails(tmp_pa
         [g["name"] for g in groups if g["name"] not in omitted],
     )
     assert "missing IAM permission" in lines[1]
-    assert "  OK   controller: CODE_DEPLOY" in run(account, file, "doctor", "--all")[1]
+    assert "  OK   controller: CODE_DEPLOY" in run_in_account(account, file, "doctor", "--all")[1]
 
 
 def test_a_codedeploy_service_behind_rules_is_adopted_with_a_warning(tmp_path):
@@ -136,10 +138,10 @@ def test_a_codedeploy_service_behind_rules_is_adopted_with_a_warning(tmp_path):
         account.listen(port, OTHER)
         account.rule(port, 10, BLUE)
         account.rules[port][0]["Conditions"] = [{"Field": "path-pattern", "Values": ["/ok*"]}]
-    _, printed, to_do = run(account, file, "init", "--from-service", "main/ledger")
+    _, printed, to_do = run_in_account(account, file, "init", "--from-service", "main/ledger")
     assert "the listener rule has conditions (path-pattern)" in to_do
     assert "Estimated cost" not in printed
-    assert failed(account, file) == {}
-    assert "AWS doesn't document it" in " ".join(run(account, file, "doctor")[1].split())
+    assert find_failed_checks(account, file) == {}
+    assert "AWS doesn't document it" in " ".join(run_in_account(account, file, "doctor")[1].split())
     account.rule(80, 11, BLUE)
-    assert "keep only one rule" in failed(account, file)["production listener"]
+    assert "keep only one rule" in find_failed_checks(account, file)["production listener"]

@@ -13,16 +13,16 @@ from quorumshift.domain.serialization import to_json
 from quorumshift.report.pages import format_preview_page
 from quorumshift_rehearsal.samples import ETCD
 from tests.domain.strategies import fleet
-from tests.rehearsal.quick import quick
+from tests.rehearsal.quick_config import write_quick_config
 from tests.report.sample_results import PREVIEW
 
-RISK = "for 7 min after the handover"
+BAKE_WARNING = "for 7 min after the handover"
 
 
-def described(folder: Path, extra_keys: str = "") -> str:
+def write_configuration(folder: Path, extra_keys: str = "") -> str:
     """Write a configuration with a seven-minute bake, and return its path."""
     keys = f'[deployment]\nengine = "ecs"\nbake_minutes = 7\n{extra_keys}'
-    return str(quick(ETCD, folder, {"[deployment]\n": keys}))
+    return str(write_quick_config(ETCD, folder, {"[deployment]\n": keys}))
 
 
 @pytest.mark.parametrize("more", ["", "irreversible = true\n"])
@@ -31,13 +31,21 @@ def test_plan_warns_about_the_bake_time_unless_deployments_are_irreversible(
 ) -> None:
     observation_file = tmp_path / "seen.json"
     observation_file.write_text(json.dumps(to_json(fleet(3, 3))))
-    main(["plan", "--config", described(tmp_path, more), "--observation", str(observation_file)])
-    assert (RISK in capsys.readouterr().out) is (not more)
+    main(
+        [
+            "plan",
+            "--config",
+            write_configuration(tmp_path, more),
+            "--observation",
+            str(observation_file),
+        ]
+    )
+    assert (BAKE_WARNING in capsys.readouterr().out) is (not more)
 
 
 def test_the_preview_warns_of_the_bake_and_adds_it_to_blues_lifetime_unless_irreversible() -> None:
     baked = replace(PREVIEW, termination_minutes=5, bake_minutes=7)
-    assert RISK in format_preview_page(baked)
+    assert BAKE_WARNING in format_preview_page(baked)
     assert "stops 12 min after" in format_preview_page(baked)
     final = format_preview_page(replace(baked, irreversible=True))
     assert "bake_minutes" not in final

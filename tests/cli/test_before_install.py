@@ -12,10 +12,10 @@ import pytest
 
 from quorumshift.cli.main import COMMANDS, _list_options, build_parser, main
 from quorumshift.config import load
-from tests.adapters.aws.api import refusal
+from tests.adapters.aws.api import make_client_error
 from tests.cli.accounts import REGION
-from tests.cli.running import run
-from tests.cli.unguarded_account import Unguarded
+from tests.cli.running import run_in_account
+from tests.cli.unguarded_account import UnguardedAccount
 from tests.install.account import GuardedAccount
 
 pytestmark = pytest.mark.extended
@@ -29,36 +29,42 @@ ARGUMENTS = {
     "unlock": "--all",
     "wait": "true",
 }
-BY_NAME = [name for name in COMMANDS if "--guard" in _list_options(build_parser(name), name)]
-OPERATING = [name for name in BY_NAME if name not in ("doctor", "policy", "probe", "uninstall")]
-CODES = {
+COMMANDS_WITH_GUARD_OPTION = [
+    name for name in COMMANDS if "--guard" in _list_options(build_parser(name), name)
+]
+COMMANDS_THAT_NEED_A_GUARD = [
+    name
+    for name in COMMANDS_WITH_GUARD_OPTION
+    if name not in ("doctor", "policy", "probe", "uninstall")
+]
+EXIT_CODES_WITHOUT_GUARD = {
     **dict.fromkeys(("approve", "reject", "pause", "resume"), 4),
     **dict.fromkeys(("rollback", "recover", "unlock"), 2),
 }
 
 
-def words_of(command):
+def build_command_line(command):
     return [command, *ARGUMENTS.get(command, "").split()]
 
 
-@pytest.mark.parametrize("command", [*BY_NAME, "install"])
+@pytest.mark.parametrize("command", [*COMMANDS_WITH_GUARD_OPTION, "install"])
 def test_the_missing_file_error_suggests_init_and_the_guard_option_where_supported(
     command, tmp_path, monkeypatch, capsys
 ):
     monkeypatch.chdir(tmp_path)
-    assert main([*words_of(command), "--region", "eu-west-1"]) == 2
+    assert main([*build_command_line(command), "--region", "eu-west-1"]) == 2
     stderr = capsys.readouterr().err
     assert "quorumshift.toml: no such file. Run `quorumshift init` to create one" in stderr
     guard_option_hint = "with `quorumshift list --region eu-west-1` and pass --guard NAME"
     assert (guard_option_hint in stderr) is (command != "install")
 
 
-@pytest.mark.parametrize("command", OPERATING)
+@pytest.mark.parametrize("command", COMMANDS_THAT_NEED_A_GUARD)
 def test_commands_report_a_missing_guard_and_suggest_the_install_command(command, tmp_path):
-    account, file = Unguarded(), tmp_path / "my file.toml"
+    account, file = UnguardedAccount(), tmp_path / "my file.toml"
     account.draft(file)
-    code, _, stderr = run(account, file, *words_of(command))
-    assert code == CODES.get(command, 1), stderr
+    code, _, stderr = run_in_account(account, file, *build_command_line(command))
+    assert code == EXIT_CODES_WITHOUT_GUARD.get(command, 1), stderr
     assert stderr.startswith(f"quorumshift {command}: guard db not found in {REGION}")
     assert not re.search("is not deployed|unexpected error", stderr)
     advised = shlex.split(re.findall("`(.*?)`", stderr)[0])
@@ -67,16 +73,16 @@ def test_commands_report_a_missing_guard_and_suggest_the_install_command(command
 
 @pytest.mark.parametrize(
     "executions",
-    [{"executions": []}, refusal("AccessDeniedException")],
+    [{"executions": []}, make_client_error("AccessDeniedException")],
     ids=["its stack has another name", "AWS does not say"],
 )
 def test_a_guard_is_not_reported_missing_if_its_state_machine_exists_or_is_unreadable(
     executions, tmp_path
 ):
-    account, file = Unguarded(), tmp_path / "quorumshift.toml"
+    account, file = UnguardedAccount(), tmp_path / "quorumshift.toml"
     account.draft(file)
     account.executions = executions
-    assert "guard db not found" not in run(account, file, "history")[2]
+    assert "guard db not found" not in run_in_account(account, file, "history")[2]
 
 
 def test_init_takes_the_environment_name_from_the_services_environment_tag(tmp_path):
@@ -96,9 +102,12 @@ def test_init_takes_the_environment_name_from_the_services_environment_tag(tmp_p
 
 
 def test_history_reports_a_missing_permission_to_read_the_stacks_template(tmp_path):
-    class Denied(Unguarded):
+    class Denied(UnguardedAccount):
         def _answers(self):
-            return super()._answers() | {"get_template": refusal("AccessDenied")}
+            return super()._answers() | {"get_template": make_client_error("AccessDenied")}
 
-    Unguarded().draft(file := tmp_path / "quorumshift.toml")
-    assert "without the cloudformation:GetTemplate permission" in run(Denied(), file, "history")[2]
+    UnguardedAccount().draft(file := tmp_path / "quorumshift.toml")
+    assert (
+        "without the cloudformation:GetTemplate permission"
+        in run_in_account(Denied(), file, "history")[2]
+    )

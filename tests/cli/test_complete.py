@@ -9,7 +9,7 @@ import pytest
 
 from quorumshift.cli.main import COMMANDS, main
 
-COMPLETES = r"""
+PRINT_COMPLETIONS_SCRIPT = r"""
 source "$1"; shift
 words=("$@")
 COMP_WORDS=("${words[@]}") COMP_CWORD=$((${#words[@]} - 1)) COMPREPLY=()
@@ -40,7 +40,7 @@ def script(tmp_path_factory: pytest.TempPathFactory) -> Path:
 def test_bash_completes_commands_options_and_option_values(
     script: Path, typed: list[str], found: set[str]
 ) -> None:
-    command = ["bash", "-c", COMPLETES, "bash", str(script), "quorumshift", *typed]
+    command = ["bash", "-c", PRINT_COMPLETIONS_SCRIPT, "bash", str(script), "quorumshift", *typed]
     process = subprocess.run(command, capture_output=True, text=True, check=True)
     completions = set(process.stdout.split())
     assert found <= completions

@@ -12,13 +12,19 @@ from quorumshift.files import BadFile
 APP = {"name": "app", "image": "app:v2", "environment": [{"name": "N", "value": "3"}]}
 APP["logConfiguration"] = {"logDriver": "splunk", "options": {"Tag": "{{.Name}}"}}
 TAGS = [{"key": "team", "value": ""}]
-CLEAN = {"family": "app", "cpu": "256", "containerDefinitions": [APP], "tags": TAGS}
-TEXT = json.dumps(CLEAN)
-DESCRIBED = {**CLEAN, "taskDefinitionArn": "arn", "revision": 3, "registeredAt": 1.5, "tags": None}
-OF_AWS = {"key": "aws:cloudformation:stack-name", "value": "s"}
+NORMALIZED = {"family": "app", "cpu": "256", "containerDefinitions": [APP], "tags": TAGS}
+TEXT = json.dumps(NORMALIZED)
+DESCRIBED = {
+    **NORMALIZED,
+    "taskDefinitionArn": "arn",
+    "revision": 3,
+    "registeredAt": 1.5,
+    "tags": None,
+}
+AWS_RESERVED_TAG = {"key": "aws:cloudformation:stack-name", "value": "s"}
 
 
-def read(folder, text, name="app.json", encoding="utf-8"):
+def write_and_read_definition(folder, text, name="app.json", encoding="utf-8"):
     (folder / name).write_text(text, encoding)
     return read_definition(f"file://{folder / name}", {"TAG": "v2"})
 
@@ -28,7 +34,10 @@ def read(folder, text, name="app.json", encoding="utf-8"):
     [
         TEXT,
         json.dumps(
-            {"taskDefinition": {k: v for k, v in DESCRIBED.items() if v}, "tags": [*TAGS, OF_AWS]}
+            {
+                "taskDefinition": {k: v for k, v in DESCRIBED.items() if v},
+                "tags": [*TAGS, AWS_RESERVED_TAG],
+            }
         ),
         json.dumps({**DESCRIBED, "tags": TAGS, "ipcMode": None, "pidMode": "", "volumes": []}),
         TEXT.replace('"256"', "256").replace('"3"', "3"),
@@ -43,7 +52,7 @@ def read(folder, text, name="app.json", encoding="utf-8"):
 def test_every_supported_file_format_is_normalized_to_the_same_task_definition(
     tmp_path, text, encoding
 ):
-    assert read(tmp_path, text, encoding=encoding) == CLEAN
+    assert write_and_read_definition(tmp_path, text, encoding=encoding) == NORMALIZED
 
 
 @pytest.mark.parametrize(
@@ -60,7 +69,7 @@ def test_every_supported_file_format_is_normalized_to_the_same_task_definition(
 )
 def test_an_unusable_task_definition_file_is_rejected_with_the_reason(tmp_path, name, text, says):
     with pytest.raises(BadFile, match=says):
-        read(tmp_path, text, name)
+        write_and_read_definition(tmp_path, text, name)
 
 
 def test_revision_names_are_distinguished_from_file_paths():

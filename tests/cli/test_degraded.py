@@ -17,7 +17,7 @@ from tests.crash.scripted import BLUE_2, BLUE_3
 from tests.engines.rolling.terminal import terminal
 
 
-def gather(**options):
+def build_preview(**options):
     """Preview a deployment of image v2, with these request options."""
     wired = wiring()
     shared = ("alarms", "definitions", "images", "deployments", "find_blue_alarms")
@@ -34,13 +34,13 @@ def gather(**options):
 
 def test_with_a_voter_down_the_preview_suggests_and_accepts_allow_degraded(world):
     world.make_unresponsive(BLUE_2)
-    assert "--allow-degraded" in gather().refusals[0]
-    assert gather(allow_degraded=True).refusals == ()
+    assert "--allow-degraded" in build_preview().refusals[0]
+    assert build_preview(allow_degraded=True).refusals == ()
 
 
 def test_without_a_quorum_the_preview_neither_accepts_nor_suggests_allow_degraded(world):
     world.make_unresponsive(BLUE_2, BLUE_3)
-    shown = gather(allow_degraded=True)
+    shown = build_preview(allow_degraded=True)
     text = " ".join((*shown.refusals, *shown.notes))
     assert "not confirmed by a quorum" in text
     assert "degraded" not in text
@@ -50,7 +50,7 @@ def test_without_a_quorum_the_preview_neither_accepts_nor_suggests_allow_degrade
 def test_allow_degraded_ignores_a_firing_alarm_only_on_the_blue_target_group(world, group, refused):
     world.aws.alarm_groups = {"hosts": group}
     world.aws.alarms.add("hosts")
-    assert bool(gather(allow_degraded=True).refusals) is refused
+    assert bool(build_preview(allow_degraded=True).refusals) is refused
 
 
 def test_allow_degraded_is_refused_if_the_stacks_are_too_old_to_support_it():

@@ -12,7 +12,7 @@ from quorumshift.cli.main import main
 from quorumshift.domain.request.request import to_description
 
 
-def run(capsys: pytest.CaptureFixture[str], *arguments: str) -> tuple[int, str]:
+def run_expecting_error(capsys: pytest.CaptureFixture[str], *arguments: str) -> tuple[int, str]:
     """Run the CLI, assert that it prints only one line to stderr, and return the exit code and that
     line."""
     try:
@@ -42,7 +42,7 @@ def run(capsys: pytest.CaptureFixture[str], *arguments: str) -> tuple[int, str]:
 def test_bad_usage_gets_one_line_and_exit_code_2(
     arguments: tuple[str, ...], says: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    code, said = run(capsys, *arguments)
+    code, said = run_expecting_error(capsys, *arguments)
     assert code == 2
     assert says in said
 
@@ -63,7 +63,7 @@ def test_bad_usage_gets_one_line_and_exit_code_2(
 def test_a_bad_request_gets_one_line_and_exit_code_2(
     arguments: tuple[str, ...], says: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    code, said = run(capsys, "deploy", "--yes", *arguments)
+    code, said = run_expecting_error(capsys, "deploy", "--yes", *arguments)
     assert code == 2
     assert says in said
 

@@ -15,14 +15,14 @@ OPTIONS = {
 """Command line that ends in a duration option → the attribute that receives the seconds."""
 
 
-def read(text, option="unlock --for"):
+def parse_duration_option(text, option="unlock --for"):
     *words, name = option.split()
     return getattr(build_parser(words[0]).parse_args([*words, f"{name}={text}"]), OPTIONS[option])
 
 
 @pytest.mark.parametrize("option", OPTIONS)
 def test_a_bare_number_after_hours_means_minutes_in_every_duration_option(option):
-    assert read("1h30", option) == 5400
+    assert parse_duration_option("1h30", option) == 5400
 
 
 @pytest.mark.parametrize(
@@ -37,7 +37,7 @@ def test_a_bare_number_after_hours_means_minutes_in_every_duration_option(option
     ],
 )
 def test_common_duration_formats_are_parsed_to_seconds(text, seconds):
-    assert read(text) == seconds
+    assert parse_duration_option(text) == seconds
 
 
 @pytest.mark.parametrize(
@@ -45,7 +45,7 @@ def test_common_duration_formats_are_parsed_to_seconds(text, seconds):
 )
 def test_an_invalid_or_ambiguous_duration_is_rejected(text, capsys):
     with pytest.raises(SystemExit, match="2"):
-        read(text)
+        parse_duration_option(text)
     assert (
         f"--for: {text!r} is not a valid duration; use a value such as 90s"
         in capsys.readouterr().err
@@ -54,7 +54,7 @@ def test_an_invalid_or_ambiguous_duration_is_rejected(text, capsys):
 
 def test_the_patience_option_accepts_zero_and_fractions_but_not_nan_or_negatives():
     option = "raft check 127.0.0.1 --patience"
-    assert [read(text, option) for text in ("0", "0.5")] == [0, 0.5]
+    assert [parse_duration_option(text, option) for text in ("0", "0.5")] == [0, 0.5]
     for text in ("nan", "-1"):
         with pytest.raises(SystemExit, match="2"):
-            read(text, option)
+            parse_duration_option(text, option)

@@ -14,7 +14,7 @@ from quorumshift_rehearsal import cli as rehearse
 from tests.config.files import ROOT
 
 
-def fail(_: object) -> NoReturn:
+def raise_unexpected_error(_: object) -> NoReturn:
     raise RuntimeError("the\nroof fell in")
 
 
@@ -28,7 +28,7 @@ def test_an_unexpected_error_prints_one_line_and_is_raised_only_with_debug(
     monkeypatch: pytest.MonkeyPatch,
     capsys: pytest.CaptureFixture[str],
 ) -> None:
-    monkeypatch.setattr(module, act, fail)
+    monkeypatch.setattr(module, act, raise_unexpected_error)
     assert main([verb]) == 1
     expected = (
         f"quorumshift {verb}: unexpected error: RuntimeError: the roof fell in; "
@@ -39,7 +39,7 @@ def test_an_unexpected_error_prints_one_line_and_is_raised_only_with_debug(
         main([verb, "--debug"])
 
 
-COMMAND_LINE = (
+CLI_SOURCE_GLOBS = (
     "quorumshift/cli/**/*.py",
     "quorumshift/report/*.py",
     "packages/rehearsal/quorumshift_rehearsal/cli.py",
@@ -54,7 +54,7 @@ MAY_PRINT = {
 """The only functions that may print to stdout. Both write a command's result."""
 
 
-def printing(source: str, path: str) -> Iterator[str]:
+def find_functions_printing_to_stdout(source: str, path: str) -> Iterator[str]:
     """Yield ``path:name`` for each function that calls ``print`` without ``file=``."""
     for function in ast.walk(ast.parse(source)):
         if isinstance(function, (ast.FunctionDef, ast.AsyncFunctionDef)):
@@ -71,8 +71,10 @@ def test_only_the_functions_that_write_results_print_to_stdout() -> None:
     """A script that captures stdout must not receive log lines."""
     found = {
         name
-        for part in COMMAND_LINE
+        for part in CLI_SOURCE_GLOBS
         for path in sorted(ROOT.glob(part))
-        for name in printing(path.read_text(encoding="utf-8"), str(path.relative_to(ROOT)))
+        for name in find_functions_printing_to_stdout(
+            path.read_text(encoding="utf-8"), str(path.relative_to(ROOT))
+        )
     }
     assert found == MAY_PRINT

@@ -12,17 +12,33 @@ from quorumshift.domain.deployment.strategy import parse_strategy
 
 pytestmark = pytest.mark.extended
 
-WITHOUT_A_RESULT = {"init", "synth", "package", "complete", "schema", "manual", "policy"}
+COMMANDS_WITHOUT_OUTPUT_OPTION = {
+    "init",
+    "synth",
+    "package",
+    "complete",
+    "schema",
+    "manual",
+    "policy",
+}
 """These commands write files or a script, so they have no ``--output`` format."""
-SLOW = ("boto3", "botocore", "rich", "quorumshift.config.raft", "quorumshift_rehearsal")
-SLOW_FOR_THE_LIST = (*SLOW, "dataclasses", "importlib.metadata", "quorumshift.cli.commands")
+SLOW_IMPORTS = ("boto3", "botocore", "rich", "quorumshift.config.raft", "quorumshift_rehearsal")
+SLOW_IMPORTS_FOR_COMMAND_LIST = (
+    *SLOW_IMPORTS,
+    "dataclasses",
+    "importlib.metadata",
+    "quorumshift.cli.commands",
+)
 """Importing these three extra modules would double the time that ``quorumshift --help`` takes."""
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("arguments", "slow"),
-    [((), SLOW_FOR_THE_LIST), *(((command,), SLOW) for command in COMMANDS if command != REHEARSE)],
+    [
+        ((), SLOW_IMPORTS_FOR_COMMAND_LIST),
+        *(((command,), SLOW_IMPORTS) for command in COMMANDS if command != REHEARSE),
+    ],
 )
 def test_help_imports_no_slow_modules(arguments: tuple[str, ...], slow: tuple[str, ...]) -> None:
     code = (
@@ -49,7 +65,7 @@ def test_each_commands_help_fits_80_columns_and_lists_exit_codes_and_output_form
     assert max(map(len, page.splitlines())) < 80
     said = " ".join(page.split())
     assert "exit codes: 0 " in said
-    assert ("--output {text,json}" in said) is (command not in WITHOUT_A_RESULT)
+    assert ("--output {text,json}" in said) is (command not in COMMANDS_WITHOUT_OUTPUT_OPTION)
 
 
 def test_the_list_of_commands_fits_80_columns(monkeypatch: pytest.MonkeyPatch) -> None:

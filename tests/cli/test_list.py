@@ -14,24 +14,24 @@ import pytest
 from quorumshift.cli.main import main
 from quorumshift.domain.errors import Transient
 from quorumshift.domain.overview import GuardRow
-from tests.adapters.aws.api import refusal
-from tests.cli.fake_region import PAGE, Region, _paged
+from tests.adapters.aws.api import make_client_error
+from tests.cli.fake_region import PAGE_SIZE, Region, make_paginated_operation
 
 pytestmark = pytest.mark.extended
 
 
 def test_list_reads_every_page_and_shows_all_guards_even_if_one_cannot_be_invoked():
-    region = Region(PAGE + 5, mute={"guard-007"})
+    region = Region(PAGE_SIZE + 5, mute={"guard-007"})
     code, listing = region.listed()
     assert [row["guard"] for row in listing["guards"]] == region.names
     assert [row["guard"] for row in listing["guards"] if not row["quorum"]] == ["guard-007"]
     assert "AccessDenied" in listing["guards"][7]["trouble"]
     assert ({row["phase"] for row in listing["guards"]}, listing["unguarded"]) == ({"idle"}, [])
-    assert (code, region.calls.count("list_services")) == (1, PAGE + 5)
+    assert (code, region.calls.count("list_services")) == (1, PAGE_SIZE + 5)
     assert {name.split("_")[0] for name in region.calls} == {"describe", "get", "invoke", "list"}
 
 
-class BusyEcs:
+class RateLimitedEcs:
     """A fake ECS API with ``count`` web services and one etcd service. It doubles as the clock.
 
     It enforces ECS's rate limit on DescribeTaskDefinition: a burst of 50 calls, then 20 a second.
@@ -57,8 +57,8 @@ class BusyEcs:
             return {"services": list(descriptions)}
 
         return {
-            "list_clusters": _paged(["main"], "clusterArns", "nextToken"),
-            "list_services": _paged(self.names, "serviceArns", "nextToken"),
+            "list_clusters": make_paginated_operation(["main"], "clusterArns", "nextToken"),
+            "list_services": make_paginated_operation(self.names, "serviceArns", "nextToken"),
             "describe_services": described,
             "describe_task_definition": self._definition,
         }
@@ -72,7 +72,7 @@ class BusyEcs:
         return {"taskDefinition": {"containerDefinitions": [container]}}
 
 
-def search(ecs):
+def run_list(ecs):
     """Run ``list`` with a single worker, so that all calls can share the fake clock."""
     region = Region(0)
     region.operations["ecs"] = ecs.operations()
@@ -87,14 +87,14 @@ def search(ecs):
 def test_list_finds_etcd_among_1000_services_and_is_throttled_only_in_a_busy_account(
     others, is_throttled
 ):
-    ecs = BusyEcs(1000, others)
-    code, found = search(ecs)
+    ecs = RateLimitedEcs(1000, others)
+    code, found = run_list(ecs)
     assert (code, [one["services"] for one in found["unguarded"]]) == (0, [["zz-etcd"]])
     assert bool(ecs.throttled) is is_throttled
 
 
 def test_list_fails_with_the_throttling_error_if_ecs_stays_throttled():
-    code, found = search(BusyEcs(60, others=20))
+    code, found = run_list(RateLimitedEcs(60, others=20))
     assert code == 1
     assert "Rate exceeded" in found["trouble"]
 
@@ -104,7 +104,7 @@ def test_guards_are_printed_even_if_the_search_for_unguarded_clusters_then_fails
 
     def refuse():
         before.append(capsys.readouterr().out)
-        raise refusal("AccessDeniedException", "ListClusters")
+        raise make_client_error("AccessDeniedException", "ListClusters")
 
     region.operations["ecs"]["list_clusters"] = refuse
     with mock.patch("quorumshift.adapters.aws.account.Account", return_value=region):

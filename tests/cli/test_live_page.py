@@ -23,7 +23,7 @@ from quorumshift.cli.live_page import LivePage, _Server
 pytestmark = pytest.mark.extended
 
 
-def act(action: str) -> str:
+def handle_action(action: str) -> str:
     if action != "stop":
         raise ValueError(f"no {action} here")
     return "it is being stopped"
@@ -32,12 +32,12 @@ def act(action: str) -> str:
 @pytest.fixture
 def live() -> Iterator[LivePage]:
     """Yield a running page that has published one update."""
-    with contextlib.closing(LivePage(act)) as page:
+    with contextlib.closing(LivePage(handle_action)) as page:
         page.tell({"title": "In progress", "news": [{"text": "one"}]})
         yield page
 
 
-def ask(
+def send_request(
     live: LivePage, path: str = "", method: str = "GET", body: str = "", **headers: str
 ) -> tuple[int, str, http.client.HTTPMessage]:
     connection = http.client.HTTPConnection(live.hosts[0], timeout=10)
@@ -48,7 +48,7 @@ def ask(
 
 
 def test_the_page_embeds_the_published_state_and_is_not_cached(live: LivePage) -> None:
-    status, page, headers = ask(live)
+    status, page, headers = send_request(live)
     assert (status, headers["Cache-Control"]) == (200, "no-store")
     assert '"title": "In progress"' in page
     assert f'"live": "{live.path}"' in page
@@ -56,9 +56,9 @@ def test_the_page_embeds_the_published_state_and_is_not_cached(live: LivePage) -
 
 
 def test_a_request_with_the_wrong_path_or_host_header_is_rejected(live: LivePage) -> None:
-    status, said, _ = ask(live, "x")
+    status, said, _ = send_request(live, "x")
     assert (status, json.loads(said)) == (404, {"said": "not found"})
-    assert ask(live, Host="evil.example")[0] == 403
+    assert send_request(live, Host="evil.example")[0] == 403
 
 
 def test_the_event_stream_resumes_after_the_last_update_that_the_browser_received(
@@ -98,12 +98,12 @@ def test_the_event_stream_sends_only_changed_fields(live: LivePage) -> None:
 
 def test_only_known_actions_from_the_pages_own_origin_are_accepted(live: LivePage) -> None:
     same_origin = {"Origin": f"http://{live.hosts[0]}"}
-    status, said, _ = ask(live, "/act", "POST", '{"action": "stop"}', **same_origin)
+    status, said, _ = send_request(live, "/act", "POST", '{"action": "stop"}', **same_origin)
     assert (status, json.loads(said)) == (200, {"said": "it is being stopped"})
-    status, said, _ = ask(live, "/act", "POST", '{"action": "dance"}', **same_origin)
+    status, said, _ = send_request(live, "/act", "POST", '{"action": "dance"}', **same_origin)
     assert (status, json.loads(said)) == (409, {"said": "no dance here"})
     for other in ({"Origin": "http://evil.example"}, {}):
-        assert ask(live, "/act", "POST", '{"action": "stop"}', **other)[0] == 403
+        assert send_request(live, "/act", "POST", '{"action": "stop"}', **other)[0] == 403
 
 
 def test_closing_the_server_waits_for_a_running_action_to_finish() -> None:
@@ -144,7 +144,7 @@ def test_reset_connections_and_malformed_requests_print_nothing_to_stderr(
             hang_up = struct.pack("ii", 1, 0)
             connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, hang_up)
         assert served.get(timeout=60) == "ended"
-    status, _, _ = ask(
+    status, _, _ = send_request(
         live, "/act", "POST", "{}", **{"Origin": f"http://{live.hosts[0]}", "Content-Length": "x"}
     )
     assert status == 409

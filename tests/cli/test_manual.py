@@ -10,7 +10,7 @@ from tests.docs.blocks import ROOT
 
 pytestmark = pytest.mark.extended
 
-RELEASED = {
+RELEASED_PAGES = {
     f"{file.parent.name}/{line.split()[0]}": line.split()
     for file in sorted(ROOT.glob("tests/releases/*/manual.txt"))
     for line in file.read_text().splitlines()
@@ -60,7 +60,7 @@ def test_every_page_resolves_by_its_full_path_and_every_redirect_has_a_target(ca
     assert [name for name in MOVED if main(["manual", name])] == []
 
 
-@pytest.mark.parametrize("names", RELEASED.values(), ids=RELEASED)
+@pytest.mark.parametrize("names", RELEASED_PAGES.values(), ids=RELEASED_PAGES)
 def test_page_names_and_anchors_from_earlier_releases_still_resolve(names, capsys):
     page, *anchors = names
     for name in (page, f"docs/{page}.md", *(f"docs/{page}.md#{anchor}" for anchor in anchors)):

@@ -50,7 +50,7 @@ def test_the_preview_warns_while_a_release_migrates_and_after_it_has_rolled_back
         assert "has already been rolled back" in preview_warning(service, first)
 
 
-def execution(result, old="", new="", *, data=(), **request):
+def build_execution(result, old="", new="", *, data=(), **request):
     """Build the result and state of an execution that deploys revision ``new`` over ``old``.
 
     In the request, ``follow`` tracks a deployment that another tool started, and ``asServed`` marks
@@ -61,7 +61,7 @@ def execution(result, old="", new="", *, data=(), **request):
     return ExecutionResult(result), DeployState.read(state)
 
 
-ROLLED_BACK = execution("rolledBack", "app:2", "app:3")
+ROLLED_BACK = build_execution("rolledBack", "app:2", "app:3")
 CREATED = {"deployment": {"id": "d-1"}}
 STOPPED = {**CREATED, "stop": {"wasRunning": True}}
 
@@ -69,14 +69,22 @@ STOPPED = {**CREATED, "stop": {"wasRunning": True}}
 @pytest.mark.parametrize(
     ("newest_first", "status"),
     [
-        pytest.param([execution("running", image="v3")], "hasn't started", id="just started"),
-        pytest.param([execution("refused", "app:2", "app:3")], "ended", id="failed migration"),
-        pytest.param([execution("running", "app:2", "app:3", data=STOPPED)], "stopped", id="stop"),
+        pytest.param([build_execution("running", image="v3")], "hasn't started", id="just started"),
         pytest.param(
-            [execution("deployed", "app:2", "app:2"), ROLLED_BACK], "rolled back", id="canary since"
+            [build_execution("refused", "app:2", "app:3")], "ended", id="failed migration"
         ),
         pytest.param(
-            [execution("rolledBack", "app:2", "app:3", follow=True)], "rolled back", id="guarded"
+            [build_execution("running", "app:2", "app:3", data=STOPPED)], "stopped", id="stop"
+        ),
+        pytest.param(
+            [build_execution("deployed", "app:2", "app:2"), ROLLED_BACK],
+            "rolled back",
+            id="canary since",
+        ),
+        pytest.param(
+            [build_execution("rolledBack", "app:2", "app:3", follow=True)],
+            "rolled back",
+            id="guarded",
         ),
     ],
 )
@@ -88,11 +96,19 @@ def test_rollback_warns_if_the_latest_attempted_version_is_not_serving(newest_fi
 @pytest.mark.parametrize(
     "newest_first",
     [
-        pytest.param([execution("deployed", "app:1", "app:2"), ROLLED_BACK], id="released since"),
-        pytest.param([execution("rolledBack", "app:1", "app:3")], id="another tool deployed since"),
-        pytest.param([execution("failed", "app:2", "app:3", data=CREATED)], id="held"),
-        pytest.param([execution("running", "app:2", "app:3", follow=True)], id="ECS is deploying"),
-        pytest.param([execution("refused", "app:2", "app:1", asServed=True)], id="second attempt"),
+        pytest.param(
+            [build_execution("deployed", "app:1", "app:2"), ROLLED_BACK], id="released since"
+        ),
+        pytest.param(
+            [build_execution("rolledBack", "app:1", "app:3")], id="another tool deployed since"
+        ),
+        pytest.param([build_execution("failed", "app:2", "app:3", data=CREATED)], id="held"),
+        pytest.param(
+            [build_execution("running", "app:2", "app:3", follow=True)], id="ECS is deploying"
+        ),
+        pytest.param(
+            [build_execution("refused", "app:2", "app:1", asServed=True)], id="second attempt"
+        ),
     ],
 )
 def test_rollback_does_not_warn_if_the_latest_version_may_be_serving_or_on_a_retry(newest_first):

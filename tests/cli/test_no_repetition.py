@@ -8,7 +8,7 @@ import pytest
 from quorumshift.cli import waiting
 from quorumshift.cli.commands import watch
 from quorumshift.cli.errors import ExitCode
-from tests.engines.rolling.scenarios import applying, followers, hang
+from tests.engines.rolling.scenarios import hang_task, install_apply_tool, list_old_followers
 from tests.engines.rolling.terminal import terminal
 
 pytestmark = pytest.mark.extended
@@ -25,7 +25,7 @@ def at(tmp_path, monkeypatch):
     """
     monkeypatch.setattr(watch, "PAUSE_SECONDS", 30)
     with terminal("double", tmp_path, "bad:voter@0+8") as cluster:
-        applying(cluster, monkeypatch, lasts=0)
+        install_apply_tool(cluster, monkeypatch, lasts=0)
         yield cluster
 
 
@@ -58,8 +58,8 @@ def test_wait_prints_the_rollbacks_cause_once_even_if_another_failure_sets_the_e
 
 def test_status_in_an_outage_omits_the_advice_of_an_old_rollback(at):
     at.run(3, "wait apply")
-    for task in followers(at):
-        hang(at, task)
+    for task in list_old_followers(at):
+        hang_task(at, task)
     at.wait(30)
     status, output = at.json(0, "status"), at.run(0, "status")
     cause, _, old_advice = status["last"]["cause"].partition(" Next: ")

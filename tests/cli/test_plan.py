@@ -28,13 +28,18 @@ from quorumshift.domain.serialization import from_json, to_json
 from quorumshift.registry import server_kind
 from tests.domain import cases
 from tests.domain.strategies import fleet
-from tests.report.matching import fitting
+from tests.report.schema_validation import parse_validated_json
 
 pytestmark = pytest.mark.extended
 
 CASES = cases.TESTDATA / "handover"
-USUAL = {"tolerance": 1, "minimumVoters": 3, "bakeBeforeMajority": False, "allowUnlocked": False}
-UNSAFE = {
+DEFAULT_POLICY = {
+    "tolerance": 1,
+    "minimumVoters": 3,
+    "bakeBeforeMajority": False,
+    "allowUnlocked": False,
+}
+UNSAFE_CASES = {
     "back-releases-no-voter-for-a-slot",
     "a-lost-quorum-is-waited-for",
     "a-member-list-that-is-not-confirmed-is-waited-for",
@@ -44,7 +49,7 @@ UNSAFE = {
 }
 
 
-def run(capsys: pytest.CaptureFixture[str], *arguments: str) -> tuple[int, str, str]:
+def run_plan(capsys: pytest.CaptureFixture[str], *arguments: str) -> tuple[int, str, str]:
     """Return the exit code, stdout and stderr."""
     try:
         code = main(["plan", *arguments])
@@ -54,37 +59,37 @@ def run(capsys: pytest.CaptureFixture[str], *arguments: str) -> tuple[int, str, 
     return code, output.out, output.err
 
 
-def file_of(name: str) -> str:
+def get_observation_path(name: str) -> str:
     return str(CASES / name / "observation.json")
 
 
-def usual(name: str) -> bool:
+def uses_default_settings(name: str) -> bool:
     """Return whether a case has the same dialect and policy as the repository's
     quorumshift.toml."""
-    inputs = cases.question("handover", name)
+    inputs = cases.load_inputs("handover", name)
     has_etcd_capabilities = (
         from_json(Capabilities, inputs["dialect"]) == server_kind("etcd").capabilities()
     )
-    return has_etcd_capabilities and USUAL.items() <= inputs["policy"].items()
+    return has_etcd_capabilities and DEFAULT_POLICY.items() <= inputs["policy"].items()
 
 
-@pytest.mark.parametrize("name", cases.names("handover"))
+@pytest.mark.parametrize("name", cases.list_cases("handover"))
 def test_plan_prints_each_recorded_case_as_text_and_json_and_exits_with_4_if_unsafe(
     name: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    goal = cases.question("handover", name)["goal"]
-    arguments = ("--observation", file_of(name), "--goal", goal)
-    code, page, stderr = run(capsys, *arguments)
+    goal = cases.load_inputs("handover", name)["goal"]
+    arguments = ("--observation", get_observation_path(name), "--goal", goal)
+    code, page, stderr = run_plan(capsys, *arguments)
     assert stderr == ""
     assert page.split()[0] in ("Next:", "Wait:", "Done:", "Blocked:")
-    json_code, text, _ = run(capsys, *arguments, "--output", "json")
-    document = fitting("plan", text)
+    json_code, text, _ = run_plan(capsys, *arguments, "--output", "json")
+    document = parse_validated_json("plan", text)
     assert json_code == code == (0 if document["safe"] else 4)
-    if usual(name):
+    if uses_default_settings(name):
         recorded_plan = json.loads((CASES / name / "plan.json").read_text())
         assert document["plan"]["decision"] == recorded_plan["decision"]
         assert document["plan"]["reason"] == recorded_plan["reason"]
-        assert code == (4 if name in UNSAFE else 0)
+        assert code == (4 if name in UNSAFE_CASES else 0)
 
 
 def test_without_a_deployment_plan_assumes_new_tasks_unless_the_goal_is_blue(
@@ -92,12 +97,12 @@ def test_without_a_deployment_plan_assumes_new_tasks_unless_the_goal_is_blue(
 ) -> None:
     file = tmp_path / "seen.json"
     file.write_text(json.dumps(to_json(fleet(3, 0))))
-    code, page, _ = run(capsys, "--observation", str(file))
+    code, page, _ = run_plan(capsys, "--observation", str(file))
     assert code == 0
     assert page.startswith(
         "No deployment is in progress, so this plan assumes 3 new tasks.\nNext: "
     )
-    code, page, _ = run(capsys, "--observation", str(file), "--goal", "blue")
+    code, page, _ = run_plan(capsys, "--observation", str(file), "--goal", "blue")
     assert code == 0
     assert "assumes" not in page
 
@@ -106,10 +111,10 @@ def test_the_observation_in_the_json_output_reproduces_the_same_plan(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     arguments = ("--output", "json", "--observation")
-    _, text, _ = run(capsys, *arguments, file_of("three-grow-to-five"))
+    _, text, _ = run_plan(capsys, *arguments, get_observation_path("three-grow-to-five"))
     again = tmp_path / "again.json"
     again.write_text(json.dumps(json.loads(text)["observation"]))
-    assert run(capsys, *arguments, str(again))[1] == text
+    assert run_plan(capsys, *arguments, str(again))[1] == text
 
 
 @pytest.mark.parametrize(("stopped", "goal"), [(True, "blue"), (False, "green")])
@@ -119,7 +124,7 @@ def test_plan_reads_the_observe_functions_output_from_stdin_and_infers_the_goal(
     monkeypatch: pytest.MonkeyPatch,
     capsys: pytest.CaptureFixture[str],
 ) -> None:
-    cluster = json.loads(Path(file_of("back-past-the-point-of-no-return")).read_text())
+    cluster = json.loads(Path(get_observation_path("back-past-the-point-of-no-return")).read_text())
     observe_output = {
         "cluster": cluster,
         "stopped": stopped,
@@ -127,7 +132,7 @@ def test_plan_reads_the_observe_functions_output_from_stdin_and_infers_the_goal(
         "ofANewerFunction": {"a": [1]},
     }
     monkeypatch.setattr(sys, "stdin", io.StringIO(json.dumps(observe_output)))
-    _, text, _ = run(capsys, "--observation", "-", "--output", "json")
+    _, text, _ = run_plan(capsys, "--observation", "-", "--output", "json")
     assert json.loads(text)["goal"] == goal
 
 
@@ -139,7 +144,7 @@ def test_plan_mentions_a_running_deployment_that_the_observation_does_not_cover(
 ) -> None:
     state = ClusterState(fleet(3, green), stopped=False, busy="d-1")
     monkeypatch.setattr(sys, "stdin", io.StringIO(json.dumps(to_json(state))))
-    _, page, _ = run(capsys, "--observation", "-")
+    _, page, _ = run_plan(capsys, "--observation", "-")
     head = " ".join(page.split("\n\n")[0].split("\n"))
     assert head.startswith(
         "Deployment d-1 is in progress, but is not included here (to include it, pass "
@@ -152,12 +157,12 @@ def test_the_suggested_deployment_option_parses_for_an_id_that_begins_with_a_hyp
 ) -> None:
     seen = ClusterState(fleet(3, 0), stopped=False, busy="-x_Y")
     monkeypatch.setattr(sys, "stdin", io.StringIO(json.dumps(to_json(seen))))
-    page = " ".join(run(capsys, "--observation", "-")[1].split())
+    page = " ".join(run_plan(capsys, "--observation", "-")[1].split())
     words = page.partition("to include it, pass ")[2].partition(")")[0].split()
     assert build_parser("plan").parse_args(["plan", *words]).deployment == "-x_Y"
 
 
-def spoilt(**changes: Any) -> str:
+def build_observation_json(**changes: Any) -> str:
     observation = to_json(fleet(3, 3))
     return json.dumps({**observation, **changes})
 
@@ -169,9 +174,12 @@ def spoilt(**changes: Any) -> str:
         ("[]", "expected an object"),
         ("{}", "missing at, desired, membership, nodes"),
         ('{"cluster": 1, "stopped": false}', "ClusterState.cluster: expected an object"),
-        (spoilt(desired="three"), "desired: expected int"),
-        (spoilt(desired=10**9), "at most"),
-        (spoilt(nodes=to_json(fleet(3, 3).nodes * 2)), "two nodes have the same address"),
+        (build_observation_json(desired="three"), "desired: expected int"),
+        (build_observation_json(desired=10**9), "at most"),
+        (
+            build_observation_json(nodes=to_json(fleet(3, 3).nodes * 2)),
+            "two nodes have the same address",
+        ),
         ("[" * 100_000, "nested too deeply"),
     ],
 )
@@ -180,7 +188,7 @@ def test_a_bad_observation_gets_one_line_and_exit_code_2(
 ) -> None:
     bad = tmp_path / "bad.json"
     bad.write_text(text)
-    code, page, complaint = run(capsys, "--observation", str(bad))
+    code, page, complaint = run_plan(capsys, "--observation", str(bad))
     assert code == 2
     assert page == ""
     assert f"{bad}: " in complaint
@@ -201,7 +209,7 @@ def test_a_bad_observation_gets_one_line_and_exit_code_2(
 def test_bad_usage_gets_one_line_and_exit_code_2(
     arguments: tuple[str, ...], says: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    code, page, complaint = run(capsys, *arguments)
+    code, page, complaint = run_plan(capsys, *arguments)
     assert code == 2
     assert page == ""
     assert says in complaint
@@ -211,7 +219,9 @@ def test_bad_usage_gets_one_line_and_exit_code_2(
 def test_plan_exits_cleanly_if_its_stdout_pipe_is_closed() -> None:
     command = [sys.executable, "-m", "quorumshift.cli.main", "plan", "--observation"]
     with subprocess.Popen(
-        [*command, file_of("nine-to-nine")], stdout=subprocess.PIPE, stderr=subprocess.PIPE
+        [*command, get_observation_path("nine-to-nine")],
+        stdout=subprocess.PIPE,
+        stderr=subprocess.PIPE,
     ) as process:
         assert process.stdout is not None
         assert process.stderr is not None
@@ -224,7 +234,9 @@ def test_plan_exits_cleanly_if_its_stdout_pipe_is_closed() -> None:
 
 
 @contextlib.contextmanager
-def aws(status: int, body: dict[str, Any], **bodies_by_operation: dict[str, Any]) -> Iterator[str]:
+def serve_fake_aws(
+    status: int, body: dict[str, Any], **bodies_by_operation: dict[str, Any]
+) -> Iterator[str]:
     """Yield the URL of an endpoint that returns ``body``, unless the operation has its own body.
 
     If a body has an ``asked`` list, the requests that it answers are appended to that list.
@@ -268,13 +280,13 @@ def environment(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.setenv("AWS_SHARED_CREDENTIALS_FILE", str(tmp_path / "none"))
 
 
-def credentials(monkeypatch: pytest.MonkeyPatch, endpoint: str) -> None:
+def set_endpoint_and_credentials(monkeypatch: pytest.MonkeyPatch, endpoint: str) -> None:
     monkeypatch.setenv("AWS_ENDPOINT_URL", endpoint)
     monkeypatch.setenv("AWS_ACCESS_KEY_ID", "somebody")
     monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "unspeakable")
 
 
-def refused(result: tuple[int, str, str], *expected_texts: str) -> None:
+def assert_one_line_error(result: tuple[int, str, str], *expected_texts: str) -> None:
     """Assert exit code 1, and one error line that has the expected texts but not the secret key."""
     code, stdout, stderr = result
     assert code == 1
@@ -288,26 +300,26 @@ def refused(result: tuple[int, str, str], *expected_texts: str) -> None:
 def test_a_missing_or_invalid_region_credentials_or_profile_gets_a_one_line_error(
     capsys: pytest.CaptureFixture[str],
 ) -> None:
-    refused(run(capsys), "no AWS region is set; pass --region")
-    refused(run(capsys, "--region", "eu-west-1"), "no AWS credentials found")
-    refused(run(capsys, "--profile", "nobody"), "nobody")
-    refused(run(capsys, "--region", "not a region"), "not a region")
+    assert_one_line_error(run_plan(capsys), "no AWS region is set; pass --region")
+    assert_one_line_error(run_plan(capsys, "--region", "eu-west-1"), "no AWS credentials found")
+    assert_one_line_error(run_plan(capsys, "--profile", "nobody"), "nobody")
+    assert_one_line_error(run_plan(capsys, "--region", "not a region"), "not a region")
 
 
 def test_an_invalid_endpoint_url_gets_a_one_line_error(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    credentials(monkeypatch, "nonsense")
-    refused(run(capsys, "--region", "eu-west-1"), "Invalid endpoint: nonsense")
+    set_endpoint_and_credentials(monkeypatch, "nonsense")
+    assert_one_line_error(run_plan(capsys, "--region", "eu-west-1"), "Invalid endpoint: nonsense")
 
 
 def test_a_refused_connection_reports_the_endpoint_and_suggests_retrying(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    with aws(200, {}) as endpoint:
+    with serve_fake_aws(200, {}) as endpoint:
         pass
-    credentials(monkeypatch, endpoint)
-    refused(run(capsys, "--region", "eu-west-1"), endpoint, "try again")
+    set_endpoint_and_credentials(monkeypatch, endpoint)
+    assert_one_line_error(run_plan(capsys, "--region", "eu-west-1"), endpoint, "try again")
 
 
 @pytest.mark.parametrize(
@@ -326,18 +338,20 @@ def test_an_aws_error_response_is_explained_in_one_line(
     monkeypatch: pytest.MonkeyPatch,
     capsys: pytest.CaptureFixture[str],
 ) -> None:
-    with aws(status, {"__type": kind, "message": "no,\nno"}) as endpoint:
-        credentials(monkeypatch, endpoint)
-        refused(run(capsys, "--region", "eu-west-1", "--deployment", "d-1"), says)
+    with serve_fake_aws(status, {"__type": kind, "message": "no,\nno"}) as endpoint:
+        set_endpoint_and_credentials(monkeypatch, endpoint)
+        assert_one_line_error(
+            run_plan(capsys, "--region", "eu-west-1", "--deployment", "d-1"), says
+        )
 
 
 def test_an_unparsable_observe_response_is_reported_as_a_version_mismatch(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    with aws(200, {"cluster": {}, "stopped": False}) as endpoint:
-        credentials(monkeypatch, endpoint)
-        result = run(capsys, "--region", "eu-west-1", "--deployment", "d-1")
-    refused(
+    with serve_fake_aws(200, {"cluster": {}, "stopped": False}) as endpoint:
+        set_endpoint_and_credentials(monkeypatch, endpoint)
+        result = run_plan(capsys, "--region", "eu-west-1", "--deployment", "d-1")
+    assert_one_line_error(
         result, "are from different quorumshift versions", "missing at", "deploy the stack again"
     )
 
@@ -345,14 +359,16 @@ def test_an_unparsable_observe_response_is_reported_as_a_version_mismatch(
 def test_during_a_codedeploy_rollback_plan_observes_the_original_deployment(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    observation = json.loads(Path(file_of("back-past-the-point-of-no-return")).read_text())
+    observation = json.loads(
+        Path(get_observation_path("back-past-the-point-of-no-return")).read_text()
+    )
     observe_requests: list[dict[str, Any]] = []
     rollback = {
         "deploymentId": "d-BACK",
         "status": "InProgress",
         "rollbackInfo": {"rollbackTriggeringDeploymentId": "d-FORTH"},
     }
-    with aws(
+    with serve_fake_aws(
         200,
         {"cluster": observation, "stopped": True, "asked": observe_requests},
         ListDeployments={"deployments": ["d-BACK"]},
@@ -360,8 +376,8 @@ def test_during_a_codedeploy_rollback_plan_observes_the_original_deployment(
         GetDeployment={"deploymentInfo": rollback},
         GetDeploymentTarget={"deploymentTarget": {"ecsTarget": {}}},
     ) as endpoint:
-        credentials(monkeypatch, endpoint)
-        code, page, _ = run(capsys, "--region", "eu-west-1")
+        set_endpoint_and_credentials(monkeypatch, endpoint)
+        code, page, _ = run_plan(capsys, "--region", "eu-west-1")
     assert code == 0
     assert observe_requests == [{"deploymentId": "d-FORTH"}]
     assert page.startswith("The deployment has stopped, so the votes move back to blue.")

@@ -38,7 +38,7 @@ def test_a_request_that_needs_a_copy_of_a_revision_is_refused_only_by_old_stacks
     assert ("--task-definition FILE.json" in why) is refused
 
 
-def gathered(monkeypatch, other=None, freeze=(), **request):
+def build_preview(monkeypatch, other=None, freeze=(), **request):
     """Preview a deployment of image v2. ``other`` is the data of another running execution."""
     monkeypatch.setattr(Views, "forecast_deployment", lambda *_: DeploymentForecast())
     wired = wiring()
@@ -61,9 +61,9 @@ def gathered(monkeypatch, other=None, freeze=(), **request):
 
 def test_a_freeze_blocks_the_deployment_unless_it_is_overridden(world, monkeypatch):
     always = ("Mon 00:00 - Thu 00:00", "Thu 00:00 - Mon 00:00")
-    (refusal,) = gathered(monkeypatch, freeze=always).refusals
+    (refusal,) = build_preview(monkeypatch, freeze=always).refusals
     assert refusal.startswith("deployments are frozen until ")
-    assert gathered(monkeypatch, freeze=always, override_freeze="a fix").refusals == ()
+    assert build_preview(monkeypatch, freeze=always, override_freeze="a fix").refusals == ()
 
 
 MIGRATING = {"claim": {"owns": True}, "preDeploy": True}
@@ -73,7 +73,7 @@ MIGRATING = {"claim": {"owns": True}, "preDeploy": True}
 def test_another_execution_that_is_running_pre_deploy_steps_blocks_the_deployment(
     world, monkeypatch
 ):
-    (refusal,) = gathered(monkeypatch, MIGRATING).refusals
+    (refusal,) = build_preview(monkeypatch, MIGRATING).refusals
     assert "`quorumshift stop release`" in refusal
 
 
@@ -90,7 +90,7 @@ def test_another_execution_that_is_running_pre_deploy_steps_blocks_the_deploymen
 def test_the_preview_notes_how_the_request_interacts_with_a_running_execution(
     world, monkeypatch, other, options, ending
 ):
-    shown = gathered(monkeypatch, other, **options)
+    shown = build_preview(monkeypatch, other, **options)
     assert shown.refusals == ()
     assert shown.notes[0].endswith(ending)
 
@@ -101,7 +101,7 @@ def test_redeploying_the_live_image_reuses_its_revision_unless_that_was_deregist
 ):
     """``after`` is the revision to deploy, or ``None`` if a new one will be registered."""
     stub_revision(world, {"name": "app", "image": f"{REPOSITORY}@{DIGEST}"}, status=status)
-    shown = gathered(monkeypatch)
+    shown = build_preview(monkeypatch)
     assert shown.after == after
     assert bool(shown.changes) == (after is None)
 
@@ -109,18 +109,18 @@ def test_redeploying_the_live_image_reuses_its_revision_unless_that_was_deregist
 def test_the_preview_refuses_a_revision_that_lacks_the_raft_waits_with_variable(world, monkeypatch):
     """Without that variable, new nodes would become voters without waiting for the handover."""
     world.configure(raft_waits_with="JOIN=off")
-    (refusal,) = gathered(monkeypatch).refusals
+    (refusal,) = build_preview(monkeypatch).refusals
     assert "JOIN=off" in refusal
 
 
 @pytest.mark.parametrize(("serving", "refused"), [(DIGEST, False), (f"sha256:{'9' * 64}", True)])
 def test_only_the_serving_image_may_skip_the_pre_deploy_steps(world, monkeypatch, serving, refused):
     stub_revision(world, {"name": "app", "image": f"{REPOSITORY}@{serving}"})
-    refusals = gathered(monkeypatch, skip_pre_deploy=True).refusals
+    refusals = build_preview(monkeypatch, skip_pre_deploy=True).refusals
     assert ("only if the image is unchanged" in " ".join(refusals)) is refused
 
 
-def pinned(images, image):
+def pin_images(images, image):
     """Apply ``--image`` to a task definition with ``images`` (container name → image), and return
     the resulting images."""
     containers = [
@@ -135,8 +135,8 @@ def pinned(images, image):
 
 def test_every_container_with_the_image_placeholder_gets_the_digest(world):
     images = {"app": "<IMAGE1_NAME>", "worker": "<IMAGE1_NAME>", "proxy": "envoy:1"}
-    assert pinned(images, "v2") == [*[f"{REPOSITORY}@{DIGEST}"] * 2, "envoy:1"]
+    assert pin_images(images, "v2") == [*[f"{REPOSITORY}@{DIGEST}"] * 2, "envoy:1"]
     with pytest.raises(InvalidRequest, match="no image was given"):
-        pinned(images, None)
+        pin_images(images, None)
     with pytest.raises(InvalidRequest, match="the sidecar worker"):
-        pinned({**images, "app": "app:v1"}, "v2")
+        pin_images({**images, "app": "app:v1"}, "v2")

@@ -21,12 +21,12 @@ from quorumshift.domain.releases import StackRelease
 from quorumshift.domain.request.containers import PENDING_IMAGE
 from quorumshift.domain.request.request import KEYS, parse_request
 from tasks import register_task_definition
-from tests.rehearsal.push_workflow import inputs_of_push
-from tests.usecases.revision_account import OWN, Account
+from tests.rehearsal.push_workflow import evaluate_push_inputs
+from tests.usecases.revision_account import OWN_REPOSITORY, Account
 
 COMMIT = "b" * 32
 SOURCE = {"repository": "team/app", "commit": COMMIT}
-FILE, STALE, ENVOY = "task-definition.json", f"{OWN}:deleted", "envoy:1"
+FILE, STALE, ENVOY = "task-definition.json", f"{OWN_REPOSITORY}:deleted", "envoy:1"
 
 
 @pytest.fixture(autouse=True)
@@ -41,12 +41,12 @@ def account(monkeypatch):
     image."""
     with mock_aws():
         created = Account("old")
-        created.built = f"{OWN}@{created.push(COMMIT)}"
+        created.built = f"{OWN_REPOSITORY}@{created.push(COMMIT)}"
         monkeypatch.setattr(register_task_definition, "wiring", lambda: created)
         yield created
 
 
-def write_file(level="debug", **images):
+def write_task_definition(level="debug", **images):
     settings = {"memory": 128, "environment": [{"name": "LEVEL", "value": level}]}
     containers = [{"name": name, "image": image, **settings} for name, image in images.items()]
     contents = {"family": "app", "containerDefinitions": containers}
@@ -62,17 +62,17 @@ def read_inputs(inputs, event="push"):
     )
 
 
-def read_push():
-    return read_inputs(inputs_of_push("team/app", COMMIT, Path.cwd()))
+def read_push_inputs():
+    return read_inputs(evaluate_push_inputs("team/app", COMMIT, Path.cwd()))
 
 
-def push(account):
-    inputs = read_push()
+def deploy_push(account):
+    inputs = read_push_inputs()
     revision = account.definitions.register_file(inputs.definition)
     return account.deploy(**json.loads(inputs.naming(revision).input))
 
 
-def read_live(account, key):
+def read_live_container_values(account, key):
     return [
         container[key]
         for container in account.definitions.contents(account.live)["containerDefinitions"]
@@ -84,18 +84,18 @@ def read_live(account, key):
 @pytest.mark.parametrize("image", [STALE, None, "<IMAGE1_NAME>", "${REGISTRY}/app:${TAG}"])
 def test_a_push_deploys_its_image_with_the_files_settings(account, configuration, image):
     Path("quorumshift.toml").write_text(configuration)
-    write_file(proxy=ENVOY, app=image, worker=image)
-    assert "will keep" not in push(account).warns
-    assert read_live(account, "image") == [ENVOY, account.built, account.built]
-    assert read_live(account, "memory") == [128] * 3
+    write_task_definition(proxy=ENVOY, app=image, worker=image)
+    assert "will keep" not in deploy_push(account).warns
+    assert read_live_container_values(account, "image") == [ENVOY, account.built, account.built]
+    assert read_live_container_values(account, "memory") == [128] * 3
 
 
 @pytest.mark.extended
 def test_a_pinned_image_is_deployed_even_with_a_build(account, monkeypatch):
     monkeypatch.setenv("PINNED_IMAGE", "true")
     Path("quorumshift.toml").write_text("[build]")
-    write_file(app=f"{OWN}:old")
-    push(account)
+    write_task_definition(app=f"{OWN_REPOSITORY}:old")
+    deploy_push(account)
     assert account.runs == account.old
     assert account.variables == {"LEVEL": "debug"}
 
@@ -103,17 +103,17 @@ def test_a_pinned_image_is_deployed_even_with_a_build(account, monkeypatch):
 def test_a_push_reads_the_configured_path_and_fails_if_it_is_missing(monkeypatch):
     monkeypatch.setenv("TASK_DEFINITION", ".aws/my task.json")
     with pytest.raises(BadInput, match="no such file"):
-        read_push()
-    write_file(app=STALE)
+        read_push_inputs()
+    write_task_definition(app=STALE)
     Path(".aws").mkdir()
     Path(FILE).rename(".aws/my task.json")
-    assert read_push().definition["family"] == "app"
+    assert read_push_inputs().definition["family"] == "app"
 
 
 def test_pinned_image_without_a_task_definition_file_is_rejected(monkeypatch):
     monkeypatch.setenv("PINNED_IMAGE", "true")
     with pytest.raises(BadInput, match="no such file"):
-        read_push()
+        read_push_inputs()
 
 
 def test_pinned_image_cannot_be_combined_with_the_image_input():
@@ -130,15 +130,15 @@ def test_a_push_without_its_image_fails_and_explains_pinning(account):
 
 @pytest.mark.extended
 def test_a_sidecar_without_an_image_is_refused(account):
-    write_file(app=STALE, proxy=None)
+    write_task_definition(app=STALE, proxy=None)
     with pytest.raises(InvalidRequest, match="the sidecar proxy has no image"):
-        push(account)
+        deploy_push(account)
 
 
 def test_a_sidecar_with_its_own_placeholder_is_refused():
-    write_file(app=None, proxy="${REGISTRY}/envoy:1")
+    write_task_definition(app=None, proxy="${REGISTRY}/envoy:1")
     with pytest.raises(BadInput, match="several image placeholders"):
-        read_push()
+        read_push_inputs()
 
 
 @pytest.mark.extended
@@ -149,14 +149,14 @@ def test_an_intermediate_revision_cannot_be_deployed_without_an_image(account):
 
 @pytest.mark.extended
 def test_a_request_without_update_sidecars_keeps_their_image_and_warns(account):
-    revision = account.definitions.register_file(write_file(app=STALE, worker=STALE))
+    revision = account.definitions.register_file(write_task_definition(app=STALE, worker=STALE))
     assert "worker will keep" in account.deploy(image=COMMIT, taskDefinition=revision).warns
-    assert read_live(account, "image") == [account.built, STALE]
+    assert read_live_container_values(account, "image") == [account.built, STALE]
 
 
 @pytest.mark.extended
 def test_the_cli_updates_a_sidecar_that_shares_the_image(account):
-    file = preview.DefinitionFile(FILE, write_file(app=STALE, worker=STALE, proxy=ENVOY))
+    file = preview.DefinitionFile(FILE, write_task_definition(app=STALE, worker=STALE, proxy=ENVOY))
     _, contents = preview.pin_file_image(account, file, COMMIT)
     images = [one["image"] for one in contents["containerDefinitions"]]
     assert images == [account.built, account.built, ENVOY]
@@ -165,7 +165,9 @@ def test_the_cli_updates_a_sidecar_that_shares_the_image(account):
 @pytest.mark.extended
 def test_repeating_a_build_under_the_same_execution_name_requires_the_same_file(account):
     def read_file(level):
-        return preview.DefinitionFile(FILE, write_file(level, app=STALE) | {"networkMode": "host"})
+        return preview.DefinitionFile(
+            FILE, write_task_definition(level, app=STALE) | {"networkMode": "host"}
+        )
 
     _, contents = preview.pin_file_image(account, read_file("debug"), PENDING_IMAGE)
     revision = account.definitions.register_file(contents)
@@ -179,8 +181,8 @@ def test_repeating_a_build_under_the_same_execution_name_requires_the_same_file(
     "images", [{"app": None}, {"app": STALE, "init": "busybox:1", "chown": "busybox:1"}]
 )
 def test_the_request_omits_update_sidecars_if_no_sidecar_shares_the_apps_image(images):
-    write_file(**images)
-    assert "updateSidecars" not in read_push().input
+    write_task_definition(**images)
+    assert "updateSidecars" not in read_push_inputs().input
 
 
 @pytest.mark.parametrize(
@@ -199,17 +201,17 @@ def test_the_cli_refuses_a_commit_with_a_task_definition_on_an_older_stack():
 def test_a_push_without_an_image_input_warns_unless_pinned_or_tagged_with_the_commit():
     """A manually started workflow doesn't warn either."""
     inputs = {"task-definition": FILE}
-    write_file(app=STALE)
+    write_task_definition(app=STALE)
     assert "may not contain the pushed commit" in read_inputs(inputs).warnings[0]
     assert read_inputs(inputs | {"pinned-image": "true"}).warnings == ()
     assert read_inputs(inputs, "workflow_dispatch").warnings == ()
-    write_file(app=f"{OWN}:sha-{COMMIT[:7]}")
+    write_task_definition(app=f"{OWN_REPOSITORY}:sha-{COMMIT[:7]}")
     assert read_inputs(inputs).warnings == ()
 
 
 def test_an_unexpanded_variable_gets_a_warning_without_its_value():
-    write_file("hunter2@${HOST}", app=STALE)
-    (warning,) = read_push().warnings
+    write_task_definition("hunter2@${HOST}", app=STALE)
+    (warning,) = read_push_inputs().warnings
     assert "app.environment.LEVEL" in warning
     assert "hunter2" not in warning
 

@@ -21,19 +21,19 @@ import pytest
 
 from quorumshift.cli.main import main
 from quorumshift.servers.http.control import HttpRaft
-from tests.report.matching import fitting
-from tests.servers.bench import persist, until
+from tests.report.schema_validation import parse_validated_json
+from tests.servers.bench import retry_while_transient, until
 from tests.servers.http.admin_api import COMPLETE
-from tests.servers.http.cluster import PATIENCE, PORT, Answer, HttpBench, serve
+from tests.servers.http.cluster import PORT, REQUEST_TIMEOUT, Answer, HttpBench, start_json_server
 
 pytestmark = pytest.mark.extended
 
-DEAF = 3
+NEVER_STARTING_SPARE = 3
 """The index of the spare address whose node never starts."""
-BRIEFLY = ("--change", "--patience", "2")
+CHANGE_WITH_SHORT_TIMEOUT = ("--change", "--patience", "2")
 
 
-class Ticking(HttpBench):
+class TickingCluster(HttpBench):
     """A cluster whose clock advances in a background thread, and whose admitted nodes start at
     once."""
 
@@ -48,7 +48,11 @@ class Ticking(HttpBench):
             self.pause()
             cluster = self._memory.cluster
             for node in list(cluster.nodes.values()):
-                if not node.up and node.address != self.spare(DEAF) and cluster.at(node.address):
+                if (
+                    not node.up
+                    and node.address != self.spare(NEVER_STARTING_SPARE)
+                    and cluster.at(node.address)
+                ):
                     self._memory.boot(node.address)
                     if node.address not in self._servers:
                         self._serve(node.address)
@@ -60,21 +64,21 @@ class Ticking(HttpBench):
 
 
 @pytest.fixture
-def cluster(monkeypatch: pytest.MonkeyPatch) -> Iterator[Ticking]:
-    monkeypatch.setattr(HttpRaft.__init__, "__defaults__", (None, PATIENCE))
-    with contextlib.closing(Ticking()) as ticking_cluster:
+def cluster(monkeypatch: pytest.MonkeyPatch) -> Iterator[TickingCluster]:
+    monkeypatch.setattr(HttpRaft.__init__, "__defaults__", (None, REQUEST_TIMEOUT))
+    with contextlib.closing(TickingCluster()) as ticking_cluster:
         while not ticking_cluster.write("ready", "yes", ticking_cluster.voters[0]):
             pass
         yield ticking_cluster
 
 
-def checked(
+def run_raft_check(
     capsys: pytest.CaptureFixture[str], cluster: HttpBench, *options: str
 ) -> tuple[int, dict[str, tuple[str, str]]]:
     """Check all voters. Return the exit code, and each check's state and message by its name."""
     urls = [f"http://{address}:{PORT}" for address in cluster.voters]
     code = main(["raft", "check", *urls, "--output", "json", *options])
-    groups = fitting("raft", capsys.readouterr().out)["groups"]
+    groups = parse_validated_json("raft", capsys.readouterr().out)["groups"]
     return code, {
         check["name"]: (check["state"], check["seen"])
         for group in groups
@@ -83,9 +87,9 @@ def checked(
 
 
 def test_a_healthy_cluster_passes_every_check_and_keeps_its_original_members(
-    cluster: Ticking, capsys: pytest.CaptureFixture[str]
+    cluster: TickingCluster, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    code, found = checked(capsys, cluster, "--change", "--spare", cluster.spare(0))
+    code, found = run_raft_check(capsys, cluster, "--change", "--spare", cluster.spare(0))
     assert (code, {state for state, _ in found.values()}) == (0, {"ok"}), found
     assert "possible in 15 steps, with a minimum failure tolerance of 1" in found["handover"][1]
     assert set(found) >= {"status", "leadership", "admission", "promotion", "removal"}
@@ -106,7 +110,9 @@ def test_nodes_that_share_an_address_are_distinguished_by_their_ports(cluster, c
 
     for address in cluster.voters:
         cluster._stop(address)
-        cluster._servers[address] = serve("127.0.0.1", partial(respond, address), port=0)
+        cluster._servers[address] = start_json_server(
+            "127.0.0.1", partial(respond, address), port=0
+        )
     urls = [f"localhost:{cluster._servers[one].server_port}" for one in cluster.voters]
     code = main(["raft", "check", *urls, "--change", "--spare", f"{cluster.spare(0)}:{PORT}"])
     page = capsys.readouterr().out
@@ -130,23 +136,23 @@ def test_change_is_rejected_for_nodes_on_one_host_if_the_api_identifies_them_by_
 
 
 def test_the_unknown_member_check_passes_when_the_nodes_include_a_read_replica(
-    cluster: Ticking, capsys: pytest.CaptureFixture[str]
+    cluster: TickingCluster, capsys: pytest.CaptureFixture[str]
 ) -> None:
     """The HTTP contract lets a replica reject changes with status 421, so none may be sent to
     it."""
     replica = cluster.spare(0)
-    persist(cluster, lambda: cluster.control.admit(replica, cluster.voters))
+    retry_while_transient(cluster, lambda: cluster.control.admit(replica, cluster.voters))
     until(cluster, "it", lambda: replica in cluster.control.observe([replica]).reports)
     cluster.voters = (*cluster.voters, replica)
-    state, seen = checked(capsys, cluster, "--change")[1]["members that do not exist"]
+    state, seen = run_raft_check(capsys, cluster, "--change")[1]["members that do not exist"]
     assert state == "ok", seen
 
 
 def test_raft_check_is_read_only_without_the_change_option(
-    cluster: Ticking, capsys: pytest.CaptureFixture[str]
+    cluster: TickingCluster, capsys: pytest.CaptureFixture[str]
 ) -> None:
     before = len(cluster._memory.cluster.log)
-    code, found = checked(capsys, cluster)
+    code, found = run_raft_check(capsys, cluster)
     assert code == 0
     assert "leadership" not in found
     assert len(cluster._memory.cluster.log) == before
@@ -154,7 +160,7 @@ def test_raft_check_is_read_only_without_the_change_option(
     assert "--spare requires --change" in capsys.readouterr().err
 
 
-def answering(cluster: HttpBench, change: Any) -> None:
+def intercept_responses(cluster: HttpBench, change: Any) -> None:
     """Make every node respond with ``change(method, answer)``.
 
     Calling ``answer()`` executes the request and returns the real response.
@@ -190,7 +196,7 @@ def answering(cluster: HttpBench, change: Any) -> None:
     ],
 )
 def test_an_invalid_or_unconfirmed_status_response_fails_with_the_reason(
-    cluster: Ticking,
+    cluster: TickingCluster,
     capsys: pytest.CaptureFixture[str],
     spoilt: dict[str, Any],
     name: str,
@@ -203,17 +209,21 @@ def test_an_invalid_or_unconfirmed_status_response_fails_with_the_reason(
         status, body = answer()
         return status, {**body, **spoilt}
 
-    answering(cluster, change)
-    code, found = checked(capsys, cluster)
+    intercept_responses(cluster, change)
+    code, found = run_raft_check(capsys, cluster)
     assert (code, found[name][0]) == (4, "ng")
     assert said in found[name][1]
 
 
 def test_checks_fail_if_the_server_acknowledges_changes_without_applying_them(
-    cluster: Ticking, capsys: pytest.CaptureFixture[str]
+    cluster: TickingCluster, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    answering(cluster, lambda method, answer: answer() if method == "GET" else (204, None))
-    code, found = checked(capsys, cluster, *BRIEFLY, "--spare", cluster.spare(0))
+    intercept_responses(
+        cluster, lambda method, answer: answer() if method == "GET" else (204, None)
+    )
+    code, found = run_raft_check(
+        capsys, cluster, *CHANGE_WITH_SHORT_TIMEOUT, "--spare", cluster.spare(0)
+    )
     assert code == 4
     assert found["members that do not exist"][1].startswith(
         "promoting an unknown member must be rejected (409), but"
@@ -224,17 +234,17 @@ def test_checks_fail_if_the_server_acknowledges_changes_without_applying_them(
 
 
 def test_the_members_check_reports_a_member_missing_from_the_command_line(
-    cluster: Ticking, capsys: pytest.CaptureFixture[str]
+    cluster: TickingCluster, capsys: pytest.CaptureFixture[str]
 ) -> None:
     last = cluster.voters[-1]
     cluster.voters = cluster.voters[:-1]
-    code, found = checked(capsys, cluster)
+    code, found = run_raft_check(capsys, cluster)
     assert (code, found["members"][0]) == (4, "ng")
     assert found["members"][1] == f"the cluster has members that you didn't pass: {last}"
 
 
 def test_the_spare_is_removed_after_an_interrupt(
-    cluster: Ticking, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+    cluster: TickingCluster, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The user presses Ctrl-C twice while the spare node is being promoted."""
     signal_handlers: list[Callable[..., None]] = []
@@ -250,33 +260,35 @@ def test_the_spare_is_removed_after_an_interrupt(
 
     monkeypatch.setattr(HttpRaft, "promote", interrupted)
     monkeypatch.setattr("quorumshift.probe.raft_check.RaftCheck._ask_for_nobody", lambda *_: 0)
-    code, found = checked(capsys, cluster, "--change", "--spare", cluster.spare(0))
+    code, found = run_raft_check(capsys, cluster, "--change", "--spare", cluster.spare(0))
     assert (code, found["removal"][0]) == (130, "ok")
     assert cluster._memory.cluster.at(cluster.spare(0)) is None
 
 
 def test_membership_changes_are_skipped_while_a_node_is_unreachable(
-    cluster: Ticking, capsys: pytest.CaptureFixture[str]
+    cluster: TickingCluster, capsys: pytest.CaptureFixture[str]
 ) -> None:
     cluster._stop(cluster.voters[1])
-    code, found = checked(capsys, cluster, "--change", "--spare", cluster.spare(0))
+    code, found = run_raft_check(capsys, cluster, "--change", "--spare", cluster.spare(0))
     assert (code, found["status"][0], found["leadership"][0]) == (4, "ng", "skip")
     assert cluster._memory.cluster.at(cluster.spare(0)) is None
 
 
 def test_a_401_response_suggests_setting_the_token_variable(
-    cluster: Ticking, capsys: pytest.CaptureFixture[str]
+    cluster: TickingCluster, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    answering(cluster, lambda method, answer: (401, None))
+    intercept_responses(cluster, lambda method, answer: (401, None))
     urls = [f"http://{one}:{PORT}" for one in cluster.voters]
     assert main(["raft", "check", *urls]) == 4
     assert "QUORUMSHIFT_RAFT_TOKEN" in capsys.readouterr().out
 
 
 def test_a_spare_that_never_starts_fails_promotion_and_is_removed(
-    cluster: Ticking, capsys: pytest.CaptureFixture[str]
+    cluster: TickingCluster, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    code, found = checked(capsys, cluster, *BRIEFLY, "--spare", cluster.spare(DEAF))
+    code, found = run_raft_check(
+        capsys, cluster, *CHANGE_WITH_SHORT_TIMEOUT, "--spare", cluster.spare(NEVER_STARTING_SPARE)
+    )
     assert (code, found["promotion"][0], found["removal"][0]) == (4, "ng", "ok"), found
     assert "not in sync" in found["promotion"][1]
 
@@ -303,9 +315,9 @@ def test_invalid_node_urls_and_conflicting_options_are_usage_errors(
 
 
 def test_the_handover_check_requires_four_voters_if_the_server_has_no_learners(
-    capsys: pytest.CaptureFixture[str], cluster: Ticking
+    capsys: pytest.CaptureFixture[str], cluster: TickingCluster
 ) -> None:
-    code, found = checked(capsys, cluster, "--without", "learners")
+    code, found = run_raft_check(capsys, cluster, "--without", "learners")
     assert code == 4
     assert "Run at least 4 healthy voters" in found["handover"][1]
 

@@ -21,14 +21,14 @@ from quorumshift.adapters.aws.client import Client
 from quorumshift.cli.main import main
 from quorumshift.domain.errors import QuorumshiftError, SnapshotFailed, Transient
 from tasks import recover, save_snapshot
-from tests.adapters.aws.api import Api, refusal
-from tests.cli.running import on_a_terminal
-from tests.config.files import IN_THE_CLEAR
+from tests.adapters.aws.api import Api, make_client_error
+from tests.cli.running import simulate_terminal_input
+from tests.config.files import PLAIN_HTTP_TOML
 from tests.crash.bootstrap import KINDS, BootstrapWorld
 from tests.crash.faults import read
 from tests.crash.functions import Clock
 from tests.crash.scripted import BLUE_1, BLUE_2, BLUE_3, GREEN_1
-from tests.report.matching import fitting
+from tests.report.schema_validation import parse_validated_json
 from tests.usecases.recovery import MemoryRestart, MemorySnapshots
 
 pytestmark = pytest.mark.extended
@@ -37,7 +37,7 @@ HANDLERS = {"sample-recover": recover.handler, "sample-save-snapshot": save_snap
 CONTEXT = SimpleNamespace(get_remaining_time_in_millis=lambda: 90_000)
 
 
-class Lambda:
+class FakeLambda:
     """A Lambda client that runs the handlers in this process."""
 
     def invoke(self, FunctionName: str, Payload: bytes) -> dict[str, Any]:
@@ -58,12 +58,12 @@ def restart(world, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> MemoryRes
     cluster, and setting ``deaf`` makes them ignore that request.
     """
     file = tmp_path / "quorumshift.toml"
-    file.write_text(f'[service]\nname = "sample"\n{IN_THE_CLEAR}')
+    file.write_text(f'[service]\nname = "sample"\n{PLAIN_HTTP_TOML}')
     monkeypatch.setenv("QUORUMSHIFT_CONFIG", str(file))
     world.configure(recovery_port=2381)
     restart = MemoryRestart(SimpleNamespace(cluster=world.cluster, clock=Clock(world.functions)))
     monkeypatch.setattr("quorumshift.adapters.control_port.RecoveryPort", lambda _: restart)
-    monkeypatch.setattr("quorumshift.adapters.aws.account.Account.client", lambda *_: Lambda())
+    monkeypatch.setattr("quorumshift.adapters.aws.account.Account.client", lambda *_: FakeLambda())
     world.lose(BLUE_2, BLUE_3)
     world.sleep(20)
     return restart
@@ -75,7 +75,7 @@ def test_recover_warns_of_data_loss_confirms_twice_and_restarts_the_surviving_vo
     monkeypatch: pytest.MonkeyPatch,
     capsys: pytest.CaptureFixture[str],
 ) -> None:
-    on_a_terminal(monkeypatch, "y\nsample\n")
+    simulate_terminal_input(monkeypatch, "y\nsample\n")
     assert main(["recover"]) == 0
     said = capsys.readouterr()
     for text in (
@@ -109,7 +109,7 @@ def test_recover_restores_a_snapshot_if_every_voter_is_lost(
     monkeypatch.setattr(bucket, lambda _client, name: {"kept": snapshots}[name])
     monkeypatch.setenv("QUORUMSHIFT_SNAPSHOTS", "kept")
     tasks.wiring.wiring.cache_clear()
-    on_a_terminal(monkeypatch, "y\nsample\n")
+    simulate_terminal_input(monkeypatch, "y\nsample\n")
     assert main(["recover"]) == 0
     said = capsys.readouterr()
     assert "All writes after 2026-12-21 04:00 UTC will be permanently lost." in said.err
@@ -161,7 +161,7 @@ def test_recover_warns_of_a_snapshot_taken_after_data_loss_and_accepts_an_older_
     assert "This snapshot may have been taken after data was lost" in said
     assert f"--snapshot {good}" in said
     assert main(chosen) == 0
-    recovered = fitting("recover", capsys.readouterr().out)
+    recovered = parse_validated_json("recover", capsys.readouterr().out)
     assert (recovered["done"], recovered["plan"]["snapshot"]["location"]) == (True, good)
 
 
@@ -198,7 +198,7 @@ def test_recover_changes_nothing_unless_both_prompts_are_confirmed(
     said: str,
     why: str,
 ) -> None:
-    on_a_terminal(monkeypatch, said)
+    simulate_terminal_input(monkeypatch, said)
     assert main(["recover"]) == 4
     assert f"nothing was changed: {why}" in capsys.readouterr().err
     assert restart.asked == []
@@ -210,7 +210,7 @@ def test_without_a_terminal_recover_requires_confirm_with_the_service_name(
     assert main(["recover", "--output", "json"]) == 4
     out, err = capsys.readouterr()
     assert "add --confirm sample" in err
-    assert fitting("recover", out)["plan"]["address"] == BLUE_1
+    assert parse_validated_json("recover", out)["plan"]["address"] == BLUE_1
     assert main(["recover", "--confirm", "other"]) == 4
     assert restart.asked == []
     assert main(["recover", "--confirm", "sample"]) == 0
@@ -249,28 +249,32 @@ def test_an_interrupt_or_lost_response_warns_that_the_recovery_may_have_happened
     error: BaseException,
     code: int,
 ) -> None:
-    invoke = Lambda.invoke
+    invoke = FakeLambda.invoke
 
-    def unheard(self: Lambda, FunctionName: str, Payload: bytes) -> dict[str, Any]:
+    def unheard(self: FakeLambda, FunctionName: str, Payload: bytes) -> dict[str, Any]:
         answer = invoke(self, FunctionName, Payload)
         if restart.asked:
             raise error
         return answer
 
-    monkeypatch.setattr(Lambda, "invoke", unheard)
+    monkeypatch.setattr(FakeLambda, "invoke", unheard)
     assert main(["recover", "--confirm", "sample"]) == code
     said = capsys.readouterr().err
     assert f"{BLUE_1} may have started a new cluster or may still do so" in said
     assert "Do not stop that task" in said
 
 
-def refusing(monkeypatch: pytest.MonkeyPatch, error: Exception, times: int) -> None:
+def fail_first_invocations(monkeypatch: pytest.MonkeyPatch, error: Exception, times: int) -> None:
     """Make the first ``times`` invocations of each Lambda function fail with ``error``."""
     failures_left = dict.fromkeys(HANDLERS, times)
 
     def invoke(FunctionName: str, Payload: bytes) -> Any:
         failures_left[FunctionName] -= 1
-        return error if failures_left[FunctionName] >= 0 else Lambda().invoke(FunctionName, Payload)
+        return (
+            error
+            if failures_left[FunctionName] >= 0
+            else FakeLambda().invoke(FunctionName, Payload)
+        )
 
     client = Client(lambda: Api("lambda", invoke=invoke))
     monkeypatch.setattr("quorumshift.adapters.aws.account.Account.client", lambda *_: client)
@@ -292,7 +296,7 @@ def test_recover_waits_for_lambda_to_reactivate_both_idle_functions(
     code: str,
     status: int,
 ) -> None:
-    refusing(monkeypatch, refusal(code, "Invoke", status), 3)
+    fail_first_invocations(monkeypatch, make_client_error(code, "Invoke", status), 3)
     assert main(["recover", "--confirm", "sample"]) == 0
     assert (len(kept.saved), restart.asked) == (1, [BLUE_1])
     assert capsys.readouterr().err.count("waiting for Lambda to reactivate the idle function") == 2
@@ -308,7 +312,7 @@ def test_recover_fails_if_a_function_stays_inactive_or_lambda_returns_another_er
     code: str,
     times: int,
 ) -> None:
-    refusing(monkeypatch, refusal(code, "Invoke", 502), times)
+    fail_first_invocations(monkeypatch, make_client_error(code, "Invoke", 502), times)
     assert main(["recover", "--confirm", "sample"]) == 1
     assert code in capsys.readouterr().err
 
@@ -331,7 +335,7 @@ def test_starting_an_empty_cluster_after_total_loss_requires_typing_the_service_
     """``all@100`` loses every task at second 100 (see tests/crash/faults.py), and the operator runs
     ``recover`` at second 200. ``world.run()`` returns the violated invariants."""
     world = BootstrapWorld(read("all@100", KINDS))
-    on_a_terminal(monkeypatch, typed)
+    simulate_terminal_input(monkeypatch, typed)
     monkeypatch.setitem(HANDLERS, "sample-recover", lambda event, _: world.call_recover(event))
     page, codes = io.StringIO(), []
 

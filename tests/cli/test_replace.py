@@ -23,14 +23,20 @@ from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.releases import infer_early_release
 from quorumshift.usecases.observer import Observer
-from tests.cli.running import on_a_terminal
-from tests.config.files import IN_THE_CLEAR
-from tests.usecases.handover_runs import POLICY, finish, quiet, reconcile, replacing
+from tests.cli.running import simulate_terminal_input
+from tests.config.files import PLAIN_HTTP_TOML
+from tests.usecases.handover_runs import (
+    POLICY,
+    build_idle_service,
+    build_node_replacer,
+    finish_replacement,
+    run_reconciliation,
+)
 
 pytestmark = pytest.mark.extended
 
 
-class Scene:
+class ReplacementScenario:
     """A three-node service that stands in for the command's access to AWS.
 
     ``service``: the fake service. Its ``size`` is the desired count, its ``replacement`` is the
@@ -42,10 +48,10 @@ class Scene:
     """
 
     def __init__(self) -> None:
-        self.service = quiet(3)
-        reconcile(self.service)
-        self.use, self.ecs = replacing(self.service)
-        self.meanwhile: Callable[[], object] = lambda: reconcile(self.service)
+        self.service = build_idle_service(3)
+        run_reconciliation(self.service)
+        self.use, self.ecs = build_node_replacer(self.service)
+        self.meanwhile: Callable[[], object] = lambda: run_reconciliation(self.service)
         self.stale = 0
         self.busy = ""
 
@@ -63,11 +69,11 @@ class Scene:
 
 
 @pytest.fixture
-def scene(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Scene:
+def scene(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> ReplacementScenario:
     file = tmp_path / "quorumshift.toml"
-    file.write_text(f'[service]\nname = "sample"\n{IN_THE_CLEAR}')
+    file.write_text(f'[service]\nname = "sample"\n{PLAIN_HTTP_TOML}')
     monkeypatch.setenv("QUORUMSHIFT_CONFIG", str(file))
-    scenario = Scene()
+    scenario = ReplacementScenario()
     now = scenario.service.clock.now
     monkeypatch.setattr(Service, "observe", scenario)
     monkeypatch.setattr(Service, "replacer", scenario.use)
@@ -77,7 +83,9 @@ def scene(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> Scene:
     return scenario
 
 
-def test_replace_completes_even_if_ecs_is_slow_to_show_the_replacement_tag(scene: Scene) -> None:
+def test_replace_completes_even_if_ecs_is_slow_to_show_the_replacement_tag(
+    scene: ReplacementScenario,
+) -> None:
     scene.stale = 1
     assert main(["replace", "b2", "--yes"]) == 0
     assert set(scene.service.tasks) == scene.service.voters() == {"b1", "b3", "n1"}
@@ -88,14 +96,18 @@ def test_replace_completes_even_if_ecs_is_slow_to_show_the_replacement_tag(scene
     ("starts", "code", "text"), [(True, 0, "Replaced."), (False, 1, "timed out removing the node")]
 )
 def test_replace_reports_the_outcome_if_the_periodic_reconciler_ended_the_replacement(
-    scene: Scene, capsys: pytest.CaptureFixture[str], starts: bool, code: int, text: str
+    scene: ReplacementScenario,
+    capsys: pytest.CaptureFixture[str],
+    starts: bool,
+    code: int,
+    text: str,
 ) -> None:
     """The command sleeps past the timeout. ``starts``: whether ECS starts the new task."""
 
     def the_laptop_sleeps() -> None:
-        reconcile(scene.service)
+        run_reconciliation(scene.service)
         scene.service.clock.sleep(REPLACEMENT_TIMEOUT_SECONDS)
-        ended = finish(scene.service, scene.use, POLICY)
+        ended = finish_replacement(scene.service, scene.use, POLICY)
         assert ended is (ReplacementProgress.LEFT if starts else ReplacementProgress.LATE)
 
     scene.ecs.starts, scene.meanwhile = starts, the_laptop_sleeps
@@ -104,7 +116,7 @@ def test_replace_reports_the_outcome_if_the_periodic_reconciler_ended_the_replac
 
 
 def test_replace_is_refused_without_changes_if_the_stacks_are_too_old(
-    scene: Scene, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+    scene: ReplacementScenario, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     look = replace(scene.observe(None), release=infer_early_release({"stopped": False}))
     monkeypatch.setattr(scene, "observe", lambda _: look)
@@ -114,7 +126,7 @@ def test_replace_is_refused_without_changes_if_the_stacks_are_too_old(
 
 
 def test_a_task_id_prefix_selects_a_node_only_if_unique_and_at_least_six_characters(
-    scene: Scene,
+    scene: ReplacementScenario,
 ) -> None:
     observation = scene.observe(None).cluster
     ids = ("3f9a2c01", "3f9a2c02", "77b0e1ff")
@@ -130,7 +142,9 @@ def test_a_task_id_prefix_selects_a_node_only_if_unique_and_at_least_six_charact
             verb._find(observation, SimpleNamespace(node=text, yes=True))
 
 
-def half_begun(scene: Scene, monkeypatch: pytest.MonkeyPatch) -> None:
+def start_and_interrupt_replacement(
+    scene: ReplacementScenario, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """Press Ctrl-C after ``replace b2`` has written the tag, but before it raises the desired
     count."""
 
@@ -145,9 +159,12 @@ def half_begun(scene: Scene, monkeypatch: pytest.MonkeyPatch) -> None:
 
 @pytest.mark.parametrize("node", ["b2", "arn:b2"])
 def test_rerunning_replace_resumes_an_interrupted_replacement(
-    scene: Scene, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], node: str
+    scene: ReplacementScenario,
+    monkeypatch: pytest.MonkeyPatch,
+    capsys: pytest.CaptureFixture[str],
+    node: str,
 ) -> None:
-    half_begun(scene, monkeypatch)
+    start_and_interrupt_replacement(scene, monkeypatch)
     said = capsys.readouterr().err
     assert main(["replace", node, "--yes", "--no-wait"]) == 0
     assert scene.service.size == 4
@@ -156,12 +173,12 @@ def test_rerunning_replace_resumes_an_interrupted_replacement(
 
 @pytest.mark.parametrize("asked", [["b2"], ["arn:b2"], ["b2", "--no-wait"]])
 def test_resuming_an_interrupted_replacement_is_refused_during_a_deployment(
-    scene: Scene,
+    scene: ReplacementScenario,
     monkeypatch: pytest.MonkeyPatch,
     capsys: pytest.CaptureFixture[str],
     asked: list[str],
 ) -> None:
-    half_begun(scene, monkeypatch)
+    start_and_interrupt_replacement(scene, monkeypatch)
     scene.busy = "d-1"
     assert main(["replace", *asked, "--yes"]) == 4
     assert (
@@ -172,9 +189,9 @@ def test_resuming_an_interrupted_replacement_is_refused_during_a_deployment(
 
 
 def test_resuming_a_replacement_adds_no_task_if_the_old_task_has_already_stopped(
-    scene: Scene, monkeypatch: pytest.MonkeyPatch
+    scene: ReplacementScenario, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    half_begun(scene, monkeypatch)
+    start_and_interrupt_replacement(scene, monkeypatch)
     scene.service.kill("b2")
     assert main(["replace", "arn:b2", "--yes"]) == 0
     assert (scene.service.size, scene.ecs.started) == (3, 0)
@@ -182,7 +199,7 @@ def test_resuming_a_replacement_adds_no_task_if_the_old_task_has_already_stopped
 
 @pytest.mark.parametrize("change", ["nothing", "deployment", "scaling", "replacement", "task"])
 def test_replace_is_refused_if_the_service_changes_during_the_confirmation_prompt(
-    scene: Scene, monkeypatch: pytest.MonkeyPatch, change: str
+    scene: ReplacementScenario, monkeypatch: pytest.MonkeyPatch, change: str
 ) -> None:
     service = scene.service
     changes = {
@@ -197,7 +214,7 @@ def test_replace_is_refused_if_the_service_changes_during_the_confirmation_promp
         changes[change]()
         return True
 
-    on_a_terminal(monkeypatch, "")
+    simulate_terminal_input(monkeypatch, "")
     monkeypatch.setattr(verb, "ask_yes_no", hesitates)
     expected = (0, ["suspend"]) if change == "nothing" else (4, [])
     assert (main(["replace", "b2", "--no-wait"]), service.deeds) == expected

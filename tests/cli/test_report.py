@@ -10,10 +10,12 @@ import pytest
 from quorumshift.cli.commands import status as report
 from quorumshift.domain.errors import Transient
 from quorumshift.names import Names
-from tests.adapters.aws.api import refusal
+from tests.adapters.aws.api import make_client_error
 
 
-@pytest.mark.parametrize("error", [refusal("AccessDeniedException"), Transient("no reply")])
+@pytest.mark.parametrize(
+    "error", [make_client_error("AccessDeniedException"), Transient("no reply")]
+)
 def test_the_report_notes_an_unreadable_task_log_and_keeps_the_stop_reason(
     error: Exception,
 ) -> None:

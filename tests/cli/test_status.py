@@ -16,16 +16,16 @@ from quorumshift.adapters.aws.ecr import fetch_image_tags
 from quorumshift.cli.service import Service
 from quorumshift_rehearsal.samples import ETCD
 from tasks import wiring as functions
-from tests.adapters.aws.api import Api, refusal
+from tests.adapters.aws.api import Api, make_client_error
 from tests.engines.rolling.terminal import terminal
 from tests.sample import REPOSITORY
 
 pytestmark = pytest.mark.extended
 
-PAIR: dict[str, Any] = {"prodTrafficRoute": {"listenerArns": ["arn:production"]}}
+TARGET_GROUP_PAIR: dict[str, Any] = {"prodTrafficRoute": {"listenerArns": ["arn:production"]}}
 
 
-def users(world, *pairs: dict[str, Any]) -> str:
+def describe_traffic(world, *pairs: dict[str, Any]) -> str:
     """Return the status line about traffic, for a deployment group with these target group
     pairs."""
     group = {"loadBalancerInfo": {"targetGroupPairInfoList": list(pairs)}}
@@ -50,12 +50,12 @@ def test_a_revision_is_reported_as_serving_only_if_the_listener_forwards_to_its_
 ) -> None:
     """``leads`` is the target group that receives all production traffic."""
     world.service.lead({leads: 100})
-    assert users(world, PAIR).startswith(says)
+    assert describe_traffic(world, TARGET_GROUP_PAIR).startswith(says)
 
 
 def test_status_shows_image_tags_beside_the_digest_and_succeeds_if_ecr_denies_access(tmp_path):
     def denied(**_):
-        raise refusal("AccessDeniedException")
+        raise make_client_error("AccessDeniedException")
 
     with terminal("static", tmp_path) as cli:
         cli.run(0, "deploy --image v2 --yes")
@@ -83,7 +83,7 @@ def test_no_tags_are_fetched_for_a_tagged_image_or_one_outside_the_regions_ecr(i
 
 
 def test_the_serving_revision_is_unknown_if_the_deployment_group_has_no_listener(world) -> None:
-    said = users(world)
+    said = describe_traffic(world)
     assert said.startswith(
         "Could not determine which revision is serving traffic (MissingResource: deployment group"
     )

@@ -23,7 +23,7 @@ from quorumshift.domain.serialization import to_json
 from quorumshift.report import pages as history
 from quorumshift.report import record as chronicle
 from quorumshift_rehearsal.samples import ETCD
-from tests.usecases.stop_account import ADA, FAILED, Account, stop
+from tests.usecases.stop_account import FAILED, STOP_REQUEST, Account, run_stop
 
 
 @pytest.mark.parametrize(
@@ -63,10 +63,10 @@ def test_stop_warns_only_if_an_unrelated_deployment_is_still_in_progress(
     assert ("is still in progress" in capsys.readouterr().out) is warns
 
 
-def stopped(monkeypatch: pytest.MonkeyPatch, account: Account, **deployments: Any) -> int:
+def run_stop_command(monkeypatch: pytest.MonkeyPatch, account: Account, **deployments: Any) -> int:
     """Stop an execution that has no deployment yet, and return the exit code."""
     executions = SimpleNamespace(find=account.describe, describe=account.describe)
-    stopping = SimpleNamespace(stop=lambda _: stop(account))
+    stopping = SimpleNamespace(stop=lambda _: run_stop(account))
     monkeypatch.setattr(Service, "executions", executions)
     monkeypatch.setattr(Service, "stopping", lambda *_: stopping)
     monkeypatch.setattr(Service, "deployments", SimpleNamespace(**deployments))
@@ -79,7 +79,7 @@ def test_stop_reports_success_even_if_the_check_for_other_deployments_fails(
     def throttled() -> str:
         raise Transient("AWS could not serve list_deployments")
 
-    assert stopped(monkeypatch, Account(), active=throttled) == 0
+    assert run_stop_command(monkeypatch, Account(), active=throttled) == 0
     said = " ".join(capsys.readouterr().out.split())
     assert "stopped execution one" in said
     assert "Could not check whether another deployment is in progress" in said
@@ -92,7 +92,7 @@ def test_a_deployment_that_the_execution_already_stopped_is_not_reported_as_in_p
     running while its stop is pending."""
     account = Account(state="WaitForRoom", data={"room": {"deployment": "d-0", "stopped": True}})
     pending = {"d-0": Deployment("d-0", DeploymentStatus.RUNNING)}
-    assert stopped(monkeypatch, account, active=lambda: "d-0", describe=pending.get) == 0
+    assert run_stop_command(monkeypatch, account, active=lambda: "d-0", describe=pending.get) == 0
     said = " ".join(capsys.readouterr().out.split())
     assert "d-0 was already stopped to make way for it" in said
     assert "is still in progress" not in said
@@ -101,7 +101,7 @@ def test_a_deployment_that_the_execution_already_stopped_is_not_reported_as_in_p
 def test_the_operator_and_the_reason_are_in_the_cause_of_the_rollback():
     ended = Deployment("d-1", DeploymentStatus.STOPPED, ended_by=EndedBy.REQUEST)
     assessment = assess_deployment(
-        DeploymentObservation(0, 0, 60, ended, checks=(ADA.record,)), Policy()
+        DeploymentObservation(0, 0, 60, ended, checks=(STOP_REQUEST.record,)), Policy()
     )
     assert assessment.error == "StoppedByRequest"
     assert (
@@ -113,7 +113,7 @@ def test_the_operator_and_the_reason_are_in_the_cause_of_the_rollback():
 
 @pytest.mark.parametrize(
     ("cause", "data"),
-    [(ADA.cause, {}), ("", {"observation": {"checks": [to_json(ADA.record)]}})],
+    [(STOP_REQUEST.cause, {}), ("", {"observation": {"checks": [to_json(STOP_REQUEST.record)]}})],
 )
 def test_history_and_the_report_show_who_stopped_an_execution_and_why(cause, data):
     record = chronicle.build_execution_record(

@@ -35,10 +35,10 @@ sys.exit(entry.main())
 """
 _BASELINE_SUBPROCESS = """
 from quorumshift_rehearsal.command import arms
-from quorumshift_rehearsal.deploying.modes import WAYS
-arms._run_here = {act}
+from quorumshift_rehearsal.deploying.modes import COMPARED_MODES
+arms._run_arm_here = {act}
 arms.die_with_parent = lambda: None
-sys.argv = ["arms", next(iter(WAYS)), "--debug"]
+sys.argv = ["arms", next(iter(COMPARED_MODES)), "--debug"]
 sys.exit(arms.main())
 """
 _ACTION = """

@@ -10,7 +10,7 @@ from quorumshift.adapters.aws.account import Account
 from quorumshift.cli.main import main
 from quorumshift.domain.cluster.replica_consistency import Reading, compare_readings
 from tasks import observe
-from tests.config.files import IN_THE_CLEAR
+from tests.config.files import PLAIN_HTTP_TOML
 from tests.crash.calls import FaultyRaft
 
 
@@ -35,7 +35,7 @@ def test_verify_fails_only_if_the_members_data_hashes_differ(
         return compare_readings("their hashes", [Reading("the keys", values)])
 
     file = tmp_path / "quorumshift.toml"
-    file.write_text(f'[service]\nname = "sample"\n{IN_THE_CLEAR}')
+    file.write_text(f'[service]\nname = "sample"\n{PLAIN_HTTP_TOML}')
     world.answer("lambda.invoke", invoke)
     monkeypatch.setattr(Account, "client", lambda _, name, *more: tasks.wiring.client(name))
     monkeypatch.setattr(FaultyRaft, "compare", compared, raising=False)

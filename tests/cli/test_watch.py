@@ -11,8 +11,8 @@ import pytest
 from quorumshift.cli.commands import watch
 from quorumshift.domain.errors import Transient
 from quorumshift.report.timeline import Timeline
-from tests.report.recorded import replayed
-from tests.report.web.histories import deployment
+from tests.report.recorded import replay_recording
+from tests.report.web.histories import simulate_histories
 
 
 def test_watch_retries_the_final_display_update_after_a_transient_aws_error(
@@ -21,7 +21,7 @@ def test_watch_retries_the_final_display_update_after_a_transient_aws_error(
     """An update can fail because the web view fetches the handover's steps from AWS. It must be
     retried even though the execution has ended."""
     monkeypatch.setattr(watch, "PAUSE_SECONDS", 0.0)
-    execution, events, _ = deployment()
+    execution, events, _ = simulate_histories()
     executions = SimpleNamespace(
         describe=lambda arn: execution,
         history=lambda arn, after: [event for event in events if event.number > after],
@@ -50,7 +50,7 @@ def test_the_terminal_shows_an_event_at_once(monkeypatch: pytest.MonkeyPatch) ->
         def isatty(self) -> bool:
             return True
 
-    terminal, recording = Terminal(), replayed("deployed", "VerifyRaft")
+    terminal, recording = Terminal(), replay_recording("deployed", "VerifyRaft")
     monkeypatch.setenv("TERM", "xterm-256color")
     monkeypatch.setattr("sys.stderr", terminal)
     with watch._open_terminal_view(recording.execution, "text", from_now=False) as view:

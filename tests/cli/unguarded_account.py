@@ -2,19 +2,19 @@
 
 from __future__ import annotations
 
-from tests.adapters.aws.api import refusal
+from tests.adapters.aws.api import make_client_error
 from tests.install.account import GuardedAccount
 
 
-class Unguarded(GuardedAccount):
+class UnguardedAccount(GuardedAccount):
     """Reports the guard's resources as missing. ``executions`` is the response to
     ListExecutions."""
 
-    executions = refusal("StateMachineDoesNotExist")
+    executions = make_client_error("StateMachineDoesNotExist")
 
     def _answers(self):
         missing = ("invoke", "get_item", "get_log_events")
-        absent = dict.fromkeys(missing, refusal("ResourceNotFoundException"))
+        absent = dict.fromkeys(missing, make_client_error("ResourceNotFoundException"))
         lists = {
             "list_executions": self.executions,
             "list_tasks": {"taskArns": []},

@@ -1,10 +1,10 @@
 """Provides the simulation speed and the progress output for the OpenTofu scenarios."""
 
-from quorumshift_rehearsal.views.lines import line
+from quorumshift_rehearsal.views.lines import format_event_line
 
 SPEED = 20
 
 
-def show(event):
-    if text := line(event):
+def print_event(event):
+    if text := format_event_line(event):
         print(f"{event.at:6.1f} {text}", flush=True)

@@ -11,17 +11,17 @@ from awsstage.ecr.images import registry
 from awsstage.testing.isolation import NO_ACCOUNT
 from quorumshift.config import load
 from quorumshift_rehearsal.counting.protocols import ETCD_JSON
-from quorumshift_rehearsal.deploying.execution import running
+from quorumshift_rehearsal.deploying.execution import list_active_executions
 from quorumshift_rehearsal.load import Load
 from quorumshift_rehearsal.observer import Observer
 from quorumshift_rehearsal.programs import images
 from quorumshift_rehearsal.rolling.services import NodeServices, create_network
 from quorumshift_rehearsal.stock import stock_server
 from quorumshift_rehearsal.waiting import wait_for
-from tests.clients.tofu import PROGRAM, Tofu
+from tests.clients.tofu import TOFU_BINARY, Tofu
 
 NODES = 3
-SECONDS = 600
+TIMEOUT_SECONDS = 600
 _GUARD_MODULE_FOLDER = "quorumshift-guard"
 _GUARD_MODULE_BLOCK = f'module "guard" {{\n  source = "./{_GUARD_MODULE_FOLDER}"\n}}\n'
 
@@ -122,7 +122,9 @@ class Team:
         """Like ``apply``, but under ``quorumshift wait``, as in a pipeline. Return the exit
         code."""
         self._push(tag, percentages)
-        result = self._run(("wait", "--", PROGRAM, "apply", "-auto-approve"), self.tofu.environment)
+        result = self._run(
+            ("wait", "--", TOFU_BINARY, "apply", "-auto-approve"), self.tofu.environment
+        )
         assert result.returncode in (0, 3), result.stdout + result.stderr
         return result.returncode
 
@@ -147,7 +149,7 @@ class Team:
         )
 
     def wait(self, holds, what):
-        wait_for(self.world, holds, what, SECONDS)
+        wait_for(self.world, holds, what, TIMEOUT_SECONDS)
 
     def tasks(self):
         return [task for task in self.stage.ecs.tasks() if task.last_status != "STOPPED"]
@@ -172,7 +174,7 @@ class Team:
         return (
             [task.protected and task.wanted for task in self.tasks()] == [True] * NODES
             and self._is_steady()
-            and not running(self.world, self.configuration.names.deploy)
+            and not list_active_executions(self.world, self.configuration.names.deploy)
         )
 
 
@@ -193,7 +195,7 @@ class ZooKeeperTeam(Team):
         return {
             "count": 1,
             "subnets": [self.network.subnets[self.services.index(name)]],
-            "container": _container(self.server, server.ports, variables),
+            "container": _build_container_definition(self.server, server.ports, variables),
         }
 
 
@@ -218,12 +220,12 @@ class EtcdTeam(Team):
         ports = {"SERVICE": self.port, "RAFT": 2379, "PEER": 2380, "BOOTSTRAP": 2381}
         variables = {f"QUORUMSHIFT_{purpose}_PORT": str(port) for purpose, port in ports.items()}
         variables |= {"QUORUMSHIFT_PEERS": self.names.hosts[0], "QUORUMSHIFT_STOP_SECONDS": "30"}
-        container = _container(self.server, ports.values(), variables)
+        container = _build_container_definition(self.server, ports.values(), variables)
         container["healthCheck"] = {"command": ["CMD", "quorumshift-launcher", "health"]}
         return {"count": NODES, "subnets": self.network.subnets, "container": container}
 
 
-def _container(name, ports, variables):
+def _build_container_definition(name, ports, variables):
     return {
         "name": name,
         "essential": True,

@@ -22,16 +22,16 @@ from quorumshift_rehearsal.membership_events import report_membership
 from quorumshift_rehearsal.rolling.late_failure import CRASH, LateFailure
 from quorumshift_rehearsal.samples import ROOT
 from quorumshift_rehearsal.stock import stock_server
-from tests.clients.progress import SPEED, show
+from tests.clients.progress import SPEED, print_event
 from tests.clients.team import EtcdTeam, ZooKeeperTeam
-from tests.clients.tofu import PROGRAM
+from tests.clients.tofu import TOFU_BINARY
 
 TEAMS = {team.server: team for team in (ZooKeeperTeam, EtcdTeam)}
 
 
 @pytest.mark.slow
 @pytest.mark.timeout(1800)
-@pytest.mark.skipif(not PROGRAM.exists(), reason="scripts/tofu.sh has not installed OpenTofu")
+@pytest.mark.skipif(not TOFU_BINARY.exists(), reason="scripts/tofu.sh has not installed OpenTofu")
 @pytest.mark.parametrize("server", TEAMS)
 def test_good_and_bad_opentofu_deployments_keep_the_quorum_and_lose_no_writes(server, tmp_path):
     """The scenario runs in a subprocess, because a process can hold only one simulated AWS
@@ -44,7 +44,7 @@ def test_good_and_bad_opentofu_deployments_keep_the_quorum_and_lose_no_writes(se
     assert subprocess.run(command, cwd=ROOT, check=False).returncode == 0
 
 
-def deploy(team, tag, *percentages):
+def deploy_and_check_notification(team, tag, *percentages):
     """Deploy ``tag``, and check the final notification against the tasks that are running.
 
     Return the notification's subject and full text.
@@ -70,7 +70,7 @@ def deploy(team, tag, *percentages):
 
 def good(team):
     """Check that a healthy version is deployed."""
-    subject, _ = deploy(team, "v2", team.percentages)
+    subject, _ = deploy_and_check_notification(team, "v2", team.percentages)
     assert team.versions() == {"v2"}, subject
     assert "deployed" in subject, subject
 
@@ -80,7 +80,7 @@ def late_crash(team):
     before = team.versions()
     failure = LateFailure(team.world, team.stage.ecs, team.observer, CRASH)
     with failure.in_effect():
-        subject, message = deploy(team, "v3", team.percentages)
+        subject, message = deploy_and_check_notification(team, "v3", team.percentages)
     assert failure.count
     assert re.search(r"Rolled back to \S+: \S+:v3 failed", message), message
     assert team.versions() == before, subject
@@ -94,7 +94,7 @@ def default_percentages(team):
     the guard must roll back.
     """
     before = team.versions()
-    subject, message = deploy(team, "v4")
+    subject, message = deploy_and_check_notification(team, "v4")
     if len(team.services) == 1:
         assert team.versions() == {"v4"}, subject
         assert "deployed" in subject, subject
@@ -107,12 +107,12 @@ def default_percentages(team):
 STEPS = {step.__name__.replace("_", "-"): step for step in (good, late_crash, default_percentages)}
 
 
-def play(server, folder, steps):
+def run_scenario(server, folder, steps):
     for name in ("stage", "team"):
         (folder / name).mkdir(parents=True)
     with Stage(folder / "stage", SPEED) as stage:
         stage.ecs.stage_variables = False
-        stage.listen(show)
+        stage.listen(print_event)
         team = TEAMS[server](stage, folder / "team")
         team.create()
         report_membership(stage.world, team.observer)
@@ -126,7 +126,7 @@ def play(server, folder, steps):
         assert stage.events("error") == []
 
 
-def newest_first(records=cloud_map._build_records):
+def build_records_newest_first(records=cloud_map._build_records):
     """Reverse the DNS answers, so that twins find each other and form a second cluster.
 
     Real DNS may answer in any order.
@@ -137,5 +137,5 @@ def newest_first(records=cloud_map._build_records):
 if __name__ == "__main__":
     die_with_parent()
     import_moto()
-    with mock.patch.object(cloud_map, "_build_records", newest_first):
-        play(sys.argv[1], Path(sys.argv[2]), sys.argv[3:] or STEPS)
+    with mock.patch.object(cloud_map, "_build_records", build_records_newest_first):
+        run_scenario(sys.argv[1], Path(sys.argv[2]), sys.argv[3:] or STEPS)

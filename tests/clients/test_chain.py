@@ -20,14 +20,14 @@ from awsstage.stage import Stage
 from quorumshift_rehearsal.deploying.execution import machine_arn
 from quorumshift_rehearsal.samples import ROOT
 from quorumshift_rehearsal.stock import stock_server
-from tests.clients.progress import SPEED, show
+from tests.clients.progress import SPEED, print_event
 from tests.clients.team import NODES, ZooKeeperTeam
-from tests.clients.tofu import PROGRAM
+from tests.clients.tofu import TOFU_BINARY
 
 
 @pytest.mark.slow
 @pytest.mark.timeout(1800)
-@pytest.mark.skipif(not PROGRAM.exists(), reason="scripts/tofu.sh has not installed OpenTofu")
+@pytest.mark.skipif(not TOFU_BINARY.exists(), reason="scripts/tofu.sh has not installed OpenTofu")
 def test_chained_service_updates_bake_once_and_rollback_restores_every_service(tmp_path):
     """The scenario runs in a subprocess, because a process can hold only one simulated AWS
     account."""
@@ -60,7 +60,7 @@ class ChainTeam(ZooKeeperTeam):
         return set(re.findall(r"([\w.-]+) is baking and must stay healthy for \d+ s", history))
 
 
-def replace_all(team, description, command):
+def assert_replaces_all_nodes(team, description, command):
     """Run ``command``, and check that it replaces each node once and bakes only the first.
 
     Return the executions that it started.
@@ -100,22 +100,24 @@ def apply_and_roll_back(team):
     watch = shlex.join([str(Path(sys.executable).with_name("quorumshift")), "watch"])
     team.tofu.set(more_groups=[second], step=watch)
     before = len(team.stage.events("deployment"))
-    executions = replace_all(team, "the apply", lambda: team.apply("v2", team.percentages))
+    executions = assert_replaces_all_nodes(
+        team, "the apply", lambda: team.apply("v2", team.percentages)
+    )
     assert len(executions) > 1
     assert (team.versions(), team.groups()) == ({"v2"}, [{first, second}] * NODES)
     steps = [event.text.split()[-1] for event in team.stage.events("deployment")[before:]]
     assert steps == ["started", "SUCCESSFUL"] * NODES, "the services were not updated in turn"
 
-    replace_all(team, "the rollback", lambda: team.run("rollback", "--yes"))
+    assert_replaces_all_nodes(team, "the rollback", lambda: team.run("rollback", "--yes"))
     assert (team.versions(), team.groups()) == ({"v1"}, [{first}] * NODES)
 
 
-def play(folder):
+def run_scenario(folder):
     for name in ("stage", "team"):
         (folder / name).mkdir(parents=True)
     with Stage(folder / "stage", SPEED) as stage:
         stage.ecs.stage_variables = False
-        stage.listen(show)
+        stage.listen(print_event)
         team = ChainTeam(stage, folder / "team")
         team.create()
         apply_and_roll_back(team)
@@ -129,4 +131,4 @@ def play(folder):
 if __name__ == "__main__":
     die_with_parent()
     import_moto()
-    play(Path(sys.argv[1]))
+    run_scenario(Path(sys.argv[1]))

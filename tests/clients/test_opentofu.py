@@ -18,15 +18,15 @@ from quorumshift.cli.main import main
 from quorumshift_rehearsal.deploying.execution import machine_arn
 from quorumshift_rehearsal.options import Options
 from quorumshift_rehearsal.programs.images import NEW_TAG
-from quorumshift_rehearsal.rolling.deploying import OUTSIDE, Outside
+from quorumshift_rehearsal.rolling.deploying import OUTSIDE, ExternalDeployment
 from quorumshift_rehearsal.rolling.shapes import SERVICE_PER_NODE
 from quorumshift_rehearsal.run import Rehearsal
 from quorumshift_rehearsal.samples import ETCD, ROOT
-from tests.clients.tofu import PROGRAM, Tofu
+from tests.clients.tofu import TOFU_BINARY, Tofu
 
 
 @pytest.mark.slow
-@pytest.mark.skipif(not PROGRAM.exists(), reason="scripts/tofu.sh has not installed OpenTofu")
+@pytest.mark.skipif(not TOFU_BINARY.exists(), reason="scripts/tofu.sh has not installed OpenTofu")
 def test_opentofu_installs_the_guard_deploys_all_services_and_uninstalls_the_guard(tmp_path):
     """The ``check_`` functions below hold the assertions.
 
@@ -36,11 +36,13 @@ def test_opentofu_installs_the_guard_deploys_all_services_and_uninstalls_the_gua
     assert subprocess.run(command, cwd=ROOT, check=False).returncode == 0
 
 
-class ByTofu(Rehearsal):
+class OpenTofuRehearsal(Rehearsal):
     """A rehearsal with one service per node, which OpenTofu creates, guards and updates."""
 
     def __init__(self, folder):
-        deployment_method = replace(OUTSIDE, begin=lambda now: Apply(now, self._deploy_version_2))
+        deployment_method = replace(
+            OUTSIDE, begin=lambda now: OpenTofuDeployment(now, self._deploy_version_2)
+        )
         shape = {"engine": "rolling", "shape": SERVICE_PER_NODE}
         super().__init__(
             Options(3, 20, 50, 60, None, ETCD.configuration, deployment_method, **shape)
@@ -51,7 +53,7 @@ class ByTofu(Rehearsal):
     def install(self, services, image):
         folder = self.tofu.folder
         (folder / "libraries" / "python").mkdir(parents=True)
-        self.synth = ["synth", "--config", str(self.options.described(folder))]
+        self.synth = ["synth", "--config", str(self.options.write_effective_config(folder))]
         self.synth += ["--libraries", str(folder / "libraries")]
         assert main([*self.synth, "--format", "terraform", "--output", str(self.module)]) == 0
         shutil.copy(Path(__file__).with_name("nodes.tf"), folder)
@@ -78,7 +80,7 @@ class ByTofu(Rehearsal):
         return {task.arn: task.protected for task in self.ecs.tasks() if task.wanted}
 
 
-class Apply(Outside):
+class OpenTofuDeployment(ExternalDeployment):
     """A deployment that is started by calling ``update``."""
 
     def __init__(self, now, update):
@@ -151,7 +153,7 @@ def check_removal(team):
 
 if __name__ == "__main__":
     die_with_parent()
-    with ByTofu(Path(sys.argv[1])) as rehearsal:
+    with OpenTofuRehearsal(Path(sys.argv[1])) as rehearsal:
         rehearsal.world.events.listen(lambda event: print(f"{event.at:6.1f} {event.text}"))
         check_deployment(rehearsal)
         check_new_zip(rehearsal)

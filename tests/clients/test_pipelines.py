@@ -22,15 +22,17 @@ from awsstage.stage import Stage
 from quorumshift_rehearsal.deploying.execution import machine_arn
 from quorumshift_rehearsal.programs import images
 from quorumshift_rehearsal.samples import ROOT
-from tests.clients.progress import SPEED, show
-from tests.clients.team import SECONDS, Team
-from tests.clients.tofu import PROGRAM
-from tests.docs.blocks import blocks
-from tests.github.push_inputs import inputs_of_a_push
+from tests.clients.progress import SPEED, print_event
+from tests.clients.team import TIMEOUT_SECONDS, Team
+from tests.clients.tofu import TOFU_BINARY
+from tests.docs.blocks import iter_code_blocks
+from tests.github.push_inputs import compute_push_inputs
 from tests.rehearsal.action_runner import Runner
 
-LINES = {
-    block.heading: block.text for block in blocks() if block.page == "docs/reference/pipelines.md"
+COMMANDS_BY_HEADING = {
+    block.heading: block.text
+    for block in iter_code_blocks()
+    if block.page == "docs/reference/pipelines.md"
 }
 WAIT = "quorumshift wait -- "
 
@@ -38,7 +40,7 @@ WAIT = "quorumshift wait -- "
 @pytest.mark.slow
 @pytest.mark.timeout(2400)
 @pytest.mark.skipif(
-    not (PROGRAM.exists() and shutil.which("ecs")),
+    not (TOFU_BINARY.exists() and shutil.which("ecs")),
     reason="scripts/servers.sh has not installed opentofu and ecs-deploy",
 )
 def test_each_pipeline_passes_for_a_good_version_and_fails_for_a_bad_version(tmp_path):
@@ -88,7 +90,7 @@ class PipelineTeam(Team):
         """Deploy a new version with the shell commands ``lines``. Return the exit code and
         output."""
         self.push(tag)
-        path = os.pathsep.join(map(str, (Path(sys.executable).parent, PROGRAM.parent)))
+        path = os.pathsep.join(map(str, (Path(sys.executable).parent, TOFU_BINARY.parent)))
         variables = self.stage.variables | self.tofu.environment
         if "tofu" not in lines:  # only its provider needs the stage as a proxy
             del variables["HTTP_PROXY"], variables["HTTPS_PROXY"]
@@ -122,20 +124,22 @@ class PipelineTeam(Team):
     def step(self, **inputs):
         """Run quorumshift's GitHub action, and return its exit code and its runner."""
         runner = Runner(self.folder, self.world, every_seconds=10)
-        code = runner.start(machine_arn(self.configuration.names.deploy), **inputs).wait(SECONDS)
+        code = runner.start(machine_arn(self.configuration.names.deploy), **inputs).wait(
+            TIMEOUT_SECONDS
+        )
         print(runner.told, flush=True)
         return code, runner
 
 
 def opentofu(team):
-    lines = LINES["OpenTofu and Terraform"]
+    lines = COMMANDS_BY_HEADING["OpenTofu and Terraform"]
     team.deploy_good(lines, "tofu-good")
     assert "tofu exited with code 1" in team.deploy_bad(lines, "tofu-bad")
     team.deploy_good(lines, "tofu-fix")
 
 
 def aws_cli(team):
-    lines = LINES["AWS CLI"]
+    lines = COMMANDS_BY_HEADING["AWS CLI"]
     team.deploy_good(lines, "cli-good")
     team.deploy_bad(lines, "cli-bad")
     team.deploy_good(lines, "cli-fix")
@@ -143,7 +147,7 @@ def aws_cli(team):
 
 def ecs_deploy(team):
     """Also check that, without the manual's options, ecs-deploy gives up on a good version."""
-    lines = LINES["ecs-deploy"]
+    lines = COMMANDS_BY_HEADING["ecs-deploy"]
     team.deploy_good(lines, "ecs-good")
     team.deploy_bad(lines, "ecs-bad")
     team.deploy_good(lines, "ecs-fix")
@@ -158,7 +162,7 @@ def action(team):
     The fix uses the example workflow's inputs.
     """
     assert team.step(wait="before")[0] == 0
-    assert team.deploy(LINES["AWS CLI"].removeprefix(WAIT), "step-bad")[0] == 0
+    assert team.deploy(COMMANDS_BY_HEADING["AWS CLI"].removeprefix(WAIT), "step-bad")[0] == 0
     code, runner = team.step(wait="after", outcome="success")
     assert (code, runner.outputs["ending"]) == (3, "rolledBack")
     assert team.step(wait="before")[0] == 0  # the loop may have caused a second execution
@@ -167,7 +171,7 @@ def action(team):
     edited = json.loads((team.folder / "node-1.json").read_text()) | {"memory": "2048"}
     (team.folder / "task-definition.json").write_text(json.dumps(edited))
     team.push("0a1b2c3")  # the file still names the previous image
-    code, runner = team.step(**inputs_of_a_push(team.folder, "0a1b2c3"))
+    code, runner = team.step(**compute_push_inputs(team.folder, "0a1b2c3"))
     assert code == 0
     assert team.versions() == {"0a1b2c3"}
     assert "still differ" not in runner.told
@@ -182,12 +186,12 @@ def action(team):
 STEPS = {step.__name__.replace("_", "-"): step for step in (opentofu, aws_cli, ecs_deploy, action)}
 
 
-def play(folder, steps):
+def run_scenario(folder, steps):
     for name in ("stage", "team"):
         (folder / name).mkdir(parents=True)
     with Stage(folder / "stage", SPEED) as stage:
         stage.ecs.stage_variables = False
-        stage.listen(show)
+        stage.listen(print_event)
         team = PipelineTeam(stage, folder / "team")
         team.create()
         for step in steps:
@@ -200,4 +204,4 @@ def play(folder, steps):
 if __name__ == "__main__":
     die_with_parent()
     import_moto()
-    play(Path(sys.argv[1]), sys.argv[2:] or STEPS)
+    run_scenario(Path(sys.argv[1]), sys.argv[2:] or STEPS)

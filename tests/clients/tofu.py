@@ -8,8 +8,8 @@ from pathlib import Path
 from awsstage.core.world import CREDENTIALS, REGION
 from awsstage.testing.isolation import NO_ACCOUNT
 
-INSTALLED = Path(__file__).parents[2] / ".tools" / "tofu"
-PROGRAM = INSTALLED / "bin" / "tofu"
+INSTALL_FOLDER = Path(__file__).parents[2] / ".tools" / "tofu"
+TOFU_BINARY = INSTALL_FOLDER / "bin" / "tofu"
 
 
 class Tofu:
@@ -17,14 +17,14 @@ class Tofu:
 
     def __init__(self, folder, endpoint):
         self.folder = folder
-        (provider,) = INSTALLED.glob("plugins/*/hashicorp/aws/*/*")
+        (provider,) = INSTALL_FOLDER.glob("plugins/*/hashicorp/aws/*/*")
         # Without a `direct` block no registry is asked. With an override, no command reads the
         # provider's 1.3 GB for a checksum.
         settings = folder / "tofurc"
         settings.write_text(
             "provider_installation {\n"
             f'  dev_overrides {{ "hashicorp/aws" = "{provider}" }}\n'
-            f'  filesystem_mirror {{ path = "{INSTALLED / "plugins"}" }}\n'
+            f'  filesystem_mirror {{ path = "{INSTALL_FOLDER / "plugins"}" }}\n'
             "}\n"
         )
         self.environment = {
@@ -52,7 +52,7 @@ class Tofu:
     def run(self, command, *arguments):
         """Run a command that must exit with 0, and return its output."""
         result = subprocess.run(
-            [PROGRAM, command, "-no-color", *arguments],
+            [TOFU_BINARY, command, "-no-color", *arguments],
             cwd=self.folder,
             env=self.environment,
             capture_output=True,

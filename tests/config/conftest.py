@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from tests.config.files import IN_THE_CLEAR
+from tests.config.files import PLAIN_HTTP_TOML
 
 
 @pytest.fixture
@@ -19,7 +19,7 @@ def write(tmp_path: Path) -> Any:
 
     def write(text: str) -> Path:
         path = tmp_path / "quorumshift.toml"
-        contents = text if "[load_balancer]" in text else text + IN_THE_CLEAR
+        contents = text if "[load_balancer]" in text else text + PLAIN_HTTP_TOML
         path.write_text(contents, encoding="utf-8")
         return path
 

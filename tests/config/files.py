@@ -13,13 +13,13 @@ from quorumshift.domain.errors import InvalidConfiguration
 ROOT = Path(__file__).parents[2]
 
 
-SMALLEST = '[service]\nname = "orders"\n'
+MINIMAL_TOML = '[service]\nname = "orders"\n'
 
 
-IN_THE_CLEAR = "\n[load_balancer]\nplain_http = true\n"
+PLAIN_HTTP_TOML = "\n[load_balancer]\nplain_http = true\n"
 
 
-def refusal(path: Path, overrides: dict[str, Any] | None = None) -> str:
+def load_expecting_error(path: Path, overrides: dict[str, Any] | None = None) -> str:
     """Assert that loading the configuration fails, and return the error message."""
     with pytest.raises(InvalidConfiguration) as caught:
         load(path, overrides)

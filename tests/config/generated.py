@@ -18,8 +18,8 @@ from quorumshift.config.schema import get_sections
 from quorumshift.domain.errors import InvalidConfiguration
 from tests.config.files import ROOT
 
-FILES = sorted((ROOT / "quorumshift.toml", *ROOT.glob("examples/*/quorumshift.toml")))
-ODD = (
+EXAMPLE_FILES = sorted((ROOT / "quorumshift.toml", *ROOT.glob("examples/*/quorumshift.toml")))
+EDGE_CASE_STRINGS = (
     *("a" * length for length in (1, 2, 25, 32, 64, 100, 128, 255, 256, 1025, 4096)),
     *("internal-api", "aws", "amazon-x", "a--b", "1", "-", "_", "a.b", "a/b", "a b", "é", "\0"),
     *("Default", "Resource", "TaskRole", "Europe", "localtime", "${Token[TOKEN.1]}", "${A}", "*"),
@@ -36,7 +36,7 @@ def _build_text_strategy(pattern: str | None) -> st.SearchStrategy[str]:
         if is_simple_pattern
         else st.text(letters)
     )
-    return st.sampled_from(ODD) | generated
+    return st.sampled_from(EDGE_CASE_STRINGS) | generated
 
 
 def _build_value_strategy(kind: Any, rule: KeyRule) -> st.SearchStrategy[Any]:
@@ -62,7 +62,7 @@ VALUES = {
 CHANGES = st.sampled_from(sorted(VALUES)).flatmap(lambda key: st.tuples(st.just(key), VALUES[key]))
 
 
-def accepted(file: Path, changes: list[tuple[str, Any]]) -> dict[str, Any]:
+def select_valid_changes(file: Path, changes: list[tuple[str, Any]]) -> dict[str, Any]:
     """Apply the changes in order, and return those with which the file still loads."""
     overrides: dict[str, Any] = {}
     for key, value in changes:

@@ -7,7 +7,7 @@ from typing import Any
 CERTIFICATE = "arn:aws:acm:eu-west-1:123456789012:certificate/5f0c6e52-93f5-4f0e-9d55-3c1c8f0b7a21"
 
 
-_ELASTIC = "arn:aws:elasticloadbalancing:us-east-1:123456789012"
+ELB_ARN_PREFIX = "arn:aws:elasticloadbalancing:us-east-1:123456789012"
 _BALANCER = "app/shared/0123456789abcdef"
 ROLE = "arn:aws:iam::123456789012:role/tasks"
 VPC: dict[str, Any] = {
@@ -19,16 +19,19 @@ PUBLIC: dict[str, Any] = {
     "outgoing_addresses": ["203.0.113.7"],
 }
 BALANCER = {
-    "load_balancer": f"{_ELASTIC}:loadbalancer/{_BALANCER}",
+    "load_balancer": f"{ELB_ARN_PREFIX}:loadbalancer/{_BALANCER}",
     "load_balancer_dns_name": "shared-1234.us-east-1.elb.amazonaws.com",
     "load_balancer_security_group": "sg-0a1b2c3d",
 }
 GROUPS = {
-    "blue_target_group": f"{_ELASTIC}:targetgroup/blue/0123456789abcdef",
-    "green_target_group": f"{_ELASTIC}:targetgroup/green/0123456789abcdef",
+    "blue_target_group": f"{ELB_ARN_PREFIX}:targetgroup/blue/0123456789abcdef",
+    "green_target_group": f"{ELB_ARN_PREFIX}:targetgroup/green/0123456789abcdef",
 }
-PRODUCTION = {"production_listener": f"{_ELASTIC}:listener/{_BALANCER}/0000000000000001"}
-LISTENERS = {**PRODUCTION, "test_listener": f"{_ELASTIC}:listener/{_BALANCER}/0000000000000002"}
+PRODUCTION = {"production_listener": f"{ELB_ARN_PREFIX}:listener/{_BALANCER}/0000000000000001"}
+LISTENERS = {
+    **PRODUCTION,
+    "test_listener": f"{ELB_ARN_PREFIX}:listener/{_BALANCER}/0000000000000002",
+}
 SERVICE: dict[str, Any] = {
     "service": True,
     "cluster": True,

@@ -15,9 +15,9 @@ import pytest
 from quorumshift.config import load
 from tests.config import files
 from tests.config.sample_keys import (
-    _ELASTIC,
     ALL,
     BALANCER,
+    ELB_ARN_PREFIX,
     GROUPS,
     PRODUCTION,
     PUBLIC,
@@ -46,11 +46,11 @@ def write(tmp_path: Path) -> Any:
     return write
 
 
-def refusal(path: Path) -> str:
-    return files.refusal(path, {"format": 3})
+def load_expecting_error(path: Path) -> str:
+    return files.load_expecting_error(path, {"format": 3})
 
 
-def without(keys: dict[str, Any], *names: str) -> dict[str, Any]:
+def omit_keys(keys: dict[str, Any], *names: str) -> dict[str, Any]:
     return {name: value for name, value in keys.items() if name not in names}
 
 
@@ -65,7 +65,7 @@ def without(keys: dict[str, Any], *names: str) -> dict[str, Any]:
         {**VPC, **BALANCER, **GROUPS},
         {**VPC, **BALANCER, **GROUPS, **PRODUCTION},
         TRAFFIC,
-        without(ALL, "task_role", "functions_security_group"),
+        omit_keys(ALL, "task_role", "functions_security_group"),
         ALL,
     ],
 )
@@ -78,9 +78,9 @@ def test_valid_combinations_of_adopt_keys_are_loaded(write: Any, keys: dict[str,
 @pytest.mark.parametrize(
     ("keys", "at", "says"),
     [
-        (without({**VPC, **PUBLIC}, "vpc"), "private_subnets", ["requires adopt.vpc, which is"]),
+        (omit_keys({**VPC, **PUBLIC}, "vpc"), "private_subnets", ["requires adopt.vpc, which is"]),
         (
-            without({**VPC, **PUBLIC}, "private_subnets"),
+            omit_keys({**VPC, **PUBLIC}, "private_subnets"),
             "",
             ["adopt.private_subnets must list at least two"],
         ),
@@ -90,12 +90,12 @@ def test_valid_combinations_of_adopt_keys_are_loaded(write: Any, keys: dict[str,
             ["at least two subnets", "zone"],
         ),
         (
-            without({**VPC, **PUBLIC}, "public_subnets"),
+            omit_keys({**VPC, **PUBLIC}, "public_subnets"),
             "",
             ["adopt.public_subnets must list at least two"],
         ),
         (
-            without({**VPC, **PUBLIC}, "outgoing_addresses"),
+            omit_keys({**VPC, **PUBLIC}, "outgoing_addresses"),
             "",
             ["adopt.outgoing_addresses is missing", "NAT"],
         ),
@@ -111,9 +111,9 @@ def test_valid_combinations_of_adopt_keys_are_loaded(write: Any, keys: dict[str,
             "load_balancer_security_group",
             ["requires adopt.load_balancer,"],
         ),
-        (without(TRAFFIC, "green_target_group"), "blue_target_group", ["green_target_group"]),
-        (without(TRAFFIC, *GROUPS), "production_listener", ["requires adopt.blue_target_group"]),
-        (without(TRAFFIC, "production_listener"), "test_listener", ["adopt.production_listener"]),
+        (omit_keys(TRAFFIC, "green_target_group"), "blue_target_group", ["green_target_group"]),
+        (omit_keys(TRAFFIC, *GROUPS), "production_listener", ["requires adopt.blue_target_group"]),
+        (omit_keys(TRAFFIC, "production_listener"), "test_listener", ["adopt.production_listener"]),
         (
             {**TRAFFIC, "test_listener": TRAFFIC["production_listener"]},
             "test_listener",
@@ -125,15 +125,22 @@ def test_valid_combinations_of_adopt_keys_are_loaded(write: Any, keys: dict[str,
             ["must differ from adopt.blue_target_group"],
         ),
         (
-            {**TRAFFIC, "load_balancer": f"{_ELASTIC}:loadbalancer/app/other/0123456789abcdef"},
+            {
+                **TRAFFIC,
+                "load_balancer": f"{ELB_ARN_PREFIX}:loadbalancer/app/other/0123456789abcdef",
+            },
             "production_listener",
             ["must be a listener on", "app/other"],
         ),
-        (without(ALL, "cluster"), "service", ["requires adopt.cluster,"]),
-        (without(ALL, "tasks_security_group"), "service", ["requires adopt.tasks_security_group,"]),
-        (without(ALL, "execution_role"), "service", ["requires adopt.execution_role,"]),
-        (without(ALL, "test_listener"), "service", ["requires adopt.test_listener,"]),
-        (without(ALL, "service"), "task_role", ["requires adopt.service,"]),
+        (omit_keys(ALL, "cluster"), "service", ["requires adopt.cluster,"]),
+        (
+            omit_keys(ALL, "tasks_security_group"),
+            "service",
+            ["requires adopt.tasks_security_group,"],
+        ),
+        (omit_keys(ALL, "execution_role"), "service", ["requires adopt.execution_role,"]),
+        (omit_keys(ALL, "test_listener"), "service", ["requires adopt.test_listener,"]),
+        (omit_keys(ALL, "service"), "task_role", ["requires adopt.service,"]),
         ({"vpc": "my-vpc"}, "vpc", ["an ID such as vpc-0123abcd", '"my-vpc"']),
         ({**VPC, "private_subnets": "subnet-0a1b2c3d"}, "private_subnets", ["a list of strings"]),
         (
@@ -158,7 +165,7 @@ def test_missing_or_invalid_adopt_keys_are_reported_at_the_relevant_line(
 ) -> None:
     """``at`` is the key that the error points to, or empty for the ``[adopt]`` header on line 3."""
     path = write(keys)
-    message = refusal(path)
+    message = load_expecting_error(path)
     line = 3 + (list(keys).index(at) + 1 if at else 0)
     assert message.startswith(f"{path}:{line}: adopt.{at}")
     for words in says:
@@ -170,11 +177,13 @@ def test_bake_minutes_requires_the_ecs_engine_and_must_fit_the_deployment_deadli
 ) -> None:
     """The default deadline is 180 minutes."""
     bakes = "[deployment]\nbake_minutes = 100\n"
-    assert "deployment.bake_minutes requires deployment.engine" in refusal(write({}, before=bakes))
+    assert "deployment.bake_minutes requires deployment.engine" in load_expecting_error(
+        write({}, before=bakes)
+    )
     by_ecs = f'{bakes}engine = "ecs"\n'
     assert load(write({}, before=by_ecs)).deployment.bake_minutes == 100
     late = f"{by_ecs}termination_wait_minutes = 80\n"
-    said = refusal(write({}, before=late))
+    said = load_expecting_error(write({}, before=late))
     assert "must be more than 189, not 180" in said
     assert "keep running for 180 minutes (termination_wait_minutes and bake_minutes)" in said
 
@@ -183,7 +192,9 @@ def test_only_the_ecs_engine_can_adopt_a_listener_without_target_groups(write: A
     by_ecs = '[deployment]\nengine = "ecs"\n'
     keys = {**VPC, **BALANCER, **PRODUCTION}
     assert load(write(keys, before=by_ecs)).adopt.production_listener
-    assert "adopt.production_listener requires adopt.blue_target_group" in refusal(write(keys))
+    assert "adopt.production_listener requires adopt.blue_target_group" in load_expecting_error(
+        write(keys)
+    )
 
 
 @pytest.mark.parametrize("engine", ["codedeploy", "ecs"])
@@ -205,25 +216,29 @@ def test_adopting_with_the_ecs_engine_requires_target_groups_and_allows_hook_rol
         True,
         False,
     )
-    assert "adopt.hook_roles requires deployment.engine" in refusal(write(keys))
-    fewer = without(without(ALL, "blue_target_group"), "green_target_group")
-    assert "requires adopt.blue_target_group" in refusal(write(fewer, before=by_ecs))
+    assert "adopt.hook_roles requires deployment.engine" in load_expecting_error(write(keys))
+    fewer = omit_keys(omit_keys(ALL, "blue_target_group"), "green_target_group")
+    assert "requires adopt.blue_target_group" in load_expecting_error(write(fewer, before=by_ecs))
 
 
 def test_moved_from_codedeploy_needs_the_ecs_engine_and_adopted_listeners_target_groups(
     write: Any,
 ) -> None:
     moved = "[deployment]\nmoved_from_codedeploy = true\n"
-    assert "moved_from_codedeploy requires deployment.engine" in refusal(write({}, before=moved))
+    assert "moved_from_codedeploy requires deployment.engine" in load_expecting_error(
+        write({}, before=moved)
+    )
     by_ecs = f'{moved}engine = "ecs"\n'
     assert load(write(ALL, before=by_ecs)).adopt.service
     keys = {**VPC, **BALANCER, **PRODUCTION}
-    assert "requires adopt.blue_target_group" in refusal(write(keys, before=by_ecs))
+    assert "requires adopt.blue_target_group" in load_expecting_error(write(keys, before=by_ecs))
 
 
 def test_scaling_cannot_be_enabled_for_an_adopted_service(write: Any) -> None:
     path = write(ALL, before="[scaling]\nenabled = true\n")
-    assert refusal(path).startswith(f"{path}:4: scaling.enabled must be false with adopt.service")
+    assert load_expecting_error(path).startswith(
+        f"{path}:4: scaling.enabled must be false with adopt.service"
+    )
 
 
 def test_an_adopted_secret_is_split_into_its_name_or_arn_and_an_optional_json_key(
@@ -259,12 +274,12 @@ def test_an_adopted_secret_with_a_duplicate_variable_or_an_unusable_name_is_reje
 ) -> None:
     """``my-secret`` ends in a hyphen and six characters, like the suffix of a secret's ARN."""
     path = write({}, before=before, secrets=f'[adopt.secrets]\nKEY = "{value}"\n')
-    message = refusal(path)
+    message = load_expecting_error(path)
     assert "adopt.secrets.KEY" in message
     assert says in message
 
 
-SECURED = (
+HTTPS_TABLE = (
     "[load_balancer]\n"
     'certificate = "arn:aws:acm:us-east-1:123456789012:certificate/'
     '5f0c6e52-93f5-4f0e-9d55-3c1c8f0b7a21"\nhost = "play.example.com"\n'
@@ -276,19 +291,21 @@ def test_adopted_listeners_default_to_https_and_require_a_host_but_no_certificat
 ) -> None:
     named = load(write(TRAFFIC, before='[load_balancer]\nhost = "play.example.com"\n'))
     assert named.load_balancer.scheme == "https"
-    assert "load_balancer.host is missing" in refusal(
+    assert "load_balancer.host is missing" in load_expecting_error(
         write(TRAFFIC, before="[load_balancer]\nlistener_port = 443\n")
     )
-    assert "both listeners are adopted" in refusal(write(TRAFFIC, before=SECURED))
+    assert "both listeners are adopted" in load_expecting_error(write(TRAFFIC, before=HTTPS_TABLE))
 
 
 def test_a_certificate_is_required_if_the_stack_creates_the_test_listener(write: Any) -> None:
-    keys = without(TRAFFIC, "test_listener")
-    assert load(write(keys, before=SECURED)).load_balancer.scheme == "https"
+    keys = omit_keys(TRAFFIC, "test_listener")
+    assert load(write(keys, before=HTTPS_TABLE)).load_balancer.scheme == "https"
     bare = write(keys, before='[load_balancer]\nhost = "play.example.com"\n')
-    assert "load_balancer.certificate is missing" in refusal(bare)
+    assert "load_balancer.certificate is missing" in load_expecting_error(bare)
 
 
 def test_an_https_test_listener_may_use_port_80_on_an_adopted_load_balancer(write: Any) -> None:
-    file = write(without(TRAFFIC, "test_listener"), before=f"{SECURED}test_listener_port = 80\n")
+    file = write(
+        omit_keys(TRAFFIC, "test_listener"), before=f"{HTTPS_TABLE}test_listener_port = 80\n"
+    )
     assert load(file).load_balancer.test_listener_port == 80

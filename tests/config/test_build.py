@@ -7,7 +7,7 @@ import pytest
 from quorumshift.config import load
 from quorumshift.config.drift import Drift
 from quorumshift.config.reading import as_stored, from_stored
-from tests.config.files import refusal
+from tests.config.files import load_expecting_error
 from tests.synthesized import ETCD, PRIVATE_BUILD, ROLLING
 
 
@@ -38,7 +38,7 @@ def test_an_adopted_services_architecture_is_stored_only_with_a_build_repository
 
 def test_a_secret_argument_is_rejected_without_quoting_it():
     keys = {"build.args.NPM_TOKEN": "hunter2"}
-    message = refusal(ETCD, keys)
+    message = load_expecting_error(ETCD, keys)
     assert "looks like a secret" in message
     assert "hunter2" not in message
     assert load(ETCD, keys | {"service.not_secret": ["NPM_TOKEN"]}).build.args
@@ -49,4 +49,4 @@ def test_a_secret_argument_is_rejected_without_quoting_it():
     [({"A": "x" * 4095}, "at most 4,096 bytes"), ({"A": "a\0b"}, "U+0000"), ({"A=": ""}, "name")],
 )
 def test_an_oversized_or_malformed_build_argument_is_rejected(args, expected):
-    assert expected in refusal(ETCD, {"build.args": args})
+    assert expected in load_expecting_error(ETCD, {"build.args": args})

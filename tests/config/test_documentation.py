@@ -24,17 +24,17 @@ def test_a_configuration_built_in_python_has_the_same_defaults_as_a_file() -> No
     assert read == Configuration(Service("orders"))
 
 
-def arn(service: str, resource: str, region: str = "eu-west-1") -> str:
+def build_arn(service: str, resource: str, region: str = "eu-west-1") -> str:
     return f"arn:aws:{service}:{region}:123456789012:{resource}"
 
 
 ID = "50dc6c495c0c9188"
-BALANCER = arn("elasticloadbalancing", f"loadbalancer/app/orders/{ID}")
-LISTENER = arn("elasticloadbalancing", f"listener/app/orders/{ID}/{ID}")
-GROUP = arn("elasticloadbalancing", f"targetgroup/blue/{ID}")
-SECRET = arn("secretsmanager", "secret:orders/db-a1b2c3")
-CERTIFICATE = arn("acm", "certificate/12345678-1234-1234-1234-123456789012")
-FUNCTION = arn("lambda", "function:smoke:live")
+BALANCER = build_arn("elasticloadbalancing", f"loadbalancer/app/orders/{ID}")
+LISTENER = build_arn("elasticloadbalancing", f"listener/app/orders/{ID}/{ID}")
+GROUP = build_arn("elasticloadbalancing", f"targetgroup/blue/{ID}")
+SECRET = build_arn("secretsmanager", "secret:orders/db-a1b2c3")
+CERTIFICATE = build_arn("acm", "certificate/12345678-1234-1234-1234-123456789012")
+FUNCTION = build_arn("lambda", "function:smoke:live")
 
 EXAMPLES = {
     r"service\.(name|secrets|retired_secrets)": (["a1", "a" * 25], ["a", "7up", "a" * 26]),
@@ -63,16 +63,19 @@ EXAMPLES = {
     r"adopt\.vpc_ranges": (["10.0.0.0/8", "10.1.0.0/16"], ["10.0.0.0", "0.0.0.0/0"]),
     r"environment\.vpc_range": (["10.1.0.0/16", "10.1.2.0/24"], ["10.0.0.0/15", "10.0.0.0/25"]),
     r"environment\.tags": (["Data platform", "a@b.c"], ["a,b", "a" * 257]),
-    r"environment\.upload_key": ([arn("kms", "key/1234abcd")], [arn("kms", "alias/team")]),
+    r"environment\.upload_key": (
+        [build_arn("kms", "key/1234abcd")],
+        [build_arn("kms", "alias/team")],
+    ),
     r"adopt\.host_ports": (["12379", "32768-65535"], ["80,81", "1-"]),
-    r".*boundary": (["Boundary", "team/boundary"], [arn("iam", "policy/boundary", ""), "/a"]),
+    r".*boundary": (["Boundary", "team/boundary"], [build_arn("iam", "policy/boundary", ""), "/a"]),
     r".*subnets": ([f"subnet-0{ID}"], [f"vpc-0{ID}"]),
     r".*security_groups?": ([f"sg-0{ID}"], ["default"]),
     r".*addresses": (["203.0.113.255"], ["203.0.113.256", "203.0.113.0/24"]),
     r"adopt\.load_balancer": ([BALANCER], [LISTENER, BALANCER.replace("/app/", "/net/")]),
     r".*listener": ([LISTENER], [BALANCER]),
     r".*target_group": ([GROUP], [BALANCER]),
-    r".*roles?": ([arn("iam", "role/team/orders", "")], [arn("iam", "user/ada", "")]),
+    r".*roles?": ([build_arn("iam", "role/team/orders", "")], [build_arn("iam", "user/ada", "")]),
     r"service\.kms_key_variable": (["SEAL_KEY"], ["A=b"]),
     r"adopt\.retired_secrets": (["orders/db", SECRET], ["db#password"]),
     r"environment\.force_changes": (["raft.tls", "raft.vault.role"], ["raft", "raft.*"]),
@@ -97,8 +100,11 @@ EXAMPLES = {
     r"build\.target": (["run-time.2"], ["--push", "a b"]),
     r"build\.size": (["small", "2xlarge"], ["huge"]),
     r"build\.connection": (
-        [arn(name, f"connection/{ID}") for name in ("codeconnections", "codestar-connections")],
-        [arn("codeconnections", "connection/*"), SECRET],
+        [
+            build_arn(name, f"connection/{ID}")
+            for name in ("codeconnections", "codestar-connections")
+        ],
+        [build_arn("codeconnections", "connection/*"), SECRET],
     ),
     r"github\.repository": (["shop/orders", "shop@1/orders@2"], ["shop/*"]),
     r"github\.environment": (["eu: Köln/1"], ["prod*", "prod?", "${a}"]),

@@ -14,9 +14,9 @@ from quorumshift.config import load
 from quorumshift.config.reading import checked, load_raft
 from quorumshift.domain.errors import InvalidConfiguration
 from quorumshift.domain.releases import FORMAT
-from tests.config.files import ROOT, SMALLEST, refusal
+from tests.config.files import MINIMAL_TOML, ROOT, load_expecting_error
 
-OF_FORMAT_1 = [
+LEGACY_SETTINGS = [
     ("[load_balancer]\n", "load_balancer.plain_http", True, "PLAIN HTTP"),
     ("[alarms]\nperiod_seconds = 10\n", "alarms.period_seconds", 60, "10 is treated as 60"),
     ("[alarms]\nperiod_seconds = 30\n", "alarms.period_seconds", 60, "30 is treated as 60"),
@@ -25,18 +25,18 @@ OF_FORMAT_1 = [
 """TOML that only format 1 allowed, the affected key, the value that it gets, and the warning."""
 
 
-@pytest.mark.parametrize(("text", "key", "value", "warning"), OF_FORMAT_1)
+@pytest.mark.parametrize(("text", "key", "value", "warning"), LEGACY_SETTINGS)
 def test_legacy_settings_warn_without_a_format_key_and_fail_in_the_current_format(
     write, caplog, text, key, value, warning
 ):
     table, name = key.split(".")
-    assert getattr(getattr(load(write(SMALLEST + text)), table), name) == value
+    assert getattr(getattr(load(write(MINIMAL_TOML + text)), table), name) == value
     assert [warning in said for said in caplog.messages] == [True]
-    assert table in refusal(write(f"format = {FORMAT}\n{SMALLEST}{text}"))
+    assert table in load_expecting_error(write(f"format = {FORMAT}\n{MINIMAL_TOML}{text}"))
 
 
 def test_a_legacy_warning_is_printed_to_stderr_once_even_if_the_file_is_loaded_twice(write):
-    file = write(f"{SMALLEST}[load_balancer]\n")
+    file = write(f"{MINIMAL_TOML}[load_balancer]\n")
     program = f"from quorumshift.config import load; load({str(file)!r}); load({str(file)!r})"
     ran = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True)
     assert (ran.stdout, ran.stderr.count("\n")) == ("", 1)
@@ -53,7 +53,7 @@ def test_a_legacy_warning_is_printed_to_stderr_once_even_if_the_file_is_loaded_t
 )
 def test_a_newer_or_invalid_format_is_reported_before_any_unknown_keys(write, read, value, says):
     with pytest.raises(InvalidConfiguration, match=f":1: format .*{says}"):
-        read(write(f"format = {value}\n{SMALLEST}[raft]\nnew_key = 1\n"))
+        read(write(f"format = {value}\n{MINIMAL_TOML}[raft]\nnew_key = 1\n"))
 
 
 def test_every_example_and_generated_file_declares_the_current_format():

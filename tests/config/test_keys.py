@@ -20,12 +20,14 @@ from quorumshift.config.settings import RESOURCE_FIELDS, Settings
 from quorumshift.domain.cluster.policy import Capabilities
 from quorumshift.domain.errors import InvalidConfiguration
 from quorumshift.servers.base import ServerKind
-from tests.config.files import SMALLEST, refusal
+from tests.config.files import MINIMAL_TOML, load_expecting_error
 from tests.docs import reference
 from tests.sample import SETTINGS
 
-TOY = SMALLEST + '[raft]\ndialect = "Toy"\n[raft.toy]\nsize = "Large"\nweights = { b = 2 }\n'
-TOYS = TOY + '[deployment]\nengine = "toy"\ntoy.pause = 1.5\n'
+TOY_SERVER_TOML = (
+    MINIMAL_TOML + '[raft]\ndialect = "Toy"\n[raft.toy]\nsize = "Large"\nweights = { b = 2 }\n'
+)
+TOY_SERVER_AND_ENGINE_TOML = TOY_SERVER_TOML + '[deployment]\nengine = "toy"\ntoy.pause = 1.5\n'
 
 
 @dataclass(frozen=True)
@@ -72,16 +74,25 @@ def toys(monkeypatch):
 
 def test_the_tables_and_defaults_of_a_new_server_kind_and_engine_reach_the_functions(write):
     resources = {name: getattr(SETTINGS, name) for name in RESOURCE_FIELDS}
-    settings = Settings.read(Settings.of(checked(load(write(TOYS))), **resources).environment())
+    settings = Settings.read(
+        Settings.of(checked(load(write(TOY_SERVER_AND_ENGINE_TOML))), **resources).environment()
+    )
     assert settings.raft_options == Groups("large", weights={"b": 2})
     assert settings.engine_options == Pace(1.5)
     assert (settings.raft_port, settings.deployment_config) == (2181, "one-by-one")
-    assert load_raft(write(TOYS)) == load(write(TOYS)).raft
-    assert load(write(TOYS), {"raft.port": 7, "raft.tls": "verify-full"}).raft.port == 7
+    assert (
+        load_raft(write(TOY_SERVER_AND_ENGINE_TOML)) == load(write(TOY_SERVER_AND_ENGINE_TOML)).raft
+    )
+    assert (
+        load(
+            write(TOY_SERVER_AND_ENGINE_TOML), {"raft.port": 7, "raft.tls": "verify-full"}
+        ).raft.port
+        == 7
+    )
 
 
 def test_the_tables_of_a_new_server_kind_and_engine_are_in_the_reference_page():
-    page = reference.configuration()
+    page = reference.render_configuration_page()
     assert (
         '- `size` (default `"small"`; small, medium or large; *fixed*): How big they are.' in page
     )
@@ -107,11 +118,11 @@ def test_the_tables_of_a_new_server_kind_and_engine_are_in_the_reference_page():
     ],
 )
 def test_a_new_server_kind_and_engine_validate_their_keys_and_reject_other_keys(write, keys, error):
-    assert error in refusal(write(TOYS), keys)
+    assert error in load_expecting_error(write(TOY_SERVER_AND_ENGINE_TOML), keys)
 
 
 def test_server_options_built_in_python_are_validated_too(write):
-    found = load(write(TOY))
+    found = load(write(TOY_SERVER_TOML))
     with pytest.raises(InvalidConfiguration, match="size must be small"):
         checked(replace(found, raft=replace(found.raft, options=Groups("huge"))))
 

@@ -18,22 +18,22 @@ from quorumshift.config import Configuration, OwnCheck, checked, load
 from quorumshift.config.schema import get_sections
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.names import Names
-from tests.config.files import SMALLEST, refusal
+from tests.config.files import MINIMAL_TOML, load_expecting_error
 
-COMPARED = '[[checks]]\nname = "a"\nholds = "green.t < 1"\n'
-CHECK = '[[checks]]\nname = "cart"\npath = "/cart"\n'
-TRIED = '[[checks]]\nname = "tried"\nfunction = "smoke:live"\n'
+METRIC_CHECK = '[[checks]]\nname = "a"\nholds = "green.t < 1"\n'
+PATH_CHECK = '[[checks]]\nname = "cart"\npath = "/cart"\n'
+FUNCTION_CHECK = '[[checks]]\nname = "tried"\nfunction = "smoke:live"\n'
 
 
 def test_the_raft_policy_is_built_from_the_raft_keys(write: Any) -> None:
     given = {"raft.tolerance": 2, "raft.stabilisation_seconds": 2.5, "service.desired_count": 5}
-    assert load(write(SMALLEST)).raft.policy == Policy()
-    assert load(write(SMALLEST), given).raft.policy == Policy(2, stabilisation_seconds=2.5)
+    assert load(write(MINIMAL_TOML)).raft.policy == Policy()
+    assert load(write(MINIMAL_TOML), given).raft.policy == Policy(2, stabilisation_seconds=2.5)
 
 
 @pytest.mark.parametrize(("text", "voters"), [('"all"', "all"), ('"odd"', "odd"), ("3", "3")])
 def test_raft_voters_accepts_all_odd_or_a_number(write: Any, text: str, voters: str) -> None:
-    assert load(write(f"{SMALLEST}[raft]\nvoters = {text}\n")).raft.policy.voters == voters
+    assert load(write(f"{MINIMAL_TOML}[raft]\nvoters = {text}\n")).raft.policy.voters == voters
 
 
 @pytest.mark.parametrize(
@@ -49,33 +49,35 @@ def test_the_trial_path_defaults_to_the_health_path_only_if_both_use_the_same_po
     write: Any, text: str, asked: str
 ) -> None:
     """The trial sends test requests to the green tasks on the service's port, 8080."""
-    assert load(write(SMALLEST + text)).service.trial == asked
+    assert load(write(MINIMAL_TOML + text)).service.trial == asked
 
 
 def test_the_health_path_may_have_a_query_string_but_no_shell_syntax(write: Any) -> None:
     """Vault's and etcd's health checks need a query. Otherwise only Vault's leader is healthy, and
     no etcd node is healthy without a quorum."""
     asked = "/v1/sys/health?standbyok=true&perfstandbyok=true"
-    service = load(write(f'{SMALLEST}health_path = "{asked}"\n')).service
+    service = load(write(f'{MINIMAL_TOML}health_path = "{asked}"\n')).service
     assert (service.health_url, service.trial) == (f":8080{asked}", asked)
-    assert "with an optional query string" in refusal(
-        write(f'{SMALLEST}health_path = "/a?b=$(c)"\n')
+    assert "with an optional query string" in load_expecting_error(
+        write(f'{MINIMAL_TOML}health_path = "/a?b=$(c)"\n')
     )
 
 
 def test_several_checks_load_survive_revalidation_and_can_be_overridden(write: Any) -> None:
-    found = load(write(SMALLEST + CHECK + TRIED))
+    found = load(write(MINIMAL_TOML + PATH_CHECK + FUNCTION_CHECK))
     cart, tried = OwnCheck("cart", path="/cart"), OwnCheck("tried", function="smoke:live")
     assert found.checks == (cart, tried)
     assert checked(found) == found
     given = [{"name": "other", "path": "/"}]
-    assert load(write(SMALLEST + CHECK), {"checks": given}).checks == (OwnCheck("other", "/"),)
-    said = refusal(write(SMALLEST), {"checks": [{"name": "other"}]})
+    assert load(write(MINIMAL_TOML + PATH_CHECK), {"checks": given}).checks == (
+        OwnCheck("other", "/"),
+    )
+    said = load_expecting_error(write(MINIMAL_TOML), {"checks": [{"name": "other"}]})
     assert said.startswith("checks[1] (set by an option) must set exactly one of")
 
 
 def test_the_loaded_environment_table_is_immutable(write: Any) -> None:
-    service = load(write(SMALLEST + 'environment = { A = "b" }\n')).service
+    service = load(write(MINIMAL_TOML + 'environment = { A = "b" }\n')).service
     with pytest.raises(TypeError):
         typing.cast(Any, service.environment)["A"] = "c"
 
@@ -86,49 +88,57 @@ def test_the_loaded_environment_table_is_immutable(write: Any) -> None:
         ("[service]\n", 1, ["service.name", "is missing", "starting with a letter"]),
         ("[service]\nname = 3\n", 2, ["service.name", "a string", "not 3"]),
         ('[service]\nname = "Orders"\n', 2, ["service.name", "0-9 and -", '"Orders"']),
-        (SMALLEST + "\n# why\nport = 70000\n", 5, ["service.port", "between 1 and 65,535"]),
-        (SMALLEST + "port = true\n", 3, ["service.port", "an integer", "not true"]),
-        (SMALLEST + "ports = 1\n", 3, ["service.ports", "is not a known key", "websocket_path"]),
+        (MINIMAL_TOML + "\n# why\nport = 70000\n", 5, ["service.port", "between 1 and 65,535"]),
+        (MINIMAL_TOML + "port = true\n", 3, ["service.port", "an integer", "not true"]),
         (
-            SMALLEST + "[rafts]\nport = 1\n",
+            MINIMAL_TOML + "ports = 1\n",
+            3,
+            ["service.ports", "is not a known key", "websocket_path"],
+        ),
+        (
+            MINIMAL_TOML + "[rafts]\nport = 1\n",
             3,
             ["rafts", "is not a known table", "raft, load_balancer"],
         ),
-        (SMALLEST + "[[raft]]\n", 3, ["raft", "must be a table"]),
-        ("raft = 1\n" + SMALLEST, 1, ["raft", "must be a table", "not 1"]),
+        (MINIMAL_TOML + "[[raft]]\n", 3, ["raft", "must be a table"]),
+        ("raft = 1\n" + MINIMAL_TOML, 1, ["raft", "must be a table", "not 1"]),
         ("service.name = 'a b'\n", 1, ["service.name", '"a b"']),
-        (SMALLEST + "[raft]\ntolerance = 'one'\n", 4, ["raft.tolerance", "integer"]),
-        (SMALLEST + "[raft]\nsettle_deadline_seconds = nan\n", 4, ["between 1 and 600"]),
-        (SMALLEST + '[raft]\ndialect = "zab"\n', 4, ["must be etcd, http, ", '"zab"']),
-        (SMALLEST + '[database]\nsecret = "rds!db-1"\n', 4, ["every seven days"]),
+        (MINIMAL_TOML + "[raft]\ntolerance = 'one'\n", 4, ["raft.tolerance", "integer"]),
+        (MINIMAL_TOML + "[raft]\nsettle_deadline_seconds = nan\n", 4, ["between 1 and 600"]),
+        (MINIMAL_TOML + '[raft]\ndialect = "zab"\n', 4, ["must be etcd, http, ", '"zab"']),
+        (MINIMAL_TOML + '[database]\nsecret = "rds!db-1"\n', 4, ["every seven days"]),
         (
-            SMALLEST + '[deployment]\nfreeze = ["Fri - Mo"]\n',
+            MINIMAL_TOML + '[deployment]\nfreeze = ["Fri - Mo"]\n',
             4,
             ["is not a valid period. Examples: Fri 16:00"],
         ),
-        (SMALLEST + '[alarms]\nown = ["a", "a"]\n', 4, ["alarms.own", "more than once"]),
-        (SMALLEST + '[alarms]\nown = ["a", "b", "c", "d", "e"]\n', 4, ["at most 4", "not 5"]),
-        (SMALLEST + "checks = 1\n", 3, ["service.checks", "is not a known key"]),
+        (MINIMAL_TOML + '[alarms]\nown = ["a", "a"]\n', 4, ["alarms.own", "more than once"]),
+        (MINIMAL_TOML + '[alarms]\nown = ["a", "b", "c", "d", "e"]\n', 4, ["at most 4", "not 5"]),
+        (MINIMAL_TOML + "checks = 1\n", 3, ["service.checks", "is not a known key"]),
         (
-            SMALLEST + "[checks]\nseconds = 1\n",
+            MINIMAL_TOML + "[checks]\nseconds = 1\n",
             3,
             ["checks must be an array of tables ([[checks]])"],
         ),
-        (SMALLEST + CHECK + "[[checks]]\nseconds = 1\n", 6, ["checks[2].name is missing"]),
-        (SMALLEST + CHECK + '[[checks]]\nname = "<b>"\n', 7, ["checks[2].name must be up to 40"]),
-        (SMALLEST + "[service.environment]\nA = 1\n", 4, ["service.environment.A", "a string"]),
-        (SMALLEST + 'environment = "A=b"\n', 3, ["service.environment", "a table of names"]),
-        (SMALLEST + '[service.environment]\n"A=B" = ""\n', 4, ["service.environment.A=B"]),
-        (SMALLEST + '[service.secrets]\nKEY = "A B"\n', 4, ["service.secrets.KEY"]),
-        (SMALLEST + "[service\n", 3, ["not valid TOML"]),
-        (SMALLEST + "name = 'b'\n", 3, ["not valid TOML"]),
+        (MINIMAL_TOML + PATH_CHECK + "[[checks]]\nseconds = 1\n", 6, ["checks[2].name is missing"]),
+        (
+            MINIMAL_TOML + PATH_CHECK + '[[checks]]\nname = "<b>"\n',
+            7,
+            ["checks[2].name must be up to 40"],
+        ),
+        (MINIMAL_TOML + "[service.environment]\nA = 1\n", 4, ["service.environment.A", "a string"]),
+        (MINIMAL_TOML + 'environment = "A=b"\n', 3, ["service.environment", "a table of names"]),
+        (MINIMAL_TOML + '[service.environment]\n"A=B" = ""\n', 4, ["service.environment.A=B"]),
+        (MINIMAL_TOML + '[service.secrets]\nKEY = "A B"\n', 4, ["service.secrets.KEY"]),
+        (MINIMAL_TOML + "[service\n", 3, ["not valid TOML"]),
+        (MINIMAL_TOML + "name = 'b'\n", 3, ["not valid TOML"]),
     ],
 )
 def test_an_invalid_key_value_or_syntax_is_reported_with_its_line(
     write: Any, text: str, line: int, says: list[str]
 ) -> None:
     path = write(text)
-    message = refusal(path)
+    message = load_expecting_error(path)
     assert message.startswith(f"{path}:{line}: ")
     for words in says:
         assert words in message
@@ -229,7 +239,7 @@ def test_an_invalid_key_value_or_syntax_is_reported_with_its_line(
             ["checks[1] must set exactly one of `path`, `function`, `command` or `holds`"],
         ),
         (
-            CHECK + 'function = "f"\n',
+            PATH_CHECK + 'function = "f"\n',
             3,
             ["checks[1] must set exactly one of `path`, `function`, `command` or `holds`"],
         ),
@@ -252,33 +262,34 @@ def test_an_invalid_key_value_or_syntax_is_reported_with_its_line(
             ['raft.grpc requires raft.dialect = "etcd"'],
         ),
         (
-            COMPARED.replace("1", "FILL(green.u, 0)") + 'metrics = {t = "A B Sum", u = "C D Sum"}',
+            METRIC_CHECK.replace("1", "FILL(green.u, 0)")
+            + 'metrics = {t = "A B Sum", u = "C D Sum"}',
             5,
             ["can use FILL only if all its metrics are in the same namespace"],
         ),
         (
-            "[deployment]\ndeadline_minutes = 20\n" + COMPARED + 'metrics.t = "A B Sum"',
+            "[deployment]\ndeadline_minutes = 20\n" + METRIC_CHECK + 'metrics.t = "A B Sum"',
             4,
             ["more than 24, not 20", "Metric checks"],
         ),
-        (COMPARED, 5, ["checks[1].holds refers to the undefined metric t. Add metrics.t"]),
-        (COMPARED.replace("< 1", "<"), 5, ["checks[1].holds is invalid: "]),
-        (COMPARED + 'metrics.t = "A B Mean"', 6, ["metrics.t is invalid: Mean is no"]),
+        (METRIC_CHECK, 5, ["checks[1].holds refers to the undefined metric t. Add metrics.t"]),
+        (METRIC_CHECK.replace("< 1", "<"), 5, ["checks[1].holds is invalid: "]),
+        (METRIC_CHECK + 'metrics.t = "A B Mean"', 6, ["metrics.t is invalid: Mean is no"]),
         (
-            CHECK + 'metrics.t = "A B Sum"',
+            PATH_CHECK + 'metrics.t = "A B Sum"',
             6,
             ["checks[1].metrics.t is not used in the `holds` condition"],
         ),
-        (CHECK.replace("/cart", "/cart" * 300), 3, ["1,300 characters (found 1,508)"]),
-        (CHECK + "status = 99\n", 6, ["must be 0, or 100 to 599, not 99"]),
-        (CHECK + CHECK, 7, ["checks[2].name must be unique", '"cart"']),
+        (PATH_CHECK.replace("/cart", "/cart" * 300), 3, ["1,300 characters (found 1,508)"]),
+        (PATH_CHECK + "status = 99\n", 6, ["must be 0, or 100 to 599, not 99"]),
+        (PATH_CHECK + PATH_CHECK, 7, ["checks[2].name must be unique", '"cart"']),
         (
-            CHECK + "seconds = 51\n" + TRIED,
+            PATH_CHECK + "seconds = 51\n" + FUNCTION_CHECK,
             7,
             ["checks[2].seconds", "to 61 seconds", "limit is 60"],
         ),
         (
-            "".join(CHECK.replace("cart", each) for each in "abcdef"),
+            "".join(PATH_CHECK.replace("cart", each) for each in "abcdef"),
             18,
             ["at most 5 entries, but has 6"],
         ),
@@ -297,8 +308,8 @@ def test_an_invalid_key_value_or_syntax_is_reported_with_its_line(
 def test_inconsistent_or_unsupported_values_are_reported_with_their_line(
     write: Any, text: str, line: int, says: list[str]
 ) -> None:
-    path = write(SMALLEST + text)
-    message = refusal(path, {"format": 3})
+    path = write(MINIMAL_TOML + text)
+    message = load_expecting_error(path, {"format": 3})
     assert message.startswith(f"{path}:{line}: ")
     for words in says:
         assert words in message
@@ -308,7 +319,7 @@ def test_error_line_numbers_ignore_key_like_text_in_multi_line_strings(write: An
     path = write(
         '[service.environment]\nTEXT = """\nport = 1\n"""\n[service]\nname = "orders"\nport = 0\n'
     )
-    assert refusal(path).startswith(f"{path}:7: service.port ")
+    assert load_expecting_error(path).startswith(f"{path}:7: service.port ")
 
 
 @pytest.mark.parametrize(
@@ -322,12 +333,12 @@ def test_error_line_numbers_ignore_key_like_text_in_multi_line_strings(write: An
 def test_a_bad_override_is_not_blamed_on_the_file(
     write: Any, overrides: dict[str, Any], says: str
 ) -> None:
-    assert refusal(write(SMALLEST), overrides).startswith(says)
+    assert load_expecting_error(write(MINIMAL_TOML), overrides).startswith(says)
 
 
 def test_resource_names_derive_from_the_service_name_unless_overridden(write: Any) -> None:
-    assert load(write(SMALLEST)).names == Names("orders")
-    given = load(write(SMALLEST + '[names]\nservice = "shop"\ncluster = "all"\n')).names
+    assert load(write(MINIMAL_TOML)).names == Names("orders")
+    given = load(write(MINIMAL_TOML + '[names]\nservice = "shop"\ncluster = "all"\n')).names
     assert (given.root, given.service, given.cluster) == ("orders", "shop", "all")
     assert (given.family, given.topic) == ("orders", "orders-deployments")
     assert given.function("VerifyRaft") == "orders-verify-raft"
@@ -343,12 +354,12 @@ def test_ca_file_may_be_relative_or_absolute_and_is_ignored_without_tls(
 ) -> None:
     certificates = tmp_path / "ca.pem"
     trustme.CA().cert_pem.write_to_path(certificates)
-    beside = load(write(SMALLEST + '[database]\nca_file = "ca.pem"\n'))
-    anywhere = load(write(SMALLEST), {"database.ca_file": str(certificates)})
+    beside = load(write(MINIMAL_TOML + '[database]\nca_file = "ca.pem"\n'))
+    anywhere = load(write(MINIMAL_TOML), {"database.ca_file": str(certificates)})
     assert beside.database.ca_file == anywhere.database.ca_file == str(certificates)
     off = '[database]\ntls = "off"\nca_file = "not-there.pem"\n'
-    assert load(write(SMALLEST + off)).database.certificates == ""
+    assert load(write(MINIMAL_TOML + off)).database.certificates == ""
 
 
 def test_a_missing_configuration_file_is_reported(tmp_path: Path) -> None:
-    assert "no such file" in refusal(tmp_path / "quorumshift.toml")
+    assert "no such file" in load_expecting_error(tmp_path / "quorumshift.toml")

@@ -7,11 +7,11 @@ from typing import Any
 import pytest
 
 from quorumshift.config import checked, load
-from quorumshift_rehearsal.greenfield import in_the_clear
-from tests.config.files import SMALLEST, refusal
+from quorumshift_rehearsal.greenfield import build_plain_http_overrides
+from tests.config.files import MINIMAL_TOML, load_expecting_error
 from tests.config.sample_keys import ALL, BALANCER, CERTIFICATE, PUBLIC, VPC
 
-SECURED = f'certificate = "{CERTIFICATE}"\nhost = "play.example.com"\n'
+HTTPS_TOML = f'certificate = "{CERTIFICATE}"\nhost = "play.example.com"\n'
 
 
 @pytest.mark.parametrize(
@@ -24,9 +24,13 @@ SECURED = f'certificate = "{CERTIFICATE}"\nhost = "play.example.com"\n'
             3,
             ["load_balancer.host is missing", "clients connect to"],
         ),
-        (f"{SECURED}plain_http = true\n", 4, ["plain_http = true", "Remove one of the two keys"]),
-        (f"{SECURED}listener_port = 80\n", 6, ["cannot be 80", "443"]),
-        (f"{SECURED}test_listener_port = 80\n", 6, ["cannot be 80"]),
+        (
+            f"{HTTPS_TOML}plain_http = true\n",
+            4,
+            ["plain_http = true", "Remove one of the two keys"],
+        ),
+        (f"{HTTPS_TOML}listener_port = 80\n", 6, ["cannot be 80", "443"]),
+        (f"{HTTPS_TOML}test_listener_port = 80\n", 6, ["cannot be 80"]),
         (
             'plain_http = true\nhost = "*.example.com"\n',
             5,
@@ -38,30 +42,30 @@ SECURED = f'certificate = "{CERTIFICATE}"\nhost = "play.example.com"\n'
 def test_incomplete_or_conflicting_https_settings_are_reported_with_their_line(
     write: Any, text: str, line: int, says: list[str]
 ) -> None:
-    path = write(f"{SMALLEST}[load_balancer]\n{text}")
-    message = refusal(path, {"format": 3})
+    path = write(f"{MINIMAL_TOML}[load_balancer]\n{text}")
+    message = load_expecting_error(path, {"format": 3})
     assert message.startswith(f"{path}:{line}: ")
     for words in says:
         assert words in message
 
 
 def test_a_certificate_selects_https_and_plain_http_selects_http(write: Any) -> None:
-    secured = load(write(f"{SMALLEST}[load_balancer]\n{SECURED}")).load_balancer
+    secured = load(write(f"{MINIMAL_TOML}[load_balancer]\n{HTTPS_TOML}")).load_balancer
     assert (secured.scheme, secured.certificate) == ("https", CERTIFICATE)
-    plain = f"{SMALLEST}[load_balancer]\nplain_http = true\nlistener_port = 80\n"
+    plain = f"{MINIMAL_TOML}[load_balancer]\nplain_http = true\nlistener_port = 80\n"
     assert load(write(plain)).load_balancer.scheme == "http"
 
 
-def adopting(keys):
+def to_adopt_overrides(keys):
     return {f"adopt.{name}": value for name, value in keys.items()}
 
 
-ADOPTED = adopting(ALL)
+ADOPTED = to_adopt_overrides(ALL)
 INTERNAL = {"load_balancer.internal": True}
 HTTPS = {"load_balancer.plain_http": False, "load_balancer.host": "orders.example.com"}
 GRPC = HTTPS | {"load_balancer.grpc": True, "load_balancer.certificate": CERTIFICATE}
 RANGES = {"adopt.vpc_ranges": ["10.1.0.0/16"]}
-LAUNCHED = {
+WITH_LAUNCHER = {
     "raft.launcher": True,
     "raft.bootstrap_port": 2381,
     "raft.recovery_port": 2381,
@@ -80,19 +84,28 @@ LAUNCHED = {
         ({"raft.bootstrap_port": 2380}, "must differ from raft.peer_port"),
         ({"raft.bootstrap_port": 2379}, "must differ from raft.port"),
         ({"raft.bootstrap_port": 8080}, "must differ from service.port"),
-        (LAUNCHED | {"raft.dialect": "http"}, 'requires raft.dialect = "etcd"'),
-        (LAUNCHED | {"discovery.cloud_map": ""}, 'Add cloud_map = "orders.internal"'),
-        (LAUNCHED | {"raft.bootstrap_port": 2382}, "got 2382 and 2381"),
-        (LAUNCHED | {"raft.bootstrap_port": 0, "raft.recovery_port": 0}, "got 0 and 0"),
-        (LAUNCHED | {"service.port": 2379}, "the launcher runs a proxy"),
-        (LAUNCHED | {"service.environment.QUORUMSHIFT_PEERS": "a"}, 'to "orders.shop.internal"'),
-        (LAUNCHED | {"service.secrets.QUORUMSHIFT_RAFT_PORT": "port"}, "is set automatically"),
-        (LAUNCHED | {"adopt.secrets.QUORUMSHIFT_PEER_PORT": "port"}, "is set automatically"),
-        (INTERNAL | adopting(VPC), "adopt.vpc_ranges is missing"),
+        (WITH_LAUNCHER | {"raft.dialect": "http"}, 'requires raft.dialect = "etcd"'),
+        (WITH_LAUNCHER | {"discovery.cloud_map": ""}, 'Add cloud_map = "orders.internal"'),
+        (WITH_LAUNCHER | {"raft.bootstrap_port": 2382}, "got 2382 and 2381"),
+        (WITH_LAUNCHER | {"raft.bootstrap_port": 0, "raft.recovery_port": 0}, "got 0 and 0"),
+        (WITH_LAUNCHER | {"service.port": 2379}, "the launcher runs a proxy"),
+        (
+            WITH_LAUNCHER | {"service.environment.QUORUMSHIFT_PEERS": "a"},
+            'to "orders.shop.internal"',
+        ),
+        (WITH_LAUNCHER | {"service.secrets.QUORUMSHIFT_RAFT_PORT": "port"}, "is set automatically"),
+        (WITH_LAUNCHER | {"adopt.secrets.QUORUMSHIFT_PEER_PORT": "port"}, "is set automatically"),
+        (INTERNAL | to_adopt_overrides(VPC), "adopt.vpc_ranges is missing"),
         (INTERNAL | RANGES, "requires adopt.vpc"),
-        (RANGES | adopting(VPC | PUBLIC), "applies only with load_balancer.internal"),
-        (INTERNAL | RANGES | adopting(VPC | PUBLIC), "no effect with load_balancer.internal"),
-        (INTERNAL | adopting(VPC | BALANCER), "only to a load balancer that quorumshift creates"),
+        (RANGES | to_adopt_overrides(VPC | PUBLIC), "applies only with load_balancer.internal"),
+        (
+            INTERNAL | RANGES | to_adopt_overrides(VPC | PUBLIC),
+            "no effect with load_balancer.internal",
+        ),
+        (
+            INTERNAL | to_adopt_overrides(VPC | BALANCER),
+            "only to a load balancer that quorumshift creates",
+        ),
         (ADOPTED | {"service.command": ["etcd"]}, "current task definition is used"),
         (ADOPTED | {"service.health_command": ["true"]}, "current task definition is used"),
         (ADOPTED | {"service.kms_key_variable": "KEY"}, "current task definition is used"),
@@ -110,32 +123,32 @@ LAUNCHED = {
     ],
 )
 def test_invalid_key_combinations_are_rejected_with_the_reason(write, keys, says):
-    assert says in refusal(write(SMALLEST), keys)
+    assert says in load_expecting_error(write(MINIMAL_TOML), keys)
 
 
 @pytest.mark.parametrize(
     "keys",
     [
-        ADOPTED | LAUNCHED | {"discovery.cloud_map": ""},
+        ADOPTED | WITH_LAUNCHER | {"discovery.cloud_map": ""},
         ADOPTED | {"service.architecture": "arm64", "build.repository": "https://github.com/a/b"},
-        INTERNAL | RANGES | adopting(VPC),
+        INTERNAL | RANGES | to_adopt_overrides(VPC),
         {"service.environment.QUORUMSHIFT_PEERS": "mine"},
         {"service.port": 2379},
         ADOPTED | HTTPS | {"load_balancer.grpc": True},
     ],
 )
 def test_valid_key_combinations_are_accepted(write, keys):
-    load(write(SMALLEST), keys)
+    load(write(MINIMAL_TOML), keys)
 
 
 def test_the_peers_dns_name_is_set_only_with_a_cloud_map_namespace(write):
-    assert load(write(SMALLEST)).peers_name == ""
-    assert load(write(SMALLEST), LAUNCHED).peers_name == "orders.shop.internal"
+    assert load(write(MINIMAL_TOML)).peers_name == ""
+    assert load(write(MINIMAL_TOML), WITH_LAUNCHER).peers_name == "orders.shop.internal"
 
 
 def test_a_command_may_contain_duplicate_arguments(write):
     command = ["node", "--peer", "a", "--peer", "b"]
-    configuration = checked(load(write(SMALLEST), {"rehearsal.command": command}))
+    configuration = checked(load(write(MINIMAL_TOML), {"rehearsal.command": command}))
     assert configuration.rehearsal.command == tuple(command)
 
 
@@ -149,7 +162,7 @@ def test_a_command_may_contain_duplicate_arguments(write):
 def test_a_grpc_services_trial_path_is_a_grpc_method_except_in_a_rehearsal(write, keys, method):
     """The trial sends test requests to the green tasks. A rehearsal overrides the listeners to use
     plain HTTP."""
-    configuration = load(write(SMALLEST), GRPC | keys)
+    configuration = load(write(MINIMAL_TOML), GRPC | keys)
     assert configuration.trial_path == method
-    rehearsed = load(write(SMALLEST), GRPC | keys | in_the_clear(configuration))
+    rehearsed = load(write(MINIMAL_TOML), GRPC | keys | build_plain_http_overrides(configuration))
     assert (rehearsed.load_balancer.grpc, rehearsed.trial_path) == (False, "/health")

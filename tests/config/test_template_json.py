@@ -37,17 +37,17 @@ def test_the_update_check_receives_a_dynamic_reference_as_text():
     assert json.loads(selected) == tables
 
 
-def alarm_names(character):
+def build_long_alarm_names(character):
     return [f"{number}{character * 250}" for number in range(4)]
 
 
 def test_the_lambda_environment_size_limit_counts_json_escapes():
-    load(ROLLING, {"alarms.own": alarm_names("a")})
+    load(ROLLING, {"alarms.own": build_long_alarm_names("a")})
     with pytest.raises(InvalidConfiguration, match=r"alarms\.own .* is too long"):
-        load(ROLLING, {"alarms.own": alarm_names('"')})
+        load(ROLLING, {"alarms.own": build_long_alarm_names('"')})
 
 
 def test_a_stored_configuration_loads_even_if_it_exceeds_the_environment_size_limit():
     configuration = load(ROLLING)
-    alarms = replace(configuration.alarms, own=tuple(alarm_names('"')))
+    alarms = replace(configuration.alarms, own=tuple(build_long_alarm_names('"')))
     assert from_stored(as_stored(replace(configuration, alarms=alarms)), "sample").alarms == alarms

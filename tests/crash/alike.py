@@ -35,7 +35,9 @@ def outcome(schedule: Schedule, number: int, invocation: Invocation) -> str:
     faulted_call = next((call for call, _ in calls if call.fault), None)
     if faulted_call is None:
         return ""
-    changes = [_change(call, arguments) for call, arguments in calls if not reads(call.operation)]
+    changes = [
+        _describe_write(call, arguments) for call, arguments in calls if not reads(call.operation)
+    ]
     lasted = round(
         (faulted_call.at if invocation.ended == math.inf else invocation.ended) - calls[0][0].at
     )
@@ -51,7 +53,7 @@ def outcome(schedule: Schedule, number: int, invocation: Invocation) -> str:
     return json.dumps(key, default=str, sort_keys=True)
 
 
-def _change(call: Call, arguments: Any) -> tuple[str, str, str, str]:
+def _describe_write(call: Call, arguments: Any) -> tuple[str, str, str, str]:
     return call.api, call.operation, call.fault, "" if call.api in _MESSAGE_APIS else str(arguments)
 
 

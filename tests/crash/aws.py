@@ -9,8 +9,8 @@ from collections.abc import Callable
 from datetime import UTC, datetime
 from typing import Any
 
-from tests.adapters.aws.api import refusal
-from tests.adapters.aws.ecs.one_target import ARN as TARGET_ARN
+from tests.adapters.aws.api import make_client_error
+from tests.adapters.aws.ecs.fake_scalable_target import ARN as TARGET_ARN
 from tests.crash.engine import Deployment, Engine, info
 from tests.crash.logs import Logs
 from tests.crash.machines import ARNS, Execution, Machines
@@ -160,7 +160,7 @@ class Aws:
             description, task_definition, ignores_alarms=alarms_disabled
         )
         if deployment is None:
-            raise refusal("DeploymentLimitExceededException")
+            raise make_client_error("DeploymentLimitExceededException")
         if watched := (request.get("overrideAlarmConfiguration") or {}).get("alarms"):
             deployment.unwatched = {ALARM, *self.alarm_groups} - {
                 alarm["name"] for alarm in watched
@@ -169,7 +169,7 @@ class Aws:
 
     def _get_deployment(self, deploymentId: str) -> dict[str, Any]:
         if deploymentId not in self._engine.all:
-            raise refusal("DeploymentDoesNotExistException")
+            raise make_client_error("DeploymentDoesNotExistException")
         return {"deploymentInfo": self._info(self._engine.all[deploymentId])}
 
     def _target(self, deploymentId: str, **_: Any) -> dict[str, Any]:
@@ -182,7 +182,7 @@ class Aws:
 
     def _stop_deployment(self, deploymentId: str, **_: Any) -> dict[str, Any]:
         if not self._engine.stop(self._engine.all[deploymentId]):
-            raise refusal("DeploymentAlreadyCompletedException")
+            raise make_client_error("DeploymentAlreadyCompletedException")
         return {"status": "Pending"}
 
     def _answer(
@@ -191,7 +191,7 @@ class Aws:
         deployment = self._engine.all[deploymentId]
         error_code = self._engine.answer(deployment, lifecycleEventHookExecutionId, status)
         if error_code:
-            raise refusal(error_code)
+            raise make_client_error(error_code)
         return {"lifecycleEventHookExecutionId": lifecycleEventHookExecutionId}
 
     # ECS
@@ -428,19 +428,23 @@ class Aws:
         machine = next(key for key, arn in ARNS.items() if arn == stateMachineArn)
         execution = self._machines.start(machine, name, input)
         if execution is None:
-            raise refusal("ExecutionAlreadyExists")
+            raise make_client_error("ExecutionAlreadyExists")
         return {"executionArn": execution.arn, "startDate": when(execution.started)}
 
     def _describe_execution(self, executionArn: str) -> dict[str, Any]:
         execution = self._machines.named(executionArn)
         if execution is None:
-            raise refusal("ExecutionDoesNotExist")
-        return {**_told(execution), "input": execution.given, "redriveCount": execution.redrives}
+            raise make_client_error("ExecutionDoesNotExist")
+        return {
+            **_render_execution(execution),
+            "input": execution.given,
+            "redriveCount": execution.redrives,
+        }
 
     def _redrive(self, executionArn: str, **_: Any) -> dict[str, Any]:
         execution = self._machines.named(executionArn)
         if execution is None or not self._machines.redrive(execution):
-            raise refusal("ExecutionNotRedrivable")
+            raise make_client_error("ExecutionNotRedrivable")
         return {"redriveDate": when(self._hub.now)}
 
     def _list_executions(
@@ -449,7 +453,7 @@ class Aws:
         newest = sorted(self._machines.all.values(), key=lambda execution: -execution.started)
         return {
             "executions": [
-                _told(execution)
+                _render_execution(execution)
                 for execution in itertools.islice(newest, 100)
                 if ARNS[execution.machine] == stateMachineArn
                 and statusFilter in ("", execution.status)
@@ -481,7 +485,7 @@ def _render_task(
     }
 
 
-def _told(execution: Execution) -> dict[str, Any]:
+def _render_execution(execution: Execution) -> dict[str, Any]:
     return {
         "executionArn": execution.arn,
         "stateMachineArn": ARNS[execution.machine],

@@ -34,7 +34,7 @@ from quorumshift.domain.recovery.periodic import RECONCILER_INTERVAL_SECONDS
 from quorumshift.domain.recovery.quorum_recovery import Recovered
 from quorumshift.domain.serialization import from_json
 from quorumshift_rehearsal import CODEDEPLOY
-from tests.adapters.aws.api import refusal
+from tests.adapters.aws.api import make_client_error
 from tests.crash.faults import CALLS, Fault, Schedule, read, tell
 from tests.crash.functions import FunctionError
 from tests.crash.recording import strikes
@@ -82,7 +82,7 @@ class Table:
             "version = :before": {":before": stored.get("version")} == ExpressionAttributeValues,
         }
         if not conditions[ConditionExpression]:
-            raise refusal("ConditionalCheckFailedException")
+            raise make_client_error("ConditionalCheckFailedException")
         self.items.append(Item)
         return {}
 

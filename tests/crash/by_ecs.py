@@ -15,7 +15,7 @@ from typing import Any
 from quorumshift.domain.deployment.strategy import list_hook_stages
 from quorumshift.engines.ecs.hook_call import DESCRIPTION_KEY
 from quorumshift.names import HOOKS, to_kebab_case
-from tests.adapters.aws.api import refusal
+from tests.adapters.aws.api import make_client_error
 from tests.crash.aws import ALARM, when
 from tests.crash.engine import (
     HOOK_FAILED,
@@ -128,9 +128,9 @@ class OwnDeployments(Engine):
         *_, last = self._own.values()
         return self._status(last) == "ROLLBACK_FAILED"
 
-    def stop(self, one: Deployment) -> bool:
+    def stop(self, deployment: Deployment) -> bool:
         """Stop the deployment, unless ECS is already stopping the blue tasks."""
-        return not one.final and super().stop(one)
+        return not deployment.final and super().stop(deployment)
 
     # The API
 
@@ -180,7 +180,7 @@ class OwnDeployments(Engine):
 
     def _stop(self, serviceDeploymentArn: str, **_: Any) -> dict[str, Any]:
         if not self.stop(self._at(serviceDeploymentArn)):
-            raise refusal("ConflictException")
+            raise make_client_error("ConflictException")
         return {"serviceDeploymentArn": serviceDeploymentArn}
 
     def _at(self, arn: str) -> ServiceDeployment:
@@ -301,9 +301,11 @@ class OwnDeployments(Engine):
         service.drain(blue)
         self._wait(deployment, lambda: blue not in service.sets, FOREVER, "")
 
-    def _heeds_alarms(self, one: Deployment) -> bool:
-        assert isinstance(one, ServiceDeployment)
-        return super()._heeds_alarms(one) and not (self._deaf and one.stage == LAST_STAGE)
+    def _heeds_alarms(self, deployment: Deployment) -> bool:
+        assert isinstance(deployment, ServiceDeployment)
+        return super()._heeds_alarms(deployment) and not (
+            self._deaf and deployment.stage == LAST_STAGE
+        )
 
     def _lead(self, deployment: ServiceDeployment, blue: TaskSet, share: int) -> None:
         """Route ``share`` percent of the production traffic to green, and the rest to blue."""
@@ -311,18 +313,20 @@ class OwnDeployments(Engine):
         green = {deployment.green.group: share} if deployment.green else {}
         self._service.lead({**green, blue.group: 100 - share})
 
-    def _undo(self, one: Deployment) -> None:
+    def _undo(self, deployment: Deployment) -> None:
         """Start the rollback. The model keeps it as a separate deployment, as for CodeDeploy, but
         the API reports both as one."""
-        assert isinstance(one, ServiceDeployment)
-        if one.undoes or one.replaced:
+        assert isinstance(deployment, ServiceDeployment)
+        if deployment.undoes or deployment.replaced:
             return
-        rollback = ServiceDeployment(f"{one.id}-rollback", "", "", self._hub.now, undoes=one.id)
+        rollback = ServiceDeployment(
+            f"{deployment.id}-rollback", "", "", self._hub.now, undoes=deployment.id
+        )
         rollback.ignores_alarms = True
-        one.undone_by = rollback.id
+        deployment.undone_by = rollback.id
         self.all[rollback.id] = rollback
         rollback.process = self._hub.spawn(
-            lambda: self._act(rollback, lambda _: self._back(one, rollback))
+            lambda: self._act(rollback, lambda _: self._back(deployment, rollback))
         )
 
     def _back(self, deployment: ServiceDeployment, rollback: ServiceDeployment) -> None:

@@ -18,7 +18,7 @@ from quorumshift.domain.cluster.observation import MemberListSource, RaftView
 from quorumshift.domain.cluster.policy import Capabilities
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.ports.traffic import Reply, StatusProbeResult
-from tests.adapters.aws.api import model, refusal
+from tests.adapters.aws.api import load_service_model, make_client_error
 from tests.crash.faults import Schedule
 from tests.crash.functions import Functions
 from tests.crash.recording import LATENCY, Call, reads, strikes
@@ -142,9 +142,9 @@ class Calls:
             return perform()
         if kind == "throttled":
             self._hub.sleep(TRIES_SECONDS)
-            raise refusal("ThrottlingException")
+            raise make_client_error("ThrottlingException")
         if kind == "denied":
-            raise refusal("AccessDeniedException")
+            raise make_client_error("AccessDeniedException")
         if kind == "stale":
             return self._answer_before((api, operation, arguments), perform())
         if kind == "strange":
@@ -200,7 +200,7 @@ class _BotocoreClient:
     """A fake botocore client that sends every operation through ``Calls``."""
 
     def __init__(self, calls: Calls, api: str) -> None:
-        self.meta = types.SimpleNamespace(service_model=model(api), events=_NoEvents())
+        self.meta = types.SimpleNamespace(service_model=load_service_model(api), events=_NoEvents())
         self._calls, self._api = calls, api
 
     def __getattr__(self, name: str) -> Callable[..., Any]:

@@ -6,7 +6,7 @@ import operator
 from collections.abc import Hashable, Sequence
 
 from quorumshift.domain.cluster.observation import RaftView, quorum
-from tests.servers.memory_cluster import SETTLED, TICK, Config, MemoryCluster, MemoryNode
+from tests.servers.memory_cluster import SETTLED, TICK_SECONDS, Config, MemoryCluster, MemoryNode
 from tests.servers.memory_raft import MemoryRaft
 
 _PROGRESS = operator.attrgetter("up", "applied")
@@ -56,9 +56,9 @@ class JumpingCluster(MemoryCluster):
 
     def pass_to(self, when: float) -> None:
         """Advance the cluster's clock to ``when``."""
-        while self.now + TICK <= when:
+        while self.now + TICK_SECONDS <= when:
             if self._quiet():
-                self.now += TICK * int((when - self.now) / TICK)
+                self.now += TICK_SECONDS * int((when - self.now) / TICK_SECONDS)
                 return
             self.tick()
 

@@ -115,12 +115,12 @@ class Engine:
         """Return whether the engine has permanently abandoned a rollback."""
         return False
 
-    def stop(self, one: Deployment) -> bool:
+    def stop(self, deployment: Deployment) -> bool:
         """Request a stop with a rollback. Return false if the deployment has already ended."""
-        if one.over:
+        if deployment.over:
             return False
-        if not one.undoes:
-            one.stopped = True
+        if not deployment.undoes:
+            deployment.stopped = True
             self._service.touch()
         return True
 
@@ -198,8 +198,8 @@ class Engine:
             raise Over("Failed", HOOK_FAILED)
         deployment.stages[stage] = "Succeeded"
 
-    def _heeds_alarms(self, one: Deployment) -> bool:
-        return not (one.ignores_alarms or one.final)
+    def _heeds_alarms(self, deployment: Deployment) -> bool:
+        return not (deployment.ignores_alarms or deployment.final)
 
     def _pause(self, deployment: Deployment, seconds: float) -> None:
         self._wait(deployment, lambda: False, seconds, "")
@@ -227,14 +227,14 @@ class Engine:
                 return
             self._service.moved.wait(deadline - self._hub.now)
 
-    def _undo(self, one: Deployment) -> None:
+    def _undo(self, deployment: Deployment) -> None:
         """Start a rollback, if the deployment has created a green task set."""
-        if one.undoes or one.green is None:
+        if deployment.undoes or deployment.green is None:
             return
-        rollback = Deployment(f"{one.id}-UNDO", "", "", self._hub.now, undoes=one.id)
-        one.undone_by = rollback.id
+        rollback = Deployment(f"{deployment.id}-UNDO", "", "", self._hub.now, undoes=deployment.id)
+        deployment.undone_by = rollback.id
         self.all[rollback.id] = rollback
-        green: TaskSet = one.green
+        green: TaskSet = deployment.green
         rollback.process = self._hub.spawn(
             lambda: self._act(rollback, lambda _: self._rollback(green))
         )

@@ -195,9 +195,9 @@ class Watcher:
             return f"scaling is suspended: {sorted(world.aws.suspended)}"
         return self._locks()
 
-    def may_run(self, one: Execution) -> bool:
+    def may_run(self, execution: Execution) -> bool:
         """Whether a handover may still be running when all else has ended."""
-        return self.world.hub.now - one.started < 3600 and self.held_up()
+        return self.world.hub.now - execution.started < 3600 and self.held_up()
 
     def held_up(self) -> bool:
         """Return whether a dead voter can't be replaced, which is a known exception.

@@ -6,7 +6,7 @@ from bisect import bisect_left
 from collections.abc import Callable
 from typing import Any
 
-from tests.adapters.aws.api import refusal
+from tests.adapters.aws.api import make_client_error
 
 PAGE_SECONDS = 3.4 * 3600
 """A page covers no more time than this, however few lines it has (boto/boto3 issue 3718)."""
@@ -36,7 +36,7 @@ class Logs:
 
     def _make(self, logStreamName: str, **_: Any) -> dict[str, Any]:
         if logStreamName in self.streams:
-            raise refusal("ResourceAlreadyExistsException")
+            raise make_client_error("ResourceAlreadyExistsException")
         self.streams[logStreamName] = []
         return {}
 
@@ -58,7 +58,7 @@ class Logs:
     ) -> dict[str, Any]:
         """Implement GetLogEvents. The first page is always empty, even if more pages follow."""
         if logStreamName not in self.streams:
-            raise refusal("ResourceNotFoundException")
+            raise make_client_error("ResourceNotFoundException")
         times, now = self._times_of(logStreamName), int(self._now() * 1000)
         first = max(request.get("startTime", 0), times[0] if times else now)
         end = max(now, *times[-1:], first) + 1

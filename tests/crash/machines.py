@@ -13,7 +13,7 @@ from typing import Any
 from tests.crash.functions import Functions
 from tests.crash.virtual_time import Hub, Process
 from tests.sample import SETTINGS
-from tests.workflows.event_costs import BOTH_ENDS
+from tests.workflows.event_costs import START_AND_END_EVENTS
 from tests.workflows.interpreter import Copied, Ended, Listen, run, through_json, waits_for_token
 
 GOLDEN = Path(__file__).parents[2] / "workflows" / "golden"
@@ -59,7 +59,7 @@ class Execution:
         """The number of history events, including retries (``tests/workflows/event_costs.py``)."""
         states = definition(self.variant or self.machine)["States"]
         tokens = sum(waits_for_token(states[name]) for name in self.states)
-        return BOTH_ENDS + 2 * len(self.states) + 3 * self.calls + 4 * tokens
+        return START_AND_END_EVENTS + 2 * len(self.states) + 3 * self.calls + 4 * tokens
 
     @property
     def arn(self) -> str:
@@ -103,14 +103,14 @@ class Machines:
         """Return the execution with this ARN, if any."""
         return next((execution for execution in self.all.values() if execution.arn == arn), None)
 
-    def stop(self, one: Execution, status: str = "ABORTED") -> None:
+    def stop(self, execution: Execution, status: str = "ABORTED") -> None:
         """Abort an execution. A Lambda function that it has invoked keeps running."""
-        if one.status != "RUNNING":
+        if execution.status != "RUNNING":
             return
-        one.status, one.stopped = status, self._hub.now
-        if one.process is not None:
-            one.process.kill()
-        self._hub.after(1, lambda: self._changed(one))
+        execution.status, execution.stopped = status, self._hub.now
+        if execution.process is not None:
+            execution.process.kill()
+        self._hub.after(1, lambda: self._changed(execution))
 
     def redrive(self, execution: Execution) -> bool:
         """Resume an execution at the state where it ended. Return whether it was redrivable."""

@@ -18,7 +18,7 @@ from unittest import mock
 import tasks.wiring
 from quorumshift.domain.handover.lock_record import TAG, LockRecord
 from quorumshift.names import HOOKS
-from tests.adapters.aws.api import refusal
+from tests.adapters.aws.api import make_client_error
 from tests.crash.engine import Deployment
 from tests.crash.faults import read
 from tests.crash.functions import Context, handler
@@ -27,7 +27,7 @@ from tests.crash.service import LOST, Task
 from tests.crash.virtual_time import FOREVER
 from tests.crash.world import FIRST, World
 from tests.sample import DEFINITION, EXECUTION, REPOSITORY
-from tests.workflows.interpreter import place, run, through_json
+from tests.workflows.interpreter import run, through_json, write_path
 
 BLUE_1, BLUE_2, BLUE_3 = BLUE = ("10.0.0.1", "10.0.0.2", "10.0.0.3")
 GREEN_1, GREEN_2, GREEN_3 = GREEN = ("10.1.0.1", "10.1.0.2", "10.1.0.3")
@@ -40,7 +40,10 @@ HAD_DEPLOYMENT = "touched"
 """The key in a cleanup's result that says whether the execution had created a deployment."""
 IMAGE = f"{REPOSITORY}@sha256:{'3' * 64}"
 """The new image that tests deploy. It becomes revision 12, and the service starts on 11."""
-SERVER_ERROR, ACCESS_DENIED = refusal("InternalError", status=500), refusal("AccessDeniedException")
+SERVER_ERROR, ACCESS_DENIED = (
+    make_client_error("InternalError", status=500),
+    make_client_error("AccessDeniedException"),
+)
 NO_FINAL_NOTIFICATION = f"told {FIRST}"
 """The invariant check that fails if the first execution's result is never sent."""
 
@@ -288,7 +291,9 @@ class Stepped(Scripted):
     def run_state(self, name: str, lambda_timeout: int = 0) -> Any:
         """Run a state of ``deploy``, and keep its result where the state machine does."""
         result = self.call(name, self.state, lambda_timeout)
-        self.state = place(self.state, definition(DEPLOY)["States"][name]["ResultPath"], result)
+        self.state = write_path(
+            self.state, definition(DEPLOY)["States"][name]["ResultPath"], result
+        )
         return result
 
     def validate_request(self, **request: Any) -> Any:

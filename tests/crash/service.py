@@ -204,11 +204,11 @@ class Service:
         self.changed(task, "STOPPED")
         self.hub.after(AGAIN_SECONDS, self.sweep)
 
-    def _start(self, one: TaskSet) -> None:
+    def _start(self, task_set: TaskSet) -> None:
         self._made += 1
         name = f"10.1.0.{self._made}"
-        task = Task(f"arn:{name}", self._again.pop() if self._again else name, one)
-        one.tasks.append(task)
+        task = Task(f"arn:{name}", self._again.pop() if self._again else name, task_set)
+        task_set.tasks.append(task)
         self.hub.after(STARTS_SECONDS, lambda: self._runs(task))
 
     def _runs(self, task: Task) -> None:

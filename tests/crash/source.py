@@ -10,7 +10,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
-from tests.adapters.aws.api import refusal
+from tests.adapters.aws.api import make_client_error
 from tests.crash.virtual_time import Hub
 from tests.sample import DEFINITION, DIGEST, REPOSITORY
 
@@ -92,7 +92,7 @@ class Source:
         (image_id,) = imageIds
         digest = image_id.get("imageDigest") or self.tags.get(image_id["imageTag"], DIGEST)
         if digest in self.deleted:
-            raise refusal("ImageNotFoundException")
+            raise make_client_error("ImageNotFoundException")
         return {"imageDetails": [{"imageDigest": digest}]}
 
     def _start(
@@ -137,7 +137,7 @@ class Source:
         if not arn.startswith("arn:"):
             arn = f"{DEFINITION}{taskDefinition.rpartition(':')[2]}"
         if arn not in self.revisions:
-            raise refusal("ClientException")
+            raise make_client_error("ClientException")
         container = {
             "name": "app",
             "image": self.revisions[arn],

@@ -4,7 +4,7 @@ import copy
 import math
 from dataclasses import dataclass
 
-from tests.adapters.aws.api import refusal
+from tests.adapters.aws.api import make_client_error
 from tests.sample import ACCOUNT
 
 FAMILY = "pre-deploy-sample"
@@ -72,7 +72,7 @@ class StepTasks:
             task = OneOffTask(arn, request, self._hub.now, end, end, ending)
             self.all.append(task)
         if task.request != request:
-            conflict = refusal("ConflictException")
+            conflict = make_client_error("ConflictException")
             conflict.response["resourceIds"] = [task.arn]
             raise conflict
         return {"tasks": [self._render(task)], "failures": []}

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from tests.adapters.aws.api import refusal
+from tests.adapters.aws.api import make_client_error
 
 
 class Tables:
@@ -29,10 +29,10 @@ class Tables:
             "serial = :over": {":over": serial} == ExpressionAttributeValues,
         }
         if not conditions[ConditionExpression]:
-            raise refusal("ConditionalCheckFailedException")
+            raise make_client_error("ConditionalCheckFailedException")
         self.items[Item["id"]["S"]] = Item
         return {}
 
     def _must_exist(self):
         if not self.exists:
-            raise refusal("ResourceNotFoundException")
+            raise make_client_error("ResourceNotFoundException")

@@ -39,14 +39,14 @@ SLICES = [pytest.param(41, id="slice"), pytest.param(1, id="all", marks=pytest.m
 """Run every 41st schedule, or all of them in the slow suite."""
 
 
-def ran(faults="", **options):
+def run_bootstrap(faults="", **options):
     """Run a schedule, assert that it violates no invariant, and return the simulation."""
     world = BootstrapWorld(read(faults, KINDS), **options)
     assert world.run() == ()
     return world
 
 
-def subjects(world):
+def list_notification_subjects(world):
     return [subject.removeprefix("sample: ") for _, subject, _ in world.aws.messages]
 
 
@@ -76,15 +76,15 @@ def test_random_faults_during_bootstrap_break_no_invariant(seeds):
 @pytest.mark.parametrize("reconcile", [True, False])
 @pytest.mark.parametrize("tasks_first", [True, False])
 def test_the_cluster_forms_within_seconds_and_nobody_is_notified(tasks_first, reconcile):
-    world = ran(tasks_first=tasks_first, reconcile=reconcile)
+    world = run_bootstrap(tasks_first=tasks_first, reconcile=reconcile)
     (formed,) = world.formed.values()
     assert formed - BEGAN < 15
-    assert subjects(world) == []
+    assert list_notification_subjects(world) == []
     assert bool(world.machines.all) == reconcile, "a handover locks the votes"
 
 
 def test_bootstrap_check_costs_one_dynamodb_read_per_invocation_once_the_cluster_runs():
-    world = ran()
+    world = run_bootstrap()
     ours = [one for one in world.calls.made if one.api in ("dynamodb", "nodes")]
     runs = [one for one in world.functions.invocations if one.began > BEGAN + 300]
     assert [one.operation for one in ours if one.at > BEGAN + 300] == ["get_item"] * len(runs)
@@ -93,15 +93,15 @@ def test_bootstrap_check_costs_one_dynamodb_read_per_invocation_once_the_cluster
 
 def test_odd_voter_policy_bootstraps_three_of_four_tasks():
     """A process has a token once it has joined a cluster."""
-    world = ran(size=4, voters="odd")
+    world = run_bootstrap(size=4, voters="odd")
     assert sum(bool(one.token) for one in world.processes.values()) == 3
 
 
 @pytest.mark.parametrize("loss", ["all", "allReused"])
 def test_losing_all_tasks_is_reported_once_and_starts_no_second_cluster(loss):
     """The replacement tasks are still sent the original bootstrap record."""
-    world = ran(f"{loss}@100")
-    assert subjects(world) == ["all members are lost"]
+    world = run_bootstrap(f"{loss}@100")
+    assert list_notification_subjects(world) == ["all members are lost"]
     assert len(world.tokens) == 1
     assert any(one.operation == "bootstrap" and one.at > BEGAN + 100 for one in world.calls.made)
 
@@ -109,7 +109,7 @@ def test_losing_all_tasks_is_reported_once_and_starts_no_second_cluster(loss):
 @pytest.mark.parametrize("apart", [0, 0.2, 1, 5])
 def test_two_concurrent_recoveries_create_only_one_new_cluster(apart):
     """The two clusters that form are the original one and the recovered one."""
-    world = ran(f"all@100 recover@200 recover@{200 + apart}")
+    world = run_bootstrap(f"all@100 recover@200 recover@{200 + apart}")
     assert len(world.formed) == 2
     assert world.cluster.leads()
     assert any(one.done for one in world.recoveries)
@@ -118,19 +118,19 @@ def test_two_concurrent_recoveries_create_only_one_new_cluster(apart):
 def test_recover_offers_nothing_while_a_task_has_data():
     """The Raft API is unreachable, but no task is lost. ``agreed`` holds the offered plans, because
     the simulated operator confirms every plan."""
-    assert ran("outage:raft@100+300 recover@200").agreed == set()
+    assert run_bootstrap("outage:raft@100+300 recover@200").agreed == set()
 
 
 def test_overdue_bootstrap_is_reported_once_and_completes_when_the_nodes_respond():
-    world = ran("outage:nodes@0+1500")
-    assert subjects(world) == ["the bootstrap is overdue"]
+    world = run_bootstrap("outage:nodes@0+1500")
+    assert list_notification_subjects(world) == ["the bootstrap is overdue"]
     expected = "from 10.0.0.1, 10.0.0.2 and 10.0.0.3 to POST /member on raft.bootstrap_port"
     assert expected in world.aws.messages[0][2]
     assert world.cluster.leads()
 
 
 def test_lost_voter_is_replaced_during_a_dynamodb_outage():
-    world = ran("outage:dynamodb@50+3000 task@100")
+    world = run_bootstrap("outage:dynamodb@50+3000 task@100")
     promoted = [one.at - BEGAN for one in world.calls.made if one.operation == "promote"]
     assert promoted
     assert promoted[-1] < 300

@@ -19,7 +19,7 @@ pytestmark = pytest.mark.extended
 DAY = 86_400
 
 
-def after_a_notice(engine, days, prepare=lambda world: None, **settings):
+def run_retirement_notice(engine, days, prepare=lambda world: None, **settings):
     """Announce that AWS retires the tasks in ``days`` days, and simulate the next hour. The
     periodic reconciler first runs at second 600. Return the simulation and the original tasks."""
     world = Scripted(engine=engine)
@@ -42,14 +42,14 @@ def _get_creation_time(task):
     return when(task.set.made if task.set.made > BEGAN else BEGAN - DAY)
 
 
-def deployments(world):
+def list_deploy_executions(world):
     return [execution for execution in world.machines.all.values() if execution.machine == DEPLOY]
 
 
 @pytest.mark.parametrize("engine", [CODEDEPLOY, ECS])
 def test_a_retirement_starts_one_deployment(engine):
-    world, original_tasks = after_a_notice(engine, 7)
-    (execution,) = deployments(world)
+    world, original_tasks = run_retirement_notice(engine, 7)
+    (execution,) = list_deploy_executions(world)
     assert (execution.name[:4], execution.ended.at, json.loads(execution.given)["initiator"]) == (
         "due-",
         "Deployed",
@@ -61,18 +61,20 @@ def test_a_retirement_starts_one_deployment(engine):
 
 @pytest.mark.parametrize(("days", "count"), [(7, 0), (1, 1)])
 def test_service_that_needs_approval_is_redeployed_only_when_retirement_is_near(days, count):
-    world, _ = after_a_notice(CODEDEPLOY, days, approve=("before-traffic",))
-    assert [execution.ended.at for execution in deployments(world)] == ["Deployed"] * count
+    world, _ = run_retirement_notice(CODEDEPLOY, days, approve=("before-traffic",))
+    assert [execution.ended.at for execution in list_deploy_executions(world)] == [
+        "Deployed"
+    ] * count
     assert any("AWS is retiring" in text for _, _, text in world.aws.messages)
 
 
 @pytest.mark.parametrize("engine", [CODEDEPLOY, ECS])
 def test_a_failing_migration_does_not_block_a_retirement(engine):
     migration = OwnCheck("migrate", function="migrate", when="pre-deploy")
-    world, _ = after_a_notice(
+    world, _ = run_retirement_notice(
         engine, 1, lambda world: world.answer("lambda.invoke", ACCESS_DENIED), checks=(migration,)
     )
-    assert [execution.ended.at for execution in deployments(world)] == ["Deployed"]
+    assert [execution.ended.at for execution in list_deploy_executions(world)] == ["Deployed"]
 
 
 @pytest.mark.parametrize("engine", [CODEDEPLOY, ECS])
@@ -83,5 +85,5 @@ def test_only_a_new_alarm_rolls_back_a_retirement(engine, fires_at, result):
     def fire(world):
         world.hub.after(fires_at, lambda: world.aws.alarms.add(ALARM))
 
-    world, _ = after_a_notice(engine, 7, fire)
-    assert [execution.ended.at for execution in deployments(world)] == [result]
+    world, _ = run_retirement_notice(engine, 7, fire)
+    assert [execution.ended.at for execution in list_deploy_executions(world)] == [result]

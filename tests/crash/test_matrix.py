@@ -55,10 +55,10 @@ SINGLES: dict[str, Callable[[], Iterator[Schedule]]] = {
     "deeds": of_deeds,
     "outages": of_outages,
 }
-Counted = Callable[[str, object], None]
+RecordProperty = Callable[[str, object], None]
 
 
-def held(results: Tally, kind: str, record_property: Counted) -> None:
+def assert_no_violations(results: Tally, kind: str, record_property: RecordProperty) -> None:
     """Also record the run counts, for the summary that ``tests/conftest.py`` prints."""
     record_property("crash", (kind, dict(results.ends)))
     assert not results.wrong, "\n".join(results.wrong)
@@ -142,7 +142,7 @@ def test_lost_learner_is_replaced_even_if_a_new_task_reuses_its_address() -> Non
     """A reverse handover admits a blue learner, whose task is replaced during a Lambda outage. The
     new task has an empty disk, so it must be admitted as a new member, and not be mistaken for a
     slow learner (seed 14477)."""
-    abort = f"stop:deploy@{last_call('transfer', 3):.2f}"
+    abort = f"stop:deploy@{find_last_call_time('transfer', 3):.2f}"
     admitted_at, learner = next(
         (at, address)
         for at, kind, address in record_handover_steps(abort)
@@ -183,7 +183,7 @@ def test_deployment_succeeds_if_a_task_is_lost_around_the_handover(
 def test_listener_change_just_before_the_final_notification_is_not_a_violation() -> None:
     """``misled`` routes the traffic to no task, just after quorumshift last reads the listener. The
     notification is allowed to describe what was read."""
-    read_at = last_call("describe_listeners", 3) + LATENCY
+    read_at = find_last_call_time("describe_listeners", 3) + LATENCY
     result = run(read(f"misled@{read_at + 0.01:.2f}+60#1"))
     assert (result.ends["deploy/one"], result.wrong) == ("Deployed", ())
 
@@ -191,7 +191,7 @@ def test_listener_change_just_before_the_final_notification_is_not_a_violation()
 def test_final_notification_makes_no_traffic_claim_once_another_deployment_starts() -> None:
     """The listener routes to no task (``misled``) as the first deployment ends and a second one
     starts (``skip``). Claiming that the new version serves traffic would be a violation."""
-    read_at = last_call("describe_listeners", 5)
+    read_at = find_last_call_time("describe_listeners", 5)
     result = run(read(f"misled@{read_at - 0.1:.2f}+60#1 skip@{read_at + 10:.1f}#1"), 5)
     assert (result.ends["deploy/one"], result.wrong) == ("Deployed", ())
 
@@ -203,7 +203,7 @@ def test_auto_scaling_resumes_if_a_slow_suspension_lands_after_an_abort(also_slo
     (late,) = (call for call in plain().calls[:50] if call.operation == "register_scalable_target")
     schedule = read(f"stop:deploy@{late.at - BEGAN + 3:.1f} slow@{late.number}")
     if also_slow:
-        calls = known_calls(schedule)
+        calls = record_calls(schedule)
         first = next(call for call in calls if call.operation == also_slow)
         schedule = (*schedule, *read(f"slow@{first.number}"))
     assert run(schedule).wrong == ()
@@ -213,21 +213,21 @@ def test_retried_cleanup_keeps_the_next_deployments_auto_scaling_record() -> Non
     """A response is lost, so the SDK repeats the removal of the tag that records suspended scaling.
     If that removed the replacing deployment's tag, scaling would never resume (seed 39729)."""
     schedule = read("replace@33.4")
-    calls = known_calls(schedule, 4)
+    calls = record_calls(schedule, 4)
     resumed = next(
         call for call in calls if (call.by, call.operation) == ("VerifyRollback", "untag_resource")
     )
     assert run((*schedule, *read(f"lost@{resumed.number}")), 4).wrong == ()
 
 
-def known_calls(schedule: Schedule, size: int = 3) -> list[Call]:
+def record_calls(schedule: Schedule, size: int = 3) -> list[Call]:
     """Run a schedule, and return the calls that the Lambda functions made."""
     world = World(schedule, size)
     world.run()
     return world.calls.made
 
 
-def lost_while_out(api: str, at: float, victim: int = 3) -> Schedule:
+def build_task_loss_in_outage(api: str, at: float, victim: int = 3) -> Schedule:
     """Return a schedule that takes ``api`` down for ten minutes, and then loses task ``victim``."""
     return read(f"task@{at + 0.1:.2f}#{victim} outage:{api}@{at + 0.05:.2f}+600")
 
@@ -238,7 +238,9 @@ def test_losing_a_task_while_the_nodes_are_unreachable_breaks_no_invariant(opera
     """If a locked voter is lost, another voter must get the lock. Otherwise the rollback would stop
     that voter, and lose the quorum."""
     steps = [call.at - BEGAN for call in plain().calls if call.operation == operation]
-    schedules = [lost_while_out("raft", at, victim) for at in steps for victim in range(6)]
+    schedules = [
+        build_task_loss_in_outage("raft", at, victim) for at in steps for victim in range(6)
+    ]
     assert tally(iter(schedules)).wrong == []
 
 
@@ -273,14 +275,14 @@ def test_rollback_keeps_the_quorum_while_a_node_is_lost_or_unresponsive(
 def test_rollback_completes_once_the_desired_count_is_raised_again() -> None:
     """``few`` sets the desired count to 1 for 700 seconds, during the handover. The rollback must
     not use up its three reverse handovers in that time."""
-    result = run(read(f"few@{last_call('remove', 3) - 5:.1f}+700#1"))
+    result = run(read(f"few@{find_last_call_time('remove', 3) - 5:.1f}+700#1"))
     assert (result.ends["deploy/one"], result.wrong) == ("RolledBack", ())
 
 
 def test_failure_notification_is_sent_even_if_sns_throttles_once() -> None:
     """Losing a task at the start fails the deployment. A missing notification is a violation."""
     schedule = read("task@0.5")
-    last = max(call.number for call in known_calls(schedule) if call.by == "NotifyFailed")
+    last = max(call.number for call in record_calls(schedule) if call.by == "NotifyFailed")
     assert run((*schedule, *read(f"throttled@{last}"))).wrong == ()
 
 
@@ -329,7 +331,7 @@ def test_rollback_keeps_the_quorum_while_a_locked_green_voter_is_unresponsive(
 
 @pytest.mark.parametrize("api", ["lambda", "codedeploy"])
 def test_deployment_succeeds_if_a_task_is_lost_in_an_outage_at_the_last_removal(api: str) -> None:
-    result = run(lost_while_out(api, last_call("remove", 3)))
+    result = run(build_task_loss_in_outage(api, find_last_call_time("remove", 3)))
     assert (result.ends["deploy/one"], result.wrong) == ("Deployed", ())
 
 
@@ -345,7 +347,7 @@ def test_last_hook_does_not_let_blue_terminate_based_on_a_stale_observation(kind
         assert run(read(schedule)).wrong == (), call
 
 
-def last_call(operation: str, size: int) -> float:
+def find_last_call_time(operation: str, size: int) -> float:
     """Return the second at which a fault-free run last calls this operation."""
     calls = plain(size).calls
     return max(call.at for call in calls if call.operation == operation) - BEGAN
@@ -355,15 +357,19 @@ def last_call(operation: str, size: int) -> float:
 @pytest.mark.parametrize("part", range(PARTS))
 @pytest.mark.parametrize("kind", SINGLES)
 def test_no_single_fault_breaks_an_invariant(
-    kind: str, part: int, record_property: Counted
+    kind: str, part: int, record_property: RecordProperty
 ) -> None:
-    held(tally(campaign.part(SINGLES[kind](), part, PARTS)), kind, record_property)
+    assert_no_violations(tally(campaign.part(SINGLES[kind](), part, PARTS)), kind, record_property)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("part", range(2 * PARTS))
-def test_random_fault_schedules_break_no_invariant(part: int, record_property: Counted) -> None:
-    held(tally_of_seeds(range(part, SCHEDULES, 2 * PARTS)), "schedules", record_property)
+def test_random_fault_schedules_break_no_invariant(
+    part: int, record_property: RecordProperty
+) -> None:
+    assert_no_violations(
+        tally_of_seeds(range(part, SCHEDULES, 2 * PARTS)), "schedules", record_property
+    )
 
 
 @pytest.mark.slow

@@ -18,7 +18,7 @@ from tests.crash.world import World
 pytestmark = pytest.mark.slow
 
 
-def protected(seconds: int, engine: str) -> World:
+def build_world_with_protected_task(seconds: int, engine: str) -> World:
     """Have an operator protect the blue task 10.0.0.2 for ``seconds``. That takes a green voter's
     protection slot, so the policy must allow an unlocked voter."""
     world = World(read(f"protect@1+{seconds}#1"), engine=engine)
@@ -27,18 +27,20 @@ def protected(seconds: int, engine: str) -> World:
     return world
 
 
-def subjects(world: World) -> list[str]:
+def list_notification_subjects(world: World) -> list[str]:
     return [subject.removeprefix("sample: ") for _, subject, _ in world.aws.messages]
 
 
 @pytest.mark.parametrize("engine", ["codedeploy", "ecs"])
 def test_blue_task_protected_past_the_deadline_is_reported_without_a_rollback(engine: str) -> None:
-    world = protected(13000, engine)
+    world = build_world_with_protected_task(13000, engine)
     ran = world.run()
     (deployment,) = world.engine.all.values()
     assert (deployment.status, deployment.stopped) == ("Succeeded", False)
     assert ran.kinds == ("exposed",)
-    assert [subject for subject in subjects(world) if subject != "cleaned up"] == [
+    assert [
+        subject for subject in list_notification_subjects(world) if subject != "cleaned up"
+    ] == [
         "started",
         "failed (CannotRollBack)",
     ]
@@ -53,7 +55,7 @@ def test_blue_task_protected_past_the_deadline_is_reported_without_a_rollback(en
 def test_a_stop_that_ecs_refuses_announces_no_rollback(seconds: int, last: str) -> None:
     """The poll raises an error while blue is terminating, so the execution tries to stop the
     deployment."""
-    world = protected(seconds, "ecs")
+    world = build_world_with_protected_task(seconds, "ecs")
     alarms = world.aws.operations["cloudwatch"]["describe_alarms"]
 
     def broken(**request: Any) -> Any:
@@ -63,4 +65,8 @@ def test_a_stop_that_ecs_refuses_announces_no_rollback(seconds: int, last: str) 
 
     world.aws.operations["cloudwatch"]["describe_alarms"] = broken
     assert world.run().kinds == ("exposed",)
-    assert subjects(world)[:3] == ["started", "cannot be stopped (ValueError)", last]
+    assert list_notification_subjects(world)[:3] == [
+        "started",
+        "cannot be stopped (ValueError)",
+        last,
+    ]

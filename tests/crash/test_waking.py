@@ -15,7 +15,7 @@ from tests.crash.world import World
 pytestmark = pytest.mark.extended
 
 
-def ran(faults: str, engine: str = "codedeploy") -> World:
+def run_schedule(faults: str, engine: str = "codedeploy") -> World:
     """Run a deployment, assert that it violates no invariant, and return the simulation."""
     world = World(read(faults), engine=engine, strict=True)
     assert world.run().wrong == ()
@@ -48,7 +48,7 @@ def test_execution_polls_within_a_second_of_each_hook_result_and_the_deployments
 def test_wait_that_an_event_cuts_short_counts_only_its_actual_duration() -> None:
     """``early`` counts the polls that an event brought forward, and ``waited`` is the total
     wait."""
-    execution = ran("events@0").first
+    execution = run_schedule("events@0").first
     last_poll = execution.data["observation"]
     assert last_poll["early"] >= 6
     assert (
@@ -59,13 +59,15 @@ def test_wait_that_an_event_cuts_short_counts_only_its_actual_duration() -> None
 
 
 def test_a_rollback_ends_sooner_with_events() -> None:
-    woken, polled = (ran(f"{events} stop:deployment@66").first for events in ("events@0", ""))
+    woken, polled = (
+        run_schedule(f"{events} stop:deployment@66").first for events in ("events@0", "")
+    )
     assert woken.state == polled.state == "RolledBack"
     assert (woken.stopped or 0) + 15 < (polled.stopped or 0)
 
 
 def test_execution_falls_back_to_full_length_pauses_while_sqs_is_down() -> None:
-    execution = ran("events@0 outage:all@20+120").first
+    execution = run_schedule("events@0 outage:all@20+120").first
     assert execution.state == "Deployed"
     assert 1 <= execution.states.count("PauseForDeployment") <= 120 / 30
 
@@ -73,11 +75,11 @@ def test_execution_falls_back_to_full_length_pauses_while_sqs_is_down() -> None:
 def test_reverse_handover_starts_within_seconds_of_a_stop() -> None:
     handed_over = next(
         execution
-        for execution in ran("events@0").machines.all.values()
+        for execution in run_schedule("events@0").machines.all.values()
         if execution.state == "HandedOver"
     )
     stopped = (handed_over.stopped or 0) + 2
-    world = ran(f"events@0 stop:deployment@{stopped - World.began:.1f}")
+    world = run_schedule(f"events@0 stop:deployment@{stopped - World.began:.1f}")
     reverse_started = min(
         execution.started
         for execution in world.machines.all.values()

@@ -49,10 +49,10 @@ def judge(world: World) -> Iterator[Wrong]:
     yield from unfinished(world)
     for execution in world.machines.all.values():
         if execution.machine == DEPLOY:
-            yield from _told(world, execution)
+            yield from _check_notifications(world, execution)
             yield from _check_single_deployment(world, execution)
     yield from _check_hook_timeouts(world)
-    yield from _builds(world)
+    yield from _check_abandoned_builds(world)
     yield from _check_concurrent_handovers(world)
     if must_deploy(world) and (ended := world.first.ended) and ended.at != "Deployed":
         yield "deployed", f"it ended {ended.at}: {ended.cause[:200]}"
@@ -100,7 +100,7 @@ def _list_rejected_messages(world: World) -> Iterator[tuple[str, str]]:
                 yield request["Subject"], request["Message"]
 
 
-def _told(world: World, execution: Execution) -> Iterator[Wrong]:
+def _check_notifications(world: World, execution: Execution) -> Iterator[Wrong]:
     """Check that an execution sent one accurate final notification, which explains any failed hook,
     and that it announced any rollback. Delivery is at least once, so duplicates count as one."""
     messages = messages_about(world, execution)
@@ -232,7 +232,7 @@ def _check_hook_timeouts(world: World) -> Iterator[Wrong]:
         yield "unanswered", f"{late} got no answer"
 
 
-def _builds(world: World) -> Iterator[Wrong]:
+def _check_abandoned_builds(world: World) -> Iterator[Wrong]:
     """Check that a build that outlives its execution is stopped, or that the operator is
     notified."""
     executions = {

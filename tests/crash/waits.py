@@ -7,7 +7,7 @@ from collections.abc import Callable
 from datetime import UTC, datetime
 from typing import Any
 
-from tests.adapters.aws.api import refusal
+from tests.adapters.aws.api import make_client_error
 from tests.crash.functions import FunctionError
 from tests.crash.virtual_time import Hub, Signal
 
@@ -58,7 +58,7 @@ class Waits:
         """SendTaskSuccess."""
         token = request["taskToken"]
         if token not in self._open:
-            raise refusal("TaskTimedOut")
+            raise make_client_error("TaskTimedOut")
         self._outputs[token] = json.loads(request["output"])
         self._open.pop(token).ring()
         return {}

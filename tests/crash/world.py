@@ -212,15 +212,15 @@ class World:
         calls, invocations = tuple(self.calls.made), tuple(self.functions.invocations)
         return Recording(self.schedule, BEGAN, calls, invocations)
 
-    def _call(self, api: str, operation: str, given: Any) -> Any:
+    def _call(self, api: str, operation: str, arguments: Any) -> Any:
         """Apply a Lambda function's call to the simulation, and return the response."""
         if api == "probe":
             return None
         if api != "raft":
-            return self.aws.operations[api][operation](**given)
+            return self.aws.operations[api][operation](**arguments)
         if operation == "observe":
-            return self._observe(given)
-        member, via, sent = given
+            return self._observe(arguments)
+        member, via, sent = arguments
         return self._step(
             operation, member, lambda: getattr(self.raft, operation)(member, via), sent
         )
@@ -259,13 +259,13 @@ class World:
     def _task_changed(self, task: Task, status: str) -> None:
         self.hub.after(1, lambda: self.functions.send("Reconcile", {"source": "aws.ecs"}))
 
-    def _execution_changed(self, one: Execution) -> None:
-        event = status_changed(one)
-        if one.status in ("ABORTED", "TIMED_OUT", "FAILED"):
+    def _execution_changed(self, execution: Execution) -> None:
+        event = status_changed(execution)
+        if execution.status in ("ABORTED", "TIMED_OUT", "FAILED"):
             self.functions.send("Watchdog", event)
-        if one.machine == DEPLOY or one.status == "SUCCEEDED":
+        if execution.machine == DEPLOY or execution.status == "SUCCEEDED":
             self.functions.send("Reconcile", event)
-        if one.machine != DEPLOY:
+        if execution.machine != DEPLOY:
             self._wake()
 
     def _step(self, operation: str, whom: str, do: Callable[[], Any], sent: int = 0) -> Any:
@@ -291,9 +291,9 @@ class World:
 
     # A run.
 
-    def begin(self, name: str, given: dict[str, Any]) -> None:
+    def begin(self, name: str, request: dict[str, Any]) -> None:
         """Start a ``deploy`` execution."""
-        self.machines.start(DEPLOY, name, json.dumps(given))
+        self.machines.start(DEPLOY, name, json.dumps(request))
 
     def run(self) -> Ran:
         """Start a deployment, inject the faults, and run until the simulation is idle."""

@@ -40,7 +40,7 @@ class Block:
     text: str
 
 
-def blocks() -> Iterator[Block]:
+def iter_code_blocks() -> Iterator[Block]:
     """Yield the fenced blocks of all ``PAGES``."""
     for path in PAGES:
         heading, language, lines = "", None, []
@@ -57,10 +57,10 @@ def blocks() -> Iterator[Block]:
                 heading = line.strip("# ")
 
 
-def commands(text: str) -> Iterator[list[str]]:
+def split_commands(text: str) -> Iterator[list[str]]:
     """Yield the words of each command in a shell script, including commands inside ``$(…)``."""
     for inner in re.findall(r"\$\(([^()]*)\)", text):
-        yield from commands(inner)
+        yield from split_commands(inner)
     for line in re.sub(r"\\\n\s*", " ", text).splitlines():
         lexer = shlex.shlex(line, posix=True, punctuation_chars="|&;")
         lexer.whitespace_split = True
@@ -75,28 +75,28 @@ def commands(text: str) -> Iterator[list[str]]:
             yield words
 
 
-def in_block(page: str, heading: str) -> list[list[str]]:
+def list_section_commands(page: str, heading: str) -> list[list[str]]:
     """Return the commands in the ``sh`` blocks under one heading of a page."""
     shell_blocks = [
         block
-        for block in blocks()
+        for block in iter_code_blocks()
         if (block.page, block.heading, block.language) == (page, heading, "sh")
     ]
     assert shell_blocks, f"{page} has no commands below {heading!r}"
-    return [words for block in shell_blocks for words in commands(block.text)]
+    return [words for block in shell_blocks for words in split_commands(block.text)]
 
 
-def in_sentences() -> Iterator[tuple[str, list[str]]]:
+def iter_inline_commands() -> Iterator[tuple[str, list[str]]]:
     """Yield the page and the words of each command that's written as inline code."""
     for path in PAGES:
         text = re.sub(r"^\s*```.*?^\s*```", "", path.read_text(encoding="utf-8"), flags=re.S | re.M)
         for code in re.findall(r"`([^`]+)`", text):
             if code.startswith(_PROGRAMS):
-                for words in commands(code.replace("\\|", "|")):
+                for words in split_commands(code.replace("\\|", "|")):
                     yield str(path.relative_to(ROOT)), words
 
 
-def shown(block: Block) -> list[tuple[str, str]]:
+def parse_console_block(block: Block) -> list[tuple[str, str]]:
     """Return the arguments and the output of each quorumshift command in a ``console`` block."""
     parts = re.split(r"^\$ quorumshift (.*)\n?", block.text, flags=re.M)[1:]
     return [(line, text.rstrip("\n")) for line, text in zip(parts[::2], parts[1::2], strict=True)]

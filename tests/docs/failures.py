@@ -26,7 +26,7 @@ from tests.docs.blocks import ROOT
 from tests.sample import DEFINITION
 
 GOLDEN = ROOT / "tests" / "testdata" / "failures.txt"
-NOTHING, UNDONE = "Nothing was touched", "All voters run that revision"
+NOTHING_CHANGED, UNDONE = "Nothing was touched", "All voters run that revision"
 RESTORED = "Now running: sample:11 (3 tasks). The voters remain locked"
 HELD = "The deployment is held"
 Prepare = Callable[[World], object]
@@ -53,37 +53,37 @@ class Failure:
     engine: str = "codedeploy"
 
 
-def asked(**request: Any) -> Prepare:
+def set_request(**request: Any) -> Prepare:
     return lambda world: world.request.update(request)
 
 
-def described(**settings: Any) -> Prepare:
+def set_settings(**settings: Any) -> Prepare:
     return lambda world: setattr(world, "settings", replace(world.settings, **settings))
 
 
-def answers(call: str, handler: Callable[..., Any]) -> Prepare:
+def stub_aws_call(call: str, handler: Callable[..., Any]) -> Prepare:
     api, operation = call.split(":")
     return lambda world: world.aws.operations.setdefault(api, {}).update({operation: handler})
 
 
-def refuses(call: str, code: str, message: str) -> Prepare:
+def fail_aws_call(call: str, code: str, message: str) -> Prepare:
     operation = call.partition(":")[2].title().replace("_", "")
 
     def refuse(**_: Any) -> None:
         raise ClientError({"Error": {"Code": code, "Message": message}}, operation)
 
-    return answers(call, refuse)
+    return stub_aws_call(call, refuse)
 
 
-def both(*steps: Prepare) -> Prepare:
+def combine_steps(*steps: Prepare) -> Prepare:
     return lambda world: [step(world) for step in steps]
 
 
-def raft_refuses(step: str, reason: str) -> Prepare:
+def refuse_raft_step(step: str, reason: str) -> Prepare:
     return lambda world: setattr(world.raft, step, mock.Mock(side_effect=ChangeRefused(reason)))
 
 
-def green_exits(world: World) -> None:
+def crash_new_tasks(world: World) -> None:
     world.service.boot = lambda address: [  # ty: ignore[invalid-assignment] # instead of a node
         world.service.end(task, "Essential container in task exited")
         for task in world.service.tasks
@@ -91,12 +91,12 @@ def green_exits(world: World) -> None:
     ]
 
 
-def the_build_fails(world: World) -> None:
+def fail_build(world: World) -> None:
     builds = world.aws.source.builds.values()
     world.hub.after(60, lambda: [setattr(build, "status", "FAILED") for build in builds])
 
 
-def a_person_deploys(delay_seconds: float) -> Prepare:
+def deploy_manually(delay_seconds: float) -> Prepare:
     def deploy(world: World) -> None:
         if update := world.aws.operations["ecs"].get("update_service"):
             update(
@@ -110,96 +110,111 @@ def a_person_deploys(delay_seconds: float) -> Prepare:
 
 
 _CREATE = "codedeploy:create_deployment"
-_ADD_SMOKE_CHECK = described(checks=(OwnCheck("smoke", function="orders-smoke"),))
+_ADD_SMOKE_CHECK = set_settings(checks=(OwnCheck("smoke", function="orders-smoke"),))
 _FAILED_CHECK_RESPONSE = b'{"ok": false, "reason": "3 of 40 payments failed"}'
 FAILURES = {
     "a key of the request is misspelt": Failure(
-        "InvalidRequest", "imag", NOTHING, "", asked(imag="v2")
+        "InvalidRequest", "imag", NOTHING_CHANGED, "", set_request(imag="v2")
     ),
     "the image is not there": Failure(
         "InvalidRequest",
         "v9",
-        NOTHING,
+        NOTHING_CHANGED,
         "",
-        both(asked(image="v9"), refuses("ecr:describe_images", "ImageNotFoundException", "none")),
+        combine_steps(
+            set_request(image="v9"),
+            fail_aws_call("ecr:describe_images", "ImageNotFoundException", "none"),
+        ),
     ),
     "the revision is not there": Failure(
-        "InvalidRequest", "sample:99", NOTHING, "", asked(taskDefinition="sample:99")
+        "InvalidRequest", "sample:99", NOTHING_CHANGED, "", set_request(taskDefinition="sample:99")
     ),
     "a freeze": Failure(
-        "DeploymentsFrozen", "until", NOTHING, "", described(freezes="Fri 00:00 - Mon 06:00")
+        "DeploymentsFrozen",
+        "until",
+        NOTHING_CHANGED,
+        "",
+        set_settings(freezes="Fri 00:00 - Mon 06:00"),
     ),
     "another deployment is under way": Failure(
-        "DeploymentActive", "d-000000001", NOTHING, "", a_person_deploys(0)
+        "DeploymentActive", "d-000000001", NOTHING_CHANGED, "", deploy_manually(0)
     ),
     "the build fails": Failure(
-        "BuildFailed", "sample-build:0", NOTHING, "build@0", the_build_fails
+        "BuildFailed", "sample-build:0", NOTHING_CHANGED, "build@0", fail_build
     ),
     "the service is gone": Failure(
         "MissingResource",
         "sample-cluster",
-        NOTHING,
+        NOTHING_CHANGED,
         "",
-        answers("ecs:describe_services", lambda **_: {"services": []}),
+        stub_aws_call("ecs:describe_services", lambda **_: {"services": []}),
     ),
     "access is denied": Failure(
         "ClientError",
         "ListTasks",
-        NOTHING,
+        NOTHING_CHANGED,
         "",
-        refuses("ecs:list_tasks", "AccessDeniedException", "not authorized"),
+        fail_aws_call("ecs:list_tasks", "AccessDeniedException", "not authorized"),
     ),
     "a token has expired": Failure(
         "ClientError",
         "token is expired",
-        NOTHING,
+        NOTHING_CHANGED,
         "",
-        refuses("ecs:list_tasks", "ExpiredTokenException", "the token is expired"),
+        fail_aws_call("ecs:list_tasks", "ExpiredTokenException", "the token is expired"),
     ),
     "AWS throttles": Failure(
         "Transient",
         "Rate exceeded",
-        NOTHING,
+        NOTHING_CHANGED,
         "",
-        refuses("ecs:list_tasks", "ThrottlingException", "Rate exceeded"),
+        fail_aws_call("ecs:list_tasks", "ThrottlingException", "Rate exceeded"),
     ),
     "CodeDeploy's role is missing": Failure(
         "DeploymentRefused",
         "cannot be assumed",
-        NOTHING,
+        NOTHING_CHANGED,
         "",
-        refuses(_CREATE, "InvalidRoleException", "the role cannot be assumed"),
+        fail_aws_call(_CREATE, "InvalidRoleException", "the role cannot be assumed"),
     ),
     "the account has too many deployments": Failure(
         "Transient",
         "Service Quotas",
-        NOTHING,
+        NOTHING_CHANGED,
         "",
-        refuses(_CREATE, "DeploymentLimitExceededException", "too many in this account"),
+        fail_aws_call(_CREATE, "DeploymentLimitExceededException", "too many in this account"),
     ),
-    "no connection to ECS": Failure("Transient", "ecs.example", NOTHING, "outage:ecs@0.5+3600"),
+    "no connection to ECS": Failure(
+        "Transient", "ecs.example", NOTHING_CHANGED, "outage:ecs@0.5+3600"
+    ),
     "Lambda is down": Failure(
-        "Lambda.ServiceException", "out of order", NOTHING, "outage:lambda@0.5+30"
+        "Lambda.ServiceException", "out of order", NOTHING_CHANGED, "outage:lambda@0.5+30"
     ),
-    "a voter is lost before the start": Failure("ClusterUnsafe", "10.0.0.1", NOTHING, "task@0.5"),
-    "etcd has no space": Failure("ClusterUnsafe", "NOSPACE", NOTHING, "nospace@0+600"),
+    "a voter is lost before the start": Failure(
+        "ClusterUnsafe", "10.0.0.1", NOTHING_CHANGED, "task@0.5"
+    ),
+    "etcd has no space": Failure("ClusterUnsafe", "NOSPACE", NOTHING_CHANGED, "nospace@0+600"),
     "no node can be reached": Failure(
-        "ClusterUnsettled", "member list", NOTHING, "outage:raft@0.5+240"
+        "ClusterUnsettled", "member list", NOTHING_CHANGED, "outage:raft@0.5+240"
     ),
     "an alarm": Failure("AlarmRang", "sample-5xx", UNDONE, "alarm@20+300"),
     "green's tasks exit": Failure(
-        "TasksDoNotStart", "Essential container", UNDONE, "", green_exits
+        "TasksDoNotStart", "Essential container", UNDONE, "", crash_new_tasks
     ),
     "a voter is lost after the start": Failure("CheckFailed", "10.0.0.1", UNDONE, "task@4.5"),
     "Raft admits nobody": Failure(
-        "CheckFailed", "too many learners", UNDONE, "", raft_refuses("admit", "too many learners")
+        "CheckFailed",
+        "too many learners",
+        UNDONE,
+        "",
+        refuse_raft_step("admit", "too many learners"),
     ),
     "Raft promotes nobody": Failure(
         "CheckFailed",
         "not in sync",
         UNDONE,
         "",
-        raft_refuses("promote", "not in sync with the leader"),
+        refuse_raft_step("promote", "not in sync with the leader"),
     ),
     "ECS is down for hours": Failure(
         "CheckNotMade", "ecs.example", UNDONE, "outage:ecs@16.5+10800"
@@ -209,7 +224,7 @@ FAILURES = {
         "DescribeAlarms",
         UNDONE,
         "",
-        refuses("cloudwatch:describe_alarms", "AccessDenied", "not authorized"),
+        fail_aws_call("cloudwatch:describe_alarms", "AccessDenied", "not authorized"),
     ),
     "the nodes fall silent": Failure(
         "ClusterInDanger", "member list", UNDONE, "outage:raft@48.5+240"
@@ -219,7 +234,7 @@ FAILURES = {
         "its Lambda function's logs",
         UNDONE,
         "",
-        refuses(
+        fail_aws_call(
             "codedeploy:put_lifecycle_event_hook_execution_status",
             "AccessDeniedException",
             "not authorized",
@@ -230,32 +245,36 @@ FAILURES = {
         "3 of 40 payments",
         UNDONE,
         "",
-        both(
+        combine_steps(
             _ADD_SMOKE_CHECK,
-            answers("lambda:invoke", lambda **_: {"Payload": io.BytesIO(_FAILED_CHECK_RESPONSE)}),
+            stub_aws_call(
+                "lambda:invoke", lambda **_: {"Payload": io.BytesIO(_FAILED_CHECK_RESPONSE)}
+            ),
         ),
     ),
-    "nobody approves": Failure("NotApproved", "was not approved", UNDONE, "", asked(approval=True)),
+    "nobody approves": Failure(
+        "NotApproved", "was not approved", UNDONE, "", set_request(approval=True)
+    ),
     "nobody approves the handover": Failure(
         "NotApproved",
         "the handover was not approved within 15",
         UNDONE,
         "",
-        asked(approval=["before-handover"]),
+        set_request(approval=["before-handover"]),
     ),
     "it takes too long": Failure(
         "DeadlinePassed",
         "20 minutes",
         UNDONE,
         "",
-        both(asked(approval=True), described(deadline_minutes=20)),
+        combine_steps(set_request(approval=True), set_settings(deadline_minutes=20)),
     ),
     "a person stops it": Failure("StoppedByRequest", "AllowTraffic", UNDONE, "stop:deployment@66"),
     "a newer deployment replaces it": Failure(
         "StoppedForAnother", "execution replace", "The deployment was rolled back", "replace@60"
     ),
     "somebody deploys past quorumshift": Failure(
-        "ReplacedByAnother", "superseded", "has taken over", "", a_person_deploys(20), "ecs"
+        "ReplacedByAnother", "superseded", "has taken over", "", deploy_manually(20), "ecs"
     ),
     "a person changes the listener": Failure(
         "TrafficAstray",
@@ -299,7 +318,7 @@ FAILURES = {
 
 
 @functools.cache
-def after(scenario: str) -> World:
+def simulate_failure(scenario: str) -> World:
     """Run a scenario from ``FAILURES``, and return the finished simulation."""
     failure = FAILURES[scenario]
     world_class = RollingWorld if failure.engine.startswith(ROLLING) else World
@@ -309,9 +328,9 @@ def after(scenario: str) -> World:
     return world
 
 
-def told(scenario: str) -> tuple[Execution, Position]:
+def get_failed_execution(scenario: str) -> tuple[Execution, Position]:
     """Return a scenario's finished execution, and its last state with that state's data."""
-    simulated = after(scenario).first
+    simulated = simulate_failure(scenario).first
     end = simulated.ended
     assert end is not None
     execution = Execution(
@@ -327,9 +346,12 @@ def told(scenario: str) -> tuple[Execution, Position]:
     return execution, Position(simulated.state, dict(end.state))
 
 
-def messages() -> str:
+def format_failure_messages() -> str:
     """Return the golden file's text, which has a paragraph for each scenario."""
-    records = {scenario: build_execution_record(*told(scenario), 0) for scenario in FAILURES}
+    records = {
+        scenario: build_execution_record(*get_failed_execution(scenario), 0)
+        for scenario in FAILURES
+    }
     return "\n".join(
         f"{scenario}\n{record['error']}: {record['cause']}\nnext: {record['next']}\n"
         for scenario, record in records.items()
@@ -337,4 +359,4 @@ def messages() -> str:
 
 
 if __name__ == "__main__":
-    GOLDEN.write_text(messages(), encoding="utf-8")
+    GOLDEN.write_text(format_failure_messages(), encoding="utf-8")

@@ -13,7 +13,7 @@ import tomllib
 from pathlib import Path
 
 from awsstage.testing.service import until
-from tests.docs.blocks import ROOT, blocks
+from tests.docs.blocks import ROOT, iter_code_blocks
 from tests.docs.live_playground import LivePlayground, live_playground
 
 PAGE = "docs/guard-example.md"
@@ -22,11 +22,11 @@ _ACCOUNT_IDS = ("vpc", "private_subnets", "tasks_security_group", "execution_rol
 _OMITTED = re.compile(r" +\d+:\d\d  (state|request|revision|stage|check|waits|raft) |  \S")
 
 
-def block(language: str) -> str:
+def get_example_block(language: str) -> str:
     """Return the page's only code block in this language."""
     (text,) = (
         candidate.text
-        for candidate in blocks()
+        for candidate in iter_code_blocks()
         if (candidate.page, candidate.language) == (PAGE, language)
     )
     return text
@@ -36,7 +36,7 @@ def install_example(playground: LivePlayground) -> None:
     """Install the page's configuration, with the playground's IDs in place of the made-up ones."""
     playground.run("init", "--from-service", f"main/{','.join(SERVICES)}")
     file = playground.folder / "quorumshift.toml"
-    adopted, text = tomllib.loads(file.read_text("utf-8"))["adopt"], block("toml")
+    adopted, text = tomllib.loads(file.read_text("utf-8"))["adopt"], get_example_block("toml")
     for key in _ACCOUNT_IDS:
         text = re.sub(rf"(?m)^{key} = .*", f"{key} = {json.dumps(adopted[key])}", text)
     file.write_text(text, encoding="utf-8")
@@ -60,7 +60,7 @@ def watch_deployment(playground: LivePlayground) -> str:
     return playground.run("watch")
 
 
-def shorten(output: str) -> str:
+def shorten_transcript(output: str) -> str:
     """Return the console block for this output of ``watch``, without the detailed lines."""
     kept = (line for line in output.splitlines() if not _OMITTED.match(line))
     return "\n".join(("$ quorumshift watch", *kept, "…"))
@@ -69,6 +69,8 @@ def shorten(output: str) -> str:
 if __name__ == "__main__":
     with tempfile.TemporaryDirectory() as scratch, live_playground(Path(scratch)) as running:
         install_example(running)
-        transcript = shorten(watch_deployment(running))
-    page = (ROOT / PAGE).read_text(encoding="utf-8").replace(block("console"), transcript)
+        transcript = shorten_transcript(watch_deployment(running))
+    page = (
+        (ROOT / PAGE).read_text(encoding="utf-8").replace(get_example_block("console"), transcript)
+    )
     (ROOT / PAGE).write_text(page, encoding="utf-8")

@@ -30,12 +30,12 @@ _KEYS_WITH_SERVICE_NAME = ("group", "serviceName", "serviceArn", "service", "tas
 @contextlib.contextmanager
 def playground(shape: str, folder: Path, faults: str = "") -> Iterator[terminal.Terminal]:
     """Yield a ``Terminal`` for an idle guarded cluster that has the playground's names."""
-    with like_the_playground(), terminal.terminal(shape, folder, faults) as cli:
+    with use_playground_names(), terminal.terminal(shape, folder, faults) as cli:
         yield cli
 
 
 @contextlib.contextmanager
-def like_the_playground() -> Iterator[None]:
+def use_playground_names() -> Iterator[None]:
     """Rename the simulated clusters that are created in this block."""
     make_settings = RollingWorld._make_settings
     original_call = RollingWorld._call

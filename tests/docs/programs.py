@@ -18,14 +18,14 @@ from quorumshift.cli.main import COMMANDS, build_parser
 from tests.docs.blocks import ROOT
 from tests.parts.table import PARTS
 
-CDK = {
+CDK_OPTIONS = {
     "bootstrap": set(),
     "deploy": {"--app", "--all"},
     "destroy": {"--app"},
     "diff": {"--app"},
 }
 """The CDK CLI's commands and options that the manual uses. The CLI itself comes from npm."""
-PLAIN = {
+UNCHECKED_PROGRAMS = {
     *(".", "cd", "curl", "date", "docker", "export", "git", "gh", "jq", "kill"),
     *("done", "for", "./target/debug/kv"),
     *("mkdir", "openssl", "pip", "pipx", "printenv", "python3", "pytest", "uv", "vault"),
@@ -33,15 +33,19 @@ PLAIN = {
 """Programs whose arguments aren't checked. tests/wheels/test_readme.py runs the README's uses."""
 
 
-def refusal(words: Sequence[str]) -> str:
+def find_usage_error(words: Sequence[str]) -> str:
     """Return why the program would reject this command, or an empty string if it's valid."""
     program, *rest = words
     if program == "do" or re.match(r"\w+\+?=\(", program):  # a loop's body, or an array assignment
-        return refusal(rest) if rest else ""
+        return find_usage_error(rest) if rest else ""
     name = program.rpartition("/")[2]
     if name in _CHECKS:
         return _CHECKS[name](rest)
-    return "" if program in PLAIN else f"nothing checks {program!r}; teach tests/docs/programs.py"
+    return (
+        ""
+        if program in UNCHECKED_PROGRAMS
+        else f"nothing checks {program!r}; teach tests/docs/programs.py"
+    )
 
 
 def _check_quorumshift(words: list[str]) -> str:
@@ -58,7 +62,7 @@ def _parse_strictly(words: list[str]) -> None:
         raise ValueError(f"unknown: {unknown}")
 
 
-def _make(words: list[str]) -> str:
+def _check_make(words: list[str]) -> str:
     target, *variables = words
     recipes = dict(
         re.findall(r"^([\w-]+):.*\n((?:\t.*\n)+)", (ROOT / "Makefile").read_text(), re.M)
@@ -80,9 +84,9 @@ def _make(words: list[str]) -> str:
 
 
 def _split_arguments(text: str) -> list[list[str]]:
-    from tests.docs.blocks import commands
+    from tests.docs.blocks import split_commands
 
-    return list(commands(text)) or [[]]
+    return list(split_commands(text)) or [[]]
 
 
 class _Parsed(BaseException):
@@ -122,7 +126,7 @@ def _load_aws_services() -> Any:
     return create_clidriver()._get_command_table()
 
 
-def _aws(words: list[str]) -> str:
+def _check_aws(words: list[str]) -> str:
     if words == ["login"]:  # only in version 2 of the AWS CLI, and not an API call
         return ""
     service, operation, *rest = words
@@ -142,11 +146,16 @@ def _aws(words: list[str]) -> str:
 
 def _check_npx(words: list[str]) -> str:
     package, *rest = words
-    verb = next((word for word in rest if word in CDK), "")
+    verb = next((word for word in rest if word in CDK_OPTIONS), "")
     options = {word for word in rest if word.startswith("--")}
-    if package != "aws-cdk" or not verb or not options <= CDK[verb]:
+    if package != "aws-cdk" or not verb or not options <= CDK_OPTIONS[verb]:
         return f"{' '.join(words)} is not among what the pages use of the CDK"
     return ""
 
 
-_CHECKS = {"quorumshift": _check_quorumshift, "make": _make, "aws": _aws, "npx": _check_npx}
+_CHECKS = {
+    "quorumshift": _check_quorumshift,
+    "make": _check_make,
+    "aws": _check_aws,
+    "npx": _check_npx,
+}

@@ -22,7 +22,7 @@ _READ_ONLY = re.compile(
 )
 
 
-def recipes_in(page: str) -> set[str]:
+def extract_recipes(page: str) -> set[str]:
     """Return the recipes in a page's text. Any command that isn't known to be read-only counts."""
     inline = re.findall(r"`([^`]+)`", _FENCED.sub("", page))
     commands = {" ".join(code.split()) for code in inline if code.startswith(_INLINE_PROGRAMS)}
@@ -42,11 +42,11 @@ def _split_scripts(block: str) -> Iterator[str]:
 
 
 RECIPES = frozenset(
-    recipe for page in ON_CALL_PAGES for recipe in recipes_in((ROOT / page).read_text("utf-8"))
+    recipe for page in ON_CALL_PAGES for recipe in extract_recipes((ROOT / page).read_text("utf-8"))
 )
 
 
-def matching(pattern: str) -> list[str]:
+def find_recipes(pattern: str) -> list[str]:
     """Return the recipes that match a regular expression in full. There must be at least one."""
     matches = sorted(recipe for recipe in RECIPES if re.fullmatch(pattern, recipe))
     assert matches, f"no recipe in the on-call pages matches {pattern!r}"

@@ -32,7 +32,7 @@ from quorumshift.engines.rolling.config import _UNUSED
 from quorumshift.files import MAX_FILE_BYTES, MAX_NESTING_LEVELS
 from quorumshift.function_specs import FunctionSpec, strip_grant_suffix
 from tests.docs.blocks import ROOT
-from tests.docs.workflow import readme
+from tests.docs.workflow import render_readme
 from tests.sample import EVERY_SPEC, FUNCTIONS_OF
 
 _GENERATED_MARKER = "<!-- Written by make golden, from tests/docs/reference.py. -->"
@@ -68,7 +68,7 @@ def _format_code_list(words: Iterable[str]) -> str:
     return ", ".join(f"`{word}`" for word in words)
 
 
-def command_parsers() -> dict[str, argparse.ArgumentParser]:
+def get_command_parsers() -> dict[str, argparse.ArgumentParser]:
     """Return each CLI command's parser, by command name."""
     (action,) = (
         candidate
@@ -87,9 +87,9 @@ def _describe_option(action: argparse.Action) -> tuple[str, str]:
     return syntax, description.replace("listed below", "listed by `--help`")
 
 
-def commands() -> str:
+def render_commands_page() -> str:
     """Render docs/reference/commands.md. Each option is described under its first command."""
-    parsers = command_parsers()
+    parsers = get_command_parsers()
     common = [
         _describe_option(parsers["status"]._option_string_actions[name]) for name in _COMMON_OPTIONS
     ]
@@ -144,7 +144,7 @@ def commands() -> str:
     )
 
 
-def docstrings(config_class: type[Any]) -> dict[str, str]:
+def read_field_docstrings(config_class: type[Any]) -> dict[str, str]:
     """Return the docstring below each of a dataclass's fields, by field name."""
     (source,) = ast.parse(inspect.getsource(config_class)).body
     assert isinstance(source, ast.ClassDef)
@@ -183,7 +183,9 @@ def _describe_allowed_values(rule: KeyRule) -> str:
 
 
 def _describe_keys(table: str, config_class: type[Any]) -> Iterator[str]:
-    meanings = (docstrings(Policy) if table == "raft" else {}) | docstrings(config_class)
+    meanings = (read_field_docstrings(Policy) if table == "raft" else {}) | read_field_docstrings(
+        config_class
+    )
     for field in get_key_fields(config_class).values():
         assert field.name in meanings, f"{table}.{field.name} needs a docstring below it"
         effect = f"*{field.metadata['effect']}*"
@@ -213,7 +215,7 @@ def _describe_engine_specific_keys() -> str:
     )
 
 
-def configuration() -> str:
+def render_configuration_page() -> str:
     """Render docs/reference/configuration.md."""
     parts = []
     for table, config_class in list_tables():
@@ -252,7 +254,7 @@ def configuration() -> str:
     )
 
 
-def _actions(actions: Iterable[str]) -> str:
+def _format_actions(actions: Iterable[str]) -> str:
     """Format IAM actions, with each service prefix only on the first of its actions."""
     groups = itertools.groupby(actions, lambda action: action.partition(":")[0])
     return "; ".join(
@@ -266,7 +268,7 @@ def _describe_permissions(needs: callers.CallerPermissions) -> str:
         return needs.note
     others = " and ".join(f"`{name}`" for name in needs.includes)
     includes = f"The permissions for {others}, plus " if others else ""
-    return f"{includes}{_actions(needs.list_actions())}.\n\n{needs.note}".strip()
+    return f"{includes}{_format_actions(needs.list_actions())}.\n\n{needs.note}".strip()
 
 
 def _collect_command_permissions() -> dict[tuple[str, ...], callers.CallerPermissions]:
@@ -286,12 +288,12 @@ def _granted_actions(specs: Iterable[FunctionSpec]) -> set[str]:
 
 
 def _list_writes(specs: Iterable[FunctionSpec]) -> str:
-    return _actions(
+    return _format_actions(
         sorted(action for action in _granted_actions(specs) if not _READ_ACTION.match(action))
     )
 
 
-def permissions() -> str:
+def render_permissions_page() -> str:
     """Render docs/reference/permissions.md, keeping the existing text above the marker."""
     page = (ROOT / "docs/reference/permissions.md").read_text(encoding="utf-8")
     parts = (
@@ -321,7 +323,7 @@ def permissions() -> str:
         f"- **Blue/green:** {_list_writes(EVERY_SPEC)}.\n"
         f"- **Guard:** {_list_writes(FUNCTIONS_OF['rolling'].values())}.",
         "These actions have to be granted on `*` rather than on specific resources: "
-        f"{_actions(sorted(WITHOUT_RESOURCE & _granted_actions(EVERY_SPEC)))}.",
+        f"{_format_actions(sorted(WITHOUT_RESOURCE & _granted_actions(EVERY_SPEC)))}.",
         "If other services share your ECS cluster, enable ECS managed tags on them. "
         "Otherwise the functions' `ecs:StopTask` permission covers their tasks too. On a shared "
         "load balancer, CodeDeploy or ECS is allowed to modify any listener rule, unless you "
@@ -331,10 +333,10 @@ def permissions() -> str:
 
 
 GENERATED: Mapping[str, Callable[[], str]] = {
-    "README.md": readme,
-    "docs/reference/commands.md": commands,
-    "docs/reference/configuration.md": configuration,
-    "docs/reference/permissions.md": permissions,
+    "README.md": render_readme,
+    "docs/reference/commands.md": render_commands_page,
+    "docs/reference/configuration.md": render_configuration_page,
+    "docs/reference/permissions.md": render_permissions_page,
 }
 
 if __name__ == "__main__":

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import re
 
-from tests.docs.blocks import blocks
+from tests.docs.blocks import iter_code_blocks
 
 BLOCKS = {
     (block.page, block.heading, re.findall(r"\$ quorumshift (\w+)", block.text)[0]): block
-    for block in blocks()
+    for block in iter_code_blocks()
     if block.language == "console"
 }
 INSTALLS = [BLOCKS.pop(key) for key in list(BLOCKS) if key[2] == "install"]

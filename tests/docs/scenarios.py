@@ -29,30 +29,30 @@ def shell(layout, faults, tmp_path):
         yield opened
 
 
-def tasks(shell):
+def all_tasks(shell):
     return list(shell.world.service.tasks)
 
 
-def locked(shell):
-    return [task for task in tasks(shell) if task.locked(shell.world.hub.now)]
+def locked_tasks(shell):
+    return [task for task in all_tasks(shell) if task.locked(shell.world.hub.now)]
 
 
-def voters(shell):
+def voter_tasks(shell):
     """Return the tasks of the voters that are up."""
     addresses = {node.address for node in shell.world.cluster.voters() if node.up}
-    return [task for task in tasks(shell) if task.address in addresses]
+    return [task for task in all_tasks(shell) if task.address in addresses]
 
 
-def images(shell):
-    return [shell.world.aws.source.resolve(task.set.revision) for task in voters(shell)]
+def voter_images(shell):
+    return [shell.world.aws.source.resolve(task.set.revision) for task in voter_tasks(shell)]
 
 
 def assert_settles_on(shell, image):
     """Wait for any deployment to end. Three locked voters must remain, all running ``image``."""
     shell.until_ended()
     shell.wait(RECONCILE_SECONDS)
-    assert images(shell) == [image] * 3
-    assert locked(shell) == voters(shell) == tasks(shell)
+    assert voter_images(shell) == [image] * 3
+    assert locked_tasks(shell) == voter_tasks(shell) == all_tasks(shell)
 
 
 def deploy(shell, *tags):
@@ -63,7 +63,7 @@ def deploy(shell, *tags):
 
 def deploy_until_a_new_node_votes(shell):
     shell.run(0, "deploy --image v3 --yes --no-wait")
-    shell.until(lambda: V3 in images(shell))
+    shell.until(lambda: V3 in voter_images(shell))
 
 
 def deploy_with_another_tool(shell):
@@ -93,7 +93,7 @@ def stop_without_rollback(shell):
     del engine._undo
 
 
-def pages(shell):
+def pager_alerts(shell):
     """Return the event and the text of each notification that passes the pager's filter."""
     sent = zip(shell.world.aws.attributes, shell.world.aws.messages, strict=True)
     return [

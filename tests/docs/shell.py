@@ -23,7 +23,7 @@ from greenlet import getcurrent
 
 from awsstage.testing.isolation import NO_ACCOUNT
 from quorumshift.cli.main import main
-from tests.config.files import IN_THE_CLEAR
+from tests.config.files import PLAIN_HTTP_TOML
 from tests.crash.faults import read
 from tests.crash.recording import Invocation
 from tests.crash.rolling.world import KINDS, RollingWorld
@@ -58,7 +58,7 @@ class Shell(Terminal):
         super().__init__(world, folder, "")
         text = self._configuration.read_text().replace("rolling", world.settings.engine)
         text = text.replace("[raft]", "[raft]\nrecovery_port = 2381")
-        text += IN_THE_CLEAR if world.settings.engine in BLUE_GREEN else ""
+        text += PLAIN_HTTP_TOML if world.settings.engine in BLUE_GREEN else ""
         self._configuration.write_text(text)
         operations = world.aws.operations
         invoke = operations["lambda"]["invoke"]

@@ -11,12 +11,12 @@ import tomllib
 
 import pytest
 
-from tests.docs.blocks import Block, blocks, commands, in_sentences
-from tests.docs.programs import refusal
+from tests.docs.blocks import Block, iter_code_blocks, iter_inline_commands, split_commands
+from tests.docs.programs import find_usage_error
 
 pytestmark = pytest.mark.extended
 
-ALL = list(blocks())
+ALL_BLOCKS = list(iter_code_blocks())
 LANGUAGES = {"console", "hcl", "sh", "text", "toml", "python", "yaml", "json", "mermaid"}
 """The allowed language tags. Some kinds of block are checked elsewhere:
 
@@ -29,30 +29,34 @@ LANGUAGES = {"console", "hcl", "sh", "text", "toml", "python", "yaml", "json", "
 
 
 def test_every_code_block_has_a_known_language_tag() -> None:
-    assert [one for one in ALL if one.language not in LANGUAGES] == []
-    assert len([one for one in ALL if one.language == "sh"]) > 15, "the search has gone wrong"
+    assert [one for one in ALL_BLOCKS if one.language not in LANGUAGES] == []
+    assert len([one for one in ALL_BLOCKS if one.language == "sh"]) > 15, (
+        "the search has gone wrong"
+    )
 
 
 @pytest.mark.parametrize(
     "block",
-    [one for one in ALL if one.language == "sh"],
+    [one for one in ALL_BLOCKS if one.language == "sh"],
     ids=lambda one: f"{one.page}: {one.heading}",
 )
 def test_commands_in_shell_blocks_are_valid(block: Block) -> None:
-    refused = {" ".join(words): refusal(words) for words in commands(block.text)}
+    refused = {" ".join(words): find_usage_error(words) for words in split_commands(block.text)}
     assert {command: why for command, why in refused.items() if why} == {}
 
 
 def test_inline_commands_are_valid() -> None:
-    found = list(in_sentences())
+    found = list(iter_inline_commands())
     assert len(found) > 40, "the search has gone wrong"
-    refused = [(page, " ".join(words), refusal(words)) for page, words in found if len(words) > 1]
+    refused = [
+        (page, " ".join(words), find_usage_error(words)) for page, words in found if len(words) > 1
+    ]
     assert [one for one in refused if one[2]] == []
 
 
 @pytest.mark.parametrize(
     "block",
-    [one for one in ALL if one.language in ("toml", "python")],
+    [one for one in ALL_BLOCKS if one.language in ("toml", "python")],
     ids=lambda one: f"{one.page}: {one.heading}",
 )
 def test_toml_and_python_blocks_have_valid_syntax(block: Block) -> None:
@@ -80,5 +84,5 @@ def test_toml_and_python_blocks_have_valid_syntax(block: Block) -> None:
     ],
 )
 def test_command_checker_rejects_invalid_commands(command: str, why: str) -> None:
-    (words,) = commands(command)
-    assert why in refusal(words)
+    (words,) = split_commands(command)
+    assert why in find_usage_error(words)

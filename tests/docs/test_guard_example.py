@@ -3,7 +3,7 @@
 import pytest
 
 from quorumshift.config import load
-from tests.docs.guard_example import block
+from tests.docs.guard_example import get_example_block
 from tests.engines.rolling.accounts import RollingAccount
 
 pytestmark = pytest.mark.extended
@@ -12,7 +12,9 @@ pytestmark = pytest.mark.extended
 @pytest.fixture
 def example(tmp_path):
     file = tmp_path / "example.toml"
-    in_test_account = block("toml").replace('repository = "etcd"', 'repository = "ledger"')
+    in_test_account = get_example_block("toml").replace(
+        'repository = "etcd"', 'repository = "ledger"'
+    )
     file.write_text(in_test_account, encoding="utf-8")
     return file
 

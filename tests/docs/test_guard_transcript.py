@@ -4,7 +4,12 @@ import re
 
 import pytest
 
-from tests.docs.guard_example import block, install_example, shorten, watch_deployment
+from tests.docs.guard_example import (
+    get_example_block,
+    install_example,
+    shorten_transcript,
+    watch_deployment,
+)
 from tests.docs.live_playground import live_playground
 
 pytestmark = pytest.mark.slow
@@ -20,8 +25,8 @@ def normalize(transcript):
 def test_the_example_deploys_as_its_transcript_shows(tmp_path):
     with live_playground(tmp_path) as playground:
         install_example(playground)
-        transcript = shorten(watch_deployment(playground))
-    assert normalize(transcript) == normalize(block("console"))
+        transcript = shorten_transcript(watch_deployment(playground))
+    assert normalize(transcript) == normalize(get_example_block("console"))
     votes = re.findall(r"  votes +(.*)", transcript)
     assert votes[0] == "3 old"
     assert votes[-1] == "3 new"

@@ -14,12 +14,12 @@ from tests.docs.scenarios import (
     V3,
     assert_settles_on,
     faults,
-    images,
-    locked,
-    pages,
+    locked_tasks,
+    pager_alerts,
     shell,
     stop_without_rollback,
-    voters,
+    voter_images,
+    voter_tasks,
 )
 from tests.sample import DIGEST as V1
 
@@ -32,7 +32,7 @@ def deploy_until_green_is_primary(shell, options="", *, after_handover=True):
     world = shell.world
     old = world.service.primary
     shell.run(0, f"deploy --image v3 --yes --no-wait {options}")
-    shell.until(lambda: V3 in images(shell))
+    shell.until(lambda: V3 in voter_images(shell))
     deployment = world.engine.running()
     world.service.primary = deployment.green
     if after_handover:
@@ -49,12 +49,12 @@ def test_votes_stay_on_green_until_the_rollback_command_in_the_alert_is_run(shel
     old = deploy_until_green_is_primary(shell, after_handover=after_handover)
     stop_without_rollback(shell)
     shell.wait(100)
-    assert V3 in images(shell)
+    assert V3 in voter_images(shell)
     shell.wait(RECONCILE_SECONDS)
-    assert images(shell) == [V3] * 3
-    assert locked(shell) == voters(shell)
+    assert voter_images(shell) == [V3] * 3
+    assert locked_tasks(shell) == voter_tasks(shell)
     assert list_reverse_handovers(shell) == []
-    ((_, text),) = pages(shell)
+    ((_, text),) = pager_alerts(shell)
     shell.world.service.drain(old)
     shell.paste(re.search("Next:.*`(quorumshift rollback)`", text)[1])
     assert_settles_on(shell, V1)
@@ -65,9 +65,9 @@ def test_losing_a_voter_later_does_not_move_the_votes_back(shell):
     stop_without_rollback(shell)
     shell.wait(RECONCILE_SECONDS)
     shell.world.service.changed = lambda *_: None  # only the periodic reconciler notices
-    shell.world.service.end(voters(shell)[0], LOST)
+    shell.world.service.end(voter_tasks(shell)[0], LOST)
     shell.wait(RECONCILE_SECONDS)
-    assert images(shell) == [V3] * 3
+    assert voter_images(shell) == [V3] * 3
     assert list_reverse_handovers(shell) == []
 
 
@@ -78,13 +78,13 @@ def test_votes_return_to_blue_when_codedeploy_starts_its_rollback_late(shell):
     engine._undo = lambda stopped: shell.world.hub.after(8, lambda: start_rollback(stopped))
     engine.stop(engine.running())
     assert_settles_on(shell, V1)
-    assert pages(shell) == []
+    assert pager_alerts(shell) == []
 
 
 def test_an_irreversible_deployment_cannot_be_rolled_back_after_the_stop(shell):
     deploy_until_green_is_primary(shell, "--irreversible")
     stop_without_rollback(shell)
     shell.until_ended()
-    ((_, text),) = pages(shell)
+    ((_, text),) = pager_alerts(shell)
     assert "quorumshift rollback" not in text
     assert "marked irreversible" in shell.run(4, "rollback --yes")

@@ -14,14 +14,14 @@ from tests.docs.blocks import PAGES, ROOT
 _FOLDERS = "benchmarks|docs|examples|infra|packages|quorumshift|tasks|tests|workflows"
 
 
-def text_of(page: Path) -> str:
+def read_prose(page: Path) -> str:
     """Return a page's text without its code blocks."""
     return re.sub(r"^\s*```.*?^\s*```", "", page.read_text(encoding="utf-8"), flags=re.S | re.M)
 
 
-def anchors(page: Path) -> set[str]:
+def list_anchors(page: Path) -> set[str]:
     """Return the anchors that GitHub generates for a page's headings."""
-    headings = re.findall(r"^#+ (.*)$", text_of(page), re.M)
+    headings = re.findall(r"^#+ (.*)$", read_prose(page), re.M)
     return {
         re.sub(r"[^\w\- ]", "", heading).strip().lower().replace(" ", "-") for heading in headings
     }
@@ -29,26 +29,26 @@ def anchors(page: Path) -> set[str]:
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))
 def test_relative_links_point_to_existing_files_and_headings(page: Path) -> None:
-    for link in re.findall(r'(?:\]\(|<img src=")([^)\s"]+)', text_of(page)):
+    for link in re.findall(r'(?:\]\(|<img src=")([^)\s"]+)', read_prose(page)):
         if not link.startswith("http"):
             target, _, anchor = link.partition("#")
             file = (page.parent / target) if target else page
             assert file.exists(), link
-            assert not anchor or anchor in anchors(file), link
+            assert not anchor or anchor in list_anchors(file), link
 
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: str(page.relative_to(ROOT)))
 def test_repository_paths_in_the_documentation_exist(page: Path) -> None:
-    named = re.findall(rf"`((?:{_FOLDERS})/[\w./-]*)`", text_of(page))
+    named = re.findall(rf"`((?:{_FOLDERS})/[\w./-]*)`", read_prose(page))
     assert [one for one in named if not (ROOT / one).exists()] == []
 
 
-def git(*arguments: str) -> list[str]:
+def run_git(*arguments: str) -> list[str]:
     """Run git, and return its output lines."""
     return subprocess.check_output(["git", *arguments], cwd=ROOT, text=True).splitlines()
 
 
-def is_there(path: str) -> bool:
+def page_exists(path: str) -> bool:
     """Also accept a page without its folder, the form that messages and ``manual`` use."""
     return (ROOT / path).exists() or (
         path.count("/") == 1 and resolve_link(path)[0] in list_pages()
@@ -57,11 +57,11 @@ def is_there(path: str) -> bool:
 
 def test_manual_pages_cited_in_the_source_exist() -> None:
     pattern = r"(^|[^[:alnum:]/._-])(docs|findings)/[[:alnum:]/._-]*[[:alnum:]]"
-    named = [one.split(":", 1) for one in git("grep", "--untracked", "-IoE", pattern, ":!*.md")]
+    named = [one.split(":", 1) for one in run_git("grep", "--untracked", "-IoE", pattern, ":!*.md")]
     assert len(named) > 50, "the search has gone wrong"
-    assert [one for one in named if not is_there(re.sub(r"^\W", "", one[1]))] == []
+    assert [one for one in named if not page_exists(re.sub(r"^\W", "", one[1]))] == []
 
 
 def test_all_markdown_is_checked() -> None:
-    files = git("ls-files", "--cached", "--others", "--exclude-standard", "*.md")
+    files = run_git("ls-files", "--cached", "--others", "--exclude-standard", "*.md")
     assert {ROOT / name for name in files} == set(PAGES)

@@ -22,13 +22,13 @@ from tests.docs.scenarios import (
     deploy,
     faults,
     hang,
-    images,
-    locked,
-    pages,
+    locked_tasks,
+    pager_alerts,
     recommended_command,
     shell,
     stop_without_rollback,
-    voters,
+    voter_images,
+    voter_tasks,
 )
 from tests.docs.shell import BLUE_GREEN
 from tests.sample import DIGEST as V1
@@ -38,9 +38,9 @@ pytestmark = pytest.mark.extended
 both_engines = pytest.mark.parametrize("layout", BLUE_GREEN)
 MOMENTS = {
     "traffic-shift": lambda shell: shell.world.service.production.get("green") == 50,
-    "first-green-vote": lambda shell: V3 in images(shell),
-    "green-majority": lambda shell: images(shell).count(V3) > images(shell).count(V1),
-    "only-green-votes": lambda shell: V1 not in images(shell),
+    "first-green-vote": lambda shell: V3 in voter_images(shell),
+    "green-majority": lambda shell: voter_images(shell).count(V3) > voter_images(shell).count(V1),
+    "only-green-votes": lambda shell: V1 not in voter_images(shell),
 }
 
 
@@ -50,9 +50,9 @@ def reset_listener(shell, weights):
 
 
 def assert_the_voters_serve(shell, image):
-    assert images(shell) == [image] * 3
-    assert shell.world.service.serving() == voters(shell)
-    assert locked(shell) == voters(shell)
+    assert voter_images(shell) == [image] * 3
+    assert shell.world.service.serving() == voter_tasks(shell)
+    assert locked_tasks(shell) == voter_tasks(shell)
 
 
 @both_engines
@@ -63,7 +63,7 @@ def test_a_reset_listener_pages_once_with_the_command_that_fixes_it(shell, weigh
     deploy(shell, "v2")
     reset_listener(shell, weights)
     shell.wait(2 * RECONCILE_SECONDS)
-    ((event, text),) = pages(shell)
+    ((event, text),) = pager_alerts(shell)
     command = recommended_command(shell)
     assert event == "misrouted"
     assert f"`{command}`" in text
@@ -85,7 +85,7 @@ def test_a_console_stop_announces_no_rollback_and_pages_with_the_fix(shell, mome
     everything = " ".join(text for _, _, text in shell.world.aws.messages) + shell.run(1, "watch")
     assert "ended without a rollback" in everything
     assert not re.search("is being rolled back|[Rr]olling back", everything)
-    shell.paste(re.search("`(aws .*?)`", dict(pages(shell))["unfinished"])[1])
+    shell.paste(re.search("`(aws .*?)`", dict(pager_alerts(shell))["unfinished"])[1])
     assert shell.world.service.test == {"blue": 100, "green": 0}
     shell.wait(RECONCILE_SECONDS)
     assert_the_voters_serve(shell, V1)
@@ -116,7 +116,7 @@ def test_a_normal_shift_or_rollback_pages_nobody(shell, is_stopped):
         assert "aws elbv2" not in shell.run(0, "status")
         shell.wait(5)
     assert_settles_on(shell, V1 if is_stopped else V3)
-    assert pages(shell) == []
+    assert pager_alerts(shell) == []
 
 
 @both_engines
@@ -154,7 +154,7 @@ def test_the_command_fixes_exactly_the_listener_rules_that_were_reset(shell, lis
     listener.stuck = {priority: {"blue": 1} for priority in reset}
     shell.wait(2 * RECONCILE_SECONDS)
     command = recommended_command(shell)
-    assert f"`{command}`" in dict(pages(shell))["misrouted"]
+    assert f"`{command}`" in dict(pager_alerts(shell))["misrouted"]
     shell.paste(command)
     assert listener.stuck == {priority: {"blue": 0, "green": 100} for priority in reset}
     assert recommended_command(shell) is None
@@ -165,7 +165,7 @@ def test_deleted_listener_rules_page_and_status_recommends_doctor(shell, listene
     """The recommended command must not take over the shared listener's default action."""
     listener.priorities.clear()
     shell.wait(2 * RECONCILE_SECONDS)
-    assert "No rule on the production listener" in dict(pages(shell))["misrouted"]
+    assert "No rule on the production listener" in dict(pager_alerts(shell))["misrouted"]
     assert recommended_command(shell) == "quorumshift doctor"
 
 
@@ -177,7 +177,7 @@ def test_one_command_fixes_both_listeners(shell):
     service.test = {"blue": 1}
     shell.wait(RECONCILE_SECONDS)
     command = recommended_command(shell)
-    assert f"`{command}`" in dict(pages(shell))["misrouted"]
+    assert f"`{command}`" in dict(pager_alerts(shell))["misrouted"]
     shell.paste(command)
     assert service.production == service.test == {"blue": 0, "green": 100}
 
@@ -186,7 +186,7 @@ def test_one_command_fixes_both_listeners(shell):
 def test_reset_test_listener_rule_gets_a_fix_command_but_pages_nobody(shell, listener):
     listener.stuck_test_rule = {"blue": 1}
     shell.wait(2 * RECONCILE_SECONDS)
-    assert pages(shell) == []
+    assert pager_alerts(shell) == []
     command = recommended_command(shell)
     assert command in shell.run(0, "deploy --image v3 --dry-run")
     shell.paste(command)
@@ -197,7 +197,7 @@ def test_reset_test_listener_rule_gets_a_fix_command_but_pages_nobody(shell, lis
 @pytest.mark.parametrize("layout", ["codedeploy"])
 def test_a_hung_voter_is_more_urgent_than_the_test_listener(shell):
     shell.world.service.test = {"green": 1}
-    hang(shell, voters(shell)[1])
+    hang(shell, voter_tasks(shell)[1])
     assert recommended_command(shell).startswith("quorumshift replace")
 
 

@@ -9,15 +9,15 @@ import pytest
 from tests.crash.service import LOST
 from tests.docs.scenarios import (
     RECONCILE_SECONDS,
+    all_tasks,
     assert_settles_on,
     deploy,
     faults,
     hang,
-    pages,
+    pager_alerts,
     recommended_command,
     shell,
     suspend_invariants,
-    tasks,
 )
 from tests.docs.shell import BLUE_GREEN
 from tests.sample import DIGEST as V1
@@ -36,33 +36,33 @@ def assert_refusals_recommend(shell, command):
 
 @pytest.mark.parametrize("index", [0, 2], ids=["leader", "follower"])
 def test_a_hung_voter_is_replaced_by_the_recommended_command(shell, index):
-    hung = tasks(shell)[index]
+    hung = all_tasks(shell)[index]
     hang(shell, hung)
     shell.wait(2 * RECONCILE_SECONDS)
     command = recommended_command(shell)
     assert command == f"quorumshift replace {hung.address}"
     assert_refusals_recommend(shell, command)
-    assert dict(pages(shell)).keys() == {"unhealthy"}
+    assert dict(pager_alerts(shell)).keys() == {"unhealthy"}
     shell.paste(command)
     assert_settles_on(shell, V1)
-    assert hung not in tasks(shell)
+    assert hung not in all_tasks(shell)
 
 
 def test_status_recommends_a_hotfix_when_a_lost_node_cannot_restart(shell):
     service = shell.world.service
     service._runs = lambda task: service.end(task, "CannotPullContainerError")
-    service.end(tasks(shell)[1], LOST)
+    service.end(all_tasks(shell)[1], LOST)
     shell.wait(120)
     assert "deploy a fix with --allow-degraded" in shell.json(0, "status")["next"]
 
 
 def test_a_lost_quorum_pages_and_refusals_recommend_recover(shell):
     suspend_invariants(shell)
-    for task in tasks(shell)[1:]:
+    for task in all_tasks(shell)[1:]:
         shell.world.service.end(task, LOST)
     shell.wait(300)
     assert_refusals_recommend(shell, "quorumshift recover")
-    assert dict(pages(shell)).keys() == {"outage"}
+    assert dict(pager_alerts(shell)).keys() == {"outage"}
 
 
 def test_a_success_does_not_suggest_a_rollback(shell):

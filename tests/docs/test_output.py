@@ -18,36 +18,38 @@ from quorumshift.cli.commands.manual import split_sections
 from quorumshift.cli.main import main
 from quorumshift.config import load
 from quorumshift.domain.messages import guard
-from tests.adapters.aws.api import refusal
-from tests.cli.running import run
-from tests.docs.blocks import ROOT, blocks, is_excerpt, shown
-from tests.docs.playground import CLUSTER, GUARD, like_the_playground, playground
+from tests.adapters.aws.api import make_client_error
+from tests.cli.running import run_in_account
+from tests.docs.blocks import ROOT, is_excerpt, iter_code_blocks, parse_console_block
+from tests.docs.playground import CLUSTER, GUARD, playground, use_playground_names
 from tests.docs.sample_output import BLOCKS
 from tests.engines.rolling.accounts import RollingAccount
-from tests.engines.rolling.override_scenarios import hang
-from tests.engines.rolling.saving import saving
+from tests.engines.rolling.daily_snapshots import open_terminal_with_snapshots
+from tests.engines.rolling.override_scenarios import hang_services
 from tests.engines.rolling.terminal import Terminal
-from tests.servers.declared.fake_node import serving
+from tests.servers.declared.fake_node import serve_fake_node
 
 pytestmark = pytest.mark.extended
 
 
-def before_the_guard(lines, folder):
+def run_without_guard(lines, folder):
     """Run the commands against three unguarded services with ECS's default percentages."""
     account = RollingAccount("node-1", "node-2", "node-3")
     for name in account.services:
         account.percentages(name, 100, 200)
-    responses, not_found = account._answers(), refusal("ResourceNotFoundException")
+    responses, not_found = account._answers(), make_client_error("ResourceNotFoundException")
     account._answers = lambda: {**responses, "invoke": not_found}
-    printed = (run(account, Path("quorumshift.toml"), *line.split())[1] for line in lines)
+    printed = (
+        run_in_account(account, Path("quorumshift.toml"), *line.split())[1] for line in lines
+    )
     return [text.replace("doctor --region us-east-1", "doctor") for text in printed]  # run adds it
 
 
-def after_init(lines, folder):
-    return before_the_guard(["init --from-service main/node-1,node-2,node-3", *lines], folder)[1:]
+def run_after_init(lines, folder):
+    return run_without_guard(["init --from-service main/node-1,node-2,node-3", *lines], folder)[1:]
 
 
-def guarded(*, deploying_for=None, faults="", code=0):
+def make_guarded_runner(*, deploying_for=None, faults="", code=0):
     """Return a function that runs one command, optionally some seconds into a deployment."""
 
     def play(lines, folder):
@@ -62,7 +64,7 @@ def guarded(*, deploying_for=None, faults="", code=0):
     return play
 
 
-def after(*steps, shape="static", faults=""):
+def make_runner_after(*steps, shape="static", faults=""):
     """Return a function that applies ``steps`` to a guarded cluster and then runs the commands. A
     step is a function, or a number of seconds to wait."""
 
@@ -81,8 +83,8 @@ def after(*steps, shape="static", faults=""):
     return play
 
 
-def emptied(lines, folder):
-    with like_the_playground(), saving(folder) as (cli, data):
+def run_after_data_loss(lines, folder):
+    with use_playground_names(), open_terminal_with_snapshots(folder) as (cli, data):
         data.content = bytes(1500 * 4096 + 32)  # etcd sends whole pages, and their SHA-256
         cli.wait(700)
         data.entries = 0
@@ -90,53 +92,59 @@ def emptied(lines, folder):
     return [cli.printed.partition("\n")[2]]
 
 
-def hangs(*numbers):
-    return lambda cli: hang(cli, *(f"node-{number}" for number in numbers))
+def make_hang_step(*numbers):
+    return lambda cli: hang_services(cli, *(f"node-{number}" for number in numbers))
 
 
-def declared_node(lines, folder):
+def run_against_declared_server(lines, folder):
     """Run the command with the page's own configuration, against a local fake node."""
-    page = (block for block in blocks() if block.page == "docs/servers/any-server.md")
+    page = (block for block in iter_code_blocks() if block.page == "docs/servers/any-server.md")
     Path("quorumshift.toml").write_text(
         next(block.text for block in page if block.language == "toml")
     )
-    with serving() as node, contextlib.redirect_stdout(io.StringIO()) as printed:
+    with serve_fake_node() as node, contextlib.redirect_stdout(io.StringIO()) as printed:
         assert main(lines[0].replace("10.0.0.1:8080", node.address).split()) == 0
     return [printed.getvalue().replace("127.0.0.1", "10.0.0.1")]
 
 
 RUNBOOK, CRASHES = "docs/runbook.md", "bad:voter@0+120"
 DEPLOYS, ENDS = Terminal.somebody_deploys, Terminal.until_ended
-BAKING = guarded(deploying_for=120)
+BAKING = make_guarded_runner(deploying_for=120)
 SITUATIONS = {
-    ("README.md", "Guard a running cluster", "init"): before_the_guard,
+    ("README.md", "Guard a running cluster", "init"): run_without_guard,
     ("README.md", "Guard a running cluster", "status"): BAKING,
-    ("docs/servers/any-server.md", "Guard your server", "raft"): declared_node,
-    ("docs/install.md", "1. Describe the cluster", "init"): before_the_guard,
-    ("docs/install.md", "3. Check the account", "doctor"): after_init,
-    ("docs/install.md", "Observe, then guard", "status"): after(
+    ("docs/servers/any-server.md", "Guard your server", "raft"): run_against_declared_server,
+    ("docs/install.md", "1. Describe the cluster", "init"): run_without_guard,
+    ("docs/install.md", "3. Check the account", "doctor"): run_after_init,
+    ("docs/install.md", "Observe, then guard", "status"): make_runner_after(
         60, lambda cli: cli.world.update_all(cli.world.register("v2")), 300, shape="static,observes"
     ),
-    ("docs/install.md", "4. Install the guard", "status"): guarded(),
-    ("docs/deploy.md", "Preview and follow", "plan"): guarded(),
-    ("docs/reference/guard.md", "When AWS is going to stop a node", "status"): after(
+    ("docs/install.md", "4. Install the guard", "status"): make_guarded_runner(),
+    ("docs/deploy.md", "Preview and follow", "plan"): make_guarded_runner(),
+    ("docs/reference/guard.md", "When AWS is going to stop a node", "status"): make_runner_after(
         60, shape="static,asks", faults="retire@0+604800"
     ),
-    ("docs/reference/monitoring.md", "What the guard has done", "history"): guarded(
+    ("docs/reference/monitoring.md", "What the guard has done", "history"): make_guarded_runner(
         deploying_for=60
     ),
     (RUNBOOK, "A deployment is waiting", "status"): BAKING,
-    (RUNBOOK, "A version was rolled back", "report"): after(DEPLOYS, ENDS, faults=CRASHES),
-    (RUNBOOK, "A version was rolled back", "status"): after(
+    (RUNBOOK, "A version was rolled back", "report"): make_runner_after(
+        DEPLOYS, ENDS, faults=CRASHES
+    ),
+    (RUNBOOK, "A version was rolled back", "status"): make_runner_after(
         DEPLOYS, ENDS, shape="static,hold", faults="bad:crashes@0"
     ),
-    (RUNBOOK, "A node is down", "status"): after(hangs(3), 60),
-    (RUNBOOK, "The quorum is lost", "status"): after(hangs(2, 3), 60),
-    (RUNBOOK, "A hotfix must go out now", "resume"): after(DEPLOYS, 120),
-    (RUNBOOK, "A hotfix must go out now", "status"): after(hangs(1, 2, 3), DEPLOYS, 120),
-    ("docs/reference/recovery.md", "Restore a snapshot", "recover"): emptied,
-    (RUNBOOK, "The guard is broken", "status"): after(hangs(1, 2, 3), 60),
-    ("docs/deploy.md", "A bad version", "watch"): guarded(deploying_for=1, faults=CRASHES, code=3),
+    (RUNBOOK, "A node is down", "status"): make_runner_after(make_hang_step(3), 60),
+    (RUNBOOK, "The quorum is lost", "status"): make_runner_after(make_hang_step(2, 3), 60),
+    (RUNBOOK, "A hotfix must go out now", "resume"): make_runner_after(DEPLOYS, 120),
+    (RUNBOOK, "A hotfix must go out now", "status"): make_runner_after(
+        make_hang_step(1, 2, 3), DEPLOYS, 120
+    ),
+    ("docs/reference/recovery.md", "Restore a snapshot", "recover"): run_after_data_loss,
+    (RUNBOOK, "The guard is broken", "status"): make_runner_after(make_hang_step(1, 2, 3), 60),
+    ("docs/deploy.md", "A bad version", "watch"): make_guarded_runner(
+        deploying_for=1, faults=CRASHES, code=3
+    ),
 }
 BLUE_GREEN = BLOCKS.pop(("docs/blue-green/getting-started.md", "4. Deploy", "deploy"))
 """Compared in tests/rehearsal/test_documented_service.py."""
@@ -149,20 +157,22 @@ SELFTESTS = [BLOCKS.pop(place) for place in list(BLOCKS) if place[2] == "selftes
 @pytest.mark.parametrize("place", BLOCKS, ids=": ".join)
 def test_console_blocks_in_the_manual_match_the_real_output(place, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    lines, excerpts = zip(*shown(BLOCKS[place]), strict=True)
+    lines, excerpts = zip(*parse_console_block(BLOCKS[place]), strict=True)
     for excerpt, printed in zip(excerpts, SITUATIONS[place](lines, tmp_path), strict=True):
         assert is_excerpt(excerpt, printed), printed
 
 
 def test_the_examples_have_the_names_that_init_writes_in_the_tutorial(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    after_init([], tmp_path)
+    run_after_init([], tmp_path)
     written = load(tmp_path / "quorumshift.toml")
     assert (written.service.name, written.names.cluster) == (GUARD, CLUSTER)
 
 
 def test_runbook_quotes_a_real_notification_and_has_the_sections_that_alerts_link_to(tmp_path):
-    (shown_,) = (block for block in blocks() if (block.page, block.language) == (RUNBOOK, "text"))
+    (shown_,) = (
+        block for block in iter_code_blocks() if (block.page, block.language) == (RUNBOOK, "text")
+    )
     with playground("static", tmp_path, CRASHES) as cli:
         cli.somebody_deploys()
         cli.until_ended()

@@ -24,25 +24,25 @@ from tests.crash.machines import ARNS, HANDOVER
 from tests.crash.rolling.ecs import SERVICES
 from tests.crash.service import LOST
 from tests.docs.blocks import ROOT
-from tests.docs.recipes import RECIPES, matching, recipes_in
+from tests.docs.recipes import RECIPES, extract_recipes, find_recipes
 from tests.docs.scenarios import (
     RECONCILE_SECONDS,
     V2,
     V3,
+    all_tasks,
     assert_settles_on,
     deploy,
     deploy_until_a_new_node_votes,
     deploy_with_another_tool,
     faults,
     hang,
-    images,
-    locked,
+    locked_tasks,
     recommended_command,
     shell,
     stop_without_rollback,
     suspend_invariants,
-    tasks,
-    voters,
+    voter_images,
+    voter_tasks,
 )
 from tests.docs.shell import (
     BLUE_GREEN,
@@ -72,7 +72,7 @@ COVERED: set[str] = set()
 
 def recipe(pattern, layouts):
     """Run a test with each matching recipe as its ``script``, in each layout."""
-    scripts = matching(pattern)
+    scripts = find_recipes(pattern)
     COVERED.update(scripts)
 
     def decorate(test):
@@ -98,7 +98,7 @@ def test_every_recipe_has_a_test():
     ],
 )
 def test_every_command_not_known_to_be_read_only_counts_as_a_recipe(page, found):
-    assert recipes_in(page) == found
+    assert extract_recipes(page) == found
 
 
 # Unlock with the AWS CLI
@@ -106,7 +106,7 @@ def test_every_command_not_known_to_be_read_only_counts_as_a_recipe(page, found)
 MANUAL_UNLOCK = r"aws ecs tag-resource .*\n.*\naws ecs update-task-protection .*"
 
 
-def variables_for(task):
+def build_task_variables(task):
     return {
         "CLUSTER": SETTINGS.cluster,
         "SERVICE_ARN": f"{SERVICES}/{task.set.group}",
@@ -117,26 +117,26 @@ def variables_for(task):
 @recipe(MANUAL_UNLOCK, GUARDED)
 def test_the_aws_cli_unlocks_only_one_task_for_an_hour(shell, script):
     suspend_invariants(shell)
-    first, *others = tasks(shell)
-    shell.paste(script, **variables_for(first))
-    assert locked(shell) == others
+    first, *others = all_tasks(shell)
+    shell.paste(script, **build_task_variables(first))
+    assert locked_tasks(shell) == others
     shell.wait(3500)
-    assert locked(shell) == others
+    assert locked_tasks(shell) == others
     shell.wait(100 + RECONCILE_SECONDS)
-    assert locked(shell) == [first, *others]
+    assert locked_tasks(shell) == [first, *others]
 
 
 @recipe(MANUAL_UNLOCK, GUARDED)
 def test_the_aws_cli_unlocks_each_node_of_a_deployment_in_turn(shell, script):
     suspend_invariants(shell)
-    old = tasks(shell)
+    old = all_tasks(shell)
     for done, task in enumerate(old, 1):
-        shell.paste(script, **variables_for(task))
+        shell.paste(script, **build_task_variables(task))
         if done == 1:
             deploy_with_another_tool(shell)
         shell.wait(RECONCILE_SECONDS)
-        assert sorted(images(shell)) == [V1] * (3 - done) + [V2] * done
-        assert locked(shell) == voters(shell)
+        assert sorted(voter_images(shell)) == [V1] * (3 - done) + [V2] * done
+        assert locked_tasks(shell) == voter_tasks(shell)
 
 
 @recipe(MANUAL_UNLOCK, [PER_NODE])
@@ -144,10 +144,10 @@ def test_the_aws_cli_deploys_static_members_while_lambda_is_down(shell, script):
     suspend_invariants(shell)
     shell.world.calls.outage("lambda", 7200)
     deploy_with_another_tool(shell)
-    for done, task in enumerate(tasks(shell), 1):
-        shell.paste(script, **variables_for(task))
+    for done, task in enumerate(all_tasks(shell), 1):
+        shell.paste(script, **build_task_variables(task))
         shell.wait(300)
-        assert sorted(images(shell)) == [V1] * (3 - done) + [V2] * done
+        assert sorted(voter_images(shell)) == [V1] * (3 - done) + [V2] * done
 
 
 @recipe(MANUAL_UNLOCK, [SHARED, PER_NODE_MANAGED])
@@ -156,25 +156,25 @@ def test_a_managed_member_is_not_replaced_while_lambda_is_down(shell, script):
     suspend_invariants(shell)
     shell.world.calls.outage("lambda", 7200)
     deploy_with_another_tool(shell)
-    shell.paste(script, **variables_for(tasks(shell)[0]))
+    shell.paste(script, **build_task_variables(all_tasks(shell)[0]))
     shell.wait(1800)
-    assert images(shell) == [V1] * 2
+    assert voter_images(shell) == [V1] * 2
 
 
 @recipe(r"aws ecs tag-resource .*until:0 .*", GUARDED)
 def test_the_aws_cli_ends_the_unlock_in_each_service(shell, script):
     suspend_invariants(shell)
-    (unlock,) = matching(MANUAL_UNLOCK)
-    first, second, _ = tasks(shell)
+    (unlock,) = find_recipes(MANUAL_UNLOCK)
+    first, second, _ = all_tasks(shell)
     for task in (first, second):
-        shell.paste(unlock, **variables_for(task))
+        shell.paste(unlock, **build_task_variables(task))
         shell.wait(RECONCILE_SECONDS)
-        assert task not in locked(shell)
+        assert task not in locked_tasks(shell)
     for task in (first, second):
-        shell.paste(script, **variables_for(task))
+        shell.paste(script, **build_task_variables(task))
         shell.wait(RECONCILE_SECONDS)
-        assert task in locked(shell)
-    assert locked(shell) == tasks(shell)
+        assert task in locked_tasks(shell)
+    assert locked_tasks(shell) == all_tasks(shell)
 
 
 # Override the guard
@@ -185,26 +185,26 @@ def test_unlock_all_releases_every_lock(shell, script):
     suspend_invariants(shell)
     shell.paste(script)
     shell.wait(RECONCILE_SECONDS)
-    assert locked(shell) == []
+    assert locked_tasks(shell) == []
 
 
 @recipe("quorumshift unlock node-.*", [PER_NODE])
 def test_unlock_lets_a_hotfix_replace_hung_nodes(shell, script):
     suspend_invariants(shell)
-    hang(shell, *tasks(shell))
+    hang(shell, *all_tasks(shell))
     deploy_with_another_tool(shell)
     shell.wait(300)
-    assert images(shell) == []
+    assert voter_images(shell) == []
     shell.paste(script)
     shell.wait(300)
-    assert images(shell) == [V2] * 3
+    assert voter_images(shell) == [V2] * 3
 
 
 @recipe("quorumshift (unlock|replace) node-.*", [SHARED])
 def test_a_shared_service_rejects_the_example_node_names(shell, script):
-    before = tasks(shell)
+    before = all_tasks(shell)
     shell.paste(script, 2)
-    assert locked(shell) == before
+    assert locked_tasks(shell) == before
 
 
 @recipe("quorumshift resume", GUARDED)
@@ -213,7 +213,7 @@ def test_resume_restores_the_locks(shell, script):
     shell.run(0, "unlock --all --yes")
     shell.paste(script)
     shell.wait(120)
-    assert len(locked(shell)) == 3
+    assert len(locked_tasks(shell)) == 3
 
 
 @recipe("quorumshift resume", GUARDED)
@@ -229,7 +229,7 @@ def test_skipping_the_bake_replaces_the_next_node_early(shell, script):
     deploy_until_a_new_node_votes(shell)
     shell.paste(script)
     shell.wait(shell.world.settings.node_bake_seconds - 60)
-    assert images(shell).count(V3) >= 2
+    assert voter_images(shell).count(V3) >= 2
     assert_settles_on(shell, V3)
     shell.world.watcher.wrong.pop("unbaked", None)  # the operator asked for this
 
@@ -240,7 +240,7 @@ def test_skipping_a_failed_snapshot_continues_the_deployment(shell, script):
     """The fault enables snapshots, and makes the server refuse them for a day."""
     deploy_with_another_tool(shell)
     shell.wait(600)
-    assert images(shell) == [V1] * 3
+    assert voter_images(shell) == [V1] * 3
     shell.paste(script)
     assert_settles_on(shell, V2)
 
@@ -250,7 +250,7 @@ def test_skipping_a_freeze_continues_the_deployment(shell, script, monkeypatch):
     monkeypatch.setattr("quorumshift.guard.observer.why_frozen", lambda *_: "frozen until Monday")
     deploy_with_another_tool(shell)
     shell.wait(120)
-    assert images(shell) == [V1] * 3
+    assert voter_images(shell) == [V1] * 3
     shell.paste(script)
     assert_settles_on(shell, V2)
 
@@ -293,12 +293,12 @@ def test_the_aws_cli_starts_a_deployment(shell, script):
 
 @recipe("quorumshift deploy", EVERY_LAYOUT)
 def test_a_firing_alarm_blocks_a_deployment(shell, script):
-    before = tasks(shell)
+    before = all_tasks(shell)
     shell.world.aws.alarms.add(ALARM)
     shell.paste(script, 4)
     assert ALARM in shell.printed
     shell.wait(300)
-    assert tasks(shell) == before
+    assert all_tasks(shell) == before
 
 
 @recipe("quorumshift deploy .* --ignore-firing-alarms", EVERY_LAYOUT)
@@ -331,7 +331,7 @@ def test_deploy_builds_and_deploys_a_commit(shell, script):
 
 @recipe("quorumshift deploy .* --allow-degraded", BLUE_GREEN)
 def test_a_hotfix_deploys_while_a_voter_is_down(shell, script):
-    hang(shell, tasks(shell)[2])
+    hang(shell, all_tasks(shell)[2])
     shell.wait(RECONCILE_SECONDS)
     assert "--allow-degraded" in shell.run(4, "deploy --image v3")
     shell.paste(script)
@@ -341,7 +341,7 @@ def test_a_hotfix_deploys_while_a_voter_is_down(shell, script):
 @recipe("quorumshift deploy", [PER_NODE, SHARED])
 def test_only_a_direct_update_deploys_while_a_guarded_voter_is_down(shell, script):
     suspend_invariants(shell)
-    hang(shell, tasks(shell)[2])
+    hang(shell, all_tasks(shell)[2])
     shell.wait(100)
     shell.paste(script, 4)
     deploy_with_another_tool(shell)
@@ -360,7 +360,7 @@ def test_deploy_replaces_a_running_deployment(shell, script):
 def test_deploy_returns_when_it_needs_approval(shell, script):
     shell.paste(script)
     shell.wait(1800)
-    assert images(shell) == [V1] * 3
+    assert voter_images(shell) == [V1] * 3
     assert "quorumshift approve" in shell.run(0, "status")
 
 
@@ -433,20 +433,20 @@ def test_rollback_restores_a_specific_revision(shell, script):
 
 @recipe(r"quorumshift replace [\d.]+", EVERY_LAYOUT)
 def test_replace_replaces_only_the_node_at_that_address(shell, script):
-    before = tasks(shell)
+    before = all_tasks(shell)
     shell.paste(script)
     assert_settles_on(shell, V1)
-    assert [task.address for task in before if task not in tasks(shell)] == [script.split()[-1]]
+    assert [task.address for task in before if task not in all_tasks(shell)] == [script.split()[-1]]
 
 
 @recipe("quorumshift replace node-3 --yes", [PER_NODE])
 def test_replace_restarts_only_the_hung_node(shell, script):
-    before = tasks(shell)
+    before = all_tasks(shell)
     hang(shell, before[2])
     shell.wait(60)
     shell.paste(script)
     assert_settles_on(shell, V1)
-    assert [task for task in before if task not in tasks(shell)] == [before[2]]
+    assert [task for task in before if task not in all_tasks(shell)] == [before[2]]
 
 
 @recipe("quorumshift recover", [SHARED, PER_NODE_MANAGED, *BLUE_GREEN])
@@ -455,7 +455,7 @@ def test_recover_rebuilds_the_cluster_from_the_survivor(shell, script, monkeypat
     world = shell.world
     port = MemoryRestart(SimpleNamespace(cluster=world.cluster, clock=Clock(world.functions)))
     monkeypatch.setattr("quorumshift.adapters.control_port.RecoveryPort", lambda _: port)
-    survivor, *lost = tasks(shell)
+    survivor, *lost = all_tasks(shell)
     for task in lost:
         world.service.end(task, LOST)
     shell.wait(300)
@@ -463,7 +463,7 @@ def test_recover_rebuilds_the_cluster_from_the_survivor(shell, script, monkeypat
     assert recommended_command(shell) == script
     shell.paste(script)
     assert_settles_on(shell, V1)
-    assert survivor in voters(shell)
+    assert survivor in voter_tasks(shell)
 
 
 @recipe("aws ecs delete-task-set .*", ["codedeploy"])
@@ -488,7 +488,7 @@ def test_restoring_the_old_version_ends_a_stuck_rollback(shell, script, has_give
     world, service = shell.world, shell.world.service
     old = service.primary
     deploy_until_a_new_node_votes(shell)
-    shell.until(lambda: V1 not in images(shell))
+    shell.until(lambda: V1 not in voter_images(shell))
     deployment = world.engine.running()
     world.engine.stop(deployment)
     pending = []
@@ -503,7 +503,7 @@ def test_restoring_the_old_version_ends_a_stuck_rollback(shell, script, has_give
         service._runs(task)
     if has_given_up:
         shell.wait(RECONCILE_SECONDS)
-        assert V3 in images(shell)
+        assert V3 in voter_images(shell)
         shell.paste(script, HANDOVER=ARNS[HANDOVER], DEPLOYMENT=deployment.id)
     assert_settles_on(shell, V1)
 
@@ -512,7 +512,7 @@ def test_restoring_the_old_version_ends_a_stuck_rollback(shell, script, has_give
 def test_stopping_two_hung_voters_of_five_repairs_the_cluster(shell, script, capsys):
     shell.world.service.scale(5)
     shell.wait(RECONCILE_SECONDS)
-    hung = tasks(shell)[1:3]
+    hung = all_tasks(shell)[1:3]
     hang(shell, *hung)
     shell.wait(RECONCILE_SECONDS)
     assert main(recommended_command(shell).split()[1:]) == 0
@@ -520,15 +520,15 @@ def test_stopping_two_hung_voters_of_five_repairs_the_cluster(shell, script, cap
     for task in hung:
         shell.paste(script, CLUSTER=SETTINGS.cluster, TASK_ID=task.arn)
     shell.wait(RECONCILE_SECONDS)
-    assert images(shell) == [V1] * 5
-    assert locked(shell) == tasks(shell)
+    assert voter_images(shell) == [V1] * 5
+    assert locked_tasks(shell) == all_tasks(shell)
 
 
 @recipe(r"aws ecs update-service .*\n *--network-configuration .*", ["ecs"])
 def test_a_network_change_hands_the_votes_to_new_tasks(shell, script):
-    before = tasks(shell)
+    before = all_tasks(shell)
     network = {"SUBNETS": "subnet-1,subnet-2", "SECURITY_GROUPS": "sg-1"}
     shell.paste(script, CLUSTER=SETTINGS.cluster, SERVICE=SETTINGS.service, **network)
     shell.until(lambda: not shell.world.engine.running())
     assert_settles_on(shell, V1)
-    assert set(before).isdisjoint(tasks(shell))
+    assert set(before).isdisjoint(all_tasks(shell))

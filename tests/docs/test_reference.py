@@ -13,9 +13,9 @@ from quorumshift.config import load
 from quorumshift.domain.deployment.checks import Answer, build_check_event, parse_function_response
 from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus, Traffic
 from quorumshift.domain.messages.execution import ExecutionResult
-from tests.docs.blocks import ROOT, blocks
-from tests.docs.reference import GENERATED, command_parsers
-from tests.docs.workflow import diagram
+from tests.docs.blocks import ROOT, iter_code_blocks
+from tests.docs.reference import GENERATED, get_command_parsers
+from tests.docs.workflow import render_diagram
 from tests.sample import FUNCTIONS_OF
 from tests.synthesized import ETCD
 
@@ -26,7 +26,7 @@ def test_generated_page_is_up_to_date(page: str) -> None:
 
 
 def test_readme_diagram_has_the_build_success_and_rollback_transitions() -> None:
-    arrows = {line.strip() for line in diagram().splitlines()}
+    arrows = {line.strip() for line in render_diagram().splitlines()}
     assert arrows >= {
         "StartBuild --> RegisterTaskDefinition",
         "PollDeployment -->|succeeded| VerifyOutcome",
@@ -36,7 +36,7 @@ def test_readme_diagram_has_the_build_success_and_rollback_transitions() -> None
 
 
 def test_every_option_has_a_help_text() -> None:
-    commands = command_parsers().items()
+    commands = get_command_parsers().items()
     assert [(name, one.dest) for name, of in commands for one in of._actions if not one.help] == []
 
 
@@ -52,7 +52,7 @@ def test_github_action_documents_every_final_execution_result(page: str) -> None
 
 def test_every_command_is_listed_in_the_iam_permissions_table() -> None:
     listed = [name for names in (*callers.COMMANDS, callers.WITHOUT_AWS) for name in names]
-    assert sorted(listed) == sorted(command_parsers())
+    assert sorted(listed) == sorted(get_command_parsers())
 
 
 def test_documented_ecs_engine_permissions_cover_stopping_a_deployment() -> None:
@@ -77,7 +77,9 @@ def test_readme_request_counts_match_the_performance_page() -> None:
 # The examples of custom checks in docs/reference/checks.md.
 
 
-_BLOCKS = {one.language: one.text for one in blocks() if one.heading == "Paths and functions"}
+_BLOCKS = {
+    one.language: one.text for one in iter_code_blocks() if one.heading == "Paths and functions"
+}
 
 
 def test_check_function_receives_the_documented_event() -> None:
@@ -105,5 +107,5 @@ def test_documented_path_and_function_checks_load() -> None:
 
 
 def test_documented_metric_comparison_checks_load() -> None:
-    (block,) = (one for one in blocks() if one.heading == "Compare green with blue")
+    (block,) = (one for one in iter_code_blocks() if one.heading == "Compare green with blue")
     assert len(load(ETCD, tomllib.loads(block.text)).checks) == 3

@@ -25,19 +25,25 @@ from quorumshift.report.record import build_execution_record, format_record, get
 from quorumshift.report.timeline import Timeline
 from quorumshift.report.web.page import PageModel, remove_report_advice, render_html
 from tests.docs.blocks import ROOT
-from tests.docs.failures import FAILURES, GOLDEN, after, messages, told
+from tests.docs.failures import (
+    FAILURES,
+    GOLDEN,
+    format_failure_messages,
+    get_failed_execution,
+    simulate_failure,
+)
 from tests.engines.rolling.terminal import ADDRESS
 
 pytestmark = pytest.mark.extended
 
 PAGE = ROOT / "docs" / "reference" / "troubleshooting.md"
-OF_COMMANDS = {"InvalidConfiguration", "ObservationFailed"}
+CLI_ONLY_ERRORS = {"InvalidConfiguration", "ObservationFailed"}
 """Errors that end a CLI command, which prints the whole message."""
-NEVER_LAST = {"QuorumshiftError", "ChangeRefused", "ChecksFailed", "MessageRefused"}
+HANDLED_ERRORS = {"QuorumshiftError", "ChangeRefused", "ChecksFailed", "MessageRefused"}
 """Errors that never end an execution. The next plan, a failed hook or the watchdog handles them."""
 
 
-def names() -> set[str]:
+def collect_error_names() -> set[str]:
     """Return the name of every error that an execution can end with."""
     raised = {name for name, value in vars(errors).items() if isinstance(value, type)}
     calls = ast.walk(ast.parse(Path(str(poll.__file__)).read_text(encoding="utf-8")))
@@ -54,23 +60,23 @@ def names() -> set[str]:
         verdict.TWINS,
         verdict.LOCKS_RUN_OUT,
     }
-    return (raised | assessed | {poll.REPLACED}) - OF_COMMANDS - NEVER_LAST
+    return (raised | assessed | {poll.REPLACED}) - CLI_ONLY_ERRORS - HANDLED_ERRORS
 
 
 def test_troubleshooting_page_lists_every_execution_error() -> None:
     listed = set(re.findall(r"^\| `(\w+)` \|", PAGE.read_text(encoding="utf-8"), re.M))
-    assert listed == names() | {"ClientError"}
+    assert listed == collect_error_names() | {"ClientError"}
 
 
 def test_failure_messages_match_the_golden_file() -> None:
-    assert GOLDEN.read_text(encoding="utf-8") == messages(), "run: make golden"
+    assert GOLDEN.read_text(encoding="utf-8") == format_failure_messages(), "run: make golden"
 
 
 @pytest.mark.parametrize("what", FAILURES)
 def test_every_output_format_has_the_error_name_cause_and_next_command(
     what: str,
 ) -> None:
-    failure, (execution, position) = FAILURES[what], told(what)
+    failure, (execution, position) = FAILURES[what], get_failed_execution(what)
     assert execution.error == failure.name
     assert failure.seen in execution.cause
     assert failure.done in execution.cause
@@ -79,8 +85,10 @@ def test_every_output_format_has_the_error_name_cause_and_next_command(
     page = model.build_full_data(execution, execution.started) | {
         "news": []
     }  # the page must explain the failure without its event log
-    sent = (_strip_guard_details(text) for _, _, text in after(what).aws.messages)
-    message = next(text for text in sent if letters(execution.cause) in letters(text))
+    sent = (_strip_guard_details(text) for _, _, text in simulate_failure(what).aws.messages)
+    message = next(
+        text for text in sent if keep_alphanumerics(execution.cause) in keep_alphanumerics(text)
+    )
     outputs = {
         "message": message,
         "terminal": format_record(record),
@@ -91,14 +99,14 @@ def test_every_output_format_has_the_error_name_cause_and_next_command(
     }
     for output, text in outputs.items():
         for part in (failure.name, execution.cause, record["next"]):
-            assert letters(part) in letters(text), output
+            assert keep_alphanumerics(part) in keep_alphanumerics(text), output
     assert f"\nCommands:\n  {record['next']} " in message
     assert "quorumshift report" not in json.dumps(remove_report_advice(page))
 
 
 @pytest.mark.parametrize("what", FAILURES)
 def test_failure_text_mentions_only_the_recommended_next_command(what: str) -> None:
-    execution, position = told(what)
+    execution, position = get_failed_execution(what)
     failure = get_failure(execution, position)
     assert failure.state, "it is the stored value"
     text = failure.text().replace(HOW_TO_END_A_HOLD[1:], "")  # the operator chooses
@@ -108,7 +116,7 @@ def test_failure_text_mentions_only_the_recommended_next_command(what: str) -> N
 
 @pytest.mark.parametrize("what", FAILURES)
 def test_older_execution_without_a_stored_failure_produces_the_same_record(what: str) -> None:
-    execution, position = told(what)
+    execution, position = get_failed_execution(what)
     outcome = {
         key: value for key, value in position.document["outcome"].items() if key != "failure"
     }
@@ -124,6 +132,6 @@ def _strip_guard_details(message: str) -> str:
     return "\n".join((first, *rest))
 
 
-def letters(text: str) -> str:
+def keep_alphanumerics(text: str) -> str:
     """Reduce text to letters and digits, because each output wraps and escapes it differently."""
     return re.sub(r"&#?\w+;|\\u[0-9a-f]{4}|[\W_]", "", text)

@@ -12,7 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from awsstage.testing.service import until
-from tests.docs.blocks import in_block
+from tests.docs.blocks import list_section_commands
 from tests.rehearsal.plain_container import without_user_namespaces
 
 PAGE = "docs/try-it.md"
@@ -43,7 +43,7 @@ def read_until_closed(terminal):
 
 @pytest.mark.slow
 def test_a_good_version_is_deployed_and_a_bad_one_is_rolled_back(tmp_path):
-    (start,) = in_block(PAGE, "1. Start the playground")
+    (start,) = list_section_commands(PAGE, "1. Start the playground")
     playground = without_user_namespaces([*COMMAND, *start[1:]])
     log, environment = tmp_path / "playground.log", dict(os.environ)
 
@@ -53,7 +53,7 @@ def test_a_good_version_is_deployed_and_a_bad_one_is_rolled_back(tmp_path):
         return done.stdout
 
     def step(heading, code=0):
-        return "".join(run(words, code) for words in in_block(PAGE, heading))
+        return "".join(run(words, code) for words in list_section_commands(PAGE, heading))
 
     with (
         log.open("w") as out,

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from tests.docs.blocks import ROOT
 from workflows.rendered import GOLDEN
 
-SHOWN = (
+DIAGRAM_STATES = (
     *("ValidateRequest", "StartBuild", "RegisterTaskDefinition", "VerifyRaft", "CreateDeployment"),
     *("PollDeployment", "VerifyOutcome", "Deployed"),
     *("StopDeployment", "PollRollback", "VerifyRollback", "RolledBack"),
@@ -42,13 +42,13 @@ def _find_successors(states: dict, name: str) -> Iterator[str]:
             if target in visited:
                 continue
             visited.add(target)
-            if target in SHOWN:
+            if target in DIAGRAM_STATES:
                 yield target
             else:
                 queue.append(target)
 
 
-def diagram() -> str:
+def render_diagram() -> str:
     """Return the Mermaid flowchart, in which ``Task`` states are boxes."""
     states = json.loads((GOLDEN / "deploy.asl.json").read_text(encoding="utf-8"))["States"]
 
@@ -56,7 +56,7 @@ def diagram() -> str:
         return name if states[name]["Type"] == "Task" else f"{name}([{name}])"
 
     lines = ["flowchart TD"]
-    for name in SHOWN:
+    for name in DIAGRAM_STATES:
         targets = list(_find_successors(states, name))
         for target in targets:
             label = f"|{BRANCHES[name][target]}|" if len(targets) > 1 else ""
@@ -64,8 +64,8 @@ def diagram() -> str:
     return "\n".join(lines)
 
 
-def readme() -> str:
+def render_readme() -> str:
     """Return the text of README.md with an up-to-date diagram."""
     text = (ROOT / "README.md").read_text(encoding="utf-8")
     before, _, after = re.split(r"(?<=```mermaid\n)(.*?)(?=\n```)", text, flags=re.S)
-    return before + diagram() + after
+    return before + render_diagram() + after

@@ -49,7 +49,7 @@ Account = make_dataclass(
 """The results of all queries, as a dataclass. For example, ``service`` is the result of
 ``read_service``."""
 
-OWN = "123456789012.dkr.ecr.us-east-1.amazonaws.com/app"
+OWN_REPOSITORY = "123456789012.dkr.ecr.us-east-1.amazonaws.com/app"
 """URI of the service's repository."""
 DIGEST = f"sha256:{'1' * 64}"
 EXPECTED = Expected(
@@ -70,14 +70,16 @@ EXPECTED = Expected(
 """The configuration that the healthy account matches."""
 
 
-def expecting(**tables: Any) -> Expected:
+def build_expected(**tables: Any) -> Expected:
     """Return ``EXPECTED`` with these tables of its configuration replaced."""
     return replace(EXPECTED, configuration=replace(EXPECTED.configuration, **tables))
 
 
-ADOPTED = expecting(adopt=Adopt(vpc="vpc-1", private_subnets=("s-1", "s-2", "s-3"), cluster=True))
+ADOPTED = build_expected(
+    adopt=Adopt(vpc="vpc-1", private_subnets=("s-1", "s-2", "s-3"), cluster=True)
+)
 BLUE, GREEN = "arn:targetgroup/app-blue/1", "arn:targetgroup/app-green/2"
-ZONES = ("s-1", "s-2", "s-3")
+PRIVATE_SUBNET_IDS = ("s-1", "s-2", "s-3")
 
 
 def _build_subnet(id: str, number: int, gateway: str) -> Subnet:
@@ -87,7 +89,7 @@ def _build_subnet(id: str, number: int, gateway: str) -> Subnet:
     )
 
 
-def _group(id: str, *inbound: tuple[int, str]) -> SecurityGroup:
+def _build_security_group(id: str, *inbound: tuple[int, str]) -> SecurityGroup:
     """Each ``inbound`` pair is a port, and the security group or CIDR range that may connect to
     it."""
     rules = tuple(
@@ -101,13 +103,13 @@ def _group(id: str, *inbound: tuple[int, str]) -> SecurityGroup:
     )
 
 
-SUBNETS = {id: _build_subnet(id, at, "nat-1") for at, id in enumerate(ZONES)} | {
+SUBNETS = {id: _build_subnet(id, at, "nat-1") for at, id in enumerate(PRIVATE_SUBNET_IDS)} | {
     f"p-{at}": _build_subnet(f"p-{at}", 10 + at, "igw-1") for at in range(3)
 }
 SECURITY_GROUPS = {
-    "sg-lb": _group("sg-lb", (80, "0.0.0.0/0"), (9090, "198.51.100.7/32")),
-    "sg-fn": _group("sg-fn"),
-    "sg-task": _group(
+    "sg-lb": _build_security_group("sg-lb", (80, "0.0.0.0/0"), (9090, "198.51.100.7/32")),
+    "sg-fn": _build_security_group("sg-fn"),
+    "sg-task": _build_security_group(
         "sg-task",
         *((port, "sg-lb") for port in (8080, 3001)),
         *((port, "sg-fn") for port in (8080, 3001, 2379)),
@@ -129,12 +131,12 @@ TASK_SET = TaskSet(
     running=3,
     wanted=3,
     providers={"FARGATE": 1},
-    placement=Placement(ZONES, ("sg-task",)),
+    placement=Placement(PRIVATE_SUBNET_IDS, ("sg-task",)),
 )
 SERVICE = ServiceFacts("ACTIVE", "CODE_DEPLOY", 3, 3, {"FARGATE": 1}, (TASK_SET,), "ENABLED")
 CONTAINER = Container(
     name="app",
-    image=f"{OWN}@{DIGEST}",
+    image=f"{OWN_REPOSITORY}@{DIGEST}",
     ports=frozenset({8080, 3001, 2379, 2380}),
     stop_timeout=30,
     environment={"PROMOTION": "orchestrated", "LOG": "info"},
@@ -153,12 +155,12 @@ LISTENERS = (
     Listener("arn:listener/80", 80, {BLUE: 100, GREEN: 0}, False),
     Listener("arn:listener/9090", 9090, {BLUE: 100, GREEN: 0}, False),
 )
-WELL = {"10.0.0.4": "healthy", "10.0.1.4": "healthy", "10.0.2.4": "healthy"}
+HEALTHY_TARGETS = {"10.0.0.4": "healthy", "10.0.1.4": "healthy", "10.0.2.4": "healthy"}
 TARGETS = (
-    TargetGroup(BLUE, "app-blue", "ip", 8080, "3001", "/health", 30, WELL),
+    TargetGroup(BLUE, "app-blue", "ip", 8080, "3001", "/health", 30, HEALTHY_TARGETS),
     TargetGroup(GREEN, "app-green", "ip", 8080, "3001", "/health", 30, {}),
 )
-GROUP = DeploymentSetup(
+DEPLOYMENT_GROUP = DeploymentSetup(
     platform="ECS",
     role="arn:d",
     services=("app-cluster/app",),
@@ -170,10 +172,10 @@ GROUP = DeploymentSetup(
     ),
     alarms=("slow", "ill"),
 )
-OBSERVE = Function("", "arn:f", Placement(ZONES, ("sg-fn",)))
+OBSERVE = Function("", "arn:f", Placement(PRIVATE_SUBNET_IDS, ("sg-fn",)))
 
 
-def spread(*zones: str) -> ClusterObservation:
+def build_cluster_in_zones(*zones: str) -> ClusterObservation:
     """Return an observation of three voters in these Availability Zones."""
     observation = cluster()
     placed = zip(observation.nodes, zones, strict=True)
@@ -199,7 +201,7 @@ def fit(**overrides: Any) -> Account:
         listeners=QueryResult(LISTENERS),
         targets=QueryResult(TARGETS),
         application=QueryResult("ECS"),
-        setup=QueryResult(GROUP),
+        setup=QueryResult(DEPLOYMENT_GROUP),
         alarms=QueryResult({"slow": "OK", "ill": "INSUFFICIENT_DATA"}),
         active=QueryResult(""),
         functions={**functions, "app-observe": QueryResult(OBSERVE)},
@@ -214,7 +216,7 @@ def fit(**overrides: Any) -> Account:
             "deployment": QueryResult(()),
             "register": QueryResult(()),
         },
-        repository=QueryResult(Repository(True, OWN)),
+        repository=QueryResult(Repository(True, OWN_REPOSITORY)),
         first_image=QueryResult(DIGEST),
         live_image=QueryResult(DIGEST),
         project=QueryResult(Project("https://github.com/owner/app.git")),
@@ -223,7 +225,9 @@ def fit(**overrides: Any) -> Account:
         schedule=QueryResult(Canary(True, "cron(0 4 ? * MON-FRI *)", "arn:deploy")),
         quota={"FARGATE": QueryResult(6.0)},
         unreserved=QueryResult(988),
-        observation=QueryResult(ClusterState(spread("zone-0", "zone-1", "zone-2"), stopped=False)),
+        observation=QueryResult(
+            ClusterState(build_cluster_in_zones("zone-0", "zone-1", "zone-2"), stopped=False)
+        ),
     )
     return replace(facts, **overrides)
 

@@ -21,68 +21,68 @@ from tests.doctor.accounts import (
     BLUE,
     CONTAINER,
     DEFINITION,
+    DEPLOYMENT_GROUP,
     DIGEST,
     GREEN,
-    GROUP,
     LISTENERS,
-    OWN,
+    OWN_REPOSITORY,
     SECURITY_GROUPS,
     SERVICE,
     SUBNETS,
     TARGETS,
     TASK_SET,
+    build_cluster_in_zones,
     fit,
-    spread,
 )
 from tests.domain.cluster_builder import cluster
 
 
-def service(**changed: Any) -> dict[str, Any]:
+def override_service(**changed: Any) -> dict[str, Any]:
     return {"service": QueryResult(replace(SERVICE, **changed))}
 
 
-def task_set(**changed: Any) -> dict[str, Any]:
-    return service(sets=(replace(TASK_SET, **changed),))
+def override_task_set(**changed: Any) -> dict[str, Any]:
+    return override_service(sets=(replace(TASK_SET, **changed),))
 
 
-def container(**changed: Any) -> dict[str, Any]:
+def override_container(**changed: Any) -> dict[str, Any]:
     return {
         "definition": QueryResult(replace(DEFINITION, containers=(replace(CONTAINER, **changed),)))
     }
 
 
-def balanced(index: int, **changed: Any) -> dict[str, Any]:
+def override_target_group(index: int, **changed: Any) -> dict[str, Any]:
     """Change the blue (0) or green (1) target group."""
     groups = list(TARGETS)
     groups[index] = replace(groups[index], **changed)
     return {"targets": QueryResult(tuple(groups))}
 
 
-def listener(index: int, **changed: Any) -> dict[str, Any]:
+def override_listener(index: int, **changed: Any) -> dict[str, Any]:
     """Change the production (0) or test (1) listener."""
     listeners = list(LISTENERS)
     listeners[index] = replace(listeners[index], **changed)
     return {"listeners": QueryResult(tuple(listeners))}
 
 
-def ipv6_alone(id: str) -> dict[str, Subnet]:
+def make_subnet_ipv6_only(id: str) -> dict[str, Subnet]:
     """Return all subnets, with the IPv4 range removed from one."""
     subnets = dict(SUBNETS)
     subnets[id] = replace(subnets[id], cidr="")
     return subnets
 
 
-def group(**changed: Any) -> dict[str, Any]:
-    return {"setup": QueryResult(replace(GROUP, **changed))}
+def override_deployment_group(**changed: Any) -> dict[str, Any]:
+    return {"setup": QueryResult(replace(DEPLOYMENT_GROUP, **changed))}
 
 
-def guarded(id: str, **changed: Any) -> dict[str, Any]:
+def override_security_group(id: str, **changed: Any) -> dict[str, Any]:
     groups = {**SECURITY_GROUPS}
     groups[id] = replace(groups[id], **changed)
     return {"security_groups": QueryResult(groups)}
 
 
-def routed(**changed: Any) -> dict[str, Any]:
+def override_private_subnets(**changed: Any) -> dict[str, Any]:
     subnets = {
         id: replace(subnet, **changed) if id.startswith("s-") else subnet
         for id, subnet in SUBNETS.items()
@@ -90,50 +90,56 @@ def routed(**changed: Any) -> dict[str, Any]:
     return {"subnets": QueryResult(subnets)}
 
 
-def function(name: str, fact: QueryResult[Function]) -> dict[str, Any]:
+def override_function(name: str, fact: QueryResult[Function]) -> dict[str, Any]:
     return {"functions": {**fit().functions, name: fact}}
 
 
-def role(kind: str, **changed: Any) -> dict[str, Any]:
+def override_role(kind: str, **changed: Any) -> dict[str, Any]:
     roles = {**fit().roles}
     roles[kind] = QueryResult(replace(roles[kind].required, **changed))
     return {"roles": roles}
 
 
-FREE_TASKS = [rule for rule in SECURITY_GROUPS["sg-task"].inbound if rule.groups != {"sg-task"}]
-FREE_BALANCER = [rule for rule in SECURITY_GROUPS["sg-task"].inbound if rule.first != 3001]
-SPOILT: Mapping[str, tuple[dict[str, Any], set[str], str]] = {
+RULES_WITHOUT_PEERS = [
+    rule for rule in SECURITY_GROUPS["sg-task"].inbound if rule.groups != {"sg-task"}
+]
+RULES_WITHOUT_HEALTH_PORT = [
+    rule for rule in SECURITY_GROUPS["sg-task"].inbound if rule.first != 3001
+]
+ACCOUNT_FAULTS: Mapping[str, tuple[dict[str, Any], set[str], str]] = {
     # fault: (query results to override, the checks that fail, text in their message or fix)
     "an old bootstrap": ({"bootstrap": QueryResult("3")}, {"account/CDK bootstrap"}, "version 3"),
     "no GitHub": ({"github": QueryResult()}, {"account/GitHub's identity provider"}, "open-id"),
-    "two zones": (routed(zone="zone-1"), {"network/zones"}, "majority"),
+    "two zones": (override_private_subnets(zone="zone-1"), {"network/zones"}, "majority"),
     "no way out": (
-        routed(gateway=""),
+        override_private_subnets(gateway=""),
         {"network/way out of tasks", "network/way out of functions"},
         "NAT",
     ),
     "an internet gateway alone": (
-        routed(gateway="igw-1"),
+        override_private_subnets(gateway="igw-1"),
         {"network/way out of tasks", "network/way out of functions"},
         "public IP address",
     ),
     "peers are shut out": (
-        guarded("sg-task", inbound=tuple(FREE_TASKS)),
+        override_security_group("sg-task", inbound=tuple(RULES_WITHOUT_PEERS)),
         {"network/tasks ↔ tasks"},
         "2379 blocked inbound on sg-task; 2380 blocked inbound on sg-task",
     ),
     "the health check is shut out": (
-        guarded("sg-task", inbound=tuple(FREE_BALANCER)),
+        override_security_group("sg-task", inbound=tuple(RULES_WITHOUT_HEALTH_PORT)),
         {"network/load balancer → tasks", "network/functions → tasks"},
         "3001",
     ),
     "nothing leaves the load balancer": (
-        guarded("sg-lb", outbound=()),
+        override_security_group("sg-lb", outbound=()),
         {"network/load balancer → tasks"},
         "blocked outbound on sg-lb",
     ),
     "the test listener is shut": (
-        guarded("sg-lb", inbound=(SecurityGroupRule("tcp", 80, 80, cidrs=("0.0.0.0/0",)),)),
+        override_security_group(
+            "sg-lb", inbound=(SecurityGroupRule("tcp", 80, 80, cidrs=("0.0.0.0/0",)),)
+        ),
         {"network/functions → test listener"},
         "198.51.100.7",
     ),
@@ -144,65 +150,65 @@ SPOILT: Mapping[str, tuple[dict[str, Any], set[str], str]] = {
     ),
     "no cluster": ({"cluster": QueryResult()}, {"service/cluster"}, "[names]"),
     "the rolling controller": (
-        service(controller="ECS"),
+        override_service(controller="ECS"),
         {"service/controller"},
         "docs/blue-green/adopting.md",
     ),
     "the rolling controller, which has no task sets": (
         {
-            **service(controller="ECS", sets=()),
+            **override_service(controller="ECS", sets=()),
             "definition": QueryResult(unknown="because nothing serves"),
         },
         {"service/controller"},
         "CODE_DEPLOY",
     ),
-    "an even count": (service(desired=2), {"service/desired count"}, "3, 5, 7 or 9"),
-    "four tasks": (service(desired=4), {"service/desired count"}, "4 tasks"),
-    "not steady": (task_set(steady=False), {"service/steady"}, "STABILIZING"),
-    "one is missing": (task_set(running=2), {"service/steady"}, "2 of 3"),
+    "an even count": (override_service(desired=2), {"service/desired count"}, "3, 5, 7 or 9"),
+    "four tasks": (override_service(desired=4), {"service/desired count"}, "4 tasks"),
+    "not steady": (override_task_set(steady=False), {"service/steady"}, "STABILIZING"),
+    "one is missing": (override_task_set(running=2), {"service/steady"}, "2 of 3"),
     "no primary": (
-        {**service(sets=()), "definition": QueryResult(unknown="because nothing serves")},
+        {**override_service(sets=()), "definition": QueryResult(unknown="because nothing serves")},
         {"service/steady"},
         "no primary task set",
     ),
     "other providers": (
-        task_set(providers={"FARGATE_SPOT": 1}),
+        override_task_set(providers={"FARGATE_SPOT": 1}),
         {"service/capacity providers", "voters/Spot"},
         "FARGATE 1",
     ),
     "a provider the cluster lacks": (
-        task_set(providers={"mine": 1}),
+        override_task_set(providers={"mine": 1}),
         {"service/capacity providers"},
         "mine is not associated",
     ),
-    "an old platform": (task_set(platform="1.3.0"), {"service/platform version"}, "1.4.0"),
+    "an old platform": (override_task_set(platform="1.3.0"), {"service/platform version"}, "1.4.0"),
     "another family": (
         {"definition": QueryResult(replace(DEFINITION, arn="arn:task-definition/other:1"))},
         {"service/task definition"},
         "names.family",
     ),
-    "another container": (container(name="web"), {"service/container"}, "contains web"),
+    "another container": (override_container(name="web"), {"service/container"}, "contains web"),
     "a port is missing": (
-        container(ports=frozenset({8080, 3001, 2379})),
+        override_container(ports=frozenset({8080, 3001, 2379})),
         {"service/ports"},
         "missing 2380",
     ),
     "a short stop timeout": (
-        container(stop_timeout=5),
+        override_container(stop_timeout=5),
         {"service/stop timeout"},
         "5 s (a leader needs 30 s",
     ),
     "two voters in one zone": (
         {
             "observation": QueryResult(
-                ClusterState(spread("zone-0", "zone-0", "zone-1"), stopped=False)
+                ClusterState(build_cluster_in_zones("zone-0", "zone-0", "zone-1"), stopped=False)
             )
         },
         {"voters/zones"},
         "an outage in zone-0 would break the quorum",
     ),
     "votes that ECS cannot move to another zone": (
-        service(rebalancing="DISABLED"),
+        override_service(rebalancing="DISABLED"),
         {"voters/rebalancing"},
         "--availability-zone-rebalancing ENABLED",
     ),
@@ -212,17 +218,17 @@ SPOILT: Mapping[str, tuple[dict[str, Any], set[str], str]] = {
         "raft.minimum_voters is 3",
     ),
     "a secret in plain text": (
-        container(environment={"PROMOTION": "orchestrated", "DB_PASS": "hunter2"}),
+        override_container(environment={"PROMOTION": "orchestrated", "DB_PASS": "hunter2"}),
         {"service/secrets"},
         "DB_PASS in plain text",
     ),
     "a password in a URL": (
-        container(environment={"PROMOTION": "orchestrated", "DB": "pg://ada:hunter2@db"}),
+        override_container(environment={"PROMOTION": "orchestrated", "DB": "pg://ada:hunter2@db"}),
         {"service/secrets"},
         "DB in plain text",
     ),
     "nodes that vote by themselves": (
-        container(environment={}),
+        override_container(environment={}),
         {"service/variables"},
         "PROMOTION=orchestrated",
     ),
@@ -237,60 +243,74 @@ SPOILT: Mapping[str, tuple[dict[str, Any], set[str], str]] = {
         "Application Load Balancer",
     ),
     "half of the traffic": (
-        listener(0, weights={BLUE: 50, GREEN: 50}),
+        override_listener(0, weights={BLUE: 50, GREEN: 50}),
         {"traffic/production listener"},
         "weight 100",
     ),
     "another group": (
-        listener(1, weights={"arn:targetgroup/other/9": 100}),
+        override_listener(1, weights={"arn:targetgroup/other/9": 100}),
         {"traffic/test listener"},
         "other/9",
     ),
     "a listener that speaks HTTP": (
-        listener(0, protocol="HTTP"),
+        override_listener(0, protocol="HTTP"),
         {"traffic/production listener"},
         "load_balancer.plain_http = true",
     ),
     "a rule beside the default action": (
-        listener(0, ruled=frozenset({GREEN, "arn:targetgroup/other/9"})),
+        override_listener(0, ruled=frozenset({GREEN, "arn:targetgroup/other/9"})),
         {"traffic/production listener"},
         "a listener rule forwards to app-green",
     ),
     "a subnet of IPv6 alone": (
-        {"subnets": QueryResult(ipv6_alone("s-2"))},
+        {"subnets": QueryResult(make_subnet_ipv6_only("s-2"))},
         {"network/addresses"},
         "s-2 only has IPv6 addresses",
     ),
     "a production listener on the empty group": (
-        listener(0, weights={BLUE: 0, GREEN: 100}),
+        override_listener(0, weights={BLUE: 0, GREEN: 100}),
         {"traffic/production listener"},
         "app-green has no healthy targets, so requests fail with HTTP 503",
     ),
     "a test listener on the empty group": (
-        listener(1, weights={BLUE: 0, GREEN: 100}),
+        override_listener(1, weights={BLUE: 0, GREEN: 100}),
         {"traffic/test listener"},
         "the serving tasks are in app-blue",
     ),
-    "a sticky listener": (listener(0, sticky=True), {"traffic/production listener"}, "stickiness"),
+    "a sticky listener": (
+        override_listener(0, sticky=True),
+        {"traffic/production listener"},
+        "stickiness",
+    ),
     "no test listener": (
         {"listeners": QueryResult(LISTENERS[:1])},
         {"traffic/test listener", "deployment/listeners of the group"},
         "9090",
     ),
-    "targets by instance": (balanced(0, kind="instance"), {"traffic/target groups"}, "instance"),
+    "targets by instance": (
+        override_target_group(0, kind="instance"),
+        {"traffic/target groups"},
+        "instance",
+    ),
     "another health check": (
-        balanced(1, health_path="/"),
+        override_target_group(1, health_path="/"),
         {"traffic/health check of app-green"},
         "/health on port 3001",
     ),
     "another health port": (
-        balanced(0, health_port="traffic-port"),
+        override_target_group(0, health_port="traffic-port"),
         {"traffic/health check of app-blue"},
         "/health on port 8080",
     ),
-    "a long delay": (balanced(0, delay=300), {"traffic/deregistration delay of app-blue"}, "300 s"),
+    "a long delay": (
+        override_target_group(0, delay=300),
+        {"traffic/deregistration delay of app-blue"},
+        "300 s",
+    ),
     "an ill target": (
-        balanced(0, targets={**TARGETS[0].targets, "10.0.0.4": "unhealthy: Target.Timeout"}),
+        override_target_group(
+            0, targets={**TARGETS[0].targets, "10.0.0.4": "unhealthy: Target.Timeout"}
+        ),
         {"traffic/healthy targets"},
         "Target.Timeout",
     ),
@@ -300,28 +320,34 @@ SPOILT: Mapping[str, tuple[dict[str, Any], set[str], str]] = {
         "Lambda",
     ),
     "a group of another service": (
-        group(services=("app-cluster/other",)),
+        override_deployment_group(services=("app-cluster/other",)),
         {"deployment/service of the group"},
         "app-cluster/app",
     ),
     "a group without a test listener": (
-        group(test=frozenset()),
+        override_deployment_group(test=frozenset()),
         {"deployment/listeners of the group"},
         "AfterAllowTestTraffic",
     ),
     "a group with one target group": (
-        group(targets=frozenset({"app-blue"})),
+        override_deployment_group(targets=frozenset({"app-blue"})),
         {"deployment/target groups of the group"},
         "app-green",
     ),
     "no rollback on alarm": (
-        group(rollback=GROUP.rollback - {"DEPLOYMENT_STOP_ON_ALARM"}),
+        override_deployment_group(
+            rollback=DEPLOYMENT_GROUP.rollback - {"DEPLOYMENT_STOP_ON_ALARM"}
+        ),
         {"deployment/auto rollback"},
         "DEPLOYMENT_STOP_ON_ALARM",
     ),
-    "no alarms": (group(alarms=()), {"deployment/alarms"}, "no alarms are configured"),
+    "no alarms": (
+        override_deployment_group(alarms=()),
+        {"deployment/alarms"},
+        "no alarms are configured",
+    ),
     "alarms that are switched off": (
-        group(alarms_off=True),
+        override_deployment_group(alarms_off=True),
         {"deployment/alarms"},
         "disabled for deployments and can't trigger a rollback",
     ),
@@ -336,12 +362,14 @@ SPOILT: Mapping[str, tuple[dict[str, Any], set[str], str]] = {
         "slow in ALARM",
     ),
     "a hook is gone": (
-        function("app-after-install", QueryResult()),
+        override_function("app-after-install", QueryResult()),
         {"deployment/functions of the hooks"},
         "not found: app-after-install",
     ),
     "a function that failed": (
-        function("app-register-task-definition", QueryResult(Function("Failed", "arn:f", None))),
+        override_function(
+            "app-register-task-definition", QueryResult(Function("Failed", "arn:f", None))
+        ),
         {"deployment/functions of the states"},
         "(Failed)",
     ),
@@ -351,12 +379,12 @@ SPOILT: Mapping[str, tuple[dict[str, Any], set[str], str]] = {
         "not found",
     ),
     "a role nobody takes": (
-        role("execution", trusts=frozenset()),
+        override_role("execution", trusts=frozenset()),
         {"roles/execution role"},
         "ecs-tasks",
     ),
     "CodeDeploy cannot take its role": (
-        role("deployment", trusts=frozenset({"ecs-tasks.amazonaws.com"})),
+        override_role("deployment", trusts=frozenset({"ecs-tasks.amazonaws.com"})),
         {"roles/deployment role"},
         "codedeploy",
     ),
@@ -377,33 +405,33 @@ SPOILT: Mapping[str, tuple[dict[str, Any], set[str], str]] = {
     ),
     "no repository": ({"repository": QueryResult()}, {"images/repository"}, "create-repository"),
     "mutable tags": (
-        {"repository": QueryResult(Repository(False, OWN))},
+        {"repository": QueryResult(Repository(False, OWN_REPOSITORY))},
         {"images/tags"},
         "IMMUTABLE",
     ),
     "the live image is gone": ({"live_image": QueryResult()}, {"images/image that serves"}, "push"),
     "a live image of another repository": (
-        container(image=f"ghcr.io/owner/app@{DIGEST}"),
+        override_container(image=f"ghcr.io/owner/app@{DIGEST}"),
         {"images/image is allowed"},
         '[images] allow = ["ghcr.io/owner/app"]',
     ),
     "a live image of another account": (
-        container(image=f"210987654321.dkr.ecr.us-east-1.amazonaws.com/app@{DIGEST}"),
+        override_container(image=f"210987654321.dkr.ecr.us-east-1.amazonaws.com/app@{DIGEST}"),
         {"images/image is allowed"},
         '[images] allow = ["210987654321.dkr.ecr.us-east-1.amazonaws.com/app"]',
     ),
     "a live image of Docker Hub": (
-        container(image=f"app@{DIGEST}"),
+        override_container(image=f"app@{DIGEST}"),
         {"images/image is allowed"},
         '[images] allow = ["docker.io/library/app"]',
     ),
     "a live image by a tag of another repository": (
-        container(image="ghcr.io/owner/app:v1"),
+        override_container(image="ghcr.io/owner/app:v1"),
         {"images/image is allowed"},
         "pins the image by digest",
     ),
     "a live image without a tag": (
-        container(image="nginx"),
+        override_container(image="nginx"),
         {"images/image is allowed"},
         "register and deploy a revision",
     ),

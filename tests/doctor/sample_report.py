@@ -5,8 +5,8 @@ from __future__ import annotations
 
 from quorumshift.doctor.checks import Check, CheckState, Group
 
-WHY = "because there is no service"
-TREE = (
+SKIP_REASON = "because there is no service"
+SAMPLE_CHECK_GROUPS = (
     Group("account", (Check("region", CheckState.OK, "us-east-1"),)),
     Group(
         "service",
@@ -17,8 +17,8 @@ TREE = (
                 "there is no active service app " + 7 * "far and wide ",
                 "fix it",
             ),
-            Check("controller", CheckState.SKIP, WHY),
-            Check("steady", CheckState.SKIP, WHY),
+            Check("controller", CheckState.SKIP, SKIP_REASON),
+            Check("steady", CheckState.SKIP, SKIP_REASON),
             Check(
                 "cluster",
                 CheckState.SKIP,

@@ -10,14 +10,14 @@ from quorumshift.doctor.checks import WARNING, CheckState, QueryResult
 from quorumshift.doctor.images import read_project
 from tests.adapters.aws.api import Api, build_environment
 from tests.doctor.accounts import DEFINITION, EXPECTED, TASK_SET
-from tests.doctor.broken_accounts import service
-from tests.doctor.pages import case, judged
+from tests.doctor.broken_accounts import override_service
+from tests.doctor.golden_files import build_case, run_check_group
 from tests.engines.rolling.accounts import RollingAccount
 
 ARM, X86 = "ARM_CONTAINER", "LINUX_CONTAINER"
 
 
-def check(tasks, configured, machine, adopted=True, installed=None, **facts):
+def run_architecture_check(tasks, configured, machine, adopted=True, installed=None, **facts):
     """Return the result of ``doctor``'s architecture check.
 
     ``tasks``: the task definition's architecture, or empty if it has none (x86 on Fargate).
@@ -31,10 +31,10 @@ def check(tasks, configured, machine, adopted=True, installed=None, **facts):
     facts["project"] = read_project.read(mock.Mock(return_value=api, expected=EXPECTED))
     described = {"runtimePlatform": {"cpuArchitecture": tasks}} if tasks else {}
     facts["definition"] = QueryResult(replace(DEFINITION, described=described))
-    expected, account = case(
+    expected, account = build_case(
         facts, service={"architecture": configured}, adopt={"service": adopted}
     )
-    return judged("build", replace(expected, installed=installed), account).checks[-1]
+    return run_check_group("build", replace(expected, installed=installed), account).checks[-1]
 
 
 @pytest.mark.parametrize(
@@ -50,20 +50,23 @@ def check(tasks, configured, machine, adopted=True, installed=None, **facts):
 def test_the_fargate_architecture_must_match_the_configuration_and_codebuild(
     tasks, configured, machine, state
 ):
-    assert check(tasks, configured, machine).state is state
+    assert run_architecture_check(tasks, configured, machine).state is state
 
 
 def test_a_wrong_codebuild_architecture_passes_if_install_is_about_to_correct_it():
-    assert check("ARM64", "arm64", X86, installed=EXPECTED.configuration).state is CheckState.OK
+    assert (
+        run_architecture_check("ARM64", "arm64", X86, installed=EXPECTED.configuration).state
+        is CheckState.OK
+    )
 
 
 def test_moving_a_created_service_to_arm_is_only_a_warning():
-    assert check("", "arm64", ARM, adopted=False).seen.startswith(WARNING)
+    assert run_architecture_check("", "arm64", ARM, adopted=False).seen.startswith(WARNING)
 
 
 def test_ec2_tasks_without_a_platform_get_a_warning():
-    on_ec2 = service(providers={}, sets=(replace(TASK_SET, providers={}),))
-    assert "has no runtimePlatform" in check("", "x86_64", X86, **on_ec2).seen
+    on_ec2 = override_service(providers={}, sets=(replace(TASK_SET, providers={}),))
+    assert "has no runtimePlatform" in run_architecture_check("", "x86_64", X86, **on_ec2).seen
 
 
 @pytest.mark.extended

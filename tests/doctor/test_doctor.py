@@ -41,55 +41,67 @@ from tests.doctor.accounts import (
     GREEN,
     LISTENERS,
     NETWORK,
-    OWN,
+    OWN_REPOSITORY,
     TARGETS,
     Account,
     bare,
-    expecting,
+    build_expected,
     fit,
 )
 from tests.doctor.broken_accounts import (
-    SPOILT,
-    balanced,
-    container,
-    listener,
-    routed,
-    service,
-    task_set,
+    ACCOUNT_FAULTS,
+    override_container,
+    override_listener,
+    override_private_subnets,
+    override_service,
+    override_target_group,
+    override_task_set,
 )
-from tests.doctor.pages import DENIED, MAPS, SINGLE, case, changed
+from tests.doctor.golden_files import (
+    DENIED,
+    PER_RESOURCE_QUERIES,
+    SINGLE_RESULT_QUERIES,
+    build_account_with_result,
+    build_case,
+)
 from tests.domain.cluster_builder import cluster
 
 pytestmark = pytest.mark.extended
 
-Found = dict[str, Check]
+ChecksByName = dict[str, Check]
 
 
 _APIS = "application-autoscaling codebuild codedeploy ecr.api ecr.dkr ecs elasticloadbalancing logs"
 ENDPOINTS = dict.fromkeys(f"{_APIS} monitoring s3 secretsmanager sns states".split(), Endpoint())
-PRIVATE = routed(gateway="") | {"endpoints": QueryResult(ENDPOINTS)}
+ENDPOINTS_WITHOUT_NAT = override_private_subnets(gateway="") | {"endpoints": QueryResult(ENDPOINTS)}
 
 
-def found(facts: Account, expected: Expected = EXPECTED) -> Found:
+def run_checks(facts: Account, expected: Expected = EXPECTED) -> ChecksByName:
     """Diagnose the account, and return each check under the key ``group/check``."""
     groups = diagnose(expected, facts)
     return {f"{group.name}/{check.name}": check for group in groups for check in group.checks}
 
 
-def of(state: CheckState, facts: Account, expected: Expected = EXPECTED) -> dict[str, Check]:
-    return {name: check for name, check in found(facts, expected).items() if check.state is state}
+def find_checks_in_state(
+    state: CheckState, facts: Account, expected: Expected = EXPECTED
+) -> dict[str, Check]:
+    return {
+        name: check for name, check in run_checks(facts, expected).items() if check.state is state
+    }
 
 
 def test_every_check_except_the_database_connection_is_ok_in_a_healthy_account() -> None:
-    assert found(fit()).keys() - of(CheckState.OK, fit()).keys() == {"database/connection"}
+    assert run_checks(fit()).keys() - find_checks_in_state(CheckState.OK, fit()).keys() == {
+        "database/connection"
+    }
 
 
-@pytest.mark.parametrize("what", SPOILT)
+@pytest.mark.parametrize("what", ACCOUNT_FAULTS)
 def test_each_fault_fails_exactly_the_expected_checks_with_a_fix_and_leaks_no_secret(
     what: str,
 ) -> None:
-    changed, names, word = SPOILT[what]
-    checks = found(fit(**changed))
+    changed, names, word = ACCOUNT_FAULTS[what]
+    checks = run_checks(fit(**changed))
     bad = {name: check for name, check in checks.items() if check.state is CheckState.FAIL}
     assert bad.keys() == names
     assert any(word in f"{check.seen} {check.fix}" for check in bad.values())
@@ -100,18 +112,21 @@ def test_each_fault_fails_exactly_the_expected_checks_with_a_fix_and_leaks_no_se
 
 def test_before_install_only_missing_prerequisites_fail_not_the_stacks_own_resources() -> None:
     account = bare()
-    assert not of(CheckState.FAIL, account)
-    assert "not provisioned yet" in found(account)["service/service"].seen
-    assert "not provisioned yet" in found(account)["deployment/application"].seen
-    assert found(account)["images/first image"].state is CheckState.OK
-    assert found(account)["secrets/app/database"].state is CheckState.OK
-    assert found(account)["secrets/app/token"].state is CheckState.SKIP
+    assert not find_checks_in_state(CheckState.FAIL, account)
+    assert "not provisioned yet" in run_checks(account)["service/service"].seen
+    assert "not provisioned yet" in run_checks(account)["deployment/application"].seen
+    assert run_checks(account)["images/first image"].state is CheckState.OK
+    assert run_checks(account)["secrets/app/database"].state is CheckState.OK
+    assert run_checks(account)["secrets/app/token"].state is CheckState.SKIP
     lacking = replace(
         account,
         first_image=QueryResult(),
         secrets={"app/token": QueryResult(), "app/database": QueryResult()},
     )
-    assert of(CheckState.FAIL, lacking).keys() == {"images/first image", "secrets/app/database"}
+    assert find_checks_in_state(CheckState.FAIL, lacking).keys() == {
+        "images/first image",
+        "secrets/app/database",
+    }
 
 
 def test_a_missing_repository_comes_with_the_commands_that_push_the_first_image():
@@ -119,7 +134,7 @@ def test_a_missing_repository_comes_with_the_commands_that_push_the_first_image(
         bare(), repository=QueryResult(), first_image=QueryResult(), bootstrap=QueryResult()
     )
     expected = replace(EXPECTED, file="my app/quorumshift.toml", profile="prod")
-    (failed,) = of(CheckState.FAIL, account, expected).values()
+    (failed,) = find_checks_in_state(CheckState.FAIL, account, expected).values()
     create, login, build, push = failed.commands
     image = f"123456789012.dkr.ecr.us-east-1.amazonaws.com/app:{EXPECTED.service.image_tag}"
     assert create.endswith("IMMUTABLE --region us-east-1 --profile prod")
@@ -134,7 +149,7 @@ def test_before_install_the_account_needs_enough_unreserved_lambda_concurrency(
 ) -> None:
     """The functions reserve 13 concurrent executions, and Lambda requires 100 to stay
     unreserved."""
-    check = found(replace(bare(), unreserved=QueryResult(unreserved)))[
+    check = run_checks(replace(bare(), unreserved=QueryResult(unreserved)))[
         "limits/concurrent executions"
     ]
     assert check.state is state
@@ -143,14 +158,14 @@ def test_before_install_the_account_needs_enough_unreserved_lambda_concurrency(
 
 def test_adopted_resources_must_exist_before_install() -> None:
     lacking = {"service/cluster", "network/VPC", "network/subnets"}
-    assert of(CheckState.FAIL, bare(), ADOPTED).keys() == lacking
+    assert find_checks_in_state(CheckState.FAIL, bare(), ADOPTED).keys() == lacking
     there = replace(bare(), cluster=fit().cluster, **NETWORK)
-    assert not of(CheckState.FAIL, there, ADOPTED)
+    assert not find_checks_in_state(CheckState.FAIL, there, ADOPTED)
 
 
 def test_a_missing_adopted_subnet_or_security_group_is_reported_by_id() -> None:
     adopt = replace(ADOPTED.adopt, public_subnets=("s-9",), tasks_security_group="sg-9")
-    bad = of(CheckState.FAIL, fit(), expecting(adopt=adopt))
+    bad = find_checks_in_state(CheckState.FAIL, fit(), build_expected(adopt=adopt))
     assert bad.keys() == {"network/subnets", "network/security groups"}
     assert "s-9" in bad["network/subnets"].seen
     assert "sg-9" in bad["network/security groups"].seen
@@ -158,8 +173,8 @@ def test_a_missing_adopted_subnet_or_security_group_is_reported_by_id() -> None:
 
 def test_missing_stack_resources_fail_once_any_stack_resource_exists() -> None:
     half = replace(bare(), application=QueryResult("ECS"))
-    assert "deployment/deployment group" in of(CheckState.FAIL, half)
-    assert "service/service" in of(CheckState.FAIL, half)
+    assert "deployment/deployment group" in find_checks_in_state(CheckState.FAIL, half)
+    assert "service/service" in find_checks_in_state(CheckState.FAIL, half)
 
 
 @pytest.mark.parametrize(
@@ -184,20 +199,26 @@ def test_listener_protocols_must_match_the_file_but_adopted_production_may_use_h
     arns = ("arn:listener/80", "arn:listener/9090") if adopted else ("", "")
     balancer = replace(EXPECTED.load_balancer, plain_http=scheme == "http")
     adopt = Adopt(production_listener=arns[0], test_listener=arns[1])
-    expected = expecting(load_balancer=balancer, adopt=adopt)
+    expected = build_expected(load_balancer=balancer, adopt=adopt)
     account = fit(listeners=QueryResult(tuple(listeners)))
-    bad = {name for name in of(CheckState.FAIL, account, expected) if name.endswith(" listener")}
+    bad = {
+        name
+        for name in find_checks_in_state(CheckState.FAIL, account, expected)
+        if name.endswith(" listener")
+    }
     assert bad == ({f"traffic/{('production', 'test')[at]} listener"} if wrong else set())
 
 
 def test_split_traffic_during_a_deployment_fails_no_check() -> None:
-    weights = listener(0, weights={BLUE: 60, GREEN: 40})
+    weights = override_listener(0, weights={BLUE: 60, GREEN: 40})
     shifting = fit(
-        active=QueryResult("d-1"), **weights, **balanced(1, targets={"10.0.0.9": "healthy"})
+        active=QueryResult("d-1"),
+        **weights,
+        **override_target_group(1, targets={"10.0.0.9": "healthy"}),
     )
-    assert not of(CheckState.FAIL, shifting)
-    assert "d-1" in found(shifting)["deployment/under way"].seen
-    assert found(shifting)["Raft/handover"].state is CheckState.SKIP
+    assert not find_checks_in_state(CheckState.FAIL, shifting)
+    assert "d-1" in run_checks(shifting)["deployment/under way"].seen
+    assert run_checks(shifting)["Raft/handover"].state is CheckState.SKIP
 
 
 def test_a_starting_unresponsive_green_node_is_tolerated_only_during_a_deployment() -> None:
@@ -211,22 +232,25 @@ def test_a_starting_unresponsive_green_node_is_tolerated_only_during_a_deploymen
     moving = fit(
         active=QueryResult("d-1"), targets=QueryResult((TARGETS[0], starting)), observation=silent
     )
-    assert not of(CheckState.FAIL, moving)
+    assert not find_checks_in_state(CheckState.FAIL, moving)
     just_begun = replace(
         moving,
         active=QueryResult(""),
         observation=QueryResult(replace(silent.required, busy="d-1")),
     )
-    assert "Raft/every node answers" not in of(CheckState.FAIL, just_begun)
-    assert "d-1" in found(moving)["Raft/every node answers"].seen
-    assert "Raft/every node answers" in of(CheckState.FAIL, fit(observation=silent))
+    assert "Raft/every node answers" not in find_checks_in_state(CheckState.FAIL, just_begun)
+    assert "d-1" in run_checks(moving)["Raft/every node answers"].seen
+    assert "Raft/every node answers" in find_checks_in_state(
+        CheckState.FAIL, fit(observation=silent)
+    )
 
 
 def test_an_extra_task_during_a_node_replacement_fails_no_check() -> None:
-    replacing = fit(**service(desired=4, desired_later=3))
-    assert not of(CheckState.FAIL, replacing)
+    replacing = fit(**override_service(desired=4, desired_later=3))
+    assert not find_checks_in_state(CheckState.FAIL, replacing)
     assert (
-        "returns to 3 after the node replacement" in found(replacing)["service/desired count"].seen
+        "returns to 3 after the node replacement"
+        in run_checks(replacing)["service/desired count"].seen
     )
 
 
@@ -235,38 +259,38 @@ def test_the_ecs_engine_on_a_codedeploy_service_requires_moved_from_codedeploy()
     roles = {kind: role for kind, role in fit().roles.items() if kind != "deployment"}
     facts = fit(application=QueryResult(), setup=QueryResult(setup), roles=roles)
     engine_alone, moved = (
-        expecting(deployment=Deployment(engine="ecs", moved_from_codedeploy=moves))
+        build_expected(deployment=Deployment(engine="ecs", moved_from_codedeploy=moves))
         for moves in (False, True)
     )
-    wrong = of(CheckState.FAIL, facts, engine_alone)["service/controller"]
+    wrong = find_checks_in_state(CheckState.FAIL, facts, engine_alone)["service/controller"]
     assert "set deployment.moved_from_codedeploy = true" in wrong.fix
-    assert of(CheckState.FAIL, facts, moved) == {}
-    right = found(facts, moved)["service/controller"]
+    assert find_checks_in_state(CheckState.FAIL, facts, moved) == {}
+    right = run_checks(facts, moved)["service/controller"]
     assert "deploy the app-deployment stack, then run `quorumshift deploy`" in right.seen
 
 
 def test_moving_to_the_ecs_engine_requires_each_target_group_to_have_a_listener() -> None:
-    moved = expecting(deployment=Deployment(engine="ecs", moved_from_codedeploy=True))
+    moved = build_expected(deployment=Deployment(engine="ecs", moved_from_codedeploy=True))
     production, test = fit().listeners.required
     blue, green = fit().targets.required
     name = "deployment/target groups of the listeners"
 
     def says(tested: str) -> Check:
         both = replace(production, weights={blue.arn: 1}), replace(test, weights={tested: 1})
-        return found(fit(listeners=QueryResult(both)), moved)[name]
+        return run_checks(fit(listeners=QueryResult(both)), moved)[name]
 
     assert (says(green.arn).state, says(blue.arn).state) == (CheckState.OK, CheckState.FAIL)
     assert says(blue.arn).seen == f"{green.name} isn't attached to either listener"
     for unknown in ("listeners", "targets"):
         facts = fit(**{unknown: QueryResult(unknown="you may not look")})
-        assert found(facts, moved)[name].state is CheckState.SKIP
+        assert run_checks(facts, moved)[name].state is CheckState.SKIP
 
 
 def test_subnets_without_nat_pass_only_with_the_vpc_endpoints_that_each_client_needs() -> None:
-    assert not of(CheckState.FAIL, fit(**PRIVATE))
-    fewer = replace(fit(**PRIVATE), endpoints=QueryResult({"ecs": Endpoint()}))
-    assert "ecr.dkr" in found(fewer)["network/way out of tasks"].seen
-    assert "ecr.dkr" not in found(fewer)["network/way out of functions"].seen
+    assert not find_checks_in_state(CheckState.FAIL, fit(**ENDPOINTS_WITHOUT_NAT))
+    fewer = replace(fit(**ENDPOINTS_WITHOUT_NAT), endpoints=QueryResult({"ecs": Endpoint()}))
+    assert "ecr.dkr" in run_checks(fewer)["network/way out of tasks"].seen
+    assert "ecr.dkr" not in run_checks(fewer)["network/way out of functions"].seen
 
 
 @pytest.mark.parametrize(
@@ -285,15 +309,17 @@ def test_subnets_without_nat_pass_only_with_the_vpc_endpoints_that_each_client_n
     ],
 )
 def test_a_vpc_endpoint_needs_private_dns_and_inbound_port_443(endpoint, seen, fix) -> None:
-    facts = replace(fit(**PRIVATE), endpoints=QueryResult(ENDPOINTS | {"ecs": endpoint}))
-    check = found(facts)["network/way out of functions"]
+    facts = replace(
+        fit(**ENDPOINTS_WITHOUT_NAT), endpoints=QueryResult(ENDPOINTS | {"ecs": endpoint})
+    )
+    check = run_checks(facts)["network/way out of functions"]
     assert check.state == CheckState.FAIL
     assert seen in check.seen
     assert fix in check.fix
 
 
 def test_a_custom_checks_lambda_function_must_be_active_and_reachable_from_the_vpc() -> None:
-    expected = expecting(checks=(OwnCheck("smoke", function="orders-smoke"),))
+    expected = build_expected(checks=(OwnCheck("smoke", function="orders-smoke"),))
     name = "deployment/function orders-smoke"
     functions: dict[CheckState, tuple[QueryResult[Function], ...]] = {
         CheckState.OK: (QueryResult(Function("", "arn:r", None)),),
@@ -302,32 +328,34 @@ def test_a_custom_checks_lambda_function_must_be_active_and_reachable_from_the_v
     }
     for state, function in ((state, one) for state, some in functions.items() for one in some):
         facts = fit(own_functions={"orders-smoke": function})
-        assert found(facts, expected)[name].state is state
-    bad = of(CheckState.FAIL, fit(**PRIVATE), expected)
+        assert run_checks(facts, expected)[name].state is state
+    bad = find_checks_in_state(CheckState.FAIL, fit(**ENDPOINTS_WITHOUT_NAT), expected)
     assert "no VPC endpoint for lambda" in bad["network/way out of functions"].seen
 
 
 def test_cluster_bootstrap_without_nat_requires_a_dynamodb_endpoint() -> None:
     raft = replace(EXPECTED.raft, bootstrap_port=2381)
     expected = replace(EXPECTED, configuration=replace(EXPECTED.configuration, raft=raft))
-    bad = of(CheckState.FAIL, fit(**PRIVATE), expected)
+    bad = find_checks_in_state(CheckState.FAIL, fit(**ENDPOINTS_WITHOUT_NAT), expected)
     assert "no VPC endpoint for dynamodb" in bad["network/way out of functions"].seen
 
 
 def test_without_credentials_the_identity_check_fails_and_other_groups_are_skipped() -> None:
-    checks = found(Account(identity=QueryResult(unknown="no AWS credentials were found")))
+    checks = run_checks(Account(identity=QueryResult(unknown="no AWS credentials were found")))
     assert checks["account/who am I"].state is CheckState.FAIL
     assert {one.state for name, one in checks.items() if "/all of it" in name} == {CheckState.SKIP}
 
 
-some_queries = st.sets(st.sampled_from([*SINGLE, *MAPS])).map(lambda names: names - {"identity"})
+some_queries = st.sets(st.sampled_from([*SINGLE_RESULT_QUERIES, *PER_RESOURCE_QUERIES])).map(
+    lambda names: names - {"identity"}
+)
 
 
 @settings(max_examples=50, deadline=None)
 @given(some_queries)
 def test_a_denied_query_never_fails_a_check(names: set[str]) -> None:
-    facts = changed(names, DENIED)
-    checks = found(facts).values()
+    facts = build_account_with_result(names, DENIED)
+    checks = run_checks(facts).values()
     assert not [check for check in checks if check.state is CheckState.FAIL]
     assert all(check.seen for check in checks)
 
@@ -337,10 +365,10 @@ def test_a_denied_query_never_fails_a_check(names: set[str]) -> None:
 def test_with_any_resources_missing_all_checks_have_a_message_and_failures_have_a_fix(
     gone: set[str], denied: set[str]
 ) -> None:
-    facts = changed(gone, QueryResult())
-    both: dict[str, Any] = {name: DENIED for name in denied if name in SINGLE}
+    facts = build_account_with_result(gone, QueryResult())
+    both: dict[str, Any] = {name: DENIED for name in denied if name in SINGLE_RESULT_QUERIES}
     facts = replace(facts, **both)
-    for check in found(facts).values():
+    for check in run_checks(facts).values():
         assert check.seen
         assert bool(check.fix) == (check.state is CheckState.FAIL)
 
@@ -351,7 +379,7 @@ def test_with_any_resources_missing_all_checks_have_a_message_and_failures_have_
         (f"ghcr.io/owner/app@{DIGEST}", ("ghcr.io/owner/*",), CheckState.OK),
         (f"ghcr.io/owner/app@{DIGEST}", ("ghcr.io/owner/other",), CheckState.FAIL),
         ("ghcr.io/owner/app:v1", ("ghcr.io/owner/app",), CheckState.FAIL),
-        (f"{OWN}:v1", (), CheckState.OK),
+        (f"{OWN_REPOSITORY}:v1", (), CheckState.OK),
         (f"123456789012.dkr-ecr.us-east-1.on.aws/app@{DIGEST}", (), CheckState.OK),
     ],
 )
@@ -360,11 +388,11 @@ def test_the_allowed_image_check_agrees_with_the_validation_during_a_deployment(
 ) -> None:
     """RegisterTaskDefinition calls ``EcrImages.check`` when the current revision is deployed
     again."""
-    allowed = expecting(images=Images(allow))
-    check = found(fit(**container(image=image)), allowed)["images/image is allowed"]
+    allowed = build_expected(images=Images(allow))
+    check = run_checks(fit(**override_container(image=image)), allowed)["images/image is allowed"]
     assert check.state is state
     ecr = Api("ecr", describe_images={"imageDetails": [{"imageDigest": DIGEST}]})
-    checked = EcrImages(Client(lambda: ecr), OWN, allow).check
+    checked = EcrImages(Client(lambda: ecr), OWN_REPOSITORY, allow).check
     if state is CheckState.OK:
         checked(image)
     else:
@@ -376,8 +404,8 @@ def test_the_allowed_image_check_is_skipped_if_the_image_or_repository_is_unknow
     name = "images/image is allowed"
     unread: dict[str, Any] = {"definition": QueryResult(unknown="because ECS did not answer")}
     unmade: dict[str, Any] = {"repository": QueryResult()}
-    for lacking in (unread, unmade, container(name="other")):
-        assert found(fit(**lacking))[name].state is CheckState.SKIP
+    for lacking in (unread, unmade, override_container(name="other")):
+        assert run_checks(fit(**lacking))[name].state is CheckState.SKIP
 
 
 @pytest.mark.parametrize(("base", "state"), [(1, CheckState.FAIL), (2, CheckState.OK)])
@@ -385,9 +413,9 @@ def test_with_fargate_spot_the_on_demand_base_must_cover_a_quorum(
     base: int, state: CheckState
 ) -> None:
     spot = {"FARGATE": 0, "FARGATE_SPOT": 1}
-    here = fit(**task_set(providers=spot, on_demand_base=base))
+    here = fit(**override_task_set(providers=spot, on_demand_base=base))
     service = replace(EXPECTED.service, capacity_providers={"FARGATE_SPOT": 1}, on_demand_base=base)
-    checks = found(here, expecting(service=service))
+    checks = run_checks(here, build_expected(service=service))
     assert checks["voters/Spot"].state is state
     assert checks["service/capacity providers"].state is CheckState.OK
 
@@ -395,16 +423,16 @@ def test_with_fargate_spot_the_on_demand_base_must_cover_a_quorum(
 def test_zone_rebalancing_fails_if_voters_are_not_locked_between_deployments() -> None:
     """The healthy account has rebalancing enabled, and ``raft.reconcile = false`` turns those locks
     off."""
-    expected = expecting(raft=replace(EXPECTED.raft, reconcile=False))
-    check = found(fit(), expected)["voters/rebalancing"]
+    expected = build_expected(raft=replace(EXPECTED.raft, reconcile=False))
+    check = run_checks(fit(), expected)["voters/rebalancing"]
     assert check.state == CheckState.FAIL
     assert "rebalancing could stop them" in check.fix
 
 
 def test_the_minimum_task_check_passes_without_auto_scaling_or_with_a_minimum_of_three() -> None:
-    assert found(fit(scaling=QueryResult()))["voters/fewest tasks"].state is CheckState.OK
-    expected = expecting(scaling=Scaling(enabled=True, minimum=3))
-    assert found(bare(), expected)["voters/fewest tasks"].state is CheckState.OK
+    assert run_checks(fit(scaling=QueryResult()))["voters/fewest tasks"].state is CheckState.OK
+    expected = build_expected(scaling=Scaling(enabled=True, minimum=3))
+    assert run_checks(bare(), expected)["voters/fewest tasks"].state is CheckState.OK
 
 
 @pytest.mark.parametrize(
@@ -420,16 +448,23 @@ def test_snapshots_require_a_bucket_that_blocks_public_access(
 ) -> None:
     """The value of ``bucket`` is whether public access is blocked."""
     name = "Raft/bucket for snapshots"
-    wanted = expecting(raft=replace(EXPECTED.raft, snapshot_days=30))
-    assert found(fit(snapshots=bucket), wanted)[name].state is state
-    assert name not in found(fit(snapshots=bucket))
+    wanted = build_expected(raft=replace(EXPECTED.raft, snapshot_days=30))
+    assert run_checks(fit(snapshots=bucket), wanted)[name].state is state
+    assert name not in run_checks(fit(snapshots=bucket))
 
 
 def test_an_adopted_load_balancer_does_not_imply_that_the_stacks_are_installed() -> None:
     healthy = fit()
     account = replace(bare(), balancer=healthy.balancer, listeners=healthy.listeners, **NETWORK)
-    assert list(of(CheckState.FAIL, account, expecting(adopt=Adopt(load_balancer="arn:lb")))) == []
-    assert "service/service" in of(CheckState.FAIL, account)
+    assert (
+        list(
+            find_checks_in_state(
+                CheckState.FAIL, account, build_expected(adopt=Adopt(load_balancer="arn:lb"))
+            )
+        )
+        == []
+    )
+    assert "service/service" in find_checks_in_state(CheckState.FAIL, account)
 
 
 @pytest.mark.parametrize(
@@ -439,34 +474,39 @@ def test_an_adopted_load_balancer_does_not_imply_that_the_stacks_are_installed()
 def test_with_raft_voters_set_any_desired_count_that_provides_enough_voters_passes(
     voters: str, tasks: int, state: str
 ) -> None:
-    expected = expecting(raft=replace(EXPECTED.raft, voters=voters))
-    assert found(fit(**service(desired=tasks)), expected)["service/desired count"].state == state
+    expected = build_expected(raft=replace(EXPECTED.raft, voters=voters))
+    assert (
+        run_checks(fit(**override_service(desired=tasks)), expected)["service/desired count"].state
+        == state
+    )
 
 
 def test_before_install_only_adopted_listeners_must_exist() -> None:
     there = replace(bare(), balancer=fit().balancer, listeners=QueryResult(()))
-    expected = expecting(adopt=Adopt(load_balancer="arn:lb", production_listener="arn:listener/80"))
-    checks = found(there, expected)
+    expected = build_expected(
+        adopt=Adopt(load_balancer="arn:lb", production_listener="arn:listener/80")
+    )
+    checks = run_checks(there, expected)
     assert checks["traffic/production listener"].state is CheckState.FAIL
     assert checks["traffic/test listener"].state is CheckState.SKIP
     early = replace(there, listeners=fit().listeners)
-    assert found(early, expected)["traffic/test listener"].state is CheckState.OK
+    assert run_checks(early, expected)["traffic/test listener"].state is CheckState.OK
 
 
 def test_a_task_definitions_repr_omits_environment_variable_values() -> None:
-    definition = container(environment={"DB_PASS": "hunter2"})["definition"].required
+    definition = override_container(environment={"DB_PASS": "hunter2"})["definition"].required
     assert definition.short_name in repr(definition)
     assert "hunter2" not in repr(definition)
 
 
 def test_the_function_for_slack_is_expected_only_with_a_webhook() -> None:
-    expected, _ = case({}, notifications={"slack_secret": "webhook"})
+    expected, _ = build_case({}, notifications={"slack_secret": "webhook"})
     assert expected.functions == (*EXPECTED.functions, "app-slack")
 
 
 def test_an_adopted_service_generates_no_secrets_and_lists_each_existing_secret_once() -> None:
     adopt = {"service": True, "secrets": {"USER": "login#user", "PASS": "login#password"}}
-    expected, _ = case({}, adopt=adopt, raft={"secret": "etcd"})
+    expected, _ = build_case({}, adopt=adopt, raft={"secret": "etcd"})
     assert expected.generated_secrets == ()
     assert expected.given_secrets == ("app/database", "etcd", "login")
 
@@ -474,14 +514,19 @@ def test_an_adopted_service_generates_no_secrets_and_lists_each_existing_secret_
 @pytest.mark.parametrize(
     ("image", "state"),
     [
-        (f"{OWN}:latest", CheckState.FAIL),
-        (f"{OWN}:dev-7", CheckState.FAIL),
-        (OWN, CheckState.FAIL),
-        (f"{OWN}:v1", CheckState.OK),
-        (f"{OWN}:latest@{DIGEST}", CheckState.OK),
+        (f"{OWN_REPOSITORY}:latest", CheckState.FAIL),
+        (f"{OWN_REPOSITORY}:dev-7", CheckState.FAIL),
+        (OWN_REPOSITORY, CheckState.FAIL),
+        (f"{OWN_REPOSITORY}:v1", CheckState.OK),
+        (f"{OWN_REPOSITORY}:latest@{DIGEST}", CheckState.OK),
         ("ghcr.io/owner/app:latest", CheckState.OK),
     ],
 )
 def test_the_tags_check_fails_if_the_live_image_uses_a_tag_excluded_from_immutability(image, state):
-    repository = QueryResult(Repository(True, OWN, ("latest", "dev-*")))
-    assert found(fit(repository=repository, **container(image=image)))["images/tags"].state is state
+    repository = QueryResult(Repository(True, OWN_REPOSITORY, ("latest", "dev-*")))
+    assert (
+        run_checks(fit(repository=repository, **override_container(image=image)))[
+            "images/tags"
+        ].state
+        is state
+    )

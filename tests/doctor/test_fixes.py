@@ -29,11 +29,11 @@ from quorumshift.doctor import fix_snippets
 pytestmark = pytest.mark.slow
 __all__ = ["engine"]
 
-WAY_OUT, NODES = "way out of functions", ("node-1", "node-2", "node-3")
+LAMBDA_EGRESS_CHECK, NODES = "way out of functions", ("node-1", "node-2", "node-3")
 APIS = ("ecs", "logs", "sns", "states", "dynamodb", "secretsmanager")
 
 
-class Team:
+class TeamAccount:
     """An account with three single-node services in two subnets behind a NAT gateway.
 
     ``neighbour`` is an unrelated network interface in the same VPC, with its own NAT gateway.
@@ -164,7 +164,7 @@ def team(world, engine, tmp_path, monkeypatch):
     for name, value in {**CREDENTIALS, "AWS_ENDPOINT_URL": world.endpoint}.items():
         monkeypatch.setenv(name, value)
     monkeypatch.setenv("AWS_DEFAULT_REGION", REGION)
-    yield (account := Team(world, engine, tmp_path))
+    yield (account := TeamAccount(world, engine, tmp_path))
     for name in NODES:
         account.ecs.delete_service(cluster=account.stage.name, service=name, force=True)
 
@@ -211,26 +211,32 @@ def endpoints_that_are_not_used(team):
     team.lose_nat()
     team.add_endpoint("logs", PrivateDnsEnabled=False)
     team.add_endpoint("dynamodb", RouteTableIds=[])
-    team.paste(team.doctor()[WAY_OUT])  # create the missing endpoints first
+    team.paste(team.doctor()[LAMBDA_EGRESS_CHECK])  # create the missing endpoints first
 
 
-SPOILT = {
+FAULTS = {
     default_percentages: ("percentages", {"build_service_update_fix"}),
     no_retirement_wait: ("retirement wait", {"build_account_setting_fix"}),
     no_secret: ("", {"secret"}),
     closed_to_the_functions: ("functions → tasks", {"ingress"}),
-    no_https_out: (WAY_OUT, {"build_https_egress_fix"}),
-    Team.lose_nat: (WAY_OUT, {"build_interface_endpoints_fix", "build_gateway_endpoints_fix"}),
-    shut_endpoint_beside_the_nat: (WAY_OUT, {"build_https_ingress_fix"}),
-    endpoints_that_are_not_used: (WAY_OUT, {"build_private_dns_fix", "build_endpoint_routes_fix"}),
+    no_https_out: (LAMBDA_EGRESS_CHECK, {"build_https_egress_fix"}),
+    TeamAccount.lose_nat: (
+        LAMBDA_EGRESS_CHECK,
+        {"build_interface_endpoints_fix", "build_gateway_endpoints_fix"},
+    ),
+    shut_endpoint_beside_the_nat: (LAMBDA_EGRESS_CHECK, {"build_https_ingress_fix"}),
+    endpoints_that_are_not_used: (
+        LAMBDA_EGRESS_CHECK,
+        {"build_private_dns_fix", "build_endpoint_routes_fix"},
+    ),
 }
 """Function that breaks the account → the check that fails, and the ``fix_snippets`` functions that
 build its fix."""
 
 
-@pytest.mark.parametrize("spoil", SPOILT, ids=lambda spoil: spoil.__name__)
+@pytest.mark.parametrize("spoil", FAULTS, ids=lambda spoil: spoil.__name__)
 def test_running_a_suggested_fix_makes_its_check_pass_and_breaks_nothing_else(team, spoil):
-    name, fix_builders = SPOILT[spoil]
+    name, fix_builders = FAULTS[spoil]
     name, called = spoil(team) or name, set()
 
     def record(frame, event, _):
@@ -253,29 +259,32 @@ def test_running_a_suggested_fix_makes_its_check_pass_and_breaks_nothing_else(te
     assert failed[1] < failed[0]
     assert team.ways_to_aws() >= reachable_apis
     assert [one["id"] for one in team.deployments()] == deployments
-    if name == WAY_OUT and spoil is not no_https_out:
+    if name == LAMBDA_EGRESS_CHECK and spoil is not no_https_out:
         assert {api for at, api in team.ways_to_aws() if at == team.subnets[0]} >= {*APIS[:5]}
 
 
 def test_every_fix_snippet_builder_is_covered_by_a_fault():
     functions = {name for name, one in vars(fix_snippets).items() if inspect.isfunction(one)}
-    assert functions - {"together"} == {name for _, names in SPOILT.values() for name in names}
+    assert functions - {"together"} == {name for _, names in FAULTS.values() for name in names}
 
 
 def test_the_egress_fix_suggests_existing_subnets_with_nat_instead_of_new_endpoints(team):
     team.add_subnets_with_nat(0)
     team.lose_nat()
-    found = team.doctor()[WAY_OUT]
+    found = team.doctor()[LAMBDA_EGRESS_CHECK]
     assert found["commands"] == []
     team.set("adopt", found["fix"].partition("by setting adopt.")[2])
-    assert team.doctor()[WAY_OUT]["state"] == "ok"
+    assert team.doctor()[LAMBDA_EGRESS_CHECK]["state"] == "ok"
 
 
 def test_doctor_reports_a_vpc_endpoint_with_a_restrictive_policy(team):
     only = {"Effect": "Allow", "Principal": "*", "Action": "dynamodb:Query", "Resource": "*"}
     policy = json.dumps({"Statement": [only]})
     team.add_endpoint("dynamodb", RouteTableIds=[team.table], PolicyDocument=policy)
-    assert "VPC endpoint for dynamodb has a restrictive policy" in team.doctor()[WAY_OUT]["seen"]
+    assert (
+        "VPC endpoint for dynamodb has a restrictive policy"
+        in team.doctor()[LAMBDA_EGRESS_CHECK]["seen"]
+    )
 
 
 def test_a_secrets_kms_key_must_be_enabled_and_allow_the_accounts_roles(team):

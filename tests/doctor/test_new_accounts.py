@@ -14,16 +14,16 @@ from quorumshift.config import load
 from quorumshift.doctor.checks import WARNING, CheckState, QueryResult
 from quorumshift.doctor.notifications import Topic
 from quorumshift.doctor.queries import look_up
-from tests.adapters.aws.api import Api, refusal
+from tests.adapters.aws.api import Api, make_client_error
 from tests.doctor.accounts import bare, fit
-from tests.doctor.pages import case, judged
+from tests.doctor.golden_files import build_case, run_check_group
 
 IDENTITY = fit().identity.required
 PLACEHOLDER = load(Path(__file__).parents[2] / "quorumshift.toml").load_balancer.certificate
 
 
-def failures(group, facts, **tables):
-    checks = judged(group, *case(facts, **tables)).checks
+def find_failed_checks(group, facts, **tables):
+    checks = run_check_group(group, *build_case(facts, **tables)).checks
     return [check for check in checks if check.state is CheckState.FAIL]
 
 
@@ -31,9 +31,9 @@ def failures(group, facts, **tables):
     ("account", "advice"), [(bare, 'set deployment.engine = "ecs"'), (fit, "a new service")]
 )
 def test_an_account_without_codedeploy_fails(account, advice):
-    api = Api("codedeploy", get_application=refusal("SubscriptionRequiredException"))
+    api = Api("codedeploy", get_application=make_client_error("SubscriptionRequiredException"))
     refused = look_up(lambda: Client(lambda: api).get_application(applicationName="app"))
-    (failure,) = failures("deployment", replace(account(), application=refused))
+    (failure,) = find_failed_checks("deployment", replace(account(), application=refused))
     assert "SubscriptionRequiredException" in failure.seen
     assert advice in failure.fix
 
@@ -47,13 +47,13 @@ def test_an_account_without_codedeploy_fails(account, advice):
     ],
 )
 def test_a_certificate_that_the_listeners_cannot_use_fails(certificate, problem):
-    (failure,) = failures("traffic", bare(), load_balancer={"certificate": certificate})
+    (failure,) = find_failed_checks("traffic", bare(), load_balancer={"certificate": certificate})
     assert problem in failure.seen
 
 
 @pytest.mark.parametrize("certificate", ["", IDENTITY.arn_of("acm", "certificate/1")])
 def test_a_certificate_in_the_same_account_and_region_or_no_certificate_passes(certificate):
-    assert failures("traffic", bare(), load_balancer={"certificate": certificate}) == []
+    assert find_failed_checks("traffic", bare(), load_balancer={"certificate": certificate}) == []
 
 
 @pytest.mark.parametrize(
@@ -72,5 +72,5 @@ def test_a_certificate_in_the_same_account_and_region_or_no_certificate_passes(c
 def test_production_without_a_recipient_gets_a_warning(facts, environment, keys, warns):
     """``Topic(0, 0)`` is an SNS topic with no confirmed or pending subscriptions."""
     tables = {"environment": {"name": environment}, "notifications": {"email": "", **keys}}
-    checks = judged("notifications", *case(facts, **tables)).checks
+    checks = run_check_group("notifications", *build_case(facts, **tables)).checks
     assert any(one.seen.startswith(WARNING) for one in checks) is warns

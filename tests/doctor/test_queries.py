@@ -54,11 +54,11 @@ from quorumshift.doctor.traffic import read_listeners, read_targets
 from quorumshift.doctor.vpc import read_endpoints, read_security_groups, read_subnets, read_vpc
 from quorumshift.domain.cluster.state import ClusterState as ClusterLook
 from quorumshift.domain.errors import ObservationFailed, Transient
-from tests.adapters.aws.api import Api, refusal
-from tests.adapters.aws.loopback import session
-from tests.doctor.accounts import BALANCER, EXPECTED, GROUP, OBSERVE, expecting, fit
-from tests.doctor.broken_accounts import container, task_set
-from tests.doctor.pages import judged
+from tests.adapters.aws.api import Api, make_client_error
+from tests.adapters.aws.loopback import get_shared_session
+from tests.doctor.accounts import BALANCER, DEPLOYMENT_GROUP, EXPECTED, OBSERVE, build_expected, fit
+from tests.doctor.broken_accounts import override_container, override_task_set
+from tests.doctor.golden_files import run_check_group
 from tests.domain.cluster_builder import cluster
 
 pytestmark = pytest.mark.extended
@@ -67,7 +67,7 @@ shifting = service_deployments.service
 
 REGION = "us-east-1"
 IDENTITY = Identity("123456789012", "arn:aws:iam::123456789012:user/ada", REGION)
-PINNED = "sha256:" + "1" * 64
+DIGEST = "sha256:" + "1" * 64
 ECR = "123456789012.dkr.ecr.us-east-1.amazonaws.com"
 
 
@@ -75,14 +75,14 @@ ECR = "123456789012.dkr.ecr.us-east-1.amazonaws.com"
 def clients() -> Iterator[Any]:
     """Yield a function that creates a moto client for an AWS service."""
     with mock_aws():
-        yield lambda name: session().create_client(name, region_name=REGION)
+        yield lambda name: get_shared_session().create_client(name, region_name=REGION)
 
 
-def answering(**apis: Api) -> Any:
+def make_scripted_clients(**apis: Api) -> Any:
     return lambda name: Client(lambda: apis[name])
 
 
-def account(
+def build_query_runner(
     clients: Any, expected: Expected = EXPECTED, observe: Any = None, **preset_results: Any
 ) -> Aws:
     """Return an ``Aws``. Each keyword argument presets a query's result, so that the query doesn't
@@ -96,17 +96,17 @@ def account(
     return aws
 
 
-def serving(**changed: Any) -> QueryResult[Definition]:
-    return container(**changed)["definition"]
+def build_live_definition(**changed: Any) -> QueryResult[Definition]:
+    return override_container(**changed)["definition"]
 
 
-def network_of(clients: Any, placement: Placement, **adopt: Any) -> Aws:
+def build_network_query_runner(clients: Any, placement: Placement, **adopt: Any) -> Aws:
     """Return an ``Aws`` that finds the network through a load balancer's placement and the
     ``adopt`` keys."""
     balancer = QueryResult(replace(BALANCER, placement=placement))
-    return account(
+    return build_query_runner(
         clients,
-        expecting(adopt=Adopt(**adopt)),
+        build_expected(adopt=Adopt(**adopt)),
         service=QueryResult(),
         functions={},
         balancer=balancer,
@@ -121,12 +121,12 @@ def test_queries_run_concurrently_and_a_shared_dependency_runs_once() -> None:
         both.wait()
         return aws[shared]
 
-    aws = account(answering())
+    aws = build_query_runner(make_scripted_clients())
     aws.each(Aws.__getitem__, [query()(waits), query()(waits)])
     assert runs == [1]
 
 
-def access_denied(action: str) -> Exception:
+def build_access_denied_error(action: str) -> Exception:
     error: Exception = botocore.exceptions.ClientError(
         {
             "Error": {
@@ -139,7 +139,7 @@ def access_denied(action: str) -> Exception:
     return error
 
 
-def fail(error: Exception) -> Any:
+def make_failing_call(error: Exception) -> Any:
     def ask() -> None:
         raise error
 
@@ -150,42 +150,42 @@ def fail(error: Exception) -> Any:
     ("error", "says"),
     [
         (
-            access_denied("ecs:DescribeServices"),
+            build_access_denied_error("ecs:DescribeServices"),
             "not allowed: missing IAM permission ecs:DescribeServices",
         ),
         (
-            refusal("UnauthorizedOperation", "DescribeSubnets"),
+            make_client_error("UnauthorizedOperation", "DescribeSubnets"),
             "missing IAM permission DescribeSubnets",
         ),
         (Transient("AWS could not serve x: slow down; try again"), "slow down"),
         (botocore.exceptions.NoCredentialsError(), "credentials"),
-        (refusal("Unheard", "GetRole"), "GetRole: Unheard: Unheard was said"),
+        (make_client_error("Unheard", "GetRole"), "GetRole: Unheard: Unheard was said"),
         (ValueError("Invalid endpoint: nowhere"), "nowhere"),
         (ResponseParserError("Unable to parse response: <html>"), "Unable to parse response"),
     ],
 )
 def test_a_failed_query_returns_no_value_and_the_reason(error: Exception, says: str) -> None:
-    found = look_up(fail(error), "Missing")
+    found = look_up(make_failing_call(error), "Missing")
     assert found.value is None
     assert says in found.unknown
 
 
 def test_only_the_expected_error_code_marks_a_resource_absent_even_when_wrapped() -> None:
-    assert look_up(fail(refusal("Missing")), "Missing").absent
+    assert look_up(make_failing_call(make_client_error("Missing")), "Missing").absent
     wrapped = ObservationFailed("the service is not deployed here")
-    wrapped.__cause__ = refusal("Missing")
-    assert look_up(fail(wrapped), "Missing").absent
-    assert not look_up(fail(wrapped), "Else").absent
+    wrapped.__cause__ = make_client_error("Missing")
+    assert look_up(make_failing_call(wrapped), "Missing").absent
+    assert not look_up(make_failing_call(wrapped), "Else").absent
 
 
-class Watching(ObserveFunction):
+class FakeObserveFunction(ObserveFunction):
     """Returns the given cluster state, or raises the given error. Listing deployments is denied."""
 
     def __init__(self, answer: ClusterLook | ObservationFailed) -> None:
         self._answer = answer
 
     def under_way(self) -> str | None:
-        raise ObservationFailed("AWS refused ListDeployments") from access_denied(
+        raise ObservationFailed("AWS refused ListDeployments") from build_access_denied_error(
             "codedeploy:ListDeployments"
         )
 
@@ -195,7 +195,7 @@ class Watching(ObserveFunction):
         raise self._answer
 
 
-class Refusing:
+class DenyingAccount:
     """A fake ``Account`` that denies every call except GetCallerIdentity."""
 
     region = REGION
@@ -215,11 +215,13 @@ class _DenyingClient:
 
     def __getattr__(self, name: str) -> Any:
         action = f"{self._service}:{''.join(part.title() for part in name.split('_'))}"
-        return lambda **_: fail(access_denied(action))()
+        return lambda **_: make_failing_call(build_access_denied_error(action))()
 
 
 def test_without_permissions_checks_are_skipped_with_the_missing_action_and_none_fail() -> None:
-    facts = gather_facts(Refusing(), Watching(ClusterLook(cluster(), stopped=False)), EXPECTED)
+    facts = gather_facts(
+        DenyingAccount(), FakeObserveFunction(ClusterLook(cluster(), stopped=False)), EXPECTED
+    )
     groups = diagnose(EXPECTED, facts)
     checks = [check for group in groups for check in group.checks]
     assert not [check for check in checks if check.state is CheckState.FAIL]
@@ -230,12 +232,12 @@ def test_without_permissions_checks_are_skipped_with_the_missing_action_and_none
 
 def test_an_observe_function_error_is_distinguished_from_a_denied_invocation() -> None:
     refused = ObservationFailed("AWS refused Invoke")
-    refused.__cause__ = access_denied("lambda:InvokeFunction")
+    refused.__cause__ = build_access_denied_error("lambda:InvokeFunction")
     for error, unknown, failure in (
         (ObservationFailed("it failed: Timeout"), "", "it failed: Timeout"),
         (refused, "not allowed: missing IAM permission lambda:InvokeFunction", None),
     ):
-        aws = account(answering(), observe=Watching(error))
+        aws = build_query_runner(make_scripted_clients(), observe=FakeObserveFunction(error))
         assert (aws[read_observation], aws[read_failure]) == (
             QueryResult(unknown=unknown),
             QueryResult(failure),
@@ -251,7 +253,7 @@ def test_a_secrets_usability_is_checked_without_reading_its_value(clients: Any) 
     assert fetch_secret_usability(clients, "dying").value is False
     assert fetch_secret_usability(clients, "none").absent
     api = Api("secretsmanager", describe_secret={"Name": "kept"})
-    fetch_secret_usability(answering(secretsmanager=api), "kept")
+    fetch_secret_usability(make_scripted_clients(secretsmanager=api), "kept")
     assert [name for name, _ in api.calls] == ["describe_secret"]
 
 
@@ -259,45 +261,49 @@ def test_the_repository_and_image_queries_report_absence_until_the_resources_exi
     clients: Any,
 ) -> None:
     ecr = clients("ecr")
-    assert account(clients)[read_repository].absent
-    assert account(clients)[read_first_image].absent
+    assert build_query_runner(clients)[read_repository].absent
+    assert build_query_runner(clients)[read_first_image].absent
     ecr.create_repository(repositoryName="app", imageTagMutability="IMMUTABLE")
-    assert account(clients)[read_repository].required.immutable
-    assert account(clients)[read_first_image].absent
+    assert build_query_runner(clients)[read_repository].required.immutable
+    assert build_query_runner(clients)[read_first_image].absent
     manifest = json.dumps(
         {"schemaVersion": 2, "mediaType": "application/vnd.oci.image.manifest.v1+json"}
     )
     ecr.put_image(repositoryName="app", imageManifest=manifest, imageTag="v1")
-    digest = account(clients)[read_first_image].required
+    digest = build_query_runner(clients)[read_first_image].required
     assert (
-        account(clients, definition=serving(image=f"{ECR}/app@{digest}"))[read_live_image].value
+        build_query_runner(clients, definition=build_live_definition(image=f"{ECR}/app@{digest}"))[
+            read_live_image
+        ].value
         == digest
     )
 
 
 @pytest.mark.parametrize("status", ["ACTIVE", "ARCHIVED", "ACTIVATING"])
 def test_an_archived_or_activating_ecr_image_counts_as_absent(status: str) -> None:
-    detail = {"imageDigest": PINNED, "imageStatus": status}
+    detail = {"imageDigest": DIGEST, "imageStatus": status}
     ecr = Api("ecr", describe_images={"imageDetails": [detail]})
-    assert account(answering(ecr=ecr))[read_first_image].absent is (status != "ACTIVE")
+    assert build_query_runner(make_scripted_clients(ecr=ecr))[read_first_image].absent is (
+        status != "ACTIVE"
+    )
 
 
 def test_the_sns_topic_oidc_provider_and_cdk_bootstrap_version_are_read_once_created(
     clients: Any,
 ) -> None:
-    assert account(clients)[read_topic].absent
+    assert build_query_runner(clients)[read_topic].absent
     arn = clients("sns").create_topic(Name=EXPECTED.names.topic)["TopicArn"]
-    assert account(clients)[read_topic].required.confirmed == 0
+    assert build_query_runner(clients)[read_topic].required.confirmed == 0
     clients("sns").subscribe(TopicArn=arn, Protocol="email", Endpoint="ada@example.com")
-    assert account(clients)[read_topic].required.confirmed == 1
-    assert account(clients)[read_github].absent
+    assert build_query_runner(clients)[read_topic].required.confirmed == 1
+    assert build_query_runner(clients)[read_github].absent
     clients("iam").create_open_id_connect_provider(
         Url="https://token.actions.githubusercontent.com", ThumbprintList=["0" * 40]
     )
-    assert account(clients)[read_github].value
-    assert account(clients)[read_bootstrap].absent
+    assert build_query_runner(clients)[read_github].value
+    assert build_query_runner(clients)[read_bootstrap].absent
     clients("ssm").put_parameter(Name=BOOTSTRAP_PARAMETER, Value="21", Type="String")
-    assert account(clients)[read_bootstrap].value == "21"
+    assert build_query_runner(clients)[read_bootstrap].value == "21"
 
 
 def test_a_subscription_without_an_arn_counts_as_pending() -> None:
@@ -310,17 +316,17 @@ def test_a_subscription_without_an_arn_counts_as_pending() -> None:
         get_topic_attributes={"Attributes": {}},
         list_subscriptions_by_topic={"Subscriptions": listed},
     )
-    found = account(answering(sns=api))[read_topic].required
+    found = build_query_runner(make_scripted_clients(sns=api))[read_topic].required
     assert (found.confirmed, found.pending) == (1, 1)
 
 
 def test_the_controller_defaults_to_ecs_and_an_inactive_service_counts_as_absent() -> None:
     service = {"serviceName": "app", "status": "ACTIVE", "desiredCount": 3, "runningCount": 2}
     api = Api("ecs", describe_services={"services": [service]})
-    found = account(answering(ecs=api))[read_service].required
+    found = build_query_runner(make_scripted_clients(ecs=api))[read_service].required
     assert (found.controller, found.running, found.primary) == ("ECS", 2, None)
     gone = Api("ecs", describe_services={"services": [{**service, "status": "INACTIVE"}]})
-    assert account(answering(ecs=gone))[read_service].absent
+    assert build_query_runner(make_scripted_clients(ecs=gone))[read_service].absent
 
 
 def test_a_deployment_groups_disabled_rollback_and_alarms_are_read_as_disabled() -> None:
@@ -329,14 +335,16 @@ def test_a_deployment_groups_disabled_rollback_and_alarms_are_read_as_disabled()
         "alarmConfiguration": {"enabled": False, "alarms": [{"name": "slow"}]},
     }
     api = Api("codedeploy", get_deployment_group={"deploymentGroupInfo": off})
-    found = account(answering(codedeploy=api))[read_setup].required
+    found = build_query_runner(make_scripted_clients(codedeploy=api))[read_setup].required
     assert (found.rollback, found.alarms, found.alarms_off) == (frozenset(), ("slow",), True)
 
 
 def test_unreserved_lambda_concurrency_is_read_from_the_account_settings() -> None:
     limits = {"ConcurrentExecutions": 1000, "UnreservedConcurrentExecutions": 988}
     api = Api("lambda", get_account_settings={"AccountLimit": limits, "AccountUsage": {}})
-    assert account(answering(**{"lambda": api}))[read_unreserved].value == 988
+    assert (
+        build_query_runner(make_scripted_clients(**{"lambda": api}))[read_unreserved].value == 988
+    )
 
 
 def test_a_listeners_default_target_group_is_read_separately_from_its_rules_groups() -> None:
@@ -356,8 +364,11 @@ def test_a_listeners_default_target_group_is_read_separately_from_its_rules_grou
     api = Api(
         "elbv2", describe_listeners={"Listeners": [listener]}, describe_rules={"Rules": rules}
     )
-    (found,) = account(
-        answering(elbv2=api), EXPECTED, balancer=QueryResult(BALANCER), setup=QueryResult()
+    (found,) = build_query_runner(
+        make_scripted_clients(elbv2=api),
+        EXPECTED,
+        balancer=QueryResult(BALANCER),
+        setup=QueryResult(),
     )[read_listeners].required
     assert (found.weights, found.sticky) == ({"arn:g": 1}, False)
     assert (found.protocol, found.ruled) == ("HTTPS", frozenset({"arn:other"}))
@@ -377,8 +388,11 @@ def test_a_shared_listeners_weights_come_from_the_rule_for_the_services_target_g
     )
     described = replace(EXPECTED.configuration.deployment, engine="ecs")
     by_ecs = replace(EXPECTED, configuration=replace(EXPECTED.configuration, deployment=described))
-    (found,) = account(
-        answering(elbv2=api), by_ecs, balancer=QueryResult(BALANCER), setup=QueryResult()
+    (found,) = build_query_runner(
+        make_scripted_clients(elbv2=api),
+        by_ecs,
+        balancer=QueryResult(BALANCER),
+        setup=QueryResult(),
     )[read_listeners].required
     assert (found.weights, found.ruled) == ({mine: 1}, frozenset({theirs}))
 
@@ -396,16 +410,16 @@ def test_a_pending_or_failed_lambda_function_has_a_problem_but_an_inactive_one_d
     state: dict[str, str], problem: str
 ) -> None:
     api = Api("lambda", get_function={"Configuration": state})
-    clients = answering(**{"lambda": api})
+    clients = make_scripted_clients(**{"lambda": api})
     assert fetch_function(clients, "f").required.problem == problem
 
 
 @pytest.mark.parametrize(
     ("image", "which"),
     [
-        (f"{ECR}/team/app@{PINNED}", PINNED),
+        (f"{ECR}/team/app@{DIGEST}", DIGEST),
         (f"{ECR}/team/app:v2", "v2"),
-        (f"{ECR}/team/app:v2@{PINNED}", PINNED),
+        (f"{ECR}/team/app:v2@{DIGEST}", DIGEST),
         ("123456789012.dkr.ecr-fips.us-east-1.amazonaws.com/team/app:v2", "v2"),
         ("123456789012.dkr-ecr.us-east-1.on.aws/team/app:v2", "v2"),
     ],
@@ -413,10 +427,14 @@ def test_a_pending_or_failed_lambda_function_has_a_problem_but_an_inactive_one_d
 def test_the_live_image_is_looked_up_by_digest_or_tag_only_in_the_regions_ecr(
     image: str, which: str
 ) -> None:
-    ecr = Api("ecr", describe_images={"imageDetails": [{"imageDigest": PINNED}]})
+    ecr = Api("ecr", describe_images={"imageDetails": [{"imageDigest": DIGEST}]})
     for elsewhere in ("nginx", "nginx:1", ECR.replace("us-east-1", "eu-west-1") + "/team/app:v2"):
-        assert account(answering(), definition=serving(image=elsewhere))[read_live_image].unknown
-    assert account(answering(ecr=ecr), definition=serving(image=image))[read_live_image].value
+        assert build_query_runner(
+            make_scripted_clients(), definition=build_live_definition(image=elsewhere)
+        )[read_live_image].unknown
+    assert build_query_runner(
+        make_scripted_clients(ecr=ecr), definition=build_live_definition(image=image)
+    )[read_live_image].value
     (asked,) = ecr.asked("describe_images")
     assert (asked["registryId"], asked["repositoryName"]) == ("123456789012", "team/app")
     assert [*asked["imageIds"][0].values()] == [which]
@@ -427,21 +445,23 @@ def test_the_snapshot_bucket_counts_as_private_only_with_all_four_public_access_
 ) -> None:
     s3 = clients("s3")
     functions = {EXPECTED.observe: QueryResult(replace(OBSERVE, snapshots="app-snapshots"))}
-    assert account(clients, functions=functions)[read_snapshots].absent
+    assert build_query_runner(clients, functions=functions)[read_snapshots].absent
     s3.create_bucket(Bucket="app-snapshots")
-    assert not account(clients, functions=functions)[read_snapshots].required
+    assert not build_query_runner(clients, functions=functions)[read_snapshots].required
     names = ("BlockPublicAcls", "IgnorePublicAcls", "BlockPublicPolicy", "RestrictPublicBuckets")
     for blocked in (names[:3], names):
         settings = {name: name in blocked for name in names}
         s3.put_public_access_block(Bucket="app-snapshots", PublicAccessBlockConfiguration=settings)
-        assert account(clients, functions=functions)[read_snapshots].required is (blocked == names)
+        assert build_query_runner(clients, functions=functions)[read_snapshots].required is (
+            blocked == names
+        )
 
 
 def test_the_snapshot_bucket_name_is_read_from_the_functions_environment() -> None:
     variables = {"QUORUMSHIFT_SNAPSHOTS": "app-snapshots"}
     for environment, bucket in (({"Variables": variables}, "app-snapshots"), ({}, "")):
         api = Api("lambda", get_function={"Configuration": {"Environment": environment}})
-        found = fetch_function(answering(**{"lambda": api}), "app-observe")
+        found = fetch_function(make_scripted_clients(**{"lambda": api}), "app-observe")
         assert found.required.snapshots == bucket
 
 
@@ -452,17 +472,19 @@ def test_a_service_arn_without_the_cluster_name_is_detected_as_short(
     arn = f"arn:aws:ecs:us-east-1:123456789012:service/{path}"
     found = {"serviceArn": arn, "status": "ACTIVE", "desiredCount": 3, "runningCount": 3}
     api = Api("ecs", describe_services={"services": [found]})
-    assert account(answering(ecs=api))[read_service].required.short_arn is short
+    assert (
+        build_query_runner(make_scripted_clients(ecs=api))[read_service].required.short_arn is short
+    )
 
 
 def test_a_deregistered_revision_counts_as_absent(clients: Any) -> None:
     container = {"name": "app", "image": "app:v1", "memory": 512}
     made = clients("ecs").register_task_definition(family="app", containerDefinitions=[container])
     arn = made["taskDefinition"]["taskDefinitionArn"]
-    service = task_set(definition=arn)
-    assert account(clients, **service)[read_definition].required.short_name == "app:1"
+    service = override_task_set(definition=arn)
+    assert build_query_runner(clients, **service)[read_definition].required.short_name == "app:1"
     clients("ecs").deregister_task_definition(taskDefinition=arn)
-    assert account(clients, **service)[read_definition].absent
+    assert build_query_runner(clients, **service)[read_definition].absent
 
 
 def test_a_target_groups_protocol_version_is_read_and_defaults_to_http1():
@@ -473,11 +495,11 @@ def test_a_target_groups_protocol_version_is_read_and_defaults_to_http1():
         describe_target_group_attributes={"Attributes": []},
         describe_target_health={"TargetHealthDescriptions": []},
     )
-    found = account(answering(elbv2=elbv2))[read_targets].required
+    found = build_query_runner(make_scripted_clients(elbv2=elbv2))[read_targets].required
     assert [one.protocol for one in found] == ["HTTP1", "GRPC"]
 
 
-def made_network(ec2: Any) -> tuple[dict[str, str], str]:
+def create_network(ec2: Any) -> tuple[dict[str, str], str]:
     """Create a VPC with subnets that route to a NAT gateway, to an internet gateway, and nowhere.
 
     Return the IDs by name, and the NAT gateway's public address.
@@ -504,9 +526,11 @@ def made_network(ec2: Any) -> tuple[dict[str, str], str]:
 
 
 def test_default_routes_are_read_from_route_tables(clients: Any) -> None:
-    ids, address = made_network(clients("ec2"))
+    ids, address = create_network(clients("ec2"))
     place = Placement((ids["nat"], ids["public"], ids["nowhere"]))
-    found = network_of(clients, place, vpc=ids["vpc"], private_subnets=("subnet-12345678",))
+    found = build_network_query_runner(
+        clients, place, vpc=ids["vpc"], private_subnets=("subnet-12345678",)
+    )
     subnets = found[read_subnets].required
     assert found[read_vpc].value == ids["vpc"]
     assert set(subnets) == {ids["nat"], ids["public"], ids["nowhere"]}  # the unknown ID is left out
@@ -518,7 +542,7 @@ def test_default_routes_are_read_from_route_tables(clients: Any) -> None:
 
 def test_a_subnet_without_its_own_route_table_uses_the_main_route_table(clients: Any) -> None:
     ec2 = clients("ec2")
-    ids, _ = made_network(ec2)
+    ids, _ = create_network(ec2)
     tables = ec2.describe_route_tables(Filters=[{"Name": "vpc-id", "Values": [ids["vpc"]]}])
     (main,) = (
         one["RouteTableId"]
@@ -527,7 +551,7 @@ def test_a_subnet_without_its_own_route_table_uses_the_main_route_table(clients:
     )
     peer = ec2.create_internet_gateway()["InternetGateway"]["InternetGatewayId"]
     ec2.create_route(RouteTableId=main, DestinationCidrBlock="0.0.0.0/0", GatewayId=peer)
-    found = network_of(clients, Placement((ids["nowhere"],)))
+    found = build_network_query_runner(clients, Placement((ids["nowhere"],)))
     assert found[read_subnets].required[ids["nowhere"]].gateway == peer
 
 
@@ -549,7 +573,7 @@ def test_inbound_and_outbound_security_group_rules_are_read(clients: Any) -> Non
             }
         ],
     )
-    found = network_of(clients, Placement((), (one,)), tasks_security_group=other)[
+    found = build_network_query_runner(clients, Placement((), (one,)), tasks_security_group=other)[
         read_security_groups
     ].required
     (rule,) = found[one].inbound
@@ -561,7 +585,9 @@ def test_inbound_and_outbound_security_group_rules_are_read(clients: Any) -> Non
 
 
 def test_a_nonexistent_vpc_subnet_and_security_group_are_reported_as_absent(clients: Any) -> None:
-    found = network_of(clients, Placement(("subnet-12345678",), ("sg-1",)), vpc="vpc-12345678")
+    found = build_network_query_runner(
+        clients, Placement(("subnet-12345678",), ("sg-1",)), vpc="vpc-12345678"
+    )
     assert found[read_vpc].absent
     assert found[read_subnets].absent
     assert found[read_security_groups].absent
@@ -576,7 +602,7 @@ def test_available_vpc_endpoints_are_read_from_every_page_and_keyed_by_service()
         return {"VpcEndpoints": [state, deleting], **more}
 
     ec2 = Api("ec2", describe_vpc_endpoints=describe, describe_vpcs={"Vpcs": [{"VpcId": "vpc-1"}]})
-    found = network_of(answering(ec2=ec2), Placement(), vpc="vpc-1")
+    found = build_network_query_runner(make_scripted_clients(ec2=ec2), Placement(), vpc="vpc-1")
     assert found[read_endpoints].required.keys() == {"ecr.api", "ecr.dkr"}
 
 
@@ -623,7 +649,7 @@ def test_an_iam_policy_simulation_reports_the_denied_action_and_resource() -> No
         }
         return {"EvaluationResults": [result]}
 
-    iam = answering(iam=Api("iam", simulate_principal_policy=evaluate))
+    iam = make_scripted_clients(iam=Api("iam", simulate_principal_policy=evaluate))
     iam.region = "us-east-1"
     role = "arn:aws:iam::123456789012:role/{}"
     asked = Permission("iam:PassRole", (role.format("t"), role.format("e")))
@@ -636,7 +662,9 @@ def test_the_execution_roles_permissions_are_simulated_with_complete_secret_arns
     out."""
     arn = "arn:aws:secretsmanager:us-east-1:123456789012:secret:app/{}"
     secrets = {"A": arn.format("one-a1B2c3:password::"), "B": arn.format("two"), "C": "parameter"}
-    _, reads = list_execution_permissions(IDENTITY, EXPECTED, serving(secrets=secrets).required)
+    _, reads = list_execution_permissions(
+        IDENTITY, EXPECTED, build_live_definition(secrets=secrets).required
+    )
     assert reads.resources == (arn.format("one-a1B2c3"), arn.format("two-AAAAAA"))
 
 
@@ -645,10 +673,13 @@ def test_the_codedeploy_role_must_pass_task_roles_modify_rules_and_invoke_hooks(
     identity = Identity("123456789012", "arn:aws-cn:iam::123456789012:user/ada", "cn-north-1")
     production, test = fit().listeners.required
     listeners = QueryResult((replace(production, rule="arn:rule"), test))
-    aws = account(
-        answering(), identity=QueryResult(identity), definition=serving(), listeners=listeners
+    aws = build_query_runner(
+        make_scripted_clients(),
+        identity=QueryResult(identity),
+        definition=build_live_definition(),
+        listeners=listeners,
     )
-    asked = EXPECTED.engine.role_permissions(aws, GROUP)
+    asked = EXPECTED.engine.role_permissions(aws, DEPLOYMENT_GROUP)
     by_action = {one.action: one.resources for one in asked}
     assert by_action["iam:PassRole"] == ("arn:t", "arn:e")
     assert by_action["elasticloadbalancing:ModifyRule"] == ("arn:rule",)
@@ -690,7 +721,7 @@ def test_the_hook_and_load_balancer_roles_are_checked_for_every_action_that_ecs_
     implement SimulatePrincipalPolicy, so the test only records those requests."""
     stage, iam = shifting.stage, shifting.stage.world.client("iam")
     usual = EXPECTED.configuration
-    expected = expecting(
+    expected = build_expected(
         deployment=replace(usual.deployment, engine="ecs"),
         given_names=replace(usual.given_names, cluster=stage.name, service=stage.name),
     )
@@ -701,7 +732,9 @@ def test_the_hook_and_load_balancer_roles_are_checked_for_every_action_that_ecs_
     clients: Any = lambda name: Client(  # noqa: E731 # stands for the account
         lambda: iam if name == "iam" else stage.world.client(name)
     )
-    aws = account(clients, expected, definition=serving(), functions=fit().functions)
+    aws = build_query_runner(
+        clients, expected, definition=build_live_definition(), functions=fit().functions
+    )
     facts = fit(setup=aws[read_setup], roles=aws[read_roles], denied=aws[read_denied])
 
     def asked(role: str) -> dict[str, set[str]]:
@@ -720,7 +753,7 @@ def test_the_hook_and_load_balancer_roles_are_checked_for_every_action_that_ecs_
         "ModifyRule": {shifting.production, shifting.test},
         "ModifyListener": {stage.production, stage.test},
     }
-    checks = {one.name: one for one in judged("roles", expected, facts).checks}
+    checks = {one.name: one for one in run_check_group("roles", expected, facts).checks}
     assert checks["hook role"].state is CheckState.FAIL
     assert checks["hook role"].seen == "calls trusts lambda.amazonaws.com"
     assert checks["hook role may call the hooks"].state is CheckState.OK

@@ -13,11 +13,11 @@ from quorumshift.doctor.diagnose import diagnose
 from quorumshift.doctor.report import COLOURS, as_json, as_text
 from quorumshift.domain.text import escape_and_colour
 from tests.doctor.accounts import EXPECTED, bare
-from tests.doctor.sample_report import TREE, WHY
+from tests.doctor.sample_report import SAMPLE_CHECK_GROUPS, SKIP_REASON
 
 
 def test_each_check_is_a_line_with_its_fix_below() -> None:
-    assert as_text(TREE).splitlines() == [
+    assert as_text(SAMPLE_CHECK_GROUPS).splitlines() == [
         "OK   account",
         "  OK   region: us-east-1",
         "FAIL service",
@@ -31,8 +31,11 @@ def test_each_check_is_a_line_with_its_fix_below() -> None:
 
 
 def test_groups_with_identical_results_are_merged_in_the_text_output() -> None:
-    skipped = (Check("all of it", CheckState.SKIP, WHY),)
-    groups = (TREE[0], *(Group(name, skipped) for name in ("network", "service", "voters")))
+    skipped = (Check("all of it", CheckState.SKIP, SKIP_REASON),)
+    groups = (
+        SAMPLE_CHECK_GROUPS[0],
+        *(Group(name, skipped) for name in ("network", "service", "voters")),
+    )
     assert as_text(groups).splitlines()[2:] == [
         "SKIP network, service, voters",
         "  SKIP all checks: because there is no service",
@@ -41,13 +44,15 @@ def test_groups_with_identical_results_are_merged_in_the_text_output() -> None:
 
 
 def test_coloured_output_differs_from_plain_output_only_in_colour_codes() -> None:
-    plain = re.sub(r"\x1b\[[0-9;]*m", "", escape_and_colour(as_text(TREE), COLOURS))
-    assert plain == as_text(TREE)
-    assert "\x1b[31;1mFAIL\x1b[0m service: " in escape_and_colour(as_text(TREE), COLOURS)
+    plain = re.sub(r"\x1b\[[0-9;]*m", "", escape_and_colour(as_text(SAMPLE_CHECK_GROUPS), COLOURS))
+    assert plain == as_text(SAMPLE_CHECK_GROUPS)
+    assert "\x1b[31;1mFAIL\x1b[0m service: " in escape_and_colour(
+        as_text(SAMPLE_CHECK_GROUPS), COLOURS
+    )
 
 
 def test_json_output_includes_every_check_and_the_counts_by_state() -> None:
-    document = json.loads(json.dumps(as_json(TREE)))
+    document = json.loads(json.dumps(as_json(SAMPLE_CHECK_GROUPS)))
     assert document["state"] == "ng"
     assert document["counts"] == {"ok": 1, "skip": 3, "ng": 1}
     first = document["groups"][1]["checks"][0]

@@ -16,21 +16,21 @@ from quorumshift.domain.serialization import from_json
 TESTDATA = Path(__file__).parent.parent / "testdata"
 
 
-def names(kind: str) -> list[str]:
+def list_cases(kind: str) -> list[str]:
     return sorted(path.name for path in (TESTDATA / kind).iterdir() if path.is_dir())
 
 
-def observation(kind: str, name: str) -> ClusterObservation:
+def load_observation(kind: str, name: str) -> ClusterObservation:
     return from_json(ClusterObservation, _load(TESTDATA / kind / name / "observation.json"))
 
 
-def question(kind: str, name: str) -> dict[str, Any]:
+def load_inputs(kind: str, name: str) -> dict[str, Any]:
     """Load the other inputs, such as the policy. The ``teaches`` key explains the case."""
     inputs: dict[str, Any] = _load(TESTDATA / kind / name / "question.json")
     return inputs
 
 
-def compare(kind: str, name: str, file_stem: str, actual: Any) -> None:
+def assert_matches_golden(kind: str, name: str, file_stem: str, actual: Any) -> None:
     """Compare the JSON value ``actual`` with the case's ``<file_stem>.json``."""
     path = TESTDATA / kind / name / f"{file_stem}.json"
     if os.environ.get("QUORUMSHIFT_REGENERATE"):

@@ -167,7 +167,7 @@ def observations(draw: st.DrawFn, members: int = 7) -> ClusterObservation:
 
 
 @st.composite
-def under_way(draw: st.DrawFn) -> ClusterObservation:
+def mid_handover_observations(draw: st.DrawFn) -> ClusterObservation:
     """Generate states that a handover between three blue and three green tasks may reach."""
     nodes = ["b1", "b2", "b3", "g1", "g2", "g3"]
     voters = draw(st.sets(st.sampled_from(nodes), min_size=1))

@@ -44,9 +44,9 @@ NEVER_STORED = (
 """Modules whose types last for only one invocation, so no stored document depends on them."""
 STORED = [cls for cls in CLASSES if cls.__module__ not in NEVER_STORED]
 ENUMS = [cls for cls in STORED if issubclass(cls, Enum)]
-VALUES: list[Any] = [cls for cls in CLASSES if dataclasses.is_dataclass(cls)]
+DATACLASSES: list[Any] = [cls for cls in CLASSES if dataclasses.is_dataclass(cls)]
 
-OTHER_CODES = {
+IRREGULAR_ENUM_VALUES = {
     "EndedBy.NOTHING": "",
     "RaftRole.NON_MEMBER": "outside",
     "IterationDecision.SUPERSEDED": "overtaken",
@@ -71,10 +71,10 @@ def test_stored_enum_values_are_derived_from_their_names() -> None:
             ):  # people read these names, as in `one-at-a-time`
                 code = "-".join((first, *rest))
             label = f"{cls.__name__}.{member.name}"
-            assert member.value == OTHER_CODES.get(label, code), label
+            assert member.value == IRREGULAR_ENUM_VALUES.get(label, code), label
 
 
-SAYS_SOMETHING: dict[str, Any] = {
+ALLOWED_NON_EMPTY_DEFAULTS: dict[str, Any] = {
     "CommandStep.status": "pending",  # no step counts as passed
     "Capabilities.membership_list": True,
     "Capabilities.newer_may_lead": True,
@@ -126,11 +126,11 @@ def test_stored_field_defaults_are_empty_numeric_or_explicitly_allowed() -> None
     told = {}
     for value in filter(dataclasses.is_dataclass, STORED):
         for name, default in _list_defaults(value):
-            if dataclasses.is_dataclass(default) and name not in SAYS_SOMETHING:
-                assert _find_non_empty_fields(default) <= SAYS_SOMETHING.keys(), name
+            if dataclasses.is_dataclass(default) and name not in ALLOWED_NON_EMPTY_DEFAULTS:
+                assert _find_non_empty_fields(default) <= ALLOWED_NON_EMPTY_DEFAULTS.keys(), name
             elif not _is_empty(default) and not _is_number(default):
                 told[name] = default
-    assert told == SAYS_SOMETHING
+    assert told == ALLOWED_NON_EMPTY_DEFAULTS
 
 
 def _find_non_empty_fields(value: Any) -> set[str]:
@@ -145,6 +145,6 @@ def _find_non_empty_fields(value: Any) -> set[str]:
 
 
 def test_domain_and_guard_dataclasses_are_frozen() -> None:
-    for value in VALUES:
+    for value in DATACLASSES:
         if value.__module__.startswith(("quorumshift.domain", "quorumshift.guard")):
             assert value.__dataclass_params__.frozen, value.__name__

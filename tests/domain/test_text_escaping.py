@@ -17,19 +17,19 @@ from quorumshift.domain.text import (
     escape_workflow_data,
     one_line,
 )
-from tests.domain.unsafe_text import unsafe
+from tests.domain.unsafe_text import find_unsafe_characters
 
-SOME = "a\x1b[31mb\x9b2J\x7f\u202ec\ud800\u2066"
-SHOWN = r"a\x1b[31mb\x9b2J\x7f\u202ec\ud800\u2066"
+UNSAFE_TEXT = "a\x1b[31mb\x9b2J\x7f\u202ec\ud800\u2066"
+ESCAPED_TEXT = r"a\x1b[31mb\x9b2J\x7f\u202ec\ud800\u2066"
 
 
 @given(st.text(st.characters(codec=None)))
 def test_escaped_text_has_no_unsafe_characters(text: str) -> None:
-    assert unsafe(one_line(text)) == []
-    assert unsafe(escape_job_log_line(text)) == []
-    assert unsafe(escape_markdown(text)) == []
-    assert set(unsafe(escape_control_characters(text))) <= {"\n", "\t"}
-    assert set(unsafe(escape_workflow_data(text))) <= {"\t"}
+    assert find_unsafe_characters(one_line(text)) == []
+    assert find_unsafe_characters(escape_job_log_line(text)) == []
+    assert find_unsafe_characters(escape_markdown(text)) == []
+    assert set(find_unsafe_characters(escape_control_characters(text))) <= {"\n", "\t"}
+    assert set(find_unsafe_characters(escape_workflow_data(text))) <= {"\t"}
     for shown in (one_line(text), escape_control_characters(text), as_json(text)):
         shown.encode()
 
@@ -37,7 +37,7 @@ def test_escaped_text_has_no_unsafe_characters(text: str) -> None:
 @given(st.text(st.characters(codec=None)))
 def test_json_output_has_no_unsafe_characters_and_round_trips(text: str) -> None:
     shown = as_json({"said": text})
-    assert set(unsafe(shown)) <= {"\n"}
+    assert set(find_unsafe_characters(shown)) <= {"\n"}
     assert json.loads(shown) == {"said": text}
 
 
@@ -54,7 +54,12 @@ def test_escaping_is_idempotent(text: str) -> None:
 
 
 def test_unsafe_characters_become_visible_escape_sequences() -> None:
-    assert escape_control_characters(SOME) == one_line(SOME) == escape_job_log_line(SOME) == SHOWN
+    assert (
+        escape_control_characters(UNSAFE_TEXT)
+        == one_line(UNSAFE_TEXT)
+        == escape_job_log_line(UNSAFE_TEXT)
+        == ESCAPED_TEXT
+    )
 
 
 def test_non_ascii_letters_and_emoji_are_not_escaped() -> None:

@@ -7,7 +7,7 @@ import unicodedata
 BIDIRECTIONAL = ("LRE", "RLE", "LRO", "RLO", "PDF", "LRI", "RLI", "FSI", "PDI")
 
 
-def unsafe(text: str) -> list[str]:
+def find_unsafe_characters(text: str) -> list[str]:
     """List the characters that control a terminal, can mislead a reader, or can't be encoded."""
     return [
         character

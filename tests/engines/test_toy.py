@@ -15,7 +15,7 @@ from quorumshift.domain.deployment.progress import DeploymentStatus
 from quorumshift.domain.errors import InvalidConfiguration
 from quorumshift.function_specs import build_engine_specs
 from quorumshift.wiring import Wiring
-from tests.infra.template import Template, merged
+from tests.infra.template import Template, merge_stacks
 from tests.synthesized import ROLLING, SMALLEST
 
 TOY = {"deployment.engine": "toy"}
@@ -75,7 +75,7 @@ def test_stacks_contain_the_new_engines_resources_and_permissions(
     from tests.engines.toy import cdk
 
     monkeypatch.setitem(sys.modules, "infra.engines.toy", cdk)
-    template = Template(merged(synthesize([configuration], tmp_path)))
+    template = Template(merge_stacks(synthesize([configuration], tmp_path)))
     assert template.one("AWS::SSM::Parameter")["Name"] == "toy"
     assert not template.of("AWS::CodeDeploy::DeploymentGroup")
     granted = {

@@ -8,14 +8,14 @@ import yaml
 from tests.config.files import ROOT
 
 
-def jobs(workflow):
+def load_workflow_jobs(workflow):
     return yaml.safe_load((ROOT / f".github/workflows/{workflow}.yml").read_text())["jobs"]
 
 
-def inputs_of_a_push(folder, commit):
+def compute_push_inputs(folder, commit):
     """Return the inputs that the example workflow passes to the action when ``folder`` is
     pushed."""
-    steps = {step.get("id"): step for step in jobs("deploy")["deploy"]["steps"]}
+    steps = {step.get("id"): step for step in load_workflow_jobs("deploy")["deploy"]["steps"]}
     job_variables = {
         "GITHUB_REPOSITORY": "a/b",
         "GITHUB_SHA": commit,

@@ -16,7 +16,7 @@ LINTED = [*WORKFLOWS, ROOT / "action.yml"]
 PINNED = re.compile(r"uses: [\w.-]+(/[\w.-]+)+@[0-9a-f]{40} # v\d+\.\d+\.\d+$")
 
 
-def run(tool: str, *arguments: object) -> subprocess.CompletedProcess[str]:
+def run_linter(tool: str, *arguments: object) -> subprocess.CompletedProcess[str]:
     """Run a linter from the ``dev`` dependency group, which is installed next to this Python."""
     executable = shutil.which(tool, path=str(Path(sys.executable).parent))
     assert executable, f"{tool} is missing; run scripts/setup.sh dev"
@@ -26,14 +26,14 @@ def run(tool: str, *arguments: object) -> subprocess.CompletedProcess[str]:
 
 
 def test_actionlint_finds_nothing() -> None:
-    linted = run("actionlint", "-shellcheck=", "-pyflakes=", *WORKFLOWS)
+    linted = run_linter("actionlint", "-shellcheck=", "-pyflakes=", *WORKFLOWS)
     assert (linted.returncode, linted.stdout) == (0, ""), linted.stdout + linted.stderr
 
 
 def test_zizmor_finds_nothing() -> None:
     """``pedantic`` is the strictest persona that still aims for few false positives."""
     files = [*LINTED, ROOT / ".github" / "dependabot.yml"]
-    linted = run("zizmor", "--offline", "--persona=pedantic", "--strict-collection", *files)
+    linted = run_linter("zizmor", "--offline", "--persona=pedantic", "--strict-collection", *files)
     assert linted.returncode == 0, linted.stdout + linted.stderr
     assert "No findings" in linted.stdout + linted.stderr
 
@@ -51,7 +51,7 @@ def test_linters_reject_a_workflow_with_script_injection(
         "on: issues\njobs:\n  one:\n    runs-on: ubuntu-24.04\n    steps:\n"
         "      - run: echo ${{ github.event.issue.title }}\n"
     )
-    assert run(tool, *arguments, broken).returncode != 0
+    assert run_linter(tool, *arguments, broken).returncode != 0
 
 
 @pytest.mark.parametrize("file", LINTED, ids=lambda file: file.name)
@@ -71,7 +71,7 @@ def test_the_workflows_in_the_manual_pass_both_linters(tmp_path: Path, page: str
     workflow = tmp_path / "workflow.yml"
     workflow.write_text(text.replace("<owner>", "owner").replace("<commit>", "a" * 40))
     for linted in (
-        run("actionlint", "-shellcheck=", "-pyflakes=", workflow),
-        run("zizmor", "--offline", "--strict-collection", workflow),
+        run_linter("actionlint", "-shellcheck=", "-pyflakes=", workflow),
+        run_linter("zizmor", "--offline", "--strict-collection", workflow),
     ):
         assert linted.returncode == 0, linted.stdout + linted.stderr

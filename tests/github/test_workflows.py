@@ -6,26 +6,29 @@ A part is a named group of tests (see tests/parts/table.py).
 import shutil
 
 from tests.config.files import ROOT
-from tests.github.push_inputs import inputs_of_a_push, jobs
+from tests.github.push_inputs import compute_push_inputs, load_workflow_jobs
 from tests.parts.table import PARTS
 from tests.python_versions import MINORS
 
 
 def test_every_test_part_has_a_ci_job_with_the_full_git_history():
-    job = jobs("parts")["part"]
+    job = load_workflow_jobs("parts")["part"]
     assert job["strategy"]["matrix"]["part"] == list(PARTS)
     assert job["steps"][0]["with"]["fetch-depth"] == 0
 
 
 def test_all_test_parts_run_nightly_and_before_release_wheels_are_built():
-    wheels = jobs("release")["wheels"]
-    for job in (jobs("nightly")["parts"], jobs("release")[wheels["needs"]]):
+    wheels = load_workflow_jobs("release")["wheels"]
+    for job in (
+        load_workflow_jobs("nightly")["parts"],
+        load_workflow_jobs("release")[wheels["needs"]],
+    ):
         assert job["uses"] == "./.github/workflows/parts.yml"
     assert "if" not in wheels
 
 
 def test_ci_runs_on_the_oldest_and_newest_supported_python():
-    pythons = jobs("ci")["test"]["strategy"]["matrix"]["python"]
+    pythons = load_workflow_jobs("ci")["test"]["strategy"]["matrix"]["python"]
     assert pythons == [f"3.{MINORS[0]}", f"3.{MINORS[-1]}"]
 
 
@@ -33,8 +36,8 @@ def test_deploy_workflow_builds_from_source_only_if_a_build_is_configured(tmp_pa
     """The configuration in ``ROOT`` has a ``[build]`` table, and rolling.toml has none."""
     shutil.copy(ROOT / "tests/testdata/rolling.toml", tmp_path / "quorumshift.toml")
     config = {"config": "quorumshift.toml"}
-    assert inputs_of_a_push(tmp_path, "0a1b2c3") == config | {"image": "0a1b2c3"}
+    assert compute_push_inputs(tmp_path, "0a1b2c3") == config | {"image": "0a1b2c3"}
     (tmp_path / "task-definition.json").touch()
     of_file = {"task-definition": "task-definition.json", "every-node": "true"}
-    assert inputs_of_a_push(tmp_path, "0a1b2c3") == config | of_file | {"image": "0a1b2c3"}
-    assert inputs_of_a_push(ROOT, "0a1b2c3") == config | {"source": "a/b@0a1b2c3"}
+    assert compute_push_inputs(tmp_path, "0a1b2c3") == config | of_file | {"image": "0a1b2c3"}
+    assert compute_push_inputs(ROOT, "0a1b2c3") == config | {"source": "a/b@0a1b2c3"}

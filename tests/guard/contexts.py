@@ -26,19 +26,19 @@ from quorumshift.guard.model.observation import GuardSettings
 from quorumshift.guard.model.poll_state import WAIT, DoneStep, PollState
 from quorumshift.guard.model.record import RecordStatus
 from quorumshift.guard.model.unlocking import Unlock
-from tests.guard.observations import DOWN, observation, says
-from tests.guard.situations import record
+from tests.guard.observations import DOWN, build_observation, reporting
+from tests.guard.situations import build_record
 
-OLD = "good0 | good0 | good0"
-BEGUN = "good0 > new1 | good0 > new1 | good0 > new1"
-ONE_NEW = "good0 > new1 | good0 > new1 | new1"
+ALL_OLD = "good0 | good0 | good0"
+NONE_REPLACED = "good0 > new1 | good0 > new1 | good0 > new1"
+ONE_REPLACED = "good0 > new1 | good0 > new1 | new1"
 ALL_NEW = "new1 | new1 | new1"
-RUNNING = record("new1 new1 new1", "good0 good0 good0")
+RUNNING = build_record("new1 new1 new1", "good0 good0 good0")
 HELD = replace(
     RUNNING, status=RecordStatus.HELD, primaries_when_held=("new1",) * 3, message="it is late."
 )
 NO_QUORUM = {
-    "n0": says(leader=None),
+    "n0": reporting(leader=None),
     "n1": DOWN,
     "n2": DOWN,
     "cluster": {"membership": MemberListSource.UNKNOWN},
@@ -46,18 +46,18 @@ NO_QUORUM = {
 UNLOCK = Unlock(900.0, 2000.0, {"s0": ()})
 IDENTITY = Identity("", ("id-n0", "id-n1", "id-n2"), (0, 100))
 ARN = "arn:aws:states:us-east-1:1:execution:deploy:mine"
-RUNS = LastExecution(ARN, "mine", "RUNNING")
-ENDED = LastExecution(ARN, "mine", "FAILED")
+RUNNING_EXECUTION = LastExecution(ARN, "mine", "RUNNING")
+FAILED_EXECUTION = LastExecution(ARN, "mine", "FAILED")
 
 
-def rows(names, table):
+def parametrize_by_id(names, table):
     """Parametrize a test from a dictionary that maps each case's ID to its arguments."""
     return pytest.mark.parametrize(names, list(table.values()), ids=list(table))
 
 
-def observed(text=OLD, record=None, **keys):
+def observe_sketch(text=ALL_OLD, record=None, **keys):
     """Return an observation whose stored state includes the good version."""
-    base = observation(text, record, **keys)
+    base = build_observation(text, record, **keys)
     return replace(base, state=base.state.with_good_versions(base.services))
 
 
@@ -65,21 +65,21 @@ def with_state(observation, **fields):
     return replace(observation, state=replace(observation.state, **fields))
 
 
-HEALTHY = observed()
-DEPLOYING = observed(BEGUN, RUNNING)
-OUTAGE = observed(**NO_QUORUM)
-MISSING = replace(HEALTHY, missing_services=("s3",))
+HEALTHY = observe_sketch()
+DEPLOYING = observe_sketch(NONE_REPLACED, RUNNING)
+OUTAGE = observe_sketch(**NO_QUORUM)
+SERVICE_MISSING = replace(HEALTHY, missing_services=("s3",))
 
 
-def step(kind, address="n1"):
+def build_step(kind, address="n1"):
     return Step(kind, address, f"id-{address}", None, "It is due.")
 
 
-def done(kind, at):
+def build_done_step(kind, at):
     return DoneStep(at, kind, "n1", "It is due.", "s1")
 
 
-def changed(context, **changes):
+def override_context(context, **changes):
     """Return the context with other fields or lazy inputs.
 
     A dictionary overrides fields within that part: ``poll={"at": 5}``. The poll's ``history`` and
@@ -109,20 +109,22 @@ def _build_context(observation, poll):
     )
 
 
-def polling(observation=DEPLOYING, **changes):
+def build_poll_context(observation=DEPLOYING, **changes):
     """Return the context of an execution that is deploying three nodes with static membership."""
     poll = PollState.create_initial("r-1", 900.0, 3600, Phase.REPLACING)
     poll = replace(poll, at=1000.0, assessment=WAIT, cache=Cache(observation.record, Identity()))
-    return changed(_build_context(observation, poll), **changes)
+    return override_context(_build_context(observation, poll), **changes)
 
 
-def reconciling(observation=HEALTHY, **changes):
+def build_reconciler_context(observation=HEALTHY, **changes):
     """Return the context of a reconciler, which runs outside any execution."""
     context = _build_context(observation, PollState.without_execution(1000.0))
-    return changed(context, **{"stored": observation.state, "state": observation.state} | changes)
+    return override_context(
+        context, **{"stored": observation.state, "state": observation.state} | changes
+    )
 
 
-def execution_data(name="mine", request=None, **keys):
+def build_execution_data(name="mine", request=None, **keys):
     """Return the Step Functions data of an execution that began at second 100."""
     execution = {"id": ARN, "name": name, "startTime": "1970-01-01T00:01:40Z"}
     request = {"deploymentConfig": "rolling", **(request or {})}

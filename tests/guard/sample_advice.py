@@ -3,19 +3,19 @@
 from dataclasses import replace
 
 from quorumshift.guard.model.record import RecordStatus
-from tests.guard.observations import observation
-from tests.guard.situations import record
+from tests.guard.observations import build_observation
+from tests.guard.situations import build_record
 
 HELD = {
     "status": RecordStatus.HELD,
     "primaries_when_held": ("new1",) * 3,
     "failed_deployment_ids": ("new1",),
 }
-FIVE = record("new1 " * 5, "good0 " * 5)
+FIVE_SERVICE_RECORD = build_record("new1 " * 5, "good0 " * 5)
 
 
-def gaps(find, text, known=None, seen=None, **keys):
+def find_gaps_by_code(find, text, known=None, seen=None, **keys):
     """Run ``find`` on the sketch ``text``. ``known`` is the deployment's record, and ``seen``
     overrides fields of the observation."""
-    observed = replace(observation(text, known, **{"desired": 1} | keys), **seen or {})
+    observed = replace(build_observation(text, known, **{"desired": 1} | keys), **seen or {})
     return {gap.code: gap for gap in find(observed)}

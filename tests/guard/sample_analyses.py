@@ -8,17 +8,17 @@ from quorumshift.domain.handover.cluster_analysis import analyse_cluster
 from tests.domain.cluster_builder import cluster
 from tests.domain.handover.model.worlds import ETCD
 
-LATER = 10**6
+FAR_FUTURE = 10**6
 
 
-def facts(down=(), membership=MemberListSource.CONFIRMED, **changes):
+def build_analysis(down=(), membership=MemberListSource.CONFIRMED, **changes):
     """Analyse the locked voters b1 to b3. b1 leads, so b2 is replaced first.
 
     ``changes`` maps an address to that node's fields, where ``says`` overrides its reported status.
     """
 
     def apply_overrides(node):
-        fields = {"locked_until": LATER, **changes.get(node.address, {})}
+        fields = {"locked_until": FAR_FUTURE, **changes.get(node.address, {})}
         status_fields = fields.pop("says", {})
         return replace(node, report=node.report and replace(node.report, **status_fields), **fields)
 

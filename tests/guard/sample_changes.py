@@ -7,17 +7,17 @@ ECS deploys ``new1``, and service s1 runs one old task. The time defaults to sec
 
 from quorumshift.guard.model.record import RecordStatus
 from quorumshift.guard.model.state import Watch
-from tests.guard.sample_states import state
-from tests.guard.situations import record
+from tests.guard.sample_states import build_guard_state
+from tests.guard.situations import build_record
 
 GOOD, WATCH = "good0 good0", Watch("r-1", 2800.0)
-NEXT, AGAIN = "new1 | good0 > new2", "good1 | good0 > good2"
+SECOND_UPDATING, SECOND_RESTARTING = "new1 | good0 > new2", "good1 | good0 > good2"
 
 
-def after_first(to="new1", good=GOOD, watch=WATCH, **fields):
+def state_after_first_service(to="new1", good=GOOD, watch=WATCH, **fields):
     """Return the state after s0 has baked and completed the deployment ``to``. s1 is unchanged."""
     defaults = {"status": RecordStatus.SUCCEEDED, "started_externally": True, "baked": ("proof",)}
-    last = record(
+    last = build_record(
         to, good, target_versions=to, edits=("image",) if to == "new1" else (), **defaults | fields
     )
-    return state(f"{to} {good.split()[1]}", good, record=last, watch=watch)
+    return build_guard_state(f"{to} {good.split()[1]}", good, record=last, watch=watch)

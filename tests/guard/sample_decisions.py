@@ -15,26 +15,26 @@ from quorumshift.guard.model.poll_state import (
     PollState,
 )
 from quorumshift.guard.model.record import RecordStatus
-from tests.guard.observations import observation
-from tests.guard.situations import record
+from tests.guard.observations import build_observation
+from tests.guard.situations import build_record
 
-BEGUN = "good0 > new1 | good0 > new1 | good0 > new1"
-ONE, ALL = "good0 > new1 | good0 > new1 | new1", "new1 | new1 | new1"
-BACK, OLD = "good0 | good0 | new1 > good2", "good0 | good0 | good0"
-SWAP = "good0 good0 good0 new1 > new1"
+NONE_REPLACED = "good0 > new1 | good0 > new1 | good0 > new1"
+ONE_REPLACED, ALL_NEW = "good0 > new1 | good0 > new1 | new1", "new1 | new1 | new1"
+ONE_TO_ROLL_BACK, ALL_OLD = "good0 | good0 | new1 > good2", "good0 | good0 | good0"
+THREE_OLD_ONE_NEW = "good0 good0 good0 new1 > new1"
 STATIC = GuardSettings(managed=False, node_seconds=900, bake_seconds=0, roll_back_others=None)
-MANAGED, BAKES = replace(STATIC, managed=True), replace(STATIC, bake_seconds=300)
-BAD = verdict.build_fault("VoterCrashed", "it crashed")
+MANAGED, WITH_BAKE = replace(STATIC, managed=True), replace(STATIC, bake_seconds=300)
+CRASH_FAULT = verdict.build_fault("VoterCrashed", "it crashed")
 RESTORING = {"started_externally": True, "ignores_alarms_and_freeze": True}
 """The fields that mark a record as an external rollback to the good version."""
 
 
-def three(targets="new1 new1 new1", **fields):
-    return record(targets, "good0 good0 good0", **fields)
+def three_service_record(targets="new1 new1 new1", **fields):
+    return build_record(targets, "good0 good0 good0", **fields)
 
 
-def turned(**fields):
-    return three(
+def rolling_back_record(**fields):
+    return three_service_record(
         **{
             "status": RecordStatus.ROLLING_BACK,
             "failed_deployment_ids": ("new1",),
@@ -44,15 +44,15 @@ def turned(**fields):
     )
 
 
-def decided(text, known=None, settings=STATIC, *, history=None, poll=None, seen=None, **keys):
+def decide_next(text, known=None, settings=STATIC, *, history=None, poll=None, seen=None, **keys):
     """Return the decision for the sketch ``text`` and the record ``known``, at second 1000.
 
     The cluster has been stable since second 900. The previous poll ran a second ago, and has
     checked the new nodes. ``history``, ``poll`` and ``seen`` override fields of the poll history,
     the previous poll and the observation.
     """
-    known = known or (three() if "|" in text else record())
-    observed = observation(text, known, **{"desired": 1 if "|" in text else 3} | keys)
+    known = known or (three_service_record() if "|" in text else build_record())
+    observed = build_observation(text, known, **{"desired": 1 if "|" in text else 3} | keys)
     observed = replace(observed, **seen or {})
     phase = Phase.ROLLING_BACK if known.status is RecordStatus.ROLLING_BACK else Phase.REPLACING
     last_poll = replace(PollState.create_initial("r-1", 900.0, 3600, phase), at=999.0)
@@ -70,7 +70,7 @@ def decided(text, known=None, settings=STATIC, *, history=None, poll=None, seen=
     return decide(observed, last_poll, settings)
 
 
-def step(decision):
+def get_step_or_rule(decision):
     """Return the decided step, such as ``release n1``, or else the rule that blocks it."""
     next_step = decision.move.step
     return f"{next_step.kind} {next_step.address}" if next_step else decision.poll.rule

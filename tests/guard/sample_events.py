@@ -13,8 +13,8 @@ from quorumshift.guard.model.events import (
     Observed,
 )
 from quorumshift.guard.model.record import RecordStatus
-from tests.guard.sample_states import state
-from tests.guard.situations import record, situation
+from tests.guard.sample_states import build_guard_state
+from tests.guard.situations import build_record, build_transition_context
 
 RUNNING, SUCCEEDED, ROLLING_BACK, ROLLED_BACK, HELD, SUPERSEDED = RecordStatus
 OBSERVED, CRASHED = Observed("r-1"), FailureDetected("r-1", "it crashed.")
@@ -23,22 +23,24 @@ RESTORING = {"started_externally": True, "ignores_alarms_and_freeze": True}
 """The fields that mark a record as an external rollback to the good version."""
 
 
-def outcome(initial_record, event, text, pins="", **keys):
+def apply_to_record(initial_record, event, text, pins="", **keys):
     """Return the outcome of an event that happens while the services match the sketch ``text``."""
-    stored = replace(state(pins=pins), record=initial_record, good=initial_record.versions)
-    return apply_event(stored, event, situation(text, **keys))
+    stored = replace(
+        build_guard_state(pins=pins), record=initial_record, good=initial_record.versions
+    )
+    return apply_event(stored, event, build_transition_context(text, **keys))
 
 
-def after(initial_record, event, text, **keys):
-    return outcome(initial_record, event, text, **keys).state.record
+def record_after_event(initial_record, event, text, **keys):
+    return apply_to_record(initial_record, event, text, **keys).state.record
 
 
-def two(targets="new1 new1", **fields):
-    return record(targets, "good0 good0", **fields)
+def two_service_record(targets="new1 new1", **fields):
+    return build_record(targets, "good0 good0", **fields)
 
 
-def turned(targets="new1", **fields):
-    return record(
+def rolling_back_record(targets="new1", **fields):
+    return build_record(
         targets,
         **{"status": ROLLING_BACK, "failed_deployment_ids": ("new1",), "target_versions": "new1"}
         | fields,

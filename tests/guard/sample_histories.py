@@ -14,34 +14,34 @@ from quorumshift.guard.model.poll_state import (
     PollHistory,
     PollState,
 )
-from tests.guard.observations import observation
-from tests.guard.situations import each, record, target
+from tests.guard.observations import build_observation
+from tests.guard.situations import build_record, per_service, target
 
 MIXED = "good0 good0 new1 > new1"
-OLD, NEW = ("s0/good0/0", "s0/good0/1"), "s0/new1/2"
-TARGETS = each(target, "new1")
+OLD_TASKS, NEW_TASK = ("s0/good0/0", "s0/good0/1"), "s0/new1/2"
+TARGETS = per_service(target, "new1")
 STEADY = PollHistory(
     900.0,
     TARGETS,
-    (*OLD, NEW),
+    (*OLD_TASKS, NEW_TASK),
     steady_since=900.0,
     outdated_count=2,
     progress_at=900.0,
-    voted=dict.fromkeys((*OLD, NEW), 900.0),
-    leader=OLD[0],
+    voted=dict.fromkeys((*OLD_TASKS, NEW_TASK), 900.0),
+    leader=OLD_TASKS[0],
     term=7,
     earlier_alarms=(),
 )
-UNKNOWN = {"cluster": {"membership": MemberListSource.UNKNOWN}}
+UNKNOWN_MEMBERS = {"cluster": {"membership": MemberListSource.UNKNOWN}}
 
 
-def poll(history=None, **fields):
+def build_last_poll(history=None, **fields):
     """Return a poll from second 999. ``history`` overrides fields of ``STEADY``."""
     first = PollState.create_initial("r-1", 999.0, 3600, Phase.REPLACING)
     return replace(first, history=replace(STEADY, **history or {}), **fields)
 
 
-def changes(before, after):
+def diff_fields(before, after):
     names = before.__dataclass_fields__
     return {
         name: getattr(after, name)
@@ -50,15 +50,17 @@ def changes(before, after):
     }
 
 
-def of_cluster(last, text=MIXED, known=None, **keys):
+def diff_cluster_history(last, text=MIXED, known=None, **keys):
     """Return the history fields that ``remember_cluster`` changes after the poll ``last``."""
-    observed = observation(text, known or record(), **keys)
-    return changes(last.history, node_history.remember_cluster(last, observed))
+    observed = build_observation(text, known or build_record(), **keys)
+    return diff_fields(last.history, node_history.remember_cluster(last, observed))
 
 
-def of_version(history=None, gap=2.0, known=None, **keys):
+def diff_version_history(history=None, gap=2.0, known=None, **keys):
     """Return the history fields that ``remember_version`` changes, ``gap`` seconds after the
     previous poll. ``known`` is the deployment's record."""
-    before, known = replace(STEADY, **history or {}), known or record()
-    after = node_history.remember_version(before, observation(MIXED, known, **keys), known, gap)
-    return changes(before, after)
+    before, known = replace(STEADY, **history or {}), known or build_record()
+    after = node_history.remember_version(
+        before, build_observation(MIXED, known, **keys), known, gap
+    )
+    return diff_fields(before, after)

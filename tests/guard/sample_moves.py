@@ -10,16 +10,19 @@ from dataclasses import replace
 from quorumshift.domain.cluster.observation import MemberListSource
 from quorumshift.domain.rules import Gate, Rule
 from quorumshift.guard.decisions.nodes import next_move
-from tests.guard.observations import LATER, observation, says
+from tests.guard.observations import FAR_FUTURE, build_observation, reporting
 
-STEADY, OLD = "good0 good0 good0", "good0 good0 good0 > new1"
-SWAP, SPARES = "good0 good0 good0 new1 > new1", "good0 good0 good0 new1 new1 > new1"
+STEADY, THREE_OUTDATED = "good0 good0 good0", "good0 good0 good0 > new1"
+THREE_OLD_ONE_NEW, THREE_OLD_TWO_NEW = (
+    "good0 good0 good0 new1 > new1",
+    "good0 good0 good0 new1 new1 > new1",
+)
 BAKING, HELD = Gate(Rule.BAKING, "It bakes."), Gate(Rule.HELD, "It is held.")
-LAGS, PINNED = says(unhealthy_reason="lags"), {"foreign_until": LATER}
+LAGS, PROTECTED_EXTERNALLY = reporting(unhealthy_reason="lags"), {"foreign_until": FAR_FUTURE}
 DECLARED = {"managed": False, "cluster": {"membership": MemberListSource.DECLARED}}
 
 
-def moved(text, gate=None, *, managed=True, odd=(), proving=(), service=None, **keys):
+def choose_move(text, gate=None, *, managed=True, odd=(), proving=(), service=None, **keys):
     """Return the next move for the sketch ``text``.
 
     ``service`` overrides ``ServiceTasks`` fields for all services, or maps a service's name to its
@@ -27,7 +30,7 @@ def moved(text, gate=None, *, managed=True, odd=(), proving=(), service=None, **
     passed a bake. Tasks are written as their addresses.
     """
     desired = 1 if "|" in text else 3
-    observed = observation(text, **{"desired": desired} | keys)
+    observed = build_observation(text, **{"desired": desired} | keys)
     tasks = {
         task.address: task.arn
         for service_state in observed.services
@@ -52,14 +55,14 @@ def moved(text, gate=None, *, managed=True, odd=(), proving=(), service=None, **
     )
 
 
-def rule(*arguments, **keys):
+def find_blocking_rule(*arguments, **keys):
     """Return the rule that blocks the next node's replacement, if any."""
-    return moved(*arguments, **keys).due[0].rule
+    return choose_move(*arguments, **keys).due[0].rule
 
 
-def flags(*arguments, **keys):
+def list_move_flags(*arguments, **keys):
     """Return the names of the move's true flags, separated by spaces."""
-    move = moved(*arguments, **keys)
+    move = choose_move(*arguments, **keys)
     return " ".join(
         name for name in ("shared", "at_rest", "whole", "pending", "compare") if getattr(move, name)
     )

@@ -1,11 +1,11 @@
 """Provides node overrides (see ``observations``) for outages of a three-node cluster."""
 
 from quorumshift.domain.cluster.observation import MemberListSource
-from tests.guard.observations import DOWN, says
+from tests.guard.observations import DOWN, reporting
 
 DECLARED = {"cluster": {"membership": MemberListSource.DECLARED}}
-TWO = {"n1": DOWN, "n2": DOWN}
-ALONE = says(leader=None)
-SAID = {"n0": ALONE, **TWO}
+TWO_DOWN = {"n1": DOWN, "n2": DOWN}
+SEES_NO_LEADER = reporting(leader=None)
+TWO_DOWN_NO_LEADER = {"n0": SEES_NO_LEADER, **TWO_DOWN}
 """Two nodes don't respond, and the third confirms the outage by reporting no leader."""
-STALLED = dict.fromkeys(("n0", "n1", "n2"), ALONE)
+ALL_LEADERLESS = dict.fromkeys(("n0", "n1", "n2"), SEES_NO_LEADER)

@@ -74,7 +74,7 @@ def version(deployment, *, pulled=True):
     )
 
 
-def of_task(deployment, *, pulled=True):
+def build_task_version(deployment, *, pulled=True):
     """Return a deployment's version as a task reports it, without the service settings."""
     return replace(version(deployment, pulled=pulled), setup="", setup_hashes="")
 
@@ -84,21 +84,23 @@ def target(deployment):
     return EcsDeploymentRef(deployment, version(deployment).revision, 100.0 * int(deployment[-1]))
 
 
-def _task(service_name, position, sketch):
+def _parse_task(service_name, position, sketch):
     sketch, _, second = sketch.partition("@")
     deployment, _, condition = sketch.partition(":")
     arn, created = f"{service_name}/{deployment}/{position}", float(second or target(deployment).at)
     task = ListedTask(arn, version(deployment), arn, wanted=True, started=True, healthy=True)
     task = replace(task, created=created, **_CONDITIONS[condition])
     failure = TaskFailure(arn, "it exited", 1) if condition in ("failed", "unpulled") else None
-    return replace(task, version=of_task(deployment, pulled=task.started), failure=failure)
+    return replace(
+        task, version=build_task_version(deployment, pulled=task.started), failure=failure
+    )
 
 
 def service(text, name="s0", *, desired=None, given_up=()):
     """Parse the sketch of one service. ``given_up`` lists the deployments that ECS marked as
     failed."""
     listed, _, primary = (part.split() for part in text.partition(">"))
-    tasks = tuple(_task(name, place, word) for place, word in enumerate(listed))
+    tasks = tuple(_parse_task(name, place, word) for place, word in enumerate(listed))
     primary = primary[0] if primary else tasks[0].version.deployment
     wanted = [(task.version.deployment, task.started) for task in tasks if task.wanted]
     deployments = [
@@ -119,7 +121,9 @@ def service(text, name="s0", *, desired=None, given_up=()):
     ]
     desired = len(wanted) if desired is None else desired
     described = {"serviceName": name, "desiredCount": desired, "deployments": deployments}
-    return ServiceState(described, tasks, replace(of_task(primary, pulled=False), deployment=""))
+    return ServiceState(
+        described, tasks, replace(build_task_version(primary, pulled=False), deployment="")
+    )
 
 
 def with_deployment(original, deployment, **keys):
@@ -134,18 +138,18 @@ def services(text, **more):
     return tuple(service(sketch, f"s{n}", **more) for n, sketch in enumerate(text.split("|")))
 
 
-def situation(text, now=1000.0, *, desired=None, given_up=(), **keys):
+def build_transition_context(text, now=1000.0, *, desired=None, given_up=(), **keys):
     return TransitionContext(services(text, desired=desired, given_up=given_up), now, **keys)
 
 
-def each(parse, text):
+def per_service(parse, text):
     """Map s0, s1 and so on to the ``version`` or ``target`` of each word. ``-`` omits a service."""
     return {
         f"s{n}": parse(deployment) for n, deployment in enumerate(text.split()) if deployment != "-"
     }
 
 
-def record(
+def build_record(
     targets="new1",
     good="good0",
     *,
@@ -159,23 +163,23 @@ def record(
     ``targets`` are the ECS deployments that it tracks, ``good`` are those that it would roll back
     to, and ``final`` marks it as irreversible.
     """
-    versions = each(version, good)
+    versions = per_service(version, good)
     return DeploymentRecord(
         **{
             "id": "r-1",
             "metadata": DeploymentMetadata("1", 2, irreversible=final),
             "began": 1000.0,
             "before": {name: good_version.revision for name, good_version in versions.items()},
-            "targets": each(target, targets),
+            "targets": per_service(target, targets),
             "versions": versions,
-            "target_versions": each(version, target_versions),
-            "rollback_deployments": each(target, rollback_deployments),
+            "target_versions": per_service(version, target_versions),
+            "rollback_deployments": per_service(target, rollback_deployments),
             **fields,
         }
     )
 
 
-def follow(execution, revision="new", *, automatic=True):
+def build_follow_event(execution, revision="new", *, automatic=True):
     """Return the first event of an execution that tracks a deployment started outside
     quorumshift."""
     arn = f"arn:aws:states:us-east-1:1:execution:deploy:{execution}"

@@ -32,95 +32,183 @@ from quorumshift.guard.model.journals import Identity
 from quorumshift.guard.model.record import RecordStatus
 from quorumshift.guard.model.state import Watch
 from quorumshift.guard.model.unlocking import Unlock
-from tests.guard.observations import DEAD, DOWN, UNLOCKED, observation, says
-from tests.guard.sample_advice import FIVE, HELD, gaps
+from tests.guard.observations import DEAD, DOWN, UNLOCKED, build_observation, reporting
+from tests.guard.sample_advice import FIVE_SERVICE_RECORD, HELD, find_gaps_by_code
 from tests.guard.sample_decisions import (
-    BACK,
-    BEGUN,
+    ALL_OLD,
     MANAGED,
-    OLD,
-    ONE,
+    NONE_REPLACED,
+    ONE_REPLACED,
+    ONE_TO_ROLL_BACK,
     RESTORING,
     STATIC,
-    three,
-    turned,
+    rolling_back_record,
+    three_service_record,
 )
-from tests.guard.sample_outages import ALONE, DECLARED, SAID, STALLED, TWO
-from tests.guard.situations import each, version
+from tests.guard.sample_outages import (
+    ALL_LEADERLESS,
+    DECLARED,
+    SEES_NO_LEADER,
+    TWO_DOWN,
+    TWO_DOWN_NO_LEADER,
+)
+from tests.guard.situations import per_service, version
 
 LOCAL = {"cluster": {"membership": MemberListSource.LOCAL}}
 UNLOCK = {"unlock": Unlock(0, 2000, {})}
 WAITS = "good0 > new1 | good0 > new1 | good0 > new1 | new1"
 FIVE_BACK = "good0 | good0 | good0 | new1:sick > good2 | new1 > good2"
-FIVE_TURNED = replace(FIVE, status=RecordStatus.ROLLING_BACK, failed_deployment_ids=("new1",))
-STARTS = {**DOWN, **UNLOCKED}
-LATE = Watch("r-1", 2000, failure="it hangs")
+FIVE_ROLLING_BACK = replace(
+    FIVE_SERVICE_RECORD, status=RecordStatus.ROLLING_BACK, failed_deployment_ids=("new1",)
+)
+STARTING = {**DOWN, **UNLOCKED}
+LATE_FAILURE = Watch("r-1", 2000, failure="it hangs")
 
 
-def advice(text, known=None, settings=STATIC, state=None, **keys):
-    observed = observation(text, known, **{"desired": 1} | keys)
+def get_advice(text, known=None, settings=STATIC, state=None, **keys):
+    observed = build_observation(text, known, **{"desired": 1} | keys)
     return next_step(replace(observed, state=replace(observed.state, **state or {})), settings)
 
 
 @pytest.mark.parametrize(
     ("text", "known", "keys", "said"),
     [
-        (OLD, None, {}, ""),
-        (BEGUN, three(), TWO, "`quorumshift unlock s1 s2`"),
-        (BEGUN, three(**HELD), TWO, "`quorumshift unlock s1 s2`"),
-        (BEGUN, three(**HELD, ended_by=EndedBy.CHECK), SAID, "deploy a fix"),
-        (ONE, three(**HELD, ended_by=EndedBy.CHECK), SAID, ""),
+        (ALL_OLD, None, {}, ""),
+        (NONE_REPLACED, three_service_record(), TWO_DOWN, "`quorumshift unlock s1 s2`"),
+        (NONE_REPLACED, three_service_record(**HELD), TWO_DOWN, "`quorumshift unlock s1 s2`"),
         (
-            OLD,
-            None,
-            {"n1": says(unhealthy_reason="is cut off"), **DECLARED},
-            "`quorumshift replace s1`",
-        ),
-        (OLD, None, {"n1": DOWN}, "`quorumshift replace s1`"),
-        (OLD, None, {"n1": DOWN, **DECLARED}, "`quorumshift replace s1`"),
-        (OLD, None, SAID, "`quorumshift replace s1`"),
-        ("good0 | good0 | new1 > good2", turned(), {"n1": DOWN}, "`quorumshift replace s1`"),
-        ("good0 | good0 | new1 > good2", turned(), STALLED, "deploy a fix"),
-        ("good0 | new1 > good2 | new1 > good2", turned(), STALLED, "`quorumshift unlock s1 s2`"),
-        (OLD, None, {"n1": ALONE}, "`quorumshift replace s1`"),
-        (OLD, None, {"n1": ALONE, **DECLARED}, ""),
-        (OLD, None, STALLED, "deploy a fix"),
-        (OLD, None, {"n1": STARTS}, ""),
-        (OLD, None, {"n1": DOWN, **LOCAL}, ""),
-        (ONE, three(), {"n1": DOWN}, ""),  # the guard replaces it
-        (ONE, three(), {"n2": DOWN}, ""),  # the guard evaluates the new node
-        (OLD, None, TWO, "`quorumshift doctor`"),
-        (
-            OLD,
-            None,
-            {**SAID, "n1": STARTS, "n2": STARTS},
-            "s2. If the nodes are broken, deploy a fix",
-        ),
-        ("new1 | new1 | new1", three(), SAID, "s2. If the nodes are broken, deploy a fix"),
-        ("good0 | > good0 | > good0", None, {}, "why s1 and s2 cannot start"),
-        (OLD, None, {"state": UNLOCK}, "`quorumshift resume`"),
-        (OLD, None, {"state": UNLOCK, **TWO}, "`quorumshift resume`"),
-        (f"{ONE}@761", three(), {**SAID, "n2": STARTS}, "wait for the new task in s2"),
-        (f"{ONE}@760", three(), {**SAID, "n2": STARTS}, "s2. If the task is broken, deploy a fix"),
-        (ONE, three(), {"n0": DOWN, "n1": DOWN, "n2": STARTS}, "`quorumshift unlock s0 s1`"),
-        (BEGUN, three(), {**SAID, "n2": STARTS}, "`quorumshift unlock s1 s2`"),
-        (f"{WAITS} | > new1", FIVE, {**SAID, "n3": STARTS}, "`quorumshift unlock s1 s2`"),
-        (BACK, turned(), {"n0": DOWN, **TWO}, "`quorumshift unlock s2`"),
-        (BACK, turned(), SAID, "`quorumshift unlock s2`"),
-        (FIVE_BACK, FIVE_TURNED, {**SAID, "n0": DOWN, "n3": DOWN, "n4": ALONE}, "deploy a fix"),
-        (FIVE_BACK, FIVE_TURNED, {"n0": DOWN, **TWO, "n3": DOWN, "n4": DOWN}, "unlock s3 s4`"),
-        (BEGUN, None, SAID, "`quorumshift unlock s1 s2`"),
-        (
-            OLD,
-            three("good0 good0 good0", **RESTORING),
-            {**SAID, "n1": STARTS, "n2": STARTS},
+            NONE_REPLACED,
+            three_service_record(**HELD, ended_by=EndedBy.CHECK),
+            TWO_DOWN_NO_LEADER,
             "deploy a fix",
         ),
-        ("good0 | good0 | good0 > new1", three("- - new1"), STALLED, "`quorumshift unlock s2`"),
-        (ONE, three(), {**SAID, "n2": ALONE | UNLOCKED, "n0": DOWN}, "`quorumshift unlock s0 s1`"),
         (
-            ONE,
-            three(
+            ONE_REPLACED,
+            three_service_record(**HELD, ended_by=EndedBy.CHECK),
+            TWO_DOWN_NO_LEADER,
+            "",
+        ),
+        (
+            ALL_OLD,
+            None,
+            {"n1": reporting(unhealthy_reason="is cut off"), **DECLARED},
+            "`quorumshift replace s1`",
+        ),
+        (ALL_OLD, None, {"n1": DOWN}, "`quorumshift replace s1`"),
+        (ALL_OLD, None, {"n1": DOWN, **DECLARED}, "`quorumshift replace s1`"),
+        (ALL_OLD, None, TWO_DOWN_NO_LEADER, "`quorumshift replace s1`"),
+        (
+            "good0 | good0 | new1 > good2",
+            rolling_back_record(),
+            {"n1": DOWN},
+            "`quorumshift replace s1`",
+        ),
+        ("good0 | good0 | new1 > good2", rolling_back_record(), ALL_LEADERLESS, "deploy a fix"),
+        (
+            "good0 | new1 > good2 | new1 > good2",
+            rolling_back_record(),
+            ALL_LEADERLESS,
+            "`quorumshift unlock s1 s2`",
+        ),
+        (ALL_OLD, None, {"n1": SEES_NO_LEADER}, "`quorumshift replace s1`"),
+        (ALL_OLD, None, {"n1": SEES_NO_LEADER, **DECLARED}, ""),
+        (ALL_OLD, None, ALL_LEADERLESS, "deploy a fix"),
+        (ALL_OLD, None, {"n1": STARTING}, ""),
+        (ALL_OLD, None, {"n1": DOWN, **LOCAL}, ""),
+        (ONE_REPLACED, three_service_record(), {"n1": DOWN}, ""),  # the guard replaces it
+        (
+            ONE_REPLACED,
+            three_service_record(),
+            {"n2": DOWN},
+            "",
+        ),  # the guard evaluates the new node
+        (ALL_OLD, None, TWO_DOWN, "`quorumshift doctor`"),
+        (
+            ALL_OLD,
+            None,
+            {**TWO_DOWN_NO_LEADER, "n1": STARTING, "n2": STARTING},
+            "s2. If the nodes are broken, deploy a fix",
+        ),
+        (
+            "new1 | new1 | new1",
+            three_service_record(),
+            TWO_DOWN_NO_LEADER,
+            "s2. If the nodes are broken, deploy a fix",
+        ),
+        ("good0 | > good0 | > good0", None, {}, "why s1 and s2 cannot start"),
+        (ALL_OLD, None, {"state": UNLOCK}, "`quorumshift resume`"),
+        (ALL_OLD, None, {"state": UNLOCK, **TWO_DOWN}, "`quorumshift resume`"),
+        (
+            f"{ONE_REPLACED}@761",
+            three_service_record(),
+            {**TWO_DOWN_NO_LEADER, "n2": STARTING},
+            "wait for the new task in s2",
+        ),
+        (
+            f"{ONE_REPLACED}@760",
+            three_service_record(),
+            {**TWO_DOWN_NO_LEADER, "n2": STARTING},
+            "s2. If the task is broken, deploy a fix",
+        ),
+        (
+            ONE_REPLACED,
+            three_service_record(),
+            {"n0": DOWN, "n1": DOWN, "n2": STARTING},
+            "`quorumshift unlock s0 s1`",
+        ),
+        (
+            NONE_REPLACED,
+            three_service_record(),
+            {**TWO_DOWN_NO_LEADER, "n2": STARTING},
+            "`quorumshift unlock s1 s2`",
+        ),
+        (
+            f"{WAITS} | > new1",
+            FIVE_SERVICE_RECORD,
+            {**TWO_DOWN_NO_LEADER, "n3": STARTING},
+            "`quorumshift unlock s1 s2`",
+        ),
+        (
+            ONE_TO_ROLL_BACK,
+            rolling_back_record(),
+            {"n0": DOWN, **TWO_DOWN},
+            "`quorumshift unlock s2`",
+        ),
+        (ONE_TO_ROLL_BACK, rolling_back_record(), TWO_DOWN_NO_LEADER, "`quorumshift unlock s2`"),
+        (
+            FIVE_BACK,
+            FIVE_ROLLING_BACK,
+            {**TWO_DOWN_NO_LEADER, "n0": DOWN, "n3": DOWN, "n4": SEES_NO_LEADER},
+            "deploy a fix",
+        ),
+        (
+            FIVE_BACK,
+            FIVE_ROLLING_BACK,
+            {"n0": DOWN, **TWO_DOWN, "n3": DOWN, "n4": DOWN},
+            "unlock s3 s4`",
+        ),
+        (NONE_REPLACED, None, TWO_DOWN_NO_LEADER, "`quorumshift unlock s1 s2`"),
+        (
+            ALL_OLD,
+            three_service_record("good0 good0 good0", **RESTORING),
+            {**TWO_DOWN_NO_LEADER, "n1": STARTING, "n2": STARTING},
+            "deploy a fix",
+        ),
+        (
+            "good0 | good0 | good0 > new1",
+            three_service_record("- - new1"),
+            ALL_LEADERLESS,
+            "`quorumshift unlock s2`",
+        ),
+        (
+            ONE_REPLACED,
+            three_service_record(),
+            {**TWO_DOWN_NO_LEADER, "n2": SEES_NO_LEADER | UNLOCKED, "n0": DOWN},
+            "`quorumshift unlock s0 s1`",
+        ),
+        (
+            ONE_REPLACED,
+            three_service_record(
                 failed_deployment_ids=("new1",),
                 started_externally=True,
                 ignores_alarms_and_freeze=True,
@@ -128,22 +216,32 @@ def advice(text, known=None, settings=STATIC, state=None, **keys):
             {"n2": DOWN},
             "",
         ),
-        (OLD, three("good0 good0 good0", **RESTORING), {"n1": DOWN}, "`quorumshift replace s1`"),
+        (
+            ALL_OLD,
+            three_service_record("good0 good0 good0", **RESTORING),
+            {"n1": DOWN},
+            "`quorumshift replace s1`",
+        ),
         (
             "new1 | new1 | new1",
-            three(status=RecordStatus.SUCCEEDED),
-            {"state": {"watch": LATE}},
+            three_service_record(status=RecordStatus.SUCCEEDED),
+            {"state": {"watch": LATE_FAILURE}},
             "`quorumshift rollback`",
         ),
-        (OLD, None, {"state": {"watch": LATE}, "n1": DOWN}, "`quorumshift rollback`"),
-        (OLD, None, {"state": {"watch": replace(LATE, irreversible=True)}}, "a fixed version"),
-        (ONE, three(), {"state": {"watch": LATE}}, ""),
-        (OLD, None, {"state": {"watch": Watch("r-1", 2000)}}, ""),
+        (ALL_OLD, None, {"state": {"watch": LATE_FAILURE}, "n1": DOWN}, "`quorumshift rollback`"),
+        (
+            ALL_OLD,
+            None,
+            {"state": {"watch": replace(LATE_FAILURE, irreversible=True)}},
+            "a fixed version",
+        ),
+        (ONE_REPLACED, three_service_record(), {"state": {"watch": LATE_FAILURE}}, ""),
+        (ALL_OLD, None, {"state": {"watch": Watch("r-1", 2000)}}, ""),
     ],
 )
 def test_advice_for_static_nodes_matches_the_failure(text, known, keys, said):
     """``said`` is part of the expected advice, or empty if there should be none."""
-    found = advice(text, known, **keys)
+    found = get_advice(text, known, **keys)
     has_command = "`quorumshift " in found
     assert said in found, found
     assert bool(found) == bool(said), found
@@ -155,15 +253,15 @@ def test_advice_for_static_nodes_matches_the_failure(text, known, keys, said):
     [
         ({"n1": DOWN}, {}, False),
         ({"n1": DOWN}, UNLOCK, True),
-        (TWO, {}, True),
-        ({**TWO, "n1": STARTS}, {}, False),
-        ({**SAID, "n1": STARTS}, {}, True),
+        (TWO_DOWN, {}, True),
+        ({**TWO_DOWN, "n1": STARTING}, {}, False),
+        ({**TWO_DOWN_NO_LEADER, "n1": STARTING}, {}, True),
     ],
 )
 def test_a_deployment_may_begin_in_an_outage_unless_it_could_stop_nodes_that_serve(
     keys, state, takes
 ):
-    seen = observation(OLD, None, desired=1, **keys)
+    seen = build_observation(ALL_OLD, None, desired=1, **keys)
     assert (
         can_deploy_while_unhealthy(replace(seen, state=replace(seen.state, **state)), STATIC)
         is takes
@@ -180,8 +278,8 @@ def test_a_deployment_may_begin_in_an_outage_unless_it_could_stop_nodes_that_ser
     ],
 )
 def test_new_tasks_get_four_minutes_before_a_fix_is_advised(began, unlock, fix):
-    known, keys = three(began=began), {**SAID, "n1": STARTS}
-    found = advice("new1 | new1 | new1", known, state={"unlock": unlock}, **keys)
+    known, keys = three_service_record(began=began), {**TWO_DOWN_NO_LEADER, "n1": STARTING}
+    found = get_advice("new1 | new1 | new1", known, state={"unlock": unlock}, **keys)
     assert found.startswith("check the logs for s1 and s2")
     assert ("deploy a fix" in found) == fix
 
@@ -189,14 +287,14 @@ def test_new_tasks_get_four_minutes_before_a_fix_is_advised(began, unlock, fix):
 @pytest.mark.parametrize(
     ("text", "changes", "waits"),
     [
-        (BEGUN, {}, True),
-        (ONE, {}, True),
-        (BEGUN, {"snapshot_is_old": True}, False),
+        (NONE_REPLACED, {}, True),
+        (ONE_REPLACED, {}, True),
+        (NONE_REPLACED, {"snapshot_is_old": True}, False),
         ("new1 | new1 | new1", {}, False),
     ],
 )
 def test_a_failed_snapshot_is_advised_on_only_while_a_node_waits_for_it(text, changes, waits):
-    found = advice(text, three(lacks_snapshot="no leader", **changes))
+    found = get_advice(text, three_service_record(lacks_snapshot="no leader", **changes))
     assert found == (WITHOUT_SNAPSHOT if waits else "")
 
 
@@ -204,15 +302,15 @@ def test_advice_for_managed_members_never_discards_the_remaining_data():
     """A managed member's data is lost when its task stops."""
 
     def managed(settings=MANAGED, **keys):
-        return advice("good0 good0 good0", None, settings, desired=3, **keys)
+        return get_advice("good0 good0 good0", None, settings, desired=3, **keys)
 
     assert "`quorumshift replace 1`" in managed(n1=DOWN)
-    assert "find out why n1 and n2 did not respond" in managed(**SAID, **LOCAL)
+    assert "find out why n1 and n2 did not respond" in managed(**TWO_DOWN_NO_LEADER, **LOCAL)
     assert "recover manually" in managed(n1=DEAD, n2=DEAD, **LOCAL)
     recovers = replace(MANAGED, recovers=True)
     assert "`quorumshift recover`" in managed(recovers, n1=DEAD, n2=DEAD, **LOCAL)
-    assert "`quorumshift doctor`" in managed(n0=DOWN, **TWO)
-    assert managed(n0=DOWN, **TWO, cluster={"unsupported": ("It is odd.",)}) == managed() == ""
+    assert "`quorumshift doctor`" in managed(n0=DOWN, **TWO_DOWN)
+    assert managed(n0=DOWN, **TWO_DOWN, cluster={"unsupported": ("It is odd.",)}) == managed() == ""
 
 
 def test_lost_quorum_gap_uses_the_guards_advice_as_its_fix():
@@ -222,31 +320,38 @@ def test_lost_quorum_gap_uses_the_guards_advice_as_its_fix():
     )
     assert (with_advice(lost, "wait").fix, with_advice(other, "wait")) == ("wait", other)
     assert "check the node logs" in with_advice(lost, "").fix
-    (gap,) = find_guard_gaps(observation(OLD, desired=1, **SAID, **LOCAL), STATIC)
+    (gap,) = find_guard_gaps(
+        build_observation(ALL_OLD, desired=1, **TWO_DOWN_NO_LEADER, **LOCAL), STATIC
+    )
     assert "`quorumshift replace s1`" in gap.fix
-    held = three(**HELD, ended_by=EndedBy.CHECK)
-    (gap,) = find_guard_gaps(observation(ONE, held, desired=1, **SAID, **LOCAL), STATIC)
+    held = three_service_record(**HELD, ended_by=EndedBy.CHECK)
+    (gap,) = find_guard_gaps(
+        build_observation(ONE_REPLACED, held, desired=1, **TWO_DOWN_NO_LEADER, **LOCAL), STATIC
+    )
     assert gap.fix == held.explain_hold_options()
-    gone = replace(observation(OLD, desired=1, **SAID, **LOCAL), missing_services=("s3",))
+    gone = replace(
+        build_observation(ALL_OLD, desired=1, **TWO_DOWN_NO_LEADER, **LOCAL),
+        missing_services=("s3",),
+    )
     assert "check the node logs" in [*find_guard_gaps(gone, STATIC)][-1].fix
 
 
 def test_unreachable_nodes_are_not_reported_as_lost_quorum_while_a_leader_responds():
-    assert why_no_quorum(observation(OLD, desired=1, **TWO, **LOCAL), STATIC) == ""
+    assert why_no_quorum(build_observation(ALL_OLD, desired=1, **TWO_DOWN, **LOCAL), STATIC) == ""
 
 
 @pytest.mark.parametrize("desired", [0, 1])
 def test_gap_suggests_may_scale_to_zero_only_if_desired_count_is_zero(desired):
-    (gap,) = find_guard_gaps(observation("good0 good0 good0", desired=desired), MANAGED)
+    (gap,) = find_guard_gaps(build_observation("good0 good0 good0", desired=desired), MANAGED)
     assert ("may_scale_to_zero" in gap.fix) == (not desired)
 
 
 def test_voter_outside_the_guarded_services_is_reported_and_blocks_changes():
     """The cluster has an extra voter with the address ``far``, member ID 9 and no task."""
 
-    def outside(text=OLD, known=(), *, managed=True, address="far", on_ec2=False, **fields):
+    def outside(text=ALL_OLD, known=(), *, managed=True, address="far", on_ec2=False, **fields):
         membership = fields.pop("membership", MemberListSource.CONFIRMED)
-        seen = observation(text, desired=1, cluster={"membership": membership})
+        seen = build_observation(text, desired=1, cluster={"membership": membership})
         if on_ec2:
             lose = [
                 replace(s, tasks=tuple(replace(t, address="") for t in s.tasks))
@@ -260,7 +365,7 @@ def test_voter_outside_the_guarded_services_is_reported_and_blocks_changes():
             cluster, Identity(members=known), seen.services, managed=managed
         )
 
-    answers = observation(OLD).analysis.observation.nodes[0].report
+    answers = build_observation(ALL_OLD).analysis.observation.nodes[0].report
     assert outside() == outside(managed=False) == outside(known=("9",), report=answers) == ("far",)
     assert outside("good0 | good0 | good0 good0:failed", on_ec2=True) == ()
     for membership in (MemberListSource.LOCAL, MemberListSource.DECLARED):
@@ -270,7 +375,7 @@ def test_voter_outside_the_guarded_services_is_reported_and_blocks_changes():
     assert (
         outside(address="n2 (member 9)") == outside("good0 | good0 | > good0", managed=False) == ()
     )
-    seen = replace(observation(OLD, desired=1), outsiders=("far",))
+    seen = replace(build_observation(ALL_OLD, desired=1), outsiders=("far",))
     (gap,) = find_guard_gaps(seen, STATIC)
     assert "far" in gap.cause
     assert "cluster.services" in gap.fix
@@ -297,27 +402,32 @@ def test_stored_gap_codes_do_not_change():
         {"missing_services": ("s3",), "outsiders": ("far",)},
         {"unsupported": ("It is odd.",)},
     )
-    found = gaps(lambda seen: find_guard_gaps(seen, STATIC), OLD, seen=fields, cluster=odd)
+    found = find_gaps_by_code(
+        lambda seen: find_guard_gaps(seen, STATIC), ALL_OLD, seen=fields, cluster=odd
+    )
     assert {"service-missing", "unsupported", "unguarded-voters"} <= found.keys()
 
 
 def test_hold_is_a_gap_and_its_expiring_locks_are_a_new_gap_each_hour():
     """The 2 in the gap's code is the hour of second 7200."""
     of_hold = functools.partial(find_hold_gaps, settings=STATIC)
-    assert not gaps(of_hold, ONE, three())
-    assert [*gaps(of_hold, ONE, three(**HELD))] == ["held-r-1"]
+    assert not find_gaps_by_code(of_hold, ONE_REPLACED, three_service_record())
+    assert [*find_gaps_by_code(of_hold, ONE_REPLACED, three_service_record(**HELD))] == ["held-r-1"]
     short = {"at": 7200.0, "n0": {"locked_until": 7300.0}}
-    assert [*gaps(of_hold, ONE, three(**HELD), **short)] == ["held-r-1", "locks-run-out-2"]
+    assert [*find_gaps_by_code(of_hold, ONE_REPLACED, three_service_record(**HELD), **short)] == [
+        "held-r-1",
+        "locks-run-out-2",
+    ]
 
 
 def test_only_the_too_few_tasks_gap_suggests_may_scale_to_zero():
-    seen = observation("good0 good0 good0", desired=0, cluster={"unreadable": ("a tag",)})
+    seen = build_observation("good0 good0 good0", desired=0, cluster={"unreadable": ("a tag",)})
     told = {gap.code: "may_scale_to_zero" in gap.fix for gap in find_guard_gaps(seen, MANAGED)}
     assert told == {"too-few-tasks": True, "unreadable-tag": False}
 
 
 def test_static_outage_is_not_detected_with_managed_members_or_a_missing_service():
-    seen = observation(OLD, desired=1, **TWO)
+    seen = build_observation(ALL_OLD, desired=1, **TWO_DOWN)
     assert find_static_outage(seen, STATIC)
     assert (
         find_static_outage(seen, MANAGED)
@@ -327,13 +437,13 @@ def test_static_outage_is_not_detected_with_managed_members_or_a_missing_service
 
 
 def test_managed_cluster_is_down_if_quorum_is_lost_but_not_if_scaled_to_zero():
-    assert is_down(observation("good0 good0 good0", n1=DEAD, n2=DEAD, **LOCAL), MANAGED)
-    assert not is_down(observation("> good0"), MANAGED)
+    assert is_down(build_observation("good0 good0 good0", n1=DEAD, n2=DEAD, **LOCAL), MANAGED)
+    assert not is_down(build_observation("> good0"), MANAGED)
 
 
 def test_a_hold_is_over_once_its_version_is_the_good_one():
-    seen = observation("new1 | new1 | new1", three(**HELD), desired=1)
-    good = replace(seen.state, good=each(version, "new1 new1 new1"))
+    seen = build_observation("new1 | new1 | new1", three_service_record(**HELD), desired=1)
+    good = replace(seen.state, good=per_service(version, "new1 new1 new1"))
     assert (find_held_record(seen), find_held_record(replace(seen, state=good))) == (
         seen.record,
         None,
@@ -341,18 +451,18 @@ def test_a_hold_is_over_once_its_version_is_the_good_one():
 
 
 def test_unresponsive_node_gets_no_advice_in_an_unsupported_cluster():
-    assert advice(OLD, n1=DOWN, cluster={"unsupported": ("It is odd.",)}) == ""
+    assert get_advice(ALL_OLD, n1=DOWN, cluster={"unsupported": ("It is odd.",)}) == ""
 
 
 def test_replace_is_advised_when_two_of_five_voters_are_down():
-    assert "`quorumshift replace s1`" in advice(" | ".join(["good0"] * 5), **TWO)
+    assert "`quorumshift replace s1`" in get_advice(" | ".join(["good0"] * 5), **TWO_DOWN)
 
 
 def test_replace_advice_uses_the_task_id_unless_the_node_has_its_own_service():
     """A task's ID is its position in its service."""
 
     def name(text, **keys):
-        return advice(text, **{"desired": None} | keys).rpartition("replace ")[2]
+        return get_advice(text, **{"desired": None} | keys).rpartition("replace ")[2]
 
     assert name("good0 | good0 good0", n0=DOWN, leader="n1") == "s0`"
     assert name("good0 | good0 good0", n2=DOWN) == "1`"
@@ -360,6 +470,6 @@ def test_replace_advice_uses_the_task_id_unless_the_node_has_its_own_service():
 
 
 def test_the_network_is_not_suspected_if_every_node_answers():
-    unready = says(unhealthy_reason="it is not ready")
-    said = advice(OLD, n1=unready, n2=unready, **DECLARED)
+    unready = reporting(unhealthy_reason="it is not ready")
+    said = get_advice(ALL_OLD, n1=unready, n2=unready, **DECLARED)
     assert said.startswith("check the logs for s1 and s2")

@@ -27,26 +27,28 @@ from quorumshift.guard.model.state import Watch
 from tests.guard.contexts import (
     HEALTHY,
     HELD,
-    MISSING,
     NO_QUORUM,
-    ONE_NEW,
+    ONE_REPLACED,
     OUTAGE,
     RUNNING,
+    SERVICE_MISSING,
     UNLOCK,
-    changed,
-    observed,
-    reconciling,
-    rows,
+    build_reconciler_context,
+    observe_sketch,
+    override_context,
+    parametrize_by_id,
     with_state,
 )
-from tests.guard.observations import DEAD, DOWN, says
-from tests.guard.situations import record
+from tests.guard.observations import DEAD, DOWN, reporting
+from tests.guard.situations import build_record
 
-ONE_DOWN = observed(n1=DOWN)
-BLIND = observed(**NO_QUORUM | {"n0": DOWN})
+ONE_DOWN = observe_sketch(n1=DOWN)
+UNREACHABLE = observe_sketch(**NO_QUORUM | {"n0": DOWN})
 STOPPED = replace(
-    BLIND,
-    analysis=replace(BLIND.analysis, observation=replace(BLIND.analysis.observation, nodes=())),
+    UNREACHABLE,
+    analysis=replace(
+        UNREACHABLE.analysis, observation=replace(UNREACHABLE.analysis.observation, nodes=())
+    ),
 )
 FIVE = " | ".join(["good0"] * 5)
 
@@ -69,13 +71,13 @@ def _maintenance_due_for(*nodes):
     return {"maintenance": (SimpleNamespace(nodes=nodes), None)}
 
 
-@rows(
+@parametrize_by_id(
     "event, observation, changes, is_over",
     {
         "a majority is back": ("outage", ONE_DOWN, {}, True),
         "the outage lasts": ("outage", OUTAGE, {}, False),
-        "nobody answers": ("outage", BLIND, {"settings": {"managed": True}}, False),
-        "a service is gone": ("outage", MISSING, {}, False),
+        "nobody answers": ("outage", UNREACHABLE, {"settings": {"managed": True}}, False),
+        "a service is gone": ("outage", SERVICE_MISSING, {}, False),
         "it was reported meanwhile": ("outage", HEALTHY, {"invocation": {"began": 500}}, False),
         "whole after the watch": ("failed-late", HEALTHY, {}, True),
         "one still fails": ("failed-late", ONE_DOWN, {}, False),
@@ -100,14 +102,16 @@ def _maintenance_due_for(*nodes):
         "a gap is not confirmed": ("not-guarded", replace(HEALTHY, outsiders=("far",)), {}, False),
         "no node is left to show a gap": ("not-guarded", STOPPED, {}, False),
         "a node is unlocked": ("not-guarded", with_state(HEALTHY, unlock=UNLOCK), {}, False),
-        "the hold lasts": ("held", observed(ONE_NEW, HELD), {}, False),
+        "the hold lasts": ("held", observe_sketch(ONE_REPLACED, HELD), {}, False),
         "the hold has ended": ("held", HEALTHY, {}, True),
         "a node is due": ("nodes-due", HEALTHY, _maintenance_due_for("n1"), False),
         "none is due": ("nodes-due", HEALTHY, _maintenance_due_for(), True),
     },
 )
 def test_alert_is_resolved_only_when_the_recovery_is_observed(event, observation, changes, is_over):
-    known = reconciling(observation, troubles=(OpenAlert(event, 500, True),), **changes)
+    known = build_reconciler_context(
+        observation, troubles=(OpenAlert(event, 500, True),), **changes
+    )
     actions = all_clear.resolve_alerts(known).actions
     assert [action.kind.event for action in actions if isinstance(action, ResolveAlert)] == [
         event
@@ -115,71 +119,79 @@ def test_alert_is_resolved_only_when_the_recovery_is_observed(event, observation
 
 
 def test_repair_loop_resolves_an_outage_that_it_observed_once_the_cluster_recovers():
-    assert all_clear.report_end_of_outage(reconciling()) is None
-    known = reconciling(history={"down_since": 400})
-    assert all_clear.report_end_of_outage(changed(known, observation=OUTAGE)) is None
+    assert all_clear.report_end_of_outage(build_reconciler_context()) is None
+    known = build_reconciler_context(history={"down_since": 400})
+    assert all_clear.report_end_of_outage(override_context(known, observation=OUTAGE)) is None
     plan = all_clear.report_end_of_outage(
-        changed(known, troubles=(OpenAlert("outage", 500, True),))
+        override_context(known, troubles=(OpenAlert("outage", 500, True),))
     )
     assert plan.actions == [Rewrite(Journal.OUTAGES, ()), ResolveAlert(alerts.OUTAGE, 500)]
 
 
-@rows(
+@parametrize_by_id(
     "observation, can_wait",
     {
         "one of three": (ONE_DOWN, False),
-        "one of five": (observed(FIVE, n1=DOWN), True),
-        "the server's alarm": (observed(FIVE, n1=says(alarms=("NOSPACE",))), False),
+        "one of five": (observe_sketch(FIVE, n1=DOWN), True),
+        "the server's alarm": (observe_sketch(FIVE, n1=reporting(alarms=("NOSPACE",))), False),
     },
 )
 def test_unhealthy_node_is_not_urgent_if_the_cluster_tolerates_another_failure(
     observation, can_wait
 ):
     last = ReportedHealth(tuple(sorted(node.task for node in observation.analysis.health.healthy)))
-    plan = reports.report_health(reconciling(observation, reported_health=last))
+    plan = reports.report_health(build_reconciler_context(observation, reported_health=last))
     assert plan.actions[0].can_wait is can_wait
 
 
-CANARY_DOWN = observed(ONE_NEW, RUNNING, n2=DOWN)
+CANARY_DOWN = observe_sketch(ONE_REPLACED, RUNNING, n2=DOWN)
 ROLLING_BACK = replace(RUNNING, status=RecordStatus.ROLLING_BACK)
 RESTARTING = "good0 | good0 | new1:failed good2 > good2"
 SHARED = "good0 good0 new1 > new1"
 
 
-@rows(
+@parametrize_by_id(
     "observation, changes, pages",
     {
         "the canary hasn't joined": (CANARY_DOWN, {}, False),
         "it is being rolled back": (
-            observed(RESTARTING, ROLLING_BACK, n3=DOWN, at=1899),
+            observe_sketch(RESTARTING, ROLLING_BACK, n3=DOWN, at=1899),
             {},
             False,
         ),
-        "the rollback is stuck": (observed(RESTARTING, ROLLING_BACK, n3=DOWN, at=1900), {}, True),
-        "the deployment is held": (observed(ONE_NEW, HELD, n2=DOWN), {}, True),
+        "the rollback is stuck": (
+            observe_sketch(RESTARTING, ROLLING_BACK, n3=DOWN, at=1900),
+            {},
+            True,
+        ),
+        "the deployment is held": (observe_sketch(ONE_REPLACED, HELD, n2=DOWN), {}, True),
         "no execution runs": (CANARY_DOWN, {"notes": {"is_followed": False}}, True),
         "an unlock prevents the rollback": (with_state(CANARY_DOWN, unlock=UNLOCK), {}, True),
-        "an old node is down": (observed(ONE_NEW, RUNNING, n1=DOWN), {}, True),
+        "an old node is down": (observe_sketch(ONE_REPLACED, RUNNING, n1=DOWN), {}, True),
         "an old node has no task": (
-            observed(
+            observe_sketch(
                 "good0 | good0:failed | new1:failed good2 > good2", ROLLING_BACK, desired=1, n1=DEAD
             ),
             {},
             True,
         ),
         "two nodes are down": (
-            observed("good0 | good0 | new1 | good0 | good0", RUNNING, n2=DOWN, n3=DOWN),
+            observe_sketch("good0 | good0 | new1 | good0 | good0", RUNNING, n2=DOWN, n3=DOWN),
             {},
             True,
         ),
         "the server raises an alarm": (
-            observed(ONE_NEW, RUNNING, n2=DOWN, n1=says(alarms=("NOSPACE",))),
+            observe_sketch(ONE_REPLACED, RUNNING, n2=DOWN, n1=reporting(alarms=("NOSPACE",))),
             {},
             True,
         ),
-        "a new task of a shared service": (observed(SHARED, record(), n2=DOWN), {}, False),
+        "a new task of a shared service": (
+            observe_sketch(SHARED, build_record(), n2=DOWN),
+            {},
+            False,
+        ),
         "an old task of a shared service": (
-            observed("good0 good0 good0 new1:failed > new1", record(), n1=DOWN),
+            observe_sketch("good0 good0 good0 new1:failed > new1", build_record(), n1=DOWN),
             {},
             True,
         ),
@@ -187,21 +199,24 @@ SHARED = "good0 good0 new1 > new1"
 )
 def test_a_failed_canary_pages_only_if_the_deployment_cannot_handle_it(observation, changes, pages):
     last = ReportedHealth(tuple(sorted(node.task for node in observation.analysis.health.healthy)))
-    known = reconciling(observation, reported_health=last, notes={"is_followed": True})
-    actions = reports.report_health(changed(known, **changes)).actions
+    known = build_reconciler_context(observation, reported_health=last, notes={"is_followed": True})
+    actions = reports.report_health(override_context(known, **changes)).actions
     assert any(isinstance(action, HealthChanged) for action in actions) is pages
 
 
 def test_a_deployment_does_not_silence_the_reminder_of_an_open_alert():
     healthy = tuple(sorted(node.task for node in CANARY_DOWN.analysis.health.healthy))
     last = ReportedHealth(healthy, reported_count=2, reported_at=CANARY_DOWN.at - 3600, times=1)
-    known = reconciling(CANARY_DOWN, reported_health=last, notes={"is_followed": True})
+    known = build_reconciler_context(CANARY_DOWN, reported_health=last, notes={"is_followed": True})
     assert isinstance(reports.report_health(known).actions[0], HealthChanged)
 
 
-@rows(
+@parametrize_by_id(
     "observation, tolerance",
-    {"whole": (HEALTHY, 1), "lost": (OUTAGE, -1), "unreachable": (BLIND, None)},
+    {"whole": (HEALTHY, 1), "lost": (OUTAGE, -1), "unreachable": (UNREACHABLE, None)},
 )
 def test_the_tolerance_is_measured_if_it_is_known(observation, tolerance):
-    assert reports.measure_tolerance(reconciling(observation)).context.notes.tolerance == tolerance
+    assert (
+        reports.measure_tolerance(build_reconciler_context(observation)).context.notes.tolerance
+        == tolerance
+    )

@@ -21,23 +21,25 @@ from quorumshift.guard.decisions.node_history import new_nodes
 from quorumshift.guard.model.observation import GuardSettings
 from quorumshift.guard.model.poll_state import Bake, PollHistory, UnhealthyPeriod
 from tests.domain.handover.model.worlds import ETCD
-from tests.guard.observations import DOWN, UNLOCKED, observation, says
-from tests.guard.situations import record, version
+from tests.guard.observations import DOWN, UNLOCKED, build_observation, reporting
+from tests.guard.situations import build_record, version
 
 STATIC = GuardSettings(managed=False, node_seconds=900, bake_seconds=300, roll_back_others=None)
 MANAGED = replace(STATIC, managed=True)
 MIXED, NEW = "good0 good0 new1 > new1", "s0/new1/2"
-PROVES = version("new1").images_fingerprint
+NEW_FINGERPRINT = version("new1").images_fingerprint
 WHY = "n2 is baking and must stay healthy for 300 s."
 
 
-def proving(observed, deployment, history):
+def list_unbaked_nodes(observed, deployment, history):
     return baking.unproven(observed, deployment, history, new_nodes(observed, deployment, history))
 
 
-def unproven(text, deployment, **history):
-    nodes = proving(
-        observation(text, deployment), deployment, PollHistory(0.0, deployment.targets, **history)
+def list_unbaked_addresses(text, deployment, **history):
+    nodes = list_unbaked_nodes(
+        build_observation(text, deployment),
+        deployment,
+        PollHistory(0.0, deployment.targets, **history),
     )
     return [node.address for node in nodes]
 
@@ -46,8 +48,8 @@ def unproven(text, deployment, **history):
     ("text", "known", "history", "nodes"),
     [
         (MIXED, {}, {}, ["n2"]),
-        (MIXED, {}, {"baked": (PROVES,)}, []),
-        (MIXED, {"baked": (PROVES,)}, {}, []),
+        (MIXED, {}, {"baked": (NEW_FINGERPRINT,)}, []),
+        (MIXED, {"baked": (NEW_FINGERPRINT,)}, {}, []),
         ("new1 | new1 | newer1", {}, {"bake": Bake("s0/new1/0", 0.0, done=True)}, ["n2"]),
         (
             "new1 | new1 | good0",
@@ -56,7 +58,7 @@ def unproven(text, deployment, **history):
             ["n0", "n1"],
         ),
         ("good1 | good1", {}, {}, ["n0", "n1"]),  # a secret may have changed
-        ("good1 | good1", {}, {"baked": (PROVES,)}, ["n0", "n1"]),
+        ("good1 | good1", {}, {"baked": (NEW_FINGERPRINT,)}, ["n0", "n1"]),
         ("good1 | new1", {}, {}, ["n0", "n1"]),
         ("good1 | tuned1", {}, {"bake": Bake("s0/good1/0", 0.0, done=True)}, ["n1"]),
         (MIXED, {}, {"bake": Bake("forgotten", 0.0, done=True)}, ["n2"]),
@@ -67,63 +69,69 @@ def unproven(text, deployment, **history):
 def test_each_image_bakes_once(text, known, history, nodes):
     """``nodes`` are those that still need a bake."""
     targets = " ".join(one.split()[-1] for one in text.split("|"))
-    known = record(**{"targets": targets, "good": "good0 good0 good0"} | known)
-    assert unproven(text, known, **history) == nodes
+    known = build_record(**{"targets": targets, "good": "good0 good0 good0"} | known)
+    assert list_unbaked_addresses(text, known, **history) == nodes
 
 
 def test_task_that_pulled_a_different_digest_needs_its_own_bake():
-    seen, known = observation("good1 good1 good1"), record("good1")
+    seen, known = build_observation("good1 good1 good1"), build_record("good1")
     (service,) = seen.services
     first, *others = service.tasks
     moved = replace(first, version=replace(version("moved1"), deployment="good1"))
     seen = replace(seen, services=(replace(service, tasks=(moved, *others)),))
     history = PollHistory(0.0, known.targets, bake=Bake(others[0].arn, 0.0, done=True))
-    assert [one.address for one in proving(seen, known, history)] == ["n0"]
+    assert [one.address for one in list_unbaked_nodes(seen, known, history)] == ["n0"]
 
 
-def baked(bake=None, text=MIXED, troubles=None, old_missed_at=None, **keys):
+def advance_bake(bake=None, text=MIXED, troubles=None, old_missed_at=None, **keys):
     """Return the history and the gate after one poll. ``troubles`` are the unhealthy periods."""
-    deployment = record("new1 newer1", "good0 good0")
+    deployment = build_record("new1 newer1", "good0 good0")
     observed, history = (
-        observation(text, deployment, **keys),
+        build_observation(text, deployment, **keys),
         PollHistory(0.0, deployment.targets, bake=bake),
     )
     history = replace(history, unhealthy_periods=troubles or {}, old_missed_at=old_missed_at)
     return baking.track_bake(
-        observed, deployment, history, proving(observed, deployment, history), 300
+        observed, deployment, history, list_unbaked_nodes(observed, deployment, history), 300
     )
 
 
 def test_bake_starts_with_the_first_healthy_new_node_and_requests_its_leadership():
-    history, gate = baked()
+    history, gate = advance_bake()
     assert (history.bake, gate) == (Bake(NEW, 1000.0), Gate(Rule.BAKING, WHY, "n2"))
     assert history.bake.setbacks == 0
-    assert baked(n2=DOWN) == (replace(history, bake=None), None)
-    assert baked(Bake("stopped", 1.0, 7, 1))[0].bake == Bake(NEW, 1000.0)
-    assert baked(Bake(NEW, 900.0), "new1 good0 new1 > new1")[0].bake == Bake(NEW, 900.0)
+    assert advance_bake(n2=DOWN) == (replace(history, bake=None), None)
+    assert advance_bake(Bake("stopped", 1.0, 7, 1))[0].bake == Bake(NEW, 1000.0)
+    assert advance_bake(Bake(NEW, 900.0), "new1 good0 new1 > new1")[0].bake == Bake(NEW, 900.0)
 
 
 def test_canary_is_offered_leadership_for_30_seconds_if_the_server_allows():
-    assert [baked(Bake(NEW, since))[1].leader for since in (971.0, 970.0)] == ["n2", ""]
-    assert baked(can=replace(ETCD, newer_may_lead=False))[1] == Gate(Rule.BAKING, WHY)
-    assert baked(can=replace(ETCD, leadership_transfer=False))[1] == Gate(Rule.BAKING, WHY)
-    history, gate = baked(leader="n2")
+    assert [advance_bake(Bake(NEW, since))[1].leader for since in (971.0, 970.0)] == ["n2", ""]
+    assert advance_bake(can=replace(ETCD, newer_may_lead=False))[1] == Gate(Rule.BAKING, WHY)
+    assert advance_bake(can=replace(ETCD, leadership_transfer=False))[1] == Gate(Rule.BAKING, WHY)
+    history, gate = advance_bake(leader="n2")
     assert (history.bake.term, gate.leader) == (7, "")
 
 
 def test_bake_ends_after_the_bake_time_if_the_canary_is_healthy():
     assert (
-        baked(Bake(NEW, 701.0))[1] == baked(Bake(NEW, 700.0), n2=DOWN)[1] == Gate(Rule.BAKING, WHY)
+        advance_bake(Bake(NEW, 701.0))[1]
+        == advance_bake(Bake(NEW, 700.0), n2=DOWN)[1]
+        == Gate(Rule.BAKING, WHY)
     )
-    history, gate = baked(Bake(NEW, 700.0))
-    assert (history.bake, history.baked, gate) == (Bake(NEW, 700.0, done=True), (PROVES,), None)
+    history, gate = advance_bake(Bake(NEW, 700.0))
+    assert (history.bake, history.baked, gate) == (
+        Bake(NEW, 700.0, done=True),
+        (NEW_FINGERPRINT,),
+        None,
+    )
 
 
 def test_a_node_with_other_images_bakes_next():
-    history, gate = baked(Bake(NEW, 700.0), f"{MIXED} | newer1")
+    history, gate = advance_bake(Bake(NEW, 700.0), f"{MIXED} | newer1")
     assert (history.bake, history.baked, gate.leader) == (
         Bake("s1/newer1/0", 1000.0),
-        (PROVES,),
+        (NEW_FINGERPRINT,),
         "n3",
     )
 
@@ -145,7 +153,7 @@ def test_bake_restarts_after_the_canary_loses_leadership_or_was_unhealthy(
     """``term`` is the term in which the canary led, and the current term is 7. ``observations``
     counts the polls in which it was unhealthy."""
     troubles = {NEW: UnhealthyPeriod(1.0, observations)}
-    history, _ = baked(Bake(NEW, 900.0, term, setbacks=1), troubles=troubles, **keys)
+    history, _ = advance_bake(Bake(NEW, 900.0, term, setbacks=1), troubles=troubles, **keys)
     expected = (1000.0, 2, {}) if again else (900.0, 1, troubles)
     assert (history.bake.since, history.bake.setbacks, history.unhealthy_periods) == expected
 
@@ -153,7 +161,7 @@ def test_bake_restarts_after_the_canary_loses_leadership_or_was_unhealthy(
 @pytest.mark.parametrize(("term", "seconds", "setbacks"), [(None, 9, 0), (None, 10, 1), (6, 9, 1)])
 def test_a_short_silence_is_no_setback_while_old_voters_miss_replies_too(term, seconds, setbacks):
     troubles = {NEW: UnhealthyPeriod(seconds, 1)}
-    history, _ = baked(Bake(NEW, 900.0, term), troubles=troubles, old_missed_at=950.0)
+    history, _ = advance_bake(Bake(NEW, 900.0, term), troubles=troubles, old_missed_at=950.0)
     assert (history.bake.since, history.bake.setbacks) == (1000.0, setbacks)
 
 
@@ -175,28 +183,28 @@ def test_replacement_of_a_failed_task_blocks_the_deployment_until_it_has_baked(
     tasks, voted, keys, holds
 ):
     """``voted`` is when the replacement was first seen as a healthy voter."""
-    seen = observation(f"good0 good0 {tasks} > new1", **keys)
+    seen = build_observation(f"good0 good0 {tasks} > new1", **keys)
     history = PollHistory(0.0, voted={"s0/new1/3": voted} if voted else {})
-    assert bool(baking.find_gate_after_failure(seen, record(), history, 300)) is holds
+    assert bool(baking.find_gate_after_failure(seen, build_record(), history, 300)) is holds
 
 
 @pytest.mark.parametrize(("since", "holds"), [(900.0, True), (901.0, False), (None, False)])
 def test_a_task_that_a_failed_change_has_left_in_another_service_bakes(since, holds):
-    known = record(good="good0 good0", unproven_since=since)
-    seen = observation("good0 > new1 | good0@900")
+    known = build_record(good="good0 good0", unproven_since=since)
+    seen = build_observation("good0 > new1 | good0@900")
     assert bool(baking.find_gate_after_failure(seen, known, PollHistory(0.0), 300)) is holds
 
 
-LEFT = "good0 new1@194 new1@195 new1:failed@200 fix3 > fix3"
+FIX_AFTER_FAILURE = "good0 new1@194 new1@195 new1:failed@200 fix3 > fix3"
 
 
 @pytest.mark.parametrize(
     ("text", "known", "keys", "hung"),
     [
-        (LEFT, (), {"n1": DOWN}, ("s0/new1/1",)),
-        (LEFT, ("s0/new1/1", "replaced"), {}, ("replaced",)),
-        (LEFT, (), {"n1": DOWN | UNLOCKED}, ()),
-        (LEFT, (), {"n0": DOWN}, ()),
+        (FIX_AFTER_FAILURE, (), {"n1": DOWN}, ("s0/new1/1",)),
+        (FIX_AFTER_FAILURE, ("s0/new1/1", "replaced"), {}, ("replaced",)),
+        (FIX_AFTER_FAILURE, (), {"n1": DOWN | UNLOCKED}, ()),
+        (FIX_AFTER_FAILURE, (), {"n0": DOWN}, ()),
         ("new1 > fix3", (), {"n0": DOWN}, ()),  # the fault may be that of our network
     ],
 )
@@ -204,14 +212,16 @@ def test_unresponsive_task_of_a_failed_version_is_recorded_as_hung_until_it_resp
     text, known, keys, hung
 ):
     """Here, ``known`` lists the tasks that were already recorded as hung."""
-    history, seen = PollHistory(0.0, hung=known), observation(text, **keys)
-    assert baking.remember_hangs(history, seen, record("fix3"), STATIC).hung == hung
+    history, seen = PollHistory(0.0, hung=known), build_observation(text, **keys)
+    assert baking.remember_hangs(history, seen, build_record("fix3"), STATIC).hung == hung
 
 
 @pytest.mark.parametrize(("settings", "hung"), [(MANAGED, ()), (STATIC, ("s0/new1/1",))])
 def test_unresponsive_non_member_counts_as_hung_only_with_static_membership(settings, hung):
-    seen = observation(LEFT, n1=DOWN | {"role": RaftRole.NON_MEMBER})
-    assert baking.remember_hangs(PollHistory(0.0), seen, record("fix3"), settings).hung == hung
+    seen = build_observation(FIX_AFTER_FAILURE, n1=DOWN | {"role": RaftRole.NON_MEMBER})
+    assert (
+        baking.remember_hangs(PollHistory(0.0), seen, build_record("fix3"), settings).hung == hung
+    )
 
 
 @pytest.mark.parametrize(
@@ -229,9 +239,9 @@ def test_unresponsive_non_member_counts_as_hung_only_with_static_membership(sett
 def test_a_task_is_likely_to_fail_unless_it_has_outlived_the_fault(last, hung, condemned, places):
     """``last`` is the fourth task, and each digit of ``places`` is the position of a task that's
     likely to fail. ``condemned`` means that there's other evidence against the version."""
-    seen = observation(LEFT.replace("new1:failed", last))
+    seen = build_observation(FIX_AFTER_FAILURE.replace("new1:failed", last))
     found = baking.find_tasks_of_failed_versions(
-        seen, record("fix3"), PollHistory(0.0, hung=hung), condemned=condemned
+        seen, build_record("fix3"), PollHistory(0.0, hung=hung), condemned=condemned
     )
     assert found == {f"s0/new1/{place}" for place in places}
 
@@ -243,11 +253,11 @@ def test_a_task_is_likely_to_fail_unless_it_has_outlived_the_fault(last, hung, c
         ({"n2": DOWN}, True, 941.0, False),
         ({"n2": DOWN}, True, 940.0, True),
         ({"n2": DOWN | {"task": None}}, False, 0.0, False),
-        ({"n2": says(leader=None)}, False, 0.0, True),
-        ({"n2": says(unhealthy_reason="lags")}, False, 0.0, False),
+        ({"n2": reporting(leader=None)}, False, 0.0, True),
+        ({"n2": reporting(unhealthy_reason="lags")}, False, 0.0, False),
         (
             {
-                "n2": says(unhealthy_reason="no"),
+                "n2": reporting(unhealthy_reason="no"),
                 "cluster": {"membership": MemberListSource.DECLARED},
             },
             False,
@@ -260,6 +270,6 @@ def test_unresponsive_or_leaderless_node_is_broken_after_a_minute_or_if_it_never
     keys, has_voted, since, is_broken
 ):
     history = PollHistory(0.0, steady_since=since, voted={NEW: 1.0} if has_voted else {})
-    assert baking.find_broken_tasks(observation(MIXED, **keys), history) == (
+    assert baking.find_broken_tasks(build_observation(MIXED, **keys), history) == (
         {NEW} if is_broken else set()
     )

@@ -21,9 +21,9 @@ from quorumshift.guard.model.payload_compaction import unpack_last_cache
 from quorumshift.guard.model.poll_state import PollState
 from quorumshift.guard.model.record import RecordStatus
 from quorumshift.guard.model.state import GuardState
-from tests.guard.situations import record, services
+from tests.guard.situations import build_record, services
 
-EMPTY = Cache(record(), Identity())
+EMPTY = Cache(build_record(), Identity())
 TASKS = {"s0": ("a",), "s1": ("b",)}
 LISTED = EMPTY.after_listing(services("good0 | good0"), TASKS, 1000.0)
 
@@ -55,24 +55,24 @@ def test_cached_record_is_used_if_the_table_is_unreadable_or_has_no_record():
     assert (
         EMPTY.merge_into(None)
         == EMPTY.merge_into(GuardState(serial=3))
-        == GuardState.from_record(record())
+        == GuardState.from_record(build_record())
     )
 
 
 @pytest.mark.parametrize(
     ("ours", "stored", "unsaved", "wins"),
     [
-        (RecordStatus.RUNNING, record(), True, True),
-        (RecordStatus.RUNNING, record(), False, False),
-        (RecordStatus.RUNNING, record(id="r-2"), True, False),
-        (RecordStatus.RUNNING, record(status=RecordStatus.HELD), True, False),
-        (RecordStatus.ROLLED_BACK, record(status=RecordStatus.ROLLING_BACK), True, True),
+        (RecordStatus.RUNNING, build_record(), True, True),
+        (RecordStatus.RUNNING, build_record(), False, False),
+        (RecordStatus.RUNNING, build_record(id="r-2"), True, False),
+        (RecordStatus.RUNNING, build_record(status=RecordStatus.HELD), True, False),
+        (RecordStatus.ROLLED_BACK, build_record(status=RecordStatus.ROLLING_BACK), True, True),
     ],
 )
 def test_unsaved_record_overrides_the_stored_record_unless_that_deployment_has_ended(
     ours, stored, unsaved, wins
 ):
-    cache = Cache(record(status=ours, message="ours"), Identity())
+    cache = Cache(build_record(status=ours, message="ours"), Identity())
     cache = replace(cache, unsaved=True) if unsaved else cache
     assert cache.merge_into(GuardState(stored, serial=3)) == GuardState(
         cache.record if wins else stored, serial=3
@@ -81,7 +81,7 @@ def test_unsaved_record_overrides_the_stored_record_unless_that_deployment_has_e
 
 def test_the_newest_cache_of_an_execution_is_that_of_its_last_state():
     def of(name):
-        return {"cache": to_json(replace(EMPTY, record=record(message=name)))}
+        return {"cache": to_json(replace(EMPTY, record=build_record(message=name)))}
 
     data = {name: of(name) for name in ("deployment", "observation", "stop")}
     assert unpack_last_cache({**data, "rollback": {"poll": of("back")}}).record.message == "back"
@@ -103,17 +103,21 @@ def test_initial_poll_state_starts_all_timers_at_its_creation_time():
     ("known", "asked", "error"),
     [
         (
-            record(status=RecordStatus.SUPERSEDED, message="r-2"),
+            build_record(status=RecordStatus.SUPERSEDED, message="r-2"),
             False,
             "ReplacedByAnother: a later",
         ),
         (
-            record(status=RecordStatus.ROLLING_BACK, ended_by=EndedBy.ENGINE),
+            build_record(status=RecordStatus.ROLLING_BACK, ended_by=EndedBy.ENGINE),
             True,
             "StoppedByRequest",
         ),
-        (record(status=RecordStatus.ROLLING_BACK, ended_by=EndedBy.ENGINE), False, "RolloutFailed"),
-        (record(status=RecordStatus.ROLLING_BACK, ended_by=EndedBy.ALARM), True, "AlarmRang"),
+        (
+            build_record(status=RecordStatus.ROLLING_BACK, ended_by=EndedBy.ENGINE),
+            False,
+            "RolloutFailed",
+        ),
+        (build_record(status=RecordStatus.ROLLING_BACK, ended_by=EndedBy.ALARM), True, "AlarmRang"),
     ],
 )
 def test_ended_deployment_reports_the_error_that_matches_its_cause(known, asked, error):
@@ -129,13 +133,15 @@ def test_ended_deployment_reports_the_error_that_matches_its_cause(known, asked,
 
 def test_merging_an_unsaved_record_keeps_the_operators_pause_and_skips():
     asked = {"paused": "Kim", "skips": (Rule.BAKING,)}
-    cache = Cache(record(message="ours"), Identity(), unsaved=True)
-    assert cache.merge_into(GuardState(record(**asked))).record == record(message="ours", **asked)
+    cache = Cache(build_record(message="ours"), Identity(), unsaved=True)
+    assert cache.merge_into(GuardState(build_record(**asked))).record == build_record(
+        message="ours", **asked
+    )
 
 
 def test_an_unsaved_record_does_not_bring_back_a_pause_that_has_ended():
-    cache = Cache(record(paused="Kim"), Identity(), unsaved=True)
-    assert cache.merge_into(GuardState(record())).record.paused == ""
+    cache = Cache(build_record(paused="Kim"), Identity(), unsaved=True)
+    assert cache.merge_into(GuardState(build_record())).record.paused == ""
     assert cache.merge_into(None).record.paused == "Kim"
 
 
@@ -143,7 +149,10 @@ def test_an_unsaved_record_does_not_bring_back_a_pause_that_has_ended():
     ("stored", "is_old", "lacks"), [("", False, ""), ("full", False, "ours"), ("", True, "ours")]
 )
 def test_an_unsaved_record_does_not_wait_again_for_a_skipped_snapshot(stored, is_old, lacks):
-    cache = Cache(record(lacks_snapshot="ours", snapshot_is_old=is_old), Identity(), unsaved=True)
+    cache = Cache(
+        build_record(lacks_snapshot="ours", snapshot_is_old=is_old), Identity(), unsaved=True
+    )
     assert (
-        cache.merge_into(GuardState(record(lacks_snapshot=stored))).record.lacks_snapshot == lacks
+        cache.merge_into(GuardState(build_record(lacks_snapshot=stored))).record.lacks_snapshot
+        == lacks
     )

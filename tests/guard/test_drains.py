@@ -22,21 +22,21 @@ from quorumshift.guard.decisions.drains import (
 )
 from quorumshift.guard.model.moves import Move
 from quorumshift.guard.model.poll_state import DoneStep
-from tests.guard.observations import DOWN, observation, says
+from tests.guard.observations import DOWN, build_observation, reporting
 
 DUE = (DueNode("n1", ReplacementReason.OUTDATED, None),)
 THREE = "good0 > new1 | good0 > new1 | good0 > new1"
-UNDRAINED = says(undrained="has shards")
+UNDRAINED = reporting(undrained="has shards")
 RELEASE = Step(StepKind.RELEASE, "n1", None, None, "")
 
 
-def sent(move, before, requests="drain done", unproven=(), **keys):
+def choose_step(move, before, requests="drain done", unproven=(), **keys):
     """Return the step to take when ``move`` is proposed after the steps in ``before``.
 
     A step is written as ``release n1``. The moves ``waits`` and ``whole`` have no step, and
     ``whole`` means that all voters are healthy. ``requests`` lists the configured requests.
     """
-    observed = observation(THREE, **keys)
+    observed = build_observation(THREE, **keys)
     kind, _, address = move.partition(" ")
     step = Step(StepKind(kind), address, None, None, "") if address else None
     steps = [
@@ -69,23 +69,23 @@ def sent(move, before, requests="drain done", unproven=(), **keys):
     ],
 )
 def test_each_release_follows_a_drain_and_done_follows_when_all_are_back(move, before, step):
-    assert sent(move, before) == step
+    assert choose_step(move, before) == step
 
 
 def test_only_configured_requests_are_sent():
-    assert sent("release n1", [], "drain") == "drain n1"
-    assert sent("release n1", [], "done") == "release n1"
-    assert sent("whole", ["release n1"], "done") == "done n0"
+    assert choose_step("release n1", [], "drain") == "drain n1"
+    assert choose_step("release n1", [], "done") == "release n1"
+    assert choose_step("whole", ["release n1"], "done") == "done n0"
 
 
 def test_node_that_is_down_or_runs_a_bad_version_is_released_without_a_drain():
-    assert sent("release n1", [], n1=DOWN) == "release n1"
-    assert sent("release n1", [], unproven=["s1/good0/0"]) == "release n1"
+    assert choose_step("release n1", [], n1=DOWN) == "release n1"
+    assert choose_step("release n1", [], unproven=["s1/good0/0"]) == "release n1"
 
 
 def test_done_request_is_sent_to_a_responding_node():
-    assert build_done_step(observation(THREE, n0=DOWN).analysis, "").address == "n1"
-    assert build_done_step(observation(THREE, n0=DOWN, n1=DOWN, n2=DOWN).analysis, "") is None
+    assert build_done_step(build_observation(THREE, n0=DOWN).analysis, "").address == "n1"
+    assert build_done_step(build_observation(THREE, n0=DOWN, n1=DOWN, n2=DOWN).analysis, "") is None
 
 
 @pytest.mark.parametrize(
@@ -97,7 +97,7 @@ def test_done_request_is_sent_to_a_responding_node():
     ],
 )
 def test_node_that_reports_being_undrained_is_always_drained(before, keys, step):
-    assert sent("release n1", before, n1=UNDRAINED, **keys) == step
+    assert choose_step("release n1", before, n1=UNDRAINED, **keys) == step
 
 
 @pytest.mark.parametrize(
@@ -121,7 +121,7 @@ def test_node_that_reports_being_undrained_is_always_drained(before, keys, step)
     ],
 )
 def test_the_next_node_is_not_released_before_its_drain_has_ended(step, due, keys, waits):
-    seen = observation(THREE, **{"n1": UNDRAINED} | keys)
+    seen = build_observation(THREE, **{"n1": UNDRAINED} | keys)
     steps, move = [DoneStep(1000.0, StepKind.DRAIN, "n1", "")], Move("", step, due=due)
     found = with_requests(move, seen.analysis, seen.tasks, steps, REQUESTS)
     waiting = Move("n1 has shards.", at_rest=True, due=due, rule=Rule.QUORUM_NEEDS_IT)

@@ -21,32 +21,32 @@ from quorumshift.guard.model.journals import Journal, SentAlert
 from quorumshift.guard.model.notifications import NodesDown, QuorumLost
 from quorumshift.guard.model.state import Watch
 from tests.guard.contexts import (
-    BEGUN,
     HEALTHY,
     IDENTITY,
     NO_QUORUM,
+    NONE_REPLACED,
     OUTAGE,
     RUNNING,
-    changed,
-    done,
-    observed,
-    reconciling,
-    rows,
+    build_done_step,
+    build_reconciler_context,
+    observe_sketch,
+    override_context,
+    parametrize_by_id,
     with_state,
 )
 from tests.guard.observations import UNLOCKED
 
 
 def test_a_successor_is_started_before_the_history_is_full():
-    known = reconciling(invocation={"polls": 1500, "execution": "repair-1"})
+    known = build_reconciler_context(invocation={"polls": 1500, "execution": "repair-1"})
     why = "The previous execution reached its Step Functions history limit."
     start = StartExecution(Machine.REPAIR, "repair-1", "repair", why=why)
     assert repair.start_successor(known) == DutyResult(known, [start], then=LoopControl.RETURN)
-    assert repair.start_successor(changed(known, invocation={"polls": 1499})) is None
+    assert repair.start_successor(override_context(known, invocation={"polls": 1499})) is None
 
 
 def test_repair_loop_continues_while_a_voter_needs_a_lock():
-    plan = repair.decide_or_end(reconciling(observed(n1=UNLOCKED)))
+    plan = repair.decide_or_end(build_reconciler_context(observe_sketch(n1=UNLOCKED)))
     assert (plan.then, plan.context.decision.move.step.kind) == (
         LoopControl.NEXT_DUTY,
         StepKind.LOCK,
@@ -57,24 +57,28 @@ def test_repair_loop_continues_while_a_voter_needs_a_lock():
 WAS_DOWN = {"history": {"down_since": 900}, "reported_outages": (SentAlert("s1", 950),)}
 
 
-@rows(
+@parametrize_by_id(
     "known, actions",
     {
-        "nothing is left": (reconciling(identity=IDENTITY), []),
+        "nothing is left": (build_reconciler_context(identity=IDENTITY), []),
         "new members": (
-            reconciling(identity=None),
+            build_reconciler_context(identity=None),
             [Append(Journal.IDENTITY, IDENTITY, may_fail=True)],
         ),
         "an outage is over": (
-            reconciling(identity=IDENTITY, **WAS_DOWN),
+            build_reconciler_context(identity=IDENTITY, **WAS_DOWN),
             [Rewrite(Journal.OUTAGES, ())],
         ),
         "a deployment takes over": (
-            reconciling(observed(BEGUN, RUNNING, **NO_QUORUM), **WAS_DOWN),
+            build_reconciler_context(
+                observe_sketch(NONE_REPLACED, RUNNING, **NO_QUORUM), **WAS_DOWN
+            ),
             [],
         ),
         "scaled to zero": (
-            reconciling(observed(desired=0), settings={"may_scale_to_zero": True}),
+            build_reconciler_context(
+                observe_sketch(desired=0), settings={"may_scale_to_zero": True}
+            ),
             [],
         ),
     },
@@ -91,7 +95,7 @@ def test_repair_loop_ends_when_it_has_no_work_left(known, actions):
 COMING_BACK = {"settings": {"may_scale_to_zero": True}, "identity": None, "emptied_at": 900}
 
 
-@rows(
+@parametrize_by_id(
     "changes, since, actions",
     {
         "it begins": ({}, 1000, []),
@@ -109,12 +113,12 @@ COMING_BACK = {"settings": {"may_scale_to_zero": True}, "identity": None, "empti
 )
 def test_an_outage_is_reported_once_it_has_lasted(changes, since, actions):
     plan = repair.report_lasting_outage(
-        changed(reconciling(OUTAGE, reported_outages=()), **changes)
+        override_context(build_reconciler_context(OUTAGE, reported_outages=()), **changes)
     )
     assert (plan.context.poll.history.down_since, [*map(type, plan.actions)]) == (since, actions)
 
 
-PENDING = reconciling(
+PENDING = build_reconciler_context(
     move={"pending": True},
     poll={"cluster": HEALTHY.analysis.observation, "verdict": HEALTHY.analysis.verdict},
 )
@@ -125,13 +129,15 @@ HELD_VOTES = {
 
 
 def test_lambda_polls_again_while_another_step_may_follow():
-    known = changed(PENDING, history={"began": 0}, poll={"steps": (done(StepKind.LOCK, 999),)})
+    known = override_context(
+        PENDING, history={"began": 0}, poll={"steps": (build_done_step(StepKind.LOCK, 999),)}
+    )
     assert repair.repair_again_or_return(known) == DutyResult(
         known, sleep=1, then=LoopControl.NEXT_ROUND
     )
 
 
-@rows(
+@parametrize_by_id(
     "changes, seconds",
     {
         "the time is up": ({"now": 1020}, 0),
@@ -142,8 +148,8 @@ def test_lambda_polls_again_while_another_step_may_follow():
     },
 )
 def test_lambda_returns_a_poll_interval_and_drops_the_observation(changes, seconds):
-    known = changed(PENDING, **changes)
-    after = changed(
+    known = override_context(PENDING, **changes)
+    after = override_context(
         known, poll={"cluster": None, "verdict": None}, notes={"next_poll_seconds": seconds}
     )
     assert repair.repair_again_or_return(known) == DutyResult(after, then=LoopControl.RETURN)
@@ -158,14 +164,14 @@ def test_only_a_transient_error_before_the_decision_is_retried_at_the_next_poll(
 
 
 def test_the_watch_ends_after_half_an_hour_of_observations():
-    known = reconciling(invocation={"polls": 45})
+    known = build_reconciler_context(invocation={"polls": 45})
     assert repair.end_watch(known) == DutyResult(
         known, change=WatchEnded(), then=LoopControl.RETURN
     )
-    assert repair.end_watch(reconciling(invocation={"polls": 44})) is None
+    assert repair.end_watch(build_reconciler_context(invocation={"polls": 44})) is None
 
 
 def test_active_watch_polls_again_after_40_seconds():
-    known = reconciling(with_state(HEALTHY, watch=Watch("r-1", 2000)))
+    known = build_reconciler_context(with_state(HEALTHY, watch=Watch("r-1", 2000)))
     assert repair.watch_again(known).context.notes.next_poll_seconds == 40
-    assert repair.watch_again(reconciling()) is None
+    assert repair.watch_again(build_reconciler_context()) is None

@@ -25,25 +25,25 @@ from quorumshift.guard.model.loop_context import LoopContext
 from quorumshift.guard.model.record import RecordStatus, derive_record_id
 from quorumshift.guard.model.state import GuardState
 from tests.guard.contexts import (
+    ALL_OLD,
     ARN,
-    BEGUN,
     DEPLOYING,
-    ENDED,
+    FAILED_EXECUTION,
     HEALTHY,
     HELD,
-    OLD,
-    ONE_NEW,
+    NONE_REPLACED,
+    ONE_REPLACED,
     RUNNING,
-    RUNS,
+    RUNNING_EXECUTION,
     UNLOCK,
-    changed,
-    observed,
-    reconciling,
-    rows,
+    build_reconciler_context,
+    observe_sketch,
+    override_context,
+    parametrize_by_id,
     with_state,
 )
 from tests.guard.observations import DOWN, UNLOCKED
-from tests.guard.situations import each, record, services, version, with_deployment
+from tests.guard.situations import build_record, per_service, services, version, with_deployment
 
 OVERDUE = replace(HELD, overdue=True)
 RESTORING = replace(HELD, started_externally=True, ignores_alarms_and_freeze=True)
@@ -51,9 +51,9 @@ SCHEDULED = {"is_scheduled": True}
 RETIRES = "AWS retires s0"
 
 
-def holding(record=HELD, text=ONE_NEW, **nodes):
-    observation = observed(text, record, **nodes)
-    return reconciling(
+def build_held_context(record=HELD, text=ONE_REPLACED, **nodes):
+    observation = observe_sketch(text, record, **nodes)
+    return build_reconciler_context(
         observation,
         invocation=SCHEDULED,
         second_observation=observation,
@@ -62,57 +62,65 @@ def holding(record=HELD, text=ONE_NEW, **nodes):
     )
 
 
-FAILING = holding(OVERDUE, n2=DOWN)
-EXPIRING = holding(n0={"locked_until": 2000})
-URGENT = changed(holding(), urgent_maintenance=RETIRES)
+FAILING = build_held_context(OVERDUE, n2=DOWN)
+EXPIRING = build_held_context(n0={"locked_until": 2000})
+URGENT = override_context(build_held_context(), urgent_maintenance=RETIRES)
 RUN_OUT = "ECS is not renewing the lock on n0 and will stop that voter in 0.3 hours"
 
 
 def test_only_a_hold_that_begins_to_fail_is_observed_again_after_a_pause():
     assert unfollowed.wait_to_confirm_failure(FAILING) == DutyResult(FAILING, sleep=10)
-    for known in (holding(OVERDUE), holding(n2=DOWN), reconciling()):
+    for known in (
+        build_held_context(OVERDUE),
+        build_held_context(n2=DOWN),
+        build_reconciler_context(),
+    ):
         assert unfollowed.wait_to_confirm_failure(known) is None
 
 
-def untouched():
+def build_withdrawable_context():
     """Return a hold in which no node was replaced, so ECS can roll back to the old tasks."""
-    context = holding(OVERDUE, BEGUN, n0={"locked_until": 2000})
+    context = build_held_context(OVERDUE, NONE_REPLACED, n0={"locked_until": 2000})
     completed = tuple(
         with_deployment(service, "good0", rolloutState="COMPLETED")
         for service in context.observation.services
     )
-    context = changed(context, observation=replace(context.observation, services=completed))
+    context = override_context(
+        context, observation=replace(context.observation, services=completed)
+    )
     return context.without_inputs(LoopContext.image_gone)
 
 
-@rows(
+@parametrize_by_id(
     "known, event",
     {
         "its version fails": (FAILING, FailureDetected("r-1", "a new voter is not responding")),
         "its locks run out": (EXPIRING, Expiring("r-1", RUN_OUT)),
-        "it can be withdrawn": (untouched(), Expiring("r-1", RUN_OUT)),
+        "it can be withdrawn": (build_withdrawable_context(), Expiring("r-1", RUN_OUT)),
         "maintenance": (URGENT, FailureDetected("r-1", RETIRES, urgent=True, blameless=True)),
     },
 )
 def test_hold_is_ended_by_a_failure_expiring_locks_or_urgent_maintenance(known, event):
-    after = changed(known, notes={"hold_ends_because": event.why})
+    after = override_context(known, notes={"hold_ends_because": event.why})
     assert unfollowed.end_hold(known) == DutyResult(after, change=event)
 
 
-@rows(
+@parametrize_by_id(
     "known",
     {
-        "no cause": holding().without_inputs(LoopContext.second_observation),
-        "one lost reply": changed(FAILING, second_observation=URGENT.observation),
-        "the locks were renewed": changed(EXPIRING, second_observation=URGENT.observation),
-        "an event": changed(URGENT, invocation={"is_scheduled": False}),
-        "unlocked": changed(FAILING, observation=with_state(FAILING.observation, unlock=UNLOCK)),
-        "followed": changed(URGENT, notes={"is_followed": True}),
-        "a service is missing": changed(
+        "no cause": build_held_context().without_inputs(LoopContext.second_observation),
+        "one lost reply": override_context(FAILING, second_observation=URGENT.observation),
+        "the locks were renewed": override_context(EXPIRING, second_observation=URGENT.observation),
+        "an event": override_context(URGENT, invocation={"is_scheduled": False}),
+        "unlocked": override_context(
+            FAILING, observation=with_state(FAILING.observation, unlock=UNLOCK)
+        ),
+        "followed": override_context(URGENT, notes={"is_followed": True}),
+        "a service is missing": override_context(
             URGENT, observation=replace(URGENT.observation, missing_services=("s3",))
         ),
-        "rollbacks are forbidden": changed(URGENT, settings={"roll_back_others": False}),
-        "the good image is gone": changed(URGENT, image_gone="it is gone"),
+        "rollbacks are forbidden": override_context(URGENT, settings={"roll_back_others": False}),
+        "the good image is gone": override_context(URGENT, image_gone="it is gone"),
     },
 )
 def test_hold_is_kept_without_a_confirmed_cause_or_a_possible_rollback(known):
@@ -120,11 +128,11 @@ def test_hold_is_kept_without_a_confirmed_cause_or_a_possible_rollback(known):
 
 
 def test_mixed_version_hold_is_ended_even_if_each_service_runs_a_good_version():
-    mixed = observed(
+    mixed = observe_sketch(
         "good0 | good0 | new1", replace(HELD, primaries_when_held=("good0", "good0", "new1"))
     )
-    mixed = with_state(mixed, good=each(version, "good0 good0 new1"))
-    assert unfollowed.end_hold(changed(URGENT, observation=mixed)).change.why == RETIRES
+    mixed = with_state(mixed, good=per_service(version, "good0 good0 new1"))
+    assert unfollowed.end_hold(override_context(URGENT, observation=mixed)).change.why == RETIRES
 
 
 GOES_BACK = f"Deployment r-1 was held, and is now rolling back because {RETIRES}."
@@ -132,18 +140,20 @@ IS_HELD = f"Deployment r-1 is held: it is late. Next: {HELD.explain_hold_options
 
 
 def test_a_held_rollback_only_needs_an_execution_again():
-    known = changed(holding(RESTORING), urgent_maintenance=RETIRES)
-    after = changed(known, notes={"hold_rolls_back": True, "news": (GOES_BACK,)})
+    known = override_context(build_held_context(RESTORING), urgent_maintenance=RETIRES)
+    after = override_context(known, notes={"hold_rolls_back": True, "news": (GOES_BACK,)})
     assert unfollowed.end_hold(known) == DutyResult(after)
 
 
 CONDEMNED = replace(HELD, ended_by=EndedBy.CHECK)
-ENDING = changed(
-    holding(), notes={"hold_ends_because": RETIRES}, applied=AppliedChange(GuardState(CONDEMNED))
+ENDING = override_context(
+    build_held_context(),
+    notes={"hold_ends_because": RETIRES},
+    applied=AppliedChange(GuardState(CONDEMNED)),
 )
 
 
-@rows(
+@parametrize_by_id(
     "applied, words",
     {
         "rolled back": (AppliedChange(GuardState(RUNNING), rolls_back=True), GOES_BACK),
@@ -155,12 +165,12 @@ ENDING = changed(
     },
 )
 def test_outcome_of_ending_a_hold_is_reported(applied, words):
-    notes = unfollowed.report_end_of_hold(changed(ENDING, applied=applied)).context.notes
+    notes = unfollowed.report_end_of_hold(override_context(ENDING, applied=applied)).context.notes
     assert words in notes.news[0]
     assert notes.hold_rolls_back is applied.rolls_back
 
 
-@rows(
+@parametrize_by_id(
     "changes",
     {
         "it was not ended": {"notes": {"hold_ends_because": ""}},
@@ -174,57 +184,67 @@ def test_outcome_of_ending_a_hold_is_reported(applied, words):
     },
 )
 def test_end_of_hold_is_not_reported_unless_the_reconciler_changed_the_hold(changes):
-    assert unfollowed.report_end_of_hold(changed(ENDING, **changes)) is None
+    assert unfollowed.report_end_of_hold(override_context(ENDING, **changes)) is None
 
 
-def alone(observation, **changes):
-    context = reconciling(observation, last_deploy=ENDED, running_deploy=LastExecution())
-    return changed(context, **{"owner": ENDED, "newest_state": observation.state} | changes)
+def context_without_execution(observation, **changes):
+    context = build_reconciler_context(
+        observation, last_deploy=FAILED_EXECUTION, running_deploy=LastExecution()
+    )
+    return override_context(
+        context, **{"owner": FAILED_EXECUTION, "newest_state": observation.state} | changes
+    )
 
 
-@rows(
+@parametrize_by_id(
     "observation, needs_new_tasks",
     {
         "under way": (DEPLOYING, False),
-        "ECS deploys nothing": (observed(OLD, RUNNING), False),
+        "ECS deploys nothing": (observe_sketch(ALL_OLD, RUNNING), False),
         "in a swap": (
-            observed("good0 good0 good0 new1 > new1", record(), desired=3, n3=UNLOCKED),
+            observe_sketch("good0 good0 good0 new1 > new1", build_record(), desired=3, n3=UNLOCKED),
             True,
         ),
     },
 )
 def test_an_orphan_is_ended(observation, needs_new_tasks):
     event = Orphaned("r-1", needs_new_tasks=needs_new_tasks)
-    assert unfollowed.end_orphan(alone(observation)) == DutyResult(alone(observation), change=event)
+    assert unfollowed.end_orphan(context_without_execution(observation)) == DutyResult(
+        context_without_execution(observation), change=event
+    )
 
 
-FROZEN = observed(ONE_NEW, replace(HELD, frozen=True))
+FROZEN = observe_sketch(ONE_REPLACED, replace(HELD, frozen=True))
 
 
-@rows(
+@parametrize_by_id(
     "known",
     {
-        "no record": reconciling(),
-        "not open": alone(FROZEN),
-        "the newest execution runs": alone(DEPLOYING, last_deploy=RUNS),
-        "an earlier one runs": alone(DEPLOYING, running_deploy=RUNS),
-        "its own is not listed yet": alone(DEPLOYING, owner=LastExecution()),
+        "no record": build_reconciler_context(),
+        "not open": context_without_execution(FROZEN),
+        "the newest execution runs": context_without_execution(
+            DEPLOYING, last_deploy=RUNNING_EXECUTION
+        ),
+        "an earlier one runs": context_without_execution(
+            DEPLOYING, running_deploy=RUNNING_EXECUTION
+        ),
+        "its own is not listed yet": context_without_execution(DEPLOYING, owner=LastExecution()),
     },
 )
 def test_deployment_is_not_an_orphan_if_closed_or_an_execution_may_be_running(known):
     assert unfollowed.end_orphan(
-        changed(known, applied=AppliedChange(GuardState(HELD)))
+        override_context(known, applied=AppliedChange(GuardState(HELD)))
     ) == DutyResult(known)
     assert unfollowed.report_orphan(known) is None
 
 
-@rows("newest", {"held": GuardState(HELD), "deleted": GuardState()})
+@parametrize_by_id("newest", {"held": GuardState(HELD), "deleted": GuardState()})
 def test_a_deployment_that_has_just_ended_is_no_orphan(newest):
-    known = alone(DEPLOYING, newest_state=newest)
-    assert unfollowed.end_orphan(known) == DutyResult(changed(known, state=newest))
+    known = context_without_execution(DEPLOYING, newest_state=newest)
+    assert unfollowed.end_orphan(known) == DutyResult(override_context(known, state=newest))
 
 
-@rows(
+@parametrize_by_id(
     "status, news",
     {
         "held": (RecordStatus.HELD, (IS_HELD,)),
@@ -240,44 +260,54 @@ def test_a_deployment_that_has_just_ended_is_no_orphan(newest):
 )
 def test_orphan_is_reported_unless_its_deployment_succeeded(status, news):
     state = GuardState(replace(HELD, status=status))
-    known = reconciling(applied=AppliedChange(state))
+    known = build_reconciler_context(applied=AppliedChange(state))
     assert unfollowed.report_orphan(known) == DutyResult(
-        changed(known, state=state, notes={"news": news})
+        override_context(known, state=state, notes={"news": news})
     )
 
 
-NEW = observed("good0 > new1 | good0 | good0")
+NEW = observe_sketch("good0 > new1 | good0 | good0")
 FOLLOWER = LastExecution(ARN, "follow-1", "FAILED", started=100, stopped=940)
-TURNED = services("new1 > good2 | good0 | good0")
+SERVICES_ROLLING_BACK = services("new1 > good2 | good0 | good0")
 
 
-def after_record(targets, deployment):
-    return with_state(NEW, record=record(targets, id=deployment, status=RecordStatus.SUPERSEDED))
+def observe_after_superseded(targets, deployment):
+    return with_state(
+        NEW, record=build_record(targets, id=deployment, status=RecordStatus.SUPERSEDED)
+    )
 
 
-@rows(
+@parametrize_by_id(
     "known",
     {
-        "a new deployment": alone(NEW, last_deploy=replace(ENDED, started=500)),
-        "newer than the last follower": alone(NEW, last_deploy=replace(FOLLOWER, started=99)),
-        "not in that one's record": alone(
-            after_record("fix1", derive_record_id(ARN)), last_deploy=FOLLOWER
+        "a new deployment": context_without_execution(
+            NEW, last_deploy=replace(FAILED_EXECUTION, started=500)
         ),
-        "the schedule repeats it": alone(NEW, last_deploy=FOLLOWER, invocation=SCHEDULED),
-        "that one has no end": alone(
+        "newer than the last follower": context_without_execution(
+            NEW, last_deploy=replace(FOLLOWER, started=99)
+        ),
+        "not in that one's record": context_without_execution(
+            observe_after_superseded("fix1", derive_record_id(ARN)), last_deploy=FOLLOWER
+        ),
+        "the schedule repeats it": context_without_execution(
+            NEW, last_deploy=FOLLOWER, invocation=SCHEDULED
+        ),
+        "that one has no end": context_without_execution(
             NEW, last_deploy=replace(FOLLOWER, stopped=None), invocation=SCHEDULED, now=60
         ),
-        "a freeze has ended": alone(
-            observed(
+        "a freeze has ended": context_without_execution(
+            observe_sketch(
                 "good0 > new1",
-                record(status=RecordStatus.HELD, primaries_when_held=("new1",), frozen=True),
+                build_record(status=RecordStatus.HELD, primaries_when_held=("new1",), frozen=True),
             )
         ),
-        "a hold goes back": alone(
-            URGENT.observation, notes={"hold_rolls_back": True}, services=TURNED
+        "a hold goes back": context_without_execution(
+            URGENT.observation, notes={"hold_rolls_back": True}, services=SERVICES_ROLLING_BACK
         ),
-        "an orphan goes back": alone(DEPLOYING, services=TURNED),
-        "its record is gone": alone(DEPLOYING, services=TURNED, state=GuardState()),
+        "an orphan goes back": context_without_execution(DEPLOYING, services=SERVICES_ROLLING_BACK),
+        "its record is gone": context_without_execution(
+            DEPLOYING, services=SERVICES_ROLLING_BACK, state=GuardState()
+        ),
     },
 )
 def test_follower_is_started_for_an_untracked_ecs_deployment(known):
@@ -288,19 +318,24 @@ def test_follower_is_started_for_an_untracked_ecs_deployment(known):
     assert unfollowed.start_following(known) == DutyResult(known, [start])
 
 
-@rows(
+@parametrize_by_id(
     "known",
     {
-        "no deployment": reconciling(),
-        "a hold": reconciling(URGENT.observation),
-        "a freeze": reconciling(replace(FROZEN, freeze_reason="It is Friday")),
-        "an orphan is held": alone(DEPLOYING, state=GuardState(HELD)),
-        "an orphan is back": alone(DEPLOYING, services=HEALTHY.services),
-        "an event repeats none": alone(NEW, last_deploy=FOLLOWER),
-        "the last has just failed": alone(NEW, last_deploy=FOLLOWER, invocation=SCHEDULED, now=999),
-        "the record is another's": alone(after_record("fix1", "r-1"), last_deploy=FOLLOWER),
-        "the last took it in later": alone(
-            after_record("new1", derive_record_id(ARN)), last_deploy=replace(FOLLOWER, started=99)
+        "no deployment": build_reconciler_context(),
+        "a hold": build_reconciler_context(URGENT.observation),
+        "a freeze": build_reconciler_context(replace(FROZEN, freeze_reason="It is Friday")),
+        "an orphan is held": context_without_execution(DEPLOYING, state=GuardState(HELD)),
+        "an orphan is back": context_without_execution(DEPLOYING, services=HEALTHY.services),
+        "an event repeats none": context_without_execution(NEW, last_deploy=FOLLOWER),
+        "the last has just failed": context_without_execution(
+            NEW, last_deploy=FOLLOWER, invocation=SCHEDULED, now=999
+        ),
+        "the record is another's": context_without_execution(
+            observe_after_superseded("fix1", "r-1"), last_deploy=FOLLOWER
+        ),
+        "the last took it in later": context_without_execution(
+            observe_after_superseded("new1", derive_record_id(ARN)),
+            last_deploy=replace(FOLLOWER, started=99),
         ),
     },
 )

@@ -21,81 +21,91 @@ from quorumshift.guard.model.poll_state import Bake, Loading
 from quorumshift.guard.model.state import GuardState
 from tests.guard.contexts import (
     ALL_NEW,
-    BEGUN,
     DEPLOYING,
     NO_QUORUM,
+    NONE_REPLACED,
     RUNNING,
     UNLOCK,
-    changed,
-    done,
-    observed,
-    polling,
-    rows,
+    build_done_step,
+    build_poll_context,
+    observe_sketch,
+    override_context,
+    parametrize_by_id,
     with_state,
 )
-from tests.guard.observations import DOWN, UNLOCKED, says
-from tests.guard.situations import record
+from tests.guard.observations import DOWN, UNLOCKED, reporting
+from tests.guard.situations import build_record
 
 
-def sent(plan):
+def join_messages(plan):
     """Return the title and text of each notification, as one string."""
     return " ".join(f"{sent.headline.title}: {sent.text}" for sent in plan.actions) if plan else ""
 
 
 def test_an_approval_is_stored_before_it_is_asked_for():
-    known = polling(decision={"approval_to_request": TRAFFIC})
+    known = build_poll_context(decision={"approval_to_request": TRAFFIC})
     text = "Waiting for your approval before replacing the first node."
     question = HookResult("Pause before-traffic", True, text, {TRAFFIC.request_key: ""})
     actions = [
         AddEvidence("r-1", question),
         Waits("r-1", Headline(Event.APPROVAL, "waits for your approval"), text, TRAFFIC),
     ]
-    asked = changed(known, poll={"checks": (question,)}, history={"notified": (TRAFFIC.name,)})
+    asked = override_context(
+        known, poll={"checks": (question,)}, history={"notified": (TRAFFIC.name,)}
+    )
     assert warnings.ask_for_approval(known) == DutyResult(asked, actions)
     assert warnings.ask_for_approval(asked).actions == actions[:1]
-    assert warnings.ask_for_approval(changed(known, next_round_seconds=0)) is None
-    assert warnings.ask_for_approval(polling()) is None
+    assert warnings.ask_for_approval(override_context(known, next_round_seconds=0)) is None
+    assert warnings.ask_for_approval(build_poll_context()) is None
 
 
-FROZEN = polling(replace(DEPLOYING, freeze_reason="It is Friday"), poll={"rule": Rule.FREEZE})
-LACKING = polling(
-    observed(BEGUN, replace(RUNNING, lacks_snapshot="Full.")), poll={"rule": Rule.SNAPSHOT}
+FROZEN = build_poll_context(
+    replace(DEPLOYING, freeze_reason="It is Friday"), poll={"rule": Rule.FREEZE}
+)
+AWAITING_SNAPSHOT = build_poll_context(
+    observe_sketch(NONE_REPLACED, replace(RUNNING, lacks_snapshot="Full.")),
+    poll={"rule": Rule.SNAPSHOT},
 )
 
 
 def test_a_freeze_is_reported_once():
     plan = warnings.warn_of_gate(FROZEN)
-    assert sent(plan) == "paused: It is Friday. The deployment will continue when the freeze ends."
+    assert (
+        join_messages(plan)
+        == "paused: It is Friday. The deployment will continue when the freeze ends."
+    )
     assert plan.actions[0].headline.event == "delayed"
-    assert not sent(warnings.warn_of_gate(plan.context))
+    assert not join_messages(warnings.warn_of_gate(plan.context))
 
 
-@rows(
+@parametrize_by_id(
     "invocation",
     {
         "none was tried": {},
         "it has failed": {"snapshot": SavedSnapshot(error="Full.")},
         "the second has not come": {
             "snapshot": SavedSnapshot("s3://a"),
-            "initial_poll": LACKING.poll,
+            "initial_poll": AWAITING_SNAPSHOT.poll,
         },
     },
 )
 def test_a_missing_snapshot_is_reported(invocation):
-    plan = warnings.warn_of_gate(changed(LACKING, invocation=invocation))
-    assert sent(plan).startswith("waits for a snapshot: Full. Next: fix the snapshot error")
+    plan = warnings.warn_of_gate(override_context(AWAITING_SNAPSHOT, invocation=invocation))
+    assert join_messages(plan).startswith(
+        "waits for a snapshot: Full. Next: fix the snapshot error"
+    )
     assert plan.actions[0].headline.event == "waits"
     assert plan.context.poll.history.notified == ("snapshot",)
 
 
-@rows(
+@parametrize_by_id(
     "known",
     {
-        "none holds": polling(),
-        "between two steps": changed(FROZEN, next_round_seconds=0),
-        "no record": changed(FROZEN, decision={"state": GuardState()}),
-        "the second snapshot is next": changed(
-            LACKING, invocation={"snapshot": SavedSnapshot("s3://a")}
+        "none holds": build_poll_context(),
+        "between two steps": override_context(FROZEN, next_round_seconds=0),
+        "no record": override_context(FROZEN, decision={"state": GuardState()}),
+        "the second snapshot is next": override_context(
+            AWAITING_SNAPSHOT, invocation={"snapshot": SavedSnapshot("s3://a")}
         ),
     },
 )
@@ -103,14 +113,15 @@ def test_freeze_or_snapshot_warning_is_not_sent_unless_the_deployment_is_blocked
     assert warnings.warn_of_gate(known) is None
 
 
-BY_TOOL = polling(
-    observed(BEGUN, record("new1 new2", started_externally=True)), history={"outdated_count": 2}
+BY_TOOL = build_poll_context(
+    observe_sketch(NONE_REPLACED, build_record("new1 new2", started_externally=True)),
+    history={"outdated_count": 2},
 )
 """An external deployment whose first service was updated at second 100."""
 ONE_DONE = {"checked": ("a",)}
 
 
-@rows(
+@parametrize_by_id(
     "seconds, history, tools",
     {
         "early": (899, {}, ()),
@@ -128,7 +139,7 @@ ONE_DONE = {"checked": ("a",)}
 )
 def test_a_timeout_of_the_tool_is_announced_once_it_is_likely(seconds, history, tools):
     """Terraform times out after 1200 seconds. ``checked`` lists the nodes replaced so far."""
-    known = changed(
+    known = override_context(
         BY_TOOL, poll={"at": 100 + seconds}, history=history, settings={"bake_seconds": 300}
     )
     plan = warnings.warn_of_tool_timeout(known)
@@ -137,37 +148,47 @@ def test_a_timeout_of_the_tool_is_announced_once_it_is_likely(seconds, history, 
 
 def test_timeout_warning_reports_the_remaining_time_and_nodes():
     plan = warnings.warn_of_tool_timeout(BY_TOOL)
-    assert "Terraform, it may time out in 5 minutes, and 2 nodes are still waiting" in sent(plan)
+    assert (
+        "Terraform, it may time out in 5 minutes, and 2 nodes are still waiting"
+        in join_messages(plan)
+    )
     assert plan.actions[0].headline.event == "delayed"
     assert plan.then is LoopControl.SAME_DUTY
 
 
-@rows(
+@parametrize_by_id(
     "changes",
     {
         "our own deployment": {"decision": {"state": GuardState(RUNNING)}},
         "no record": {"decision": {"state": GuardState()}},
-        "no target yet": {"decision": {"state": GuardState(record("", started_externally=True))}},
+        "no target yet": {
+            "decision": {"state": GuardState(build_record("", started_externally=True))}
+        },
         "no node is left": {"history": {"outdated_count": 0}},
         "a rollback": {
             "decision": {
-                "state": GuardState(record(started_externally=True, ignores_alarms_and_freeze=True))
+                "state": GuardState(
+                    build_record(started_externally=True, ignores_alarms_and_freeze=True)
+                )
             }
         },
         "between two steps": {"next_round_seconds": 0},
     },
 )
 def test_timeout_warning_is_only_sent_while_an_external_deployment_is_waiting(changes):
-    assert warnings.warn_of_tool_timeout(changed(BY_TOOL, **changes)) is None
+    assert warnings.warn_of_tool_timeout(override_context(BY_TOOL, **changes)) is None
 
 
-BLOCKED = polling(
-    observed(BEGUN, RUNNING, **NO_QUORUM), history={"down_since": 955, "outdated_count": 3}
+BLOCKED = build_poll_context(
+    observe_sketch(NONE_REPLACED, RUNNING, **NO_QUORUM),
+    history={"down_since": 955, "outdated_count": 3},
 )
-STARTING = observed(ALL_NEW, RUNNING, **NO_QUORUM | {"n1": DOWN | UNLOCKED, "n2": DOWN | UNLOCKED})
+STARTING = observe_sketch(
+    ALL_NEW, RUNNING, **NO_QUORUM | {"n1": DOWN | UNLOCKED, "n2": DOWN | UNLOCKED}
+)
 
 
-@rows(
+@parametrize_by_id(
     "changes, start, end",
     {
         "static": ({}, "s1 and s2 are unhealthy or unreachable.", "and asks for confirmation."),
@@ -184,21 +205,21 @@ STARTING = observed(ALL_NEW, RUNNING, **NO_QUORUM | {"n1": DOWN | UNLOCKED, "n2"
     },
 )
 def test_an_outage_is_reported_when_two_observations_show_it(changes, start, end):
-    first = warnings.warn_of_outage(changed(BLOCKED, **changes))
-    assert not sent(first)
+    first = warnings.warn_of_outage(override_context(BLOCKED, **changes))
+    assert not join_messages(first)
     plan = warnings.warn_of_outage(first.context)
     assert plan.actions[0].headline.event == "outage"
-    message = sent(plan)
+    message = join_messages(plan)
     assert message.startswith(f"waits for nodes that are unreachable or not ready: {start}")
     assert message.endswith(end)
 
 
-@rows(
+@parametrize_by_id(
     "changes",
     {
         "there is none": {"history": {"down_since": None}},
         "it is young": {"history": {"down_since": 956}},
-        "a node was just released": {"poll": {"steps": (done(StepKind.RELEASE, 956),)}},
+        "a node was just released": {"poll": {"steps": (build_done_step(StepKind.RELEASE, 956),)}},
         "unlocked": {"observation": with_state(BLOCKED.observation, unlock=UNLOCK)},
         "between two steps": {"next_round_seconds": 0},
         "no advice": {"observation": DEPLOYING},
@@ -210,18 +231,18 @@ def test_an_outage_is_reported_when_two_observations_show_it(changes, start, end
     },
 )
 def test_outage_warning_is_not_sent_if_the_outage_is_brief_or_needs_no_action(changes):
-    assert warnings.warn_of_outage(changed(BLOCKED, **changes)) is None
+    assert warnings.warn_of_outage(override_context(BLOCKED, **changes)) is None
 
 
-LATE = polling(history={"progress_at": 100}, poll={"waits_for": "It is full."})
+LATE = build_poll_context(history={"progress_at": 100}, poll={"waits_for": "It is full."})
 LOADS = {"loading": Loading("n2", 999), "awaited_since": 100}
 NEEDED = {
-    "observation": observed(BEGUN, RUNNING, n1=says(needed="has the only copy")),
+    "observation": observe_sketch(NONE_REPLACED, RUNNING, n1=reporting(needed="has the only copy")),
     "poll": {"due": (DueNode("n1", ReplacementReason.OUTDATED, Rule.QUORUM_NEEDS_IT),)},
 }
 
 
-@rows(
+@parametrize_by_id(
     "changes, title, words",
     {
         "no rule": ({}, "waits", "It is full. The deployment has been blocked for 15 minutes."),
@@ -232,7 +253,7 @@ NEEDED = {
             "Next: fix the problem that is blocking the deployment.",
         ),
         "with advice": (
-            {"observation": LACKING.observation},
+            {"observation": AWAITING_SNAPSHOT.observation},
             "waits",
             "Next: fix the snapshot error",
         ),
@@ -245,20 +266,22 @@ NEEDED = {
     },
 )
 def test_a_delay_is_reported_once_for_each_node(changes, title, words):
-    plan = warnings.warn_of_delay(changed(LATE, **changes))
+    plan = warnings.warn_of_delay(override_context(LATE, **changes))
     assert plan.actions[0].headline == Headline(Event.WAITS, title)
-    assert words in sent(plan)
-    assert not sent(warnings.warn_of_delay(plan.context))
-    assert sent(warnings.warn_of_delay(changed(plan.context, history={"outdated_count": 1})))
+    assert words in join_messages(plan)
+    assert not join_messages(warnings.warn_of_delay(plan.context))
+    assert join_messages(
+        warnings.warn_of_delay(override_context(plan.context, history={"outdated_count": 1}))
+    )
 
 
 def test_a_node_that_loads_for_long_is_reported():
-    plan = warnings.warn_of_delay(changed(LATE, history=LOADS))
-    assert "n2 is still loading its data after 15 minutes" in sent(plan)
+    plan = warnings.warn_of_delay(override_context(LATE, history=LOADS))
+    assert "n2 is still loading its data after 15 minutes" in join_messages(plan)
     assert plan.context.poll.history.notified == ("loading",)
 
 
-@rows(
+@parametrize_by_id(
     "changes",
     {
         "in time": {"history": {"progress_at": 101}},
@@ -270,4 +293,4 @@ def test_a_node_that_loads_for_long_is_reported():
     },
 )
 def test_delay_warning_is_not_sent_before_the_node_timeout_or_for_other_known_causes(changes):
-    assert warnings.warn_of_delay(changed(LATE, **changes)) is None
+    assert warnings.warn_of_delay(override_context(LATE, **changes)) is None

@@ -14,22 +14,31 @@ from quorumshift.guard.decisions import endings, verdict
 from quorumshift.guard.decisions.endings import FailureOutcome
 from quorumshift.guard.model.events import Expiring, FailureDetected, Orphaned, Stopped, Stuck
 from quorumshift.guard.model.record import RecordStatus, derive_record_id
-from tests.guard.contexts import ARN, ENDED, HELD, RUNNING, RUNS, execution_data, polling, rows
-from tests.guard.situations import record
+from tests.guard.contexts import (
+    ARN,
+    FAILED_EXECUTION,
+    HELD,
+    RUNNING,
+    RUNNING_EXECUTION,
+    build_execution_data,
+    build_poll_context,
+    parametrize_by_id,
+)
+from tests.guard.situations import build_record
 
 BEGAN = {"deployment": {"id": "r-1"}}
 
 
-def failure(name="Bug"):
+def build_failure_data(name="Bug"):
     return {"failure": {"Error": name, "Cause": "it broke"}}
 
 
-def ended(error, cause="why", **changes):
+def build_failed_poll(error, cause="why", **changes):
     poll = {"assessment": verdict.build_fault(error, cause), "health": "s1 is down."}
-    return polling(poll=poll, **changes).poll
+    return build_poll_context(poll=poll, **changes).poll
 
 
-@rows(
+@parametrize_by_id(
     "error, event",
     {
         "locks": (verdict.LOCKS_RUN_OUT, Expiring("r-1", "why")),
@@ -42,54 +51,63 @@ def ended(error, cause="why", **changes):
     },
 )
 def test_the_error_of_the_last_poll_decides_between_hold_and_rollback(error, event):
-    assert endings.event_after_polls(execution_data(**BEGAN), ended(error)) == event
+    assert (
+        endings.event_after_polls(build_execution_data(**BEGAN), build_failed_poll(error)) == event
+    )
 
 
-@rows(
+@parametrize_by_id(
     "keys, last, why",
     {
         "no poll": ({}, None, "the deployment's status was never polled"),
-        "a failed state": (failure(), ended(verdict.HELD), "it broke"),
+        "a failed state": (build_failure_data(), build_failed_poll(verdict.HELD), "it broke"),
     },
 )
 def test_a_failure_of_the_guard_rolls_back_without_blame(keys, last, why):
-    event = endings.event_after_polls(execution_data(**BEGAN, **keys), last)
+    event = endings.event_after_polls(build_execution_data(**BEGAN, **keys), last)
     assert event == FailureDetected("r-1", why, blameless=True)
 
 
 def test_rollback_continues_while_its_poll_has_no_fault():
-    assert endings.find_rollback_failure(polling().poll) is None
-    assert endings.find_rollback_failure(polling(poll={"assessment": None}).poll) is None
+    assert endings.find_rollback_failure(build_poll_context().poll) is None
+    assert endings.find_rollback_failure(build_poll_context(poll={"assessment": None}).poll) is None
 
 
-RESTART = record(restarted_service="s0", ended_by=EndedBy.CHECK, message="it crashed.")
+RESTART = build_record(restarted_service="s0", ended_by=EndedBy.CHECK, message="it crashed.")
 IN_VAIN = f"it crashed. The deployment was stopped: {verdict.NOTHING_TO_UNDO}"
 
 
-@rows(
+@parametrize_by_id(
     "poll, why, kind, end",
     {
-        "held": (ended(verdict.HELD), "why", DeploymentHeld, "cannot continue: why. s1 is down."),
+        "held": (
+            build_failed_poll(verdict.HELD),
+            "why",
+            DeploymentHeld,
+            "cannot continue: why. s1 is down.",
+        ),
         "late": (
-            ended("Late", cache=None),
+            build_failed_poll("Late", cache=None),
             "why",
             RollbackFailed,
             "did not finish: why. s1 is down.",
         ),
         "the health is the cause": (
-            ended("Late", "s1 is down"),
+            build_failed_poll("Late", "s1 is down"),
             "s1 is down",
             RollbackFailed,
             ": s1 is down. ",
         ),
         "the health is the cause, with different punctuation": (
-            replace(ended("Late", "no quorum It is odd"), health="No quorum. It is odd."),
+            replace(
+                build_failed_poll("Late", "no quorum It is odd"), health="No quorum. It is odd."
+            ),
             "no quorum It is odd",
             RollbackFailed,
             ": no quorum It is odd. ",
         ),
         "nothing to undo": (
-            ended("Late", cache={"record": RESTART}),
+            build_failed_poll("Late", cache={"record": RESTART}),
             IN_VAIN,
             DeploymentHeld,
             IN_VAIN,
@@ -104,12 +122,12 @@ def test_rollback_that_cannot_continue_is_held_and_fails_its_execution(poll, why
 
 def test_has_been_held_is_true_only_for_hold_and_rollback_errors():
     for name in ("DeploymentHeld", "RollbackFailed"):
-        assert endings.has_been_held(execution_data(**failure(name)))
-    assert not endings.has_been_held(execution_data(**failure()))
-    assert not endings.has_been_held(execution_data())
+        assert endings.has_been_held(build_execution_data(**build_failure_data(name)))
+    assert not endings.has_been_held(build_execution_data(**build_failure_data()))
+    assert not endings.has_been_held(build_execution_data())
 
 
-@rows(
+@parametrize_by_id(
     "keys, newest, left",
     {
         "superseded": (BEGAN, RUNNING, FailureOutcome.LOCKED),
@@ -121,26 +139,29 @@ def test_has_been_held_is_true_only_for_hold_and_rollback_errors():
 )
 def test_failed_execution_without_a_record_only_ends_an_untracked_deployment(keys, newest, left):
     """``left`` is the outcome. ``None`` means that the execution must still end the deployment."""
-    assert endings.find_outcome_without_record(execution_data(**keys), newest) is left
+    assert endings.find_outcome_without_record(build_execution_data(**keys), newest) is left
 
 
 def test_a_failed_execution_blames_the_version_only_if_a_poll_has():
-    event = endings.event_after_failure(execution_data(**failure()))
+    event = endings.event_after_failure(build_execution_data(**build_failure_data()))
     assert event == FailureDetected(derive_record_id(ARN), "it broke", blameless=True)
     event = endings.event_after_failure(
-        execution_data(observation={"meaning": {"cause": "a crash"}})
+        build_execution_data(observation={"meaning": {"cause": "a crash"}})
     )
     assert event == FailureDetected(derive_record_id(ARN), "its Step Functions execution failed")
 
 
-@rows(
+@parametrize_by_id(
     "newest, left",
     {
         "none": (None, FailureOutcome.LOCKED),
         "another's": (replace(HELD, id="r-2"), FailureOutcome.LOCKED),
         "held": (HELD, FailureOutcome.HELD),
-        "rolling back": (record(status=RecordStatus.ROLLING_BACK), FailureOutcome.ROLLING_BACK),
-        "succeeded": (record(status=RecordStatus.SUCCEEDED), FailureOutcome.ENDED),
+        "rolling back": (
+            build_record(status=RecordStatus.ROLLING_BACK),
+            FailureOutcome.ROLLING_BACK,
+        ),
+        "succeeded": (build_record(status=RecordStatus.SUCCEEDED), FailureOutcome.ENDED),
     },
 )
 def test_failure_outcome_is_derived_from_the_newest_record(newest, left):
@@ -152,7 +173,7 @@ TWINS = {"observation": {"meaning": {"error": verdict.TWINS}}}
 CRASHES = {"rollback": {"poll": {"failures": ["task"], "advice": "wait"}}}
 
 
-@rows(
+@parametrize_by_id(
     "keys, held, managed, ways",
     {
         "no advice": ({}, RESTART, False, RESTART.explain_hold_options()),
@@ -168,17 +189,17 @@ CRASHES = {"rollback": {"poll": {"failures": ["task"], "advice": "wait"}}}
         "a bad version": (ADVISED, RESTART, False, "read the log"),
         "managed": (ADVISED, RESTART, True, "unlock"),
         "the rollback's advice": (ADVISED | CRASHES, HELD, True, "wait"),
-        "another error": (CRASHES | failure(), HELD, True, "wait"),
-        "a late rollback": (ADVISED | failure("RollbackFailed"), HELD, True, "unlock"),
+        "another error": (CRASHES | build_failure_data(), HELD, True, "wait"),
+        "a late rollback": (ADVISED | build_failure_data("RollbackFailed"), HELD, True, "unlock"),
         "the rollback has no task left to replace": (
             {"rollback": {"poll": {"failures": ["task"], "memory": {"left": 0}}}}
-            | failure("RollbackFailed"),
+            | build_failure_data("RollbackFailed"),
             HELD,
             False,
             f"{LOOK_OUTSIDE}. Then deploy a fix with your usual tool",
         ),
         "the good version fails too": (
-            CRASHES | failure("RollbackFailed"),
+            CRASHES | build_failure_data("RollbackFailed"),
             HELD,
             True,
             f"{LOOK_OUTSIDE}. Then wait",
@@ -186,22 +207,29 @@ CRASHES = {"rollback": {"poll": {"failures": ["task"], "advice": "wait"}}}
     },
 )
 def test_advice_for_ending_a_hold_matches_its_cause(keys, held, managed, ways):
-    assert endings.describe_hold_options(execution_data(**keys), held, managed=managed) == ways
+    assert (
+        endings.describe_hold_options(build_execution_data(**keys), held, managed=managed) == ways
+    )
 
 
-@rows(
+@parametrize_by_id(
     "other, owner, now, event",
     {
-        "followed": (RUNNING, RUNS, 2000, Stopped("r-1", preempted=True)),
+        "followed": (RUNNING, RUNNING_EXECUTION, 2000, Stopped("r-1", preempted=True)),
         "not listed yet": (RUNNING, LastExecution(), 1059, Stopped("r-1", preempted=True)),
         "never listed": (RUNNING, LastExecution(), 1060, Orphaned("r-1", preempted=True)),
         "succeeded": (
             RUNNING,
-            replace(ENDED, status="SUCCEEDED"),
+            replace(FAILED_EXECUTION, status="SUCCEEDED"),
             1000,
             Orphaned("r-1", succeeded=True, preempted=True),
         ),
-        "rolling back": (record(status=RecordStatus.ROLLING_BACK), RUNS, 2000, None),
+        "rolling back": (
+            build_record(status=RecordStatus.ROLLING_BACK),
+            RUNNING_EXECUTION,
+            2000,
+            None,
+        ),
     },
 )
 def test_preempted_deployment_is_stopped_or_ended_as_orphaned(other, owner, now, event):

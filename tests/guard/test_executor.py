@@ -14,11 +14,11 @@ from quorumshift.guard.decisions.results import record_action_result
 from quorumshift.guard.executor import Executor
 from quorumshift.guard.model.actions import Bootstrap, ForgetBootstrap
 from quorumshift.usecases.bootstrap import Bootstrapper
-from tests.guard.contexts import reconciling
-from tests.guard.observations import observation
+from tests.guard.contexts import build_reconciler_context
+from tests.guard.observations import build_observation
 
 
-class OneItem:
+class SingleItemTable:
     """A fake DynamoDB table with conditional writes, which also acts as its only item."""
 
     text = ""
@@ -35,13 +35,13 @@ class OneItem:
         return True
 
 
-class LosesReply(OneItem):
+class LosesReply(SingleItemTable):
     def put(self, key, text, *, over):
         super().put(key, text, over=over)
         raise Transient("connection reset")
 
 
-class Retries(OneItem):
+class Retries(SingleItemTable):
     def put(self, key, text, *, over):
         super().put(key, text, over=over)
         return super().put(key, text, over=over)
@@ -51,13 +51,13 @@ def gets_turn(table, now=1000.0):
     clock = SimpleNamespace(now=lambda: now)
     store = Store(table, None, "group", clock)
     executor = Executor(None, None, store, None, clock, None, ActionLog(store, COMMAND_LOGGER))
-    known = reconciling(settings={"service_count": 10}, now=now)
+    known = build_reconciler_context(settings={"service_count": 10}, now=now)
     (claim,) = share_observation(known).actions
     return record_action_result(known, claim, executor.execute(claim)).notes.has_turn
 
 
 def test_only_the_first_reconciler_of_a_burst_gets_the_turn():
-    table = OneItem()
+    table = SingleItemTable()
     turns = [gets_turn(table, now) for now in (1000.0, 1000.0, 1002.0, 1003.0)]
     assert turns == [True, False, False, True]
 
@@ -70,11 +70,11 @@ def test_a_reconciler_observes_if_the_retry_of_its_claim_meets_the_first_try():
     assert gets_turn(Retries())
 
 
-class Overtaken(OneItem):
+class Overtaken(SingleItemTable):
     """A table in which another reconciler's claim always arrives first."""
 
     def put(self, key, text, *, over):
-        other = OneItem()
+        other = SingleItemTable()
         assert gets_turn(other)
         super().put(key, other.text, over=over)
         return False
@@ -90,7 +90,7 @@ def test_a_bootstrap_is_logged_when_it_changes_its_record(caplog):
     bootstrapper = Bootstrapper(
         service=None,
         observer=SimpleNamespace(
-            observe=lambda deployment: observation("good0").analysis.observation
+            observe=lambda deployment: build_observation("good0").analysis.observation
         ),
         store=SimpleNamespace(read=lambda: records[-1], write=records.append),
         tasks=SimpleNamespace(statuses=lambda _: {}, send=lambda *_: ()),

@@ -17,13 +17,21 @@ from quorumshift.guard.decisions.change.transitions import apply_event
 from quorumshift.guard.model.events import Observed, Orphaned, Updated
 from quorumshift.guard.model.record import RecordStatus
 from quorumshift.guard.model.state import GuardState
-from tests.guard.sample_events import MIXED, OBSERVED, RESTORING, after, outcome, turned, two
+from tests.guard.sample_events import (
+    MIXED,
+    OBSERVED,
+    RESTORING,
+    apply_to_record,
+    record_after_event,
+    rolling_back_record,
+    two_service_record,
+)
 from tests.guard.situations import (
-    each,
-    record,
+    build_record,
+    build_transition_context,
+    per_service,
     service,
     services,
-    situation,
     target,
     with_deployment,
 )
@@ -33,7 +41,7 @@ IN_OUTAGE = {"target_versions": "good1", "started_externally": True, "old_versio
 
 def test_a_poll_records_an_outage_an_unfit_service_and_the_edits():
     event = Observed("r-1", unguardable_reason="it surges", old_version_is_down=True)
-    updated = after(record(), event, MIXED)
+    updated = record_after_event(build_record(), event, MIXED)
     assert (updated.old_version_was_down, updated.unguardable_reason) == (True, "it surges")
     assert updated.edits == ("image",)
 
@@ -50,7 +58,12 @@ def test_a_poll_records_an_outage_an_unfit_service_and_the_edits():
     ],
 )
 def test_a_fix_supersedes_a_rollback_or_a_restart_in_an_outage(fields, second, status):
-    assert after(two("good1", **fields), OBSERVED, f"good1 | good0 > {second}").status is status
+    assert (
+        record_after_event(
+            two_service_record("good1", **fields), OBSERVED, f"good1 | good0 > {second}"
+        ).status
+        is status
+    )
 
 
 @pytest.mark.parametrize(
@@ -64,33 +77,38 @@ def test_a_fix_supersedes_a_rollback_or_a_restart_in_an_outage(fields, second, s
     ],
 )
 def test_a_serial_revert_becomes_a_rollback_at_its_last_service(text, foreign, rolls_back):
-    running = two(
+    running = two_service_record(
         "good2 new1",
         target_versions="good2 new1",
         leftover_deployment_ids=("new1",),
         started_externally=foreign,
         paused="kim",
     )
-    updated = after(running, OBSERVED, text)
+    updated = record_after_event(running, OBSERVED, text)
     assert (updated.status, updated.rolls_back) == (RecordStatus.RUNNING, rolls_back)
     assert updated.paused == ("" if rolls_back else "kim")
 
 
 def test_a_leftover_that_ecs_rolls_back_is_not_adopted():
-    running = two("fix2 new1", leftover_deployment_ids=("new1",), started_externally=True)
-    assert after(running, OBSERVED, "fix2 | good0 new1 > good0").status is RecordStatus.ROLLING_BACK
+    running = two_service_record(
+        "fix2 new1", leftover_deployment_ids=("new1",), started_externally=True
+    )
+    assert (
+        record_after_event(running, OBSERVED, "fix2 | good0 new1 > good0").status
+        is RecordStatus.ROLLING_BACK
+    )
 
 
 @pytest.mark.parametrize(("second", "judged"), [("good2", ["s0"]), ("moved2", ["s0", "s1"])])
 def test_a_fix_is_not_judged_by_the_rollback_that_it_took_over(second, judged):
-    running = two(f"fix3 {second}", rollback_deployments=f"- {second}")
+    running = two_service_record(f"fix3 {second}", rollback_deployments=f"- {second}")
     assert list(running.find_targets_to_assess(services(f"fix3 | {second}"))) == judged
 
 
 def test_a_rollback_stops_aiming_for_a_setting_that_ecs_rejected():
     omitted = {"s0": ("volumeConfigurations",), "s1": ()}
-    event = Updated("r-1", each(target, "good2 good2"), back=True, omitted=omitted)
-    state = outcome(two(), event, "good2 | good2").state
+    event = Updated("r-1", per_service(target, "good2 good2"), back=True, omitted=omitted)
+    state = apply_to_record(two_service_record(), event, "good2 | good2").state
     assert state.record.not_restored == {"s0": ("volumeConfigurations",)}
     for versions in (state.good, state.record.versions):
         assert [bool(version.setup) for version in versions.values()] == [False, True]
@@ -106,9 +124,13 @@ def test_a_rollback_stops_aiming_for_a_setting_that_ecs_rejected():
     ],
 )
 def test_a_stop_that_only_restored_the_revision_is_completed(fields, settings, is_resent):
-    stopped = turned(**{"ended_by": EndedBy.REQUEST, "rollback_deployments": "good2"} | fields)
+    stopped = rolling_back_record(
+        **{"ended_by": EndedBy.REQUEST, "rollback_deployments": "good2"} | fields
+    )
     shown = (with_deployment(service("new1 > good2"), "good2", **settings), service("good0", "s1"))
     result = apply_event(
-        GuardState.from_record(stopped), Orphaned("r-1"), replace(situation(MIXED), services=shown)
+        GuardState.from_record(stopped),
+        Orphaned("r-1"),
+        replace(build_transition_context(MIXED), services=shown),
     )
     assert result.rolls_back is is_resent

@@ -20,14 +20,23 @@ from quorumshift.domain.handover.steps import StepKind
 from quorumshift.guard.decisions.labels import build_labels, use_node_names
 from quorumshift.guard.decisions.verdict import build_fault
 from quorumshift.guard.model.poll_state import WAIT, DoneStep, Label, PollState, UnhealthyPeriod
-from tests.guard.observations import DEAD, observation
-from tests.guard.sample_decisions import BAD, BEGUN, MANAGED, OLD, ONE, STATIC, decided, three
+from tests.guard.observations import DEAD, build_observation
+from tests.guard.sample_decisions import (
+    ALL_OLD,
+    CRASH_FAULT,
+    MANAGED,
+    NONE_REPLACED,
+    ONE_REPLACED,
+    STATIC,
+    decide_next,
+    three_service_record,
+)
 
 CRASHED = "good0 > new1 | new1:failed > new1 | good0 > new1"
 UNPLACED = "(service s1) was unable to place a task."
 
 
-def names(observed, before=None):
+def get_node_names(observed, before=None):
     return {key: label.name for key, label in build_labels(observed, before or {}).items()}
 
 
@@ -45,52 +54,76 @@ def test_node_name_and_advice_default_to_empty_for_older_stored_polls():
 
 
 def test_a_label_has_the_nodes_task_and_version():
-    found = build_labels(observation("good0 | good0 new1 > new1", three(), desired=1), {})
+    found = build_labels(
+        build_observation("good0 | good0 new1 > new1", three_service_record(), desired=1), {}
+    )
     assert (found["n2"], found["n2"].node) == (Label("s1/1", "1", "app:2", new=True), "s1")
     assert (found["n0"].name, found["n0"].revision, found["n0"].new) == ("s0", "app:1", False)
 
 
 def test_node_is_named_after_its_service_only_if_it_has_its_own():
-    assert names(observation("good0 | good0")) == {"n0": "s0", "n1": "s1"}
-    assert names(observation("good0")) == {"n0": "0"}
-    assert names(observation("good0 good0")) == {"n0": "0", "n1": "1"}
+    assert get_node_names(build_observation("good0 | good0")) == {"n0": "s0", "n1": "s1"}
+    assert get_node_names(build_observation("good0")) == {"n0": "0"}
+    assert get_node_names(build_observation("good0 good0")) == {"n0": "0", "n1": "1"}
 
 
 def test_a_task_that_has_failed_keeps_its_name_and_so_does_its_member():
-    seen = observation("good0 good0:failed", n1=DEAD)
-    assert names(seen) == {"n0": "0", "n1": "1", "s0/good0/1": "1"}
-    assert names(with_member(seen, "far"), {"far": Label("ab")})["far"] == "ab"
+    seen = build_observation("good0 good0:failed", n1=DEAD)
+    assert get_node_names(seen) == {"n0": "0", "n1": "1", "s0/good0/1": "1"}
+    assert get_node_names(with_member(seen, "far"), {"far": Label("ab")})["far"] == "ab"
 
 
 def test_a_member_without_a_task_belongs_to_the_service_that_has_none():
-    assert names(with_member(observation("good0 | > good0"), "far")) == {"n0": "s0", "far": "s1"}
-    absent = build_labels(with_member(observation("good0 | > good0"), "far"), {})["far"]
+    assert get_node_names(with_member(build_observation("good0 | > good0"), "far")) == {
+        "n0": "s0",
+        "far": "s1",
+    }
+    absent = build_labels(with_member(build_observation("good0 | > good0"), "far"), {})["far"]
     assert (absent.task, absent.revision, absent.new) == ("", "", False)
-    assert "far" not in names(with_member(observation("good0 good0"), "far"))
-    assert "far" not in names(with_member(observation("good0 good0", n0=DEAD, n1=DEAD), "s0"))
+    assert "far" not in get_node_names(with_member(build_observation("good0 good0"), "far"))
+    assert "far" not in get_node_names(
+        with_member(build_observation("good0 good0", n0=DEAD, n1=DEAD), "s0")
+    )
 
 
-def stages(text, known=None, settings=STATIC, **keys):
-    node_stages = decided(text, known, settings, **keys).poll.deployment.stages
+def describe_stages(text, known=None, settings=STATIC, **keys):
+    node_stages = decide_next(text, known, settings, **keys).poll.deployment.stages
     return " ".join(f"{stage.name}:{stage.status}" for stage in node_stages)
 
 
 def test_the_stage_that_has_failed_is_that_of_the_blamed_node():
-    assert stages(CRASHED, history={"fault": BAD}) == "s1:failed s2:pending s0:pending"
-    assert stages(CRASHED) == "s1:running s2:pending s0:pending"
-    unwell = {"fault": BAD, "unhealthy_periods": {"s2/new1/0": UnhealthyPeriod(1.0, 1, 999.0)}}
-    assert stages(ONE, history=unwell) == "s2:failed s1:pending s0:pending"
-    assert stages(ONE, history={"fault": BAD, "checked": ()}).startswith("s2:failed s1:pending")
+    assert (
+        describe_stages(CRASHED, history={"fault": CRASH_FAULT})
+        == "s1:failed s2:pending s0:pending"
+    )
+    assert describe_stages(CRASHED) == "s1:running s2:pending s0:pending"
+    unwell = {
+        "fault": CRASH_FAULT,
+        "unhealthy_periods": {"s2/new1/0": UnhealthyPeriod(1.0, 1, 999.0)},
+    }
+    assert describe_stages(ONE_REPLACED, history=unwell) == "s2:failed s1:pending s0:pending"
+    assert describe_stages(ONE_REPLACED, history={"fault": CRASH_FAULT, "checked": ()}).startswith(
+        "s2:failed s1:pending"
+    )
     two = "new1:failed > new1 | new1:failed > new1"
-    assert stages(two, three("new1 new1"), history={"fault": BAD}) == "s0:failed s1:failed"
+    assert (
+        describe_stages(two, three_service_record("new1 new1"), history={"fault": CRASH_FAULT})
+        == "s0:failed s1:failed"
+    )
 
 
 def test_in_one_service_a_new_task_takes_the_stage_of_an_old_one():
-    assert stages("good0 good0 new1 > new1") == "2:done 1:running 0:pending"
-    assert stages("good0 good0 good0 new1 > new1", None, MANAGED) == "3:done 2:running 0:pending"
+    assert describe_stages("good0 good0 new1 > new1") == "2:done 1:running 0:pending"
+    assert (
+        describe_stages("good0 good0 good0 new1 > new1", None, MANAGED)
+        == "3:done 2:running 0:pending"
+    )
     crashes = "good0 good0 good0 new1:failed new1:failed new1:failed > new1"
-    assert stages(crashes, None, MANAGED, history={"fault": BAD}) == "5:failed 2:pending 0:pending"
-    alone = stages("new1 " * 9, desired=9, history={"checked": ()})
+    assert (
+        describe_stages(crashes, None, MANAGED, history={"fault": CRASH_FAULT})
+        == "5:failed 2:pending 0:pending"
+    )
+    alone = describe_stages("new1 " * 9, desired=9, history={"checked": ()})
     assert alone == "0:running " + " ".join(f"{n}:pending" for n in range(1, 9))
 
 
@@ -104,16 +137,16 @@ def test_in_one_service_a_new_task_takes_the_stage_of_an_old_one():
     ],
 )
 def test_a_node_without_a_task_has_a_name_only_if_it_has_its_own_service(text, desired, last):
-    known = three(" ".join(["new1"] * len(text.split("|"))))
-    found = stages(text, known, desired=desired)
+    known = three_service_record(" ".join(["new1"] * len(text.split("|"))))
+    found = describe_stages(text, known, desired=desired)
     assert found.endswith(last.removeprefix("1")), found
     assert ("s1:" in found or "s0:" in found) is (last == "s1:pending")
 
 
-def told(text=CRASHED, seen=None, **fields):
+def build_named_poll(text=CRASHED, seen=None, **fields):
     """Return a poll with these fields, after replacing addresses with node names."""
-    seen = seen or observation(text, three(), desired=1 if "|" in text else 3)
-    poll = decided(text).poll
+    seen = seen or build_observation(text, three_service_record(), desired=1 if "|" in text else 3)
+    poll = decide_next(text).poll
     failed = [task for service in seen.services for task in service.tasks if task.failure]
     fields = {"failures": tuple(TaskFailure(task.arn, "it exited", 1) for task in failed)} | fields
     history = replace(poll.history, fault=fields.pop("fault", None))
@@ -124,8 +157,8 @@ def told(text=CRASHED, seen=None, **fields):
 
 @pytest.mark.parametrize("field", ["waits_for", "health", "advice", "if_held"])
 def test_poll_messages_use_node_names_instead_of_addresses(field):
-    assert getattr(told(**{field: "n0 lags"}), field) == "s0 lags"
-    assert getattr(told(**{field: "n1 is stopping"}), field) == "s1 is stopping"
+    assert getattr(build_named_poll(**{field: "n0 lags"}), field) == "s0 lags"
+    assert getattr(build_named_poll(**{field: "n1 is stopping"}), field) == "s1 is stopping"
 
 
 @pytest.mark.parametrize(
@@ -139,20 +172,33 @@ def test_poll_messages_use_node_names_instead_of_addresses(field):
         (CRASHED, "TasksDoNotStart", "", ""),
         ("good0 | new1:failed > new1", "TasksDoNotStart", "it exited", "s1: it exited"),
         ("good0 new1:failed > new1", "TasksDoNotStart", "it exited", "it exited"),
-        (BEGUN, "TasksDoNotStart", "it exited", "it exited"),
+        (NONE_REPLACED, "TasksDoNotStart", "it exited", "it exited"),
     ],
 )
 def test_failure_cause_uses_node_names_unless_it_comes_from_an_alarm_or_check(
     text, error, cause, said
 ):
-    found = told(text, fault=build_fault(error, cause), assessment=build_fault(error, cause))
+    found = build_named_poll(
+        text, fault=build_fault(error, cause), assessment=build_fault(error, cause)
+    )
     assert found.assessment == found.history.fault == build_fault(error, said)
 
 
 def test_a_node_is_blamed_only_for_a_bad_version_and_if_it_has_its_own_service():
-    assert told(fault=BAD).blamed == told("good0 | new1:failed > new1", fault=BAD).blamed == ("s1",)
-    assert told().blamed == told("good0 new1:failed > new1", fault=BAD).blamed == ()
-    assert (told().assessment, told(assessment=None).assessment) == (WAIT, None)
+    assert (
+        build_named_poll(fault=CRASH_FAULT).blamed
+        == build_named_poll("good0 | new1:failed > new1", fault=CRASH_FAULT).blamed
+        == ("s1",)
+    )
+    assert (
+        build_named_poll().blamed
+        == build_named_poll("good0 new1:failed > new1", fault=CRASH_FAULT).blamed
+        == ()
+    )
+    assert (build_named_poll().assessment, build_named_poll(assessment=None).assessment) == (
+        WAIT,
+        None,
+    )
 
 
 @pytest.mark.parametrize(
@@ -171,11 +217,11 @@ def test_a_node_is_blamed_only_for_a_bad_version_and_if_it_has_its_own_service()
     ],
 )
 def test_wait_reason_includes_the_newest_ecs_event_if_relevant(text, surges, events, at, says):
-    seen = observation(text, desired=1)
+    seen = build_observation(text, desired=1)
     (service,), (tasks,) = seen.services, seen.tasks
     listed = [{"message": one, "createdAt": datetime.fromtimestamp(at, UTC)} for one in events]
     service = replace(service, described={**service.described, "events": listed})
     seen = replace(seen, services=(service,), tasks=(replace(tasks, surges=surges),))
-    found = told(OLD, seen, waits_for="It waits.")
+    found = build_named_poll(ALL_OLD, seen, waits_for="It waits.")
     assert found.waits_for == "It waits." + (f" ECS event: {events[0]}" if says else "")
     assert use_node_names(found, seen) == found

@@ -8,14 +8,19 @@ import pytest
 from quorumshift.guard.decisions.gaps import find_hold_gaps
 from quorumshift.guard.model.services import describe_running_versions
 from tests.docs.playground import playground
-from tests.guard.sample_advice import HELD, gaps
-from tests.guard.sample_decisions import ONE, STATIC, three
+from tests.guard.sample_advice import HELD, find_gaps_by_code
+from tests.guard.sample_decisions import ONE_REPLACED, STATIC, three_service_record
 from tests.guard.situations import services
 
 
 def test_a_hold_reminder_has_one_sentence_for_each_reason():
     cluster = {"unknown": ("no quorum confirmed the list", "The member list may be old.")}
-    found = gaps(lambda seen: find_hold_gaps(seen, STATIC), ONE, three(**HELD), cluster=cluster)
+    found = find_gaps_by_code(
+        lambda seen: find_hold_gaps(seen, STATIC),
+        ONE_REPLACED,
+        three_service_record(**HELD),
+        cluster=cluster,
+    )
     assert ". No quorum confirmed the list. The member list may be old" in found["held-r-1"].cause
 
 

@@ -17,19 +17,19 @@ from quorumshift.guard.model import alerts
 from quorumshift.guard.model import notifications as actions
 from quorumshift.guard.model.state import Watch
 from quorumshift.guard.views.messages import GuardMessages, build_sender, compose_for_action
-from tests.guard.contexts import HEALTHY, OUTAGE, UNLOCK, execution_data
+from tests.guard.contexts import HEALTHY, OUTAGE, UNLOCK, build_execution_data
 from tests.sample import SETTINGS
 
 SENDER = build_sender(SETTINGS)
 MESSAGES = GuardMessages(SENDER)
-DATA = execution_data()
+DATA = build_execution_data()
 PARTIAL = {"leftOut": ["s1"]}
 RESTORES = {"restores": True}
-REPLACED = execution_data(failure={"Error": poll.REPLACED, "Cause": "by r-2"})
-NOTHING_TO_UNDO = execution_data(stop={"nothingToUndo": True})
+REPLACED = build_execution_data(failure={"Error": poll.REPLACED, "Cause": "by r-2"})
+NOTHING_TO_UNDO = build_execution_data(stop={"nothingToUndo": True})
 
 
-def runbook_section(notification):
+def get_runbook_section(notification):
     return notification.message.partition("runbook#")[2].strip()
 
 
@@ -66,7 +66,7 @@ def runbook_section(notification):
 )
 def test_an_alert_has_its_event_and_runbook_section(action, event, section):
     sent = compose_for_action(action, SETTINGS, HEALTHY)
-    assert (sent.event, sent.resolved, runbook_section(sent)) == (event, False, section)
+    assert (sent.event, sent.resolved, get_runbook_section(sent)) == (event, False, section)
 
 
 @pytest.mark.parametrize(
@@ -79,7 +79,7 @@ def test_an_alert_has_its_event_and_runbook_section(action, event, section):
 )
 def test_a_resolved_notification_has_the_event_of_its_alert(action, event):
     sent = compose_for_action(action, SETTINGS, HEALTHY)
-    assert (sent.event, sent.resolved, runbook_section(sent)) == (event, True, "")
+    assert (sent.event, sent.resolved, get_runbook_section(sent)) == (event, True, "")
 
 
 @pytest.mark.parametrize(
@@ -100,7 +100,7 @@ def test_a_message_from_a_handler_has_its_event(sent, event):
     assert sent.event == event
 
 
-def published_event(stored):
+def publish_and_get_event(stored):
     sent = {}
     topic = SimpleNamespace(publish=lambda subject, message, attributes: sent.update(attributes))
     send(actions.Publish(stored_notification({"message": "", **stored})), "shop", topic, None)
@@ -112,13 +112,13 @@ def published_event(stored):
     [
         (MESSAGES.deployed(DATA), "deployed", "deployed"),
         (
-            MESSAGES.deployed(execution_data(outcome=PARTIAL)),
+            MESSAGES.deployed(build_execution_data(outcome=PARTIAL)),
             "deployed in part",
             "deployed-in-part",
         ),
-        (MESSAGES.deployed(execution_data(deployment=RESTORES)), "restored", "rolled-back"),
+        (MESSAGES.deployed(build_execution_data(deployment=RESTORES)), "restored", "rolled-back"),
         (
-            MESSAGES.deployed(execution_data(deployment=RESTORES, outcome=PARTIAL)),
+            MESSAGES.deployed(build_execution_data(deployment=RESTORES, outcome=PARTIAL)),
             "restored in part",
             "rolled-back",
         ),
@@ -132,10 +132,10 @@ def published_event(stored):
     ],
 )
 def test_only_an_outcome_from_an_older_release_is_classified_by_subject(outcome, old_title, event):
-    assert published_event({**to_json(outcome), "subject": "shop: reworded"}) == event
-    assert published_event({"subject": f"shop: {old_title}"}) == event
+    assert publish_and_get_event({**to_json(outcome), "subject": "shop: reworded"}) == event
+    assert publish_and_get_event({"subject": f"shop: {old_title}"}) == event
 
 
 @pytest.mark.parametrize("stored", [{}, {"event": "from-a-newer-release"}])
 def test_an_unrecognized_outcome_is_still_sent(stored):
-    assert published_event({"subject": "shop: something new", **stored}) == "other"
+    assert publish_and_get_event({"subject": "shop: something new", **stored}) == "other"

@@ -22,83 +22,110 @@ from quorumshift.guard.decisions.outage import Outage, detect_outage, list_confi
 from quorumshift.guard.decisions.rescue import RESCUED, release_broken_node, release_for_fix
 from quorumshift.guard.model.poll_state import WAIT, Bake, DoneStep, Loading, UnhealthyPeriod
 from quorumshift.guard.model.unlocking import Unlock
-from tests.guard.observations import DEAD, DOWN, LATER, OUTSIDE, UNLOCKED, observation, says
+from tests.guard.observations import (
+    DEAD,
+    DOWN,
+    FAR_FUTURE,
+    NOT_A_MEMBER,
+    UNLOCKED,
+    build_observation,
+    reporting,
+)
 from tests.guard.sample_decisions import (
-    BAD,
-    BAKES,
-    BEGUN,
+    ALL_OLD,
+    CRASH_FAULT,
     MANAGED,
-    OLD,
-    ONE,
+    NONE_REPLACED,
+    ONE_REPLACED,
     RESTORING,
     STATIC,
-    SWAP,
-    decided,
-    three,
-    turned,
+    THREE_OLD_ONE_NEW,
+    WITH_BAKE,
+    decide_next,
+    rolling_back_record,
+    three_service_record,
 )
-from tests.guard.sample_outages import ALONE, DECLARED, SAID, STALLED, TWO
-from tests.guard.situations import record, services
+from tests.guard.sample_outages import (
+    ALL_LEADERLESS,
+    DECLARED,
+    SEES_NO_LEADER,
+    TWO_DOWN,
+    TWO_DOWN_NO_LEADER,
+)
+from tests.guard.situations import build_record, services
 
 WAITS = "good0 > new1 | good0 > new1 | good0"
 LOCAL = {"membership": MemberListSource.LOCAL}
-LASTS = {"down_since": 970.0, "outage_is_unrelated": True}
-FAILED = {"fault": BAD, "fault_at": 1000.0}
+LASTING_OUTAGE = {"down_since": 970.0, "outage_is_unrelated": True}
+FAILED = {"fault": CRASH_FAULT, "fault_at": 1000.0}
 
 
-def found(text=WAITS, **keys):
-    observed = observation(text, **keys)
+def find_outage(text=WAITS, **keys):
+    observed = build_observation(text, **keys)
     return detect_outage(observed.analysis.observation, observed.tasks)
 
 
 def test_an_outage_is_when_no_majority_answers():
-    assert found(n1=DOWN) is found(n1=DOWN, n2=says(unhealthy_reason="lags")) is None
-    assert found(**TWO) == Outage(("s1", "s2"), (), ("s1",), leaderless=False)
-    assert found(**SAID).leaderless
-    assert found("good0 | > good0 | > good0") == Outage(
+    assert (
+        find_outage(n1=DOWN) is find_outage(n1=DOWN, n2=reporting(unhealthy_reason="lags")) is None
+    )
+    assert find_outage(**TWO_DOWN) == Outage(("s1", "s2"), (), ("s1",), leaderless=False)
+    assert find_outage(**TWO_DOWN_NO_LEADER).leaderless
+    assert find_outage("good0 | > good0 | > good0") == Outage(
         (), ("s1", "s2"), (), leaderless=True, of_current_nodes=True
     )
-    assert not found("good0 | good0 | > good0", n1=DOWN).leaderless
-    assert found(**TWO, cluster={"unsupported": ("It is odd.",)}) is None
-    assert detect_outage(observation("good0:failed").analysis.observation, []) is None
-    assert (found(BEGUN, **TWO).of_old_nodes, found(BEGUN, **STALLED).of_old_nodes) == (True, False)
+    assert not find_outage("good0 | good0 | > good0", n1=DOWN).leaderless
+    assert find_outage(**TWO_DOWN, cluster={"unsupported": ("It is odd.",)}) is None
+    assert detect_outage(build_observation("good0:failed").analysis.observation, []) is None
+    assert (
+        find_outage(NONE_REPLACED, **TWO_DOWN).of_old_nodes,
+        find_outage(NONE_REPLACED, **ALL_LEADERLESS).of_old_nodes,
+    ) == (True, False)
 
 
 @pytest.mark.parametrize(
     "nodes",
-    [{**STALLED, "n2": DOWN}, TWO, SAID],
+    [{**ALL_LEADERLESS, "n2": DOWN}, TWO_DOWN, TWO_DOWN_NO_LEADER],
     ids=["only the followers respond", "only the leader responds", "only one follower responds"],
 )
 def test_a_confirmed_member_list_rules_out_an_outage(nodes):
-    assert found(**nodes, cluster=LOCAL)
-    confirmed = observation(WAITS, **nodes, cluster={"membership": MemberListSource.CONFIRMED})
+    assert find_outage(**nodes, cluster=LOCAL)
+    confirmed = build_observation(
+        WAITS, **nodes, cluster={"membership": MemberListSource.CONFIRMED}
+    )
     assert detect_outage(confirmed.analysis.observation, confirmed.tasks) is None
     assert list_confirmed_broken_nodes(confirmed.analysis.observation, confirmed.services) == []
     assert "A quorum confirmed the member list" in confirmed.health
 
 
 def test_a_node_that_confirms_its_own_separate_cluster_does_not_hide_an_outage():
-    down = found(n1=OUTSIDE, n2=OUTSIDE, cluster={"membership": MemberListSource.CONFIRMED})
+    down = find_outage(
+        n1=NOT_A_MEMBER, n2=NOT_A_MEMBER, cluster={"membership": MemberListSource.CONFIRMED}
+    )
     assert down.mute == ("s1", "s2")
 
 
 def test_a_cluster_without_a_leader_is_an_outage():
-    assert found(n0=ALONE, n1=ALONE) is None
-    assert found(**STALLED) == Outage(("s0", "s1", "s2"), (), ("s0", "s1"), leaderless=True)
-    assert found(n0=ALONE, n1=ALONE, n2=DOWN).mute == ("s2",)
+    assert find_outage(n0=SEES_NO_LEADER, n1=SEES_NO_LEADER) is None
+    assert find_outage(**ALL_LEADERLESS) == Outage(
+        ("s0", "s1", "s2"), (), ("s0", "s1"), leaderless=True
+    )
+    assert find_outage(n0=SEES_NO_LEADER, n1=SEES_NO_LEADER, n2=DOWN).mute == ("s2",)
 
 
 def test_two_declared_nodes_that_are_not_ready_are_an_outage():
     five = " | ".join(["good0"] * 5)
-    assert found(five, **TWO) is found(five, n1=DOWN, **DECLARED) is None
-    assert found(**STALLED, **DECLARED) is None
-    down = found(five, n1=DOWN, n2=says(unhealthy_reason="starts", leader=None), **DECLARED)
+    assert find_outage(five, **TWO_DOWN) is find_outage(five, n1=DOWN, **DECLARED) is None
+    assert find_outage(**ALL_LEADERLESS, **DECLARED) is None
+    down = find_outage(
+        five, n1=DOWN, n2=reporting(unhealthy_reason="starts", leader=None), **DECLARED
+    )
     assert down == Outage(("s1", "s2"), (), (), leaderless=False, of_current_nodes=True)
-    assert not found("good0 | > good0 | > good0", **DECLARED).leaderless
+    assert not find_outage("good0 | > good0 | > good0", **DECLARED).leaderless
 
 
 def test_unlocked_node_or_bad_version_is_not_listed_as_waiting():
-    seen = observation(WAITS, **TWO)
+    seen = build_observation(WAITS, **TWO_DOWN)
     bad = [replace(one, may_retire=False) for one in seen.tasks]
     for each in (Unlock(0, 1, {"s1": ()}).annotate_tasks(seen.tasks), bad):
         assert detect_outage(seen.analysis.observation, each).waiting == ()
@@ -114,78 +141,108 @@ def test_outage_text_lists_the_down_nodes_and_the_ecs_event():
         "ECS event: (service s1) was unable to place a task."
     )
     assert "ECS event" not in down.text(plain)
-    assert found(**TWO).text() == "s1 and s2 are unhealthy or unreachable."
+    assert find_outage(**TWO_DOWN).text() == "s1 and s2 are unhealthy or unreachable."
 
 
-def released(text=BEGUN, known=None, *, history=LASTS, **keys):
-    step = decided(text, known, history=history, **keys).move.step
+def find_released_node(text=NONE_REPLACED, known=None, *, history=LASTING_OUTAGE, **keys):
+    step = decide_next(text, known, history=history, **keys).move.step
     return step.address if step and step.kind is StepKind.RELEASE else None
 
 
 @pytest.mark.parametrize(
     ("text", "keys", "node"),
     [
-        (BEGUN, SAID, "n1"),
-        (BEGUN, STALLED, "n0"),
-        ("good0 > new1 | good0 > new1 | good0:sick > new1", {"n0": DOWN, **TWO}, "n2"),
-        (ONE, {"n0": DOWN, "n1": DOWN, "n2": ALONE}, "n0"),
-        (BEGUN, {**SAID, "n1": {**DOWN, "foreign_until": LATER}}, "n2"),
+        (NONE_REPLACED, TWO_DOWN_NO_LEADER, "n1"),
+        (NONE_REPLACED, ALL_LEADERLESS, "n0"),
+        ("good0 > new1 | good0 > new1 | good0:sick > new1", {"n0": DOWN, **TWO_DOWN}, "n2"),
+        (ONE_REPLACED, {"n0": DOWN, "n1": DOWN, "n2": SEES_NO_LEADER}, "n0"),
+        (NONE_REPLACED, {**TWO_DOWN_NO_LEADER, "n1": {**DOWN, "foreign_until": FAR_FUTURE}}, "n2"),
         # Neither a node nor ECS confirms the outage.
-        (BEGUN, TWO, None),
-        (BEGUN, {"n0": DOWN, **TWO}, None),
+        (NONE_REPLACED, TWO_DOWN, None),
+        (NONE_REPLACED, {"n0": DOWN, **TWO_DOWN}, None),
         # The last one is still being replaced.
-        (BEGUN, {**SAID, "n1": {**DOWN, **UNLOCKED}}, None),
-        ("good0 > new1 | good0 > new1 | > new1", {"n0": ALONE, "n1": DOWN}, None),
-        (ONE, SAID, None),
+        (NONE_REPLACED, {**TWO_DOWN_NO_LEADER, "n1": {**DOWN, **UNLOCKED}}, None),
+        ("good0 > new1 | good0 > new1 | > new1", {"n0": SEES_NO_LEADER, "n1": DOWN}, None),
+        (ONE_REPLACED, TWO_DOWN_NO_LEADER, None),
         # A majority has the version, and that has not helped.
-        ("good0 > new1 | new1 | new1", STALLED, None),
+        ("good0 > new1 | new1 | new1", ALL_LEADERLESS, None),
     ],
 )
 def test_a_node_that_is_known_to_be_broken_is_released_for_a_fix(text, keys, node):
-    assert released(text, **keys) == node
+    assert find_released_node(text, **keys) == node
 
 
 def test_a_broken_node_is_released_only_in_a_lasting_unrelated_outage_if_no_rule_forbids_it():
-    assert released(history={**LASTS, "down_since": 971.0}, **SAID) is None
-    assert released(ONE, history={"down_since": 900.0}, **STALLED) is None
     assert (
-        released(ONE, history={"down_since": 900.0, "outage_is_unrelated": True}, **STALLED) == "n0"
+        find_released_node(history={**LASTING_OUTAGE, "down_since": 971.0}, **TWO_DOWN_NO_LEADER)
+        is None
     )
-    assert released(known=three(paused="kim"), **SAID) is None
-    assert released(known=three(failed_deployment_ids=("new1",)), **SAID) is None
-    assert released(known=three(unguardable_reason="It is odd."), **SAID) is None
-    assert released(settings=MANAGED, **SAID) is None
+    assert find_released_node(ONE_REPLACED, history={"down_since": 900.0}, **ALL_LEADERLESS) is None
+    assert (
+        find_released_node(
+            ONE_REPLACED,
+            history={"down_since": 900.0, "outage_is_unrelated": True},
+            **ALL_LEADERLESS,
+        )
+        == "n0"
+    )
+    assert (
+        find_released_node(known=three_service_record(paused="kim"), **TWO_DOWN_NO_LEADER) is None
+    )
+    assert (
+        find_released_node(
+            known=three_service_record(failed_deployment_ids=("new1",)), **TWO_DOWN_NO_LEADER
+        )
+        is None
+    )
+    assert (
+        find_released_node(
+            known=three_service_record(unguardable_reason="It is odd."), **TWO_DOWN_NO_LEADER
+        )
+        is None
+    )
+    assert find_released_node(settings=MANAGED, **TWO_DOWN_NO_LEADER) is None
     for at, node in ((971.0, None), (970.0, "n1")):
         last = (DoneStep(at, StepKind.RELEASE, "n2", ""),)
-        assert released(poll={"steps": last}, **SAID) == node
+        assert find_released_node(poll={"steps": last}, **TWO_DOWN_NO_LEADER) == node
 
 
 @pytest.mark.parametrize(
     ("last", "known", "others", "step"),
     [
-        (DoneStep(941.0, StepKind.RELEASE, "n0", RESCUED, rescues=True), three(), STALLED, None),
+        (
+            DoneStep(941.0, StepKind.RELEASE, "n0", RESCUED, rescues=True),
+            three_service_record(),
+            ALL_LEADERLESS,
+            None,
+        ),
         (
             DoneStep(940.0, StepKind.RELEASE, "n0", RESCUED, rescues=True),
-            three(),
-            STALLED,
+            three_service_record(),
+            ALL_LEADERLESS,
             StepKind.LOCK,
         ),
         (
             DoneStep(941.0, StepKind.RELEASE, "n1", RESCUED, rescues=True),
-            three(),
-            STALLED,
-            StepKind.LOCK,
-        ),
-        (DoneStep(941.0, StepKind.RELEASE, "n0", ""), three(), STALLED, StepKind.LOCK),
-        (
-            DoneStep(941.0, StepKind.RELEASE, "n0", RESCUED, rescues=True),
-            three(failed_deployment_ids=("new1",)),
-            STALLED,
+            three_service_record(),
+            ALL_LEADERLESS,
             StepKind.LOCK,
         ),
         (
+            DoneStep(941.0, StepKind.RELEASE, "n0", ""),
+            three_service_record(),
+            ALL_LEADERLESS,
+            StepKind.LOCK,
+        ),
+        (
             DoneStep(941.0, StepKind.RELEASE, "n0", RESCUED, rescues=True),
-            three(paused="kim"),
+            three_service_record(failed_deployment_ids=("new1",)),
+            ALL_LEADERLESS,
+            StepKind.LOCK,
+        ),
+        (
+            DoneStep(941.0, StepKind.RELEASE, "n0", RESCUED, rescues=True),
+            three_service_record(paused="kim"),
             {},
             StepKind.LOCK,
         ),
@@ -195,18 +252,25 @@ def test_a_released_node_that_still_responds_is_not_locked_again_before_ecs_can_
     last, known, others, step
 ):
     keys = {**others, "n0": {**others.get("n0", {}), **UNLOCKED}}
-    found = decided(BEGUN, known, history=LASTS, poll={"steps": (last,)}, **keys).move.step
+    found = decide_next(
+        NONE_REPLACED, known, history=LASTING_OUTAGE, poll={"steps": (last,)}, **keys
+    ).move.step
     assert (found and found.kind) is step
 
 
 def test_a_rollback_releases_the_broken_nodes_of_the_bad_version():
     text = "good0 | new1 > good2 | new1 > good2"
-    assert released(text, turned(), history={"down_since": 900.0}, **SAID) == "n1"
+    assert (
+        find_released_node(
+            text, rolling_back_record(), history={"down_since": 900.0}, **TWO_DOWN_NO_LEADER
+        )
+        == "n1"
+    )
 
 
 @pytest.mark.parametrize("which", ["old", "new"])
 def test_broken_node_is_not_released_without_a_persistent_volume(which):
-    seen = observation(BEGUN, desired=1, **SAID)
+    seen = build_observation(NONE_REPLACED, desired=1, **TWO_DOWN_NO_LEADER)
 
     def without_volume(service):
         if which == "new":
@@ -229,32 +293,36 @@ def test_outage_of_old_nodes_is_not_blamed_on_the_new_node():
         "bake": Bake(new, 900.0, 7, setbacks=1),
         "elections": (990.0, 995.0, 998.0),
     }
-    old = decided(ONE, settings=BAKES, history=history, n0=DOWN, n1=DOWN, n2=ALONE).poll.history
+    old = decide_next(
+        ONE_REPLACED, settings=WITH_BAKE, history=history, n0=DOWN, n1=DOWN, n2=SEES_NO_LEADER
+    ).poll.history
     assert (old.outage_is_unrelated, old.fault, old.bake) == (True, None, None)
-    own = decided(ONE, settings=BAKES, history=history, **STALLED).poll.history
+    own = decide_next(
+        ONE_REPLACED, settings=WITH_BAKE, history=history, **ALL_LEADERLESS
+    ).poll.history
     assert (own.outage_is_unrelated, own.fault.error) == (False, "VoterUnhealthy")
-    assert decided(BEGUN, **STALLED).poll.history.outage_is_unrelated
-    assert not decided(
-        BEGUN, history={"outage_is_unrelated": True}
+    assert decide_next(NONE_REPLACED, **ALL_LEADERLESS).poll.history.outage_is_unrelated
+    assert not decide_next(
+        NONE_REPLACED, history={"outage_is_unrelated": True}
     ).poll.history.outage_is_unrelated
 
 
 @pytest.mark.parametrize(
     ("text", "keys", "waits"),
     [
-        (BEGUN, TWO, True),
-        (ONE, {"n0": DOWN, **TWO}, True),
-        (ONE, {"n0": DOWN, "n1": DOWN}, True),
-        (ONE, TWO, False),  # its own node does not answer either
-        ("new1 | new1 | new1", TWO, False),
+        (NONE_REPLACED, TWO_DOWN, True),
+        (ONE_REPLACED, {"n0": DOWN, **TWO_DOWN}, True),
+        (ONE_REPLACED, {"n0": DOWN, "n1": DOWN}, True),
+        (ONE_REPLACED, TWO_DOWN, False),  # its own node does not answer either
+        ("new1 | new1 | new1", TWO_DOWN, False),
     ],
 )
 def test_deployment_blocked_only_by_locks_waits_for_the_deadline_not_the_node_timeout(
     text, keys, waits
 ):
     def error(deadline):
-        history = {**LASTS, "progress_at": 0.0, "awaited_since": 1.0}
-        fault = decided(
+        history = {**LASTING_OUTAGE, "progress_at": 0.0, "awaited_since": 1.0}
+        fault = decide_next(
             text, history=history, poll={"deadline": deadline}, **keys
         ).poll.history.fault
         return fault and fault.error
@@ -264,39 +332,51 @@ def test_deployment_blocked_only_by_locks_waits_for_the_deadline_not_the_node_ti
 
 
 def test_deployment_completes_despite_a_hung_node_in_a_service_it_does_not_update():
-    text, known = "new1 | good0 | good0", three("new1 - -")
+    text, known = "new1 | good0 | good0", three_service_record("new1 - -")
     before = {"inherited": ("s0/new1/0", "s1/good0/0", "s2/good0/0")}
 
     def phase(history=before, **keys):
-        return decided(text, known, history=history, **keys).poll.phase
+        return decide_next(text, known, history=history, **keys).poll.phase
 
     assert phase(n1=DOWN) is Phase.DEPLOYED
     assert phase({**before, "steady_since": 941.0}, n1=DOWN) is Phase.REPLACING
     assert phase({"inherited": ()}, n1=DOWN) is Phase.REPLACING
     assert (
-        phase(n1={**DOWN, **UNLOCKED}) is phase(n1=says(unhealthy_reason="lags")) is Phase.REPLACING
+        phase(n1={**DOWN, **UNLOCKED})
+        is phase(n1=reporting(unhealthy_reason="lags"))
+        is Phase.REPLACING
     )
-    assert phase(n0=DOWN, leader="n1") is phase(**TWO) is Phase.REPLACING
-    assert decided(text, known).poll.history.inherited == before["inherited"]
+    assert phase(n0=DOWN, leader="n1") is phase(**TWO_DOWN) is Phase.REPLACING
+    assert decide_next(text, known).poll.history.inherited == before["inherited"]
 
 
 def test_a_rollback_that_has_nothing_to_replace_ends_also_without_a_quorum():
     def phase(known, since=940.0, settings=STATIC):
         history = {"inherited": tuple(f"s{n}/good0/0" for n in range(3)), "down_since": since}
-        return decided(OLD, known, settings, history=history, n0=DOWN, **TWO).poll.phase
+        return decide_next(
+            ALL_OLD, known, settings, history=history, n0=DOWN, **TWO_DOWN
+        ).poll.phase
 
-    assert phase(turned()) is Phase.ROLLED_BACK
-    assert phase(turned(), 941.0) is phase(turned(), settings=MANAGED) is Phase.ROLLING_BACK
-    assert phase(three("good0 good0 good0", **RESTORING)) is Phase.DEPLOYED
-    assert phase(three("good0 - -")) is phase(three("- - -")) is Phase.REPLACING
+    assert phase(rolling_back_record()) is Phase.ROLLED_BACK
+    assert (
+        phase(rolling_back_record(), 941.0)
+        is phase(rolling_back_record(), settings=MANAGED)
+        is Phase.ROLLING_BACK
+    )
+    assert phase(three_service_record("good0 good0 good0", **RESTORING)) is Phase.DEPLOYED
+    assert (
+        phase(three_service_record("good0 - -"))
+        is phase(three_service_record("- - -"))
+        is Phase.REPLACING
+    )
 
 
 @pytest.mark.parametrize(
     ("node", "applied", "waits"),
     [
-        (says(unhealthy_reason="lags", applied_index=50), 49, True),
+        (reporting(unhealthy_reason="lags", applied_index=50), 49, True),
         ({**DOWN, "ready": False}, 49, True),
-        (says(unhealthy_reason="lags", applied_index=50), 50, False),
+        (reporting(unhealthy_reason="lags", applied_index=50), 50, False),
         (DOWN, 49, False),
     ],
 )
@@ -308,7 +388,9 @@ def test_node_timeout_does_not_apply_while_a_node_is_loading_data(node, applied,
             "applied": {"s2/new1/0": applied},
             **more,
         }
-        found = decided(ONE, history=history, poll={"deadline": deadline}, n2=node).poll
+        found = decide_next(
+            ONE_REPLACED, history=history, poll={"deadline": deadline}, n2=node
+        ).poll
         return found.history.fault.error if found.history.fault else found.assessment
 
     assert [fault(), fault(60)] == ([WAIT, "DeadlinePassed"] if waits else ["NodeNotReplaced"] * 2)
@@ -317,52 +399,71 @@ def test_node_timeout_does_not_apply_while_a_node_is_loading_data(node, applied,
 
 
 def test_one_of_two_voters_down_is_an_outage():
-    assert found("good0 | good0", n1=DOWN).mute == ("s1",)
+    assert find_outage("good0 | good0", n1=DOWN).mute == ("s1",)
 
 
 def test_a_task_that_ecs_has_not_started_is_not_known_to_be_broken():
-    seen = observation("good0:pending | good0:sick | good0")
+    seen = build_observation("good0:pending | good0:sick | good0")
     assert [
         one.address for one in list_confirmed_broken_nodes(seen.analysis.observation, seen.services)
     ] == ["n1"]
 
 
 def test_no_node_is_released_while_a_service_lacks_a_task():
-    assert released(desired=2, **SAID) is None
+    assert find_released_node(desired=2, **TWO_DOWN_NO_LEADER) is None
 
 
 def test_a_rescue_keeps_the_order_of_the_nodes_and_waits_for_no_other_step():
     locked = {"steps": (DoneStep(999.0, StepKind.LOCK, "n0", ""),)}
-    move = decided(BEGUN, history=LASTS, poll=locked, **SAID).move
+    move = decide_next(
+        NONE_REPLACED, history=LASTING_OUTAGE, poll=locked, **TWO_DOWN_NO_LEADER
+    ).move
     assert (move.step.reason, len(move.due)) == (RESCUED, 3)
 
 
 def test_rollback_does_not_rescue_with_managed_membership_or_after_a_fault():
-    text, keys = "good0 | new1:sick > good2 | new1:sick > good2", {"n0": DOWN, **TWO}
-    assert released(text, turned(), **keys) == "n1"
-    assert released(text, turned(), settings=MANAGED, **keys) is None
-    assert released(text, turned(), history=LASTS | FAILED, **keys) is None
+    text, keys = "good0 | new1:sick > good2 | new1:sick > good2", {"n0": DOWN, **TWO_DOWN}
+    assert find_released_node(text, rolling_back_record(), **keys) == "n1"
+    assert find_released_node(text, rolling_back_record(), settings=MANAGED, **keys) is None
+    assert (
+        find_released_node(text, rolling_back_record(), history=LASTING_OUTAGE | FAILED, **keys)
+        is None
+    )
 
 
 @pytest.mark.parametrize(
     ("text", "settings", "keys", "lost"),
     [
-        (BEGUN, STATIC, SAID, "s1 and s2 are unhealthy or unreachable."),
-        (BEGUN, STATIC, TWO, ""),
-        (BEGUN, STATIC, {**SAID, "n0": ALONE | UNLOCKED}, ""),
-        (SWAP, MANAGED, {**SAID, "n2": DEAD, "n3": OUTSIDE}, "n1 and n2 did not respond."),
-        (SWAP, MANAGED, {**TWO, "n3": OUTSIDE}, ""),
-        (SWAP, MANAGED, {**STALLED, "n3": OUTSIDE}, ""),
-        (SWAP, MANAGED, {**SAID, "n3": OUTSIDE, "cluster": LOCAL | {"unsupported": ("Odd.",)}}, ""),
+        (NONE_REPLACED, STATIC, TWO_DOWN_NO_LEADER, "s1 and s2 are unhealthy or unreachable."),
+        (NONE_REPLACED, STATIC, TWO_DOWN, ""),
+        (NONE_REPLACED, STATIC, {**TWO_DOWN_NO_LEADER, "n0": SEES_NO_LEADER | UNLOCKED}, ""),
+        (
+            THREE_OLD_ONE_NEW,
+            MANAGED,
+            {**TWO_DOWN_NO_LEADER, "n2": DEAD, "n3": NOT_A_MEMBER},
+            "n1 and n2 did not respond.",
+        ),
+        (THREE_OLD_ONE_NEW, MANAGED, {**TWO_DOWN, "n3": NOT_A_MEMBER}, ""),
+        (THREE_OLD_ONE_NEW, MANAGED, {**ALL_LEADERLESS, "n3": NOT_A_MEMBER}, ""),
+        (
+            THREE_OLD_ONE_NEW,
+            MANAGED,
+            {
+                **TWO_DOWN_NO_LEADER,
+                "n3": NOT_A_MEMBER,
+                "cluster": LOCAL | {"unsupported": ("Odd.",)},
+            },
+            "",
+        ),
     ],
 )
 def test_wait_reason_lists_the_nodes_that_caused_the_quorum_loss(text, settings, keys, lost):
-    waits_for = decided(text, None, settings, **{"cluster": LOCAL} | keys).poll.waits_for
+    waits_for = decide_next(text, None, settings, **{"cluster": LOCAL} | keys).poll.waits_for
     assert waits_for.partition("Quorum lost: ")[2] == lost
 
 
 def test_a_poll_has_the_advice_for_now_and_for_a_hold():
-    poll = decided(BEGUN, **TWO).poll
+    poll = decide_next(NONE_REPLACED, **TWO_DOWN).poll
     assert "unlock s1 s2" in poll.advice
     assert "deploy a fix" in poll.if_held
 
@@ -370,32 +471,35 @@ def test_a_poll_has_the_advice_for_now_and_for_a_hold():
 @pytest.mark.parametrize(
     ("text", "history", "blameless"),
     [
-        (BEGUN, {}, True),
-        (ONE, {"checked": ()}, False),
-        (BEGUN, {"checked": ("s2/new1/0",)}, False),
-        (BEGUN, {"down_since": 990.0}, False),
+        (NONE_REPLACED, {}, True),
+        (ONE_REPLACED, {"checked": ()}, False),
+        (NONE_REPLACED, {"checked": ("s2/new1/0",)}, False),
+        (NONE_REPLACED, {"down_since": 990.0}, False),
     ],
 )
 def test_outage_is_unrelated_only_if_it_began_before_the_first_new_member_joined(
     text, history, blameless
 ):
-    assert decided(text, history=history, **STALLED).poll.history.outage_is_unrelated is blameless
+    assert (
+        decide_next(text, history=history, **ALL_LEADERLESS).poll.history.outage_is_unrelated
+        is blameless
+    )
 
 
 @pytest.mark.parametrize(
     ("text", "known", "first", "error"),
     [
-        ("new1 | new1 | new1", three(), {}, "NodeNotReplaced"),
-        ("new1 | new1 | new1", three(), DOWN, None),
-        ("good0 | new1 > good2 | new1 > good2", turned(), DOWN, "NodeNotReplaced"),
+        ("new1 | new1 | new1", three_service_record(), {}, "NodeNotReplaced"),
+        ("new1 | new1 | new1", three_service_record(), DOWN, None),
+        ("good0 | new1 > good2 | new1 > good2", rolling_back_record(), DOWN, "NodeNotReplaced"),
     ],
     ids=["one new node answers", "none answers", "a rollback"],
 )
 def test_node_timeout_applies_in_an_outage_unless_all_new_nodes_are_unreachable(
     text, known, first, error
 ):
-    history = {**LASTS, "progress_at": 0.0, "awaited_since": 1.0}
-    fault = decided(text, known, history=history, n0=first, **TWO).poll.history.fault
+    history = {**LASTING_OUTAGE, "progress_at": 0.0, "awaited_since": 1.0}
+    fault = decide_next(text, known, history=history, n0=first, **TWO_DOWN).poll.history.fault
     assert (fault and fault.error) == error
 
 
@@ -403,12 +507,12 @@ def test_node_timeout_applies_in_an_outage_unless_all_new_nodes_are_unreachable(
     ("last", "history", "keys", "ends"),
     [
         ("good0", {"steady_since": 940.0}, {}, True),
-        ("good0", {}, {"n1": ALONE}, True),
+        ("good0", {}, {"n1": SEES_NO_LEADER}, True),
         ("good0", {"checked": ()}, {}, False),
         ("good0", {}, {"n2": UNLOCKED}, False),
         ("good0", {}, {"cluster": {"incomplete": ("A stream lags.",)}}, False),
         ("good0", {}, {"n2": DOWN | UNLOCKED}, False),
-        ("good0", {}, {"n2": says(unhealthy_reason="lags")}, False),
+        ("good0", {}, {"n2": reporting(unhealthy_reason="lags")}, False),
         ("good0", {"down_since": 900.0}, {"n2": DOWN, "n3": DOWN}, False),
         ("> good0", {}, {}, False),
         ("good0 good0:failed", {}, {"n1": {}, "n5": DEAD}, False),
@@ -418,28 +522,41 @@ def test_a_deployment_ends_despite_an_already_broken_node_only_if_nothing_else_i
     last, history, keys, ends
 ):
     text = f"new1 | good0 | good0 | good0 | {last}"
-    known = record("new1", "good0 " * 5)
+    known = build_record("new1", "good0 " * 5)
     history = {"inherited": tuple(f"s{n}/good0/0" for n in range(1, 5)), **history}
-    phase = decided(text, known, history=history, **{"n1": DOWN} | keys).poll.phase
+    phase = decide_next(text, known, history=history, **{"n1": DOWN} | keys).poll.phase
     assert (phase is Phase.DEPLOYED) is ends
 
 
 def test_failed_rollback_does_not_complete_during_an_outage():
     history = {"inherited": tuple(f"s{n}/good0/0" for n in range(3)), "down_since": 900.0, **FAILED}
-    assert decided(OLD, turned(), history=history, n0=DOWN, **TWO).poll.phase is Phase.ROLLING_BACK
+    assert (
+        decide_next(ALL_OLD, rolling_back_record(), history=history, n0=DOWN, **TWO_DOWN).poll.phase
+        is Phase.ROLLING_BACK
+    )
 
 
 def test_inherited_tasks_are_sorted_to_avoid_needless_writes():
-    inherited = decided("good0 " * 12 + "> new1", desired=12).poll.history.inherited
+    inherited = decide_next("good0 " * 12 + "> new1", desired=12).poll.history.inherited
     assert inherited == tuple(sorted(f"s0/good0/{n}" for n in range(12)))
 
 
 RESCUE = {"steps": (DoneStep(950.0, StepKind.RELEASE, "n9", RESCUED, rescues=True),)}
-SILENT = {"n0": DOWN | UNLOCKED, **TWO}
+SILENT = {"n0": DOWN | UNLOCKED, **TWO_DOWN}
 SERIAL_FIXES = {
-    "it begins at the healthy node": ("good0 > new1 | good0 | good0", "new1", SAID, "n0"),
-    "the others have no task": ("good0 > new1 | > good0 | > good0", "new1", {"n0": ALONE}, "n0"),
-    "the node still has a leader": ("good0 > new1 | good0 | good0", "new1", TWO, None),
+    "it begins at the healthy node": (
+        "good0 > new1 | good0 | good0",
+        "new1",
+        TWO_DOWN_NO_LEADER,
+        "n0",
+    ),
+    "the others have no task": (
+        "good0 > new1 | > good0 | > good0",
+        "new1",
+        {"n0": SEES_NO_LEADER},
+        "n0",
+    ),
+    "the node still has a leader": ("good0 > new1 | good0 | good0", "new1", TWO_DOWN, None),
     "its replacement can't respond without a quorum": (
         "new1 | good0 > new1 | good0",
         "new1 new1",
@@ -478,24 +595,36 @@ SERIAL_FIXES = {
     ("text", "targets", "keys", "node"), SERIAL_FIXES.values(), ids=SERIAL_FIXES
 )
 def test_a_serial_fix_gets_one_node_at_a_time(text, targets, keys, node):
-    assert released(text, three(targets), history=LASTS | {"down_since": 900.0}, **keys) == node
+    assert (
+        find_released_node(
+            text,
+            three_service_record(targets),
+            history=LASTING_OUTAGE | {"down_since": 900.0},
+            **keys,
+        )
+        == node
+    )
 
 
 def test_the_guards_own_restart_keeps_the_last_healthy_node():
     assert (
-        released("good0 > good1 | good0 | good0", three("good1", restarted_service="s0"), **SAID)
+        find_released_node(
+            "good0 > good1 | good0 | good0",
+            three_service_record("good1", restarted_service="s0"),
+            **TWO_DOWN_NO_LEADER,
+        )
         is None
     )
 
 
 def test_an_earlier_rescue_does_not_overrule_a_node_that_reports_a_leader():
-    seen = observation("good0 > new1 | good0 | good0", **TWO)
+    seen = build_observation("good0 > new1 | good0 | good0", **TWO_DOWN)
     assert release_for_fix(seen, seen.tasks, [], has_rescued=True) is None
 
 
 @pytest.mark.parametrize("has_volume", [True, False])
 def test_a_fix_that_adds_a_volume_does_not_stop_a_task_without_one(has_volume):
-    seen = observation("good0 > new1 | good0 | good0", **SAID)
+    seen = build_observation("good0 > new1 | good0 | good0", **TWO_DOWN_NO_LEADER)
     first, *others = seen.services
     (task,) = first.tasks
     task = replace(task, version=replace(task.version, keeps_data=has_volume))

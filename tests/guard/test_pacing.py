@@ -7,56 +7,73 @@ from quorumshift.domain.handover.steps import StepKind
 from quorumshift.domain.rules import Rule
 from quorumshift.guard.decisions import pacing
 from quorumshift.guard.model.poll_state import Bake
-from tests.guard.contexts import DEPLOYING, changed, done, polling, rows
+from tests.guard.contexts import (
+    DEPLOYING,
+    build_done_step,
+    build_poll_context,
+    override_context,
+    parametrize_by_id,
+)
 
 
-def resting(rule, **history):
-    return polling(
+def context_blocked_by(rule, **history):
+    return build_poll_context(
         poll={"rule": rule}, move={"at_rest": True}, settings={"bake_seconds": 300}, history=history
     )
 
 
-def after(kind, at):
-    return polling(poll={"steps": (done(kind, at),), "cluster": DEPLOYING.analysis.observation})
+def context_after_step(kind, at):
+    return build_poll_context(
+        poll={"steps": (build_done_step(kind, at),), "cluster": DEPLOYING.analysis.observation}
+    )
 
 
-@rows(
+@parametrize_by_id(
     "known, seconds",
     {
-        "an action has settled it": (polling(next_round_seconds=0), 0),
-        "stabilising": (polling(history={"steady_since": 999}), 1),
-        "nearly stable": (polling(history={"steady_since": 990.5}), 0.5),
-        "stable since the observation": (polling(history={"steady_since": 991}, now=1002), 0.01),
-        "stable": (polling(history={"steady_since": 990}), 2),
-        "paused": (resting(Rule.PAUSED), 10),
-        "paused during a swap": (polling(poll={"rule": Rule.PAUSED}), 2),
-        "a quick rule": (resting(Rule.CHECKS), 2),
-        "baking": (resting(Rule.BAKING, bake=Bake("a", 900)), 5),
-        "nearly baked": (resting(Rule.BAKING, bake=Bake("a", 703)), 3),
-        "baked": (resting(Rule.BAKING, bake=Bake("a", 700)), 2),
-        "no node bakes": (resting(Rule.BAKING), 2),
-        "the tasks have changed": (polling(cache={"changed_at": 991}), 1),
-        "not for ten seconds": (polling(cache={"changed_at": 990}), 2),
-        "late": (polling(history={"progress_at": 100}), 5),
-        "no cache": (polling(cache=None), 1),
-        "a release": (after(StepKind.RELEASE, 1000), 1),
-        "a promotion": (after(StepKind.PROMOTE, 1000), 0.2),
-        "two seconds after it": (after(StepKind.PROMOTE, 998), 0.5),
-        "nine seconds after it": (after(StepKind.PROMOTE, 991), 1),
+        "an action has settled it": (build_poll_context(next_round_seconds=0), 0),
+        "stabilising": (build_poll_context(history={"steady_since": 999}), 1),
+        "nearly stable": (build_poll_context(history={"steady_since": 990.5}), 0.5),
+        "stable since the observation": (
+            build_poll_context(history={"steady_since": 991}, now=1002),
+            0.01,
+        ),
+        "stable": (build_poll_context(history={"steady_since": 990}), 2),
+        "paused": (context_blocked_by(Rule.PAUSED), 10),
+        "paused during a swap": (build_poll_context(poll={"rule": Rule.PAUSED}), 2),
+        "a quick rule": (context_blocked_by(Rule.CHECKS), 2),
+        "baking": (context_blocked_by(Rule.BAKING, bake=Bake("a", 900)), 5),
+        "nearly baked": (context_blocked_by(Rule.BAKING, bake=Bake("a", 703)), 3),
+        "baked": (context_blocked_by(Rule.BAKING, bake=Bake("a", 700)), 2),
+        "no node bakes": (context_blocked_by(Rule.BAKING), 2),
+        "the tasks have changed": (build_poll_context(cache={"changed_at": 991}), 1),
+        "not for ten seconds": (build_poll_context(cache={"changed_at": 990}), 2),
+        "late": (build_poll_context(history={"progress_at": 100}), 5),
+        "no cache": (build_poll_context(cache=None), 1),
+        "a release": (context_after_step(StepKind.RELEASE, 1000), 1),
+        "a promotion": (context_after_step(StepKind.PROMOTE, 1000), 0.2),
+        "two seconds after it": (context_after_step(StepKind.PROMOTE, 998), 0.5),
+        "nine seconds after it": (context_after_step(StepKind.PROMOTE, 991), 1),
     },
 )
 def test_poll_interval_depends_on_what_the_deployment_is_waiting_for(known, seconds):
     assert pacing.next_pause(known) == seconds
 
 
-@rows(
+@parametrize_by_id(
     "known, is_thorough",
     {
-        "the first round": (polling(), True),
-        "it only waits": (polling(poll={"cluster": DEPLOYING.analysis.observation}), False),
-        "right after a step": (after(StepKind.LOCK, 999.5), True),
-        "a second later": (after(StepKind.LOCK, 999), False),
-        "before a step": (changed(after(StepKind.LOCK, 999), must_list_tasks=True), True),
+        "the first round": (build_poll_context(), True),
+        "it only waits": (
+            build_poll_context(poll={"cluster": DEPLOYING.analysis.observation}),
+            False,
+        ),
+        "right after a step": (context_after_step(StepKind.LOCK, 999.5), True),
+        "a second later": (context_after_step(StepKind.LOCK, 999), False),
+        "before a step": (
+            override_context(context_after_step(StepKind.LOCK, 999), must_list_tasks=True),
+            True,
+        ),
     },
 )
 def test_the_tasks_are_listed_around_each_step(known, is_thorough):

@@ -16,8 +16,8 @@ from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus,
 from quorumshift.domain.rules import ReplacementReason
 from quorumshift.guard.model.record import DeploymentRecord, RecordStatus, derive_record_id
 from quorumshift.guard.model.versions import Image, Version
-from tests.guard.observations import tasks_of
-from tests.guard.situations import record, service, services, version
+from tests.guard.observations import list_service_tasks
+from tests.guard.situations import build_record, service, services, version
 
 RESTORING = {"started_externally": True, "ignores_alarms_and_freeze": True}
 """The fields that mark a record as an external rollback to the good version."""
@@ -39,16 +39,18 @@ def test_fields_missing_from_an_older_record_default_to_empty():
 
 
 def test_suspect_deployments_are_leftovers_plus_targets_unless_restoring():
-    assert record(leftover_deployment_ids=("new0", "new1")).suspect_deployment_ids == {
+    assert build_record(leftover_deployment_ids=("new0", "new1")).suspect_deployment_ids == {
         "new0",
         "new1",
     }
     assert (
-        record(started_externally=True).suspect_deployment_ids
-        == record(ignores_alarms_and_freeze=True).suspect_deployment_ids
+        build_record(started_externally=True).suspect_deployment_ids
+        == build_record(ignores_alarms_and_freeze=True).suspect_deployment_ids
         == {"new1"}
     )
-    assert record(leftover_deployment_ids=("new0",), **RESTORING).suspect_deployment_ids == {"new0"}
+    assert build_record(leftover_deployment_ids=("new0",), **RESTORING).suspect_deployment_ids == {
+        "new0"
+    }
 
 
 @pytest.mark.parametrize(
@@ -60,7 +62,7 @@ def test_suspect_deployments_are_leftovers_plus_targets_unless_restoring():
     ],
 )
 def test_a_hold_ends_with_another_deployment(text, holds, mixed):
-    held = record(
+    held = build_record(
         "new1 new1", "good0 good0", status=RecordStatus.HELD, primaries_when_held=("new1", "new1")
     )
     assert (held.is_still_held(services(text)), held.is_held_partway(services(text))) == (
@@ -71,22 +73,23 @@ def test_a_hold_ends_with_another_deployment(text, holds, mixed):
 
 
 def test_hold_is_partway_if_finished_services_run_different_versions():
-    held = record(
+    held = build_record(
         "new1 -", "good0 good0", status=RecordStatus.HELD, primaries_when_held=("new1", "good0")
     )
     assert held.is_held_partway(services("new1 | good0"))
 
 
 def test_hold_options_match_the_cause_of_the_hold():
-    assert "run `quorumshift stop` to roll back" in record().explain_hold_options()
+    assert "run `quorumshift stop` to roll back" in build_record().explain_hold_options()
     assert (
-        record(converted="s0")
+        build_record(converted="s0")
         .explain_hold_options()
         .startswith("this upgrade cannot be rolled back")
     )
-    assert "push the previous image again" in record(image_gone=True).explain_hold_options()
-    assert "minimumHealthyPercent to 0 and maximumPercent to 100" in record().explain_hold_options(
-        twins=True
+    assert "push the previous image again" in build_record(image_gone=True).explain_hold_options()
+    assert (
+        "minimumHealthyPercent to 0 and maximumPercent to 100"
+        in build_record().explain_hold_options(twins=True)
     )
 
 
@@ -107,18 +110,19 @@ def test_hold_options_match_the_cause_of_the_hold():
     ],
 )
 def test_suggested_hold_command_never_resumes_a_bad_version(fields, keys, command):
-    assert record(**fields).suggest_hold_command(**keys) == command
+    assert build_record(**fields).suggest_hold_command(**keys) == command
 
 
 def test_held_rollback_advises_a_good_version_unless_the_hold_has_another_cause():
     restores = {"started_externally": True, "ignores_alarms_and_freeze": True}
-    assert record(**restores).explain_hold_options().startswith("deploy a good version")
-    assert record(**restores).explain_hold_options(twins=True) == record().explain_hold_options(
+    assert build_record(**restores).explain_hold_options().startswith("deploy a good version")
+    assert build_record(**restores).explain_hold_options(
         twins=True
-    )
+    ) == build_record().explain_hold_options(twins=True)
     for why in ({"frozen": True}, {"converted": "s0"}, {"image_gone": True}):
         assert (
-            record(**restores, **why).explain_hold_options() == record(**why).explain_hold_options()
+            build_record(**restores, **why).explain_hold_options()
+            == build_record(**why).explain_hold_options()
         )
 
 
@@ -137,16 +141,18 @@ def test_held_rollback_advises_a_good_version_unless_the_hold_has_another_cause(
     ],
 )
 def test_service_is_on_the_good_version_once_it_deploys_the_good_digest(text, known, is_back):
-    assert record(**known).is_on_good_version(service(text)) is is_back
+    assert build_record(**known).is_on_good_version(service(text)) is is_back
 
 
 def test_a_tag_that_the_new_version_has_not_pulled_yet_may_have_moved():
     unpulled = version("tuned1", pulled=False)
-    assert not replace(record(), target_versions={"s0": unpulled}).is_on_good_version(
+    assert not replace(build_record(), target_versions={"s0": unpulled}).is_on_good_version(
         service("good0 > good2")
     )
     both = {"s0": unpulled, "s1": version("tuned1")}
-    assert replace(record(), target_versions=both).is_on_good_version(service("good0 > good2"))
+    assert replace(build_record(), target_versions=both).is_on_good_version(
+        service("good0 > good2")
+    )
 
 
 def test_service_is_not_on_the_good_version_while_a_task_runs_another_digest():
@@ -156,8 +162,8 @@ def test_service_is_not_on_the_good_version_while_a_task_runs_another_digest():
         moved = replace(first.version, images=(Image("app", "etcd:v3.1", "sha256:moved"),))
         return replace(found, tasks=(replace(first, version=moved), *others))
 
-    assert not record().is_on_good_version(with_first_moved("good2 good2"))
-    assert record().is_on_good_version(with_first_moved("good2:stopping good2"))
+    assert not build_record().is_on_good_version(with_first_moved("good2 good2"))
+    assert build_record().is_on_good_version(with_first_moved("good2:stopping good2"))
 
 
 @pytest.mark.parametrize(
@@ -170,20 +176,20 @@ def test_service_is_not_on_the_good_version_while_a_task_runs_another_digest():
     ],
 )
 def test_record_has_a_rollback_target_unless_already_restoring_the_good_version(known, text, helps):
-    assert record(good="good0 good0", **known).has_rollback_target(services(text)) is helps
+    assert build_record(good="good0 good0", **known).has_rollback_target(services(text)) is helps
 
 
 @pytest.mark.parametrize(
     ("text", "final"), [("good0 new1 > new1", False), ("good0:stopping new1 > new1", True)]
 )
 def test_irreversible_deployment_is_past_rollback_once_no_old_task_remains(text, final):
-    assert record(final=True).is_past_rollback(services(text)) is final
-    assert not record().is_past_rollback(services(text))
+    assert build_record(final=True).is_past_rollback(services(text)) is final
+    assert not build_record().is_past_rollback(services(text))
 
 
 @pytest.mark.parametrize(("text", "final"), [("good0 new1 > new1", False), ("new1", True)])
 def test_is_past_rollback_uses_ecs_deployments_if_tasks_are_unreadable(text, final):
-    assert record(final=True).is_past_rollback([replace(service(text), tasks=())]) is final
+    assert build_record(final=True).is_past_rollback([replace(service(text), tasks=())]) is final
 
 
 @pytest.mark.parametrize(
@@ -208,14 +214,16 @@ def test_is_past_rollback_uses_ecs_deployments_if_tasks_are_unreadable(text, fin
 )
 def test_once_a_version_is_bad_only_the_good_one_or_a_fix_gets_votes(known, text, may_retire):
     found = services(text)
-    marked = record(good="good0 good0", **known).annotate_tasks(tasks_of(found), found)
+    marked = build_record(good="good0 good0", **known).annotate_tasks(
+        list_service_tasks(found), found
+    )
     assert [one.may_retire for one in marked] == may_retire
 
 
 def test_the_outdated_tasks_of_other_versions_and_of_suspects_are_unproven():
     found = services("good0 copy1 moved2 fix3 > fix3")
-    (marked,) = record("fix3", leftover_deployment_ids=("copy1",), due=DUE).annotate_tasks(
-        tasks_of(found), found
+    (marked,) = build_record("fix3", leftover_deployment_ids=("copy1",), due=DUE).annotate_tasks(
+        list_service_tasks(found), found
     )
     assert (marked.unproven, marked.due) == ({"s0/copy1/1", "s0/moved2/2"}, DUE)
 
@@ -248,7 +256,7 @@ def test_the_outdated_tasks_of_other_versions_and_of_suspects_are_unproven():
 )
 def test_record_converts_to_the_engine_independent_deployment(status, ended_by, progress, more):
     mark = DeploymentMetadata("1", 2, irreversible=True, approve=("before-traffic",))
-    found = record(
+    found = build_record(
         metadata=mark,
         status=status,
         ended_by=ended_by,

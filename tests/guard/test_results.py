@@ -29,17 +29,17 @@ from tests.guard.contexts import (
     DEPLOYING,
     HELD,
     IDENTITY,
-    changed,
-    done,
-    polling,
-    reconciling,
-    rows,
-    step,
+    build_done_step,
+    build_poll_context,
+    build_reconciler_context,
+    build_step,
+    override_context,
+    parametrize_by_id,
 )
 
 CLUSTER = DEPLOYING.analysis.observation
 CHECK = HookResult("s2", False, "It is slow.")
-REMOVAL = TakeStep(step(StepKind.REMOVE), CLUSTER, 1005, node="s1", why="It is due.")
+REMOVAL = TakeStep(build_step(StepKind.REMOVE), CLUSTER, 1005, node="s1", why="It is due.")
 AGREE = Comparison(Agreement.AGREE, "their hashes")
 COMPARED = ComparisonHistory.from_result(None, AGREE, DEPLOYING.analysis, 1001)
 FAILURE = Result(1001, error=Transient("down"))
@@ -47,19 +47,21 @@ FAILURE = Result(1001, error=Transient("down"))
 
 def test_an_execution_keeps_the_record_of_an_event():
     applied = AppliedChange(GuardState(HELD))
-    assert record_event_result(polling(), applied) == polling(
+    assert record_event_result(build_poll_context(), applied) == build_poll_context(
         applied=applied, cache={"record": HELD}
     )
-    assert record_event_result(reconciling(), applied) == reconciling(applied=applied)
+    assert record_event_result(build_reconciler_context(), applied) == build_reconciler_context(
+        applied=applied
+    )
 
 
-@rows(
+@parametrize_by_id(
     "action, value, changes",
     {
         "step": (
             REMOVAL,
             None,
-            {"poll": {"steps": (done(StepKind.REMOVE, 1001),)}, "next_round_seconds": 0},
+            {"poll": {"steps": (build_done_step(StepKind.REMOVE, 1001),)}, "next_round_seconds": 0},
         ),
         "renewal": (RenewLocks(("a",), node="s0"), None, {}),
         "identity": (
@@ -84,40 +86,50 @@ def test_an_execution_keeps_the_record_of_an_event():
     },
 )
 def test_result_of_each_action_is_stored_in_the_context(action, value, changes):
-    assert record_action_result(polling(), action, Result(1001, value)) == polling(**changes)
+    assert record_action_result(
+        build_poll_context(), action, Result(1001, value)
+    ) == build_poll_context(**changes)
 
 
 def test_a_reconciler_knows_the_identity_only_if_it_was_stored():
     action = Append(Journal.IDENTITY, IDENTITY)
-    assert record_action_result(reconciling(), action, Result(1001)) == reconciling(
-        identity=IDENTITY
+    assert record_action_result(
+        build_reconciler_context(), action, Result(1001)
+    ) == build_reconciler_context(identity=IDENTITY)
+    assert (
+        record_action_result(build_reconciler_context(), action, FAILURE)
+        == build_reconciler_context()
     )
-    assert record_action_result(reconciling(), action, FAILURE) == reconciling()
 
 
 def test_execution_avoids_dynamodb_for_80_seconds_after_a_failed_write():
-    after = record_action_result(polling(), AddEvidence("r-1", CHECK), FAILURE)
-    assert after == polling(cache={"read_at": 1081})
+    after = record_action_result(build_poll_context(), AddEvidence("r-1", CHECK), FAILURE)
+    assert after == build_poll_context(cache={"read_at": 1081})
 
 
 def test_failed_lock_renewal_leaves_the_poll_context_unchanged():
-    assert record_action_result(polling(), RenewLocks(("a",)), FAILURE) == polling()
+    assert (
+        record_action_result(build_poll_context(), RenewLocks(("a",)), FAILURE)
+        == build_poll_context()
+    )
 
 
 def test_a_repeated_step_is_listed_once_and_followed_by_a_pause():
-    known = polling(poll={"steps": (done(StepKind.REMOVE, 999),)})
-    assert record_action_result(known, REMOVAL, Result(1001)) == changed(
+    known = build_poll_context(poll={"steps": (build_done_step(StepKind.REMOVE, 999),)})
+    assert record_action_result(known, REMOVAL, Result(1001)) == override_context(
         known, next_round_seconds=0.5
     )
 
 
 def test_only_the_last_hundred_steps_are_kept():
-    known = polling(poll={"steps": (done(StepKind.LOCK, 999),) * 100}, move={"rescues": True})
+    known = build_poll_context(
+        poll={"steps": (build_done_step(StepKind.LOCK, 999),) * 100}, move={"rescues": True}
+    )
     kept = record_action_result(known, REMOVAL, Result(1001)).poll.steps
     assert (len(kept), kept[-1].kind, kept[-1].rescues) == (100, StepKind.REMOVE, True)
 
 
-@rows(
+@parametrize_by_id(
     "error, progress_at, rule, pause",
     {
         "an outage": (Transient("no"), 921, None, 0.2),
@@ -126,9 +138,9 @@ def test_only_the_last_hundred_steps_are_kept():
     },
 )
 def test_failed_step_reports_its_error_and_is_retried(error, progress_at, rule, pause):
-    known = polling(history={"progress_at": progress_at})
+    known = build_poll_context(history={"progress_at": progress_at})
     why = "remove s1 failed: no"
-    after = changed(
+    after = override_context(
         known,
         poll={"waits_for": why, "rule": rule},
         notes={"failed": (why,)},

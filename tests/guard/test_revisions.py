@@ -16,23 +16,24 @@ from quorumshift.guard.decisions import revisions
 from quorumshift.guard.model.actions import Deploy, RegisterUnpinned, RegisterWithImage
 from quorumshift.guard.model.record import RecordStatus
 from quorumshift.guard.model.state import EarlierVersion, GuardState
-from tests.guard.contexts import execution_data, polling, rows
-from tests.guard.situations import each, record, services, target, version
+from tests.guard.contexts import build_execution_data, build_poll_context, parametrize_by_id
+from tests.guard.situations import build_record, per_service, services, target, version
 
 OLDER, GOOD, NEW, FIX = (version(name).revision for name in ("older", "good", "new", "fix"))
 STATE = GuardState(
-    good=each(version, "good0 good0"), earlier=(EarlierVersion(each(version, "older0 fix0")),)
+    good=per_service(version, "good0 good0"),
+    earlier=(EarlierVersion(per_service(version, "older0 fix0")),),
 )
-WITHDRAWN = record(
+WITHDRAWN = build_record(
     "new1 new1",
     "good0 good0",
     status=RecordStatus.HELD,
     primaries_when_held=("new1", "new1"),
-    withdrawn=each(version, "new1"),
+    withdrawn=per_service(version, "new1"),
 )
 
 
-@rows(
+@parametrize_by_id(
     "keys, revision, wanted",
     {
         "a follower": ({"follow": True}, {}, {}),
@@ -48,14 +49,14 @@ WITHDRAWN = record(
     },
 )
 def test_the_other_services_follow_the_request_for_the_first(keys, revision, wanted):
-    data = execution_data(revision={"from": GOOD, "to": NEW} | revision, **keys)
+    data = build_execution_data(revision={"from": GOOD, "to": NEW} | revision, **keys)
     assert revisions.wanted_revisions(data, services("good0 | fix0")) == wanted
 
 
 DEPLOY = Deploy(NEW, node="s0", why="a fix")
 
 
-@rows(
+@parametrize_by_id(
     "text, is_retry, planned",
     {
         "the first try": ("new1", False, DEPLOY),
@@ -65,27 +66,27 @@ DEPLOY = Deploy(NEW, node="s0", why="a fix")
     },
 )
 def test_a_retry_does_not_deploy_twice(text, is_retry, planned):
-    data = execution_data(request={"description": "a fix"})
+    data = build_execution_data(request={"description": "a fix"})
     first = revisions.plan_first_deployments(
         data, STATE, services(text), {"s0": NEW}, is_retry=is_retry
     )
     assert first == {"s0": planned}
 
 
-@rows(
+@parametrize_by_id(
     "last, setups",
     {"withdrawn": (WITHDRAWN, {}), "a rollback": (None, {"s0": version("new").setup})},
 )
 def test_stored_version_is_deployed_with_its_service_settings(last, setups):
     state = GuardState(last, setups={version("new").setup: '{"platformVersion": "1.3.0"}'})
-    data = execution_data(revision={"setups": setups})
+    data = build_execution_data(revision={"setups": setups})
     first = revisions.plan_first_deployments(
         data, state, services("good0"), {"s0": NEW}, is_retry=False
     )
     assert first["s0"].parameters == {"platformVersion": "1.3.0"}
 
 
-@rows(
+@parametrize_by_id(
     "last, text, names",
     {
         "one of two": (None, "good0 | good0 > new1", ["s1"]),
@@ -98,7 +99,7 @@ def test_externally_updated_services_exclude_withdrawn_deployments(last, text, n
     assert [one.name for one in updated] == names
 
 
-@rows(
+@parametrize_by_id(
     "fields, poll, names",
     {
         "by a tool": ({}, {}, ["s1"]),
@@ -111,18 +112,18 @@ def test_externally_updated_services_exclude_withdrawn_deployments(last, text, n
 def test_service_is_newly_updated_only_if_an_external_deployment_just_reached_it(
     fields, poll, names
 ):
-    last = polling(poll=poll, history={"targets": each(target, "new1")}).poll
+    last = build_poll_context(poll=poll, history={"targets": per_service(target, "new1")}).poll
     shown = services("good0 > new1 | good0 > new2 | good0")
     updated = revisions.list_newly_updated(
-        last, record(**{"started_externally": True} | fields), shown
+        last, build_record(**{"started_externally": True} | fields), shown
     )
     assert [one.name for one in updated] == names
 
 
-BAD = record(good="good0 good0", failed_deployment_ids=("new1",))
+BAD = build_record(good="good0 good0", failed_deployment_ids=("new1",))
 
 
-@rows(
+@parametrize_by_id(
     "last, text, automatic, new",
     {
         "the first that has changed": (None, "good0 | good0 > new1", True, NEW),
@@ -137,16 +138,16 @@ BAD = record(good="good0 good0", failed_deployment_ids=("new1",))
             NEW,
         ),
         "withdrawn": (WITHDRAWN, "good0 | new1", False, NEW),
-        "nothing is bad or new": (record(good="older0 good0"), "good0 | copy0", True, GOOD),
+        "nothing is bad or new": (build_record(good="older0 good0"), "good0 | copy0", True, GOOD),
         "our pinned copy again": (None, "pin2 | good0", True, RegisterUnpinned("arn/app:5")),
     },
 )
 def test_follow_request_finds_the_old_and_new_revision_of_the_change(last, text, automatic, new):
-    state = replace(STATE, record=last, pins=each(target, "pin1"))
+    state = replace(STATE, record=last, pins=per_service(target, "pin1"))
     assert revisions.find_followed_change(state, services(text), automatic=automatic) == (GOOD, new)
 
 
-@rows(
+@parametrize_by_id(
     "keys, text, revision, versions",
     {
         "an earlier revision": ({}, "good0 | good0", OLDER, "older0 fix0"),
@@ -161,9 +162,9 @@ def test_request_for_an_earlier_revision_also_rolls_back_the_other_services(
     keys, text, revision, versions
 ):
     request = Request("rolling", **{"task_definition": revision} | keys)
-    assert revisions.find_rollback_versions(STATE, services(text), request, revision) == each(
-        version, versions
-    )
+    assert revisions.find_rollback_versions(
+        STATE, services(text), request, revision
+    ) == per_service(version, versions)
 
 
 def test_a_rollback_leaves_out_the_services_that_run_its_version():

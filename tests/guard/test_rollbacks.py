@@ -18,19 +18,19 @@ from quorumshift.guard.decisions.rollbacks import (
 from quorumshift.guard.model.actions import Abandon, Deploy, RegisterVersion
 from quorumshift.guard.model.events import Outcome
 from quorumshift.guard.model.state import GuardState
-from tests.guard.contexts import rows
-from tests.guard.situations import record, service, version, with_deployment
+from tests.guard.contexts import parametrize_by_id
+from tests.guard.situations import build_record, service, version, with_deployment
 
-BAD = record(failed_deployment_ids=("new1", "good1"), message="it crashed")
+BAD = build_record(failed_deployment_ids=("new1", "good1"), message="it crashed")
 SAFE = {"deploymentConfiguration": {"maximumPercent": 100}}
 ABANDON = Abandon(node="s0", why="it crashed")
 DEPLOY = Deploy(
     RegisterVersion(version("good0")), if_full=ABANDON, node="s0", why="Rollback: it crashed"
 )
-EITHER = replace(ABANDON, otherwise=DEPLOY, no_newer_than=100)
+ABANDON_OR_DEPLOY = replace(ABANDON, otherwise=DEPLOY, no_newer_than=100)
 
 
-def sent_back(text, record=BAD, percentages=None, *, has_twins=False):
+def plan_rollback(text, record=BAD, percentages=None, *, has_twins=False):
     """Return the rollback action for a service whose first task's deployment is completed."""
     service_state = with_deployment(
         service(text, desired=1), text.split()[0], rolloutState="COMPLETED"
@@ -38,19 +38,19 @@ def sent_back(text, record=BAD, percentages=None, *, has_twins=False):
     return send_back(GuardState(), record, service_state, percentages or {}, has_twins=has_twins)
 
 
-@rows(
+@parametrize_by_id(
     "text, keys, action",
     {
         "untouched": ("good0", {"percentages": SAFE}, None),
         "on its way back": ("new1 good2 > good2", {"has_twins": True}, None),
         "a restart has failed": ("good0 > good1", {}, ABANDON),
         "a restart is over": ("good1", {}, None),
-        "an old task is left": ("good0 new1 > new1", {}, EITHER),
+        "an old task is left": ("good0 new1 > new1", {}, ABANDON_OR_DEPLOY),
         "none is left": ("new1", {}, DEPLOY),
         "ECS would return to another version": ("fix0 > new1", {}, DEPLOY),
         "twins": ("good0 new1 > new1", {"has_twins": True}, DEPLOY),
         "twins of a restart": ("good0 good1 > good1", {"has_twins": True}, DEPLOY),
-        "twins in another service": ("good0 > new1", {"has_twins": True}, EITHER),
+        "twins in another service": ("good0 > new1", {"has_twins": True}, ABANDON_OR_DEPLOY),
         "unsafe percentages": (
             "good0 > new1",
             {"percentages": SAFE},
@@ -59,13 +59,13 @@ def sent_back(text, record=BAD, percentages=None, *, has_twins=False):
     },
 )
 def test_a_service_keeps_its_old_tasks_where_that_is_safe(text, keys, action):
-    assert sent_back(text, **keys) == action
+    assert plan_rollback(text, **keys) == action
 
 
-@rows("good, limit", {"a tag": ("good0", 100), "a digest": ("pin0", None)})
+@parametrize_by_id("good, limit", {"a tag": ("good0", 100), "a digest": ("pin0", None)})
 def test_ecs_rollback_must_reuse_an_existing_deployment_unless_the_image_is_pinned(good, limit):
     """A deployment created after ``new1`` (second 100) would resolve the tag again."""
-    assert sent_back(f"{good} > new1", record(good=good)).no_newer_than == limit
+    assert plan_rollback(f"{good} > new1", build_record(good=good)).no_newer_than == limit
 
 
 def test_withdrawal_abandons_the_deployment_with_a_reason():
@@ -79,7 +79,7 @@ WITH_VOLUME = replace(DEPLOY, parameters={**SAFE, "volumeConfigurations": []})
 WITHOUT_VOLUME = (replace(DEPLOY, parameters=SAFE), ("volumeConfigurations",))
 
 
-@rows(
+@parametrize_by_id(
     "action, restores_revision, retries",
     {
         "ECS's own rollback": (ABANDON, True, []),

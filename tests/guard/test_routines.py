@@ -41,11 +41,11 @@ from tests.guard.contexts import (
     IDENTITY,
     OUTAGE,
     UNLOCK,
-    changed,
-    polling,
-    reconciling,
-    rows,
-    step,
+    build_poll_context,
+    build_reconciler_context,
+    build_step,
+    override_context,
+    parametrize_by_id,
 )
 from tests.sample import SETTINGS
 
@@ -97,16 +97,18 @@ def test_the_schedule_renews_the_locks_before_all_else():
     assert routines.SCHEDULE.duties[0] is steps.renew_all_locks
 
 
-@rows(
+@parametrize_by_id(
     "known, identity",
     {
-        "from the cache": (polling(cache={"identity": IDENTITY}), IDENTITY),
-        "read before": (reconciling(identity=IDENTITY), IDENTITY),
-        "unread": (reconciling(), None),
+        "from the cache": (build_poll_context(cache={"identity": IDENTITY}), IDENTITY),
+        "read before": (build_reconciler_context(identity=IDENTITY), IDENTITY),
+        "unread": (build_reconciler_context(), None),
     },
 )
 def test_context_without_dynamodb_has_the_state_and_identity_preloaded(known, identity):
-    known = changed(known, notes={"has_renewed": True, "tried_steps": (step(StepKind.LOCK),)})
+    known = override_context(
+        known, notes={"has_renewed": True, "tried_steps": (build_step(StepKind.LOCK),)}
+    )
     given = routines.build_context_without_table(known, (StepKind.LOCK,))
     assert given.inputs == {"state": GuardState(), "identity": identity}
     assert given.notes == Notes(allowed_steps=(StepKind.LOCK,), has_renewed=True)

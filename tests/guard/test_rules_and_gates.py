@@ -22,22 +22,22 @@ from quorumshift.guard.decisions.rules import (
 )
 from quorumshift.guard.model.record import RecordStatus
 from tests.guard.contexts import (
-    BEGUN,
     DEPLOYING,
     HEALTHY,
     HELD,
-    ONE_NEW,
+    NONE_REPLACED,
+    ONE_REPLACED,
     RUNNING,
     UNLOCK,
-    changed,
-    observed,
-    polling,
-    reconciling,
-    rows,
+    build_poll_context,
+    build_reconciler_context,
+    observe_sketch,
+    override_context,
+    parametrize_by_id,
     with_state,
 )
 from tests.guard.observations import DOWN
-from tests.guard.situations import each, target
+from tests.guard.situations import per_service, target
 
 
 def test_each_rule_has_a_row():
@@ -73,38 +73,40 @@ def test_an_approval_and_a_freeze_have_phases_of_their_own():
     assert phases == {Rule.APPROVAL: Phase.WAITING_FOR_APPROVAL, Rule.FREEZE: Phase.FROZEN}
 
 
-def progress(observation=DEPLOYING, **changes):
-    context = polling(
+def build_gate_context(observation=DEPLOYING, **changes):
+    context = build_poll_context(
         observation, history={"outdated_count": 2, "targets": RUNNING.targets, "steady_since": 990}
     )
-    return GateContext(observation, changed(context, **changes).poll, observation.record)
+    return GateContext(observation, override_context(context, **changes).poll, observation.record)
 
 
-def closed(context, *skips):
+def get_closed_gates(context, *skips):
     return {gate.rule: gate.why for gate in closed_gates(context, skips)}
 
 
 ASKS = replace(RUNNING.metadata, approve=(TRAFFIC.name, HANDOVER.name))
-NO_EXECUTION = {"deployment": reconciling().poll.deployment}
+NO_EXECUTION = {"deployment": build_reconciler_context().poll.deployment}
 
 
-def troubled(left=2, status=RecordStatus.RUNNING, **poll):
+def context_closing_all_gates(left=2, status=RecordStatus.RUNNING, **poll):
     """Return a context with a cause for every gate. ``left`` is the number of outdated tasks."""
     record = replace(HELD, status=status, metadata=ASKS, paused="Kim", lacks_snapshot="it is full.")
-    observation = with_state(observed(ONE_NEW, record), unlock=UNLOCK)
+    observation = with_state(observe_sketch(ONE_REPLACED, record), unlock=UNLOCK)
     observation = replace(observation, missing_services=("s3",), freeze_reason="It is Friday")
     fault = verdict.build_fault("VoterCrashed", "it crashed")
     history = {
         "outdated_count": left,
-        "targets": each(target, "- new1 new1") if status is RecordStatus.RUNNING else {},
+        "targets": per_service(target, "- new1 new1") if status is RecordStatus.RUNNING else {},
         "steady_since": 991,
         "fault": fault,
     }
-    return replace(progress(observation, poll=poll, history=history), why_baking="n2 bakes.")
+    return replace(
+        build_gate_context(observation, poll=poll, history=history), why_baking="n2 bakes."
+    )
 
 
 def test_closed_gates_are_listed_in_order_with_their_reasons():
-    assert list(closed(troubled()).items()) == [
+    assert list(get_closed_gates(context_closing_all_gates()).items()) == [
         (Rule.BAD_VERSION, "it crashed"),
         (Rule.UNLOCKED, f"{UNLOCK.text} Run `quorumshift resume` to restore the locks."),
         (Rule.NOT_FOLLOWED, "The deployment is not visible in ECS yet."),
@@ -118,43 +120,54 @@ def test_closed_gates_are_listed_in_order_with_their_reasons():
     ]
 
 
-@rows(
+@parametrize_by_id(
     "given, rules",
     {
-        "no cause": (progress(), ""),
+        "no cause": (build_gate_context(), ""),
         "a rollback": (
-            troubled(status=RecordStatus.ROLLING_BACK),
+            context_closing_all_gates(status=RecordStatus.ROLLING_BACK),
             "bad-version unlocked stabilising baking",
         ),
         "no execution": (
-            troubled(status=RecordStatus.HELD, **NO_EXECUTION),
+            context_closing_all_gates(status=RecordStatus.HELD, **NO_EXECUTION),
             "service-missing held not-followed stabilising",
         ),
-        "no node is left": (troubled(left=0), "bad-version not-followed stabilising checks baking"),
-        "at rest": (progress(HEALTHY, history={"outdated_count": 0}), ""),
-        "outdated tasks and no record": (progress(HEALTHY), "not-followed"),
-        "an orphan": (progress(poll=NO_EXECUTION, history={"outdated_count": 0}), "not-followed"),
-        "the new node is down": (progress(observed(ONE_NEW, RUNNING, n2=DOWN)), ""),
+        "no node is left": (
+            context_closing_all_gates(left=0),
+            "bad-version not-followed stabilising checks baking",
+        ),
+        "at rest": (build_gate_context(HEALTHY, history={"outdated_count": 0}), ""),
+        "outdated tasks and no record": (build_gate_context(HEALTHY), "not-followed"),
+        "an orphan": (
+            build_gate_context(poll=NO_EXECUTION, history={"outdated_count": 0}),
+            "not-followed",
+        ),
+        "the new node is down": (
+            build_gate_context(observe_sketch(ONE_REPLACED, RUNNING, n2=DOWN)),
+            "",
+        ),
         "it was checked": (
-            progress(observed(ONE_NEW, RUNNING), history={"checked": ("s2/new1/0",)}),
+            build_gate_context(
+                observe_sketch(ONE_REPLACED, RUNNING), history={"checked": ("s2/new1/0",)}
+            ),
             "",
         ),
     },
 )
 def test_only_the_gates_that_apply_to_the_situation_are_closed(given, rules):
-    assert list(closed(given)) == rules.split()
+    assert list(get_closed_gates(given)) == rules.split()
 
 
 def test_gate_context_without_a_record_is_idle_and_ignores_a_freeze():
-    given = progress(replace(HEALTHY, freeze_reason="It is Friday"))
+    given = build_gate_context(replace(HEALTHY, freeze_reason="It is Friday"))
     assert given.during is During.IDLE
     assert not any((given.why_bad, given.why_no_snapshot, given.paused_by, given.is_frozen))
 
 
 def test_skipping_opens_the_baking_gate_but_not_the_checks_gate():
     """The checks gate stays closed so that the new node is still recorded."""
-    skipping = closed(troubled(), Rule.BAKING, Rule.CHECKS)
-    assert closed(troubled()).keys() - skipping.keys() == {Rule.BAKING}
+    skipping = get_closed_gates(context_closing_all_gates(), Rule.BAKING, Rule.CHECKS)
+    assert get_closed_gates(context_closing_all_gates()).keys() - skipping.keys() == {Rule.BAKING}
 
 
 def test_bake_waits_for_checks_and_continues_during_a_pause():
@@ -163,10 +176,10 @@ def test_bake_waits_for_checks_and_continues_during_a_pause():
 
 
 QUESTION = HookResult("Pause", True, "", {TRAFFIC.request_key: ""})
-ASKING = observed(BEGUN, replace(RUNNING, metadata=ASKS))
+ASKING = observe_sketch(NONE_REPLACED, replace(RUNNING, metadata=ASKS))
 
 
-@rows(
+@parametrize_by_id(
     "approved, checked, missing",
     {
         "approved": (True, (), []),
@@ -176,11 +189,11 @@ ASKING = observed(BEGUN, replace(RUNNING, metadata=ASKS))
 )
 def test_approvals_are_required_before_and_after_the_first_node(approved, checked, missing):
     checks = (QUESTION, build_approval_decision(TRAFFIC, approved=approved, who="Kim"))
-    given = progress(ASKING, poll={"checks": checks}, history={"checked": checked})
+    given = build_gate_context(ASKING, poll={"checks": checks}, history={"checked": checked})
     assert [*map(describe_approval_point, given.unapproved)] == missing
 
 
-@rows(
+@parametrize_by_id(
     "checks, notified, pause",
     {
         "only stored": ((QUESTION,), (), TRAFFIC),
@@ -189,5 +202,5 @@ def test_approvals_are_required_before_and_after_the_first_node(approved, checke
     },
 )
 def test_an_approval_is_asked_for_until_it_is_stored_and_sent(checks, notified, pause):
-    given = progress(ASKING, poll={"checks": checks}, history={"notified": notified})
+    given = build_gate_context(ASKING, poll={"checks": checks}, history={"notified": notified})
     assert approval_to_ask(given) is pause

@@ -22,12 +22,12 @@ from quorumshift.guard.model.services import (
     why_twins,
 )
 from quorumshift.guard.model.versions import Version
-from tests.guard.situations import of_task, service, services, target, version
+from tests.guard.situations import build_task_version, service, services, target, version
 
 GAVE_UP = "(service s0) (deployment new1) deployment failed: tasks failed to start."
 
 
-def described(original, **keys):
+def with_description(original, **keys):
     return replace(original, described={**original.described, **keys})
 
 
@@ -35,10 +35,10 @@ def with_deployments(original, **keys):
     """Return the service with extra keys in its deployments. ``keys`` is indexed by deployment
     ID."""
     listed = [{**entry, **keys.get(entry["id"], {})} for entry in original.described["deployments"]]
-    return described(original, deployments=listed)
+    return with_description(original, deployments=listed)
 
 
-def events(*messages):
+def build_events(*messages):
     return [
         {"message": message, "createdAt": datetime.fromtimestamp(500, UTC)} for message in messages
     ]
@@ -96,7 +96,7 @@ def test_task_failures_are_filtered_by_deployment():
 def test_ecs_falls_back_to_the_last_completed_deployment(text, completed, fallback):
     done = {name: {"rolloutState": "COMPLETED"} for name in completed.split()}
     assert with_deployments(service(text), **done).ecs_rollback_version == (
-        fallback and of_task(fallback)
+        fallback and build_task_version(fallback)
     )
 
 
@@ -134,7 +134,7 @@ def test_deployment_without_task_counts_does_not_overlap():
     found = service("good0 > new1")
     old, new = found.described["deployments"]
     new = {key: one for key, one in new.items() if not key.endswith("Count")}
-    assert not described(found, deployments=[old, new]).has_overlapping_tasks
+    assert not with_description(found, deployments=[old, new]).has_overlapping_tasks
 
 
 def test_the_counts_show_each_task_that_starts_or_stops():
@@ -148,7 +148,7 @@ def test_the_counts_show_each_task_that_starts_or_stops():
 )
 def test_service_surges_if_maximum_percent_allows_an_extra_task(desired, percent, surges):
     keys = {"deploymentConfiguration": {"maximumPercent": percent}} if percent else {}
-    assert described(service("good0", desired=desired), **keys).surges is surges
+    assert with_description(service("good0", desired=desired), **keys).surges is surges
 
 
 def test_why_failed_returns_the_rollout_state_reason():
@@ -159,7 +159,7 @@ def test_why_failed_returns_the_rollout_state_reason():
 
 
 def test_failure_reason_comes_from_events_once_the_deployment_is_unlisted():
-    found = described(service("good0"), events=events("steady", GAVE_UP))
+    found = with_description(service("good0"), events=build_events("steady", GAVE_UP))
     assert (found.why_failed("new1"), found.why_failed("fix2")) == ("tasks failed to start.", "")
     assert [found.find_failure_event_since(at) for at in (500, 501)] == [GAVE_UP, ""]
     assert service("good0").find_failure_event_since(0) == ""
@@ -170,7 +170,9 @@ def test_was_read_after_is_false_for_a_description_older_than_the_deployment():
     assert not service("good1").was_read_after(target("new1"))
     assert service("good0 new1 > good0").was_read_after(target("new1"))
     assert service("fix2").was_read_after(target("new1"))
-    assert described(service("good0"), events=events(GAVE_UP)).was_read_after(target("new1"))
+    assert with_description(service("good0"), events=build_events(GAVE_UP)).was_read_after(
+        target("new1")
+    )
 
 
 @pytest.mark.parametrize(

@@ -27,24 +27,26 @@ from quorumshift.guard.model.record import RecordStatus
 from quorumshift.guard.model.state import GuardState, Watch
 from quorumshift.guard.starting import save_snapshot
 from tests.guard.contexts import (
-    BEGUN,
     HELD,
-    ONE_NEW,
+    NONE_REPLACED,
+    ONE_REPLACED,
     RUNNING,
-    changed,
-    done,
-    execution_data,
-    polling,
-    rows,
+    build_done_step,
+    build_execution_data,
+    build_poll_context,
+    override_context,
+    parametrize_by_id,
 )
-from tests.guard.situations import each, record, services, version
+from tests.guard.situations import build_record, per_service, services, version
 
 SAVED = SavedSnapshot("s3://first", at=880.0)
 LACKING = replace(RUNNING, lacks_snapshot="it is old")
 
 
 def test_failed_second_snapshot_returns_its_error_and_keeps_the_first_location():
-    data = execution_data(deployment={"id": "r-1"}, saved={"location": "s3://first", "at": 880.0})
+    data = build_execution_data(
+        deployment={"id": "r-1"}, saved={"location": "s3://first", "at": 880.0}
+    )
     assert snapshots.snapshot_action(data, 60).may_fail
     failing = SimpleNamespace(
         clock=SimpleNamespace(now=lambda: 1000.0),
@@ -55,7 +57,7 @@ def test_failed_second_snapshot_returns_its_error_and_keeps_the_first_location()
 
 
 def test_the_first_snapshot_is_kept_if_a_new_node_has_joined_during_the_wait():
-    known = polling(
+    known = build_poll_context(
         invocation={"snapshot": SAVED},
         cache={"record": LACKING},
         history={"outdated_snapshot": SAVED.at, "checked": ("s2/new1/0",)},
@@ -68,11 +70,11 @@ OUTDATED = {"outdated_snapshot": 880.0}
 
 
 def test_the_cause_of_a_failed_snapshot_is_stored():
-    known = polling(invocation={"snapshot": FAILED}, cache={"record": LACKING})
+    known = build_poll_context(invocation={"snapshot": FAILED}, cache={"record": LACKING})
     assert store_snapshot_result(known) == DutyResult(known, change=SnapshotTried("r-1", "full"))
 
 
-@rows(
+@parametrize_by_id(
     "snapshot, changes",
     {
         "none was tried": (None, {}),
@@ -83,36 +85,40 @@ def test_the_cause_of_a_failed_snapshot_is_stored():
     },
 )
 def test_snapshot_result_is_not_stored_if_it_changes_nothing(snapshot, changes):
-    known = polling(invocation={"snapshot": snapshot}, cache={"record": LACKING})
-    assert store_snapshot_result(changed(known, **changes)) is None
+    known = build_poll_context(invocation={"snapshot": snapshot}, cache={"record": LACKING})
+    assert store_snapshot_result(override_context(known, **changes)) is None
 
 
-PAUSED = polling(invocation={"snapshot": SAVED}, poll={"rule": Rule.PAUSED})
+PAUSED = build_poll_context(invocation={"snapshot": SAVED}, poll={"rule": Rule.PAUSED})
 
 
 @pytest.mark.parametrize("rule", [Rule.PAUSED, Rule.APPROVAL, Rule.FREEZE])
 def test_a_long_wait_before_the_first_node_outdates_the_snapshot_once(rule):
-    known = changed(PAUSED, poll={"rule": rule, "steps": (done(StepKind.LOCK, 950),)})
+    known = override_context(
+        PAUSED, poll={"rule": rule, "steps": (build_done_step(StepKind.LOCK, 950),)}
+    )
     plan = outdate_snapshot(known)
-    assert plan == DutyResult(changed(known, history=OUTDATED), change=SnapshotOutdated("r-1"))
+    assert plan == DutyResult(
+        override_context(known, history=OUTDATED), change=SnapshotOutdated("r-1")
+    )
     assert outdate_snapshot(plan.context) is None
 
 
-@rows(
+@parametrize_by_id(
     "changes",
     {
         "there is none": {"invocation": {"snapshot": None}},
         "it has failed": {"invocation": {"snapshot": FAILED}},
         "of 0.4.0, which cannot save again": {"invocation": {"snapshot": SavedSnapshot("s3://a")}},
         "a short wait": {"poll": {"rule": Rule.STABILISING}},
-        "a node was released": {"poll": {"steps": (done(StepKind.RELEASE, 950),)}},
+        "a node was released": {"poll": {"steps": (build_done_step(StepKind.RELEASE, 950),)}},
     },
 )
 def test_snapshot_is_not_outdated_unless_saved_before_a_long_initial_wait(changes):
-    assert outdate_snapshot(changed(PAUSED, **changes)) is None
+    assert outdate_snapshot(override_context(PAUSED, **changes)) is None
 
 
-@rows(
+@parametrize_by_id(
     "rule, last, history, is_due",
     {
         "failed two minutes ago": (Rule.SNAPSHOT, FAILED, {}, True),
@@ -124,10 +130,13 @@ def test_snapshot_is_not_outdated_unless_saved_before_a_long_initial_wait(change
     },
 )
 def test_a_snapshot_is_tried_again_only_while_the_nodes_wait_for_it(rule, last, history, is_due):
-    assert snapshots.is_due(polling(poll={"rule": rule}, history=history).poll, last) is is_due
+    assert (
+        snapshots.is_due(build_poll_context(poll={"rule": rule}, history=history).poll, last)
+        is is_due
+    )
 
 
-@rows(
+@parametrize_by_id(
     "keys, may_fail",
     {
         "healthy": ({"verification": {"decision": "proceed"}}, False),
@@ -139,27 +148,27 @@ def test_a_snapshot_is_tried_again_only_while_the_nodes_wait_for_it(rule, last, 
 def test_a_failed_snapshot_refuses_only_a_request_to_a_healthy_cluster(keys, may_fail):
     why = "No node has been replaced yet."
     expected = SaveSnapshot("1970-01-01/mine.db", 60, why=why, may_fail=may_fail)
-    assert snapshots.snapshot_action(execution_data(**keys), 60) == expected
+    assert snapshots.snapshot_action(build_execution_data(**keys), 60) == expected
 
 
-@rows(
+@parametrize_by_id(
     "last, text, follows, keeps",
     {
-        "the fix of a hold": (HELD, ONE_NEW, False, True),
-        "a follower": (RUNNING, ONE_NEW, True, True),
-        "a new request": (RUNNING, ONE_NEW, False, False),
-        "no node has changed": (HELD, BEGUN, True, False),
-        "none was saved": (LACKING, ONE_NEW, True, False),
-        "the first deployment": (None, ONE_NEW, True, False),
+        "the fix of a hold": (HELD, ONE_REPLACED, False, True),
+        "a follower": (RUNNING, ONE_REPLACED, True, True),
+        "a new request": (RUNNING, ONE_REPLACED, False, False),
+        "no node has changed": (HELD, NONE_REPLACED, True, False),
+        "none was saved": (LACKING, ONE_REPLACED, True, False),
+        "the first deployment": (None, ONE_REPLACED, True, False),
     },
 )
 def test_the_snapshot_of_an_unfinished_deployment_is_kept(last, text, follows, keeps):
     state = GuardState(last, RUNNING.versions)
-    data = execution_data(follow=follows)
+    data = build_execution_data(follow=follows)
     assert snapshots.keeps_earlier_snapshot(data, state, services(text), 1000) is keeps
 
 
-@rows(
+@parametrize_by_id(
     "foreign, now, keeps",
     {
         "by a tool": (True, 1000, True),
@@ -168,10 +177,13 @@ def test_the_snapshot_of_an_unfinished_deployment_is_kept(last, text, follows, k
     },
 )
 def test_a_change_that_goes_from_service_to_service_keeps_its_first_snapshot(foreign, now, keeps):
-    last = record(
+    last = build_record(
         "new1", "good0 good0", target_versions="new1", edits=("image",), started_externally=foreign
     )
     last = replace(last, status=RecordStatus.SUCCEEDED)
-    state = GuardState(last, each(version, "new1 good0"), watch=Watch("r-1", 2000))
+    state = GuardState(last, per_service(version, "new1 good0"), watch=Watch("r-1", 2000))
     shown = services("new1 | good0 > new2")
-    assert snapshots.keeps_earlier_snapshot(execution_data(follow=True), state, shown, now) is keeps
+    assert (
+        snapshots.keeps_earlier_snapshot(build_execution_data(follow=True), state, shown, now)
+        is keeps
+    )

@@ -22,21 +22,23 @@ from quorumshift.guard.model.events import Observed
 from quorumshift.guard.model.record import RecordStatus
 from quorumshift.guard.model.state import GuardState, Watch
 from quorumshift.guard.model.versions import Image, Version
-from tests.guard.sample_states import FAILED, leaves, state
+from tests.guard.sample_states import FAILED_WATCH, build_guard_state, flatten_json
 from tests.guard.situations import (
-    each,
-    of_task,
-    record,
+    build_record,
+    build_task_version,
+    build_transition_context,
+    per_service,
     service,
     services,
-    situation,
     target,
     version,
 )
 
 
 def test_state_built_from_a_record_has_its_good_version():
-    assert GuardState.from_record(record()) == state(record=record(), serial=0)
+    assert GuardState.from_record(build_record()) == build_guard_state(
+        record=build_record(), serial=0
+    )
 
 
 @pytest.mark.parametrize(
@@ -50,17 +52,23 @@ def test_state_built_from_a_record_has_its_good_version():
     ],
 )
 def test_a_deployment_needs_an_execution_unless_it_is_done_and_good(text, changed):
-    assert state("good0 good0").find_deployments_to_follow(services(text)) == each(target, changed)
+    assert build_guard_state("good0 good0").find_deployments_to_follow(
+        services(text)
+    ) == per_service(target, changed)
 
 
 def test_a_held_deployments_rollback_needs_an_execution_even_if_ecs_finished_it_at_once():
-    last = record("new1 -", status=RecordStatus.SUPERSEDED, primaries_when_held=("new1", "good0"))
+    last = build_record(
+        "new1 -", status=RecordStatus.SUPERSEDED, primaries_when_held=("new1", "good0")
+    )
 
     def changed(last, text="good2 | good0"):
-        return state("good0 good0", record=last).find_deployments_to_follow(services(text))
+        return build_guard_state("good0 good0", record=last).find_deployments_to_follow(
+            services(text)
+        )
 
-    assert changed(last) == each(target, "good2 -")
-    assert changed(last, "good2 | fix3") == each(target, "- fix3")
+    assert changed(last) == per_service(target, "good2 -")
+    assert changed(last, "good2 | fix3") == per_service(target, "- fix3")
     assert (
         changed(replace(last, primaries_when_held=()))
         == changed(replace(last, status=RecordStatus.HELD))
@@ -81,8 +89,8 @@ def test_a_held_deployments_rollback_needs_an_execution_even_if_ecs_finished_it_
     ],
 )
 def test_external_redeployment_of_the_pinned_revision_needs_unpinning(pins, text, asks):
-    assert state(pins=pins).needs_unpinning(service(text)) is asks
-    assert not asks or state(pins=pins).find_deployments_to_follow(services(text))
+    assert build_guard_state(pins=pins).needs_unpinning(service(text)) is asks
+    assert not asks or build_guard_state(pins=pins).find_deployments_to_follow(services(text))
 
 
 def test_unpinned_sidecar_does_not_prevent_unpinning():
@@ -90,7 +98,7 @@ def test_unpinned_sidecar_does_not_prevent_unpinning():
     (task,) = found.tasks
     images = (*task.version.images, Image("logs", "agent:1", "sha256:agent"))
     found = replace(found, tasks=(replace(task, version=replace(task.version, images=images)),))
-    assert state(pins="pin1").needs_unpinning(found)
+    assert build_guard_state(pins="pin1").needs_unpinning(found)
 
 
 @pytest.mark.parametrize(
@@ -103,7 +111,7 @@ def test_unpinned_sidecar_does_not_prevent_unpinning():
 )
 def test_pinned_deployment_within_30_seconds_of_a_rollback_is_not_unpinned(status, later, asks):
     pins = {"s0": replace(target("pin1"), at=target("pin2").at - later)}
-    known = replace(state(record=record(status=status)), pins=pins)
+    known = replace(build_guard_state(record=build_record(status=status)), pins=pins)
     assert known.needs_unpinning(service("pin2")) is asks
 
 
@@ -112,7 +120,7 @@ def test_a_deployment_that_closely_follows_the_guards_pinned_one_does_not_replac
     later, ours
 ):
     pins = {"s0": replace(target("pin1"), at=target("pin2").at - later)}
-    known = replace(state(record=record(rollback_deployments="pin2")), pins=pins)
+    known = replace(build_guard_state(record=build_record(rollback_deployments="pin2")), pins=pins)
     assert known.with_good_versions(services("pin2")).pins["s0"].id == ours
 
 
@@ -120,26 +128,50 @@ def test_rollback_versions_exclude_the_version_that_ecs_is_deploying():
     def ways(known, text):
         return [one["s0"].deployment for one in known.iter_rollback_versions(services(text))]
 
-    known = state("good1", "older0")
+    known = build_guard_state("good1", "older0")
     assert (ways(known, "good1"), ways(known, "new2")) == (["older0"], ["good1", "older0"])
     assert ways(known, "new2 | new2") == []
-    assert ways(replace(known, record=record()), "good1 > copy2") == ["older0"]
-    held = replace(known, record=record(status=RecordStatus.HELD, primaries_when_held=("copy2",)))
+    assert ways(replace(known, record=build_record()), "good1 > copy2") == ["older0"]
+    held = replace(
+        known, record=build_record(status=RecordStatus.HELD, primaries_when_held=("copy2",))
+    )
     assert ways(held, "good1 > copy2") == ["good1", "older0"]
-    held = replace(known, record=record(status=RecordStatus.HELD, primaries_when_held=("older2",)))
+    held = replace(
+        known, record=build_record(status=RecordStatus.HELD, primaries_when_held=("older2",))
+    )
     assert ways(held, "good1 > older2") == ["good1"]
 
 
 @pytest.mark.parametrize(
     ("before", "text", "after"),
     [
-        (state(watch=FAILED), "copy1", state("copy1", watch=FAILED)),
-        (state(watch=FAILED), "new1", state("new1", "good0")),
-        (state("new2", "good1", "older0"), "good3", state("good3", "new2", "older0")),
-        (state("new2", "good1", "older0"), "older3", state("older3", "new2", "good1")),
-        (state("new2", "good1", watch=FAILED), "good3", state("good3")),
-        (state("new2", "good1", watch=Watch("r-1", 0)), "good3", state("good3", "new2")),
-        (state("good3", "new2"), "new4", state("new4", "good3")),
+        (
+            build_guard_state(watch=FAILED_WATCH),
+            "copy1",
+            build_guard_state("copy1", watch=FAILED_WATCH),
+        ),
+        (build_guard_state(watch=FAILED_WATCH), "new1", build_guard_state("new1", "good0")),
+        (
+            build_guard_state("new2", "good1", "older0"),
+            "good3",
+            build_guard_state("good3", "new2", "older0"),
+        ),
+        (
+            build_guard_state("new2", "good1", "older0"),
+            "older3",
+            build_guard_state("older3", "new2", "good1"),
+        ),
+        (
+            build_guard_state("new2", "good1", watch=FAILED_WATCH),
+            "good3",
+            build_guard_state("good3"),
+        ),
+        (
+            build_guard_state("new2", "good1", watch=Watch("r-1", 0)),
+            "good3",
+            build_guard_state("good3", "new2"),
+        ),
+        (build_guard_state("good3", "new2"), "new4", build_guard_state("new4", "good3")),
     ],
     ids=[
         "the same",
@@ -156,11 +188,15 @@ def test_accepting_a_good_version_updates_the_earlier_versions(before, text, aft
 
 
 def test_the_digests_stay_known_when_ecs_has_forgotten_the_tasks():
-    assert accept_as_good(state(), services("> good0")).good == each(version, "good0")
-    assert accept_as_good(state(""), services("> good0")).good["s0"] == version(
+    assert accept_as_good(build_guard_state(), services("> good0")).good == per_service(
+        version, "good0"
+    )
+    assert accept_as_good(build_guard_state(""), services("> good0")).good["s0"] == version(
         "good0", pulled=False
     )
-    assert accept_as_good(state(), services("> new1")).good["s0"] == version("new1", pulled=False)
+    assert accept_as_good(build_guard_state(), services("> new1")).good["s0"] == version(
+        "new1", pulled=False
+    )
 
 
 @pytest.mark.parametrize(("images", "kept"), [(0, 10), (50, 10), (100, 5), (501, 1)])
@@ -169,43 +205,54 @@ def test_earlier_versions_are_trimmed_to_fit_a_dynamodb_item(images, kept):
     (task,) = found.tasks
     large = replace(task.version, images=task.version.images * images, settings="other")
     found = replace(found, tasks=(replace(task, version=large),))
-    assert len(accept_as_good(state("good0", *["older0"] * 20), [found]).earlier) == kept
+    assert (
+        len(accept_as_good(build_guard_state("good0", *["older0"] * 20), [found]).earlier) == kept
+    )
 
 
-def migrated(text, status=None, *, revision="good0", **fields):
+def infer_good_version(text, status=None, *, revision="good0", **fields):
     """Return the good version for a guard that has no record, or one that only stores revisions."""
     revision_only = {"s0": Version(version(revision).revision)}
-    last = status and replace(record(status=status, **fields), versions=revision_only)
+    last = status and replace(build_record(status=status, **fields), versions=revision_only)
     return GuardState(last).with_good_versions(services(text)).good["s0"]
 
 
 def test_new_guard_adopts_the_serving_version_as_good():
-    assert migrated("good0 new1 > new1") == of_task("good0")
-    assert migrated("moved0:stopping good1:pending copy1:failed good2 > good2") == version("good2")
-    assert migrated("good0:stopping moved1:stopping > moved1") == of_task("good0")
-    assert migrated("good0:pending") == version("good0", pulled=False)
-    assert migrated("good0:pending > new1") == Version("arn/app:1")
+    assert infer_good_version("good0 new1 > new1") == build_task_version("good0")
+    assert infer_good_version(
+        "moved0:stopping good1:pending copy1:failed good2 > good2"
+    ) == version("good2")
+    assert infer_good_version("good0:stopping moved1:stopping > moved1") == build_task_version(
+        "good0"
+    )
+    assert infer_good_version("good0:pending") == version("good0", pulled=False)
+    assert infer_good_version("good0:pending > new1") == Version("arn/app:1")
 
 
 @pytest.mark.parametrize(
     ("text", "status", "more", "good"),
     [
-        ("good0:stopping new1 > new1", RecordStatus.RUNNING, {}, of_task("good0")),
+        ("good0:stopping new1 > new1", RecordStatus.RUNNING, {}, build_task_version("good0")),
         (
             "good0:stopping new1 > new1",
             RecordStatus.HELD,
             {"primaries_when_held": ("new1",)},
-            of_task("good0"),
+            build_task_version("good0"),
         ),
-        ("good0:stopping new1 > fix2", RecordStatus.SUPERSEDED, {}, of_task("good0")),
+        ("good0:stopping new1 > fix2", RecordStatus.SUPERSEDED, {}, build_task_version("good0")),
         ("good0:stopping new1 > new1", RecordStatus.SUPERSEDED, {}, version("new1")),
-        ("good0:stopping new1 > fix2", RecordStatus.SUCCEEDED, {}, of_task("new1")),
-        ("moved1 good0 > moved1", RecordStatus.RUNNING, {"targets": "moved1"}, of_task("good0")),
+        ("good0:stopping new1 > fix2", RecordStatus.SUCCEEDED, {}, build_task_version("new1")),
+        (
+            "moved1 good0 > moved1",
+            RecordStatus.RUNNING,
+            {"targets": "moved1"},
+            build_task_version("good0"),
+        ),
         ("moved1", RecordStatus.RUNNING, {"targets": "moved1"}, Version("arn/app:1")),
     ],
 )
 def test_during_a_deployment_the_record_names_the_good_revision(text, status, more, good):
-    assert migrated(text, status, **more) == good
+    assert infer_good_version(text, status, **more) == good
 
 
 def test_stored_good_version_is_kept_until_a_task_supplies_missing_details():
@@ -213,16 +260,20 @@ def test_stored_good_version_is_kept_until_a_task_supplies_missing_details():
     assert GuardState(good=stored).with_good_versions(services("new1")).good == stored
     assert GuardState(good=stored).with_good_versions(services("good0 new1 > new1")).good[
         "s0"
-    ] == of_task("good0")
-    assert state().with_good_versions(services("moved1")).good["s0"] == version("good0")
+    ] == build_task_version("good0")
+    assert build_guard_state().with_good_versions(services("moved1")).good["s0"] == version("good0")
 
 
 def test_an_unfinished_record_learns_the_good_version_of_a_further_service():
     def known(last):
-        return state(record=last).with_good_versions(services("good0 > new1 | older0")).record
+        return (
+            build_guard_state(record=last)
+            .with_good_versions(services("good0 > new1 | older0"))
+            .record
+        )
 
-    last = record(before={"s0": "arn/app:4"})
-    before, versions = {"s0": "arn/app:4", "s1": "arn/app:0"}, each(version, "good0 older0")
+    last = build_record(before={"s0": "arn/app:4"})
+    before, versions = {"s0": "arn/app:4", "s1": "arn/app:0"}, per_service(version, "good0 older0")
     assert known(last) == replace(last, before=before, versions=versions)
     assert known(done := replace(last, status=RecordStatus.SUCCEEDED)) == done
     assert known(full := replace(last, versions=versions)) == full
@@ -231,31 +282,31 @@ def test_an_unfinished_record_learns_the_good_version_of_a_further_service():
 @pytest.mark.parametrize(
     ("known", "text", "pins"),
     [
-        (state("pin1"), "pin1", "pin1"),
-        (state(record=record(rollback_deployments="pin2")), "pin2", "pin2"),
-        (state(record=record("pin2")), "pin2", "pin2"),
-        (state(record=record("pin2", started_externally=True)), "pin2", ""),
-        (state(pins="pin1"), "pin2", "pin1"),
-        (state(pins="pin1"), "good2", ""),
+        (build_guard_state("pin1"), "pin1", "pin1"),
+        (build_guard_state(record=build_record(rollback_deployments="pin2")), "pin2", "pin2"),
+        (build_guard_state(record=build_record("pin2")), "pin2", "pin2"),
+        (build_guard_state(record=build_record("pin2", started_externally=True)), "pin2", ""),
+        (build_guard_state(pins="pin1"), "pin2", "pin1"),
+        (build_guard_state(pins="pin1"), "good2", ""),
     ],
 )
 def test_only_the_guards_own_pinned_deployment_is_recorded_as_a_pin(known, text, pins):
-    assert known.with_good_versions(services(text)).pins == each(target, pins)
+    assert known.with_good_versions(services(text)).pins == per_service(target, pins)
 
 
 @pytest.mark.parametrize(
     ("known", "behind"),
     [
-        (state("new1 good0", "good0 good0"), "- new1"),
-        (state("new1 fix1", "good0 good0"), ""),
-        (state("new1 older0", "good0 older0"), ""),
-        (state("tuned1 good0", "good0 good0"), ""),
-        (state("new1 good0", "good0"), ""),
-        (state("new1 good0"), ""),
+        (build_guard_state("new1 good0", "good0 good0"), "- new1"),
+        (build_guard_state("new1 fix1", "good0 good0"), ""),
+        (build_guard_state("new1 older0", "good0 older0"), ""),
+        (build_guard_state("tuned1 good0", "good0 good0"), ""),
+        (build_guard_state("new1 good0", "good0"), ""),
+        (build_guard_state("new1 good0"), ""),
     ],
 )
 def test_a_service_is_left_behind_if_another_has_moved_on_from_its_images(known, behind):
-    assert find_lagging_services(known) == each(version, behind)
+    assert find_lagging_services(known) == per_service(version, behind)
 
 
 @pytest.mark.parametrize(
@@ -263,8 +314,8 @@ def test_a_service_is_left_behind_if_another_has_moved_on_from_its_images(known,
     [("new1 | new2", "good0 good0"), ("new1 | fix2", "new1 good0"), ("fix2 | new2", "new1 good0")],
 )
 def test_a_rollback_undoes_a_service_that_caught_up_together_with_the_others(text, back):
-    known = accept_as_good(state("new1 good0", "good0 good0"), services(text))
-    assert known.earlier[0].versions == each(version, back)
+    known = accept_as_good(build_guard_state("new1 good0", "good0 good0"), services(text))
+    assert known.earlier[0].versions == per_service(version, back)
 
 
 @pytest.mark.parametrize(
@@ -273,7 +324,7 @@ def test_a_rollback_undoes_a_service_that_caught_up_together_with_the_others(tex
 def test_a_stale_fingerprint_of_a_revision_is_no_change_and_is_renewed(text, settings):
     stale = replace(version("good0"), settings="stale")
     assert not stale.differs(version("good1"))
-    known = GuardState.from_record(record(versions={"s0": stale})).with_good_versions(
+    known = GuardState.from_record(build_record(versions={"s0": stale})).with_good_versions(
         services(text)
     )
     assert known.good["s0"].settings == known.record.get_good_version("s0").settings == settings
@@ -282,9 +333,9 @@ def test_a_stale_fingerprint_of_a_revision_is_no_change_and_is_renewed(text, set
 def test_a_state_of_0_4_0_is_read_and_written_back_whole():
     """That release's own serializer has written the file."""
     item = json.loads(Path(__file__).with_name("state-0.4.0.json").read_text())
-    assert leaves(item).keys() >= {"/record/bakes", "/record/earlier/0", "/earlier/0/undone"}
+    assert flatten_json(item).keys() >= {"/record/bakes", "/record/earlier/0", "/earlier/0/undone"}
     known = apply_event(
-        from_json(GuardState, item), Observed("r-1"), situation("good0 new1 > new1")
+        from_json(GuardState, item), Observed("r-1"), build_transition_context("good0 new1 > new1")
     ).state
-    assert known.record.target_versions == each(version, "new1")
-    assert leaves(to_json(known)).items() >= leaves(item).items()
+    assert known.record.target_versions == per_service(version, "new1")
+    assert flatten_json(to_json(known)).items() >= flatten_json(item).items()

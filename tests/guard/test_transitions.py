@@ -20,11 +20,11 @@ from quorumshift.guard.model.events import (
 from quorumshift.guard.model.record import RecordStatus
 from quorumshift.guard.model.state import GuardState
 from quorumshift.guard.model.unlocking import Unlock
-from tests.guard.situations import record, situation
-from tests.guard.transition_player import SHOWN, play
+from tests.guard.situations import build_record, build_transition_context
+from tests.guard.transition_player import SKETCHES, play_events
 
 
-def summary(outcome):
+def summarize_outcome(outcome):
     """Return the status and the good version, followed by ``sends`` if the guard starts a rollback,
     or ``refuses`` if it refuses the event."""
     good = {version.images[0].digest.partition(":")[2] for version in outcome.state.good.values()}
@@ -75,44 +75,50 @@ ROWS = {
 @pytest.mark.parametrize("row", ROWS)
 def test_event_sequence_leads_to_the_expected_status_and_good_version(row):
     steps, keys, expected = ROWS[row]
-    assert summary(play(steps, keys)) == expected
+    assert summarize_outcome(play_events(steps, keys)) == expected
 
 
 def test_a_rollback_aims_at_the_good_version_however_many_tries_came_between():
     steps, keys, _ = ROWS["a second try fails"]
-    assert play(steps, keys).state.record.get_good_version("s0").images[0].digest == "sha256:good"
+    assert (
+        play_events(steps, keys).state.record.get_good_version("s0").images[0].digest
+        == "sha256:good"
+    )
 
 
 def test_a_service_that_ecs_has_finished_is_not_good_before_all_are():
-    found = play("observe one-done", first="one-done")
-    assert summary(found) == "running, good"
+    found = play_events("observe one-done", first="one-done")
+    assert summarize_outcome(found) == "running, good"
 
 
 def test_same_revision_with_another_digest_is_not_the_good_version():
-    found = play("condemn moved", first="moved")
-    assert summary(found) == "rollingBack, good, sends"
-    again = situation("good0 moved1 > moved2").services[0]
+    found = play_events("condemn moved", first="moved")
+    assert summarize_outcome(found) == "rollingBack, good, sends"
+    again = build_transition_context("good0 moved1 > moved2").services[0]
     assert not found.state.record.is_on_good_version(again)
 
 
 def test_an_event_of_an_earlier_deployment_changes_nothing():
-    state = play().state
-    assert apply_event(state, Stopped("r-earlier"), situation(SHOWN["begun"])).state == state
+    state = play_events().state
+    assert (
+        apply_event(state, Stopped("r-earlier"), build_transition_context(SKETCHES["begun"])).state
+        == state
+    )
 
 
 def test_only_new_tasks_are_watched():
-    state = play("complete new").state
+    state = play_events("complete new").state
     assert state.watch.voters == ("s0/new1/0", "s0/new1/1")
-    assert play("condemn mixed, complete old").state.watch is None
+    assert play_events("condemn mixed, complete old").state.watch is None
 
 
 def test_during_an_unlock_a_rollback_that_has_begun_is_left_alone():
-    turned = record(
+    turned = build_record(
         status=RecordStatus.ROLLING_BACK, failed_deployment_ids=("new1",), target_versions="new1"
     )
     state = replace(GuardState.from_record(turned), unlock=Unlock(0, 2000, {}))
     after = apply_event(
-        state, FailureDetected("r-1", "it crashed"), situation("good0 new1 > good2")
+        state, FailureDetected("r-1", "it crashed"), build_transition_context("good0 new1 > good2")
     ).state
     assert (after.record.status, after.record.rollback_deployments["s0"].id) == (
         RecordStatus.ROLLING_BACK,
@@ -122,8 +128,10 @@ def test_during_an_unlock_a_rollback_that_has_begun_is_left_alone():
 
 @pytest.mark.parametrize("error", ["", "it is full"], ids=["saved", "failed"])
 def test_an_outdated_snapshot_is_lacking_until_the_next_try(error):
-    shown = situation(SHOWN["begun"])
-    state = apply_event(GuardState.from_record(record()), SnapshotOutdated("r-1"), shown).state
+    shown = build_transition_context(SKETCHES["begun"])
+    state = apply_event(
+        GuardState.from_record(build_record()), SnapshotOutdated("r-1"), shown
+    ).state
     assert (
         state.record.lacks_snapshot
         == "the previous snapshot became outdated while the deployment was waiting"
@@ -134,8 +142,10 @@ def test_an_outdated_snapshot_is_lacking_until_the_next_try(error):
 
 
 def test_the_snapshot_of_a_rollback_is_not_outdated():
-    state = GuardState.from_record(record(status=RecordStatus.ROLLING_BACK))
-    after = apply_event(state, SnapshotOutdated("r-1"), situation(SHOWN["back"])).state.record
+    state = GuardState.from_record(build_record(status=RecordStatus.ROLLING_BACK))
+    after = apply_event(
+        state, SnapshotOutdated("r-1"), build_transition_context(SKETCHES["back"])
+    ).state.record
     assert (after.lacks_snapshot, after.snapshot_is_old) == ("", False)
 
 
@@ -154,7 +164,7 @@ def test_reverting_a_service_starts_a_rollback_unless_it_only_undoes_a_leftover(
     """``unproven`` lists the leftovers, which are ECS deployments of an earlier, unfinished
     record."""
     targets = f"{first} new1"
-    running = record(
+    running = build_record(
         targets,
         "good0 good0",
         target_versions=targets,
@@ -162,5 +172,7 @@ def test_reverting_a_service_starts_a_rollback_unless_it_only_undoes_a_leftover(
         started_externally=True,
     )
     state = GuardState(record=running, good=running.versions)
-    outcome = apply_event(state, Observed("r-1"), situation(f"good0 > {first} | new1 > good3"))
+    outcome = apply_event(
+        state, Observed("r-1"), build_transition_context(f"good0 > {first} | new1 > good3")
+    )
     assert outcome.state.record.status is status

@@ -19,11 +19,20 @@ from quorumshift.guard.model.moves import Move
 from quorumshift.guard.model.poll_state import PollHistory, PollState
 from quorumshift.guard.model.record import RecordStatus
 from quorumshift.guard.model.unlocking import Unlock
-from tests.guard.observations import DOWN, UNLOCKED, observation, says
-from tests.guard.sample_decisions import BEGUN, OLD, ONE, STATIC, decided, step, three, turned
-from tests.guard.sample_outages import ALONE, DECLARED, SAID, TWO
+from tests.guard.observations import DOWN, UNLOCKED, build_observation, reporting
+from tests.guard.sample_decisions import (
+    ALL_OLD,
+    NONE_REPLACED,
+    ONE_REPLACED,
+    STATIC,
+    decide_next,
+    get_step_or_rule,
+    rolling_back_record,
+    three_service_record,
+)
+from tests.guard.sample_outages import DECLARED, SEES_NO_LEADER, TWO_DOWN, TWO_DOWN_NO_LEADER
 
-FULL = {"n0": says(alarms=("NOSPACE",))}
+FULL = {"n0": reporting(alarms=("NOSPACE",))}
 WAITING = Move("", due=(DueNode("n0", ReplacementReason.OUTDATED, Rule.NO_ROOM),))
 FIRST_ONLY = "good0 > new1 | good0 | good0"
 
@@ -40,7 +49,10 @@ FIRST_ONLY = "good0 > new1 | good0 | good0"
     ],
 )
 def test_an_outage_must_outlast_an_election_or_a_restart(history, nodes, is_outage):
-    assert unblocking.is_outage(observation(ONE, **nodes), PollHistory(0.0, **history)) is is_outage
+    assert (
+        unblocking.is_outage(build_observation(ONE_REPLACED, **nodes), PollHistory(0.0, **history))
+        is is_outage
+    )
 
 
 @pytest.mark.parametrize(
@@ -64,13 +76,13 @@ def test_an_outage_must_outlast_an_election_or_a_restart(history, nodes, is_outa
 )
 def test_each_lasting_rule_has_a_command_while_writes_are_rejected(rule, move, nodes, command):
     advice = unblocking.advise_unblocking(
-        observation(ONE, **nodes), PollHistory(0.0), rule and Gate(rule, ""), move
+        build_observation(ONE_REPLACED, **nodes), PollHistory(0.0), rule and Gate(rule, ""), move
     )
     assert f"`{command}`" in advice if command else advice == ""
 
 
 def test_poll_reports_the_outage_and_the_command_that_unblocks_the_deployment():
-    poll = decided(BEGUN, three(paused="kim"), **FULL).poll
+    poll = decide_next(NONE_REPLACED, three_service_record(paused="kim"), **FULL).poll
     assert poll.outage
     assert poll.unblock.endswith("`quorumshift resume`")
 
@@ -78,28 +90,43 @@ def test_poll_reports_the_outage_and_the_command_that_unblocks_the_deployment():
 def test_without_a_ready_node_an_unlock_is_only_offered_for_a_waiting_deployment():
     history = PollHistory(0.0, none_ready_since=1.0)
     assert (
-        unblocking.advise_unblocking(observation(OLD), history, None, Move(""))
+        unblocking.advise_unblocking(build_observation(ALL_OLD), history, None, Move(""))
         == unblocking.READ_LOGS
     )
     assert "`unlock s0`" in unblocking.advise_unblocking(
-        observation(ONE, three()), history, None, WAITING
+        build_observation(ONE_REPLACED, three_service_record()), history, None, WAITING
     )
 
 
 @pytest.mark.parametrize(
     ("text", "targets", "nodes", "unlocks"),
     [
-        pytest.param(FIRST_ONLY, "new1", SAID, True, id="no leader"),
-        pytest.param(FIRST_ONLY, "new1", TWO | DECLARED, True, id="one of three is ready"),
+        pytest.param(FIRST_ONLY, "new1", TWO_DOWN_NO_LEADER, True, id="no leader"),
+        pytest.param(FIRST_ONLY, "new1", TWO_DOWN | DECLARED, True, id="one of three is ready"),
         pytest.param(
-            f"{FIRST_ONLY} | good0 | good0", "new1", TWO | DECLARED, False, id="three of five are"
+            f"{FIRST_ONLY} | good0 | good0",
+            "new1",
+            TWO_DOWN | DECLARED,
+            False,
+            id="three of five are",
         ),
-        pytest.param(FIRST_ONLY, "new1", TWO | {"n0": ALONE | UNLOCKED}, False, id="released"),
-        pytest.param("good0 > new1 | new1 | good0", "new1 new1", SAID, False, id="one is starting"),
+        pytest.param(
+            FIRST_ONLY, "new1", TWO_DOWN | {"n0": SEES_NO_LEADER | UNLOCKED}, False, id="released"
+        ),
+        pytest.param(
+            "good0 > new1 | new1 | good0",
+            "new1 new1",
+            TWO_DOWN_NO_LEADER,
+            False,
+            id="one is starting",
+        ),
     ],
 )
 def test_a_healthy_node_is_only_unlocked_if_the_cluster_is_down(text, targets, nodes, unlocks):
-    advice = next_step(observation(text, three(targets, started_externally=True), **nodes), STATIC)
+    advice = next_step(
+        build_observation(text, three_service_record(targets, started_externally=True), **nodes),
+        STATIC,
+    )
     assert ("`quorumshift unlock s0`" in advice) is unlocks
 
 
@@ -115,7 +142,8 @@ def test_advice_is_to_update_the_broken_service_first_in_an_external_deployment(
     text, foreign, advice
 ):
     assert advice in next_step(
-        observation(text, three("new1", started_externally=foreign), n1=DOWN), STATIC
+        build_observation(text, three_service_record("new1", started_externally=foreign), n1=DOWN),
+        STATIC,
     )
 
 
@@ -126,7 +154,7 @@ def test_advice_is_to_update_the_broken_service_first_in_an_external_deployment(
 def test_replace_is_not_recommended_twice(exited, desired, is_second_try):
     """A fix is advised instead if the unresponsive task is already a replacement. It was created at
     second 500, and the previous task stopped at ``exited``."""
-    seen = observation("good0 | good0 | good0:stopping good0@500", n3=DOWN)
+    seen = build_observation("good0 | good0 | good0:stopping good0@500", n3=DOWN)
     *others, last = seen.services
     last = replace(last, described={**last.described, "desiredCount": desired})
     last = replace(last, tasks=(replace(last.tasks[0], exited=exited), last.tasks[1]))
@@ -145,27 +173,27 @@ def test_replace_is_not_recommended_twice(exited, desired, is_second_try):
     ],
 )
 def test_a_rollback_whose_own_node_fails_needs_a_fix(text, fields, nodes, needs_fix):
-    held = turned(status=RecordStatus.HELD, ended_by=EndedBy.CHECK, **fields)
-    advice = advise_if_held(observation(text, held, **nodes), STATIC)
+    held = rolling_back_record(status=RecordStatus.HELD, ended_by=EndedBy.CHECK, **fields)
+    advice = advise_if_held(build_observation(text, held, **nodes), STATIC)
     assert ("didn't recover on the old version" in advice) is needs_fix
 
 
 @pytest.mark.parametrize(
     ("text", "history", "nodes", "unlock", "is_down"),
     [
-        (BEGUN, {}, SAID, None, True),
-        (BEGUN, {"down_since": 971.0}, SAID, None, False),
-        (BEGUN, {"outage_is_unrelated": False}, SAID, None, False),
-        (BEGUN, {}, TWO | {"n0": DOWN}, None, False),
-        (BEGUN, {}, TWO | {"n0": DOWN}, Unlock(990, 2000, {"s0": ()}), True),
-        ("good0 > new1 | good0 > new1 | fix0 > new1", {}, SAID, None, False),
+        (NONE_REPLACED, {}, TWO_DOWN_NO_LEADER, None, True),
+        (NONE_REPLACED, {"down_since": 971.0}, TWO_DOWN_NO_LEADER, None, False),
+        (NONE_REPLACED, {"outage_is_unrelated": False}, TWO_DOWN_NO_LEADER, None, False),
+        (NONE_REPLACED, {}, TWO_DOWN | {"n0": DOWN}, None, False),
+        (NONE_REPLACED, {}, TWO_DOWN | {"n0": DOWN}, Unlock(990, 2000, {"s0": ()}), True),
+        ("good0 > new1 | good0 > new1 | fix0 > new1", {}, TWO_DOWN_NO_LEADER, None, False),
     ],
 )
 def test_an_outage_counts_against_the_old_version_once_confirmed(
     text, history, nodes, unlock, is_down
 ):
-    record = three(leftover_deployment_ids=("fix0",))
-    seen = observation(text, record, **nodes)
+    record = three_service_record(leftover_deployment_ids=("fix0",))
+    seen = build_observation(text, record, **nodes)
     seen = replace(seen, state=replace(seen.state, unlock=unlock))
     history = PollHistory(0.0, **{"outage_is_unrelated": True, "down_since": 970.0} | history)
     assert verdict.is_old_version_down(history, seen, record) is is_down
@@ -174,18 +202,27 @@ def test_an_outage_counts_against_the_old_version_once_confirmed(
 @pytest.mark.parametrize(
     ("record", "failures", "exempt"),
     [
-        pytest.param(turned(), (), {"s2/new1/0"}, id="a rollback"),
-        pytest.param(turned(old_version_was_down=True), (), set(), id="the old version was down"),
-        pytest.param(turned(target_versions="new1 tuned1"), (), set(), id="different values"),
-        pytest.param(turned(), (TaskFailure("task", "it exited"),), set(), id="it fails too"),
-        pytest.param(three(), (), set(), id="a deployment"),
+        pytest.param(rolling_back_record(), (), {"s2/new1/0"}, id="a rollback"),
+        pytest.param(
+            rolling_back_record(old_version_was_down=True), (), set(), id="the old version was down"
+        ),
+        pytest.param(
+            rolling_back_record(target_versions="new1 tuned1"), (), set(), id="different values"
+        ),
+        pytest.param(
+            rolling_back_record(), (TaskFailure("task", "it exited"),), set(), id="it fails too"
+        ),
+        pytest.param(three_service_record(), (), set(), id="a deployment"),
     ],
 )
 def test_a_healthy_node_skips_the_bake_only_for_a_trusted_rollback(record, failures, exempt):
-    seen = observation("good0 | good2 | new1 > good2", record)
+    seen = build_observation("good0 | good2 | new1 > good2", record)
     poll = replace(PollState.without_execution(1000.0), failures=failures)
     assert baking.find_exempt_tasks(seen, poll, record) == exempt
 
 
 def test_a_node_that_keeps_crashing_is_replaced_first_even_while_it_is_up():
-    assert step(decided("good0 > new1 | good0 > new1 | good0 good0:failed > new1")) == "release n2"
+    assert (
+        get_step_or_rule(decide_next("good0 > new1 | good0 > new1 | good0 good0:failed > new1"))
+        == "release n2"
+    )

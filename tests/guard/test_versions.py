@@ -16,7 +16,7 @@ from quorumshift.guard.model.versions import (
     Version,
     versions_differ,
 )
-from tests.guard.situations import each, version
+from tests.guard.situations import per_service, version
 
 GOOD = version("good0")
 SIDECAR = Image("logs", "agent:1", "sha256:agent")
@@ -79,8 +79,8 @@ def test_images_fingerprint_ignores_image_order_and_settings():
 
 
 def test_clusters_differ_by_any_service_that_both_have():
-    assert versions_differ(each(version, "good0 new1"), each(version, "good0 good0"))
-    assert not versions_differ(each(version, "good0 new1"), each(version, "good0"))
+    assert versions_differ(per_service(version, "good0 new1"), per_service(version, "good0 good0"))
+    assert not versions_differ(per_service(version, "good0 new1"), per_service(version, "good0"))
 
 
 @pytest.mark.parametrize(

@@ -15,19 +15,19 @@ from quorumshift.domain.rules import DueNode, ReplacementReason, Rule
 from quorumshift.guard.decisions import waits
 from quorumshift.guard.decisions.node_history import new_nodes
 from quorumshift.guard.model.poll_state import PollHistory
-from tests.guard.observations import DOWN, LEARNS, OUTSIDE, observation, says
-from tests.guard.sample_histories import MIXED, UNKNOWN, poll
-from tests.guard.situations import record
+from tests.guard.observations import AS_LEARNER, DOWN, NOT_A_MEMBER, build_observation, reporting
+from tests.guard.sample_histories import MIXED, UNKNOWN_MEMBERS, build_last_poll
+from tests.guard.situations import build_record
 
 OLD, SWAP = "good0 good0 good0 > new1", "good0 good0 good0 new1 > new1"
 PENDING = "good0 good0 new1:pending > new1"
-LAGS, CUT_OFF = says(unhealthy_reason="lags"), says(unhealthy_reason="lags", leader=None)
+LAGS, CUT_OFF = reporting(unhealthy_reason="lags"), reporting(unhealthy_reason="lags", leader=None)
 DECLARED = {"cluster": {"membership": MemberListSource.DECLARED}}
 
 
-def due(*rules):
+def poll_blocked_by(*rules):
     """Return a poll in which n0, n1 and so on await replacement, each blocked by its rule."""
-    return poll(
+    return build_last_poll(
         due=tuple(
             DueNode(f"n{n}", ReplacementReason.OUTDATED, rule) for n, rule in enumerate(rules)
         )
@@ -46,60 +46,90 @@ def due(*rules):
     ],
 )
 def test_capacity_failure_counts_only_if_the_change_could_have_caused_it(reason, fields, counts):
-    assert waits.counts_against_version(TaskFailure("t", reason), record(**fields)) is counts
+    assert waits.counts_against_version(TaskFailure("t", reason), build_record(**fields)) is counts
 
 
 @pytest.mark.parametrize(
     ("text", "last", "names"),
     [
-        (PENDING, due(), ["s0"]),
-        ("good0 good0 good0:stopping > new1", due(), ["s0"]),
-        (f"{OLD} | {OLD}", due(Rule.SUCCESSOR_NOT_READY), ["s0"]),
-        (OLD, due(Rule.BAKING, Rule.SUCCESSOR_NOT_READY), []),
-        (SWAP, due(Rule.SUCCESSOR_NOT_READY), []),
+        (PENDING, poll_blocked_by(), ["s0"]),
+        ("good0 good0 good0:stopping > new1", poll_blocked_by(), ["s0"]),
+        (f"{OLD} | {OLD}", poll_blocked_by(Rule.SUCCESSOR_NOT_READY), ["s0"]),
+        (OLD, poll_blocked_by(Rule.BAKING, Rule.SUCCESSOR_NOT_READY), []),
+        (SWAP, poll_blocked_by(Rule.SUCCESSOR_NOT_READY), []),
     ],
 )
 def test_service_awaits_placement_if_the_next_step_needs_a_task_that_has_not_started(
     text, last, names
 ):
-    assert waits.list_services_awaiting_placement(last, observation(text, desired=3)) == names
+    assert waits.list_services_awaiting_placement(last, build_observation(text, desired=3)) == names
 
 
-def awaits(text, last, known=None, *, managed=True, **keys):
-    known = known or record()
-    observed = observation(text, known, desired=3, **keys)
+def is_awaiting_version(text, last, known=None, *, managed=True, **keys):
+    known = known or build_record()
+    observed = build_observation(text, known, desired=3, **keys)
     new = new_nodes(observed, known, last.history)
     return waits.awaits_version(last, observed, known, new, managed=managed)
 
 
-RESIZES = {"known": record(edits=("cpu",))}
+RESIZES = {"known": build_record(edits=("cpu",))}
 DELAYS = {
-    "all are healthy": (MIXED, due(), RESIZES, False),
-    "an old node is down": (MIXED, due(), {"n1": DOWN}, False),
-    "the new node lags": (MIXED, due(), {"n2": LAGS}, True),
-    "an old one lags too": (MIXED, due(), {"n2": LAGS, "n1": LAGS}, False),
-    "the old one is down": (MIXED, due(), {"n2": LAGS, "n1": DOWN}, True),
-    "the old one is cut off": (MIXED, due(), {"n2": LAGS, "n1": CUT_OFF}, True),
-    "the new one is down": (MIXED, due(), {"n2": DOWN, "n1": LAGS}, True),
-    "declared nodes lag": (SWAP, due(), {"n3": CUT_OFF, "n1": CUT_OFF, **DECLARED}, False),
-    "none serves": (MIXED, due(), {"n0": LAGS, "n1": LAGS, "n2": LAGS, **DECLARED}, True),
-    "no capacity": (PENDING, due(), {"n2": DOWN}, False),
-    "it may be too large": (PENDING, due(), {"n2": DOWN, **RESIZES}, True),
-    "another service is short": (f"{MIXED} | good0", due(), RESIZES, False),
-    "a vote is free": (MIXED, due(), {"n2": OUTSIDE}, True),
-    "its turn": (SWAP, due(None), {"n3": OUTSIDE}, True),
-    "it is not ready": (SWAP, due(Rule.SUCCESSOR_NOT_READY), {"n3": OUTSIDE}, True),
-    "not its turn": (SWAP, due(Rule.FREEZE, None), {"n3": OUTSIDE}, False),
-    "a static node": (SWAP, due(Rule.FREEZE), {"n3": OUTSIDE, "managed": False}, True),
-    "a learner": (SWAP, due(Rule.FREEZE), {"n3": LEARNS}, True),
-    "no list, and it has voted": (MIXED, due(), {"n2": OUTSIDE, **UNKNOWN}, True),
-    "no list, and it has not": (SWAP, due(None), {"n3": OUTSIDE, **UNKNOWN}, False),
+    "all are healthy": (MIXED, poll_blocked_by(), RESIZES, False),
+    "an old node is down": (MIXED, poll_blocked_by(), {"n1": DOWN}, False),
+    "the new node lags": (MIXED, poll_blocked_by(), {"n2": LAGS}, True),
+    "an old one lags too": (MIXED, poll_blocked_by(), {"n2": LAGS, "n1": LAGS}, False),
+    "the old one is down": (MIXED, poll_blocked_by(), {"n2": LAGS, "n1": DOWN}, True),
+    "the old one is cut off": (MIXED, poll_blocked_by(), {"n2": LAGS, "n1": CUT_OFF}, True),
+    "the new one is down": (MIXED, poll_blocked_by(), {"n2": DOWN, "n1": LAGS}, True),
+    "declared nodes lag": (
+        SWAP,
+        poll_blocked_by(),
+        {"n3": CUT_OFF, "n1": CUT_OFF, **DECLARED},
+        False,
+    ),
+    "none serves": (
+        MIXED,
+        poll_blocked_by(),
+        {"n0": LAGS, "n1": LAGS, "n2": LAGS, **DECLARED},
+        True,
+    ),
+    "no capacity": (PENDING, poll_blocked_by(), {"n2": DOWN}, False),
+    "it may be too large": (PENDING, poll_blocked_by(), {"n2": DOWN, **RESIZES}, True),
+    "another service is short": (f"{MIXED} | good0", poll_blocked_by(), RESIZES, False),
+    "a vote is free": (MIXED, poll_blocked_by(), {"n2": NOT_A_MEMBER}, True),
+    "its turn": (SWAP, poll_blocked_by(None), {"n3": NOT_A_MEMBER}, True),
+    "it is not ready": (
+        SWAP,
+        poll_blocked_by(Rule.SUCCESSOR_NOT_READY),
+        {"n3": NOT_A_MEMBER},
+        True,
+    ),
+    "not its turn": (SWAP, poll_blocked_by(Rule.FREEZE, None), {"n3": NOT_A_MEMBER}, False),
+    "a static node": (
+        SWAP,
+        poll_blocked_by(Rule.FREEZE),
+        {"n3": NOT_A_MEMBER, "managed": False},
+        True,
+    ),
+    "a learner": (SWAP, poll_blocked_by(Rule.FREEZE), {"n3": AS_LEARNER}, True),
+    "no list, and it has voted": (
+        MIXED,
+        poll_blocked_by(),
+        {"n2": NOT_A_MEMBER, **UNKNOWN_MEMBERS},
+        True,
+    ),
+    "no list, and it has not": (
+        SWAP,
+        poll_blocked_by(None),
+        {"n3": NOT_A_MEMBER, **UNKNOWN_MEMBERS},
+        False,
+    ),
 }
 
 
 @pytest.mark.parametrize(("text", "last", "keys", "counts"), DELAYS.values(), ids=DELAYS)
 def test_delay_counts_only_if_the_new_task_could_have_caused_it(text, last, keys, counts):
-    assert awaits(text, last, **keys) is counts
+    assert is_awaiting_version(text, last, **keys) is counts
 
 
 @pytest.mark.parametrize(

@@ -17,7 +17,7 @@ from quorumshift.guard.decisions.advice import next_step
 from quorumshift.guard.decisions.watch import update_watch
 from quorumshift.guard.model.observation import GuardSettings
 from quorumshift.guard.model.state import Watch
-from tests.guard.observations import DOWN, OUTSIDE, observation, says
+from tests.guard.observations import DOWN, NOT_A_MEMBER, build_observation, reporting
 
 THREE = "new1 new1 new1"
 TASKS = tuple(f"s0/new1/{n}" for n in range(3))
@@ -25,59 +25,65 @@ WATCH = Watch("r-1", 2000.0, voters=TASKS)
 FAILED = replace(WATCH, failure="a task stopped")
 
 
-def after(watch, text=THREE, **keys):
-    observed = observation(text, **keys)
+def advance_watch(watch, text=THREE, **keys):
+    observed = build_observation(text, **keys)
     return update_watch(watch, observed.analysis, observed.services)
 
 
 def test_watch_ends_at_its_deadline():
-    assert (after(WATCH, at=1999.0), after(WATCH, at=2000.0)) == (WATCH, None)
-    assert after(WATCH, at=2000.0, n2=DOWN) is None
+    assert (advance_watch(WATCH, at=1999.0), advance_watch(WATCH, at=2000.0)) == (WATCH, None)
+    assert advance_watch(WATCH, at=2000.0, n2=DOWN) is None
     assert (WATCH.is_active(1.0), FAILED.is_active(1.0), WATCH.irreversible) == (True, False, False)
 
 
 def test_a_task_that_is_still_starting_has_not_failed():
     first = Watch("r-1", 2000.0)
-    assert after(first, "new1 new1 new1 new1:failed", n2=DOWN) == replace(first, voters=TASKS[:2])
+    assert advance_watch(first, "new1 new1 new1 new1:failed", n2=DOWN) == replace(
+        first, voters=TASKS[:2]
+    )
 
 
 def test_watched_voters_are_sorted_to_avoid_needless_writes():
-    seen = observation("new1 | new1 | new1 | new1 | new1", n3=DOWN, n4=DOWN)
+    seen = build_observation("new1 | new1 | new1 | new1 | new1", n3=DOWN, n4=DOWN)
     every = tuple(f"s{n}/new1/0" for n in range(5))
     found = update_watch(replace(WATCH, voters=every), seen.analysis, seen.services[::-1])
     assert (found.voters, found.unwell) == (every, every[3:])
 
 
 def test_stopped_voter_is_a_failure_unless_stopped_on_purpose():
-    assert after(WATCH, "new1 new1 new1:failed").failure == "a task in s0 stopped: it exited"
-    assert after(WATCH, "new1 new1 new1:stopping") == WATCH
+    assert (
+        advance_watch(WATCH, "new1 new1 new1:failed").failure == "a task in s0 stopped: it exited"
+    )
+    assert advance_watch(WATCH, "new1 new1 new1:stopping") == WATCH
 
 
 def test_failure_uses_the_service_name_if_the_voter_has_its_own_service():
     hangs = replace(WATCH, voters=("s1/new1/0",), unwell=("s1/new1/0",))
-    assert after(hangs, "new1 | new1", n1=DOWN).failure.startswith("s1 ")
+    assert advance_watch(hangs, "new1 | new1", n1=DOWN).failure.startswith("s1 ")
 
 
 def test_unresponsive_voter_fails_after_two_observations_20_seconds_apart():
-    once = after(WATCH, n2=DOWN)
+    once = advance_watch(WATCH, n2=DOWN)
     assert once == replace(WATCH, unwell=TASKS[2:], unwell_at=1000.0)
-    assert after(once, at=1019.0, n2=DOWN) == once
-    assert after(once, at=1020.0, n2=DOWN).failure == "n2 did not respond"
-    assert after(once, at=1020.0, n1=DOWN) == replace(WATCH, unwell=TASKS[1:2], unwell_at=1020.0)
-    assert after(replace(once, unwell_at=900.0)) == replace(WATCH, unwell_at=900.0)
+    assert advance_watch(once, at=1019.0, n2=DOWN) == once
+    assert advance_watch(once, at=1020.0, n2=DOWN).failure == "n2 did not respond"
+    assert advance_watch(once, at=1020.0, n1=DOWN) == replace(
+        WATCH, unwell=TASKS[1:2], unwell_at=1020.0
+    )
+    assert advance_watch(replace(once, unwell_at=900.0)) == replace(WATCH, unwell_at=900.0)
     assert WATCH.unwell_at == 0
 
 
 def test_failure_without_a_leader_reports_an_unresponsive_node_first():
-    once, leaderless = replace(WATCH, unwell=TASKS), says(leader=None)
-    found = after(once, n0=leaderless, n1=DOWN, n2=DOWN)
+    once, leaderless = replace(WATCH, unwell=TASKS), reporting(leader=None)
+    found = advance_watch(once, n0=leaderless, n1=DOWN, n2=DOWN)
     assert found.failure == "n1 is not following a leader"
 
 
 def test_no_failure_is_recorded_if_no_node_is_reachable():
     """The fault may be in the guard's own network path."""
     once = replace(WATCH, unwell=TASKS)
-    assert after(once, n0=DOWN, n1=DOWN, n2=DOWN) == once
+    assert advance_watch(once, n0=DOWN, n1=DOWN, n2=DOWN) == once
 
 
 @pytest.mark.parametrize(
@@ -91,32 +97,36 @@ def test_no_failure_is_recorded_if_no_node_is_reachable():
     ],
 )
 def test_a_failure_is_remembered_until_the_cluster_is_whole(text, keys, kept):
-    assert after(FAILED, text, **keys) == (FAILED if kept else None)
+    assert advance_watch(FAILED, text, **keys) == (FAILED if kept else None)
 
 
 @pytest.mark.parametrize(("since", "counts"), [(100.0, True), (101.0, False)])
 def test_a_task_from_before_the_deployment_is_not_watched(since, counts):
-    assert bool(after(replace(WATCH, since=since), "new1 new1 new1:failed").failure) is counts
+    assert (
+        bool(advance_watch(replace(WATCH, since=since), "new1 new1 new1:failed").failure) is counts
+    )
 
 
 def test_a_new_voter_is_not_blamed_for_old_ones_that_hang():
     watch = replace(WATCH, since=500.0, voters=TASKS[2:], unwell=TASKS[2:])
-    keys = {"n0": DOWN, "n1": DOWN, "n2": says(leader=None)}
-    assert not after(watch, "new1 new1 new1@600", **keys).failure
+    keys = {"n0": DOWN, "n1": DOWN, "n2": reporting(leader=None)}
+    assert not advance_watch(watch, "new1 new1 new1@600", **keys).failure
 
 
 @pytest.mark.parametrize(
     "keys",
-    [{"n2": OUTSIDE | {"leaving": True}}, {"n2": OUTSIDE, "desired": 3}],
+    [{"n2": NOT_A_MEMBER | {"leaving": True}}, {"n2": NOT_A_MEMBER, "desired": 3}],
     ids=["replace", "a scale-in"],
 )
 def test_a_node_that_was_removed_on_purpose_has_not_failed(keys):
-    found = after(replace(WATCH, unwell=TASKS[2:]), f"{THREE} new1", **keys)
+    found = advance_watch(replace(WATCH, unwell=TASKS[2:]), f"{THREE} new1", **keys)
     assert found.failure == ""
     assert TASKS[2] not in found.voters
-    seen = observation(f"{THREE} new1", at=9000.0, **keys)
+    seen = build_observation(f"{THREE} new1", at=9000.0, **keys)
     assert next_step(seen, GuardSettings(True, 900, 0, None)) == ""
 
 
 def test_node_that_lost_its_membership_without_a_successor_has_failed():
-    assert after(replace(WATCH, unwell=TASKS[2:]), n2=OUTSIDE).failure.startswith("n2 ")
+    assert advance_watch(replace(WATCH, unwell=TASKS[2:]), n2=NOT_A_MEMBER).failure.startswith(
+        "n2 "
+    )

@@ -20,9 +20,9 @@ from quorumshift.guard.model.events import (
 )
 from quorumshift.guard.model.state import GuardState
 from quorumshift.guard.model.versions import MINOR, IrreversibleUpgrades
-from tests.guard.situations import follow, situation
+from tests.guard.situations import build_follow_event, build_transition_context
 
-SHOWN = {
+SKETCHES = {
     "old": "good0 good0",
     "begun": "good0 good0 > new1",
     "mixed": "good0 new1 > new1",
@@ -43,12 +43,14 @@ EVENTS = {
     "stop": Stopped,
     "straggle": Straggling,
     "orphan": Orphaned,
-    "deploy": lambda _: replace(follow("ours", "fix", automatic=False), request=Request("rolling")),
-    "resume": lambda _: follow("resumed", automatic=False),
-    "again": lambda _: follow("second", "fix"),
-    "revert": lambda _: follow("second", "good"),
+    "deploy": lambda _: replace(
+        build_follow_event("ours", "fix", automatic=False), request=Request("rolling")
+    ),
+    "resume": lambda _: build_follow_event("resumed", automatic=False),
+    "again": lambda _: build_follow_event("second", "fix"),
+    "revert": lambda _: build_follow_event("second", "good"),
 }
-KEYS = {
+CIRCUMSTANCES = {
     "": {},
     "holds": {"roll_back_others": False},
     "gone": {"image_gone": "the image is gone"},
@@ -63,7 +65,7 @@ KEYS = {
 }
 
 
-def play(steps="", keys="", first="begun"):
+def play_events(steps="", keys="", first="begun"):
     """Start tracking the external deployment ``first``, apply ``steps``, and return the last
     outcome.
 
@@ -71,15 +73,20 @@ def play(steps="", keys="", first="begun"):
     ``SKETCHES`` that describes the services at that moment. ``keys`` is a key of ``CIRCUMSTANCES``.
     Events are applied twice, to check that a retry doesn't change the status.
     """
-    sketch, keys = SHOWN[first], {"roll_back_others": True, **KEYS[keys]}
+    sketch, keys = SKETCHES[first], {"roll_back_others": True, **CIRCUMSTANCES[keys]}
     state = GuardState().with_good_versions(
-        situation("|".join(["good0"] * len(sketch.split("|")))).services
+        build_transition_context("|".join(["good0"] * len(sketch.split("|")))).services
     )
     outcome = apply_event(
-        state, follow("first", sketch.split()[-1][:-1]), situation(sketch, **keys)
+        state,
+        build_follow_event("first", sketch.split()[-1][:-1]),
+        build_transition_context(sketch, **keys),
     )
     for name, sketch in map(str.split, filter(None, steps.split(","))):
-        event, context = EVENTS[name](outcome.state.record.id), situation(SHOWN[sketch], **keys)
+        event, context = (
+            EVENTS[name](outcome.state.record.id),
+            build_transition_context(SKETCHES[sketch], **keys),
+        )
         outcome = apply_event(outcome.state, event, context)
         if name != "orphan":  # a second Orphaned event would apply to the rollback
             assert (

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.infra.template import Template, merged
+from tests.infra.template import Template, merge_stacks
 from tests.synthesized import (
     ADOPT,
     ADOPTS_EVERYTHING,
@@ -32,13 +32,13 @@ def cloud_assembly() -> Path:
 @pytest.fixture(scope="session")
 def template(cloud_assembly: Path) -> Template:
     """The sample service's stacks, merged into one template."""
-    return Template(merged(cloud_assembly))
+    return Template(merge_stacks(cloud_assembly))
 
 
 @pytest.fixture(scope="session")
 def by_ecs() -> Template:
     """The sample service with the ``ecs`` engine."""
-    return Template(merged(synthesized(ETCD, BY_ECS)))
+    return Template(merge_stacks(synthesized(ETCD, BY_ECS)))
 
 
 @pytest.fixture(scope="session")
@@ -49,7 +49,7 @@ def snaketron_assembly() -> Path:
 
 @pytest.fixture(scope="session")
 def snaketron(snaketron_assembly: Path) -> Template:
-    return Template(merged(snaketron_assembly))
+    return Template(merge_stacks(snaketron_assembly))
 
 
 @pytest.fixture(scope="session")
@@ -60,7 +60,7 @@ def adopting_assembly() -> Path:
 
 @pytest.fixture(scope="session")
 def adopting(adopting_assembly: Path) -> Template:
-    return Template(merged(adopting_assembly))
+    return Template(merge_stacks(adopting_assembly))
 
 
 @pytest.fixture(scope="session")

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from tests.infra.template import Template, merged
+from tests.infra.template import Template, merge_stacks
 from tests.synthesized import (
     ROLLING,
     synthesized,
@@ -11,12 +11,12 @@ from tests.synthesized import (
 FUNCTION, ROLE = "AWS::Lambda::Function", "AWS::IAM::Role"
 
 
-def guard(keys=None):
+def load_guard_template(keys=None):
     """Return the template for ``tests/testdata/rolling.toml``, with the overrides in ``keys``."""
-    return Template(merged(synthesized(ROLLING, keys or {})))
+    return Template(merge_stacks(synthesized(ROLLING, keys or {})))
 
 
-def functions(template):
+def index_guard_functions(template):
     """Map each function's name, without the service prefix, to its properties."""
     return {
         function["FunctionName"].partition("-")[2]: function

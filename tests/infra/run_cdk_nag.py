@@ -31,7 +31,7 @@ def _add_checks_and_faulty_stack(app: App) -> None:
     s3.CfnBucket(Stack(app, FAULTY), "Open")
 
 
-def findings(report: Path) -> list[str]:
+def read_violations(report: Path) -> list[str]:
     """Return the construct and rule of each violation in a validation report."""
     document = json.loads(report.read_text(encoding="utf-8"))
     return sorted(
@@ -54,7 +54,7 @@ def main(folder: Path, services: list[tuple[str, dict[str, Any]]]) -> None:
     except RuntimeError as error:  # how jsii says that a validation failed
         if not str(error).startswith("ValidationFailed"):
             raise
-    violations = findings(output / "validation-report.json")
+    violations = read_violations(output / "validation-report.json")
     expected = [violation for violation in violations if violation.startswith(f"{FAULTY}/")]
     templates = sorted(path.name for path in output.glob("*.template.json"))
     unexpected = [violation for violation in violations if violation not in expected]

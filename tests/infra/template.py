@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
-PSEUDO = {
+PSEUDO_PARAMETERS = {
     "AWS::AccountId": "123456789012",
     "AWS::Partition": "aws",
     "AWS::Region": "us-east-1",
@@ -15,7 +15,7 @@ PSEUDO = {
 }
 
 
-def stacks(assembly: Path) -> dict[str, dict[str, Any]]:
+def read_stack_templates(assembly: Path) -> dict[str, dict[str, Any]]:
     """Map the name of each stack in a cloud assembly to its unmodified template."""
     return {
         path.name.removesuffix(".template.json"): json.loads(path.read_text(encoding="utf-8"))
@@ -23,9 +23,9 @@ def stacks(assembly: Path) -> dict[str, dict[str, Any]]:
     }
 
 
-def merged(assembly: Path) -> dict[str, Any]:
+def merge_stacks(assembly: Path) -> dict[str, Any]:
     """Merge a service's stacks into one template, replacing each import with the exported value."""
-    documents = list(stacks(assembly).values())
+    documents = list(read_stack_templates(assembly).values())
     outputs = [output for document in documents for output in document.get("Outputs", {}).values()]
     exported = {
         output["Export"]["Name"]: output["Value"] for output in outputs if "Export" in output
@@ -94,7 +94,7 @@ class Template:
         if isinstance(value, (str, int)):
             return str(value)
         if "Ref" in value:
-            return PSEUDO.get(value["Ref"], f"<{value['Ref']}>")
+            return PSEUDO_PARAMETERS.get(value["Ref"], f"<{value['Ref']}>")
         if "Fn::GetAtt" in value:
             return "<{}.{}>".format(*value["Fn::GetAtt"])
         if "Fn::Join" in value:
@@ -137,7 +137,7 @@ def as_list(value: Any) -> list[Any]:
     return value if isinstance(value, list) else [value]
 
 
-def metrics_of(alarm: dict[str, Any]) -> list[dict[str, Any]]:
+def list_alarm_metrics(alarm: dict[str, Any]) -> list[dict[str, Any]]:
     """Return an alarm's metric, or all of its inputs if it uses metric math.
 
     Each has a ``Namespace``, a ``MetricName`` and ``Dimensions``.

@@ -15,7 +15,7 @@ import pytest
 from quorumshift.config import Configuration, load
 from quorumshift.config.settings import PREFIX, Settings
 from tests.config.sample_keys import ALL
-from tests.infra.template import Template, as_list, metrics_of, stacks
+from tests.infra.template import Template, as_list, list_alarm_metrics, read_stack_templates
 from tests.synthesized import ADOPT
 
 
@@ -108,7 +108,7 @@ def test_codedeploy_and_alarms_use_the_adopted_names(
     dimensions = {
         each["Value"]
         for alarm in adopting.of("AWS::CloudWatch::Alarm").values()
-        for metric in metrics_of(alarm)
+        for metric in list_alarm_metrics(alarm)
         if metric["Namespace"] == "AWS/ApplicationELB"
         for each in metric["Dimensions"]
     }
@@ -152,9 +152,9 @@ def test_checks_use_the_adopted_load_balancer(adopting: Template) -> None:
 
 
 def test_fully_adopted_service_gets_only_the_deployment_stack(with_everything: Path) -> None:
-    (name,) = stacks(with_everything)
+    (name,) = read_stack_templates(with_everything)
     assert name == "sample-deployment"
-    template = Template(stacks(with_everything)[name])
+    template = Template(read_stack_templates(with_everything)[name])
     assert not [
         each["Type"]
         for each in template.resources.values()
@@ -180,7 +180,7 @@ def test_number_of_stack_exports_does_not_depend_on_optional_settings(
             for output in document.get("Outputs", {}).values()
             if "Export" in output
         )
-        for name, document in stacks(request.getfixturevalue(which)).items()
+        for name, document in read_stack_templates(request.getfixturevalue(which)).items()
     }
     assert {name: len(found) for name, found in exports.items()} == {
         "network": 10,

@@ -11,12 +11,12 @@ import pytest
 from infra.app import main, refuse_conflicts
 from quorumshift.config import load
 from quorumshift.domain.errors import InvalidConfiguration
-from tests.config.files import IN_THE_CLEAR
+from tests.config.files import PLAIN_HTTP_TOML
 from tests.config.sample_keys import ALL, BALANCER, GROUPS, LISTENERS, PRODUCTION, VPC
 from tests.synthesized import ADOPT, ETCD, SNAKETRON
 
 
-def refusal(
+def get_conflict_error(
     tmp_path: Path, first_overrides: dict[str, Any], second_overrides: dict[str, Any]
 ) -> str:
     """Check that two minimal services with these overrides conflict, and return the error
@@ -24,7 +24,7 @@ def refusal(
     configurations = []
     for number, overrides in enumerate((first_overrides, second_overrides)):
         path = tmp_path / f"{number}.toml"
-        path.write_text(f'[service]\nname = "service-{number}"\n{IN_THE_CLEAR}')
+        path.write_text(f'[service]\nname = "service-{number}"\n{PLAIN_HTTP_TOML}')
         configurations.append((path, load(path, overrides)))
     with pytest.raises(InvalidConfiguration) as caught:
         refuse_conflicts(configurations)
@@ -34,7 +34,7 @@ def refusal(
     return message
 
 
-def adopted(keys: dict[str, Any]) -> dict[str, Any]:
+def prefix_adopt_keys(keys: dict[str, Any]) -> dict[str, Any]:
     return {f"adopt.{name}": value for name, value in keys.items()}
 
 
@@ -52,44 +52,50 @@ def test_example_services_do_not_conflict() -> None:
         ({"names.cluster": "same"}, "or set adopt.cluster = true"),
         ({"names.service": "same"}, 'names.service "same"'),
         (
-            adopted({**VPC, **BALANCER}) | {"discovery.cloud_map": "shop.internal"},
+            prefix_adopt_keys({**VPC, **BALANCER}) | {"discovery.cloud_map": "shop.internal"},
             'discovery.cloud_map "shop.internal in vpc-',
         ),
-        (adopted({**VPC, **BALANCER}), "Change the port in one of the files"),
-        (adopted({**VPC, **BALANCER, **GROUPS}), "Each service needs its own two target groups"),
+        (prefix_adopt_keys({**VPC, **BALANCER}), "Change the port in one of the files"),
+        (
+            prefix_adopt_keys({**VPC, **BALANCER, **GROUPS}),
+            "Each service needs its own two target groups",
+        ),
     ],
 )
 def test_two_services_cannot_share_a_resource(
     tmp_path: Path, overrides: dict[str, Any], says: str
 ) -> None:
-    assert says in refusal(tmp_path, overrides, overrides)
+    assert says in get_conflict_error(tmp_path, overrides, overrides)
 
 
 def test_two_codedeploy_services_cannot_share_a_listener(tmp_path: Path) -> None:
-    one = adopted({**VPC, **BALANCER, **GROUPS, **LISTENERS})
+    one = prefix_adopt_keys({**VPC, **BALANCER, **GROUPS, **LISTENERS})
     swapped = {name: f"{value[:-1]}0" for name, value in GROUPS.items()}
-    other = adopted({**VPC, **BALANCER, **swapped, **PRODUCTION}) | {
+    other = prefix_adopt_keys({**VPC, **BALANCER, **swapped, **PRODUCTION}) | {
         "load_balancer.listener_port": 1,
         "load_balancer.test_listener_port": 2,
     }
-    assert "Each service needs its own two listeners" in refusal(tmp_path, one, other)
+    assert "Each service needs its own two listeners" in get_conflict_error(tmp_path, one, other)
 
 
 def test_two_ecs_engine_services_can_share_a_listener_if_rule_priorities_differ(
     tmp_path: Path,
 ) -> None:
-    by_ecs = {"deployment.engine": "ecs", **adopted({**VPC, **BALANCER, **LISTENERS})}
-    assert "Change load_balancer.rule_priority" in refusal(tmp_path, by_ecs, by_ecs)
+    by_ecs = {"deployment.engine": "ecs", **prefix_adopt_keys({**VPC, **BALANCER, **LISTENERS})}
+    assert "Change load_balancer.rule_priority" in get_conflict_error(tmp_path, by_ecs, by_ecs)
     path = tmp_path / "quorumshift.toml"
-    path.write_text(f'[service]\nname = "another"\n{IN_THE_CLEAR}')
+    path.write_text(f'[service]\nname = "another"\n{PLAIN_HTTP_TOML}')
     second = {**by_ecs, "load_balancer.rule_priority": 2, "names.cluster": "another"}
     refuse_conflicts([(ETCD, load(ETCD, by_ecs)), (path, load(path, second))])
 
 
 def test_two_services_can_share_a_cluster_and_a_network(tmp_path: Path) -> None:
     path = tmp_path / "quorumshift.toml"
-    path.write_text(f'[service]\nname = "another"\n{IN_THE_CLEAR}')
-    shared = {"names.cluster": "sample-cluster", **adopted({**VPC, **BALANCER, "cluster": True})}
+    path.write_text(f'[service]\nname = "another"\n{PLAIN_HTTP_TOML}')
+    shared = {
+        "names.cluster": "sample-cluster",
+        **prefix_adopt_keys({**VPC, **BALANCER, "cluster": True}),
+    }
     refuse_conflicts([(ETCD, load(ETCD)), (path, load(path, shared))])
 
 
@@ -104,4 +110,4 @@ def test_app_reports_a_conflict_and_exits_before_writing_any_output(
 
 
 def test_two_services_cannot_adopt_the_same_target_group(tmp_path: Path) -> None:
-    assert refusal(tmp_path, adopted(ALL), adopted(ALL))
+    assert get_conflict_error(tmp_path, prefix_adopt_keys(ALL), prefix_adopt_keys(ALL))

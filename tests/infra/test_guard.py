@@ -19,14 +19,14 @@ import pytest
 
 from quorumshift.config.settings import Settings
 from tests.docs.blocks import ROOT
-from tests.infra.guard_template import FUNCTION, ROLE, functions, guard
-from tests.infra.template import Template, as_list, merged, stacks
+from tests.infra.guard_template import FUNCTION, ROLE, index_guard_functions, load_guard_template
+from tests.infra.template import Template, as_list, merge_stacks, read_stack_templates
 from tests.synthesized import (
     CREATED_ROLLING,
-    GUARDS_NINE,
-    GUARDS_ONE,
+    NINE_SERVICE_GUARD,
     OBSERVES,
     ROLLING,
+    SINGLE_SERVICE_GUARD,
     SMALLEST,
     TEAM_TOPIC,
     synthesized,
@@ -35,15 +35,17 @@ from tests.synthesized import (
 MACHINE, CUSTOM = "AWS::StepFunctions::StateMachine", "AWS::CloudFormation::CustomResource"
 ECS = "arn:aws:ecs:us-east-1:123456789012"
 SERVICES = [f"{ECS}:service/shared/zk-{number}" for number in (1, 2, 3)]
-HANDOVER = {"plan", "act", "answer-succeeded", "conclude", "recover"}
-ADOPTED = pytest.mark.parametrize("keys", [{}, GUARDS_ONE, GUARDS_NINE], ids=["3", "1", "9"])
+HANDOVER_FUNCTIONS = {"plan", "act", "answer-succeeded", "conclude", "recover"}
+EVERY_GUARD_SIZE = pytest.mark.parametrize(
+    "keys", [{}, SINGLE_SERVICE_GUARD, NINE_SERVICE_GUARD], ids=["3", "1", "9"]
+)
 
 
-def granted(template, function):
-    return template.granted(template.target(functions(template)[function]["Role"]))
+def get_function_grants(template, function):
+    return template.granted(template.target(index_guard_functions(template)[function]["Role"]))
 
 
-def as_text(template, value):
+def render_compact_json(template, value):
     """Return JSON with references resolved and without spaces, which is how AWS measures its
     size."""
 
@@ -59,7 +61,7 @@ def as_text(template, value):
     return json.dumps(resolve(value), separators=(",", ":"))
 
 
-def needed_by(template, name):
+def list_dependencies(template, name):
     """Return the logical IDs of all resources created before this resource, and deleted after
     it."""
     dependencies, todo = set(), [name]
@@ -72,9 +74,9 @@ def needed_by(template, name):
 
 
 @pytest.mark.extended
-@ADOPTED
+@EVERY_GUARD_SIZE
 def test_guard_for_existing_services_is_one_small_stack_without_ecs_resources(keys):
-    (stack,) = stacks(synthesized(ROLLING, keys)).values()
+    (stack,) = read_stack_templates(synthesized(ROLLING, keys)).values()
     kinds = Counter(one["Type"] for one in stack["Resources"].values())
     assert kinds.total() <= 100
     assert kinds[ROLE] <= 15
@@ -84,13 +86,13 @@ def test_guard_for_existing_services_is_one_small_stack_without_ecs_resources(ke
 
 
 def test_default_guard_has_at_most_66_resources_and_9_roles():
-    kinds = Counter(one["Type"] for one in guard().resources.values())
+    kinds = Counter(one["Type"] for one in load_guard_template().resources.values())
     assert kinds.total() <= 66, kinds
     assert kinds[ROLE] <= 9, kinds
 
 
 def test_resource_counts_in_the_manual_match_the_guards_template():
-    kinds = Counter(one["Type"] for one in guard().resources.values())
+    kinds = Counter(one["Type"] for one in load_guard_template().resources.values())
     page = (ROOT / "docs" / "before-you-install.md").read_text(encoding="utf-8")
     assert f" {kinds.total()} resources" in page
     assert f" {kinds[FUNCTION]} Lambda functions" in page
@@ -98,9 +100,9 @@ def test_resource_counts_in_the_manual_match_the_guards_template():
 
 
 @pytest.mark.extended
-@ADOPTED
+@EVERY_GUARD_SIZE
 def test_one_permission_lets_each_rule_invoke_its_function(keys):
-    template = guard(keys)
+    template = load_guard_template(keys)
     permissions = template.of("AWS::Lambda::Permission").values()
     (one,) = (each for each in permissions if each["Principal"] == "events.amazonaws.com")
     allowed = template.text(one["SourceArn"]).partition(":rule/")[2]
@@ -113,20 +115,27 @@ def test_one_permission_lets_each_rule_invoke_its_function(keys):
 
 @pytest.mark.extended
 def test_the_longest_policies_and_event_patterns_are_within_the_quotas():
-    template = guard(GUARDS_NINE)
+    template = load_guard_template(NINE_SERVICE_GUARD)
     roles, rules = template.of(ROLE).values(), template.of("AWS::Events::Rule").values()
-    assert max(len(as_text(template, one["Policies"])) for one in roles) <= 10_240
-    assert max(len(as_text(template, one["EventPattern"])) for one in rules) <= 2_048
+    assert max(len(render_compact_json(template, one["Policies"])) for one in roles) <= 10_240
+    assert max(len(render_compact_json(template, one["EventPattern"])) for one in rules) <= 2_048
 
 
 @pytest.mark.extended
 def test_optional_functions_and_schedules_are_created_only_when_configured():
-    static, managed, largest = guard(), guard(GUARDS_ONE), guard(GUARDS_NINE)
-    assert {"observe", "reconcile", "keep"} <= functions(static).keys()
-    assert functions(managed).keys() - functions(static).keys() == HANDOVER
-    more = functions(largest).keys() - functions(managed).keys()
+    static, managed, largest = (
+        load_guard_template(),
+        load_guard_template(SINGLE_SERVICE_GUARD),
+        load_guard_template(NINE_SERVICE_GUARD),
+    )
+    assert {"observe", "reconcile", "keep"} <= index_guard_functions(static).keys()
+    assert (
+        index_guard_functions(managed).keys() - index_guard_functions(static).keys()
+        == HANDOVER_FUNCTIONS
+    )
+    more = index_guard_functions(largest).keys() - index_guard_functions(managed).keys()
     assert more == {"start-build", "poll-build", "save-snapshot", "slack"}
-    assert not {"before-install", "watchdog", "wake"} & functions(largest).keys()
+    assert not {"before-install", "watchdog", "wake"} & index_guard_functions(largest).keys()
     assert "keeper-handover" in {one["StateMachineName"] for one in static.of(MACHINE).values()}
     assert "one-handover" in {one["StateMachineName"] for one in managed.of(MACHINE).values()}
     schedules = [len(one.of("AWS::Scheduler::Schedule")) for one in (static, largest)]
@@ -135,11 +144,11 @@ def test_optional_functions_and_schedules_are_created_only_when_configured():
 
 @pytest.mark.extended
 def test_daily_snapshots_never_expire_in_s3_and_save_snapshot_may_delete_only_those():
-    template = guard(GUARDS_NINE)
+    template = load_guard_template(NINE_SERVICE_GUARD)
     rules = template.one("AWS::S3::Bucket")["LifecycleConfiguration"]["Rules"]
     (prefix,) = (rule["Prefix"] for rule in rules if "ExpirationInDays" in rule)
     assert [name.startswith(prefix) for name in ("2027-01-15/a.db", "daily/a")] == [True, False]
-    (deletable,) = granted(template, "save-snapshot")["s3:DeleteObject"]
+    (deletable,) = get_function_grants(template, "save-snapshot")["s3:DeleteObject"]
     assert deletable.endswith("/daily/*")
 
 
@@ -147,16 +156,22 @@ def test_daily_snapshots_never_expire_in_s3_and_save_snapshot_may_delete_only_th
 def test_guard_adds_one_ingress_rule_unless_the_functions_security_group_is_adopted():
     """``sg-0123456789abcdef0`` is the tasks' existing security group. The single-service guard sets
     ``adopt.functions_security_group``."""
-    template = guard()
+    template = load_guard_template()
     rule = template.one("AWS::EC2::SecurityGroupIngress")
     assert (rule["GroupId"], rule["FromPort"]) == ("sg-0123456789abcdef0", 2379)
-    own = template.target(functions(template)["observe"]["VpcConfig"]["SecurityGroupIds"][0])
+    own = template.target(
+        index_guard_functions(template)["observe"]["VpcConfig"]["SecurityGroupIds"][0]
+    )
     assert template.target(rule["SourceSecurityGroupId"]) == own
-    assert not [one for one in guard(GUARDS_ONE).resources.values() if "::EC2::" in one["Type"]]
+    assert not [
+        one
+        for one in load_guard_template(SINGLE_SERVICE_GUARD).resources.values()
+        if "::EC2::" in one["Type"]
+    ]
 
 
 def test_the_events_of_every_service_reach_the_reconciler():
-    template = guard()
+    template = load_guard_template()
     rules = {one["Name"]: one for one in template.of("AWS::Events::Rule").values()}
     kinds = ("tasks", "service", "deploy-ended", "handover-ended", "retirement", "draining")
     assert rules.keys() == {f"keeper-{one}" for one in kinds}
@@ -164,12 +179,12 @@ def test_the_events_of_every_service_reach_the_reconciler():
         "source": ["aws.health"],
         "detail": {"eventTypeCode": ["AWS_ECS_TASK_PATCHING_RETIREMENT"]},
     }
-    assert json.loads(as_text(template, rules["keeper-draining"]["EventPattern"])) == {
+    assert json.loads(render_compact_json(template, rules["keeper-draining"]["EventPattern"])) == {
         "source": ["aws.ecs"],
         "detail-type": ["ECS Container Instance State Change"],
         "detail": {"clusterArn": [f"{ECS}:cluster/shared"], "status": ["DRAINING"]},
     }
-    instances = granted(template, "keep")["ecs:DescribeContainerInstances"]
+    instances = get_function_grants(template, "keep")["ecs:DescribeContainerInstances"]
     assert f"{ECS}:container-instance/shared/*" in str(instances)
     groups = rules["keeper-tasks"]["EventPattern"]["detail"]["group"]
     assert groups == ["service:zk-1", "service:zk-2", "service:zk-3"]
@@ -200,53 +215,66 @@ def test_the_events_of_every_service_reach_the_reconciler():
 def test_with_static_membership_only_the_listed_functions_have_each_write_permission(
     action, holders
 ):
-    template = guard()
-    found = {name for name in functions(template) if action in granted(template, name)}
+    template = load_guard_template()
+    found = {
+        name
+        for name in index_guard_functions(template)
+        if action in get_function_grants(template, name)
+    }
     assert found == set(holders.split())
 
 
 @pytest.mark.slow
 def test_observe_only_guard_has_read_only_ecs_access_even_with_managed_membership():
-    template = guard(OBSERVES)
-    actions = {action for name in functions(template) for action in granted(template, name)}
+    template = load_guard_template(OBSERVES)
+    actions = {
+        action
+        for name in index_guard_functions(template)
+        for action in get_function_grants(template, name)
+    }
     assert {action for action in actions if action.startswith(("ecs:", "iam:", "application"))} == {
         *("ecs:DescribeContainerInstances", "ecs:DescribeServices", "ecs:DescribeTaskDefinition"),
         *("ecs:DescribeTasks", "ecs:GetTaskProtection", "ecs:ListServiceDeployments"),
         *("ecs:ListTaskDefinitions", "ecs:ListTasks"),
     }
-    assert HANDOVER.isdisjoint(functions(template))
+    assert HANDOVER_FUNCTIONS.isdisjoint(index_guard_functions(template))
 
 
 def test_function_permissions_cover_every_service_and_the_evidence_log():
-    template = guard()
-    for name, function in functions(template).items():
+    template = load_guard_template()
+    for name, function in index_guard_functions(template).items():
         settings = Settings.read(
             {key: template.text(one) for key, one in function["Environment"]["Variables"].items()}
         )
         assert settings.ecs_services == ("zk-1", "zk-2", "zk-3")
         if name != "release-locks":
-            assert granted(template, name)["ecs:DescribeServices"] == SERVICES
-            assert settings.evidence_group in granted(template, name)["logs:GetLogEvents"][0]
-    deploys = granted(template, "create-deployment")
+            assert get_function_grants(template, name)["ecs:DescribeServices"] == SERVICES
+            assert (
+                settings.evidence_group
+                in get_function_grants(template, name)["logs:GetLogEvents"][0]
+            )
+    deploys = get_function_grants(template, "create-deployment")
     assert deploys["ecs:UpdateService"] == SERVICES
     assert deploys["ecs:TagResource"] == [f"{ECS}:task-definition/*:*"]
     assert deploys["iam:PassRole"] == ["arn:aws:iam::123456789012:role/zk-execution"]
 
 
 @pytest.mark.extended
-@ADOPTED
+@EVERY_GUARD_SIZE
 def test_every_function_may_write_to_its_log_and_no_statement_lacks_a_resource(keys):
-    template = guard(keys)
+    template = load_guard_template(keys)
     groups = template.of("AWS::Logs::LogGroup")
-    for name, function in functions(template).items():
+    for name, function in index_guard_functions(template).items():
         group = groups[template.target(function["LoggingConfig"]["LogGroup"])]["LogGroupName"]
-        assert any(f":{group}:*" in one for one in granted(template, name)["logs:PutLogEvents"])
+        assert any(
+            f":{group}:*" in one for one in get_function_grants(template, name)["logs:PutLogEvents"]
+        )
     assert all(as_list(one["Resource"]) for _, one in template.statements())
 
 
 @pytest.mark.extended
 def test_ping_state_machine_invokes_every_function_but_the_periodic_reconciler():
-    template = guard(GUARDS_NINE)
+    template = load_guard_template(NINE_SERVICE_GUARD)
     machines = {one["StateMachineName"]: one for one in template.of(MACHINE).values()}
     pinged = {
         template.target(one) for one in machines["nine-pings"]["DefinitionSubstitutions"].values()
@@ -258,10 +286,10 @@ def test_ping_state_machine_invokes_every_function_but_the_periodic_reconciler()
 
 
 @pytest.mark.extended
-@ADOPTED
+@EVERY_GUARD_SIZE
 def test_resources_that_can_lock_tasks_are_deleted_before_the_locks_are_released(keys):
     """Deleting the ``VoteLocks`` custom resource releases the locks, so the others depend on it."""
-    template = guard(keys)
+    template = load_guard_template(keys)
     locks = "VoteLocks"
     releases = template.target(template.of(CUSTOM)[locks]["ServiceToken"])
     kept = {releases, template.target(template.of(FUNCTION)[releases]["Role"])}
@@ -269,13 +297,13 @@ def test_resources_that_can_lock_tasks_are_deleted_before_the_locks_are_released
     kinds = (FUNCTION, MACHINE, "AWS::Events::Rule", "AWS::Scheduler::Schedule")
     roles = {template.target(one["Role"]) for one in template.of(FUNCTION).values()}
     for name in {name for kind in kinds for name in template.of(kind)}.union(roles) - kept:
-        assert locks in needed_by(template, name), name
+        assert locks in list_dependencies(template, name), name
 
 
 @pytest.mark.extended
 def test_a_created_cluster_is_one_rolling_service_in_cloud_map_without_a_load_balancer():
     assembly = synthesized(SMALLEST, CREATED_ROLLING)
-    template = Template(merged(assembly))
+    template = Template(merge_stacks(assembly))
     assert not [one for one in template.resources.values() if "LoadBalancing" in one["Type"]]
     service, definition = (
         template.one("AWS::ECS::Service"),
@@ -290,8 +318,8 @@ def test_a_created_cluster_is_one_rolling_service_in_cloud_map_without_a_load_ba
     assert service.get("DeploymentController", {"Type": "ECS"}) == {"Type": "ECS"}
     assert service["TaskDefinition"] == definition["Family"]
     (keeper,) = (name for name in template.of(CUSTOM) if "KeepRevision" in name)
-    assert keeper in needed_by(template, *template.of("AWS::ECS::Service"))
-    assert template.of("AWS::ECS::TaskDefinition").keys() <= needed_by(template, keeper)
+    assert keeper in list_dependencies(template, *template.of("AWS::ECS::Service"))
+    assert template.of("AWS::ECS::TaskDefinition").keys() <= list_dependencies(template, keeper)
     watched = template.of(CUSTOM)[keeper]["ServiceProperties"]
     assert set(map(str.lower, watched)) == set(map(str.lower, service))
     assert service["ServiceRegistries"]
@@ -301,24 +329,28 @@ def test_a_created_cluster_is_one_rolling_service_in_cloud_map_without_a_load_ba
     assert [(one["CidrIp"], one["FromPort"]) for one in opened] == [("10.0.0.0/16", 8080)]
     # With another engine the export would go, which CloudFormation refuses while it is imported.
     assert "created-service:RollingServiceName" in json.dumps(
-        stacks(assembly)["created-deployment"]
+        read_stack_templates(assembly)["created-deployment"]
     )
 
 
 def test_each_alarm_has_the_same_ok_actions_as_alarm_actions():
-    alarms = guard().of("AWS::CloudWatch::Alarm").values()
+    alarms = load_guard_template().of("AWS::CloudWatch::Alarm").values()
     assert {alarm["OKActions"] == alarm["AlarmActions"] for alarm in alarms} == {True}
 
 
 @pytest.mark.extended
 def test_existing_sns_topic_gets_all_notifications_and_is_not_modified():
-    template = guard(TEAM_TOPIC)
+    template = load_guard_template(TEAM_TOPIC)
     arn = "arn:aws:sns:us-east-1:123456789012:platform-alerts"
     assert not {one["Type"].split("::")[1] for one in template.resources.values()} & {"SNS", "KMS"}
     alarms = template.of("AWS::CloudWatch::Alarm").values()
     assert {template.text(alarm["AlarmActions"][0]) for alarm in alarms} == {arn}
-    assert arn in as_text(template, functions(template)["keep"]["Environment"])
-    assert granted(template, "keep")["sns:Publish"] == [arn]
-    for policy in (as_text(template, role["Policies"]) for role in template.of(ROLE).values()):
+    assert arn in render_compact_json(
+        template, index_guard_functions(template)["keep"]["Environment"]
+    )
+    assert get_function_grants(template, "keep")["sns:Publish"] == [arn]
+    for policy in (
+        render_compact_json(template, role["Policies"]) for role in template.of(ROLE).values()
+    ):
         assert ("sns:Publish" in policy) == (f'aws:sns:topicArn":"{arn}"' in policy)
         assert len(policy) <= 10_240

@@ -14,8 +14,8 @@ from quorumshift.config import load
 from quorumshift.config.effects import list_effects, list_tables
 from quorumshift.config.keys import CHECKED, FIXED, NEXT_DEPLOYMENT, SAFE, Effect
 from quorumshift.updates.rules import list_refusals
-from quorumshift_rehearsal.synthesis import assemblies
-from tests.infra.template import as_list, stacks
+from quorumshift_rehearsal.synthesis import get_assemblies
+from tests.infra.template import as_list, read_stack_templates
 from tests.updates.edits import find_edit, make_fragile_service
 from tests.updates.services import ENGINES, make_edit
 
@@ -88,7 +88,7 @@ def test_a_wrong_effect_is_detected(key, wrong_effect, expected):
 
 @pytest.mark.parametrize("assembly", ["cloud_assembly", "adopting_assembly", "with_everything"])
 def test_every_resource_waits_for_the_update_check(assembly, request):
-    for template in stacks(request.getfixturevalue(assembly)).values():
+    for template in read_stack_templates(request.getfixturevalue(assembly)).values():
         assert list_unchecked_resources(template) == []
 
 
@@ -96,7 +96,7 @@ def synthesize(edits):
     """Return the templates before and after each edit."""
     before = [(edit.file, edit.before) for edit in edits]
     after = [(edit.file, edit.before | edit.changes) for edit in edits]
-    templates = [stacks(folder) for folder in assemblies(before + after, print)]
+    templates = [read_stack_templates(folder) for folder in get_assemblies(before + after, print)]
     return zip(templates[: len(edits)], templates[len(edits) :], strict=True)
 
 

@@ -17,7 +17,7 @@ from tests.synthesized import (
     BY_ECS,
     CREATED_ROLLING,
     ETCD,
-    GUARDS_NINE,
+    NINE_SERVICE_GUARD,
     OTHER_IMAGES,
     ROLLING,
     ROOT,
@@ -33,14 +33,14 @@ from tests.synthesized import (
 
 pytestmark = pytest.mark.slow
 
-EVERYTHING = {
+OPTIONAL_FEATURES = {
     "notifications.email": "someone@example.com",
     "notifications.alarms": True,
     "github.repository": "owner/name",
     **SLACK_SECRET,
 }
 
-IN_A_NETWORK = {f"adopt.{name}": value for name, value in {**VPC, **PUBLIC}.items()}
+ADOPTED_NETWORK = {f"adopt.{name}": value for name, value in {**VPC, **PUBLIC}.items()}
 
 
 def test_cdk_nag_finds_nothing(tmp_path: Path) -> None:
@@ -48,14 +48,14 @@ def test_cdk_nag_finds_nothing(tmp_path: Path) -> None:
     services has one stack, and every other configuration has three."""
     described = [
         (ETCD, {}),
-        (SNAKETRON, {**EVERYTHING, "database.ca_file": str(ca_file())}),
+        (SNAKETRON, {**OPTIONAL_FEATURES, "database.ca_file": str(ca_file())}),
         (ADOPT, {}),
         (ETCD, {"service.name": "by-ecs", **BY_ECS, **SCALING, **BOOTSTRAPPED}),
-        (ETCD, {"service.name": "beside", **IN_A_NETWORK, **SECURED, **OTHER_IMAGES}),
+        (ETCD, {"service.name": "beside", **ADOPTED_NETWORK, **SECURED, **OTHER_IMAGES}),
         (SMALLEST, STOCK),
         (SMALLEST, STOCK_BY_ECS),
     ]
-    guards = [(ROLLING, {}), (ROLLING, GUARDS_NINE)]
+    guards = [(ROLLING, {}), (ROLLING, NINE_SERVICE_GUARD)]
     described += [*guards, (SMALLEST, CREATED_ROLLING)]
     services = json.dumps([(str(file), overrides) for file, overrides in described])
     done = subprocess.run(
@@ -77,7 +77,7 @@ def test_cfn_lint_finds_nothing(snaketron_assembly: Path, adopting_assembly: Pat
     covers."""
     scaling = synthesized(ETCD, {**BY_ECS, **SCALING})
     stock = (synthesized(SMALLEST, keys) for keys in (STOCK, STOCK_BY_ECS))
-    rolling = (synthesized(ROLLING, GUARDS_NINE), synthesized(SMALLEST, CREATED_ROLLING))
+    rolling = (synthesized(ROLLING, NINE_SERVICE_GUARD), synthesized(SMALLEST, CREATED_ROLLING))
     assemblies = (snaketron_assembly, adopting_assembly, scaling, *stock, *rolling)
     templates = [file for one in assemblies for file in sorted(one.glob("*.template.json"))]
     assert len(templates) >= len(assemblies)

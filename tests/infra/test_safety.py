@@ -17,7 +17,7 @@ from itertools import chain
 import pytest
 
 from quorumshift.names import HOOKS, WATCHDOG, Names
-from tests.infra.template import Template, as_list, merged, metrics_of
+from tests.infra.template import Template, as_list, list_alarm_metrics, merge_stacks
 from tests.synthesized import SHIPPED, synthesized
 
 NAMES = Names("sample")
@@ -77,13 +77,13 @@ def test_vpc_flow_log_records_rejected_traffic(template: Template) -> None:
     assert (log["TrafficType"], log["LogDestinationType"]) == ("REJECT", "cloud-watch-logs")
 
 
-def undelivered(template: Template) -> str:
+def get_dead_letter_queue(template: Template) -> str:
     (queue,) = (name for name in template.of("AWS::SQS::Queue") if name.startswith("DeadLetters"))
     return queue
 
 
 def test_undelivered_eventbridge_events_go_to_the_dead_letter_queue(template: Template) -> None:
-    queue = undelivered(template)
+    queue = get_dead_letter_queue(template)
     assert template.of("AWS::SQS::Queue")[queue] == {
         "QueueName": "sample-undelivered",
         "MessageRetentionPeriod": 14 * 86400,
@@ -107,7 +107,7 @@ def test_failed_watchdog_invocations_go_to_the_dead_letter_queue(template: Templ
         == NAMES.function(WATCHDOG)
     ]
     destination = own["DestinationConfig"]["OnFailure"]["Destination"]
-    assert template.target(destination) == undelivered(template)
+    assert template.target(destination) == get_dead_letter_queue(template)
     assert "MaximumRetryAttempts" not in own, "Lambda's two further tries are wanted here"
     (role,) = [
         template.target(each["Role"])
@@ -125,7 +125,7 @@ def test_alarms_notify_the_topic_of_failed_executions_dead_letters_and_guard_gap
     """``GuardGaps`` counts the problems that the periodic reconciler finds."""
     seen = set()
     for alarm in template.of("AWS::CloudWatch::Alarm").values():
-        if metrics_of(alarm)[0]["Namespace"] == "AWS/ApplicationELB":
+        if list_alarm_metrics(alarm)[0]["Namespace"] == "AWS/ApplicationELB":
             assert "AlarmActions" not in alarm
             continue
         (topic,) = alarm["AlarmActions"]
@@ -148,7 +148,7 @@ def test_alarms_notify_the_topic_of_failed_executions_dead_letters_and_guard_gap
         ("ExecutionsTimedOut", "sample-deploy"),
         ("ExecutionsFailed", "sample-handover"),
         ("ExecutionsTimedOut", "sample-handover"),
-        ("ApproximateNumberOfMessagesVisible", f"<{undelivered(template)}.QueueName>"),
+        ("ApproximateNumberOfMessagesVisible", f"<{get_dead_letter_queue(template)}.QueueName>"),
     }
 
 
@@ -274,7 +274,7 @@ SECRET_LIKE = re.compile(r"PASS|PWD|SECRET|TOKEN|CREDENTIAL|JWT|(PRIVATE|API|ACC
 EVERY_SHIPPED = pytest.mark.parametrize("path", SHIPPED, ids=lambda path: path.parent.name)
 
 
-def granted_to_any(template: Template) -> dict[str, set[str]]:
+def collect_all_grants(template: Template) -> dict[str, set[str]]:
     """Map each action that any role allows to its resources."""
     grants = defaultdict(set)
     for role in template.of("AWS::IAM::Role"):
@@ -283,7 +283,7 @@ def granted_to_any(template: Template) -> dict[str, set[str]]:
     return grants
 
 
-def plain_variables(template: Template):
+def list_plaintext_variables(template: Template):
     """Yield the name and value of every environment variable that the AWS console shows."""
     for function in template.of("AWS::Lambda::Function").values():
         yield from function.get("Environment", {}).get("Variables", {}).items()
@@ -300,13 +300,13 @@ def plain_variables(template: Template):
 @EVERY_SHIPPED
 def test_templates_contain_no_plaintext_secrets_iam_users_or_access_keys(path) -> None:
     """A variable whose name suggests a secret may hold only a secret's name or ARN."""
-    template = Template(merged(synthesized(path)))
+    template = Template(merge_stacks(synthesized(path)))
     assert template.of("AWS::IAM::User") == template.of("AWS::IAM::AccessKey") == {}
     secrets = template.of("AWS::SecretsManager::Secret")
     assert not any("SecretString" in secret for secret in secrets.values())
-    arns = granted_to_any(template)["secretsmanager:GetSecretValue"]
+    arns = collect_all_grants(template)["secretsmanager:GetSecretValue"]
     names = arns | {re.sub(r"-\?+$|-\*$", "", arn.partition(":secret:")[2]) for arn in arns}
-    for name, value in plain_variables(template):
+    for name, value in list_plaintext_variables(template):
         assert not any(mark in str(value) for mark in ("{{resolve:", *map(repr, secrets))), name
         assert not SECRET_LIKE.search(name) or template.text(value) in names, name
 
@@ -314,7 +314,7 @@ def test_templates_contain_no_plaintext_secrets_iam_users_or_access_keys(path) -
 @pytest.mark.extended
 @EVERY_SHIPPED
 def test_no_role_can_list_the_other_services_of_the_account(path) -> None:
-    actions = granted_to_any(Template(merged(synthesized(path))))
+    actions = collect_all_grants(Template(merge_stacks(synthesized(path))))
     lists = re.compile(
         r":List(Clusters|Services|TaskDefinitionFamilies|Applications|DeploymentGroups)"
     )

@@ -17,8 +17,8 @@ from quorumshift.config import load
 from quorumshift.config.reading import as_stored
 from quorumshift.domain.errors import InvalidConfiguration
 from quorumshift.domain.messages.console import link_to_dashboard
-from tests.install.guard_stack import properties, stack
-from tests.synthesized import GUARDS_NINE, IN_A_COMPANY, ROLLING, SMALLEST, synthesized
+from tests.install.guard_stack import list_resource_properties, synthesize_guard_stack
+from tests.synthesized import IN_A_COMPANY, NINE_SERVICE_GUARD, ROLLING, SMALLEST, synthesized
 
 APP = """
 import sys
@@ -35,8 +35,8 @@ app.synth()
 
 @pytest.mark.extended
 def test_configured_tag_replaces_a_default_tag_whose_key_differs_only_in_case():
-    assert stack({}).tags == {"service": "keeper", "environment": "prod"}
-    assert stack(IN_A_COMPANY).tags == IN_A_COMPANY["environment.tags"]
+    assert synthesize_guard_stack({}).tags == {"service": "keeper", "environment": "prod"}
+    assert synthesize_guard_stack(IN_A_COMPANY).tags == IN_A_COMPANY["environment.tags"]
 
 
 @pytest.mark.extended
@@ -78,10 +78,13 @@ def test_configuration_with_duplicate_or_too_many_tags_is_rejected(keys, says):
 def test_dashboard_and_role_names_include_the_region_only_if_by_region_is_set():
     def names(keys):
         return [
-            one[k] for k in ("DashboardName", "RoleName") for one in properties(keys) if k in one
+            one[k]
+            for k in ("DashboardName", "RoleName")
+            for one in list_resource_properties(keys)
+            if k in one
         ]
 
-    assert names(GUARDS_NINE) == ["nine", "nine-github"]
+    assert names(NINE_SERVICE_GUARD) == ["nine", "nine-github"]
     assert names(IN_A_COMPANY) == [
         {"Fn::Join": ["", [start, {"Ref": "AWS::Region"}]]}
         for start in ("staging-", "staging-github-")

@@ -26,17 +26,17 @@ DATABASE = "arn:aws:secretsmanager:us-east-1:123456789012:secret:snaketron-prod/
 READER = "arn:aws:secretsmanager:us-east-1:123456789012:secret:snaketron-prod/reader"
 
 
-def functions(template: Template) -> dict[str, dict[str, Any]]:
+def index_functions_by_name(template: Template) -> dict[str, dict[str, Any]]:
     resources = template.deploying_functions().values()
     return {properties["FunctionName"]: properties for properties in resources}
 
 
-def container(template: Template) -> dict[str, Any]:
+def get_container(template: Template) -> dict[str, Any]:
     (only,) = template.one("AWS::ECS::TaskDefinition")["ContainerDefinitions"]
     return dict(only)
 
 
-def readers(template: Template) -> dict[str, set[str]]:
+def index_readable_secrets(template: Template) -> dict[str, set[str]]:
     """Map the logical ID of each role or policy to the secrets that it may read."""
     secrets_by_reader: dict[str, set[str]] = {}
     for name, statement in template.statements():
@@ -46,7 +46,7 @@ def readers(template: Template) -> dict[str, set[str]]:
     return secrets_by_reader
 
 
-def reachable(template: Template) -> dict[str, set[int]]:
+def index_task_ports_by_source(template: Template) -> dict[str, set[int]]:
     """Map each security group's description, without its prefix, to the task ports it may reach."""
     groups = template.of("AWS::EC2::SecurityGroup")
     descriptions = {
@@ -73,11 +73,15 @@ def test_configured_names_are_used(snaketron: Template) -> None:
     assert application["ApplicationName"] == "snaketron-prod-app"
     assert group["DeploymentGroupName"] == "snaketron-prod-ecs-dg"
     assert snaketron.one("AWS::SNS::Topic")["TopicName"] == "snaketron-prod-deployments"
-    assert set(functions(snaketron)) == {NAMES.function(state) for state in (*FUNCTIONS, SLACK)}
+    assert set(index_functions_by_name(snaketron)) == {
+        NAMES.function(state) for state in (*FUNCTIONS, SLACK)
+    }
 
 
 def test_permissions_use_the_configured_names(snaketron: Template) -> None:
-    role = snaketron.target(functions(snaketron)[NAMES.function("CreateDeployment")]["Role"])
+    role = snaketron.target(
+        index_functions_by_name(snaketron)[NAMES.function("CreateDeployment")]["Role"]
+    )
     assert snaketron.granted(role)["codedeploy:CreateDeployment"] == [
         "arn:aws:codedeploy:us-east-1:123456789012:deploymentgroup:"
         "snaketron-prod-app/snaketron-prod-ecs-dg"
@@ -87,7 +91,9 @@ def test_permissions_use_the_configured_names(snaketron: Template) -> None:
         "snaketron-prod-cluster/snaketron-prod-game-service"
     ]
     alarms = {each["AlarmName"] for each in snaketron.of("AWS::CloudWatch::Alarm").values()}
-    poll = snaketron.target(functions(snaketron)[NAMES.function("PollDeployment")]["Role"])
+    poll = snaketron.target(
+        index_functions_by_name(snaketron)[NAMES.function("PollDeployment")]["Role"]
+    )
     assert snaketron.granted(poll)["cloudwatch:DescribeAlarms"] == ["*"], "for composite alarms"
     assert len(alarms) == 12
     assert all(alarm.startswith("snaketron-prod-") for alarm in alarms)
@@ -101,7 +107,7 @@ def test_service_and_container_have_the_configured_capacity_ports_and_health_che
         {"CapacityProvider": "FARGATE_SPOT", "Weight": 100}
     ]
     assert service["HealthCheckGracePeriodSeconds"] == 120
-    definition, server = snaketron.one("AWS::ECS::TaskDefinition"), container(snaketron)
+    definition, server = snaketron.one("AWS::ECS::TaskDefinition"), get_container(snaketron)
     assert (definition["Cpu"], definition["Memory"]) == ("256", "512")
     assert server["Name"] == "snaketron-server"
     assert [each["ContainerPort"] for each in server["PortMappings"]] == [8080, 3001, 50051, 50052]
@@ -125,7 +131,7 @@ def test_target_groups_use_the_health_check_of_the_service(snaketron: Template) 
 def test_each_task_port_is_open_only_to_the_security_groups_that_need_it(
     snaketron: Template,
 ) -> None:
-    assert reachable(snaketron) == {
+    assert index_task_ports_by_source(snaketron) == {
         "load balancer": {8080, 3001},
         "functions of the deployment": {8080, 3001, 50051},
         "tasks": {50051, 50052},
@@ -135,7 +141,7 @@ def test_each_task_port_is_open_only_to_the_security_groups_that_need_it(
 def test_database_connection_settings_reach_the_container_only_as_secrets(
     snaketron: Template,
 ) -> None:
-    server = container(snaketron)
+    server = get_container(snaketron)
     secrets = {each["Name"]: each["ValueFrom"] for each in server["Secrets"]}
     generated = snaketron.target(secrets.pop("SNAKETRON_JWT_SECRET"))
     assert snaketron.of("AWS::SecretsManager::Secret")[generated]["Name"] == (
@@ -157,28 +163,36 @@ def test_tasks_read_the_database_secret_and_functions_read_only_the_reader_secre
 ) -> None:
     """Of the functions, only those that connect to nodes may read the reader's credentials."""
     of_service, of_reader = f"{DATABASE}-??????", f"{READER}-??????"
-    allowed = {name for name, resources in readers(snaketron).items() if of_reader in resources}
+    allowed = {
+        name
+        for name, resources in index_readable_secrets(snaketron).items()
+        if of_reader in resources
+    }
     of_functions = {
-        snaketron.target(functions(snaketron)[NAMES.function(spec.name)]["Role"])
+        snaketron.target(index_functions_by_name(snaketron)[NAMES.function(spec.name)]["Role"])
         for spec in SPECS
         if spec.reaches_nodes
     }
     assert of_functions == allowed
     for name in of_functions:
-        assert readers(snaketron)[name] == {of_reader}
-    slack = snaketron.target(functions(snaketron)[NAMES.function(SLACK)]["Role"])
-    assert readers(snaketron)[slack].isdisjoint({of_service, of_reader})
-    (execution,) = readers(snaketron).keys() - of_functions - {slack}
+        assert index_readable_secrets(snaketron)[name] == {of_reader}
+    slack = snaketron.target(index_functions_by_name(snaketron)[NAMES.function(SLACK)]["Role"])
+    assert index_readable_secrets(snaketron)[slack].isdisjoint({of_service, of_reader})
+    (execution,) = index_readable_secrets(snaketron).keys() - of_functions - {slack}
     assert "ExecutionRole" in execution
     (jwt,) = snaketron.of("AWS::SecretsManager::Secret")
-    assert readers(snaketron)[execution] == {of_service, f"<{jwt}>"}
-    assert len(readers(template)) == 1, "a service that keeps no table has no reader but its tasks"
+    assert index_readable_secrets(snaketron)[execution] == {of_service, f"<{jwt}>"}
+    assert len(index_readable_secrets(template)) == 1, (
+        "a service that keeps no table has no reader but its tasks"
+    )
 
 
 def test_functions_get_database_settings_only_with_postgres_discovery(
     snaketron: Template, template: Template
 ) -> None:
-    found = functions(snaketron)[NAMES.function("Observe")]["Environment"]["Variables"]
+    found = index_functions_by_name(snaketron)[NAMES.function("Observe")]["Environment"][
+        "Variables"
+    ]
     settings = Settings.read({name: snaketron.text(value) for name, value in found.items()})
     assert (settings.dialect, settings.raft_port, settings.raft_peer_port) == (
         "snaketron",
@@ -189,7 +203,7 @@ def test_functions_get_database_settings_only_with_postgres_discovery(
     assert (settings.database_tls, settings.database_ca) == ("verify-full", DATABASE_CA)
     assert settings.database_region == "us-east-1"
     assert (settings.health_url, settings.trial_path) == (":3001/api/health", "")
-    etcd = functions(template)["sample-observe"]["Environment"]["Variables"]
+    etcd = index_functions_by_name(template)["sample-observe"]["Environment"]["Variables"]
     assert not [name for name in etcd if "DATABASE" in name or "DISCOVERY" in name]
 
 
@@ -199,7 +213,7 @@ def test_the_functions_of_a_service_that_needs_libraries_have_the_layer(
     ((layer, properties),) = snaketron.of("AWS::Lambda::LayerVersion").items()
     assert properties["CompatibleArchitectures"] == ["arm64"]
     assert properties["CompatibleRuntimes"] == ["python3.12"]
-    for name, function in functions(snaketron).items():
+    for name, function in index_functions_by_name(snaketron).items():
         has = [snaketron.target(each) for each in function.get("Layers", [])]
         assert has == [layer], name
         assert function["Architectures"] == ["arm64"]
@@ -209,7 +223,7 @@ def test_the_functions_of_a_service_that_needs_libraries_have_the_layer(
     zipped = snaketron_assembly / assets["files"][key]["source"]["path"]
     assert all(name.startswith("python/") for name in zipfile.ZipFile(zipped).namelist())
     assert not template.of("AWS::Lambda::LayerVersion")
-    assert all("Layers" not in each for each in functions(template).values())
+    assert all("Layers" not in each for each in index_functions_by_name(template).values())
 
 
 @pytest.mark.parametrize("output", ["TasksSecurityGroup", "FunctionsSecurityGroup"])

@@ -10,7 +10,7 @@ import pytest
 
 from infra.terraform import write_module
 from quorumshift.cli.main import main
-from tests.infra.template import stacks
+from tests.infra.template import read_stack_templates
 from tests.synthesized import ADOPT, ETCD, ROLLING, synthesized
 
 ADOPTED = ROLLING.read_text()
@@ -30,7 +30,7 @@ def test_module_uploads_the_cdk_template_and_assets_to_its_own_bucket(tmp_path):
     assert not re.search("hnb659fds|BootstrapVersion", ours)
     bucket = '{"Fn::Sub":"cdk-hnb659fds-assets-${AWS::AccountId}-${AWS::Region}"}'
     restored = json.loads(ours.replace('{"Ref":"AssetBucket"}', bucket))
-    assert restored["Resources"] == stacks(synthesized(ROLLING))[name]["Resources"]
+    assert restored["Resources"] == read_stack_templates(synthesized(ROLLING))[name]["Resources"]
     uploaded = set(re.findall(r'^    "(.+)",$', text, re.M))
     named = {key, *re.findall(r'"S3Key":"(.+?)"', ours)}
     assert named == uploaded == {file.name for file in assets.iterdir()}

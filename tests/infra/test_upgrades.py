@@ -6,8 +6,8 @@ import pytest
 
 from quorumshift.adapters.aws.listener_guard import route_name
 from quorumshift.domain.releases import VERSION
-from tests.infra.template import Template, merged
-from tests.releases.recordings import RECORDS, promised
+from tests.infra.template import Template, merge_stacks
+from tests.releases.recordings import RECORDS, load_recorded_interface
 from tests.synthesized import LAUNCHED, synthesized
 
 
@@ -15,8 +15,8 @@ from tests.synthesized import LAUNCHED, synthesized
 @pytest.mark.parametrize("release", sorted(RECORDS))
 def test_every_stack_output_of_an_earlier_release_still_exists(template, release):
     """Since 0.2.0 the recorded sample runs under the launcher."""
-    today = template if release < "0.2" else Template(merged(synthesized(LAUNCHED)))
-    assert promised(release)["outputs"] - today.outputs.keys() == set()
+    today = template if release < "0.2" else Template(merge_stacks(synthesized(LAUNCHED)))
+    assert load_recorded_interface(release)["outputs"] - today.outputs.keys() == set()
 
 
 def test_each_stack_outputs_the_quorumshift_version(template):

@@ -17,22 +17,22 @@ from hypothesis import strategies as st
 from infra.bundled_node import use_bundled_node
 from quorumshift.config import checked, load
 from quorumshift.config.settings import RESOURCE_FIELDS, Settings
-from tests.config.generated import CHANGES, FILES, VALUES, accepted
-from tests.infra.template import Template, merged
+from tests.config.generated import CHANGES, EXAMPLE_FILES, VALUES, select_valid_changes
+from tests.infra.template import Template, merge_stacks
 from tests.synthesized import AT_THE_LIMITS, SMALLEST, synthesized
 
-ANY = {"deadline": None, "suppress_health_check": list(HealthCheck)}
-NOT_OURS = ("W", "E1029", "E1150", "E1151", "E1154")
+HYPOTHESIS_OPTIONS = {"deadline": None, "suppress_health_check": list(HealthCheck)}
+IGNORED_LINT_RULES = ("W", "E1029", "E1150", "E1151", "E1154")
 """The rules for warnings, ``${A}`` in a user's command, and adopted IDs, which ``doctor``
 checks."""
 
 
-@settings(max_examples=15, **ANY)
-@given(st.sampled_from(FILES), st.lists(CHANGES, min_size=4, max_size=4))
+@settings(max_examples=15, **HYPOTHESIS_OPTIONS)
+@given(st.sampled_from(EXAMPLE_FILES), st.lists(CHANGES, min_size=4, max_size=4))
 def test_settings_of_any_valid_configuration_round_trip_through_environment_variables(
     file, changes
 ):
-    found = load(file, accepted(file, changes))
+    found = load(file, select_valid_changes(file, changes))
     assert checked(found) == found
     given = Settings.of(found, **dict.fromkeys(RESOURCE_FIELDS[:6], "x"))
     assert Settings.read(given.environment()) == given
@@ -41,7 +41,7 @@ def test_settings_of_any_valid_configuration_round_trip_through_environment_vari
 @pytest.mark.extended
 def test_the_longest_names_synthesize():
     """The topic's display name is truncated to 100 characters."""
-    template = Template(merged(synthesized(SMALLEST, AT_THE_LIMITS)))
+    template = Template(merge_stacks(synthesized(SMALLEST, AT_THE_LIMITS)))
     assert template.one("AWS::SNS::Topic")["DisplayName"] == f"Deployments of {'s' * 85}"
 
 
@@ -57,10 +57,10 @@ def test_any_valid_configuration_synthesizes_and_passes_cfn_lint(tmp_path):
     built = LambdaPackages(tmp_path, tmp_path / "layer")
 
     # Every key changes at once, as one synthesis takes seconds. For that reason nothing is shrunk.
-    @settings(max_examples=12, phases=[Phase.generate], **ANY)
-    @given(st.sampled_from(FILES), st.fixed_dictionaries(VALUES))
+    @settings(max_examples=12, phases=[Phase.generate], **HYPOTHESIS_OPTIONS)
+    @given(st.sampled_from(EXAMPLE_FILES), st.fixed_dictionaries(VALUES))
     def synthesizes(file, changes):
-        kept = accepted(file, list(changes.items()))
+        kept = select_valid_changes(file, list(changes.items()))
         note(f"accepted: {kept}")
         found = load(file, kept)
         app = App(outdir=tempfile.mkdtemp(dir=tmp_path), analytics_reporting=False)
@@ -71,6 +71,12 @@ def test_any_valid_configuration_synthesizes_and_passes_cfn_lint(tmp_path):
 
     synthesizes()
     templates = tmp_path.glob("*/*.template.json")
-    command = [Path(sys.executable).with_name("cfn-lint"), "-i", *NOT_OURS, "-t", *templates]
+    command = [
+        Path(sys.executable).with_name("cfn-lint"),
+        "-i",
+        *IGNORED_LINT_RULES,
+        "-t",
+        *templates,
+    ]
     linted = subprocess.run(command, capture_output=True, text=True, check=False)
     assert linted.returncode == 0, linted.stdout

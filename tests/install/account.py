@@ -8,13 +8,13 @@ from quorumshift.config import load
 from quorumshift.config.reading import as_stored
 from quorumshift.config.settings import Settings
 from quorumshift.names import CDK_PATH_KEY, GUARD_CONFIG_KEY, GUARD_DESCRIPTION_SUFFIX
-from tests.adapters.aws.api import refusal
+from tests.adapters.aws.api import make_client_error
 from tests.engines.rolling.accounts import RollingAccount
 
 NODES = ("db-1", "db-2", "db-3")
 
 
-def template_of(configuration, *, stored=True, place=""):
+def build_guard_template(configuration, *, stored=True, place=""):
     """Return the parts of a guard's template that the commands read. ``test_template.py`` tests the
     real one.
 
@@ -31,7 +31,7 @@ def template_of(configuration, *, stored=True, place=""):
     return {"Resources": {"Observe": {"Properties": function}, "Table": {"Metadata": metadata}}}
 
 
-def stack_of(name):
+def build_stack_description(name):
     return {
         "StackId": f"arn:{name}",
         "StackName": f"{name}-deployment",
@@ -65,8 +65,12 @@ class GuardedAccount(RollingAccount):
     def guard(self, file, **template_options):
         """Make the file's guard appear to be installed."""
         configuration = load(file)
-        self.templates[configuration.names.stack] = template_of(configuration, **template_options)
-        self.stacks[configuration.names.stack] = {"Stacks": [stack_of(configuration.names.root)]}
+        self.templates[configuration.names.stack] = build_guard_template(
+            configuration, **template_options
+        )
+        self.stacks[configuration.names.stack] = {
+            "Stacks": [build_stack_description(configuration.names.root)]
+        }
 
     def api(self, service):
         api = super().api(service)
@@ -87,7 +91,9 @@ class GuardedAccount(RollingAccount):
 
         def template(StackName):
             body = self.templates.get(StackName)
-            return {"TemplateBody": json.dumps(body)} if body else refusal("ValidationError")
+            return (
+                {"TemplateBody": json.dumps(body)} if body else make_client_error("ValidationError")
+            )
 
         def function(FunctionName):
             functions = (
@@ -114,7 +120,7 @@ class GuardedAccount(RollingAccount):
             "describe_stacks": stacks,
             "get_template": template,
             "get_dashboard": lambda DashboardName: (
-                {} if DashboardName in self.dashboards else refusal("ResourceNotFound")
+                {} if DashboardName in self.dashboards else make_client_error("ResourceNotFound")
             ),
             "get_function": function,
             "describe_services": services,

@@ -29,18 +29,21 @@ from quorumshift.report.nodes import NodeRow
 
 REFUSED = 4
 FAILING_CODE = zipped({"function.py": "def handler(*_):\n    raise OSError('there is no leader')"})
-WAITS = {"StartAt": "Wait", "States": {"Wait": {"Type": "Wait", "Seconds": 86400, "End": True}}}
+WAITING_STATE_MACHINE = {
+    "StartAt": "Wait",
+    "States": {"Wait": {"Type": "Wait", "Seconds": 86400, "End": True}},
+}
 VOTER = NodeRow("b1", "10.0.0.1", "task", "", RaftRole.VOTER, True, True, False, 2e9, True, "")
 READY = waiting.ClusterStatus([VOTER], [VOTER.address])
 UNLOCKED = replace(READY, nodes=[replace(VOTER, locked_until=None)])
 
 
-def resource(kind, **properties):
+def build_resource(kind, **properties):
     return {"Type": f"AWS::{kind}", "Properties": properties}
 
 
-def parameter(value):
-    return resource("SSM::Parameter", Type="String", Value=value)
+def build_ssm_parameter(value):
+    return build_resource("SSM::Parameter", Type="String", Value=value)
 
 
 class Miniature:
@@ -60,7 +63,7 @@ class Miniature:
             "deployment": {"engine": "ecs"},
         }
         self.edit({})
-        one_task = resource(
+        one_task = build_resource(
             "ECS::Service",
             Cluster=stage.name,
             ServiceName=stage.name,
@@ -70,7 +73,7 @@ class Miniature:
             NetworkConfiguration=stage.network,
         )
         self.resources = {
-            "network": {"Vpc": resource("EC2::VPC", CidrBlock="10.9.0.0/16")},
+            "network": {"Vpc": build_resource("EC2::VPC", CidrBlock="10.9.0.0/16")},
             "service": {"Service": one_task},
             "deployment": {},
         }
@@ -126,7 +129,7 @@ class Miniature:
         return started["executionArn"]
 
     def build_protected_balancer(self):
-        return resource(
+        return build_resource(
             "ElasticLoadBalancingV2::LoadBalancer",
             Name=self.name,
             Subnets=[subnet["SubnetId"] for subnet in self.stage.subnets()],
@@ -154,7 +157,7 @@ class Miniature:
     def _pipeline(self, configuration):
         names = configuration.names
         resources = {
-            name: resource(
+            name: build_resource(
                 "Lambda::Function",
                 FunctionName=names.function(name),
                 Role=self.role,
@@ -168,13 +171,13 @@ class Miniature:
         }
         resources["Observe"]["Metadata"] = {BLUE_GREEN_CONFIG_KEY: as_stored(configuration)}
         for machine in ("deploy", "handover"):
-            resources[machine] = resource(
+            resources[machine] = build_resource(
                 "StepFunctions::StateMachine",
                 StateMachineName=f"{self.name}-{machine}",
                 RoleArn=self.role,
-                DefinitionString=json.dumps(WAITS),
+                DefinitionString=json.dumps(WAITING_STATE_MACHINE),
             )
-        resources["Alarm"] = resource(
+        resources["Alarm"] = build_resource(
             "CloudWatch::Alarm",
             AlarmName=names.unguarded,
             Namespace="Test",

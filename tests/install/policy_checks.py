@@ -13,7 +13,7 @@ from quorumshift.doctor.diagnose import list_all_queries
 PREFIX = "arn:aws::us-east-1:123456789012:"
 
 
-def arn_for(action, resource):
+def build_resource_arn(action, resource):
     service = action.partition(":")[0]
     region = "" if service in ("iam", "s3") or resource.startswith("dashboard/") else "us-east-1"
     return f"arn:aws:{service}:{region}:{'' if service == 's3' else '123456789012'}:{resource}"
@@ -27,11 +27,13 @@ def allows(policy, action, resource=None, context=None):
         return any(fnmatch.fnmatchcase(action, pattern) for pattern in patterns)
     context_values = {key: [value] for key, value in (context or {}).items()}
     with mock.patch("awsstage.iam.simulator.policies_of", return_value=[json.dumps(policy)]):
-        result = SimulatorEngine().result("role", action, arn_for(action, resource), context_values)
+        result = SimulatorEngine().result(
+            "role", action, build_resource_arn(action, resource), context_values
+        )
     return result["EvalDecision"] == "allowed"
 
 
-def needed(*verbs):
+def list_required_actions(*verbs):
     """Return the IAM actions that these commands and ``doctor`` need, except for CodeDeploy's."""
     actions = {
         action

@@ -12,12 +12,19 @@ import pytest
 
 from awsstage.testing.service import engine, until
 from quorumshift.doctor.checks import Check, CheckState, Group
-from tests.install.miniature import READY, UNLOCKED, answer_prompt, miniature, parameter, resource
+from tests.install.miniature import (
+    READY,
+    UNLOCKED,
+    answer_prompt,
+    build_resource,
+    build_ssm_parameter,
+    miniature,
+)
 
 __all__ = ["engine", "miniature"]
 
 INSTALL = "install --yes"
-BROKEN = resource("SSM::Parameter", Name="/aws/reserved", Type="String", Value="x")
+BROKEN = build_resource("SSM::Parameter", Name="/aws/reserved", Type="String", Value="x")
 
 
 def test_a_first_install_stops_at_a_failed_check_and_previews_the_cost(miniature):
@@ -31,7 +38,7 @@ def test_an_edit_is_shown_with_its_effect_and_refused_before_any_stack_changes(m
     miniature.edit({"service.environment.TZ": "UTC", "service.secrets.KEY": "key"})
     assert 'TZ: not set → "UTC" (next deployment)' in miniature.run(INSTALL)
 
-    miniature.resources["network"]["New"] = parameter("new")
+    miniature.resources["network"]["New"] = build_ssm_parameter("new")
     miniature.edit({"service.secrets": {}})  # this check needs the Observe function, which fails
     assert "Cannot check that this edit is safe" in miniature.refuse(INSTALL)
     miniature.edit({"service.port": 1234})
@@ -41,7 +48,7 @@ def test_an_edit_is_shown_with_its_effect_and_refused_before_any_stack_changes(m
 
 def test_a_deployment_stops_an_update_even_if_it_starts_at_the_prompt(miniature, monkeypatch):
     miniature.run(INSTALL)
-    miniature.resources["network"]["New"] = parameter("new")
+    miniature.resources["network"]["New"] = build_ssm_parameter("new")
     answer_prompt(monkeypatch, lambda: False)
     assert "Nothing was changed" in miniature.refuse("install")
     answer_prompt(monkeypatch, lambda: miniature.start_execution("deploy"))
@@ -52,7 +59,7 @@ def test_a_deployment_stops_an_update_even_if_it_starts_at_the_prompt(miniature,
 def test_a_deployment_that_starts_between_two_stacks_stops_the_update(miniature, monkeypatch):
     miniature.run(INSTALL)
     for part in ("network", "service"):
-        miniature.resources[part]["New"] = parameter("new")
+        miniature.resources[part]["New"] = build_ssm_parameter("new")
     monkeypatch.setattr(
         "quorumshift.install.stacks.Stacks.protect_if_configured",
         lambda *_: miniature.start_execution("deploy"),
@@ -65,7 +72,7 @@ def test_a_deployment_that_starts_between_two_stacks_stops_the_update(miniature,
 def test_a_change_set_with_a_new_import_is_created_after_its_export(miniature, aws):
     miniature.run(INSTALL)
     miniature.outputs["network"]["New"] = {"Value": "x", "Export": {"Name": miniature.name}}
-    miniature.resources["service"]["New"] = parameter({"Fn::ImportValue": miniature.name})
+    miniature.resources["service"]["New"] = build_ssm_parameter({"Fn::ImportValue": miniature.name})
     start = len(aws.calls.all())
     assert "add 1 SSM::Parameter" in miniature.run(INSTALL)
     create, execute = "CreateChangeSet", "ExecuteChangeSet"
@@ -78,7 +85,7 @@ def test_a_failed_install_can_be_run_again(miniature):
     rollback fail."""
     group = f"/ecs/{miniature.name}"
     miniature.resources["service"] = resources = {
-        "Logs": resource("Logs::LogGroup", LogGroupName=group) | {"DeletionPolicy": "Retain"},
+        "Logs": build_resource("Logs::LogGroup", LogGroupName=group) | {"DeletionPolicy": "Retain"},
         "Balancer": miniature.build_protected_balancer(),
         "Broken": BROKEN | {"DependsOn": ["Logs", "Balancer"]},
     }
@@ -100,8 +107,8 @@ def test_a_failed_stack_whose_service_is_running_is_not_deleted(miniature):
 def test_names_that_are_taken_are_listed_before_anything_is_created(miniature):
     name = miniature.name
     miniature.resources["deployment"] = {
-        "Logs": resource("Logs::LogGroup", LogGroupName=f"/ecs/{name}-a"),
-        "Secret": resource("SecretsManager::Secret", Name=name),
+        "Logs": build_resource("Logs::LogGroup", LogGroupName=f"/ecs/{name}-a"),
+        "Secret": build_resource("SecretsManager::Secret", Name=name),
     }
     for suffix in "ab":
         miniature.client("logs").create_log_group(logGroupName=f"/ecs/{name}-{suffix}")
@@ -130,7 +137,7 @@ def test_install_and_uninstall_refuse_stacks_that_they_do_not_manage(
     template = {
         "Description": description.format(name),
         "Parameters": {"AssetBucket": {"Type": "String"}},
-        "Resources": {f"GroupsTasksfromShop{name}networkGroups": parameter("x")},
+        "Resources": {f"GroupsTasksfromShop{name}networkGroups": build_ssm_parameter("x")},
     }
     miniature.client("cloudformation").create_stack(
         StackName=f"{name}-{part}",

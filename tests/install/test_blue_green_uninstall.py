@@ -17,7 +17,7 @@ from quorumshift.install.stacks import Stacks
 from quorumshift.install.teardown import remove_hooks_and_alarms
 from quorumshift.names import Names
 from tests.config.sample_keys import ALL as ADOPT_EVERYTHING
-from tests.install.miniature import answer_prompt, miniature, parameter, resource
+from tests.install.miniature import answer_prompt, build_resource, build_ssm_parameter, miniature
 
 __all__ = ["engine", "miniature"]
 
@@ -89,7 +89,7 @@ def test_a_network_that_another_service_has_adopted_is_not_deleted(miniature, de
     ]
     template = {
         "Description": "Service second: load balancer, cluster and tasks",
-        "Resources": {"UsesVpc": parameter(vpc["PhysicalResourceId"])},
+        "Resources": {"UsesVpc": build_ssm_parameter(vpc["PhysicalResourceId"])},
     }
     client.create_stack(StackName=f"second-{miniature.name}", TemplateBody=json.dumps(template))
     assert f"Stack second-{miniature.name} uses vpc-" in miniature.refuse(delete)
@@ -147,7 +147,9 @@ def test_lock_taken_during_uninstall_does_not_block_the_deletion(miniature, dele
 
 
 def test_a_failed_removal_blocks_install_and_can_be_run_again(miniature, delete):
-    miniature.resources["deployment"]["Full"] = resource("S3::Bucket", BucketName=miniature.name)
+    miniature.resources["deployment"]["Full"] = build_resource(
+        "S3::Bucket", BucketName=miniature.name
+    )
     miniature.run(INSTALL)
     miniature.client("s3").put_object(Bucket=miniature.name, Key="file")
     assert "DELETE_FAILED" in miniature.run(delete, 1)
@@ -180,7 +182,7 @@ def test_an_adopted_service_keeps_running_without_our_locks(adopted, delete):
 
 
 def test_the_role_that_an_adopted_service_uses_is_never_deleted(adopted, monkeypatch):
-    role = resource("IAM::Role", RoleName=adopted.name, AssumeRolePolicyDocument={})
+    role = build_resource("IAM::Role", RoleName=adopted.name, AssumeRolePolicyDocument={})
     adopted.resources["deployment"]["Role"] = role
     adopted.run(INSTALL)
     described = {"loadBalancers": [{"advancedConfiguration": {"roleArn": f"role/{adopted.name}"}}]}

@@ -18,7 +18,7 @@ from quorumshift.adapters.aws.guards import InstalledGuard
 from quorumshift.adopt.unguarded import find_unguarded
 from quorumshift.cli.listing import read_guard_rows
 from quorumshift.domain.overview import Unguarded
-from tests.adapters.aws.api import Api, refusal
+from tests.adapters.aws.api import Api, make_client_error
 from tests.crash.faults import Fault
 from tests.crash.recording import Invocation
 from tests.crash.rolling.world import HANG
@@ -28,7 +28,7 @@ from tests.engines.rolling.terminal import terminal
 pytestmark = pytest.mark.extended
 
 
-def rows(cli, *other_guards):
+def read_rows(cli, *other_guards):
     """Return the rows of the simulated guard (as release 0.3.0) and ``other_guards``. The
     simulation has no threads, so they are read in sequence."""
     world, pool = cli.world, mock.Mock(map=map)
@@ -46,8 +46,8 @@ def rows(cli, *other_guards):
     return process.value
 
 
-def shown(cli):
-    (row,) = rows(cli)
+def read_row_summary(cli):
+    (row,) = read_rows(cli)
     return row.quorum, row.healthy, row.nodes, row.phase, row.trouble
 
 
@@ -55,15 +55,15 @@ def shown(cli):
 def test_list_shows_the_idle_deploying_held_and_rolling_back_phases(tmp_path, shape):
     with terminal(f"{shape},outside,older", tmp_path) as cli:
         cli.wait(700)
-        assert shown(cli) == (True, 3, 3, "idle", "")
+        assert read_row_summary(cli) == (True, 3, 3, "idle", "")
         cli.somebody_deploys()
         cli.wait(10)
-        assert shown(cli)[3] == "deploying"
+        assert read_row_summary(cli)[3] == "deploying"
         cli.world.deeds.do(Fault("alarm", 0, 900))
         cli.until_ended()
-        assert shown(cli)[3] == "held"
+        assert read_row_summary(cli)[3] == "held"
         cli.run(0, "stop --no-wait")
-        assert shown(cli)[3] == "rolling back"
+        assert read_row_summary(cli)[3] == "rolling back"
 
 
 def test_list_status_and_the_newest_message_agree_on_an_outage(tmp_path):
@@ -71,7 +71,7 @@ def test_list_status_and_the_newest_message_agree_on_an_outage(tmp_path):
         cli.wait(700)
         cli.world.deeds.do(Fault(HANG, 0, which=2))
         cli.wait(700)
-        (row,) = rows(cli)
+        (row,) = read_rows(cli)
         status = cli.json(0, "status")
         assert (row.quorum, status["quorum"], row.reported) == (False, False, ("outage",))
         assert f"it has lost its quorum. Next: {status['next']}" in cli.message("")
@@ -81,9 +81,11 @@ def test_list_status_and_the_newest_message_agree_on_an_outage(tmp_path):
 def test_missing_dynamodb_table_is_reported_unless_the_guard_predates_the_table(tmp_path):
     with terminal("static,outside", tmp_path) as cli:
         cli.world.aws.operations["dynamodb"]["get_item"] = mock.Mock(
-            side_effect=refusal("ResourceNotFoundException")
+            side_effect=make_client_error("ResourceNotFoundException")
         )
-        old, new = rows(cli, InstalledGuard("sample", cli.world.settings.environment(), "0.4.0"))
+        old, new = read_rows(
+            cli, InstalledGuard("sample", cli.world.settings.environment(), "0.4.0")
+        )
         assert (old.trouble, new.trouble.startswith("The guard's DynamoDB table is missing")) == (
             "",
             True,
@@ -96,7 +98,7 @@ def test_a_lost_quorum_an_unlock_and_a_broken_guard_are_shown(tmp_path):
         cli.world.deeds.do(Fault(HANG, 0, which=2))
         cli.wait(20)
         cli.run(0, "unlock node-1 --yes")
-        own, broken = rows(cli, InstalledGuard("broken", {}))
+        own, broken = read_rows(cli, InstalledGuard("broken", {}))
         assert (own.quorum, own.phase, own.trouble) == (False, "unlocked", "")
         assert "Lambda functions were not found" in broken.trouble
         cli.world.watcher.wrong.clear()

@@ -10,7 +10,7 @@ from quorumshift.cli.main import build_parser
 from quorumshift.config import load
 from quorumshift.config.effects import find_effect
 from quorumshift.config.reading import differences
-from tests.synthesized import LAUNCHED, OWN, SNAKETRON
+from tests.synthesized import CUSTOM_ALARMS_AND_CHECKS, LAUNCHED, SNAKETRON
 
 PENDING = "a stack update changed memory. To apply it, run `quorumshift deploy --apply-settings`"
 
@@ -67,7 +67,10 @@ def test_install_fails_if_the_deployment_does(offer, of_deploy, of_install):
 
 
 def test_every_kind_of_changed_key_has_an_effect():
-    keys = differences(load(SNAKETRON), load(LAUNCHED, OWN | {"service.environment.TZ": "UTC"}))
+    keys = differences(
+        load(SNAKETRON),
+        load(LAUNCHED, CUSTOM_ALARMS_AND_CHECKS | {"service.environment.TZ": "UTC"}),
+    )
     effects = {key: find_effect(key) for key in keys}
     assert effects["checks"] == "safe"
     assert effects["raft.dialect"] == "fixed"

@@ -25,17 +25,22 @@ from quorumshift.install.permissions import list_denied_actions
 from quorumshift.install.policies import Policies
 from quorumshift.install.policy_splitting import split_policy
 from tests import synthesized
-from tests.adapters.aws.api import Api, refusal
+from tests.adapters.aws.api import Api, make_client_error
 from tests.cli.accounts import ACCOUNT
-from tests.cli.running import run
+from tests.cli.running import run_in_account
 from tests.install.account import GuardedAccount
-from tests.install.guard_stack import stack
-from tests.install.policy_checks import PREFIX, allows, arn_for, needed
+from tests.install.guard_stack import synthesize_guard_stack
+from tests.install.policy_checks import PREFIX, allows, build_resource_arn, list_required_actions
 
 pytestmark = pytest.mark.extended
-KEYS = [{}, synthesized.GUARDS_ONE, synthesized.GUARDS_NINE, synthesized.IN_A_COMPANY]
+CONFIGURATION_OVERRIDES = [
+    {},
+    synthesized.SINGLE_SERVICE_GUARD,
+    synthesized.NINE_SERVICE_GUARD,
+    synthesized.IN_A_COMPANY,
+]
 ROLE = {"adopt.task_role": "arn:aws:iam::123456789012:role/task"}
-NAMED = {
+CREATE_PERMISSIONS = {
     "FunctionName": ("lambda:CreateFunction", "function:{}"),
     "LogGroupName": ("logs:CreateLogGroup", "log-group:{}:*"),
     "StateMachineName": ("states:CreateStateMachine", "stateMachine:{}"),
@@ -59,11 +64,11 @@ STACK_TAG = "ec2:ResourceTag/aws:cloudformation:stack-name"
 SERVICE_TAG = "aws:ResourceTag/aws:ecs:serviceName"
 
 
-def policies(keys, looked_up=LOOKED_UP):
+def build_policies(keys, looked_up=LOOKED_UP):
     return Policies(load(synthesized.ROLLING, keys), PREFIX, looked_up)
 
 
-def grants(*documents):
+def list_grants(*documents):
     """Flatten the policies into one statement per resource."""
     statements = (statement for policy in documents for statement in policy["Statement"])
     return [
@@ -71,13 +76,13 @@ def grants(*documents):
     ]
 
 
-@pytest.mark.parametrize("keys", KEYS)
+@pytest.mark.parametrize("keys", CONFIGURATION_OVERRIDES)
 @pytest.mark.parametrize("kind", KINDS)
 def test_every_action_exists_and_each_policy_part_fits_the_iam_size_limit(kind, keys):
-    policy = policies(keys).build_document(kind)
+    policy = build_policies(keys).build_document(kind)
     parts = split_policy(policy)
     assert max(len(json.dumps(one, separators=(",", ":"))) for one in parts) <= 6144
-    assert grants(*parts) == grants(policy)
+    assert list_grants(*parts) == list_grants(policy)
     for action in {one for statement in policy["Statement"] for one in statement["Action"]}:
         service, _, name = action.partition(":")
         assert fnmatch.filter(get_service_prefix_data(service)["privileges"], name), action
@@ -85,11 +90,13 @@ def test_every_action_exists_and_each_policy_part_fits_the_iam_size_limit(kind, 
 
 def test_on_call_policy_covers_the_operating_commands_but_cannot_change_the_guard():
     more = {"raft.snapshot_days": 1, "build.repository": "https://github.com/owner/name"}
-    policy = policies(synthesized.GUARDS_ONE | ROLE | more).build_document("on-call")
+    policy = build_policies(synthesized.SINGLE_SERVICE_GUARD | ROLE | more).build_document(
+        "on-call"
+    )
     verbs = ("watch", "report", "status", "list", "deploy", "stop", "approve", "replace", "unlock")
     assert [
         action
-        for action in {*needed(*verbs), *ROLLING.list_actions()}
+        for action in {*list_required_actions(*verbs), *ROLLING.list_actions()}
         if not allows(policy, action)
     ] == []
     assert not any(
@@ -99,18 +106,18 @@ def test_on_call_policy_covers_the_operating_commands_but_cannot_change_the_guar
 
 @pytest.mark.parametrize("keys", [{}, {"environment.cloudformation_role": synthesized.HOOK_ROLE}])
 def test_install_policy_allows_every_action_that_its_commands_need(keys):
-    policy = policies(synthesized.GUARDS_NINE | keys).build_document("install")
+    policy = build_policies(synthesized.NINE_SERVICE_GUARD | keys).build_document("install")
     assert [
         action
-        for action in needed("init", "install", "status", "unlock")
+        for action in list_required_actions("init", "install", "status", "unlock")
         if not allows(policy, action)
     ] == []
 
 
-@pytest.mark.parametrize("keys", KEYS)
+@pytest.mark.parametrize("keys", CONFIGURATION_OVERRIDES)
 def test_cloudformation_policy_can_create_only_the_stacks_own_resources(keys):
-    policy = policies(keys).build_document("cloudformation")
-    for one in stack(keys).template["Resources"].values():
+    policy = build_policies(keys).build_document("cloudformation")
+    for one in synthesize_guard_stack(keys).template["Resources"].values():
         _, service, kind = one["Type"].split("::")
         prefix = {"StepFunctions": "states", "CloudFormation": "lambda"}.get(
             service, service.lower()
@@ -121,7 +128,9 @@ def test_cloudformation_policy_can_create_only_the_stacks_own_resources(keys):
         for key, name in one.get("Properties", {}).items():
             if isinstance(name, dict) and key in ("DashboardName", "RoleName"):
                 name = name["Fn::Join"][1][0] + "us-east-1"
-            if (known := NAMED.get(kind if key == "Name" else key)) and isinstance(name, str):
+            if (known := CREATE_PERMISSIONS.get(kind if key == "Name" else key)) and isinstance(
+                name, str
+            ):
                 action, form = known
                 assert allows(policy, action, form.format(name)), name
                 assert not allows(policy, action, form.format(f"{name}-theirs"))
@@ -160,8 +169,11 @@ def test_cloudformation_policy_can_create_only_the_stacks_own_resources(keys):
     ],
 )
 def test_no_policy_grants_access_to_resources_unrelated_to_the_guard(action, resource, context):
-    keys = {"raft.snapshot_days": 1, "environment.upload_key": arn_for("kms", "key/upload")}
-    for guard in (policies(keys), policies(keys | {"cluster.services": []})):
+    keys = {
+        "raft.snapshot_days": 1,
+        "environment.upload_key": build_resource_arn("kms", "key/upload"),
+    }
+    for guard in (build_policies(keys), build_policies(keys | {"cluster.services": []})):
         assert [
             kind for kind in KINDS if allows(guard.build_document(kind), action, resource, context)
         ] == []
@@ -194,7 +206,7 @@ def test_no_policy_grants_access_to_resources_unrelated_to_the_guard(action, res
 )
 def test_policies_grant_access_to_the_guards_own_resources(kind, action, resource, context):
     assert allows(
-        policies({"raft.snapshot_days": 1}).build_document(kind), action, resource, context
+        build_policies({"raft.snapshot_days": 1}).build_document(kind), action, resource, context
     )
 
 
@@ -207,17 +219,24 @@ def test_policies_grant_access_to_the_guards_own_resources(kind, action, resourc
     ],
 )
 def test_new_kms_key_policy_lets_its_creator_manage_it_and_survives_updates(creator, principal):
-    created = with_statements(stack({}), build_creator_statements(f"arn:aws:{creator}"))
+    created = with_statements(
+        synthesize_guard_stack({}), build_creator_statements(f"arn:aws:{creator}")
+    )
     kept = find_creator_statements(json.loads(created.objects[created.key]))
 
     def may(who, verb):
-        context = {"aws:PrincipalArn": arn_for("iam", who), "kms:CallerAccount": "123456789012"}
+        context = {
+            "aws:PrincipalArn": build_resource_arn("iam", who),
+            "kms:CallerAccount": "123456789012",
+        }
         return allows({"Statement": kept}, f"kms:{verb}", "key/new", context)
 
     for verb in ("PutKeyPolicy", "EnableKeyRotation", "ScheduleKeyDeletion"):
         assert (may(principal, verb), may("role/not-admin", verb)) == (True, False)
-    assert with_statements(stack({}), kept) == created
-    assert with_statements(stack({}), find_creator_statements(stack({}).template)) == stack({})
+    assert with_statements(synthesize_guard_stack({}), kept) == created
+    assert with_statements(
+        synthesize_guard_stack({}), find_creator_statements(synthesize_guard_stack({}).template)
+    ) == synthesize_guard_stack({})
 
 
 def test_policy_command_looks_up_the_tasks_log_streams_and_families(tmp_path):
@@ -226,27 +245,33 @@ def test_policy_command_looks_up_the_tasks_log_streams_and_families(tmp_path):
     container = account.app_of("db-2")
     container["logConfiguration"] = {"logDriver": "awslogs", "options": options}
     account.draft(file)
-    code, printed, said = run(account, file, "policy", "on-call")
+    code, printed, said = run_in_account(account, file, "policy", "on-call")
     policy = json.loads(printed.replace(ACCOUNT, "123456789012"))
     stream = f"log-group:/ecs/db:log-stream:two/{container['name']}/1"
     assert (code, said) == (0, "")
     assert allows(policy, "logs:GetLogEvents", stream)
     assert allows(policy, "ecs:RegisterTaskDefinition", "task-definition/db-3:*")
     account.gone.add("main")
-    assert "Could not look up the log groups" in run(account, file, "policy", "on-call")[2]
+    assert (
+        "Could not look up the log groups" in run_in_account(account, file, "policy", "on-call")[2]
+    )
 
 
 def test_policy_command_explains_how_to_attach_a_large_policy_in_parts(tmp_path):
     account, file = GuardedAccount(), tmp_path / "quorumshift.toml"
     account.draft(file)
-    code, whole, said = run(account, file, "policy", "install")
+    code, whole, said = run_in_account(account, file, "policy", "install")
     assert code == 0
     assert "--part 1 to --part 2" in said
     assert "an inline policy" in said
     assert "Could not look up the installed guard's KMS key" in said
-    each = [run(account, file, "policy", "install", "--part", number) for number in "0123"]
+    each = [
+        run_in_account(account, file, "policy", "install", "--part", number) for number in "0123"
+    ]
     assert [code for code, *_ in each] == [2, 0, 0, 2]
-    assert grants(*(json.loads(part) for _, part, _ in each[1:3])) == grants(json.loads(whole))
+    assert list_grants(*(json.loads(part) for _, part, _ in each[1:3])) == list_grants(
+        json.loads(whole)
+    )
 
 
 @pytest.mark.parametrize(
@@ -261,7 +286,7 @@ def test_policy_command_explains_how_to_attach_a_large_policy_in_parts(tmp_path)
 )
 def test_only_a_conclusive_iam_simulation_result_counts_as_denied(result, is_denied):
     results = [{"EvalActionName": "any", "EvalDecision": "implicitDeny", **(result or {})}]
-    answer = refusal("AccessDenied") if result is None else {"EvaluationResults": results}
+    answer = make_client_error("AccessDenied") if result is None else {"EvaluationResults": results}
     iam = Api("iam", simulate_principal_policy=answer)
-    denied = list_denied_actions(iam, "arn:aws:iam::123456789012:user/ada", policies({}))
+    denied = list_denied_actions(iam, "arn:aws:iam::123456789012:user/ada", build_policies({}))
     assert ("scheduler:CreateSchedule" in denied) is is_denied

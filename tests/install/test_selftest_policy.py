@@ -11,14 +11,14 @@ from policy_sentry.shared.iam_data import get_service_prefix_data
 from quorumshift.install.policy_splitting import MAX_MANAGED_CHARACTERS, count_policy_characters
 from quorumshift.selftest.names import RunNames
 from quorumshift.selftest.policy import build_selftest_policy
-from tests.install.policy_checks import PREFIX, allows, needed
+from tests.install.policy_checks import PREFIX, allows, list_required_actions
 
 POLICY = build_selftest_policy(PREFIX)
 
 
 def test_selftest_policy_fits_one_managed_policy_and_covers_its_commands():
     assert count_policy_characters(POLICY) <= MAX_MANAGED_CHARACTERS
-    actions = needed("selftest", "init", "install", "status", "unlock")
+    actions = list_required_actions("selftest", "init", "install", "status", "unlock")
     # The self-test's guard has no build and no snapshots for `doctor` to check.
     actions -= {"codebuild:BatchGetProjects", "s3:GetBucketPublicAccessBlock"}
     assert [action for action in actions if not allows(POLICY, action)] == []
@@ -37,7 +37,7 @@ def test_every_action_exists_and_is_scoped_to_resources_only_if_iam_supports_it(
 def test_each_action_without_a_resource_type_is_granted_on_every_resource():
     unrestricted = {"Statement": [one for one in POLICY["Statement"] if one["Resource"] == ["*"]]}
     # Only the alarm probes publish a metric, and the self-test runs none of them.
-    for action in needed("selftest", "probe") - {"cloudwatch:PutMetricData"}:
+    for action in list_required_actions("selftest", "probe") - {"cloudwatch:PutMetricData"}:
         service, _, name = action.partition(":")
         if not any(get_service_prefix_data(service)["privileges"][name]["resource_types"]):
             assert allows(unrestricted, action), action

@@ -20,25 +20,29 @@ from quorumshift.config import Environment, load
 from quorumshift.config.settings import evidence_group
 from quorumshift.install.bucket import PackageBucket
 from quorumshift.install.stacks import Stacks
-from tests.adapters.aws.api import Api, refusal
-from tests.install.guard_stack import properties, stack
+from tests.adapters.aws.api import Api, make_client_error
+from tests.install.guard_stack import list_resource_properties, synthesize_guard_stack
 from tests.synthesized import (
-    GUARDS_NINE,
-    GUARDS_ONE,
     IN_A_COMPANY,
     NAMED_AFTER_A_SERVICE,
+    NINE_SERVICE_GUARD,
     READY_BY_HTTP,
     ROLLING,
+    SINGLE_SERVICE_GUARD,
 )
 
-NAMES = "LogGroupName TableName FunctionName StateMachineName QueueName TopicName AlarmName Name"
+NAME_PROPERTIES = (
+    "LogGroupName TableName FunctionName StateMachineName QueueName TopicName AlarmName Name"
+)
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize("keys", [{}, GUARDS_ONE, GUARDS_NINE, READY_BY_HTTP, IN_A_COMPANY])
+@pytest.mark.parametrize(
+    "keys", [{}, SINGLE_SERVICE_GUARD, NINE_SERVICE_GUARD, READY_BY_HTTP, IN_A_COMPANY]
+)
 def test_template_records_the_guarded_services_and_the_configuration(keys):
     written = load(ROLLING, keys)
-    guard = parse_guard_template(stack(keys).template, written.names.root)
+    guard = parse_guard_template(synthesize_guard_stack(keys).template, written.names.root)
     assert (guard.cluster, guard.services) == (written.names.cluster, written.ecs_services)
     assert (guard.store, guard.in_own_app) == (written.names.store, False)
     assert find_stored_configuration(guard) == written
@@ -53,7 +57,7 @@ def test_configuration_changes_are_listed_key_by_key():
 
 
 def test_logical_ids_reveal_a_users_cdk_app_in_a_template_without_metadata():
-    text = json.dumps(stack({}).template).replace("quorumshift:", "unknown:")
+    text = json.dumps(synthesize_guard_stack({}).template).replace("quorumshift:", "unknown:")
     nested = text.replace("fromkeeperdeployment", "fromOrderskeeperdeployment")
     found = [parse_guard_template(json.loads(one), "keeper") for one in (text, nested)]
     assert [(one.stored, one.in_own_app) for one in found] == [("", False), ("", True)]
@@ -62,9 +66,14 @@ def test_logical_ids_reveal_a_users_cdk_app_in_a_template_without_metadata():
 @pytest.mark.extended
 def test_two_guards_of_services_with_the_same_names_share_no_name_and_no_metric():
     def names(keys):
-        each = properties(keys)
+        each = list_resource_properties(keys)
         own = (one for one in each if one.get("Namespace") == "quorumshift")
-        named = {one[key] for one in each for key in NAMES.split() if isinstance(one.get(key), str)}
+        named = {
+            one[key]
+            for one in each
+            for key in NAME_PROPERTIES.split()
+            if isinstance(one.get(key), str)
+        }
         return named | {json.dumps(one["Dimensions"]) for one in own}
 
     earlier = names(NAMED_AFTER_A_SERVICE)
@@ -74,13 +83,15 @@ def test_two_guards_of_services_with_the_same_names_share_no_name_and_no_metric(
 
 @pytest.mark.extended
 def test_each_nodes_security_group_gets_an_ingress_rule_for_the_lambda_functions():
-    rules = properties(IN_A_COMPANY, "SecurityGroupIngress")
+    rules = list_resource_properties(IN_A_COMPANY, "SecurityGroupIngress")
     opened = sorted(one["GroupId"] for one in rules if one["FromPort"] == 2379)
     assert opened == [f"sg-0123456789abcdef{number}" for number in (0, 2, 3)]
 
 
 def test_evidence_log_left_by_an_earlier_guard_is_omitted_from_the_template():
-    whole, without = (stack({}, one).template for one in ("", evidence_group("keeper")))
+    whole, without = (
+        synthesize_guard_stack({}, one).template for one in ("", evidence_group("keeper"))
+    )
     (gone,) = whole["Resources"].keys() - without["Resources"].keys()
     assert gone.startswith("Evidence")
     assert gone not in json.dumps(without)
@@ -89,13 +100,15 @@ def test_evidence_log_left_by_an_earlier_guard_is_omitted_from_the_template():
 @pytest.mark.extended
 def test_configured_tags_role_and_kms_key_are_passed_to_cloudformation_and_s3():
     environment = load(ROLLING, IN_A_COMPANY).environment
-    s3 = Api("s3", list_objects_v2=refusal("NoSuchBucket"), create_bucket={}, put_object={})
+    s3 = Api(
+        "s3", list_objects_v2=make_client_error("NoSuchBucket"), create_bucket={}, put_object={}
+    )
     s3.answers["put_bucket_tagging"] = {}
     ended = {"EventId": "1", "StackId": "id", "StackName": "a", "Timestamp": "2027-01-01"}
     ended |= {"LogicalResourceId": "a", "PhysicalResourceId": "id"}
     cloudformation = Api(
         "cloudformation",
-        describe_stacks=refusal("ValidationError"),
+        describe_stacks=make_client_error("ValidationError"),
         create_stack={"StackId": "id"},
         describe_stack_events={"StackEvents": [{**ended, "ResourceStatus": "CREATE_COMPLETE"}]},
         update_termination_protection={},
@@ -103,7 +116,7 @@ def test_configured_tags_role_and_kms_key_are_passed_to_cloudformation_and_s3():
     account = Mock(client=lambda _: s3, region="us-east-1", id="123456789012")
     bucket = PackageBucket(account, "staging", environment)
     stacks = Stacks(cloudformation, bucket, Mock(), print, environment.cloudformation_role)
-    with stacks.prepared(stack(IN_A_COMPANY), None) as prepared:
+    with stacks.prepared(synthesize_guard_stack(IN_A_COMPANY), None) as prepared:
         stacks.apply(prepared)
     (created,), tag = cloudformation.asked("create_stack"), {"Key": "team", "Value": "data"}
     assert created["RoleARN"] == environment.cloudformation_role

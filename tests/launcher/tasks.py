@@ -17,14 +17,14 @@ from pathlib import Path
 from awsstage.ecs.tasks.processes import Reaper
 from quorumshift import starter
 from quorumshift_rehearsal.programs.etcd import find_etcd
-from tests.rehearsal.fleet import Fleet, status, until
+from tests.rehearsal.fleet import Fleet, get_etcd_status, until
 
 PYTHON = str(Path(sys.executable).resolve())
 """The interpreter outside the virtual environment, so that the launcher can't import the
 environment's packages."""
 
 
-class Launchers(Fleet):
+class LauncherFleet(Fleet):
     """A fleet of tasks that run the launcher.
 
     ``options``: extra command-line options for each etcd.
@@ -55,7 +55,7 @@ class Launchers(Fleet):
     def listening(self, **environment):
         """Start another task, wait until ``/livez`` returns 200, and return the task's address."""
         address = self.start(**environment)
-        until(lambda: call(address, "/livez")[0] == 200)
+        until(lambda: request_json(address, "/livez")[0] == 200)
         return address
 
     def says(self, address, words):
@@ -64,19 +64,19 @@ class Launchers(Fleet):
 
 
 @contextlib.contextmanager
-def launched(directory, size=3):
+def launch_fleet(directory, size=3):
     """Yield a fleet of ``size`` tasks that form a healthy cluster. With size 0, the test starts the
     tasks."""
-    with contextlib.closing(Launchers(directory)) as fleet:
+    with contextlib.closing(LauncherFleet(directory)) as fleet:
         addresses = [fleet.start() for _ in range(size)]
         if addresses:
             fleet.bootstrap()
-            until(lambda: all(status(address) for address in addresses))
-            until(lambda: all(call(address, "/health")[0] == 200 for address in addresses))
+            until(lambda: all(get_etcd_status(address) for address in addresses))
+            until(lambda: all(request_json(address, "/health")[0] == 200 for address in addresses))
         yield fleet
 
 
-def call(address, path, body=None, port=8080, headers=None):
+def request_json(address, path, body=None, port=8080, headers=None):
     """POST ``body``, or send a GET if there's none. Return the status and the parsed response, or
     ``(0, None)`` if the connection is refused."""
     connection = http_client.HTTPConnection(address, port, timeout=60)
@@ -92,22 +92,22 @@ def b64(text):
     return base64.b64encode(text.encode()).decode()
 
 
-def put(address, key, value, **options):
+def put_key(address, key, value, **options):
     """Write a key, and return the HTTP status."""
-    return call(address, "/v3/kv/put", {"key": b64(key), "value": b64(value)}, **options)[0]
+    return request_json(address, "/v3/kv/put", {"key": b64(key), "value": b64(value)}, **options)[0]
 
 
-def get(address, key, **options):
+def get_key(address, key, **options):
     """Return the key's value, or ``None`` if the key doesn't exist or the request fails."""
-    code, response = call(address, "/v3/kv/range", {"key": b64(key)}, **options)
+    code, response = request_json(address, "/v3/kv/range", {"key": b64(key)}, **options)
     entries = response.get("kvs") if code == 200 else None
     return base64.b64decode(entries[0]["value"]).decode() if entries else None
 
 
-def etcdctl(address, *arguments):
+def build_etcdctl_command(address, *arguments):
     """Return an etcdctl command line that connects through the launcher's proxy."""
     return [str(find_etcd().files["etcdctl"]), f"--endpoints={address}:8080", *arguments]
 
 
-def run(command):
+def run_command(command):
     return subprocess.run(command, capture_output=True, text=True, env={})

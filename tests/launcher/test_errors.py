@@ -6,14 +6,14 @@ import socket
 
 import pytest
 
-from tests.launcher.tasks import PYTHON, launched, run
+from tests.launcher.tasks import PYTHON, launch_fleet, run_command
 
 pytestmark = pytest.mark.extended
 
-VERSION = 'case "$*" in *--version) echo "etcd Version: %s"; exit;; esac'
+VERSION_SCRIPT = 'case "$*" in *--version) echo "etcd Version: %s"; exit;; esac'
 
 
-def ends(fleet, address):
+def wait_for_failure(fleet, address):
     """Wait until the task exits with code 1, check that it logged no traceback, and return its
     log."""
     assert fleet.wait(address, 60) == 1
@@ -27,7 +27,7 @@ def ends(fleet, address):
     [
         (None, 0, "cannot run etcd: No such file or directory"),
         ("", 0o644, "bin/etcd: Permission denied"),
-        (VERSION % "3.4.23", 0o755, "etcd 3.4.23 is too old"),
+        (VERSION_SCRIPT % "3.4.23", 0o755, "etcd 3.4.23 is too old"),
         ("echo illegal instruction; exit 132", 0o755, "exited with code 132: illegal instruction"),
     ],
 )
@@ -37,15 +37,15 @@ def test_launcher_reports_a_missing_broken_or_outdated_etcd_binary(tmp_path, scr
     if script is not None:
         etcd.write_text(f"#!/bin/sh\n{script}\n")
         etcd.chmod(mode)
-    with launched(tmp_path, 0) as fleet:
-        assert says in ends(fleet, fleet.start(PATH=str(etcd.parent)))
+    with launch_fleet(tmp_path, 0) as fleet:
+        assert says in wait_for_failure(fleet, fleet.start(PATH=str(etcd.parent)))
 
 
 def test_launcher_reports_why_etcd_exited_during_startup(tmp_path):
-    with launched(tmp_path, 0) as fleet:
+    with launch_fleet(tmp_path, 0) as fleet:
         address = fleet.start(ETCD_ELECTION_TIMEOUT="1")
         fleet.bootstrap()
-        said = ends(fleet, address)
+        said = wait_for_failure(fleet, address)
     assert "election-timeout" in said
     assert "etcd exited with code 1 during startup" in said
 
@@ -55,10 +55,10 @@ def test_launcher_reports_why_etcd_exited_during_startup(tmp_path):
     [(8080, "service.port"), (2379, "raft.port"), (2380, "raft.peer_port"), (2381, "raft.boot")],
 )
 def test_port_in_use_is_reported_with_its_configuration_key(tmp_path, port, key):
-    with launched(tmp_path, 0) as fleet:
+    with launch_fleet(tmp_path, 0) as fleet:
         address = fleet.world.block.task(0)
         with socket.create_server((address, port)):
-            said = ends(fleet, fleet.start())
+            said = wait_for_failure(fleet, fleet.start())
     assert f"cannot listen on {address}:{port} ({key}" in said
     assert "Address already in use" in said
 
@@ -82,22 +82,22 @@ def test_port_in_use_is_reported_with_its_configuration_key(tmp_path, port, key)
 def test_launcher_rejects_invalid_options_and_environment_variables(
     tmp_path, options, variables, says
 ):
-    with launched(tmp_path, 0) as fleet:
+    with launch_fleet(tmp_path, 0) as fleet:
         fleet.options = options
-        assert says in ends(fleet, fleet.start(**variables))
+        assert says in wait_for_failure(fleet, fleet.start(**variables))
 
 
 def test_invalid_ca_key_is_neither_logged_nor_left_on_disk(tmp_path):
     secrets = {"QUORUMSHIFT_TLS_CA": "no-certificate", "QUORUMSHIFT_TLS_CA_KEY": "very-secret"}
-    with launched(tmp_path, 0) as fleet:
-        said = ends(fleet, fleet.start(**secrets))
+    with launch_fleet(tmp_path, 0) as fleet:
+        said = wait_for_failure(fleet, fleet.start(**secrets))
         assert not (fleet.disks[0] / "tls" / "ca.key").exists()
     assert "cannot issue a certificate" in said
     assert "very-secret" not in said
 
 
 def test_etcd_launcher_prints_its_usage_when_asked_to_run_another_server(tmp_path):
-    with launched(tmp_path, 0) as fleet:
-        ran = run([PYTHON, "-I", "-S", fleet.launcher, "zookeeper"])
+    with launch_fleet(tmp_path, 0) as fleet:
+        ran = run_command([PYTHON, "-I", "-S", fleet.launcher, "zookeeper"])
     assert ran.returncode == 1
     assert ran.stderr.startswith("usage: quorumshift-launcher etcd")

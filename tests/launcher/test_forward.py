@@ -14,14 +14,14 @@ from quorumshift.launcher import wire
 from quorumshift.launcher.task import Task
 from quorumshift.servers.etcd.launcher.client import Gateway, Leader, NoAnswer, View
 from quorumshift.servers.etcd.launcher.proxy import Proxy
-from tests.launcher.tasks import b64, call, get, launched, put
+from tests.launcher.tasks import b64, get_key, launch_fleet, put_key, request_json
 
 pytestmark = pytest.mark.extended
 
 
 @pytest.fixture(scope="module")
 def fleet(tmp_path_factory):
-    with launched(tmp_path_factory.mktemp("forward"), 1) as fleet:
+    with launch_fleet(tmp_path_factory.mktemp("forward"), 1) as fleet:
         yield fleet
 
 
@@ -31,7 +31,9 @@ async def read_request(reader, writer):
     await client.body(1000)
 
 
-def forwarded(fleet, key, *, applied, meanwhile=lambda etcd: None, path="/v3/kv/put", term=10**6):
+def send_to_dying_leader(
+    fleet, key, *, applied, meanwhile=lambda etcd: None, path="/v3/kv/put", term=10**6
+):
     """Send a request for ``key`` with the value "ours" through a proxy whose leader dies, and
     return the HTTP status that the client gets.
 
@@ -48,12 +50,12 @@ def forwarded(fleet, key, *, applied, meanwhile=lambda etcd: None, path="/v3/kv/
         proxy = Proxy(Task(dying, "", 8080, 2379, 2380, 2381, 30), view)
 
         async def ask(path, body):
-            return (await asyncio.to_thread(call, dying, path, body))[0]
+            return (await asyncio.to_thread(request_json, dying, path, body))[0]
 
         async def die(reader, writer):
             await read_request(reader, writer)
             if applied:
-                call(etcd, path, body, port=2379)
+                request_json(etcd, path, body, port=2379)
             meanwhile(etcd)
             view._elect(Leader("next", etcd, term))
 
@@ -66,66 +68,66 @@ def forwarded(fleet, key, *, applied, meanwhile=lambda etcd: None, path="/v3/kv/
     return asyncio.run(run_scenario())
 
 
-def version(fleet, key):
+def count_writes(fleet, key):
     """Return the key's etcd ``version``, which counts the writes since the key was created."""
     (etcd,) = fleet.tasks
-    return int(call(etcd, "/v3/kv/range", {"key": b64(key)})[1]["kvs"][0]["version"])
+    return int(request_json(etcd, "/v3/kv/range", {"key": b64(key)})[1]["kvs"][0]["version"])
 
 
 def test_a_put_that_was_not_applied_is_sent_again(fleet):
     (etcd,) = fleet.tasks
-    put(etcd, "lost", "ours")  # an earlier write of the same value
+    put_key(etcd, "lost", "ours")  # an earlier write of the same value
 
     def busy(etcd):
-        return [put(etcd, "other", "x", port=2379) for _ in range(130)]
+        return [put_key(etcd, "other", "x", port=2379) for _ in range(130)]
 
-    assert forwarded(fleet, "lost", applied=False, meanwhile=busy) == 200
-    assert version(fleet, "lost") == 2
+    assert send_to_dying_leader(fleet, "lost", applied=False, meanwhile=busy) == 200
+    assert count_writes(fleet, "lost") == 2
 
 
 def test_applied_put_is_acknowledged_if_the_key_has_not_changed_since(fleet):
-    assert forwarded(fleet, "newest", applied=True) == 200
-    assert get(next(iter(fleet.tasks)), "newest") == "ours"
+    assert send_to_dying_leader(fleet, "newest", applied=True) == 200
+    assert get_key(next(iter(fleet.tasks)), "newest") == "ours"
 
 
 def test_unanswered_put_fails_instead_of_overwriting_a_later_put(fleet):
 
     def later(etcd):
-        return put(etcd, "overwritten", "theirs")
+        return put_key(etcd, "overwritten", "theirs")
 
-    assert forwarded(fleet, "overwritten", applied=True, meanwhile=later) == 503
-    assert get(next(iter(fleet.tasks)), "overwritten") == "theirs"
+    assert send_to_dying_leader(fleet, "overwritten", applied=True, meanwhile=later) == 503
+    assert get_key(next(iter(fleet.tasks)), "overwritten") == "theirs"
 
 
 def test_unanswered_put_fails_instead_of_undoing_a_later_delete(fleet):
 
     def later(etcd):
-        return call(etcd, "/v3/kv/deleterange", {"key": b64("deleted")})
+        return request_json(etcd, "/v3/kv/deleterange", {"key": b64("deleted")})
 
-    assert forwarded(fleet, "deleted", applied=True, meanwhile=later) == 503
-    assert get(next(iter(fleet.tasks)), "deleted") is None
+    assert send_to_dying_leader(fleet, "deleted", applied=True, meanwhile=later) == 503
+    assert get_key(next(iter(fleet.tasks)), "deleted") is None
 
 
 def test_an_unanswered_put_is_not_repeated_after_the_history_is_compacted(fleet):
     def compacted(etcd):
-        put(etcd, "other", "1")
-        revision = call(etcd, "/v3/kv/put", {"key": b64("other")})[1]["header"]["revision"]
-        assert call(etcd, "/v3/kv/compaction", {"revision": revision})[0] == 200
+        put_key(etcd, "other", "1")
+        revision = request_json(etcd, "/v3/kv/put", {"key": b64("other")})[1]["header"]["revision"]
+        assert request_json(etcd, "/v3/kv/compaction", {"revision": revision})[0] == 200
 
-    assert forwarded(fleet, "compacted", applied=False, meanwhile=compacted) == 503
-    assert get(next(iter(fleet.tasks)), "compacted") is None
+    assert send_to_dying_leader(fleet, "compacted", applied=False, meanwhile=compacted) == 503
+    assert get_key(next(iter(fleet.tasks)), "compacted") is None
 
 
 def test_an_unanswered_put_is_not_repeated_without_a_later_term(fleet):
-    assert forwarded(fleet, "same-term", applied=False, term=1000) == 503
+    assert send_to_dying_leader(fleet, "same-term", applied=False, term=1000) == 503
 
 
 def test_unanswered_read_is_retried_but_an_unanswered_delete_is_not(fleet):
     (etcd,) = fleet.tasks
-    put(etcd, "stays", "x")
-    assert forwarded(fleet, "stays", applied=False, path="/v3/kv/deleterange") == 503
-    assert get(etcd, "stays") == "x"
-    assert forwarded(fleet, "stays", applied=False, path="/v3/kv/range") == 200
+    put_key(etcd, "stays", "x")
+    assert send_to_dying_leader(fleet, "stays", applied=False, path="/v3/kv/deleterange") == 503
+    assert get_key(etcd, "stays") == "x"
+    assert send_to_dying_leader(fleet, "stays", applied=False, path="/v3/kv/range") == 200
 
 
 # The launcher's etcd client, against servers that aren't etcd.

@@ -22,8 +22,16 @@ from quorumshift.launcher import wire
 from quorumshift.launcher.task import Task
 from quorumshift.servers.etcd.launcher.client import Gateway, Leader, View
 from quorumshift.servers.etcd.launcher.proxy import Proxy
-from tests.launcher.tasks import b64, call, etcdctl, get, launched, put, run
-from tests.rehearsal.fleet import change, leader, status, until
+from tests.launcher.tasks import (
+    b64,
+    build_etcdctl_command,
+    get_key,
+    launch_fleet,
+    put_key,
+    request_json,
+    run_command,
+)
+from tests.rehearsal.fleet import change_membership, find_etcd_leader, get_etcd_status, until
 
 pytestmark = pytest.mark.extended
 
@@ -31,7 +39,7 @@ pytestmark = pytest.mark.extended
 @pytest.fixture(scope="module")
 def outside(tmp_path_factory):
     """The address of a task that isn't a member, and forwards requests to a single-node cluster."""
-    with launched(tmp_path_factory.mktemp("outside"), 1) as fleet:
+    with launch_fleet(tmp_path_factory.mktemp("outside"), 1) as fleet:
         yield fleet.listening()
 
 
@@ -58,13 +66,13 @@ def test_proxy_streams_json_watch_events(outside):
     connection.request("POST", "/v3/watch", json.dumps({"create_request": {"key": b64("w")}}))
     events = connection.getresponse()
     assert json.loads(events.readline())["result"]["created"]
-    put(outside, "w", "seen")
+    put_key(outside, "w", "seen")
     assert json.loads(events.readline())["result"]["events"][0]["kv"]["value"] == b64("seen")
 
 
 def test_proxy_forwards_grpc_requests_from_etcdctl(outside):
-    assert run(etcdctl(outside, "put", "grpc", "works")).stdout == "OK\n"
-    assert get(outside, "grpc") == "works"
+    assert run_command(build_etcdctl_command(outside, "put", "grpc", "works")).stdout == "OK\n"
+    assert get_key(outside, "grpc") == "works"
 
 
 @pytest.mark.parametrize(
@@ -79,14 +87,14 @@ def test_malformed_http_request_gets_status_400(outside, sent):
     with socket.create_connection((outside, 8080)) as connection:
         connection.sendall(sent)
         assert connection.recv(100).startswith(b"HTTP/1.1 400 ")
-    assert call(outside, "/livez")[0] == 200
+    assert request_json(outside, "/livez")[0] == 200
 
 
 def test_non_member_task_rejects_a_defragment_request_instead_of_forwarding_it(outside):
-    code, answer = call(outside, "/v3/maintenance/defragment", {})
+    code, answer = request_json(outside, "/v3/maintenance/defragment", {})
     assert code == 503
     assert f"task {outside} is not running an etcd member" in answer["error"]
-    assert call(outside, "/health")[0] == 200
+    assert request_json(outside, "/health")[0] == 200
 
 
 def test_clients_share_no_connection_to_etcd(tmp_path):
@@ -107,21 +115,23 @@ def test_clients_share_no_connection_to_etcd(tmp_path):
             with contextlib.closing(one), contextlib.closing(other):
                 return [await by.post(address, "/v3/kv/put", b"") for by in (one, other, one)]
 
-    with launched(tmp_path, 0) as fleet:
+    with launch_fleet(tmp_path, 0) as fleet:
         first, other, again = asyncio.run(ports(fleet.world.block.task(0)))
     assert first == again != other
 
 
 def test_launcher_runs_no_proxy_when_the_service_port_is_etcds_client_port(tmp_path):
-    with launched(tmp_path, 0) as fleet:
+    with launch_fleet(tmp_path, 0) as fleet:
         address = fleet.start(QUORUMSHIFT_SERVICE_PORT="2379")
         fleet.says(address, "waiting to be added")
-        assert call(address, "/livez", port=2379) == (0, None), "a client tries the next address"
+        assert request_json(address, "/livez", port=2379) == (0, None), (
+            "a client tries the next address"
+        )
         fleet.bootstrap()
-        until(lambda: put(address, "key", "value", port=2379) == 200)
+        until(lambda: put_key(address, "key", "value", port=2379) == 200)
 
 
-def health_check(address):
+def send_grpc_health_check(address):
     """Send a load balancer's gRPC health check, and return its status. A healthy etcd returns
     UNIMPLEMENTED."""
 
@@ -136,16 +146,16 @@ def health_check(address):
 
 @pytest.mark.slow
 def test_grpc_health_check_returns_unavailable_before_bootstrap_or_if_etcd_is_frozen(tmp_path):
-    with launched(tmp_path, 0) as fleet:
+    with launch_fleet(tmp_path, 0) as fleet:
         address = fleet.listening()
-        assert health_check(address) is Status.UNAVAILABLE
+        assert send_grpc_health_check(address) is Status.UNAVAILABLE
         fleet.bootstrap()
-        until(lambda: health_check(address) is Status.UNIMPLEMENTED)
+        until(lambda: send_grpc_health_check(address) is Status.UNIMPLEMENTED)
         os.kill(fleet.etcd(address), signal.SIGSTOP)
-        assert health_check(address) is Status.UNAVAILABLE
+        assert send_grpc_health_check(address) is Status.UNAVAILABLE
 
 
-def greeted(address):
+def open_http2_connection(address):
     """Connect to the proxy, wait for the first relayed frame, and return the stream of incoming
     frames."""
     with socket.create_connection((address, 8080), 60) as connection:
@@ -155,7 +165,7 @@ def greeted(address):
     return frames
 
 
-def is_sent_away(frames):
+def receives_graceful_goaway(frames):
     """Read up to the next GOAWAY frame (type 7), and return whether it lets every running call
     finish."""
     while (head := frames.read(9))[3] != 7:
@@ -166,18 +176,22 @@ def is_sent_away(frames):
 def test_voter_serves_its_own_status_and_a_grpc_watch_survives_its_removal(tmp_path):
     """Also checks that a connection that a non-member relays to the leader gets a GOAWAY when the
     leader changes."""
-    with launched(tmp_path, 2) as fleet:
-        old = until(lambda: leader(list(fleet.tasks)))
+    with launch_fleet(tmp_path, 2) as fleet:
+        old = until(lambda: find_etcd_leader(list(fleet.tasks)))
         (new,) = set(fleet.tasks) - {old}
 
         def answers_for_itself(address):
-            shown = json.loads(run(etcdctl(address, "endpoint", "status", "-w=json")).stdout)
-            answers = shown[0]["Status"], call(address, "/v3/maintenance/status", {})[1]
-            return {str(one["header"]["member_id"]) for one in answers} == {status(address).raft_id}
+            shown = json.loads(
+                run_command(build_etcdctl_command(address, "endpoint", "status", "-w=json")).stdout
+            )
+            answers = shown[0]["Status"], request_json(address, "/v3/maintenance/status", {})[1]
+            return {str(one["header"]["member_id"]) for one in answers} == {
+                get_etcd_status(address).raft_id
+            }
 
         until(lambda: answers_for_itself(old) and answers_for_itself(new))
         outside = fleet.listening()
-        command = etcdctl(old, "watch", "--rev=1", "key")
+        command = build_etcdctl_command(old, "watch", "--rev=1", "key")
         with (
             subprocess.Popen(command, stdout=subprocess.PIPE, text=True, env={}) as watch,
             contextlib.ExitStack() as stack,
@@ -185,16 +199,16 @@ def test_voter_serves_its_own_status_and_a_grpc_watch_survives_its_removal(tmp_p
             stack.callback(watch.kill)
 
             def sees(value):
-                assert run(etcdctl(old, "put", "key", value)).returncode == 0
+                assert run_command(build_etcdctl_command(old, "put", "key", value)).returncode == 0
                 lines = [watch.stdout.readline() for _ in range(3)]
                 return lines == ["PUT\n", "key\n", f"{value}\n"]
 
             assert sees("before")
-            until(lambda: get(outside, "key") == "before")
-            to_leader = stack.enter_context(greeted(outside))
-            target = {"targetID": status(new).raft_id}
-            assert call(new, "/v3/maintenance/transfer-leadership", target)[0] == 200
-            assert is_sent_away(to_leader)
-            change(new, "remove", ID=status(old).raft_id)
+            until(lambda: get_key(outside, "key") == "before")
+            to_leader = stack.enter_context(open_http2_connection(outside))
+            target = {"targetID": get_etcd_status(new).raft_id}
+            assert request_json(new, "/v3/maintenance/transfer-leadership", target)[0] == 200
+            assert receives_graceful_goaway(to_leader)
+            change_membership(new, "remove", ID=get_etcd_status(old).raft_id)
             fleet.says(old, "this member was removed")
             assert sees("after")

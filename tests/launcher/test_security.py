@@ -8,7 +8,14 @@ import subprocess
 
 import pytest
 
-from tests.launcher.tasks import call, etcdctl, get, launched, put, run
+from tests.launcher.tasks import (
+    build_etcdctl_command,
+    get_key,
+    launch_fleet,
+    put_key,
+    request_json,
+    run_command,
+)
 from tests.rehearsal.fleet import PEERS, until
 
 pytestmark = pytest.mark.extended
@@ -31,7 +38,7 @@ def authority(tmp_path):
     }
 
 
-def over_tls(address, path, context):
+def get_over_tls(address, path, context):
     """GET ``path`` from the task, verify its certificate against the service's DNS name, and return
     the raw response."""
     with context.wrap_socket(socket.create_connection((address, 8080)), server_hostname=PEERS) as s:
@@ -40,23 +47,23 @@ def over_tls(address, path, context):
 
 
 def test_peers_use_tls_and_clients_can_connect_with_or_without_tls(tmp_path, authority):
-    with launched(tmp_path, 0) as fleet:
+    with launch_fleet(tmp_path, 0) as fleet:
         first, _ = fleet.start(**authority), fleet.start(**authority)
         fleet.bootstrap()
         outside = fleet.listening(**authority)
-        until(lambda: put(outside, "key", "from the load balancer") == 200)
-        assert run(etcdctl(outside, "put", "plain", "grpc")).stdout == "OK\n"
-        listed = call(first, "/v3/cluster/member/list", {})[1]["members"]
+        until(lambda: put_key(outside, "key", "from the load balancer") == 200)
+        assert run_command(build_etcdctl_command(outside, "put", "plain", "grpc")).stdout == "OK\n"
+        listed = request_json(first, "/v3/cluster/member/list", {})[1]["members"]
         assert [one["peerURLs"][0][:8] for one in listed] == ["https://"] * 2
         context = ssl.create_default_context(cafile=tmp_path / "ca.pem")
-        assert b'"health":"true"' in over_tls(outside, "/health", context)
+        assert b'"health":"true"' in get_over_tls(outside, "/health", context)
         with open(f"/proc/{fleet.etcd(first)}/environ") as variables:
             assert "PRIVATE KEY" not in variables.read()
 
 
 @pytest.mark.slow
 def test_a_forwarded_request_does_not_get_the_tasks_certificate(tmp_path, authority):
-    with launched(tmp_path, 0) as fleet:
+    with launch_fleet(tmp_path, 0) as fleet:
         address = fleet.listening(**authority, ETCD_CLIENT_CERT_AUTH="true")
         fleet.bootstrap()
         context = ssl.create_default_context(cafile=tmp_path / "ca.pem")
@@ -64,25 +71,30 @@ def test_a_forwarded_request_does_not_get_the_tasks_certificate(tmp_path, author
 
         def healthy():
             try:
-                return b'"health":"true"' in over_tls(address, "/health", context)
+                return b'"health":"true"' in get_over_tls(address, "/health", context)
             except ssl.SSLEOFError:  # no member answers yet
                 return False
 
         until(healthy)
-        assert put(address, "key", "without a certificate") == 503
-        assert run(etcdctl(address, "put", "key", "nor over gRPC")).returncode != 0
+        assert put_key(address, "key", "without a certificate") == 503
+        assert (
+            run_command(build_etcdctl_command(address, "put", "key", "nor over gRPC")).returncode
+            != 0
+        )
 
 
 @pytest.mark.slow
 def test_proxied_request_uses_the_clients_credentials_and_not_the_launchers(tmp_path):
-    with launched(tmp_path, 1) as fleet:
+    with launch_fleet(tmp_path, 1) as fleet:
         (member,) = fleet.tasks
         for words in ("user add root:secret", "user grant-role root root", "auth enable"):
-            assert run(etcdctl(member, *words.split())).returncode == 0
+            assert run_command(build_etcdctl_command(member, *words.split())).returncode == 0
         for address in (member, fleet.listening(QUORUMSHIFT_ETCD_USER="root:secret")):
-            signed = call(address, "/v3/auth/authenticate", {"name": "root", "password": "secret"})
+            signed = request_json(
+                address, "/v3/auth/authenticate", {"name": "root", "password": "secret"}
+            )
             user = {"Authorization": signed[1]["token"]}
-            assert put(address, "key", "anonymous") == 400
-            assert put(address, "key", address, headers=user) == 200
-            assert get(address, "key", headers=user) == address
+            assert put_key(address, "key", "anonymous") == 400
+            assert put_key(address, "key", address, headers=user) == 200
+            assert get_key(address, "key", headers=user) == address
             assert "secret" not in fleet.log(address).read_text().partition("{")[0]

@@ -16,8 +16,15 @@ import pytest
 
 from quorumshift.servers.etcd.launcher.client import Member
 from quorumshift.servers.etcd.launcher.member import InitialCluster, find_admission
-from tests.launcher.tasks import PYTHON, call, get, launched, put, run
-from tests.rehearsal.fleet import change, control, leader, members, status, until
+from tests.launcher.tasks import PYTHON, get_key, launch_fleet, put_key, request_json, run_command
+from tests.rehearsal.fleet import (
+    change_membership,
+    find_etcd_leader,
+    get_etcd_status,
+    list_etcd_members,
+    post_to_control_port,
+    until,
+)
 
 pytestmark = pytest.mark.extended
 
@@ -45,16 +52,16 @@ def test_task_joins_only_as_an_unstarted_unremoved_learner_at_its_own_address(en
 
 
 def test_a_task_is_healthy_without_a_cluster_and_starts_none(tmp_path):
-    with launched(tmp_path, 0) as fleet:
+    with launch_fleet(tmp_path, 0) as fleet:
         address = fleet.listening()
         fleet.says(address, "waiting to be added")
-        said = control(address, "/member")[1]
+        said = post_to_control_port(address, "/member")[1]
         assert (said["data"], said["fresh"]) == (False, True)
         assert fleet.etcd(address) is None
         health = ["/bin/sh", "-c", f"cd {fleet.disks[0]} && {PYTHON} {fleet.launcher} health"]
-        assert run(health).returncode == 0
+        assert run_command(health).returncode == 0
         assert fleet.terminate(address) == 0
-        assert "the launcher did not respond" in run(health).stderr
+        assert "the launcher did not respond" in run_command(health).stderr
 
 
 @pytest.mark.parametrize(
@@ -67,96 +74,98 @@ def test_a_task_is_healthy_without_a_cluster_and_starts_none(tmp_path):
     ],
 )
 def test_malformed_bootstrap_request_gets_status_400(tmp_path, body):
-    with launched(tmp_path, 0) as fleet:
+    with launch_fleet(tmp_path, 0) as fleet:
         address = fleet.listening()
-        assert control(address, "/bootstrap", **body)[0] == 400
-        assert control(address, "/member")[1]["fresh"]
+        assert post_to_control_port(address, "/bootstrap", **body)[0] == 400
+        assert post_to_control_port(address, "/member")[1]["fresh"]
 
 
 def test_new_task_at_a_dead_founders_address_refuses_to_bootstrap_in_its_place(tmp_path):
-    with launched(tmp_path, 0) as fleet:
+    with launch_fleet(tmp_path, 0) as fleet:
         first, second, dying = (fleet.start() for _ in range(3))
         record = fleet.record()
         fleet.kill(dying)
         fleet.listening(address=dying)
         for _ in range(2):  # the Lambda function may run twice
-            answers = [control(at, "/bootstrap", **record)[0] for at in (first, second, dying)]
+            answers = [
+                post_to_control_port(at, "/bootstrap", **record)[0] for at in (first, second, dying)
+            ]
             assert answers == [202, 202, 409]
-        until(lambda: put(dying, "key", "forwarded") == 200)
-        assert not members(first)[dying].learner
+        until(lambda: put_key(dying, "key", "forwarded") == 200)
+        assert not list_etcd_members(first)[dying].learner
         assert fleet.etcd(dying) is None
-        assert control(first, "/bootstrap", **fleet.record("second"))[0] == 409
+        assert post_to_control_port(first, "/bootstrap", **fleet.record("second"))[0] == 409
 
         fleet.kill(first)
         fleet.kill(second)
-        assert control(dying, "/bootstrap", **record)[0] == 409
-        assert control(dying, "/member")[1]["fresh"] is False
+        assert post_to_control_port(dying, "/bootstrap", **record)[0] == 409
+        assert post_to_control_port(dying, "/member")[1]["fresh"] is False
         assert "run `quorumshift recover`" in fleet.log(dying).read_text()
 
 
 @pytest.mark.slow
 def test_founders_that_get_the_bootstrap_request_late_still_join(tmp_path):
-    with launched(tmp_path, 0) as fleet:
+    with launch_fleet(tmp_path, 0) as fleet:
         nodes = [fleet.start() for _ in range(5)]
         record = fleet.record()
         for address in nodes[:3]:
-            control(address, "/bootstrap", **record)
-        until(lambda: put(nodes[4], "key", "early") == 200)
+            post_to_control_port(address, "/bootstrap", **record)
+        until(lambda: put_key(nodes[4], "key", "early") == 200)
         for address in nodes[3:]:
-            assert control(address, "/bootstrap", **record)[0] == 202
-        until(lambda: all(get(at, "key", port=2379) == "early" for at in nodes))
+            assert post_to_control_port(address, "/bootstrap", **record)[0] == 202
+        until(lambda: all(get_key(at, "key", port=2379) == "early" for at in nodes))
 
 
 def test_a_task_joins_survives_its_removal_and_joins_again(tmp_path):
-    with launched(tmp_path, 1) as fleet:
+    with launch_fleet(tmp_path, 1) as fleet:
         (via,) = fleet.tasks
         task = fleet.listening()
         ids = []
         for value in ("once", "again"):
-            change(via, "add", peerURLs=[f"http://{task}:2380"], isLearner=True)
-            until(lambda: status(task))
-            ids.append(status(task).raft_id)
-            assert put(task, "key", value) == 200
-            change(via, "remove", ID=ids[-1])
-            until(lambda: control(task, "/member")[1]["data"] is False)
-            assert get(task, "key") == value
+            change_membership(via, "add", peerURLs=[f"http://{task}:2380"], isLearner=True)
+            until(lambda: get_etcd_status(task))
+            ids.append(get_etcd_status(task).raft_id)
+            assert put_key(task, "key", value) == 200
+            change_membership(via, "remove", ID=ids[-1])
+            until(lambda: post_to_control_port(task, "/member")[1]["data"] is False)
+            assert get_key(task, "key") == value
         assert ids[0] != ids[1]
         assert not (fleet.disks[1] / "etcd").exists()
 
 
 def test_an_etcd_that_crashes_is_started_again_on_its_data(tmp_path):
-    with launched(tmp_path, 1) as fleet:
+    with launch_fleet(tmp_path, 1) as fleet:
         (address,) = fleet.tasks
-        assert put(address, "key", "kept") == 200
+        assert put_key(address, "key", "kept") == 200
         os.kill(fleet.etcd(address), signal.SIGKILL)
         fleet.says(address, "etcd was killed by signal 9. Restarting it")
-        until(lambda: get(address, "key") == "kept")
+        until(lambda: get_key(address, "key") == "kept")
 
 
 def test_etcd_exits_when_its_launcher_is_killed(tmp_path):
-    with launched(tmp_path, 1) as fleet:
+    with launch_fleet(tmp_path, 1) as fleet:
         (address,) = fleet.tasks
         fleet.kill(address)
-        until(lambda: status(address) is None)
+        until(lambda: get_etcd_status(address) is None)
 
 
 @pytest.mark.slow
 def test_after_sigterm_a_voter_stays_until_its_vote_is_removed(tmp_path):
-    with launched(tmp_path, 0) as fleet:
+    with launch_fleet(tmp_path, 0) as fleet:
         nodes = [fleet.start(QUORUMSHIFT_STOP_SECONDS="600") for _ in range(3)]
         fleet.bootstrap()
-        via = until(lambda: leader(nodes))
+        via = until(lambda: find_etcd_leader(nodes))
         stopping = next(address for address in nodes if address != via)
         fleet.tasks[stopping].send_signal(signal.SIGTERM)
-        until(lambda: call(stopping, "/livez")[0] == 503)
-        change(via, "remove", ID=until(lambda: status(stopping)).raft_id)
+        until(lambda: request_json(stopping, "/livez")[0] == 503)
+        change_membership(via, "remove", ID=until(lambda: get_etcd_status(stopping)).raft_id)
         assert fleet.wait(stopping, 60) == 0
 
 
 def test_after_sigterm_a_voter_that_is_never_removed_still_exits_cleanly(tmp_path):
-    with launched(tmp_path, 0) as fleet:
+    with launch_fleet(tmp_path, 0) as fleet:
         address = fleet.start(QUORUMSHIFT_STOP_SECONDS="4")
         fleet.bootstrap()
-        until(lambda: status(address))
+        until(lambda: get_etcd_status(address))
         assert fleet.terminate(address) == 0
-        assert status(address) is None
+        assert get_etcd_status(address) is None

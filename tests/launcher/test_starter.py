@@ -25,13 +25,13 @@ def folder(tmp_path, monkeypatch):
     return tmp_path
 
 
-def listed(folder):
+def list_file_names(folder):
     return sorted(file.name for file in folder.iterdir())
 
 
 def test_init_writes_a_dockerfile_the_launcher_and_a_matching_configuration(folder):
     assert main(["init", "--server", "etcd", "--name", "orders"]) == 0
-    assert listed(folder) == FILES
+    assert list_file_names(folder) == FILES
     written = load(folder / "quorumshift.toml")
     assert (written.raft.launcher, written.load_balancer.internal) == (True, True)
     assert written.service.health_path == HEALTH_PATH
@@ -41,7 +41,7 @@ def test_init_writes_a_dockerfile_the_launcher_and_a_matching_configuration(fold
 
 def test_the_rolling_cluster_has_no_load_balancer_and_sends_clients_to_etcd_itself(folder):
     assert main(["init", "--server", "etcd", "--engine", "rolling", "--name", "orders"]) == 0
-    assert listed(folder) == FILES
+    assert list_file_names(folder) == FILES
     (folder / "usual.toml").write_bytes(
         starter.build_files("etcd", "orders")[starter.CONFIGURATION]
     )
@@ -66,7 +66,7 @@ def test_the_rolling_cluster_has_no_load_balancer_and_sends_clients_to_etcd_itse
 def test_init_rejects_an_engine_without_a_server_or_a_template(folder, options, said, capsys):
     assert main(["init", *options.split()]) == 2
     assert said in capsys.readouterr().err
-    assert listed(folder) == []
+    assert list_file_names(folder) == []
 
 
 @pytest.mark.parametrize("name", ["a1", "internal-store", "x" * 25, "My Store_2"])
@@ -87,7 +87,7 @@ def test_init_writes_nothing_if_any_of_its_files_already_exists(folder, there, c
     (folder / there).write_text("mine")
     assert main(["init", "--server", "etcd"]) == 2
     assert f"{there} already exists and was not overwritten" in capsys.readouterr().err
-    assert listed(folder) == [there]
+    assert list_file_names(folder) == [there]
     assert (folder / there).read_text() == "mine"
 
 

@@ -35,7 +35,7 @@ def main() -> int:
     results = []
     for result in run(jobs, options.cores, LOGS):
         results.append(result)
-        print(f"{_line([result])}  {result.job.name}", flush=True)
+        print(f"{_format_results([result])}  {result.job.name}", flush=True)
         if result.logs:
             print((result.logs / OUTPUT).read_text(errors="replace"), flush=True)
     _print_summary(results)
@@ -68,7 +68,7 @@ def _select_jobs(options: argparse.Namespace) -> list[Job]:
     return jobs or sys.exit("no test was chosen; tests/parts/table.py says which a part has")
 
 
-def _line(results: Sequence[Result]) -> str:
+def _format_results(results: Sequence[Result]) -> str:
     """Format the verdict, test count and run times of jobs that belong to one part."""
     verdict = "FAIL" if any(result.logs for result in results) else "ok"
     tests = sum(result.outcomes.total() for result in results)
@@ -82,7 +82,7 @@ def _print_summary(results: Sequence[Result]) -> None:
     print()
     for part in PARTS:
         if part_results := [result for result in results if result.job.part == part]:
-            print(_line(part_results))
+            print(_format_results(part_results))
     for result in results:
         for skip in result.skips:
             print(skip)

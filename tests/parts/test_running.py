@@ -18,7 +18,7 @@ from tests.parts.table import BACKGROUND, Case, Job
 pytestmark = pytest.mark.extended
 
 
-def job(cores, *names):
+def make_job(cores, *names):
     return Job(
         "part", cores, tuple(Case(f"package/test_it.py::{name}", frozenset()) for name in names)
     )
@@ -26,7 +26,7 @@ def job(cores, *names):
 
 @given(st.lists(st.sampled_from([BACKGROUND, 0.3, 0.65, 1, 2])), st.integers(1, 4), st.randoms())
 def test_every_job_eventually_starts_and_cores_are_never_overbooked(shares, cores, random):
-    waiting, running = [job(share, number) for number, share in enumerate(shares)], []
+    waiting, running = [make_job(share, number) for number, share in enumerate(shares)], []
     while waiting:
         while started := next_job(waiting, running, cores, random.uniform(0, cores)):
             waiting.remove(started)
@@ -38,7 +38,10 @@ def test_every_job_eventually_starts_and_cores_are_never_overbooked(shares, core
 
 
 def test_small_job_does_not_overtake_a_job_waiting_for_all_cores():
-    assert next_job([job(2, "large"), job(0.3, "small")], [job(0.3, "running")], 2, 2) is None
+    assert (
+        next_job([make_job(2, "large"), make_job(0.3, "small")], [make_job(0.3, "running")], 2, 2)
+        is None
+    )
 
 
 @pytest.mark.parametrize(
@@ -47,7 +50,9 @@ def test_small_job_does_not_overtake_a_job_waiting_for_all_cores():
     ids=["room", "slow or busy", "alone"],
 )
 def test_a_job_starts_beside_another_only_if_its_share_is_free(running, free, starts):
-    found = next_job([job(0.5, "next")], [job(share, "running") for share in running], 2, free)
+    found = next_job(
+        [make_job(0.5, "next")], [make_job(share, "running") for share in running], 2, free
+    )
     assert bool(found) is starts
 
 
@@ -91,7 +96,7 @@ def result_of(tmp_path, monkeypatch):
     monkeypatch.setenv("PYTEST_PLUGINS", "pytest_timeout")
 
     def run_one(cores, *names):
-        (result,) = run([job(cores, *names)], 1, tmp_path / "logs")
+        (result,) = run([make_job(cores, *names)], 1, tmp_path / "logs")
         return result
 
     return run_one

@@ -53,7 +53,9 @@ def test_every_required_integration_is_tested_outside_the_slow_suite(cases):
 
 def test_ci_runs_the_schedules_that_found_bugs_and_both_deployment_modes(cases):
     in_ci = [case for case in cases if case.suite != SLOW]
-    bad_days = [case for case in cases if re.search(r"bad_day\[", case.id)]
+    bad_days = [
+        case for case in cases if re.search(r"::test_failure_scenario_keeps_the_quorum", case.id)
+    ]
     assert bad_days
     assert set(bad_days) <= set(in_ci)
     assert {row_of(case).part for case in in_ci} >= {"blue-green", "rolling"}

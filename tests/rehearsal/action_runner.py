@@ -17,7 +17,7 @@ from awsstage.testing.isolation import NO_ACCOUNT
 ROOT = Path(__file__).parents[2]
 
 
-def action() -> dict[str, Any]:
+def load_action_yaml() -> dict[str, Any]:
     return dict(yaml.safe_load((ROOT / "action.yml").read_text(encoding="utf-8")))
 
 
@@ -38,7 +38,7 @@ class Runner:
 
     def start(self, machine: str, **inputs: str) -> subprocess.Popen[str]:
         """Start the step for the state machine ARN ``machine``. Its output goes to :attr:`log`."""
-        step = action()["runs"]["steps"][-1]
+        step = load_action_yaml()["runs"]["steps"][-1]
         script = self.folder / "step.sh"
         script.write_text(step["run"], encoding="utf-8")
         with self.log.open("w") as log:
@@ -74,7 +74,9 @@ class Runner:
         return dict(line.split("=", 1) for line in lines)
 
     def _environment(self, inputs: dict[str, str], step: dict[str, Any]) -> dict[str, str]:
-        all_inputs = {name: spec.get("default", "") for name, spec in action()["inputs"].items()}
+        all_inputs = {
+            name: spec.get("default", "") for name, spec in load_action_yaml()["inputs"].items()
+        }
         all_inputs |= inputs
         values = {f"${{{{ inputs.{name} }}}}": text for name, text in all_inputs.items()}
         values["${{ github.action_path }}"] = str(ROOT)

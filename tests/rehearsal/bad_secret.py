@@ -17,10 +17,10 @@ from awsstage.core.quick import import_moto
 from awsstage.ecs.engine import MAINTENANCE
 from quorumshift_rehearsal import ROLLING
 from quorumshift_rehearsal.between_deployments.triggers import WEEK_SECONDS
-from quorumshift_rehearsal.deploying.execution import running
+from quorumshift_rehearsal.deploying.execution import list_active_executions
 from quorumshift_rehearsal.options import Options
 from quorumshift_rehearsal.result import Outcome
-from quorumshift_rehearsal.rolling.deploying import Outside
+from quorumshift_rehearsal.rolling.deploying import ExternalDeployment
 from quorumshift_rehearsal.rolling.late_failure import CRASH, LateFailure
 from quorumshift_rehearsal.rolling.services import NodeServices
 from quorumshift_rehearsal.run import Rehearsal
@@ -33,7 +33,7 @@ GOOD, BAD = "valid", "revoked"
 SPEED = 20
 """So the bake takes 15 s, and a server with the bad secret crashes 3 s after it has its vote."""
 SECONDS = 400
-ENDS = ("held", "deployed", "deployed in part", "rolled back", "failed")
+OUTCOME_TITLES = ("held", "deployed", "deployed in part", "rolled back", "failed")
 
 
 class OptionsWithSecret(Options):
@@ -52,7 +52,7 @@ class ServicesWithSecret(NodeServices):
         return definition
 
 
-class Team(Rehearsal):
+class RehearsalWithSecret(Rehearsal):
     """A rehearsal in which ECS gives each task the secret's value when the task starts."""
 
     def _provision(self, folder):
@@ -108,7 +108,7 @@ class BadSecret(LateFailure):
         return has_secret(task, BAD)
 
 
-class Forced(Outside):
+class ForcedDeployment(ExternalDeployment):
     """Forces a deployment of each service, and changes nothing."""
 
     def update(self):
@@ -125,14 +125,20 @@ def retire_with_a_bad_secret(team, old):
         team.ecs.retire(task.arn, WEEK_SECONDS)
 
     def has_ended():
-        is_reported = any(title in ENDS for title, _ in team.messages())
-        return is_reported and not running(team.world, team.configuration.names.deploy)
+        is_reported = any(title in OUTCOME_TITLES for title, _ in team.messages())
+        return is_reported and not list_active_executions(
+            team.world, team.configuration.names.deploy
+        )
 
     wait_for(team.world, has_ended, "the end of the replacement", SECONDS)
     wait_for_a_periodic_run(team)
     assert [task.protected for task in old & team.tasks()] == [True] * 2
     messages = team.messages()
-    ends = [(title, text) for title, text in messages if title in ("started", "stopping", *ENDS)]
+    ends = [
+        (title, text)
+        for title, text in messages
+        if title in ("started", "stopping", *OUTCOME_TITLES)
+    ]
     assert [title for title, _ in ends] == ["started", "stopping", "held"], messages
     assert "secrets, files, volumes and network" in dict(ends)["held"]
     assert "the hold has ended" not in dict(messages), messages
@@ -150,11 +156,11 @@ def wait_for_a_periodic_run(team):
     wait_for(team.world, lambda: count() >= before + 2, "the periodic reconciler", SECONDS)
 
 
-def mend_and_deploy(team, old):
+def fix_secret_and_deploy(team, old):
     """Follow the notification's advice. The guard would retry automatically only after a day of
     real time."""
     team.set_secret(GOOD)
-    deploying = Forced(team.running)
+    deploying = ForcedDeployment(team.running)
     deploying.start()
     wait_for(team.world, deploying.ended, "the forced deployment", SECONDS)
     assert deploying.outcome()[0] is Outcome.DEPLOYED, team.messages()[-1]
@@ -162,16 +168,19 @@ def mend_and_deploy(team, old):
     assert not old & team.tasks()
     assert MAINTENANCE not in {task.stopped_reason for task in old}, "AWS came first"
     assert [has_secret(task, GOOD) for task in team.tasks()] == [True] * 3
-    assert [title for title, _ in team.messages() if title in ENDS] == ["held", "deployed"]
+    assert [title for title, _ in team.messages() if title in OUTCOME_TITLES] == [
+        "held",
+        "deployed",
+    ]
     first_start = min(task.times["startedAt"] for task in team.tasks())
     second_stop = sorted(task.times["stoppingAt"] for task in old)[1]
     baked = (second_stop - first_start).total_seconds()
     assert baked >= team.configuration.deployment.node_bake_seconds
 
 
-def play(shape):
+def run_scenario(shape):
     options = OptionsWithSecret(3, 20, 50, SPEED, None, ETCD.file(), engine=ROLLING, shape=shape)
-    with Team(options) as team, live_view(team, sys.stderr):
+    with RehearsalWithSecret(options) as team, live_view(team, sys.stderr):
         team.bring_up()
         old = team.tasks()
         failure = BadSecret(team.world, team.ecs, team.observer, CRASH)
@@ -180,7 +189,7 @@ def play(shape):
             retire_with_a_bad_secret(team, old)
             assert failure.count
             fixed = team.world.events.now()
-            mend_and_deploy(team, old)
+            fix_secret_and_deploy(team, old)
         replaced = team.world.events.now()
         print(f"mended after {fixed - announced:.0f} s, all replaced in {replaced - fixed:.0f} s")
 
@@ -193,4 +202,4 @@ def play(shape):
 if __name__ == "__main__":
     die_with_parent()
     import_moto()
-    play(*sys.argv[1:])
+    run_scenario(*sys.argv[1:])

@@ -25,11 +25,11 @@ from quorumshift.domain.messages.notice import list_approval_commands
 from quorumshift.report.forecast import NEW_IMAGE
 from quorumshift_rehearsal.used_actions import FILE
 from tests.rehearsal.stage import Stage
-from tests.report.matching import fitting
+from tests.report.schema_validation import parse_validated_json
 
-READS = re.compile(r":(Get|List|Describe|BatchGet)")
+READ_ONLY_ACTION = re.compile(r":(Get|List|Describe|BatchGet)")
 
-SUCCESSORS_ZONE = {"zones"}
+ZONE_CHECKS = {"zones"}
 """The ``doctor`` check that fails until the next deployment if the leader's replacement starts in a
 zone that already has a task."""
 
@@ -78,10 +78,15 @@ def plan_foretells_what_was_called(stage: Stage) -> None:
     """
     plan = stage.json(0, "plan")
     used = json.loads((Path(stage.result["logs"]) / FILE).read_text(encoding="utf-8"))
-    frames = story_in(Path(stage.result["report"]))["frames"]
+    frames = read_report_data(Path(stage.result["report"]))["frames"]
     steps = [frame["steps"] for frame in frames if "steps" in frame][-1]
     step_counts = Counter(step["step"].split()[0] for step in steps)
-    called = {action for actions in used.values() for action in actions if not READS.search(action)}
+    called = {
+        action
+        for actions in used.values()
+        for action in actions
+        if not READ_ONLY_ACTION.search(action)
+    }
     called |= {f"raft:{kind}" for kind in step_counts.keys() - {"lock", "release"}}
     listed = (change["calls"] for change in plan["changes"] if change["onlyIf"] in ("", NEW_IMAGE))
     # On a busy machine an election may make green the leader, so no transfer is needed.
@@ -90,7 +95,7 @@ def plan_foretells_what_was_called(stage: Stage) -> None:
     assert all(step_counts[kind] == planned_counts[kind] for kind in ("admit", "promote", "remove"))
 
 
-def story_in(file: Path) -> dict[str, Any]:
+def read_report_data(file: Path) -> dict[str, Any]:
     """Return the JSON data that is embedded in an HTML report."""
     (data,) = re.findall(
         r'<script type="application/json" id="data">(.*)</script>', file.read_text()
@@ -121,7 +126,7 @@ def a_node_is_replaced(stage: Stage) -> None:
     assert stdout == "Replaced. The service's desired count is back to 3.\n"
     response = stage.client("ecs").describe_services(cluster="sample-cluster", services=["sample"])
     assert response["services"][0]["desiredCount"] == 3
-    after = until(lambda: settled(stage))
+    after = until(lambda: get_nodes_if_settled(stage))
     assert address not in {node["address"] for node in after}
     assert len({node["address"] for node in before} & {node["address"] for node in after}) == 2
     until(lambda: zones_are_settled(stage), 300)
@@ -137,7 +142,7 @@ def zones_are_settled(stage: Stage) -> bool:
     return (len(set(zones)) == len(zones) == 3 or has_tried) and not deploys
 
 
-def settled(stage: Stage) -> Any:
+def get_nodes_if_settled(stage: Stage) -> Any:
     """Return the nodes if they are three locked voters, or else ``None``."""
     nodes = stage.json(0, "status")["nodes"]
     is_locked_voter = [
@@ -172,13 +177,13 @@ def a_rollback_that_is_stopped(stage: Stage) -> None:
     assert stdout.startswith("In progress\n")
     _, stderr = stage.run(1, "watch", "--timeout", "1s")
     assert "timed out after 1 s (--timeout), but the deployment is still running" in stderr
-    a_person_says(stage, "approve", "approved by ada: as green as it gets")
+    answer_approval_request(stage, "approve", "approved by ada: as green as it gets")
     stdout, _ = stage.run(0, "continue")
     assert "was approved by ada: as green as it gets; next, users get the new version" in stdout
-    assert "was approved by ada: as green as it gets" in pressed(stage, "approve")
-    status = until(lambda: traffic_shifts(stage), 60)
+    assert "was approved by ada: as green as it gets" in post_page_action(stage, "approve")
+    status = until(lambda: get_status_if_shifting_traffic(stage), 60)
     deployment = status["deployment"]["id"]
-    while_traffic_shifts(stage, deployment, status)
+    check_commands_during_traffic_shift(stage, deployment, status)
     why = ("--reason", "still red", "--initiator", "eve", "--profile", "stage", "--region", REGION)
     stdout, _ = stage.run(0, "stop", "release-42", "--no-wait", *why)
     assert f"deployment {deployment} is being stopped and rolled back" in stdout
@@ -207,7 +212,9 @@ def a_rollback_that_is_stopped(stage: Stage) -> None:
     assert "(StoppedByRequest); `quorumshift report release-42`" in " ".join(stderr.split())
 
 
-def while_traffic_shifts(stage: Stage, deployment: str, status: dict[str, Any]) -> None:
+def check_commands_during_traffic_shift(
+    stage: Stage, deployment: str, status: dict[str, Any]
+) -> None:
     assert sum(node["lockedUntil"] is not None for node in status["nodes"]) >= 2
     stdout, _ = stage.run(0, "status")
     # ECS asks the hook again before each step of the traffic.
@@ -227,7 +234,7 @@ def while_traffic_shifts(stage: Stage, deployment: str, status: dict[str, Any]) 
     assert "stop it (quorumshift stop)" in stderr, "whoever wants to go back needs no more"
 
 
-def a_person_says(stage: Stage, verb: str, reason: str) -> None:
+def answer_approval_request(stage: Stage, verb: str, reason: str) -> None:
     """Wait until the deployment needs approval, then run ``verb`` (``approve`` or ``reject``).
 
     ``reason`` is the expected record, in the form ``approved by NAME: COMMENT``.
@@ -249,10 +256,13 @@ def a_person_says(stage: Stage, verb: str, reason: str) -> None:
     stage.note(words)
     assert main(words) == 0
     answered = {"deployment": deployment["id"], "approved": verb == "approve", "reason": reason}
-    assert fitting(verb, stage.capsys.readouterr().out) == {**answered, "at": "before-traffic"}
+    assert parse_validated_json(verb, stage.capsys.readouterr().out) == {
+        **answered,
+        "at": "before-traffic",
+    }
 
 
-def pressed(stage: Stage, action: str) -> str:
+def post_page_action(stage: Stage, action: str) -> str:
     """Send a button's request to the latest deployment's live page, and return the response
     message."""
     service = Service(build_parser().parse_args(["watch", "--config", str(stage.described)]))
@@ -268,7 +278,7 @@ def pressed(stage: Stage, action: str) -> str:
             return str(json.load(response)["said"])
 
 
-def a_deployment_that_another_replaces(stage: Stage) -> None:
+def supersede_a_deployment(stage: Stage) -> None:
     """Check that ``deploy --replace`` rolls the current deployment back first, and records who
     asked."""
     command = ("deploy", "--approval", "--execution-name")
@@ -291,26 +301,26 @@ def a_deployment_that_another_replaces(stage: Stage) -> None:
 def a_deployment_that_is_rejected(stage: Stage) -> None:
     """``reject`` rolls a deployment back before it gets traffic, and records who rejected it and
     why."""
-    a_deployment_that_another_replaces(stage)
-    a_person_says(stage, "reject", "rejected by bob: the menu is empty")
+    supersede_a_deployment(stage)
+    answer_approval_request(stage, "reject", "rejected by bob: the menu is empty")
     document = stage.json(3, "watch")
     assert document["error"] == "Rejected"
     assert "the deployment was rejected by bob: the menu is empty" in document["cause"]
     _, stderr = stage.run(4, "approve")
     assert "no deployment is in progress" in stderr
     # For a while after a deployment, `doctor` may report an alarm or draining targets.
-    until(lambda: found_by_doctor(stage) <= SUCCESSORS_ZONE)
+    until(lambda: list_failed_doctor_checks(stage) <= ZONE_CHECKS)
 
 
-def found_by_doctor(stage: Stage) -> set[str]:
+def list_failed_doctor_checks(stage: Stage) -> set[str]:
     main(["doctor", "--config", str(stage.described), "--output", "json"])
-    groups = fitting("doctor", stage.capsys.readouterr().out)["groups"]
+    groups = parse_validated_json("doctor", stage.capsys.readouterr().out)["groups"]
     return {
         check["name"] for group in groups for check in group["checks"] if check["state"] == "ng"
     }
 
 
-def traffic_shifts(stage: Stage) -> Any:
+def get_status_if_shifting_traffic(stage: Stage) -> Any:
     status = stage.json(0, "status")
     is_shifting = (status["deployment"] or {}).get("stage") == "AllowTraffic"
     return status if is_shifting else None

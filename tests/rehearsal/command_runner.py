@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Any
 
 COMMAND = [sys.executable, "-m", "quorumshift.cli.main", "rehearse", "--output", "json"]
-KEYS = {
+RESULT_SHAPE = {
     "outcome": str,
     "cause": str,
     "initiator": str,
@@ -29,7 +29,7 @@ KEYS = {
     "duration": {"seconds": float},
 }
 
-ENDS = {
+EXPECTED_OUTCOMES = {
     None: ("Deployed", ""),
     "lost-task": ("Deployed", ""),
     "handover-killed": ("Deployed", ""),
@@ -54,17 +54,19 @@ def rehearse(*arguments: str) -> tuple[int, dict[str, Any]]:
     return run.returncode, json.loads(run.stdout)
 
 
-def shaped(value: Any, shape: Any) -> bool:
+def matches_shape(value: Any, shape: Any) -> bool:
     if isinstance(shape, dict):
-        return all(key in value and shaped(value[key], shape[key]) for key in shape)
+        return all(key in value and matches_shape(value[key], shape[key]) for key in shape)
     return isinstance(value, (int, float) if shape is float else shape)
 
 
-def ended_as_documented(fault: str | None, result: dict[str, Any], version: str = "2") -> None:
+def assert_expected_outcome_without_losses(
+    fault: str | None, result: dict[str, Any], version: str = "2"
+) -> None:
     """Assert the outcome expected for ``fault``, and that no request, write or quorum was lost."""
-    outcome, word = ENDS[fault]
+    outcome, word = EXPECTED_OUTCOMES[fault]
     assert result["outcome"] == outcome, result
-    assert shaped(result, KEYS), result
+    assert matches_shape(result, RESULT_SHAPE), result
     assert result["versionServed"] == version
     assert word in result["cause"]
     assert result["requests"]["failed"] == 0, result
@@ -75,7 +77,7 @@ def ended_as_documented(fault: str | None, result: dict[str, Any], version: str 
     assert "CreateDeployment" in result["states"]
 
 
-def nothing_is_left_in(folder: Path) -> None:
+def assert_no_processes_remain(folder: Path) -> None:
     """Wait up to a minute for all processes of the rehearsal in ``folder`` to exit."""
     deadline = time.monotonic() + 60
     while left := list(_processes_in(folder)):

@@ -11,24 +11,24 @@ from typing import Any
 
 from aiohttp import WSMsgType, web
 
-Spoil = Callable[[int, str], str]
+FaultChooser = Callable[[int, str], str]
 """Takes a command's index and ID, and returns a fault that ``_answer`` lists, or "" for none."""
 
 
 @dataclass
-class Arcade:
+class FakeGameServer:
     """Saves commands in ``store``, unless ``spoil`` picks a fault. ``heard`` lists the received
     command IDs in order."""
 
     address: str
     port: int = 0
     store: dict[str, str] = field(default_factory=dict)
-    spoil: Spoil = lambda _number, _id: ""
+    spoil: FaultChooser = lambda _number, _id: ""
     heard: list[str] = field(default_factory=list)
     handshakes: int = 0
     open: set[web.WebSocketResponse] = field(default_factory=set)
 
-    def __enter__(self) -> Arcade:
+    def __enter__(self) -> FakeGameServer:
         self._loop = asyncio.new_event_loop()
         self._thread = threading.Thread(target=self._loop.run_forever, name="arcade")
         self._thread.start()

@@ -6,7 +6,7 @@ import time
 
 SPEED = 600
 """How many times faster than real time the simulated AWS runs."""
-LIMITS = (
+TIME_LIMIT_CONSTANTS = (
     "awsstage.ecs.deployments.models.ALARM_BAKE",
     "quorumshift.probe.sandbox.codedeploy.WAIT_MINUTES",
     "quorumshift.probe.sandbox.service.HOOK_MINUTES",
@@ -18,7 +18,7 @@ LIMITS = (
 but at this speed half an hour takes three seconds, so tests set each to a day."""
 
 
-class Hurried:
+class FastClock:
     """A clock that advances only in ``sleep``, so a busy machine can't make a probe time out early.
 
     A minute on this clock is twelve polls, and about twenty minutes in the simulated AWS.

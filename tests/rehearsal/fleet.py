@@ -31,7 +31,7 @@ from quorumshift.servers.etcd.launcher.client import (
     Silent,
     Status,
 )
-from quorumshift_rehearsal.programs.images import with_etcd
+from quorumshift_rehearsal.programs.images import prepare_etcd_environment
 from quorumshift_rehearsal.service.peer_files import FOLDER
 
 T = TypeVar("T")
@@ -59,7 +59,7 @@ class Metadata(BaseHTTPRequestHandler):
         pass
 
 
-def control(address, path, **body):
+def post_to_control_port(address, path, **body):
     """Return the response's status and JSON body, or ``(0, {})`` if the connection is refused."""
     connection = http_client.HTTPConnection(address, 2381, timeout=60)
     with contextlib.closing(connection), contextlib.suppress(ConnectionRefusedError):
@@ -115,7 +115,7 @@ class Fleet:
         host, port = self._metadata.server_address
         return {
             **TEMPLATE,
-            **with_etcd(self.world.directory),
+            **prepare_etcd_environment(self.world.directory),
             **build_resolver_variables(self.world.directory / "hosts", self.python_path),
             "ECS_CONTAINER_METADATA_URI_V4": f"http://{host}:{port}/{address}",
         }
@@ -125,13 +125,18 @@ class Fleet:
 
     def record(self, cluster="first"):
         """A bootstrap record that names all tasks, once they listen."""
-        nodes = {at: until(lambda at=at: control(at, "/member")[1])["node"] for at in self.tasks}
+        nodes = {
+            at: until(lambda at=at: post_to_control_port(at, "/member")[1])["node"]
+            for at in self.tasks
+        }
         return {"cluster": cluster, "nodes": [{"address": a, "node": n} for a, n in nodes.items()]}
 
     def bootstrap(self):
         """Bootstrap a cluster from all the tasks, as the Lambda function does."""
         record = self.record()
-        assert {control(address, "/bootstrap", **record)[0] for address in self.tasks} == {202}
+        assert {
+            post_to_control_port(address, "/bootstrap", **record)[0] for address in self.tasks
+        } == {202}
 
     def log(self, address: str) -> Path:
         """Return the log file of the task at ``address``."""
@@ -180,7 +185,7 @@ class Fleet:
 
 
 @contextlib.contextmanager
-def running(
+def run_fleet(
     directory: Path, size: int = 3, behaviour: str = "normal", **environment: str
 ) -> Iterator[Fleet]:
     """Start and bootstrap a fleet, and wait until every task's own etcd responds.
@@ -194,13 +199,15 @@ def running(
         addresses = [fleet.start(behaviour=behaviour, **environment) for _ in range(size)]
         fleet.bootstrap()
         until(lambda: all(sees_leader(address) for address in addresses))
-        until(lambda: all(status(address) for address in addresses))
+        until(lambda: all(get_etcd_status(address) for address in addresses))
         yield fleet
     finally:
         fleet.close()
 
 
-def http(method: str, address: str, path: str, body: str = "") -> tuple[int, dict[str, Any]]:
+def send_http_request(
+    method: str, address: str, path: str, body: str = ""
+) -> tuple[int, dict[str, Any]]:
     """Call a task's front end. Return the status and JSON body, or ``(0, {})`` if the connection is
     refused."""
     connection = http_client.HTTPConnection(address, 8080, timeout=10)
@@ -219,10 +226,10 @@ def http(method: str, address: str, path: str, body: str = "") -> tuple[int, dic
 
 def sees_leader(address: str) -> bool:
     """Return whether the task can serve a read, regardless of what its health check reports."""
-    return http("GET", address, "/kv/nothing")[0] == 404
+    return send_http_request("GET", address, "/kv/nothing")[0] == 404
 
 
-def ask(question: Callable[[Gateway], Coroutine[Any, Any, T]]) -> T:
+def call_etcd(question: Callable[[Gateway], Coroutine[Any, Any, T]]) -> T:
     """Run an async function that takes an etcd client, from a synchronous test."""
 
     async def run() -> T:
@@ -256,7 +263,7 @@ def until(condition: Callable[[], T | None], seconds: float = 60.0) -> T:
         time.sleep(0.05)
 
 
-def status(address: str) -> Status | None:
+def get_etcd_status(address: str) -> Status | None:
     """Return ``None`` if the connection is refused."""
 
     async def question(gateway: Gateway) -> Status | None:
@@ -265,25 +272,25 @@ def status(address: str) -> Status | None:
         except Refused:
             return None
 
-    return ask(question)
+    return call_etcd(question)
 
 
-def leader(addresses: list[str]) -> str | None:
+def find_etcd_leader(addresses: list[str]) -> str | None:
     """Return the address of the first member that reports itself as the leader."""
     for address in addresses:
-        node_status = status(address)
+        node_status = get_etcd_status(address)
         if node_status is not None and node_status.leads:
             return address
     return None
 
 
-def members(address: str) -> dict[str, Member]:
+def list_etcd_members(address: str) -> dict[str, Member]:
     """The member list, by address."""
-    response = ask(lambda gateway: gateway.members(address, 10.0))
+    response = call_etcd(lambda gateway: gateway.members(address, 10.0))
     return {member.address: member for member in response.members}
 
 
-def change(address: str, verb: str, **body: Any) -> Any:
+def change_membership(address: str, verb: str, **body: Any) -> Any:
     """Call etcd's member API (``verb`` is ``add``, for example), retrying for up to a minute."""
 
     async def question(gateway: Gateway) -> Any:
@@ -296,4 +303,4 @@ def change(address: str, verb: str, **body: Any) -> Any:
                 assert time.monotonic() < deadline, f"etcd refuses to {verb} {body}"
                 await asyncio.sleep(0.05)
 
-    return ask(question)
+    return call_etcd(question)

@@ -15,7 +15,7 @@ from pathlib import Path
 from quorumshift.config import load
 from quorumshift_rehearsal.deploying.execution import Execution, machine_arn
 from quorumshift_rehearsal.deploying.modes import QUORUMSHIFT
-from quorumshift_rehearsal.faults.damage import _etcds_under
+from quorumshift_rehearsal.faults.damage import find_etcd_processes
 from quorumshift_rehearsal.faults.victims import Victims
 from quorumshift_rehearsal.options import Options
 from quorumshift_rehearsal.prerequisites import COMMIT, _add_alarm
@@ -23,8 +23,8 @@ from quorumshift_rehearsal.run import Rehearsal
 from quorumshift_rehearsal.samples import ETCD
 from quorumshift_rehearsal.views.outcome import as_json
 from tests.rehearsal.action_runner import ROOT, Runner
-from tests.rehearsal.push_workflow import inputs_of_push
-from tests.rehearsal.quick import quick
+from tests.rehearsal.push_workflow import evaluate_push_inputs
+from tests.rehearsal.quick_config import write_quick_config
 
 SPEED = 60
 FIRING, OTHER = "orders-errors", "orders-latency"
@@ -78,9 +78,9 @@ class WithOwnAlarms(Options):
         return {**super().overrides, "alarms.own": [FIRING, OTHER]}
 
 
-def incident(engine, folder, *, second_alarm):
+def make_firing_alarm_options(engine, folder, *, second_alarm):
     """Deploy a fix and its migration while an alarm is firing."""
-    file, code = quick(ETCD, folder), folder / "migrate.py"
+    file, code = write_quick_config(ETCD, folder), folder / "migrate.py"
     file.write_text(file.read_text() + STEP)
     log = str(folder / "migrations")
     code.write_text(MIGRATION.format(cluster=load(file).names.cluster, log=log))
@@ -106,7 +106,7 @@ def incident(engine, folder, *, second_alarm):
     return WithOwnAlarms(3, 20, 50, SPEED, None, file, way, engine=engine, functions=functions)
 
 
-def hung_node(engine, folder):
+def make_hung_node_options(engine, folder):
     """Deploy a fix while one of the three old etcd processes is suspended."""
 
     def begin(now):
@@ -114,19 +114,19 @@ def hung_node(engine, folder):
         task = next(
             candidate for candidate in now.ecs.tasks() if candidate.arn == now.ecs.task_at(address)
         )
-        pid, _ = next(_etcds_under(task.pid))
+        pid, _ = next(find_etcd_processes(task.pid))
         os.kill(pid, signal.SIGSTOP)
         inputs = {"image": "v2", "allow-degraded": "true"}
         return StartedByAction(now, Runner(folder, now.world, every_seconds=15), inputs)
 
     way = replace(QUORUMSHIFT, begin=begin)
-    return Options(3, 20, 50, SPEED, None, quick(ETCD, folder), way, engine=engine)
+    return Options(3, 20, 50, SPEED, None, write_quick_config(ETCD, folder), way, engine=engine)
 
 
-def push(folder):
+def make_push_options(folder):
     """Push to ``release``, with the repository's own workflow and configuration."""
     file = ROOT / "quorumshift.toml"
-    inputs = inputs_of_push(load(file).github.repository, COMMIT, folder)
+    inputs = evaluate_push_inputs(load(file).github.repository, COMMIT, folder)
     (folder / inputs["config"]).write_bytes(file.read_bytes())
 
     def begin(now):
@@ -138,11 +138,13 @@ def push(folder):
 
 def main(scenario, engine, folder):
     if scenario == "push":
-        options = push(Path(folder))
+        options = make_push_options(Path(folder))
     elif scenario == "hung-node":
-        options = hung_node(engine, Path(folder))
+        options = make_hung_node_options(engine, Path(folder))
     else:
-        options = incident(engine, Path(folder), second_alarm=scenario == "second-alarm")
+        options = make_firing_alarm_options(
+            engine, Path(folder), second_alarm=scenario == "second-alarm"
+        )
     with Rehearsal(options) as rehearsal:
         print(as_json(rehearsal.run()))
 

@@ -7,7 +7,7 @@ import signal
 import threading
 
 from quorumshift.cli.main import build_parser
-from quorumshift_rehearsal.command.arguments import scale_of
+from quorumshift_rehearsal.command.arguments import resolve_common_options
 from quorumshift_rehearsal.options import Options
 from quorumshift_rehearsal.run import Rehearsal
 from quorumshift_rehearsal.views.outcome import as_json
@@ -28,7 +28,7 @@ def stall_a_follower(rehearsal):
 
 
 def main():
-    options = Options(**scale_of(build_parser().parse_args(["rehearse"])), fault=None)
+    options = Options(**resolve_common_options(build_parser().parse_args(["rehearse"])), fault=None)
     with Rehearsal(options) as rehearsal:
 
         def at_the_first_step(event):

@@ -33,7 +33,7 @@ ETCDUTL = Path(os.environ.get("QUORUMSHIFT_TEST_SERVERS", "/nonexistent"), "etcd
 """The directory of an ``etcdutl`` that is new enough for the recovery steps."""
 
 
-def as_in_a_task(etc, volume, script):
+def build_task_shell_command(etc, volume, script):
     """The command for a shell that has the volume, and resolves names only by the stage's files in
     ``etc``. If the kernel refuses a mount, it does not start."""
     assert "hosts: files\n" in (etc / "nsswitch.conf").read_text()
@@ -47,7 +47,7 @@ class DailyOptions(Options):
         return super().overrides | {"raft.snapshot_days": 7, "raft.snapshot_daily": True}
 
 
-class Team(Rehearsal):
+class RecoveryRehearsal(Rehearsal):
     """A rehearsal without load, which writes ``KEYS`` before the guard is installed."""
 
     def _set_up_server(self):
@@ -59,8 +59,8 @@ class Team(Rehearsal):
     def start_users(self):
         pass
 
-    def until(self, holds, what):
-        wait_for(self.world, holds, what, SECONDS)
+    def until(self, condition, what):
+        wait_for(self.world, condition, what, SECONDS)
 
     def tasks(self):
         return {task for task in self.ecs.tasks() if task.wanted}
@@ -115,7 +115,7 @@ class Team(Rehearsal):
             "AWS_EC2_METADATA_DISABLED": "true",
         }
         process = subprocess.run(
-            as_in_a_task(self.ecs.cloud_map.etc, self.volume(), script),
+            build_task_shell_command(self.ecs.cloud_map.etc, self.volume(), script),
             cwd=self.world.directory,
             env=variables,
             capture_output=True,
@@ -142,17 +142,17 @@ def lose_volumes(team):
     team.until(lambda: team.keys() == [{}] * 3, "an empty cluster")
 
 
-def scripts_of(printed):
+def extract_step_scripts(printed):
     """Return a shell script for each numbered step in ``recover``'s output that has commands."""
     steps = re.split(r"^\d+\. ", printed, flags=re.MULTILINE)[1:]
     commands = (re.findall(r"^ {5}(.*)", step, re.MULTILINE) for step in steps)
     return ["\n".join(lines) for lines in commands if lines]
 
 
-def play():
+def run_scenario():
     assert ETCDUTL.exists(), "run scripts/servers.sh etcdutl"
     options = DailyOptions(3, 20, 50, 10, None, ETCD.file(), engine=ROLLING, shape=SERVICE_PER_NODE)
-    with Team(options) as team, live_view(team, sys.stderr):
+    with RecoveryRehearsal(options) as team, live_view(team, sys.stderr):
         team.bring_up()
         team.until(team.snapshots, "the schedule's snapshot")
         team.aws.schedules.hold(team.configuration.names.backup)
@@ -169,7 +169,7 @@ def play():
 
         printed = team.command("recover", 4)
         assert good in printed
-        fetch, check_tool, stop, *others = scripts_of(printed)
+        fetch, check_tool, stop, *others = extract_step_scripts(printed)
         team.shell(check_tool, 1, etcdutl=BUNDLED)
         for script in (fetch, check_tool, stop):
             team.shell(script)
@@ -194,4 +194,4 @@ def play():
 if __name__ == "__main__":
     die_with_parent()
     import_moto()
-    play()
+    run_scenario()

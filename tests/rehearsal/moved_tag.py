@@ -14,7 +14,7 @@ from quorumshift_rehearsal.instances import read_instances
 from quorumshift_rehearsal.options import Options
 from quorumshift_rehearsal.programs.images import NEW_TAG
 from quorumshift_rehearsal.result import Outcome
-from quorumshift_rehearsal.rolling.deploying import ByTag
+from quorumshift_rehearsal.rolling.deploying import MovedTagDeployment
 from quorumshift_rehearsal.run import Rehearsal
 from quorumshift_rehearsal.samples import SAMPLES
 from quorumshift_rehearsal.views.live import live_view
@@ -22,12 +22,12 @@ from quorumshift_rehearsal.waiting import wait_for
 from tests.rehearsal.stock import LONGEST_SECONDS
 
 
-def deploy(rehearsal, tag):
+def deploy_tag(rehearsal, tag):
     """Return the outcome, the digests that run afterwards, and the peak number of members on a new
     digest."""
     now, world = rehearsal.running, rehearsal.world
     before, most = set(read_instances(world.directory).values()), 0
-    deploying = ByTag(now, tag)
+    deploying = MovedTagDeployment(now, tag)
 
     def ended():
         nonlocal most
@@ -43,7 +43,7 @@ def deploy(rehearsal, tag):
     return deploying.outcome()[0], digests, most
 
 
-def play(server, shape):
+def run_scenario(server, shape):
     sample, fault = SAMPLES[server], parse_fault("moved-tag")
     options = Options(
         3, 20, 50, min(sample.speed, fault.speed), fault, sample.file(), engine=ROLLING, shape=shape
@@ -53,11 +53,11 @@ def play(server, shape):
         world, repository = rehearsal.world, rehearsal.configuration.names.repository
         good = set(read_instances(world.directory).values())
         with rehearsal.injector.during(fault):
-            result = deploy(rehearsal, NEW_TAG)
+            result = deploy_tag(rehearsal, NEW_TAG)
         assert result == (Outcome.ROLLED_BACK, good, 1), result
 
         fix = rehearsal.program.push(world, repository, "fix", "3", "normal").partition("@")[2]
-        result = deploy(rehearsal, "fix")
+        result = deploy_tag(rehearsal, "fix")
         assert result[:2] == (Outcome.DEPLOYED, {fix}), result
 
         load, observed = rehearsal.load.finish(quorum=True), rehearsal.observer.finish()
@@ -68,4 +68,4 @@ def play(server, shape):
 
 if __name__ == "__main__":
     import_moto()
-    play(*sys.argv[1:])
+    run_scenario(*sys.argv[1:])

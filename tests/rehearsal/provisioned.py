@@ -20,7 +20,7 @@ from awsstage.elb.engine import BalancerEngine
 from awsstage.server import EmbeddedAws
 from quorumshift.config import load
 from quorumshift_rehearsal.programs import images
-from tests.rehearsal.examined import examine, spoil
+from tests.rehearsal.doctor_runner import break_resources, run_doctor
 
 
 def main(assembly: Path, configuration: Path) -> None:
@@ -36,16 +36,16 @@ def main(assembly: Path, configuration: Path) -> None:
         try:
             aws.start()
             images.push(world, names.repository, "v1", version="1", behaviour="exit")
-            doctor = {"bare": examine(world, configuration)}
+            doctor = {"bare": run_doctor(world, configuration)}
             try:
                 provision(world, assembly)
             except ProvisionFailed as error:
                 print(json.dumps({"failed": str(error)}))
                 return
             errors = [event.text for event in world.events.all("error")]
-            doctor["fit"] = examine(world, configuration)
-            spoil(world, names)
-            doctor["spoilt"] = examine(world, configuration)
+            doctor["fit"] = run_doctor(world, configuration)
+            break_resources(world, names)
+            doctor["spoilt"] = run_doctor(world, configuration)
             print(json.dumps({"errors": errors, "doctor": doctor}, default=str))
         finally:
             aws.stop()

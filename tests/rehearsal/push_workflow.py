@@ -12,7 +12,7 @@ from tests.rehearsal.action_runner import ROOT
 WORKFLOW = yaml.safe_load((ROOT / ".github/workflows/deploy.yml").read_text(encoding="utf-8"))
 
 
-def inputs_of_push(repository, commit, folder):
+def evaluate_push_inputs(repository, commit, folder):
     """Run the workflow's script in this checkout, and return the action's non-empty inputs."""
     steps = {step.get("id"): step for step in WORKFLOW["jobs"]["deploy"]["steps"]}
     output = folder / "push-output"

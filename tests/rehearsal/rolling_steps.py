@@ -15,17 +15,17 @@ from quorumshift.config import load
 from quorumshift.config.settings import evidence_group
 from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.releases import VERSION
-from quorumshift_rehearsal.rolling.shapes import alarm_of
-from tests.docs.blocks import is_excerpt, shown
+from quorumshift_rehearsal.rolling.shapes import get_alarm_name
+from tests.docs.blocks import is_excerpt, parse_console_block
 from tests.docs.playground import CLUSTER, GUARD
 from tests.docs.sample_output import INSTALLS, LIST
 from tests.rehearsal.action_runner import Runner
 from tests.rehearsal.stage import Stage, Step
 
-SECONDS = 240.0
+TIMEOUT_SECONDS = 240.0
 
 
-def nodes(stage: Stage) -> list[dict]:
+def wait_for_locked_voters(stage: Stage) -> list[dict]:
     """Return the nodes once they are three locked voters."""
 
     def at_rest():
@@ -36,19 +36,19 @@ def nodes(stage: Stage) -> list[dict]:
         ]
         return current_nodes if locked == [True] * 3 else None
 
-    return until(at_rest, SECONDS)
+    return until(at_rest, TIMEOUT_SECONDS)
 
 
-def versions(stage: Stage) -> set[str]:
-    return {node["revision"].rpartition(":")[2] for node in nodes(stage)}
+def get_running_revisions(stage: Stage) -> set[str]:
+    return {node["revision"].rpartition(":")[2] for node in wait_for_locked_voters(stage)}
 
 
 def set_alarm(stage: Stage, state: str) -> None:
-    name = alarm_of(load(stage.described))
+    name = get_alarm_name(load(stage.described))
     stage.client("cloudwatch").set_alarm_state(AlarmName=name, StateValue=state, StateReason="test")
 
 
-def somebody_deploys_and_is_held(stage: Stage, revision: int) -> None:
+def start_held_deployment(stage: Stage, revision: int) -> None:
     """Deploy directly through ECS, and fire an alarm so that the guard holds the deployment.
 
     The alarm fires only once the guard tracks the deployment. An earlier alarm would count against
@@ -66,24 +66,24 @@ def somebody_deploys_and_is_held(stage: Stage, revision: int) -> None:
         execution = stage.json(0, "status")["execution"]
         return execution and execution["deployment"]
 
-    until(is_followed, SECONDS)
+    until(is_followed, TIMEOUT_SECONDS)
     set_alarm(stage, "ALARM")
 
     def is_held():
         status = stage.json(0, "status")
         return status["hold"] and not status["execution"]
 
-    until(is_held, SECONDS)
+    until(is_held, TIMEOUT_SECONDS)
     set_alarm(stage, "OK")
 
 
 def while_nothing_runs(stage: Stage) -> None:
     """With no deployment in progress, the commands report a healthy, idle cluster."""
-    assert versions(stage) == {"2"}
+    assert get_running_revisions(stage) == {"2"}
     stdout, _ = stage.run(0, "status")
     assert "deployment none in progress" in stdout
     assert stage.run(0, "verify")[0].startswith("Healthy")
-    leader = next(node["address"] for node in nodes(stage) if node["leads"])
+    leader = next(node["address"] for node in wait_for_locked_voters(stage) if node["leads"])
     order = [node["address"] for node in stage.json(0, "plan")["order"]]
     assert leader in order[1:]  # the first new node takes the leadership over, for its bake
     assert "minimum fault tolerance" in " ".join(
@@ -101,17 +101,17 @@ def while_nothing_runs(stage: Stage) -> None:
 
 
 def a_held_deployment_is_stopped(stage: Stage) -> None:
-    somebody_deploys_and_is_held(stage, 1)
+    start_held_deployment(stage, 1)
     assert "`quorumshift resume` to continue" in " ".join(stage.run(0, "status")[0].split())
     assert "ECS would stop the old voters" in " ".join(
         stage.run(4, "uninstall", "--yes")[0].split()
     )
     assert stage.run(3, "stop")[0].startswith("Restored")
-    assert versions(stage) == {"2"}
+    assert get_running_revisions(stage) == {"2"}
 
 
 def a_held_deployment_is_resumed(stage: Stage) -> None:
-    somebody_deploys_and_is_held(stage, 1)
+    start_held_deployment(stage, 1)
     with stage.on_a_terminal("no\n"):
         _, stderr = stage.run(4, "resume", "--no-wait", "--web", "--override-freeze", "urgent")
     assert "is held: an alarm fired" in stderr
@@ -119,21 +119,23 @@ def a_held_deployment_is_resumed(stage: Stage) -> None:
     aws_options = ("--region", REGION, "--profile", "stage", "--debug")
     done = stage.json(0, "resume", "--yes", "--wait", "--timeout", "10m", *why, *aws_options)
     assert done["request"]["description"].endswith("a false alarm")
-    assert versions(stage) == {"1"}
+    assert get_running_revisions(stage) == {"1"}
 
 
 def a_rollback_is_approved(stage: Stage) -> None:
     stage.run(0, "rollback", "--yes", "--no-bake", "--approval", "--wait-until", "approval")
     assert "next, the first node is replaced" in stage.run(0, "approve")[0]
     assert stage.json(0, "watch")["request"]["skipBake"]
-    assert versions(stage) == {"2"}
+    assert get_running_revisions(stage) == {"2"}
 
 
 def the_leader_is_replaced(stage: Stage) -> None:
-    before = nodes(stage)
+    before = wait_for_locked_voters(stage)
     (leader,) = (node for node in before if node["leads"])
     assert stage.run(0, "replace", leader["stableName"], "--yes")[0].startswith("Replaced.")
-    stayed = {node["task"] for node in before} & {node["task"] for node in nodes(stage)}
+    stayed = {node["task"] for node in before} & {
+        node["task"] for node in wait_for_locked_voters(stage)
+    }
     assert stayed == {node["task"] for node in before if node is not leader}
 
 
@@ -145,13 +147,13 @@ def the_action_deploys(stage: Stage) -> None:
     )
     runner = Runner(stage.folder, stage)  # it reads only the endpoint
     with runner.start(machine, **{"task-definition": "current"}) as step:
-        assert step.wait(SECONDS) == 0, runner.told
+        assert step.wait(TIMEOUT_SECONDS) == 0, runner.told
     assert runner.outputs["ending"] == "deployed"
     assert "can be replaced safely" in runner.told or "is not a cluster member" in runner.told
     assert len(re.findall(r"\| (?:sample-\d/)?[0-9a-f]{6,} \| pass \|", runner.summary)) == 3
 
 
-def protected(stage: Stage) -> dict[str, bool]:
+def get_protection_by_task(stage: Stage) -> dict[str, bool]:
     ecs, cluster = stage.client("ecs"), load(stage.described).names.cluster
     tasks = ecs.list_tasks(cluster=cluster)["taskArns"]
     protections = ecs.get_task_protection(cluster=cluster, tasks=tasks)["protectedTasks"]
@@ -165,21 +167,25 @@ def the_operator_overrules(stage: Stage) -> None:
     why = ("--reason", "it hangs (again)", "--initiator", "ada")
     with stage.on_a_terminal("no\n"):
         assert "Too few nodes remain for a quorum" in stage.run(4, "unlock", "--all")[1]
-    node = nodes(stage)[0]
+    node = wait_for_locked_voters(stage)[0]
     done = stage.json(0, "unlock", node["stableName"], "--for", "2h", "--yes", *why, *aws_options)
     assert done["released"] == [node["task"]]
-    free = [arn_suffix(task) for task, is_locked in protected(stage).items() if not is_locked]
+    free = [
+        arn_suffix(task)
+        for task, is_locked in get_protection_by_task(stage).items()
+        if not is_locked
+    ]
     assert free == [arn_suffix(node["task"])]
     first = " ".join(stage.run(0, "status")[0].partition("\nquorum")[0].split())
     assert re.fullmatch(r"unlocked ada unlocked \S+ until .* UTC: it hangs \(again\)\.", first)
     stage.run(0, "resume")
-    assert len(nodes(stage)) == 3
+    assert len(wait_for_locked_voters(stage)) == 3
 
     stage.run(0, "deploy", "--yes", "--no-wait")
-    until(lambda: (stage.json(0, "status")["execution"] or {}).get("deployment"), SECONDS)
+    until(lambda: (stage.json(0, "status")["execution"] or {}).get("deployment"), TIMEOUT_SECONDS)
     stage.json(0, "pause", *why, *aws_options)
     assert "If you skip the baking rule" in stage.run(0, "resume", "--skip", "baking", "--yes")[1]
-    until(lambda: "paused: Paused by ada" in stage.run(0, "status")[0], SECONDS)
+    until(lambda: "paused: Paused by ada" in stage.run(0, "status")[0], TIMEOUT_SECONDS)
     stage.run(0, "resume")
     assert stage.json(0, "watch")["ending"] == "deployed"
     logged = {
@@ -189,7 +195,7 @@ def the_operator_overrules(stage: Stage) -> None:
     assert {"pause", "unlock", "lock", "release", "message"} <= logged
 
 
-BY_NAME = (
+COMMANDS_WITH_GUARD_OPTION = (
     *("doctor", "uninstall --yes", "deploy --yes --image v1", "status", "watch", "wait -- true"),
     *("report", "approve", "reject", "verify", "stop", "pause", "unlock --all --yes", "resume"),
     *("rollback --yes", "replace node --yes", "recover", "history", "plan"),
@@ -198,7 +204,7 @@ BY_NAME = (
 
 def no_file_is_needed_on_call(stage: Stage) -> None:
     """``list`` and ``--guard NAME`` work without a configuration file."""
-    configuration, voters = load(stage.described), nodes(stage)
+    configuration, voters = load(stage.described), wait_for_locked_voters(stage)
     aws_options = ("--region", REGION, "--profile", "stage", "--debug")
     listing, name = stage.json(0, "list", *aws_options), configuration.service.name
     (guard,) = listing["guards"]
@@ -207,16 +213,18 @@ def no_file_is_needed_on_call(stage: Stage) -> None:
     assert (guard["release"], listing["unguarded"]) == (VERSION, [])
     printed = stage.run(0, "list")[0]
     here = {GUARD: "sample", CLUSTER: "sample-cluster"}
-    assert printed.split() == [here.get(word, word) for word in shown(LIST)[0][1].split()]
+    assert printed.split() == [
+        here.get(word, word) for word in parse_console_block(LIST)[0][1].split()
+    ]
     by_name = stage.json(0, "status", "--guard", name)["nodes"]
     assert [node["task"] for node in by_name] == [node["task"] for node in voters]
     assert stage.run(0, "status")[1] == "", "the file is what is installed"
-    for verb, *rest in map(str.split, BY_NAME):
+    for verb, *rest in map(str.split, COMMANDS_WITH_GUARD_OPTION):
         assert "no guard named 'nobody'" in stage.run(2, verb, "--guard", "nobody", *rest)[1]
 
 
 def the_guard_is_removed_and_installed_again(stage: Stage) -> None:
-    configuration, before = load(stage.described), protected(stage)
+    configuration, before = load(stage.described), get_protection_by_task(stage)
     (stage.folder / "python").mkdir()
     aws_options = ("--region", REGION, "--profile", "stage", "--debug")
     install = ("install", "--libraries", str(stage.folder))
@@ -237,9 +245,9 @@ def the_guard_is_removed_and_installed_again(stage: Stage) -> None:
     assert stage.json(0, "uninstall", "--dry-run", *aws_options)["ending"] == "previewed"
     with stage.on_a_terminal("no\n"):
         assert "Lambda::Function" in stage.run(4, "uninstall")[1]
-    assert protected(stage) == dict.fromkeys(before, True)
+    assert get_protection_by_task(stage) == dict.fromkeys(before, True)
     assert stage.run(0, "uninstall", "--yes", "--verbose")[0].startswith("Removed the guard")
-    assert (protected(stage), left()) == (dict.fromkeys(before, False), [])
+    assert (get_protection_by_task(stage), left()) == (dict.fromkeys(before, False), [])
     (unguarded,) = stage.json(0, "list")["unguarded"]
     assert unguarded["services"] == [*configuration.ecs_services]
     assert "so it loses quorum" in " ".join(stage.run(1, "plan")[0].split())
@@ -257,8 +265,11 @@ def the_guard_is_removed_and_installed_again(stage: Stage) -> None:
     stage.client("logs").delete_log_group(**taken)
     stage.client("logs").create_log_group(logGroupName=evidence_group(configuration.names.store))
     printed = stage.run(0, *install, "--yes", "--skip-check", "server")[0]
-    assert [is_excerpt(shown(block)[0][1], printed) for block in INSTALLS] == [True, True]
-    assert protected(stage) == dict.fromkeys(before, True)
+    assert [is_excerpt(parse_console_block(block)[0][1], printed) for block in INSTALLS] == [
+        True,
+        True,
+    ]
+    assert get_protection_by_task(stage) == dict.fromkeys(before, True)
 
     assert stage.json(0, *install, "--yes")["ending"] == "unchanged"
     changed = stage.folder / "changed.toml"
@@ -269,7 +280,7 @@ def the_guard_is_removed_and_installed_again(stage: Stage) -> None:
     assert {key: change["to"] for key, change in done["keys"].items()} == {
         "deployment.node_minutes": 77
     }
-    assert protected(stage) == dict.fromkeys(before, True)
+    assert get_protection_by_task(stage) == dict.fromkeys(before, True)
 
 
 STEPS = (
@@ -307,7 +318,7 @@ STEPS = (
         no_file_is_needed_on_call,
         uses=(
             "list --region --profile --debug --output",
-            *(f"{line.split()[0]} --guard" for line in BY_NAME),
+            *(f"{line.split()[0]} --guard" for line in COMMANDS_WITH_GUARD_OPTION),
         ),
     ),
     Step(

@@ -17,7 +17,7 @@ from awsstage.core.quick import import_moto
 from awsstage.core.world import REGION
 from awsstage.ecr.images import registry
 from quorumshift_rehearsal import ROLLING
-from quorumshift_rehearsal.deploying.execution import running
+from quorumshift_rehearsal.deploying.execution import list_active_executions
 from quorumshift_rehearsal.options import Options
 from quorumshift_rehearsal.programs.images import NEW_TAG
 from quorumshift_rehearsal.rolling.shapes import SERVICE_PER_NODE
@@ -84,7 +84,10 @@ class Incident(Rehearsal):
             self.world.client("ecs").update_service(
                 cluster=names.cluster, service=service, forceNewDeployment=True
             )
-        self.until(lambda: running(self.world, names.deploy), "the guard to follow the deployment")
+        self.until(
+            lambda: list_active_executions(self.world, names.deploy),
+            "the guard to follow the deployment",
+        )
 
     def register_fix(self, service):
         (volume,) = self.world.client("efs").describe_file_systems()["FileSystems"]

@@ -22,12 +22,12 @@ from awsstage.core.world import REGION
 from awsstage.testing.service import until
 from quorumshift.cli.main import main
 from quorumshift_rehearsal.samples import ETCD, ROOT
-from tests.rehearsal.command_runner import nothing_is_left_in
-from tests.rehearsal.on_the_page import a_rehearsal_is_watched
-from tests.rehearsal.quick import quick
-from tests.report.matching import fitting
+from tests.rehearsal.command_runner import assert_no_processes_remain
+from tests.rehearsal.live_page_driver import watch_rehearsal_in_browser
+from tests.rehearsal.quick_config import write_quick_config
+from tests.report.schema_validation import parse_validated_json
 
-KEPT = ("rehearse", "--keep", "--rate", "20", "--output", "json")
+REHEARSE_AND_KEEP = ("rehearse", "--keep", "--rate", "20", "--output", "json")
 """The stage: a rehearsal that has deployed version 2 and stays up."""
 UP_SECONDS = 720.0
 """With two engines it deploys twice first, which takes over 200 s of processor time."""
@@ -69,7 +69,7 @@ class Stage:
 
     def json(self, code: int, verb: str, *arguments: str) -> Any:
         """Like :meth:`run`, but return the JSON output after checking it against its schema."""
-        return fitting(verb, self.run(code, verb, *arguments, "--output", "json")[0])
+        return parse_validated_json(verb, self.run(code, verb, *arguments, "--output", "json")[0])
 
     def note(self, command: list[str]) -> None:
         """Record the command and its option names in ``used``."""
@@ -92,7 +92,7 @@ class Stage:
 
 
 @contextlib.contextmanager
-def kept(
+def start_stage(
     tmp_path: Path,
     monkeypatch: pytest.MonkeyPatch,
     capsys: pytest.CaptureFixture[str],
@@ -101,9 +101,13 @@ def kept(
     """Run ``quorumshift rehearse --keep`` with these options, and stop it on exit."""
     # Each command makes a session of its own, which would read the models of AWS's services anew.
     monkeypatch.setattr("botocore.loaders.JSONFileLoader.load_file", remembering({}))
-    log_file, result, file = tmp_path / "told.log", tmp_path / "result", quick(ETCD, tmp_path)
+    log_file, result, file = (
+        tmp_path / "told.log",
+        tmp_path / "result",
+        write_quick_config(ETCD, tmp_path),
+    )
     command = [sys.executable, "-X", "faulthandler", "-m", "quorumshift.cli.main"]
-    command += [*KEPT, *options, "--config", str(file)]
+    command += [*REHEARSE_AND_KEEP, *options, "--config", str(file)]
     with (
         log_file.open("w") as err,
         result.open("w") as out,
@@ -111,7 +115,7 @@ def kept(
     ):
         try:
             if "--web" in options:
-                a_rehearsal_is_watched(log_file)
+                watch_rehearsal_in_browser(log_file)
             until(
                 lambda: "  logs: " in log_file.read_text() or process.poll() is not None, UP_SECONDS
             )
@@ -136,7 +140,7 @@ def kept(
                 process.send_signal(signal.SIGABRT)  # its log gets the stack of each thread
                 raise
     assert code == 0, "it was told to end after its result"
-    nothing_is_left_in(Path(stage.result["logs"]))
+    assert_no_processes_remain(Path(stage.result["logs"]))
 
 
 @dataclass(frozen=True)
@@ -151,12 +155,12 @@ class Step:
     marks: tuple[pytest.MarkDecorator, ...] = ()
 
 
-def cases(steps: Sequence[Step]) -> list[Any]:
+def make_step_params(steps: Sequence[Step]) -> list[Any]:
     """One test for each step, with the name of its function."""
     return [pytest.param(step, id=step.run.__name__, marks=step.marks) for step in steps]
 
 
-def unused(lines: Iterable[str], used: Iterable[str]) -> set[str]:
+def find_unused_options(lines: Iterable[str], used: Iterable[str]) -> set[str]:
     """Each verb, and each verb with one option, that is in ``lines`` and not in ``used``."""
 
     def pairs(lines: Iterable[str]) -> Iterator[str]:
@@ -204,7 +208,7 @@ class SharedStage:
         except BaseException:
             self.close()
             raise
-        assert unused(step.uses, stage.used) == set()
+        assert find_unused_options(step.uses, stage.used) == set()
         return stage
 
     def close(self) -> None:
@@ -215,4 +219,4 @@ class SharedStage:
     def _start(self, capsys: pytest.CaptureFixture[str]) -> Stage:
         patch = self._open.enter_context(pytest.MonkeyPatch.context())
         folder = self._folders.mktemp("stage")
-        return self._open.enter_context(kept(folder, patch, capsys, *self._options))
+        return self._open.enter_context(start_stage(folder, patch, capsys, *self._options))

@@ -19,14 +19,14 @@ from quorumshift.wiring import Wiring
 from quorumshift_rehearsal.faults.table import Action, parse_fault
 from quorumshift_rehearsal.instances import read_instances
 from quorumshift_rehearsal.options import Options
-from quorumshift_rehearsal.rolling.deploying import Guarded, Outside
+from quorumshift_rehearsal.rolling.deploying import ExternalDeployment, GuardedDeployment
 from quorumshift_rehearsal.rolling.faults import RollingInjector
 from quorumshift_rehearsal.run import Rehearsal
 from quorumshift_rehearsal.samples import SAMPLES
 from quorumshift_rehearsal.views.live import live_view
 from quorumshift_rehearsal.waiting import wait_for
 
-ACTS = {
+SCENARIOS = {
     "bad": ("exit", None, "ours"),
     "stopped": ("normal", "stop", "ours"),
     "leader": ("normal", "kill-blue-leader", "ours"),
@@ -39,7 +39,7 @@ quorumshift, and ``outside`` is another tool).
 With ``second-failure`` the leader dies before a restarted node votes again, so its cluster has five
 nodes.
 """
-STORY = ("bad", "stopped", "leader", "good")
+DEFAULT_SCENARIOS = ("bad", "stopped", "leader", "good")
 LONGEST_SECONDS = 420
 
 
@@ -65,7 +65,7 @@ class _Injector(RollingInjector):
         return report and not report.sole_copies and not view.incomplete
 
 
-def play(server, shape, acts):
+def run_scenarios(server, shape, acts):
     sample = SAMPLES[server]
     nodes = 5 if "second-failure" in acts else 3
     options = Options(nodes, 20, 50, sample.speed, None, sample.file(), shape=shape)
@@ -73,7 +73,7 @@ def play(server, shape, acts):
         rehearsal.result = "keep the logs"
         print("logs:", rehearsal.world.directory, file=sys.stderr)
         rehearsal.bring_up()
-        results = {name: act(rehearsal, name, *ACTS[name]) for name in acts}
+        results = {name: run_deployment(rehearsal, name, *SCENARIOS[name]) for name in acts}
         load = rehearsal.load.finish(quorum=rehearsal.observer.snapshot().has_quorum)
         observed = rehearsal.observer.finish()
     return {
@@ -87,7 +87,7 @@ def play(server, shape, acts):
     }
 
 
-def act(rehearsal, name, behaviour, fault, deployer):
+def run_deployment(rehearsal, name, behaviour, fault, deployer):
     """Push and deploy an image. In the result, ``runs`` says which image runs afterwards: ``new``,
     ``old`` or ``both``."""
     now, world = rehearsal.running, rehearsal.world
@@ -98,14 +98,14 @@ def act(rehearsal, name, behaviour, fault, deployer):
     if joins and fault == "kill-blue-leader":  # by the first lock, the new node leads
         fault += "@before"
     now = replace(now, request={"image": f"{repository}:{name}"})
-    deploying = Guarded(now) if deployer == "ours" else Outside(now, name)
+    deploying = GuardedDeployment(now) if deployer == "ours" else ExternalDeployment(now, name)
     injector = _Injector(
         world,
         now.configuration,
         now.ecs,
         now.observer,
         now.aws,
-        lambda: rehearsal.options.described(world.directory),
+        lambda: rehearsal.options.write_effective_config(world.directory),
     )
     with injector.during(fault and parse_fault(fault)):
         deploying.start()
@@ -131,4 +131,4 @@ def act(rehearsal, name, behaviour, fault, deployer):
 if __name__ == "__main__":
     import_moto()
     server, shape, *acts = sys.argv[1:]
-    print(json.dumps(play(server, shape, acts or STORY), indent=1))
+    print(json.dumps(run_scenarios(server, shape, acts or DEFAULT_SCENARIOS), indent=1))

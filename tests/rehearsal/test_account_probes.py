@@ -30,14 +30,14 @@ from quorumshift.probe.sandbox.infrastructure import PORT, Builder, Removals
 from quorumshift.probe.sandbox.rolling import RollingSandbox
 from quorumshift.probe.sandbox.service import EcsSandbox
 from quorumshift_rehearsal.samples import ETCD
-from tests.docs.programs import refusal
-from tests.rehearsal.fast_clock import LIMITS, SPEED, Hurried
-from tests.report.matching import fitting
+from tests.docs.programs import find_usage_error
+from tests.rehearsal.fast_clock import SPEED, TIME_LIMIT_CONSTANTS, FastClock
+from tests.report.schema_validation import parse_validated_json
 
 pytestmark = pytest.mark.slow
 
 
-class Interrupted(Hurried):
+class InterruptingClock(FastClock):
     """Simulates Ctrl-C during the first wait for the service."""
 
     struck = False
@@ -82,7 +82,7 @@ class Account:
 def account(aws: EmbeddedAws, world: World, monkeypatch: pytest.MonkeyPatch) -> Account:
     """A simulated account with an empty ECS cluster."""
     monkeypatch.setattr(world, "speed", SPEED)
-    for limit in LIMITS:
+    for limit in TIME_LIMIT_CONSTANTS:
         monkeypatch.setattr(limit, 24 * 60)
     engine = next(engine for engine in aws.engines if isinstance(engine, EcsEngine))
     monkeypatch.setattr(engine.deployments, "uncertain", Uncertain())
@@ -97,8 +97,8 @@ def account(aws: EmbeddedAws, world: World, monkeypatch: pytest.MonkeyPatch) -> 
     return Account(world, engine.deployments.uncertain, "probed", ids)
 
 
-OF_CODEDEPLOY = "codedeploy_protects"
-SIDE_BY_SIDE = (
+CODEDEPLOY_PROBE = "codedeploy_protects"
+PARALLEL_PROBE_GROUPS = (
     ("protected", "stops_in_clean_up", "protects_in_rollback"),
     ("survivor", "bakes_for_alarms", "asks_before_shift"),
     ("rollback", "shows_hook_details", "guards_rollback"),
@@ -109,18 +109,24 @@ probes."""
 
 
 def test_each_probe_detects_every_value_of_its_simulator_setting(account: Account) -> None:
-    assert sorted(itertools.chain(*SIDE_BY_SIDE, [OF_CODEDEPLOY], ROLLING)) == sorted(QUESTIONS)
+    assert sorted(itertools.chain(*PARALLEL_PROBE_GROUPS, [CODEDEPLOY_PROBE], ROLLING)) == sorted(
+        QUESTIONS
+    )
     with ThreadPoolExecutor() as pool:
-        each = pool.map(lambda number: reported(account, number), range(len(SIDE_BY_SIDE)))
+        each = pool.map(
+            lambda number: run_probe_group(account, number), range(len(PARALLEL_PROBE_GROUPS))
+        )
         found = dict(itertools.chain(*each))
-    assert len(found) == sum(len(QUESTIONS[one].answers) for row in SIDE_BY_SIDE for one in row)
+    assert len(found) == sum(
+        len(QUESTIONS[one].answers) for row in PARALLEL_PROBE_GROUPS for one in row
+    )
     assert {asked: said for asked, said in found.items() if asked[1] != said} == {}
 
 
-def reported(account: Account, number: int) -> list[tuple[tuple[str, str], str]]:
+def run_probe_group(account: Account, number: int) -> list[tuple[tuple[str, str], str]]:
     """Return ``((probe, simulated value), probe's answer)`` for every value of each probe in a
     group."""
-    clock = Hurried()
+    clock = FastClock()
     removals = Removals(clock, print)
     which = (account.cluster, f"{PREFIX}-{number}")
     sandbox = EcsSandbox(account.ask, *which, removals, clock, PORT + number)
@@ -128,7 +134,7 @@ def reported(account: Account, number: int) -> list[tuple[tuple[str, str], str]]
     results = []
     try:
         sandbox.build(account.subnets)
-        for name in SIDE_BY_SIDE[number]:
+        for name in PARALLEL_PROBE_GROUPS[number]:
             before = getattr(account.uncertain, name)
             for answer in QUESTIONS[name].answers:
                 setting = {"true": True, "false": False}.get(answer.value, answer.value)
@@ -143,7 +149,7 @@ def reported(account: Account, number: int) -> list[tuple[tuple[str, str], str]]
 def test_rollback_protection_probes_reflect_related_simulator_settings(account: Account) -> None:
     """With ``leave``, ECS leaves protected tasks running. With ``end`` it stops them, and with
     ``move-end-ask`` a rollback stops the tasks before it calls the hook."""
-    clock, uncertain = Hurried(), account.uncertain
+    clock, uncertain = FastClock(), account.uncertain
     removals = Removals(clock, print)
     sandbox = EcsSandbox(account.ask, account.cluster, f"{PREFIX}-guard", removals, clock)
     probes = AccountProbes(sandbox, clock, print)
@@ -173,7 +179,7 @@ def test_each_probe_of_rolling_deployments_reports_its_setting(
         if text.endswith("the unprotected task is still running"):
             account.uncertain.stops_released = "at-once"
 
-    clock, values = Hurried(), [answer.value for answer in ROLLING[name].answers]
+    clock, values = FastClock(), [answer.value for answer in ROLLING[name].answers]
     removals = Removals(clock, print)
     sandbox = RollingSandbox(account.ask, account.cluster, f"{PREFIX}-rolls", removals, clock)
     found = []
@@ -187,10 +193,10 @@ def test_each_probe_of_rolling_deployments_reports_its_setting(
     assert (found, account.left()) == (values, [])
 
 
-def command(
+def run_probe_command(
     account: Account,
     monkeypatch: pytest.MonkeyPatch,
-    clock: Hurried,
+    clock: FastClock,
     name: str = "protected",
     *more: str,
 ) -> int:
@@ -210,10 +216,10 @@ def test_draining_probe_requires_an_empty_instance_and_reactivates_it(
     engine = next(one for one in aws.engines if isinstance(one, EcsEngine))
     instance = engine.add_instance(account.cluster, account.subnets[0])
     account.uncertain.protects_draining = protects
-    asking = (account, monkeypatch, Hurried(), "protects_draining", "--instance")
-    assert command(*asking, "i-0123") == 2
+    asking = (account, monkeypatch, FastClock(), "protects_draining", "--instance")
+    assert run_probe_command(*asking, "i-0123") == 2
     assert "with no running tasks" in capsys.readouterr().err
-    assert command(*asking, instance.id) == 0
+    assert run_probe_command(*asking, instance.id) == 0
     assert json.loads(capsys.readouterr().out)["answer"] == str(protects).lower()
     which = {"cluster": account.cluster, "containerInstances": [instance.arn]}
     (found,) = account.ask("ecs").describe_container_instances(**which)["containerInstances"]
@@ -225,9 +231,9 @@ def test_probe_command_prints_the_answer_and_deletes_its_resources(
     account: Account, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     account.uncertain.protected = "leave"
-    assert command(account, monkeypatch, Hurried()) == 0
+    assert run_probe_command(account, monkeypatch, FastClock()) == 0
     said = capsys.readouterr()
-    found = fitting("probe", said.out)
+    found = parse_validated_json("probe", said.out)
     assert (found["question"], found["answer"], found["left"]) == ("protected", "leave", [])
     assert "cost less than $0.10" in " ".join(said.err.split())
     assert account.left() == []
@@ -236,8 +242,8 @@ def test_probe_command_prints_the_answer_and_deletes_its_resources(
 def test_probe_command_runs_the_rolling_hooks_probe(
     account: Account, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    assert command(account, monkeypatch, Hurried(), "rolling_hooks") == 0
-    assert fitting("probe", capsys.readouterr().out)["answer"] == "none"
+    assert run_probe_command(account, monkeypatch, FastClock(), "rolling_hooks") == 0
+    assert parse_validated_json("probe", capsys.readouterr().out)["answer"] == "none"
 
 
 @pytest.mark.parametrize("spared", [True, False])
@@ -248,15 +254,15 @@ def test_probe_command_detects_whether_codedeploy_spares_protected_tasks(
     spared: bool,
 ) -> None:
     account.uncertain.codedeploy_protects = spared
-    assert command(account, monkeypatch, Hurried(), OF_CODEDEPLOY) == 0
-    assert fitting("probe", capsys.readouterr().out)["answer"] == str(spared).lower()
+    assert run_probe_command(account, monkeypatch, FastClock(), CODEDEPLOY_PROBE) == 0
+    assert parse_validated_json("probe", capsys.readouterr().out)["answer"] == str(spared).lower()
     assert account.left() == []
 
 
 def test_interrupted_probe_deletes_its_resources(
     account: Account, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    assert command(account, monkeypatch, Interrupted()) == 130
+    assert run_probe_command(account, monkeypatch, InterruptingClock()) == 130
     said = capsys.readouterr()
     assert said.out == ""
     assert "removing the load balancer" in said.err
@@ -274,15 +280,17 @@ def test_interrupted_cleanup_lists_a_valid_delete_command_for_each_leftover(
         if len(said) == 1:
             raise KeyboardInterrupt
 
-    removals = Removals(Hurried(), tell)
-    Builder(account.ask, f"{PREFIX}-left", removals, Hurried()).build(account.subnets)
+    removals = Removals(FastClock(), tell)
+    Builder(account.ask, f"{PREFIX}-left", removals, FastClock()).build(account.subnets)
     left = removals.delete_all()
     assert len(left) == len(account.left()) == 9
     for one in left:
         inner = re.findall(r'"\$\((.*)\)"', one.command)
         outer = re.sub(r'"\$\(.*\)"', "ID", one.command).split("; ")
         assert [
-            refusal(shlex.split(each)) for each in (*inner, *outer) if refusal(shlex.split(each))
+            find_usage_error(shlex.split(each))
+            for each in (*inner, *outer)
+            if find_usage_error(shlex.split(each))
         ] == []
     assert removals.delete_all() == ()
     assert account.left() == []

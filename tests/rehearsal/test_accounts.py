@@ -90,15 +90,17 @@ def test_a_running_cluster_is_guarded_without_a_restart(name, tmp_path):
     assert subprocess.run(command, cwd=ROOT, check=False).returncode == 0
 
 
-def bring_up(stage, kind, server, ec2):
+def start_cluster(stage, kind, server, ec2):
     world = stage.world
     services = kind(
         world, create_network(world), "main", NODES, "team.internal", "app", server, ec2
     )
-    services.create(push(world, server, "1"), stage.ecs)
+    services.create(push_image(world, server, "1"), stage.ecs)
 
     def is_set_up():
-        addresses = sorted(task.address for task in tasks(stage) if task.last_status == "RUNNING")
+        addresses = sorted(
+            task.address for task in list_live_tasks(stage) if task.last_status == "RUNNING"
+        )
         with contextlib.suppress(OSError):
             return len(addresses) == len(NODES) and server.set_up(world, None, addresses)
         return False
@@ -106,20 +108,20 @@ def bring_up(stage, kind, server, ec2):
     wait_for(world, is_set_up, "the team's cluster", SECONDS)
     observer = Observer(world, world.directory, etcd=False, stock=server.name)
     observer.start()
-    wait_for(world, lambda: is_whole(stage, observer), "three voters", SECONDS)
+    wait_for(world, lambda: is_healthy_and_stable(stage, observer), "three voters", SECONDS)
     return services, observer
 
 
-def push(world, server, version):
+def push_image(world, server, version):
     image = server.image(world, version, per_node=True)
     return images.push_stock(world, server.name, f"v{version}", version, image)
 
 
-def tasks(stage):
+def list_live_tasks(stage):
     return {task for task in stage.ecs.tasks() if task.last_status != "STOPPED"}
 
 
-def is_whole(stage, observer):
+def is_healthy_and_stable(stage, observer):
     services = stage.client("ecs").describe_services(cluster="main", services=NODES)["services"]
     states = [
         deployment["rolloutState"] for service in services for deployment in service["deployments"]
@@ -131,7 +133,7 @@ def is_whole(stage, observer):
     )
 
 
-def deploy_commands(stage, services, image):
+def prepare_deploy_commands(stage, services, image):
     """Register a revision for each service, and yield the commands that update them all at once."""
     ecs = stage.client("ecs")
     volume = stage.client("efs").describe_file_systems()["FileSystems"][0]["FileSystemId"]
@@ -140,7 +142,7 @@ def deploy_commands(stage, services, image):
         yield f"aws ecs update-service --cluster main --service {name} --task-definition {name}"
 
 
-def play(name, folder, program):
+def run_scenario(name, folder, program):
     server_name, kind, ec2, user, to_paste = ACCOUNTS[name]
     server, home = stock_server(server_name), folder / "team"
     (home / "libraries" / "python").mkdir(parents=True)
@@ -158,8 +160,8 @@ def play(name, folder, program):
             assert process.returncode in codes
             return process.stdout
 
-        services, observer = bring_up(stage, kind, server, ec2)
-        before = tasks(stage)
+        services, observer = start_cluster(stage, kind, server, ec2)
+        before = list_live_tasks(stage)
         typed("quorumshift init --from-service main/node-1")
         report = json.loads(typed("quorumshift doctor --output json", (0, 4)))
         failed = [
@@ -182,12 +184,12 @@ def play(name, folder, program):
         assert "3 of 3 voters are locked" in typed(
             "quorumshift install --yes --libraries libraries"
         )
-        assert tasks(stage) == before
+        assert list_live_tasks(stage) == before
 
-        lines = deploy_commands(stage, services, push(stage.world, server, "2"))
+        lines = prepare_deploy_commands(stage, services, push_image(stage.world, server, "2"))
         (home / "deploy.sh").write_text("".join(f"{command} >/dev/null\n" for command in lines))
         assert "Deployed" in typed("quorumshift wait -- sh -e deploy.sh")
-        assert (tasks(stage) & before, len(tasks(stage))) == (set(), len(NODES))
+        assert (list_live_tasks(stage) & before, len(list_live_tasks(stage))) == (set(), len(NODES))
         assert observer.finish().quorum_lost_seconds == 0
         assert [event.text for kind in ("error", "network") for event in stage.events(kind)] == []
 
@@ -195,4 +197,6 @@ def play(name, folder, program):
 if __name__ == "__main__":
     die_with_parent()
     import_moto()
-    play(sys.argv[1], Path(sys.argv[2]), Path(sys.argv[3]) if sys.argv[3:] else BIN / "quorumshift")
+    run_scenario(
+        sys.argv[1], Path(sys.argv[2]), Path(sys.argv[3]) if sys.argv[3:] else BIN / "quorumshift"
+    )

@@ -21,13 +21,13 @@ from quorumshift.adapters.control_port import BootstrapPort
 from quorumshift.adapters.http import post
 from quorumshift.config import load
 from quorumshift_rehearsal import run
-from quorumshift_rehearsal.deploying.execution import running
+from quorumshift_rehearsal.deploying.execution import list_active_executions
 from quorumshift_rehearsal.instances import read_instances
 from quorumshift_rehearsal.options import Options
 from quorumshift_rehearsal.result import Outcome, Result
 from quorumshift_rehearsal.run import Rehearsal
 from quorumshift_rehearsal.synthesis import ROOT
-from tests.rehearsal.quick import calm
+from tests.rehearsal.quick_config import relax_alarms
 from tests.synthesized import ETCD
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(1800)]
@@ -37,7 +37,7 @@ ALARM = "failed payments"
 CANARY = "CodeDeployDefault.ECSCanary10Percent5Minutes"
 
 
-def provision_as_a_team(world: World, assembly: Path) -> dict[str, str]:
+def provision_existing_service(world: World, assembly: Path) -> dict[str, str]:
     """Network and service, and a deployment group with an alarm and without automatic rollback."""
     folder = shutil.copytree(assembly, world.directory / "team")
     manifest = json.loads((folder / "manifest.json").read_text())
@@ -69,9 +69,11 @@ def provision_as_a_team(world: World, assembly: Path) -> dict[str, str]:
     trusts = {"Effect": "Allow", "Principal": {"Service": "codedeploy.amazonaws.com"}}
     allow_all = {"Effect": "Allow", "Action": "*", "Resource": "*"}
     iam.create_role(
-        RoleName="shop", AssumeRolePolicyDocument=policy(trusts, Action="sts:AssumeRole")
+        RoleName="shop", AssumeRolePolicyDocument=build_policy_json(trusts, Action="sts:AssumeRole")
     )
-    iam.put_role_policy(RoleName="shop", PolicyName="all", PolicyDocument=policy(allow_all))
+    iam.put_role_policy(
+        RoleName="shop", PolicyName="all", PolicyDocument=build_policy_json(allow_all)
+    )
     pair = {"targetGroups": [{"name": "sample-blue"}, {"name": "sample-green"}]}
     pair |= {"prodTrafficRoute": routes[8080], "testTrafficRoute": routes[9090]}
     termination = {"action": "TERMINATE", "terminationWaitTimeInMinutes": 2}
@@ -98,11 +100,11 @@ def move_behind_rule(elb, listener: dict) -> None:
     elb.modify_listener(ListenerArn=arn, DefaultActions=[not_found])
 
 
-def policy(statement: dict, **more: str) -> str:
+def build_policy_json(statement: dict, **more: str) -> str:
     return json.dumps({"Version": "2012-10-17", "Statement": [statement | more]})
 
 
-def command(*words: str) -> str:
+def run_cli(*words: str) -> str:
     """Run a command that must succeed, and return its stderr."""
     process = subprocess.run(
         [sys.executable, "-m", "quorumshift.cli.main", *words],
@@ -137,13 +139,13 @@ class Adoption(Rehearsal):
         keys = dict.fromkeys(("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"), "rehearsal")
         os.environ.update(keys, AWS_ENDPOINT_URL=self.world.endpoint)
         where = ("--config", str(file), "--region", REGION)
-        assert command("init", "--from-service", "sample-cluster/ledger", *where) == ""
+        assert run_cli("init", "--from-service", "sample-cluster/ledger", *where) == ""
         own = f"own = {json.dumps([ALARM])}\n"
         assert own in file.read_text()
-        file.write_text(calm(file.read_text()) + own)
-        command("doctor", *where)
-        assert "a month (monitoring $17)" in command("install", "--yes", *where)
-        command("doctor", *where)
+        file.write_text(relax_alarms(file.read_text()) + own)
+        run_cli("doctor", *where)
+        assert "a month (monitoring $17)" in run_cli("install", "--yes", *where)
+        run_cli("doctor", *where)
         self.configuration = load(file)
         self.file, self.where = file, where
         return super()._deploy()
@@ -153,8 +155,8 @@ class Adoption(Rehearsal):
         tables = tomllib.loads(self.file.read_text())
         tables["deployment"] |= {"engine": "ecs", "moved_from_codedeploy": True}
         self.file.write_text(tomli_w.dumps(tables))
-        command("install", "--yes", *self.where)
-        command("deploy", "--yes", "--deployment-config", "blue-green", *self.where)
+        run_cli("install", "--yes", *self.where)
+        run_cli("deploy", "--yes", "--deployment-config", "blue-green", *self.where)
         assert self.describe_service()["deploymentConfiguration"]["lifecycleHooks"]
 
     def describe_service(self) -> dict:
@@ -163,13 +165,15 @@ class Adoption(Rehearsal):
     def uninstall(self) -> None:
         """The same tasks keep running, and need nothing that was deleted."""
         names, stacks = self.configuration.names, self.world.client("cloudformation")
-        self._wait_until(lambda: not running(self.world, names.handover), "the handovers to end")
+        self._wait_until(
+            lambda: not list_active_executions(self.world, names.handover), "the handovers to end"
+        )
         voters = {task.arn for task in self.ecs.tasks() if task.pid and task.protected}
         for stack in stacks.describe_stacks()["Stacks"]:
             stacks.update_termination_protection(
                 StackName=stack["StackName"], EnableTerminationProtection=False
             )
-        command("uninstall", "--yes", *self.where)
+        run_cli("uninstall", "--yes", *self.where)
         left = {stack["StackName"] for stack in stacks.describe_stacks()["Stacks"]}
         assert left == {"sample-network", "sample-service"}
         tasks = {task.arn: task.protected for task in self.ecs.tasks() if task.pid}
@@ -182,7 +186,7 @@ class Adoption(Rehearsal):
 
 
 def adopt_and_deploy(file: Path) -> None:
-    run.provision = provision_as_a_team
+    run.provision = provision_existing_service
     with Adoption(Options(3, 20, 20, 60.0, None, file)) as adoption:
         result = adoption.run()
         codedeploy = adoption.world.client("codedeploy")
@@ -210,7 +214,7 @@ def test_existing_codedeploy_service_is_adopted_deployed_and_uninstalled(
     """Runs ``adopt_and_deploy`` in a subprocess, because other tests use the same names and
     ports."""
     file = tmp_path / "team.toml"
-    file.write_text(calm(ETCD.read_text()) + '\n[names]\nservice = "ledger"\n')
+    file.write_text(relax_alarms(ETCD.read_text()) + '\n[names]\nservice = "ledger"\n')
     done = subprocess.run(
         [sys.executable, "-m", __name__, str(file), routing],
         cwd=ROOT,

@@ -17,8 +17,8 @@ from typing import Any
 import pytest
 
 from quorumshift.domain.cluster.observation import RaftRole
-from quorumshift_rehearsal.membership_events import changes
-from quorumshift_rehearsal.observer import MemberSeen, ObserverSnapshot
+from quorumshift_rehearsal.membership_events import describe_cluster_changes
+from quorumshift_rehearsal.observer import ObservedMember, ObserverSnapshot
 from quorumshift_rehearsal.samples import ETCD
 from tests.rehearsal.fleet import until
 
@@ -38,24 +38,31 @@ ARM = [
 
 
 def test_quorum_loss_and_recovery_are_each_reported_once() -> None:
-    good, bad = seen(answering=4, lost=0.0), seen(answering=3, lost=0.1)
-    lost = changes(good, bad)
+    good, bad = make_snapshot(answering=4, lost=0.0), make_snapshot(answering=3, lost=0.1)
+    lost = describe_cluster_changes(good, bad)
     assert lost == ["quorum lost: 3 of 6 voters responding (4 required)"]
-    assert changes(bad, bad) == []
-    assert changes(bad, seen(answering=4, lost=2.0)) == [
+    assert describe_cluster_changes(bad, bad) == []
+    assert describe_cluster_changes(bad, make_snapshot(answering=4, lost=2.0)) == [
         "quorum restored: 4 of 6 voters responding (4 required)"
     ]
 
 
 def test_first_quorum_of_a_new_cluster_is_not_reported_as_restored() -> None:
-    assert changes(seen(answering=3, lost=0.0), seen(answering=4, lost=0.0)) == []
+    assert (
+        describe_cluster_changes(
+            make_snapshot(answering=3, lost=0.0), make_snapshot(answering=4, lost=0.0)
+        )
+        == []
+    )
 
 
-def seen(answering: int, lost: float) -> ObserverSnapshot:
+def make_snapshot(answering: int, lost: float) -> ObserverSnapshot:
     """Return a snapshot of six voters, of which ``answering`` respond, after ``lost`` seconds
     without a quorum."""
     members = tuple(
-        MemberSeen(f"127.0.0.{index}", RaftRole.VOTER, is_leader=False, answering=index < answering)
+        ObservedMember(
+            f"127.0.0.{index}", RaftRole.VOTER, is_leader=False, answering=index < answering
+        )
         for index in range(6)
     )
     return ObserverSnapshot(
@@ -98,8 +105,8 @@ def test_interrupted_or_killed_baseline_leaves_no_processes(number: signal.Signa
     ) as run:
         assert run.stderr is not None
         said = next(line for line in run.stderr if "starting the simulated AWS" in line)
-        (arm,) = children(run.pid)
-        started = until(lambda: set(children(arm)))
+        (arm,) = list_child_pids(run.pid)
+        started = until(lambda: set(list_child_pids(arm)))
         run.send_signal(number)
         rest = run.stderr.read()  # until the last process that shares it has ended
         code = run.wait(20)
@@ -110,7 +117,7 @@ def test_interrupted_or_killed_baseline_leaves_no_processes(number: signal.Signa
     until(lambda: not any(Path(f"/proc/{pid}").exists() for pid in (arm, *started)))
 
 
-def children(parent: int) -> Iterator[int]:
+def list_child_pids(parent: int) -> Iterator[int]:
     for stat in Path("/proc").glob("[0-9]*/stat"):
         try:
             fields = stat.read_text().rpartition(")")[2].split()

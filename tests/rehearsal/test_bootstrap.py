@@ -32,7 +32,7 @@ def test_cluster_is_bootstrapped_once_and_only_recover_bootstraps_it_again(engin
     assert done.returncode == 0, done.stdout + done.stderr
 
 
-def scenario(stage, assembly):
+def run_scenario(stage, assembly):
     from awsstage.cloudformation.provision import provision
 
     ecs, table = stage.client("ecs"), stage.client("dynamodb")
@@ -93,4 +93,4 @@ if __name__ == "__main__":
     from awsstage.stage import Stage
 
     with tempfile.TemporaryDirectory() as folder, Stage(Path(folder)) as running_stage:
-        scenario(running_stage, Path(sys.argv[1]))
+        run_scenario(running_stage, Path(sys.argv[1]))

@@ -23,7 +23,7 @@ DIGEST = "sha256:" + "7" * 64
 REPOSITORY = "123456789012.dkr.ecr.us-east-1.amazonaws.com/sample"
 
 
-def fail(tag: str) -> str:
+def fail_build(tag: str) -> str:
     raise RuntimeError("Error while executing command: docker build. Reason: exit status 1")
 
 
@@ -36,7 +36,7 @@ def pushed(aws: EmbeddedAws, monkeypatch: pytest.MonkeyPatch) -> list[str]:
         tags.append(tag)
         return DIGEST
 
-    monkeypatch.setattr(aws.builds, "commits", {COMMIT: push, BROKEN: fail})
+    monkeypatch.setattr(aws.builds, "commits", {COMMIT: push, BROKEN: fail_build})
     return tags
 
 
@@ -58,7 +58,7 @@ def builds(aws: EmbeddedAws, role: str, pushed: list[str]) -> Iterator[CodeBuild
     codebuild.delete_project(name=name)
 
 
-def source(commit: str) -> Source:
+def make_source(commit: str) -> Source:
     return Source("example-org/sample", commit)
 
 
@@ -89,8 +89,8 @@ def clock(aws: EmbeddedAws, monkeypatch: pytest.MonkeyPatch) -> Clock:
 def test_short_commit_is_built_once_and_tagged_with_its_full_hash(
     builds: CodeBuilds, pushed: list[str], clock: Clock
 ) -> None:
-    build = builds.start(source(COMMIT[:7]), "mark-1")
-    assert builds.start(source(COMMIT[:7]), "mark-1") == build
+    build = builds.start(make_source(COMMIT[:7]), "mark-1")
+    assert builds.start(make_source(COMMIT[:7]), "mark-1") == build
     first = builds.describe(build)
     assert (first.running, first.commit, first.image) == (True, "", "")
     status = clock.until(lambda: builds.describe(build))
@@ -110,7 +110,7 @@ def test_short_commit_is_built_once_and_tagged_with_its_full_hash(
 def test_failed_build_reports_its_phase_and_reason(
     builds: CodeBuilds, clock: Clock, commit: str, phase: str, says: str
 ) -> None:
-    build = builds.start(source(commit), uuid.uuid4().hex)
+    build = builds.start(make_source(commit), uuid.uuid4().hex)
     status = clock.until(lambda: builds.describe(build))
     assert (status.succeeded, status.phase) == (False, phase)
     with pytest.raises(BuildFailed, match=says):
@@ -120,7 +120,7 @@ def test_failed_build_reports_its_phase_and_reason(
 def test_a_build_that_is_stopped_pushes_nothing(
     builds: CodeBuilds, pushed: list[str], clock: Clock
 ) -> None:
-    build = builds.start(source(COMMIT), "mark-2")
+    build = builds.start(make_source(COMMIT), "mark-2")
     clock.until(lambda: builds.describe(build), "BUILD")
     assert builds.stop("mark-2") == build
     assert builds.stop("mark-2") is None

@@ -10,9 +10,9 @@ import pytest
 
 from quorumshift.names import Names
 from quorumshift_rehearsal.used_actions import FILE
-from tests.browser import CHROMIUM, MISSING
-from tests.infra.deployment.resources import functions
-from tests.infra.template import Template, merged
+from tests.browser import CHROMIUM, CHROMIUM_MISSING
+from tests.infra.deployment.resources import index_functions_by_name
+from tests.infra.template import Template, merge_stacks
 from tests.rehearsal.blue_green_steps import (
     a_deployment_that_is_rejected,
     a_node_is_replaced,
@@ -20,22 +20,22 @@ from tests.rehearsal.blue_green_steps import (
     plan_foretells_what_was_called,
     while_nothing_runs,
 )
-from tests.rehearsal.command_runner import ended_as_documented
-from tests.rehearsal.on_the_page import a_person_approves_and_then_stops
-from tests.rehearsal.stage import SharedStage, Stage, Step, cases
+from tests.rehearsal.command_runner import assert_expected_outcome_without_losses
+from tests.rehearsal.live_page_driver import approve_and_stop_in_browser
+from tests.rehearsal.stage import SharedStage, Stage, Step, make_step_params
 from tests.synthesized import BY_ECS, LAUNCHED, synthesized
 
 NAMES = Names("sample")
 
 
 def ecs_has_deployed(stage: Stage) -> None:
-    ended_as_documented(None, stage.result)
+    assert_expected_outcome_without_losses(None, stage.result)
     assert [check["name"] for check in stage.result["hooks"]][-1] == "AfterAllowTraffic"
     assert "controller: ECS" in stage.run(0, "doctor", "--all")[0]
 
 
 def on_the_page(stage: Stage) -> None:
-    a_person_approves_and_then_stops(stage.described, stage.folder / "deploying")
+    approve_and_stop_in_browser(stage.described, stage.folder / "deploying")
 
 
 STEPS = (
@@ -45,7 +45,7 @@ STEPS = (
     Step(a_node_is_replaced),
     Step(a_rollback_that_is_stopped),
     Step(a_deployment_that_is_rejected),
-    Step(on_the_page, marks=(pytest.mark.skipif(not CHROMIUM, reason=MISSING),)),
+    Step(on_the_page, marks=(pytest.mark.skipif(not CHROMIUM, reason=CHROMIUM_MISSING),)),
 )
 
 
@@ -58,25 +58,25 @@ def shared(tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def template():
-    return Template(merged(synthesized(LAUNCHED, BY_ECS)))
+    return Template(merge_stacks(synthesized(LAUNCHED, BY_ECS)))
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("step", cases(STEPS))
+@pytest.mark.parametrize("step", make_step_params(STEPS))
 def test_cli_step_passes_on_the_ecs_engine_using_only_granted_iam_actions(
     step, shared, template, tmp_path, capsys
 ):
     stage = shared.run(step, tmp_path, capsys)
     used = json.loads((Path(stage.result["logs"]) / FILE).read_text(encoding="utf-8"))
-    assert ungranted(used, template) == {}
+    assert find_ungranted_actions(used, template) == {}
 
 
-def ungranted(used: dict[str, list[str]], template: Template) -> dict[str, set[str]]:
+def find_ungranted_actions(used: dict[str, list[str]], template: Template) -> dict[str, set[str]]:
     """Return the IAM actions that each Lambda function used but its role doesn't grant. The
     simulated AWS allows them."""
     missing_by_function = {}
     for state, actions in used.items():
-        role = functions(template)[NAMES.function(state)]["Role"]
+        role = index_functions_by_name(template)[NAMES.function(state)]["Role"]
         if lacking := set(actions) - set(template.granted(template.target(role))):
             missing_by_function[state] = lacking
     return missing_by_function

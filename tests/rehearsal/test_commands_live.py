@@ -26,7 +26,7 @@ from quorumshift.cli.main import main
 from quorumshift.domain.errors import Transient
 from quorumshift.domain.messages.execution import Event
 from quorumshift_rehearsal.samples import ETCD
-from tests.report.matching import fitting
+from tests.report.schema_validation import parse_validated_json
 
 pytestmark = pytest.mark.slow
 
@@ -38,7 +38,7 @@ REVISION = {
 }
 
 
-def described(name: str, folder: Path) -> Path:
+def write_config(name: str, folder: Path) -> Path:
     """The sample's configuration for a service and a cluster of this name."""
     text = ETCD.configuration.read_text().replace('name = "sample"', f'name = "{name}"', 1)
     path = folder / "quorumshift.toml"
@@ -46,7 +46,7 @@ def described(name: str, folder: Path) -> Path:
     return path
 
 
-class Deployed:
+class FakeService:
     """A service whose state machine is made by the test."""
 
     def __init__(self, world: World, role: str, folder: Path) -> None:
@@ -58,7 +58,7 @@ class Deployed:
         api.create_deployment_group(
             applicationName=self.name, deploymentGroupName=self.name, serviceRoleArn=role
         )
-        self.configuration = described(self.name, folder)
+        self.configuration = write_config(self.name, folder)
 
     def machine(self, *states: tuple[str, dict[str, Any]]) -> None:
         """Create the ``<service>-deploy`` state machine, which runs these states in order."""
@@ -82,45 +82,52 @@ class Deployed:
 
 
 @pytest.fixture
-def service(world: World, role: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Deployed:
+def service(
+    world: World, role: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> FakeService:
     monkeypatch.setenv("AWS_ENDPOINT_URL", world.endpoint)
     monkeypatch.setenv("AWS_DEFAULT_REGION", REGION)
     monkeypatch.setenv("AWS_ACCESS_KEY_ID", "rehearsal")
     monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "rehearsal")
     monkeypatch.setattr(watch, "PAUSE_SECONDS", 0.1)
-    return Deployed(world, role, tmp_path)
+    return FakeService(world, role, tmp_path)
 
 
 Run = tuple[int, str, str]
 
 
-def run(service: Deployed, capsys: pytest.CaptureFixture[str], verb: str, *arguments: str) -> Run:
+def run_cli(
+    service: FakeService, capsys: pytest.CaptureFixture[str], verb: str, *arguments: str
+) -> Run:
     code = main([verb, "--config", str(service.configuration), *arguments])
     output = capsys.readouterr()
     return code, output.out, output.err
 
 
-def state(name: str, put: Any = None, at: str = "$.x") -> tuple[str, dict[str, Any]]:
+def make_pass_state(name: str, put: Any = None, at: str = "$.x") -> tuple[str, dict[str, Any]]:
     return name, {"Type": "Pass", "Result": put or {}, "ResultPath": at}
 
 
-def wait(name: str, seconds: int) -> tuple[str, dict[str, Any]]:
+def make_wait_state(name: str, seconds: int) -> tuple[str, dict[str, Any]]:
     return name, {"Type": "Wait", "Seconds": seconds}
 
 
-REGISTERED = state("RegisterTaskDefinition", REVISION, "$.revision")
-CREATED = state("CreateDeployment", {"id": "d-1"}, "$.deployment")
-GOOD = ("Deployed", {"Type": "Succeed"})
-BACK = ("RolledBack", {"Type": "Fail", "Error": "AlarmRang", "Cause": "an alarm rang. Next: look."})
-BAD = ("Failed", {"Type": "Fail", "Error": "InvalidRequest", "Cause": "image: no such image"})
+REGISTERED = make_pass_state("RegisterTaskDefinition", REVISION, "$.revision")
+CREATED = make_pass_state("CreateDeployment", {"id": "d-1"}, "$.deployment")
+DEPLOYED = ("Deployed", {"Type": "Succeed"})
+ROLLED_BACK = (
+    "RolledBack",
+    {"Type": "Fail", "Error": "AlarmRang", "Cause": "an alarm rang. Next: look."},
+)
+FAILED = ("Failed", {"Type": "Fail", "Error": "InvalidRequest", "Cause": "image: no such image"})
 
 
 def test_watch_follows_an_execution_until_it_ends(
-    service: Deployed, capsys: pytest.CaptureFixture[str]
+    service: FakeService, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    service.machine(REGISTERED, wait("WaitForDeployment", 30), GOOD)
+    service.machine(REGISTERED, make_wait_state("WaitForDeployment", 30), DEPLOYED)
     service.start("first", initiator="me")
-    code, stdout, progress = run(service, capsys, "watch", "first")
+    code, stdout, progress = run_cli(service, capsys, "watch", "first")
     assert code == 0
     assert stdout.startswith("Deployed\n  execution  first\n")
     assert "revision    app:1 → app:2 (registered), app:v2" in progress
@@ -130,10 +137,10 @@ def test_watch_follows_an_execution_until_it_ends(
 @pytest.mark.parametrize(
     ("end", "created", "code", "head"),
     [
-        (GOOD, CREATED, 0, "deployed"),
-        (BACK, CREATED, 3, "rolledBack"),
-        (BAD, REGISTERED, 4, "refused"),
-        (BAD, CREATED, 1, "failed"),
+        (DEPLOYED, CREATED, 0, "deployed"),
+        (ROLLED_BACK, CREATED, 3, "rolledBack"),
+        (FAILED, REGISTERED, 4, "refused"),
+        (FAILED, CREATED, 1, "failed"),
     ],
 )
 def test_watch_exit_code_reflects_the_outcome(
@@ -141,44 +148,44 @@ def test_watch_exit_code_reflects_the_outcome(
     created: Any,
     code: int,
     head: str,
-    service: Deployed,
+    service: FakeService,
     capsys: pytest.CaptureFixture[str],
 ) -> None:
     """A failure before the deployment was created counts as a refusal."""
-    service.machine(state("VerifyRaft"), created, end)
+    service.machine(make_pass_state("VerifyRaft"), created, end)
     service.start("one")
-    found, text, _ = run(service, capsys, "watch", "--output", "json")
-    document = fitting("watch", text)
+    found, text, _ = run_cli(service, capsys, "watch", "--output", "json")
+    document = parse_validated_json("watch", text)
     assert (found, document["ending"]) == (code, head)
     assert document["cause"] == end[1].get("Cause", "")
     assert document["timeline"][0]["kind"] == "state"
 
 
 def test_watch_selects_an_execution_by_arn_name_or_latest(
-    service: Deployed, capsys: pytest.CaptureFixture[str]
+    service: FakeService, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    service.machine(state("VerifyRaft"), GOOD)
-    code, _, stderr = run(service, capsys, "watch")
+    service.machine(make_pass_state("VerifyRaft"), DEPLOYED)
+    code, _, stderr = run_cli(service, capsys, "watch")
     assert code == 1
     assert "has no executions yet" in stderr
     arn = service.start("named")
     for text in (arn, "named", "latest"):
-        assert "execution  named" in run(service, capsys, "watch", text)[1]
-    code, _, stderr = run(service, capsys, "watch", "nobody")
+        assert "execution  named" in run_cli(service, capsys, "watch", text)[1]
+    code, _, stderr = run_cli(service, capsys, "watch", "nobody")
     assert code == 1
     assert "execution 'nobody' not found" in stderr
     assert len(stderr.splitlines()) == 1
 
 
 def test_watch_and_stop_reject_an_execution_of_another_state_machine(
-    service: Deployed, capsys: pytest.CaptureFixture[str], machine: Machines
+    service: FakeService, capsys: pytest.CaptureFixture[str], machine: Machines
 ) -> None:
-    service.machine(state("VerifyRaft"), GOOD)
+    service.machine(make_pass_state("VerifyRaft"), DEPLOYED)
     client = service.world.client("stepfunctions")
     other = machine({"Wait": {"Type": "Wait", "Seconds": 3600, "End": True}})
     arn = client.start_execution(stateMachineArn=other)["executionArn"]
     for verb in ("watch", "stop"):
-        code, stdout, stderr = run(service, capsys, verb, arn)
+        code, stdout, stderr = run_cli(service, capsys, verb, arn)
         assert (code, stdout) == (1, "")
         assert f"in state machine {service.name}-deploy" in stderr
     assert client.describe_execution(executionArn=arn)["status"] == "RUNNING"
@@ -186,9 +193,9 @@ def test_watch_and_stop_reject_an_execution_of_another_state_machine(
 
 
 def test_watch_retries_after_a_transient_aws_error(
-    service: Deployed, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+    service: FakeService, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    service.machine(state("VerifyRaft"), GOOD)
+    service.machine(make_pass_state("VerifyRaft"), DEPLOYED)
     service.start("one")
     read, lost = StepFunctionsExecutions.history, iter((True, True))
 
@@ -198,65 +205,67 @@ def test_watch_retries_after_a_transient_aws_error(
         return read(self, arn, after)
 
     monkeypatch.setattr(StepFunctionsExecutions, "history", history)
-    code, _, stderr = run(service, capsys, "watch")
+    code, _, stderr = run_cli(service, capsys, "watch")
     assert code == 0
     assert stderr.count("no reply from AWS; try again (retrying;") == 2
     assert stderr.count("state       VerifyRaft") == 1
 
 
 def test_history_lists_the_newest_first(
-    service: Deployed, capsys: pytest.CaptureFixture[str]
+    service: FakeService, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    service.machine(REGISTERED, CREATED, BACK)
-    assert "Nothing has been deployed yet" in run(service, capsys, "history")[1]
+    service.machine(REGISTERED, CREATED, ROLLED_BACK)
+    assert "Nothing has been deployed yet" in run_cli(service, capsys, "history")[1]
     for name in ("one", "two", "three"):
         service.start(name, image="v2", initiator=f"by {name}")
-        run(service, capsys, "watch", name)
-    code, stdout, _ = run(service, capsys, "history", "--limit", "2")
+        run_cli(service, capsys, "watch", name)
+    code, stdout, _ = run_cli(service, capsys, "history", "--limit", "2")
     head, *rows = stdout.splitlines()
     assert code == 0
     assert head.split() == ["started", "outcome", "revision", "took", "started", "by", "execution"]
     assert [row.split()[-1] for row in rows] == ["three", "two"]
     assert all("Rolled back" in row and "app:2" in row for row in rows)
-    records = fitting("history", run(service, capsys, "history", "--output", "json")[1])
+    records = parse_validated_json(
+        "history", run_cli(service, capsys, "history", "--output", "json")[1]
+    )
     assert [one["request"]["initiator"] for one in records] == ["by three", "by two", "by one"]
 
 
 def test_stop_aborts_an_execution_that_has_not_created_a_deployment(
-    service: Deployed, capsys: pytest.CaptureFixture[str]
+    service: FakeService, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    service.machine(wait("VerifyRaft", 3600), GOOD)
+    service.machine(make_wait_state("VerifyRaft", 3600), DEPLOYED)
     service.start("early")
-    code, stdout, stderr = run(service, capsys, "stop", "--no-wait")
+    code, stdout, stderr = run_cli(service, capsys, "stop", "--no-wait")
     assert code == 0
     assert "stopped execution early before it created a deployment; nothing was changed" in stdout
-    code, stdout, _ = run(service, capsys, "watch", "early")
+    code, stdout, _ = run_cli(service, capsys, "watch", "early")
     assert code == 4
     assert re.search(r"stopped by \S+ before a deployment existed", stdout)
-    code, text, stderr = run(service, capsys, "stop", "early", "--output", "json")
-    document = fitting("stop", text)
+    code, text, stderr = run_cli(service, capsys, "stop", "early", "--output", "json")
+    document = parse_validated_json("stop", text)
     assert (code, document["deed"]) == (0, "nothing")
     assert "has already ended without deploying anything" in document["text"]
     assert stderr == ""
 
 
 def test_stop_prefers_the_running_execution_to_a_newer_finished_one(
-    service: Deployed, capsys: pytest.CaptureFixture[str]
+    service: FakeService, capsys: pytest.CaptureFixture[str]
 ) -> None:
     """The newer execution may have been refused or skipped because the first is running."""
-    service.machine(wait("VerifyRaft", 3600), GOOD)
+    service.machine(make_wait_state("VerifyRaft", 3600), DEPLOYED)
     service.start("runs")
     service.world.client("stepfunctions").stop_execution(executionArn=service.start("later"))
-    code, stdout, _ = run(service, capsys, "stop", "--no-wait")
+    code, stdout, _ = run_cli(service, capsys, "stop", "--no-wait")
     assert code == 0
     assert "stopped execution runs" in stdout
-    assert "later has already ended" in run(service, capsys, "stop")[1], (
+    assert "later has already ended" in run_cli(service, capsys, "stop")[1], (
         "if none runs, the last one"
     )
 
 
-def test_ctrl_c_stops_the_watching_and_not_the_deployment(service: Deployed) -> None:
-    service.machine(wait("WaitForDeployment", 3600), GOOD)
+def test_ctrl_c_stops_the_watching_and_not_the_deployment(service: FakeService) -> None:
+    service.machine(make_wait_state("WaitForDeployment", 3600), DEPLOYED)
     arn = service.start("long")
     command = [sys.executable, "-m", "quorumshift.cli.main", "watch", "long"]
     with subprocess.Popen(
@@ -279,9 +288,9 @@ def test_ctrl_c_stops_the_watching_and_not_the_deployment(service: Deployed) -> 
 
 
 def test_watch_live_view_restores_the_cursor_and_screen_after_ctrl_c(
-    service: Deployed,
+    service: FakeService,
 ) -> None:
-    service.machine(REGISTERED, wait("WaitForDeployment", 3600), GOOD)
+    service.machine(REGISTERED, make_wait_state("WaitForDeployment", 3600), DEPLOYED)
     arn = service.start("drawn")
     terminal, theirs = pty.openpty()
     command = [sys.executable, "-m", "quorumshift.cli.main", "watch", "drawn"]
@@ -313,10 +322,10 @@ def read_until(terminal: int, text: str) -> str:
 
 
 def test_commands_print_a_one_line_error_if_the_service_is_not_deployed(
-    service: Deployed, capsys: pytest.CaptureFixture[str]
+    service: FakeService, capsys: pytest.CaptureFixture[str]
 ) -> None:
     for verb in ("watch", "stop", "history"):
-        code, stdout, stderr = run(service, capsys, verb)
+        code, stdout, stderr = run_cli(service, capsys, verb)
         assert (code, stdout) == (1, "")
         assert f"service {service.name} is not deployed in this account" in stderr
         assert len(stderr.splitlines()) == 1

@@ -22,8 +22,8 @@ from quorumshift.domain.errors import QuorumshiftError
 from quorumshift_rehearsal.database import folder as database_folder
 from quorumshift_rehearsal.database.authority import ca_file
 from quorumshift_rehearsal.database.fake_user import build_library
-from quorumshift_rehearsal.database.folder import Owner, new_folder
-from quorumshift_rehearsal.database.server import Database, installation
+from quorumshift_rehearsal.database.folder import Owner, create_folder
+from quorumshift_rehearsal.database.server import Database, find_installation
 from tests.config.files import ROOT
 from tests.rehearsal.plain_container import without_user_namespaces
 
@@ -65,7 +65,7 @@ def until(condition: Callable[[], bool]) -> None:
         time.sleep(0.01)
 
 
-def server_pid(data: Path) -> int:
+def read_server_pid(data: Path) -> int:
     return int((data / "postmaster.pid").read_text().splitlines()[0])
 
 
@@ -73,12 +73,12 @@ def is_gone(*pids: int) -> bool:
     return not any(Path(f"/proc/{pid}").exists() for pid in pids)
 
 
-def data_folder(database: Database) -> Path:
+def query_data_folder(database: Database) -> Path:
     shown = connect(database.administrator()).run("SHOW data_directory")
     return Path(str(shown[0][0]))
 
 
-def refused(access: dict[str, str | int], **changed: object) -> str:
+def get_connection_error(access: dict[str, str | int], **changed: object) -> str:
     """Return a failed connection's whole traceback, because pg8000's last error may come from
     closing it."""
     with pytest.raises((pg8000.native.Error, OSError)) as caught:
@@ -92,13 +92,15 @@ def test_database_requires_the_password_and_tls_and_listens_only_on_its_address(
 ) -> None:
     """28P01 is PostgreSQL's error code for an invalid password."""
     secret = database.secret()
-    assert "28P01" in refused(secret, password="snaketron")
-    assert "no encryption" in refused(secret, ssl_context=False)
-    assert "CERTIFICATE_VERIFY_FAILED" in refused(secret, ssl_context=ssl.create_default_context())
-    assert "Connection refused" in refused(secret, host=own_world.block.aws)
+    assert "28P01" in get_connection_error(secret, password="snaketron")
+    assert "no encryption" in get_connection_error(secret, ssl_context=False)
+    assert "CERTIFICATE_VERIFY_FAILED" in get_connection_error(
+        secret, ssl_context=ssl.create_default_context()
+    )
+    assert "Connection refused" in get_connection_error(secret, host=own_world.block.aws)
     connect(secret, ssl_context=None).close()  # pg8000 then asks for TLS without verifying it
-    unix_socket = str(data_folder(database) / ".s.PGSQL.5432")
-    assert "28P01" in refused(
+    unix_socket = str(query_data_folder(database) / ".s.PGSQL.5432")
+    assert "28P01" in get_connection_error(
         database.administrator(),
         password="snaketron",
         host=None,
@@ -124,7 +126,7 @@ def test_passwords_are_unique_and_absent_from_the_log_and_command_line(
         assert password not in log + command
 
 
-KILLED = """
+START_AND_WAIT = """
 import sys, tempfile
 from pathlib import Path
 from awsstage.core.block import take_block
@@ -141,7 +143,7 @@ sys.stdin.read()
 @pytest.mark.slow
 def test_database_shuts_down_when_the_rehearsal_is_killed(tmp_path: Path) -> None:
     with subprocess.Popen(
-        [sys.executable, "-c", KILLED, str(tmp_path)],
+        [sys.executable, "-c", START_AND_WAIT, str(tmp_path)],
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
         text=True,
@@ -150,26 +152,26 @@ def test_database_shuts_down_when_the_rehearsal_is_killed(tmp_path: Path) -> Non
         assert rehearsal.stdout is not None
         front, folder = rehearsal.stdout.readline().split()
         data = Path(folder)
-        server = server_pid(data)
+        server = read_server_pid(data)
         rehearsal.kill()
     until(lambda: is_gone(int(front), server))
     assert "immediate shutdown request" in (tmp_path / "postgres.log").read_text()
-    database_folder.sweep(data.parents[1])
+    database_folder.remove_abandoned_folders(data.parents[1])
     assert not data.parent.exists()
 
 
 def test_sweep_removes_only_the_current_users_unlocked_data_folders(tmp_path: Path) -> None:
-    folders = [new_folder(Owner(), installation()) for _ in range(2)]
+    folders = [create_folder(Owner(), find_installation()) for _ in range(2)]
     alive, dead = folders
     base = alive.path.parent
     foreign = base / f"{database_folder.PREFIX}of-nobody"
-    can_switch_users = database_folder.owner_of_server().uid is not None
+    can_switch_users = database_folder.choose_server_owner().uid is not None
     if can_switch_users:
         foreign.mkdir()
         os.chown(foreign, 65534, 65534)
     dead.lock.close()
     try:
-        database_folder.sweep(base)
+        database_folder.remove_abandoned_folders(base)
         assert alive.data.exists()
         assert not dead.path.exists()
         assert foreign.exists() == can_switch_users
@@ -185,10 +187,10 @@ def test_missing_or_incomplete_postgresql_wheel_is_reported(
 ) -> None:
     monkeypatch.setattr("quorumshift_rehearsal.database.server._WHEEL", "no_such_wheel")
     with pytest.raises(QuorumshiftError, match="is not installed; install"):
-        installation()
+        find_installation()
     monkeypatch.setattr("quorumshift_rehearsal.database.server._WHEEL", "infra")
     with pytest.raises(QuorumshiftError, match="has no pginstall18"):
-        installation()
+        find_installation()
 
 
 START_AND_QUERY = """

@@ -36,7 +36,7 @@ ready_container = "ready"
 """
 
 
-def needs(server):
+def skip_unless_installed(server):
     try:
         stock_server(server).version()
     except CannotStart as error:
@@ -44,7 +44,7 @@ def needs(server):
 
 
 def rehearse(server, *options, **variables):
-    needs(server)
+    skip_unless_installed(server)
     program = Path(sys.executable).with_name("quorumshift")
     command = [program, "rehearse", "--rate", "20", "--output", "json", *options]
     process = subprocess.run(command, capture_output=True, text=True, env=os.environ | variables)
@@ -52,7 +52,7 @@ def rehearse(server, *options, **variables):
     return json.loads(process.stdout)
 
 
-def kept(result):
+def get_outcome_and_losses(result):
     """Return the outcome, the number of lost or unreadable writes, and the seconds without a
     quorum."""
     writes = result["writes"]
@@ -69,7 +69,7 @@ def test_rabbitmq_is_upgraded_from_4_1_to_4_2():
     result = rehearse(
         "rabbitmq", *options, "--deployed-by", "outside", QUORUMSHIFT_TEST_OLD_SERVER=str(old)
     )
-    assert kept(result) == ("Deployed", 0, 0)
+    assert get_outcome_and_losses(result) == ("Deployed", 0, 0)
     logs = sorted(Path(result["logs"], "tasks").glob("*.log"))
     assert ["RabbitMQ 4.1.3" in log.read_text() for log in logs] == [True] * 3 + [False] * 3
 
@@ -82,10 +82,10 @@ def test_without_the_guard_the_quorum_is_lost(server, shape):
     options = ("--service", server, "--engine", "rolling", "--shape", shape)
     unguarded, guarded = rehearse(server, *options, "--baseline").values()
     assert unguarded["quorum"]["lostSeconds"] > 1
-    assert kept(guarded) == ("Deployed", 0, 0)
+    assert get_outcome_and_losses(guarded) == ("Deployed", 0, 0)
 
 
-def logged_at(logs, message):
+def find_log_timestamps(logs, message):
     """Return the timestamps at which OpenSearch logged a message."""
     return re.findall(rf"(?m)^\[([^]]+)\].*\] {message}(?:$|,| \.\.\.)", "\n".join(logs))
 
@@ -97,12 +97,12 @@ def test_opensearch_is_upgraded_from_2_19_while_indexes_are_created():
         pytest.skip("run scripts/servers.sh")
     options = ("--service", "opensearch", "--engine", "rolling", "--deployed-by", "outside")
     result = rehearse("opensearch", *options, QUORUMSHIFT_TEST_OLD_SERVER=str(old))
-    assert kept(result) == ("Deployed", 0, 0)
+    assert get_outcome_and_losses(result) == ("Deployed", 0, 0)
     logs = [log.read_text() for log in sorted(Path(result["logs"], "tasks").glob("*.log"))]
     assert ["version[2.19.1" in log for log in logs] == [True] * 3 + [False] * 3
-    first_new_started = min(logged_at(logs[3:], "started"))
-    last_old_stopped = max(logged_at(logs[:3], "stopping"))
-    created = logged_at(logs, "creating index")
+    first_new_started = min(find_log_timestamps(logs[3:], "started"))
+    last_old_stopped = max(find_log_timestamps(logs[:3], "stopping"))
+    created = find_log_timestamps(logs, "creating index")
     assert any(first_new_started < at < last_old_stopped for at in created), created
 
 
@@ -113,7 +113,7 @@ def test_opensearch_is_upgraded_from_2_19_while_indexes_are_created():
 def test_patroni_keeps_every_write_with_tls_and_a_password(fault, end):
     options = ("--service", "patroni", "--engine", "rolling", "--deployed-by", "outside")
     result = rehearse("patroni", *options, *fault)
-    assert kept(result) == (end, 0, 0)
+    assert get_outcome_and_losses(result) == (end, 0, 0)
     logs = "".join(log.read_text() for log in Path(result["logs"], "tasks").glob("*.log"))
     assert ("received switchover request" in logs) == (not fault)
 
@@ -122,7 +122,7 @@ def test_patroni_keeps_every_write_with_tls_and_a_password(fault, end):
 def test_patroni_keeps_every_write_with_only_two_nodes():
     """Bypasses the CLI, which rejects two nodes because its quorum check counts a majority. Patroni
     doesn't need one."""
-    needs("patroni")
+    skip_unless_installed("patroni")
     sample = SAMPLES["patroni"]
     how = {"engine": ROLLING, "shape": SERVICE_PER_NODE, "way": OUTSIDE}
     with Rehearsal(Options(2, 20, 50, sample.speed, None, sample.file(), **how)) as rehearsal:
@@ -137,7 +137,7 @@ def test_zookeeper_is_guarded_through_container_health_alone(tmp_path):
     text, file = presets.render_example_file("other", "zk"), tmp_path / "quorumshift.toml"
     file.write_text(text.replace(presets.render_tables("other", "zk"), BY_CONTAINER))
     result = rehearse("zookeeper", "--config", file, "--deployed-by", "outside")
-    assert kept(result) == ("Deployed", 0, 0)
+    assert get_outcome_and_losses(result) == ("Deployed", 0, 0)
 
 
 def test_config_that_cannot_be_rehearsed_is_rejected_with_a_raft_check_hint(tmp_path, capsys):

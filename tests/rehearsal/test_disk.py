@@ -12,14 +12,14 @@ from awsstage.core.disk import MIN_FREE_BYTES, explain_full_disk
 from quorumshift.cli.main import main
 
 
-def disk_with(monkeypatch: pytest.MonkeyPatch, free: int) -> None:
+def set_free_disk_bytes(monkeypatch: pytest.MonkeyPatch, free: int) -> None:
     monkeypatch.setattr(shutil, "disk_usage", lambda _: SimpleNamespace(free=free))
 
 
 def test_rehearse_refuses_to_start_with_too_little_disk_space(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    disk_with(monkeypatch, MIN_FREE_BYTES - 1)
+    set_free_disk_bytes(monkeypatch, MIN_FREE_BYTES - 1)
     assert main(["rehearse"]) == 2
     said = capsys.readouterr().err
     assert "(511 MiB free, 512 MiB required). Free up space" in said
@@ -40,9 +40,9 @@ def test_error_caused_by_enospc_is_explained_as_a_full_disk(tmp_path: Path) -> N
 def test_child_process_failure_is_blamed_on_the_disk_only_if_space_is_low(
     monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
-    disk_with(monkeypatch, 4096)
+    set_free_disk_bytes(monkeypatch, 4096)
     assert "no disk space left" in explain_full_disk(
         RuntimeError("ended with exit code 1"), tmp_path
     )
-    disk_with(monkeypatch, MIN_FREE_BYTES)
+    set_free_disk_bytes(monkeypatch, MIN_FREE_BYTES)
     assert explain_full_disk(RuntimeError("ended with exit code 1"), tmp_path) == ""

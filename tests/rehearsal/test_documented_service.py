@@ -14,16 +14,16 @@ from pathlib import Path
 import pytest
 
 from quorumshift.cli.main import main
-from tests.docs.blocks import ROOT, blocks, is_excerpt, shown
+from tests.docs.blocks import ROOT, is_excerpt, iter_code_blocks, parse_console_block
 
 pytestmark = pytest.mark.slow
 
 GUIDE = {
     block.language: block
-    for block in blocks()
+    for block in iter_code_blocks()
     if block.page == "docs/blue-green/getting-started.md"
 }
-((COMMAND, TRANSCRIPT),) = shown(GUIDE["console"])
+((COMMAND, TRANSCRIPT),) = parse_console_block(GUIDE["console"])
 
 
 def deploy(folder):
@@ -45,7 +45,7 @@ def deploy(folder):
             )
 
 
-def normalized(text):
+def normalize_transcript(text):
     """Mask IDs, times, addresses and Raft counters. Drop the lines that depend on poll timing."""
     text = re.sub(r"(?m)^ +\d+:\d\d  (traffic|votes|stage|raft) .*\n", "", text)
     text = re.sub(r"sha256:\w+|\bd-[A-Z0-9]{9}|[\d-]+T[\d:]+Z|\b\d+:\d\d\b", "_", text)
@@ -60,7 +60,7 @@ def test_the_guide_deploys_as_its_transcript_shows(tmp_path, monkeypatch):
     (folder / "quorumshift.toml").write_text(GUIDE["toml"].text)
     subprocess.run([sys.executable, "-m", __name__, str(folder)], cwd=ROOT, check=True)
     printed = (folder / "transcript").read_text()
-    assert is_excerpt(normalized(TRANSCRIPT), normalized(printed)), printed
+    assert is_excerpt(normalize_transcript(TRANSCRIPT), normalize_transcript(printed)), printed
 
 
 if __name__ == "__main__":

@@ -32,7 +32,7 @@ pytestmark = pytest.mark.slow
 __all__ = ["engine", "service"]
 
 
-def environment(task: dict[str, Any]) -> dict[str, str]:
+def fetch_task_environment(task: dict[str, Any]) -> dict[str, str]:
     with urllib.request.urlopen(f"http://{address(task)}:{PORT}/environment") as answer:
         return dict(json.load(answer))
 
@@ -69,7 +69,7 @@ def test_new_service_starts_healthy_registered_tasks_with_variables_and_secrets(
         assert task["startedBy"] == task_set["id"]
         assert task["group"] == f"service:{service.name}"
         assert task["containers"][0]["imageDigest"].startswith("sha256:")
-    variables = environment(first)
+    variables = fetch_task_environment(first)
     assert variables["COLOUR"] == "blue"
     assert variables["PASSWORD"] == "hunter2"
     assert json.loads(variables["WHOLE"]) == {"password": "hunter2"}
@@ -216,10 +216,10 @@ def test_task_protection_is_limited_to_the_desired_count_and_expires(
     for bad in (0, 2881):
         with pytest.raises(ClientError, match="expiresInMinutes"):
             service.protect([blue["taskArn"]], minutes=bad)
-    a_lock_and_its_end(service, blue["taskArn"])
+    check_lock_preserves_foreign_protection(service, blue["taskArn"])
 
 
-def a_lock_and_its_end(service: SampleService, task: str) -> None:
+def check_lock_preserves_foreign_protection(service: SampleService, task: str) -> None:
     """Lock and release a task that another tool has protected, then check ECS's tagging errors."""
     adapter = EcsTaskProtection(service.ecs, service.name, SystemClock())
     (observed_task,) = EcsService(service.ecs, service.name, service.name, "app").roster(None).tasks

@@ -22,11 +22,11 @@ SECONDS = 20
 HOOKS = ("BeforeInstall", "AfterAllowTraffic")
 
 
-class Embedded:
+class SimulatorBench:
     """Implements the contract's :class:`Bench` interface on the simulated AWS."""
 
-    def __init__(self, deployment_group: DeploymentGroup, asked: HookCalls) -> None:
-        self._group, self._questions = deployment_group, asked
+    def __init__(self, deployment_group: DeploymentGroup, hook_calls: HookCalls) -> None:
+        self._group, self._questions = deployment_group, hook_calls
         deployment_group.create()
         deployment_group.hooks = {stage: stage for stage in HOOKS}
 
@@ -73,4 +73,4 @@ class Embedded:
 def test_simulated_codedeploy_and_ecs_satisfy_the_engine_contract(
     promise: Callable[[Bench], None], group: DeploymentGroup, questions: HookCalls
 ) -> None:
-    promise(Embedded(group, questions))
+    promise(SimulatorBench(group, questions))

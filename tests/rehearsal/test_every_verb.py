@@ -26,34 +26,34 @@ from quorumshift.adapters.aws.stepfunctions.executions import StepFunctionsExecu
 from quorumshift.cli.action.aws_cli import HistoryReader
 from quorumshift.cli.main import build_parser
 from quorumshift_rehearsal.samples import ETCD
-from tests.docs.blocks import blocks, commands
+from tests.docs.blocks import iter_code_blocks, split_commands
 from tests.rehearsal.blue_green_steps import (
-    SUCCESSORS_ZONE,
+    ZONE_CHECKS,
     a_deployment_that_is_rejected,
     a_node_is_replaced,
     a_rollback_that_is_stopped,
-    found_by_doctor,
+    list_failed_doctor_checks,
     plan_foretells_what_was_called,
-    story_in,
+    read_report_data,
     while_nothing_runs,
 )
-from tests.rehearsal.command_runner import ended_as_documented
-from tests.rehearsal.fast_clock import Hurried
+from tests.rehearsal.command_runner import assert_expected_outcome_without_losses
+from tests.rehearsal.fast_clock import FastClock
 from tests.rehearsal.init_command import INIT
-from tests.rehearsal.quick import quick
+from tests.rehearsal.quick_config import write_quick_config
 from tests.rehearsal.rolling_steps import STEPS as OF_ROLLING
-from tests.rehearsal.stage import SharedStage, Stage, Step, cases, unused
-from tests.report.matching import misfits
+from tests.rehearsal.stage import SharedStage, Stage, Step, find_unused_options, make_step_params
+from tests.report.schema_validation import list_schema_errors
 from tests.selftest.options import BLUE_GREEN, CLEAN, WITH_OPTIONS
 
-OF_THE_REHEARSAL = {"rehearse"}
+REHEARSAL_COMMANDS = {"rehearse"}
 """Each of its other options needs a separate stage. See test_rehearsal.py and
 test_rehearse_usage.py."""
-WITHOUT_A_SERVICE = {"synth", "package", "raft", "schema", "complete", "manual"}
-"""These don't call AWS. See tests/wheels, tests/report/test_documents.py, and in tests/cli
+OFFLINE_COMMANDS = {"synth", "package", "raft", "schema", "complete", "manual"}
+"""These don't call AWS. See tests/wheels, tests/report/test_json_schemas.py, and in tests/cli
 test_raft_check.py, test_complete.py and test_manual.py."""
 
-ENDS_AS_THE_PAGES_SAY = {
+DOCUMENTED_COMMAND_EXIT_CODES = {
     "approve": 4,
     "deploy": 4,
     "plan": 0,
@@ -71,8 +71,8 @@ ENDS_AS_THE_PAGES_SAY = {
 
 
 def the_rehearsal_has_deployed(stage: Stage) -> None:
-    ended_as_documented(None, stage.result)
-    assert misfits("rehearse", stage.result) == []
+    assert_expected_outcome_without_losses(None, stage.result)
+    assert list_schema_errors("rehearse", stage.result) == []
 
 
 def a_description_of_what_runs(stage: Stage) -> None:
@@ -100,7 +100,7 @@ def a_description_of_what_runs(stage: Stage) -> None:
 def users_that_are_led_to_nobody(stage: Stage) -> None:
     """``status`` reports that no traffic is served if the listener points at the empty target
     group."""
-    pair = deployment_group(stage)["loadBalancerInfo"]["targetGroupPairInfoList"][0]
+    pair = get_deployment_group(stage)["loadBalancerInfo"]["targetGroupPairInfoList"][0]
     (listener,) = pair["prodTrafficRoute"]["listenerArns"]
     balancer = stage.client("elbv2")
     (now,) = balancer.describe_listeners(ListenerArns=[listener])["Listeners"]
@@ -134,7 +134,7 @@ def what_was_deployed(stage: Stage) -> None:
     assert len(document["checks"]) == 5
     _, progress = stage.run(0, "watch", name, "--web")
     assert "live page (this machine only): http://127.0.0.1:" in progress
-    a_report(stage, name)
+    check_report_command(stage, name)
     same = ("--image", "sample:v2", "--initiator", "rehearsal", "--execution-name", name)
     stdout, stderr = stage.run(0, "deploy", *same, "--yes", "--wait")
     assert "already started: arn:aws:states:" in stderr
@@ -149,20 +149,20 @@ def what_was_deployed(stage: Stage) -> None:
     assert HistoryReader(arn).read() == through_botocore, "the action's reader, through the AWS CLI"
 
 
-def a_report(stage: Stage, name: str) -> None:
+def check_report_command(stage: Stage, name: str) -> None:
     """Check the HTML report, both complete and redacted by ``--share``."""
     file = Path(stage.result["logs"]) / "again.html"
     aws_options = ("--region", REGION, "--profile", "stage", "--debug")
     stdout, _ = stage.run(0, "report", name, "-o", str(file), *aws_options)
     assert stdout == f"Deployed: sample:2: {file}\n"
     assert file.stat().st_size < 1_000_000
-    whole = story_in(file)
-    rehearsed = story_in(Path(stage.result["report"]))
+    whole = read_report_data(file)
+    rehearsed = read_report_data(Path(stage.result["report"]))
     assert rehearsed.pop("load")
     assert whole == rehearsed
     result = stage.json(0, "report", "--file", str(file), "--share")
     assert result == {"file": str(file), "execution": name, "ending": "deployed"}
-    everything = json.dumps(story_in(file))
+    everything = json.dumps(read_report_data(file))
     assert not re.search("127[.]7|123456789012", everything)
     _, stderr = stage.run(1, "report", "--file", "/nowhere/page.html")
     assert "cannot write /nowhere/page.html: No such file or directory" in stderr
@@ -181,7 +181,7 @@ def what_is_refused(stage: Stage) -> None:
         stdout, stderr = stage.run(2, "deploy", "--yes", *arguments)
         assert (stdout, len(stderr.splitlines())) == ("", 1)
         assert expected in stderr
-    ring(stage, "ALARM")
+    set_alarm_state(stage, "ALARM")
     refused = stage.json(4, "deploy", "--yes")
     assert "is in ALARM state (test)" in refused["preview"]["refusals"][0]
     with stage.on_a_terminal("no\n"):
@@ -190,7 +190,7 @@ def what_is_refused(stage: Stage) -> None:
         stderr.split()
     )
     assert "Start this rollback with all alarms ignored? [y/N] " in stderr
-    ring(stage, "OK")
+    set_alarm_state(stage, "OK")
     for verb in ("deploy", "rollback"):
         other = ("--approval-at", "before-traffic", "--wait-until", "handover-approval")
         assert (
@@ -248,7 +248,7 @@ def the_account_is_asked(stage: Stage) -> None:
     """``probe`` runs a temporary service in the sample service's cluster and subnets."""
     assert "protected" in stage.run(0, "probe")[0]
     with stage.monkeypatch.context() as patched:
-        patched.setattr("quorumshift.adapters.clock.SystemClock", Hurried)
+        patched.setattr("quorumshift.adapters.clock.SystemClock", FastClock)
         result = stage.json(0, "probe", "protected", "--yes", "--region", REGION, "--debug")
     assert (result["answer"], result["left"]) == ("wait", [])
     elsewhere = ("--cluster", "other", "--subnets", "subnet-a,subnet-b", "--profile", "stage")
@@ -257,16 +257,16 @@ def the_account_is_asked(stage: Stage) -> None:
     assert "cancelled; nothing was created" in why
 
 
-def deployment_group(stage: Stage) -> dict[str, Any]:
+def get_deployment_group(stage: Stage) -> dict[str, Any]:
     response = stage.client("codedeploy").get_deployment_group(
         applicationName="sample", deploymentGroupName="sample"
     )
     return dict(response["deploymentGroupInfo"])
 
 
-def ring(stage: Stage, state: str) -> None:
+def set_alarm_state(stage: Stage, state: str) -> None:
     """Set one of the deployment group's alarms, after moving it to a metric that has no data."""
-    name = deployment_group(stage)["alarmConfiguration"]["alarms"][0]["name"]
+    name = get_deployment_group(stage)["alarmConfiguration"]["alarms"][0]["name"]
     alarms = stage.client("cloudwatch")
     alarms.put_metric_alarm(
         AlarmName=name,
@@ -289,15 +289,15 @@ def what_the_pages_say(stage: Stage) -> None:
     stage.monkeypatch.chdir(stage.folder)
     typed = [
         words[1:]
-        for block in blocks()
+        for block in iter_code_blocks()
         if block.page == "docs/reference/operations.md" and block.language == "sh"
-        for words in commands(block.text)
-        if words[0] == "quorumshift" and words[1] not in OF_THE_REHEARSAL | WITHOUT_A_SERVICE
+        for words in split_commands(block.text)
+        if words[0] == "quorumshift" and words[1] not in REHEARSAL_COMMANDS | OFFLINE_COMMANDS
     ]
-    assert {verb for verb, *_ in typed} == {"doctor", *ENDS_AS_THE_PAGES_SAY}
-    failed_checks = found_by_doctor(stage)
-    assert failed_checks <= SUCCESSORS_ZONE
-    exit_codes = ENDS_AS_THE_PAGES_SAY | {"doctor": 4 if failed_checks else 0}
+    assert {verb for verb, *_ in typed} == {"doctor", *DOCUMENTED_COMMAND_EXIT_CODES}
+    failed_checks = list_failed_doctor_checks(stage)
+    assert failed_checks <= ZONE_CHECKS
+    exit_codes = DOCUMENTED_COMMAND_EXIT_CODES | {"doctor": 4 if failed_checks else 0}
     for verb, *arguments in typed:
         with stage.on_a_terminal("no\n"):
             stage.run(exit_codes[verb], verb, *arguments)
@@ -307,7 +307,7 @@ def when_the_cluster_is_not_well(stage: Stage) -> None:
     """The commands report a configuration that is stricter than the cluster or its deployed
     stacks."""
     asks = {"desired_count = 3": "desired_count = 5", "[raft]": "[raft]\ntolerance = 2"}
-    stricter = ("--config", str(quick(ETCD, stage.folder, asks)))
+    stricter = ("--config", str(write_quick_config(ETCD, stage.folder, asks)))
     stdout, _ = stage.run(4, "verify", *stricter)
     assert stdout.startswith(
         "Not healthy: All 3 voters are healthy, but the cluster can tolerate 1"
@@ -321,7 +321,7 @@ def when_the_cluster_is_not_well(stage: Stage) -> None:
     stdout, _ = stage.run(4, "doctor", *stricter)
     assert "FAIL health: All 3 voters are healthy, but the cluster can tolerate 1" in stdout
     always = '[deployment]\nfreeze = ["Mon 00:00 - Thu 00:00", "Thu 00:00 - Mon 00:00"]'
-    frozen = ("--config", str(quick(ETCD, stage.folder, {"[deployment]": always})))
+    frozen = ("--config", str(write_quick_config(ETCD, stage.folder, {"[deployment]": always})))
     _, stderr = stage.run(4, *new_version, *frozen)
     assert "safeguards that the deployed stacks lack: deployment.freeze" in " ".join(stderr.split())
 
@@ -341,16 +341,16 @@ def what_is_not_deployed(stage: Stage) -> None:
         "service sample is not deployed in this account and region (Invoke: ResourceNotFound"
         in stderr
     )
-    other = quick(ETCD, stage.folder, {'name = "sample"': 'name = "unheard-of"'})
+    other = write_quick_config(ETCD, stage.folder, {'name = "sample"': 'name = "unheard-of"'})
     for verb in ("plan", "status", "verify", "watch", "stop", "history"):
         _, stderr = stage.run(1, verb, "--config", str(other))
         assert "service unheard-of is not deployed in this account" in stderr
         assert len(stderr.splitlines()) == 1 or verb == "verify"
 
 
-WHERE = "--config --region --profile --debug"
-USUAL = f"{WHERE} --output"
-ANSWER = f"--at --comment --initiator {USUAL}"
+TARGET_OPTIONS = "--config --region --profile --debug"
+COMMON_OPTIONS = f"{TARGET_OPTIONS} --output"
+APPROVAL_OPTIONS = f"--at --comment --initiator {COMMON_OPTIONS}"
 SEAM = (pytest.mark.seam("command", "codedeploy"),)
 
 STEPS = (
@@ -358,27 +358,27 @@ STEPS = (
     Step(
         while_nothing_runs,
         uses=(
-            f"doctor --all {USUAL}",
-            f"status {USUAL}",
-            f"verify {USUAL}",
-            f"recover --confirm --no-snapshot --snapshot {USUAL}",
-            f"plan --goal --observation {USUAL}",
+            f"doctor --all {COMMON_OPTIONS}",
+            f"status {COMMON_OPTIONS}",
+            f"verify {COMMON_OPTIONS}",
+            f"recover --confirm --no-snapshot --snapshot {COMMON_OPTIONS}",
+            f"plan --goal --observation {COMMON_OPTIONS}",
         ),
         marks=SEAM,
     ),
     Step(plan_foretells_what_was_called, marks=SEAM),
     Step(
         a_description_of_what_runs,
-        uses=(f"init --name --server --engine --from-service {WHERE}",),
+        uses=(f"init --name --server --engine --from-service {TARGET_OPTIONS}",),
         marks=SEAM,
     ),
     Step(users_that_are_led_to_nobody, marks=SEAM),
     Step(
         what_was_deployed,
         uses=(
-            f"history --limit {USUAL}",
-            f"watch --web {USUAL}",
-            f"report -o --file --share {USUAL}",
+            f"history --limit {COMMON_OPTIONS}",
+            f"watch --web {COMMON_OPTIONS}",
+            f"report -o --file --share {COMMON_OPTIONS}",
             "deploy --image --initiator --execution-name --yes --wait --no-wait --web",
         ),
         marks=SEAM,
@@ -399,22 +399,27 @@ STEPS = (
             "rollback --dry-run --now --timeout",
         ),
     ),
-    Step(the_account_is_asked, uses=(f"probe --yes --cluster --subnets --instance {USUAL}",)),
-    Step(a_node_is_replaced, uses=(f"replace --yes --wait --no-wait {USUAL}",)),
+    Step(
+        the_account_is_asked, uses=(f"probe --yes --cluster --subnets --instance {COMMON_OPTIONS}",)
+    ),
+    Step(a_node_is_replaced, uses=(f"replace --yes --wait --no-wait {COMMON_OPTIONS}",)),
     Step(
         a_rollback_that_is_stopped,
         uses=(
             "rollback --ignore-alarms --no-snapshot --approval --deployment-config --description",
             "rollback --initiator --execution-name --override-freeze --allow-degraded",
-            f"rollback --yes --wait --no-wait --wait-until --web {USUAL}",
-            f"approve {ANSWER}",
-            f"stop --reason --comment --initiator --wait --no-wait --web {USUAL}",
+            f"rollback --yes --wait --no-wait --wait-until --web {COMMON_OPTIONS}",
+            f"approve {APPROVAL_OPTIONS}",
+            f"stop --reason --comment --initiator --wait --no-wait --web {COMMON_OPTIONS}",
             "watch --wait-until --timeout",
             "plan --deployment",
             "deploy --debug",
         ),
     ),
-    Step(a_deployment_that_is_rejected, uses=("deploy --approval --replace", f"reject {ANSWER}")),
+    Step(
+        a_deployment_that_is_rejected,
+        uses=("deploy --approval --replace", f"reject {APPROVAL_OPTIONS}"),
+    ),
     Step(what_the_pages_say, needs=(a_rollback_that_is_stopped, a_deployment_that_is_rejected)),
     Step(when_the_cluster_is_not_well, marks=SEAM),
     Step(what_is_not_deployed, marks=SEAM),
@@ -428,7 +433,7 @@ def shared(tmp_path_factory):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("step", cases(STEPS))
+@pytest.mark.parametrize("step", make_step_params(STEPS))
 def test_cli_step_passes_against_the_packaged_lambda_functions(step, shared, tmp_path, capsys):
     shared.run(step, tmp_path, capsys)
 
@@ -444,10 +449,13 @@ def test_every_command_and_option_is_covered_by_a_step():
         " ".join((verb, *action.option_strings))
         for verb, subparser in verbs.choices.items()
         for action in subparser._actions
-        if verb not in OF_THE_REHEARSAL | WITHOUT_A_SERVICE and action.dest != "help"
+        if verb not in REHEARSAL_COMMANDS | OFFLINE_COMMANDS and action.dest != "help"
     ]
     assert "deploy --image" in offered
     used = (line for step in (*STEPS, *OF_ROLLING) for line in step.uses)
     # These need stacks of their own, so tests/service_lifecycle and tests/install run them.
     of_stacks = ("install --apply-settings", "uninstall --delete-service --no-snapshot")
-    assert unused(offered, (*used, *of_stacks, WITH_OPTIONS, BLUE_GREEN, CLEAN, INIT)) == set()
+    assert (
+        find_unused_options(offered, (*used, *of_stacks, WITH_OPTIONS, BLUE_GREEN, CLEAN, INIT))
+        == set()
+    )

@@ -14,9 +14,15 @@ import pytest
 
 from awsstage.core.world import Event
 from quorumshift.domain.handover.steps import StepKind
-from quorumshift_rehearsal.faults.matrix import all_faults, expected, handover_steps
-from quorumshift_rehearsal.faults.moments import Moment, Phase, read_moment
-from quorumshift_rehearsal.faults.table import FAULTS, Action, Fault, parse_fault, table
+from quorumshift_rehearsal.faults.matrix import all_faults, expected_outcomes, handover_steps
+from quorumshift_rehearsal.faults.moments import Moment, Phase, parse_moment
+from quorumshift_rehearsal.faults.table import (
+    FAULTS,
+    Action,
+    Fault,
+    format_fault_table,
+    parse_fault,
+)
 from quorumshift_rehearsal.options import Options
 from quorumshift_rehearsal.result import Outcome
 from quorumshift_rehearsal.samples import ETCD
@@ -68,7 +74,7 @@ def test_invalid_fault_is_rejected_with_a_one_line_hint(text: str, said: str) ->
     assert "\n" not in str(refused.value)
 
 
-def event(kind: str, **data: object) -> Event:
+def make_event(kind: str, **data: object) -> Event:
     return Event(1.0, kind, "said", {"deployment": "d-1", **data})
 
 
@@ -77,38 +83,46 @@ def event(kind: str, **data: object) -> Event:
     [
         (
             "before",
-            event("hook", event="BeforeAllowTraffic", status="InProgress"),
-            event("hook", event="BeforeAllowTraffic", status="Succeeded"),
+            make_event("hook", event="BeforeAllowTraffic", status="InProgress"),
+            make_event("hook", event="BeforeAllowTraffic", status="Succeeded"),
         ),
-        ("30%", event("traffic", green=30, blue=70), event("traffic", green=40, blue=60)),
-        ("during", event("traffic", green=50, blue=50), event("traffic", green=40, blue=60)),
-        ("during", event("traffic", green=100, blue=0), event("traffic", port=8080)),
+        ("30%", make_event("traffic", green=30, blue=70), make_event("traffic", green=40, blue=60)),
+        (
+            "during",
+            make_event("traffic", green=50, blue=50),
+            make_event("traffic", green=40, blue=60),
+        ),
+        ("during", make_event("traffic", green=100, blue=0), make_event("traffic", port=8080)),
         (
             "after",
-            event("traffic", event="AllowTraffic", status="Succeeded"),
-            event("traffic", event="AllowTestTraffic", status="Succeeded"),
+            make_event("traffic", event="AllowTraffic", status="Succeeded"),
+            make_event("traffic", event="AllowTestTraffic", status="Succeeded"),
         ),
         (
             "handed-over",
-            event("hook", event="AfterAllowTraffic", status="Succeeded"),
-            event("hook", event="AfterAllowTraffic", answer="Succeeded"),
+            make_event("hook", event="AfterAllowTraffic", status="Succeeded"),
+            make_event("hook", event="AfterAllowTraffic", answer="Succeeded"),
         ),
-        ("handed-over", event("hook", event="AfterAllowTraffic", status="Succeeded"), event("x")),
+        (
+            "handed-over",
+            make_event("hook", event="AfterAllowTraffic", status="Succeeded"),
+            make_event("x"),
+        ),
     ],
 )
 def test_moment_is_triggered_only_by_its_matching_event(
     moment: str, comes: Event, does_not: Event
 ) -> None:
-    found = read_moment(moment)
+    found = parse_moment(moment)
     assert found is not None
     assert found.comes_with(comes)
     assert not found.comes_with(does_not)
 
 
 def test_traffic_event_does_not_trigger_a_handover_step_moment() -> None:
-    step = read_moment("promote-2")
+    step = parse_moment("promote-2")
     assert step is not None
-    assert not step.comes_with(event("traffic", green=50))
+    assert not step.comes_with(make_event("traffic", green=50))
     assert str(step) == "promote-2"
 
 
@@ -145,21 +159,21 @@ def test_fault_matrix_kills_a_blue_leader_or_follower_only_while_one_exists() ->
 
 
 def test_expected_outcome_is_looked_up_by_fault_and_moment() -> None:
-    assert expected("kill-green@promote-2") == (Outcome.DEPLOYED,)
-    assert expected("kill-blue-leader@before") == (Outcome.ROLLED_BACK,)
-    assert expected("stop@admit-3") == (Outcome.ROLLED_BACK,)
-    assert expected("degraded") == (Outcome.FAILED,)
-    assert expected("partition-leader@promote-2") != (Outcome.DEPLOYED,)
+    assert expected_outcomes("kill-green@promote-2") == (Outcome.DEPLOYED,)
+    assert expected_outcomes("kill-blue-leader@before") == (Outcome.ROLLED_BACK,)
+    assert expected_outcomes("stop@admit-3") == (Outcome.ROLLED_BACK,)
+    assert expected_outcomes("degraded") == (Outcome.FAILED,)
+    assert expected_outcomes("partition-leader@promote-2") != (Outcome.DEPLOYED,)
 
 
 def test_fault_without_a_declared_outcome_raises_key_error(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(FAULTS, "new", Fault("new", "something new", Action.STOP))
     with pytest.raises(KeyError):
-        expected("new")
+        expected_outcomes("new")
 
 
 def test_help_lists_every_fault_and_its_default_moment() -> None:
-    text = table()
+    text = format_fault_table()
     assert all(f"\n  {name} " in text for name in FAULTS)
     assert "\n  kill-green             during     a green task dies" in text
     assert max(map(len, text.splitlines())) < 80

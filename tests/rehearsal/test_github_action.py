@@ -20,7 +20,7 @@ import pytest
 
 from awsstage.core.world import World
 from awsstage.testing.machines import wait_for_execution
-from tests.rehearsal.action_runner import ROOT, Runner, action
+from tests.rehearsal.action_runner import ROOT, Runner, load_action_yaml
 
 pytestmark = pytest.mark.slow
 
@@ -31,7 +31,7 @@ PINNED = f"registry.example/orders@sha256:{'1' * 64}"
 CREATED = {**VERIFIED, "deployment": {"id": "d-ABC", "adopted": False}}
 
 
-def states(end: dict[str, Any], name: str, seconds: int = 1) -> dict[str, Any]:
+def make_states(end: dict[str, Any], name: str, seconds: int = 1) -> dict[str, Any]:
     """Return the states of a deployment that waits ``seconds`` of simulated time, and ends in
     ``name``."""
     return {
@@ -50,15 +50,15 @@ def runner(tmp_path: Path, world: World) -> Runner:
 @pytest.fixture
 def good(machine: Machines) -> str:
     """The ARN of a state machine whose deployments succeed."""
-    return machine(states({"Type": "Succeed"}, "Deployed"))
+    return machine(make_states({"Type": "Succeed"}, "Deployed"))
 
 
-def executions(world: World, arn: str) -> list[dict[str, Any]]:
+def list_executions(world: World, arn: str) -> list[dict[str, Any]]:
     listed = world.client("stepfunctions").list_executions(stateMachineArn=arn)["executions"]
     return [dict(execution) for execution in listed]
 
 
-def fail(cause: str = "an alarm rang") -> dict[str, Any]:
+def make_fail_state(cause: str = "an alarm rang") -> dict[str, Any]:
     return {"Type": "Fail", "Error": "AlarmActive", "Cause": cause}
 
 
@@ -75,7 +75,7 @@ def test_successful_deployment_produces_the_outputs_log_summary_and_report(
 ) -> None:
     more = {"irreversible": "true", "override-freeze": "a fix"}
     assert runner.run(good, image="v2", description="why", **more) == 0
-    (execution,) = executions(world, good)
+    (execution,) = list_executions(world, good)
     assert execution["name"] == "github-4711-deploy"
     assert runner.outputs["execution-arn"] == execution["executionArn"]
     assert (runner.outputs["ending"], runner.outputs["deployment-id"]) == ("deployed", "d-ABC")
@@ -106,7 +106,7 @@ def test_successful_deployment_produces_the_outputs_log_summary_and_report(
 def test_exit_code_and_ending_output_reflect_a_rollback_or_failure(
     runner: Runner, machine: Machines, name: str, code: int, ending: str
 ) -> None:
-    assert runner.run(machine(states(fail(), name))) == code
+    assert runner.run(machine(make_states(make_fail_state(), name))) == code
     assert runner.outputs["ending"] == ending
     assert "::an alarm rang\n" in runner.told
     assert "To try again, start a new workflow run" in runner.summary
@@ -121,7 +121,7 @@ def test_exit_code_and_ending_output_reflect_a_rollback_or_failure(
     ],
 )
 def test_the_image_output_is_a_deployed_digest_or_empty(runner, machine, image, end, expected):
-    definition = states({"Type": "Succeed"} if end == "Deployed" else fail(), end)
+    definition = make_states({"Type": "Succeed"} if end == "Deployed" else make_fail_state(), end)
     revision = {"from": "orders:1", "to": "orders:2", "image": image}
     definition["CreateDeployment"]["Result"] = {**CREATED, "revision": revision}
     runner.run(machine(definition), image="v2")
@@ -155,7 +155,7 @@ def test_missing_safeguards_are_reported_once_and_required_only_with_the_config_
     runner, world, machine, config
 ):
     (runner.folder / "quorumshift.toml").write_bytes((ROOT / "quorumshift.toml").read_bytes())
-    definition = states({"Type": "Succeed"}, "Deployed")
+    definition = make_states({"Type": "Succeed"}, "Deployed")
     definition["CreateDeployment"]["Result"] = {**CREATED, "request": {}, "safeguards": {}}
     assert runner.run(machine(definition), image="v2", config=config) == 0
     assert runner.told.count("::quorumshift.toml has safeguards that the deployed stacks lack") == 1
@@ -164,21 +164,21 @@ def test_missing_safeguards_are_reported_once_and_required_only_with_the_config_
 
 
 def test_refused_deployment_exits_with_code_4(runner: Runner, machine: Machines) -> None:
-    assert runner.run(machine({"Failed": fail("2 of 3 voters are healthy")})) == 4
+    assert runner.run(machine({"Failed": make_fail_state("2 of 3 voters are healthy")})) == 4
     assert "(AlarmActive; nothing was changed)::2 of 3 voters" in runner.told
 
 
 def test_re_run_reports_the_earlier_rollback_without_deploying_again(
     runner: Runner, world: World, machine: Machines
 ) -> None:
-    arn = machine(states(fail(), "RolledBack"))
+    arn = machine(make_states(make_fail_state(), "RolledBack"))
     assert runner.run(arn, image="v2") == 3
-    assert attempt(runner, 2).run(arn, image="v2") == 3
+    assert set_run_attempt(runner, 2).run(arn, image="v2") == 3
     assert "Instead of deploying again" in runner.told
-    assert len(executions(world, arn)) == 1
+    assert len(list_executions(world, arn)) == 1
 
 
-def attempt(runner, number):
+def set_run_attempt(runner, number):
     runner.variables["GITHUB_RUN_ATTEMPT"] = str(number)
     return runner
 
@@ -186,39 +186,39 @@ def attempt(runner, number):
 def test_a_re_run_retries_after_a_busy_service_and_later_ones_reattach(runner, world, machine):
     busy = {"Type": "Fail", "Error": "DeploymentActive", "Cause": "d-OTHER is running"}
     arn = machine({"Failed": busy})
-    assert attempt(runner, 1).run(arn, image="v2") == 4
+    assert set_run_attempt(runner, 1).run(arn, image="v2") == 4
     assert "re-run this job" in runner.summary
     client = world.client("stepfunctions")
-    free = {"StartAt": "VerifyRaft", "States": states({"Type": "Succeed"}, "Deployed", 36_000)}
+    free = {"StartAt": "VerifyRaft", "States": make_states({"Type": "Succeed"}, "Deployed", 36_000)}
     client.update_state_machine(stateMachineArn=arn, definition=json.dumps(free))
     for number in (3, 4):  # attempt 2 re-ran a different job
-        step = attempt(runner, number).start(arn, image="v2")
+        step = set_run_attempt(runner, number).start(arn, image="v2")
         until(lambda: "d-ABC created" in runner.told)
         step.send_signal(signal.SIGINT)
         assert step.wait(60) == 130
     client.stop_execution(executionArn=runner.outputs["execution-arn"])
-    assert attempt(runner, 5).run(arn, image="v2") == 1
-    names = {one["name"] for one in executions(world, arn)}
+    assert set_run_attempt(runner, 5).run(arn, image="v2") == 1
+    names = {one["name"] for one in list_executions(world, arn)}
     assert names == {"github-4711-deploy", "github-4711-3-deploy"}
 
 
 def test_a_skipped_deployment_passes_the_job_and_can_be_re_run(runner, world, machine):
     arn = machine({"Skipped": {"Type": "Succeed"}})
     for number in (1, 2):
-        assert attempt(runner, number).run(arn, image="v2", **{"when-busy": "skip"}) == 0
-        assert (runner.outputs["ending"], len(executions(world, arn))) == ("skipped", number)
+        assert set_run_attempt(runner, number).run(arn, image="v2", **{"when-busy": "skip"}) == 0
+        assert (runner.outputs["ending"], len(list_executions(world, arn))) == ("skipped", number)
 
 
 def test_re_run_reattaches_to_the_running_execution(
     runner: Runner, world: World, machine: Machines
 ) -> None:
-    arn = machine(states({"Type": "Succeed"}, "Deployed", seconds=240))
+    arn = machine(make_states({"Type": "Succeed"}, "Deployed", seconds=240))
     first = runner.start(arn)
-    until(lambda: bool(executions(world, arn)))
+    until(lambda: bool(list_executions(world, arn)))
     first.send_signal(signal.SIGINT)
     assert first.wait(60) == 130
     assert runner.run(arn) == 0
-    assert len(executions(world, arn)) == 1
+    assert len(list_executions(world, arn)) == 1
 
 
 def test_different_input_is_rejected_in_the_same_job_but_deployed_in_another(
@@ -228,21 +228,21 @@ def test_different_input_is_rejected_in_the_same_job_but_deployed_in_another(
     assert runner.run(good, image="v3") == 2
     assert "with different input" in runner.told
     assert Runner(runner.folder, world, job="another").run(good, image="v3") == 0
-    assert len(executions(world, good)) == 2
+    assert len(list_executions(world, good)) == 2
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
 def test_cancelled_job_leaves_the_deployment_running_and_prints_the_stop_command(
     runner: Runner, world: World, machine: Machines, number: signal.Signals
 ) -> None:
-    arn = machine(states({"Type": "Succeed"}, "Deployed", seconds=36_000))
+    arn = machine(make_states({"Type": "Succeed"}, "Deployed", seconds=36_000))
     step = runner.start(arn)
     until(lambda: "d-ABC created" in runner.told)
     asked = time.monotonic()
     step.send_signal(number)
     assert step.wait(60) == 130
     assert time.monotonic() - asked < 7.5  # after that, GitHub sends a stronger signal
-    (execution,) = executions(world, arn)
+    (execution,) = list_executions(world, arn)
     assert execution["status"] == "RUNNING"
     for where in (runner.told, runner.summary):
         assert "The deployment is still running." in where
@@ -253,10 +253,10 @@ def test_cancelled_job_leaves_the_deployment_running_and_prints_the_stop_command
 def test_aborted_execution_is_reported_as_stopped_with_an_unknown_result(
     runner: Runner, world: World, machine: Machines
 ) -> None:
-    arn = machine(states({"Type": "Succeed"}, "Deployed", seconds=36_000))
+    arn = machine(make_states({"Type": "Succeed"}, "Deployed", seconds=36_000))
     step = runner.start(arn)
     until(lambda: "d-ABC created" in runner.told)
-    (execution,) = executions(world, arn)
+    (execution,) = list_executions(world, arn)
     world.client("stepfunctions").stop_execution(
         executionArn=execution["executionArn"], cause="enough"
     )
@@ -268,7 +268,7 @@ def test_aborted_execution_is_reported_as_stopped_with_an_unknown_result(
 def test_action_fails_with_an_explanation_if_the_state_machine_is_deleted(
     runner: Runner, world: World, machine: Machines
 ) -> None:
-    arn = machine(states({"Type": "Succeed"}, "Deployed", seconds=36_000))
+    arn = machine(make_states({"Type": "Succeed"}, "Deployed", seconds=36_000))
     step = runner.start(arn)
     until(lambda: "d-ABC created" in runner.told)
     world.client("stepfunctions").delete_state_machine(stateMachineArn=arn)
@@ -295,7 +295,7 @@ def test_summary_includes_every_state_of_a_history_with_several_pages(
 
 def test_failure_cause_cannot_inject_workflow_commands(runner: Runner, machine: Machines) -> None:
     cause = "bad\n::add-mask::x\n##[set-output name=ending]deployed 100%"
-    assert runner.run(machine(states(fail(cause), "RolledBack"))) == 3
+    assert runner.run(machine(make_states(make_fail_state(cause), "RolledBack"))) == 3
     assert not any(line.startswith("::add-mask") for line in runner.told.splitlines())
     assert "::bad%0A::add-mask::x%0A##[set-output" in runner.told
 
@@ -345,9 +345,9 @@ def test_action_imports_without_third_party_packages() -> None:
 
 def test_every_input_and_output_of_the_action_is_used() -> None:
     text = (ROOT / "action.yml").read_text(encoding="utf-8")
-    for name in action()["inputs"]:
+    for name in load_action_yaml()["inputs"]:
         assert f"${{{{ inputs.{name} }}}}" in text
-    assert set(action()["outputs"]) == {
+    assert set(load_action_yaml()["outputs"]) == {
         "execution-arn",
         "ending",
         "task-definition",
@@ -365,5 +365,5 @@ def test_every_input_and_output_is_documented() -> None:
         for line in section.splitlines()
         if line.startswith("| `")
     ]
-    assert {row[0].strip("`") for row in rows} == set(action()["outputs"])
-    assert all(about["description"] for about in action()["inputs"].values())
+    assert {row[0].strip("`") for row in rows} == set(load_action_yaml()["outputs"])
+    assert all(about["description"] for about in load_action_yaml()["inputs"].values())

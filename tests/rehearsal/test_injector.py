@@ -24,14 +24,14 @@ from quorumshift.config import load
 from quorumshift.domain.handover.steps import Step, StepKind
 from quorumshift.domain.serialization import to_json
 from quorumshift_rehearsal.faults.aftermath import Aftermath
-from quorumshift_rehearsal.faults.injector import FaultInjector, NeverCame, changed
+from quorumshift_rehearsal.faults.injector import FaultInjector, NeverCame, change_service_settings
 from quorumshift_rehearsal.faults.interruptions import Interruptions
 from quorumshift_rehearsal.faults.moments import Moment, Phase
-from quorumshift_rehearsal.faults.steps_done import StepsDone
+from quorumshift_rehearsal.faults.step_interceptor import StepInterceptor
 from quorumshift_rehearsal.faults.table import parse_fault
 from quorumshift_rehearsal.observer import Observer
 from quorumshift_rehearsal.samples import ETCD
-from tests.infra.template import merged
+from tests.infra.template import merge_stacks
 from tests.synthesized import BY_ECS, synthesized
 
 CONFIGURATION = load(ETCD.configuration)
@@ -44,7 +44,9 @@ def injector(aws: EmbeddedAws, tmp_path: Path) -> FaultInjector:
     return FaultInjector(aws.world, CONFIGURATION, EcsEngine(aws.world), observer, aws, Path)
 
 
-def play(world: World, injector: FaultInjector, fault: str, *events: dict[str, Any]) -> None:
+def emit_events_with_fault(
+    world: World, injector: FaultInjector, fault: str, *events: dict[str, Any]
+) -> None:
     """Arm the fault, and emit these deployment events."""
     with injector.during(parse_fault(fault)):
         for event in events:
@@ -56,7 +58,7 @@ def test_unreached_traffic_share_raises_an_error_listing_the_shares_reached(
 ) -> None:
     moved = [{"deployment": "d-1", "green": share, "blue": 100 - share} for share in (30, 40)]
     with pytest.raises(NeverCame, match=r"stop@35% fault was not injected.*reached: 30%, 40%\)"):
-        play(world, injector, "stop@35%", *moved)
+        emit_events_with_fault(world, injector, "stop@35%", *moved)
     assert not injector.failed
 
 
@@ -66,14 +68,18 @@ def test_events_of_the_rollback_deployment_do_not_trigger_the_fault(
     """``d-1`` is the deployment, and ``d-2`` is its rollback."""
     done = {"event": "AllowTraffic", "status": "Succeeded"}
     with pytest.raises(NeverCame):
-        play(world, injector, "stop@after", {"deployment": "d-1"}, {"deployment": "d-2", **done})
+        emit_events_with_fault(
+            world, injector, "stop@after", {"deployment": "d-1"}, {"deployment": "d-2", **done}
+        )
 
 
 def test_error_while_injecting_a_fault_fails_the_rehearsal(
     world: World, injector: FaultInjector
 ) -> None:
     with pytest.raises(RuntimeError, match=r"stop@30%: .*ApplicationDoesNotExist"):
-        play(world, injector, "stop@30%", {"deployment": "d-1", "green": 30, "blue": 70})
+        emit_events_with_fault(
+            world, injector, "stop@30%", {"deployment": "d-1", "green": 30, "blue": 70}
+        )
     assert injector.failed
 
 
@@ -85,7 +91,7 @@ def test_hook_killed_fault_fails_if_the_hook_never_runs(
     with pytest.raises(
         RuntimeError, match=r"hook-killed: .*sample-before-allow-traffic made no AWS API call"
     ):
-        play(world, injector, "hook-killed", asked)
+        emit_events_with_fault(world, injector, "hook-killed", asked)
 
 
 def test_injector_waits_for_recovery_even_if_the_deployment_ends_mid_injection(
@@ -101,7 +107,7 @@ def test_injector_waits_for_recovery_even_if_the_deployment_ends_mid_injection(
     monkeypatch.setattr(Interruptions, "kill_deploy", kills)
     monkeypatch.setattr(Aftermath, "wait", lambda self: waited.append("until all is in order"))
     with injector.during(parse_fault("deploy-killed@admit-1")):
-        step = (act(StepKind.ADMIT, "a"), lambda: DONE)
+        step = (make_act_event(StepKind.ADMIT, "a"), lambda: DONE)
         threading.Thread(target=aws.lambdas._around["sample-act"], args=step).start()
         assert begun.wait(30)
         threading.Timer(0.2, may_continue.set).start()
@@ -115,7 +121,7 @@ def test_injector_exits_cleanly_without_a_timed_fault(injector: FaultInjector) -
     assert not injector.failed
 
 
-class OneFunction(LambdaEngine):
+class FakeLambdaEngine(LambdaEngine):
     """Stores in ``act`` the wrapper that is installed around the Act function."""
 
     def __init__(self) -> None:
@@ -126,7 +132,7 @@ class OneFunction(LambdaEngine):
         self.act = around
 
 
-def act(kind: StepKind, address: str, *tasks: str) -> dict[str, Any]:
+def make_act_event(kind: StepKind, address: str, *tasks: str) -> dict[str, Any]:
     """Return the parts of the Act function's input that the injector reads."""
     step = Step(kind, address, "1", tasks[0] if tasks else None, "why", tasks)
     return {"deploymentId": "d-1", "goal": "green", "plan": {"plan": {"step": to_json(step)}}}
@@ -142,17 +148,20 @@ def test_steps_are_counted_once_however_often_they_are_tried() -> None:
         struck.append(step.address)
         return proceed()
 
-    engine, steps = OneFunction(), StepsDone(Moment(Phase.STEP, 2, StepKind.PROMOTE), strike)
+    engine, steps = (
+        FakeLambdaEngine(),
+        StepInterceptor(Moment(Phase.STEP, 2, StepKind.PROMOTE), strike),
+    )
     steps.watch(engine, "sample-act")
     for event in (
-        act(StepKind.LOCK, "a", "task-a"),
-        act(StepKind.LOCK, "a", "task-a", "task-b"),
-        act(StepKind.PROMOTE, "a"),
-        act(StepKind.PROMOTE, "a"),
+        make_act_event(StepKind.LOCK, "a", "task-a"),
+        make_act_event(StepKind.LOCK, "a", "task-a", "task-b"),
+        make_act_event(StepKind.PROMOTE, "a"),
+        make_act_event(StepKind.PROMOTE, "a"),
         {"plan": {"plan": {"step": None}}},
-        act(StepKind.PROMOTE, "b"),
-        act(StepKind.PROMOTE, "b"),
-        act(StepKind.PROMOTE, "c"),
+        make_act_event(StepKind.PROMOTE, "b"),
+        make_act_event(StepKind.PROMOTE, "b"),
+        make_act_event(StepKind.PROMOTE, "c"),
     ):
         assert engine.act(event, lambda: DONE) is DONE
     assert struck == ["b"]
@@ -163,10 +172,15 @@ def test_steps_are_counted_once_however_often_they_are_tried() -> None:
 def test_handover_steps_toward_blue_do_not_trigger_the_fault(deployment: str) -> None:
     """Such steps repair the membership beforehand. If they counted, ``alarm@lock-1`` would fire
     before the deployment began."""
-    engine = OneFunction()
-    steps = StepsDone(Moment(Phase.STEP, 1, StepKind.LOCK), lambda *_: pytest.fail("it struck"))
+    engine = FakeLambdaEngine()
+    steps = StepInterceptor(
+        Moment(Phase.STEP, 1, StepKind.LOCK), lambda *_: pytest.fail("it struck")
+    )
     steps.watch(engine, "sample-act")
-    event = act(StepKind.LOCK, "a", "task-a") | {"deploymentId": deployment, "goal": "blue"}
+    event = make_act_event(StepKind.LOCK, "a", "task-a") | {
+        "deploymentId": deployment,
+        "goal": "blue",
+    }
     assert (engine.act(event, lambda: DONE), steps.labels) == (DONE, [])
 
 
@@ -175,7 +189,7 @@ def test_unreached_handover_step_raises_an_error_listing_the_steps_reached(
 ) -> None:
     def play_steps() -> None:
         with injector.during(parse_fault("lost-reply@promote-9")):
-            aws.lambdas._around["sample-act"](act(StepKind.ADMIT, "a"), lambda: DONE)
+            aws.lambdas._around["sample-act"](make_act_event(StepKind.ADMIT, "a"), lambda: DONE)
 
     with pytest.raises(NeverCame, match="reached: admit-1"):
         play_steps()
@@ -192,7 +206,7 @@ def test_lost_reply_fault_runs_the_step_but_fails_its_first_invocation(
 
     with injector.during(parse_fault("lost-reply@admit-1")):
         around = aws.lambdas._around["sample-act"]
-        first, second = (around(act(StepKind.ADMIT, "a"), proceed) for _ in range(2))
+        first, second = (around(make_act_event(StepKind.ADMIT, "a"), proceed) for _ in range(2))
     assert done == ["x", "x"]
     assert (first.failed, second.failed) == (True, False)
 
@@ -200,7 +214,7 @@ def test_lost_reply_fault_runs_the_step_but_fails_its_first_invocation(
 @pytest.mark.extended
 def test_injected_stack_update_changes_the_service_and_its_task_definition() -> None:
     """Either alone would begin no deployment."""
-    template = merged(synthesized(ETCD.configuration, BY_ECS))
-    before, after = template["Resources"], changed(template)["Resources"]
+    template = merge_stacks(synthesized(ETCD.configuration, BY_ECS))
+    before, after = template["Resources"], change_service_settings(template)["Resources"]
     kinds = [after[name]["Type"] for name in after if after[name] != before[name]]
     assert sorted(kinds) == ["AWS::ECS::Service", "AWS::ECS::TaskDefinition"]

@@ -12,7 +12,7 @@ import pytest
 from quorumshift_rehearsal import ROLLING
 from quorumshift_rehearsal.options import Options
 from quorumshift_rehearsal.result import Outcome
-from quorumshift_rehearsal.rolling.deploying import OUTSIDE, baseline
+from quorumshift_rehearsal.rolling.deploying import OUTSIDE, build_baseline_mode
 from quorumshift_rehearsal.rolling.shapes import SERVICE_PER_NODE
 from quorumshift_rehearsal.run import Rehearsal
 from quorumshift_rehearsal.samples import SAMPLES
@@ -69,7 +69,7 @@ def test_a_version_that_cannot_replicate_is_rolled_back_after_one_node(monkeypat
 
 def test_the_same_upgrade_without_the_guard_loses_the_quorum():
     # ECS is done long before Kafka has recovered, and only then can the records be read.
-    result = rehearse(way=replace(baseline(per_node=True), seconds_after=90))
+    result = rehearse(way=replace(build_baseline_mode(per_node=True), seconds_after=90))
     assert list_started_versions(result) == [OLD] * 3 + [NEW] * 3
     assert result.quorum.lost_seconds > 1
     assert result.writes.unreadable == 0

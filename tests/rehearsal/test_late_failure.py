@@ -6,7 +6,7 @@ from types import SimpleNamespace
 from unittest.mock import Mock
 
 from quorumshift.domain.cluster.observation import RaftRole
-from quorumshift_rehearsal.observer import MemberSeen
+from quorumshift_rehearsal.observer import ObservedMember
 from quorumshift_rehearsal.rolling import late_failure
 from quorumshift_rehearsal.rolling.late_failure import CRASH, LateFailure
 
@@ -33,7 +33,7 @@ def test_each_new_server_fails_a_minute_after_it_votes_and_again_after_its_resta
 
     def at(second, role=RaftRole.VOTER, answering=True):
         monkeypatch.setattr(late_failure, "time", SimpleNamespace(monotonic=lambda: second))
-        members[:] = [MemberSeen(task.address, role, False, answering) for task in tasks]
+        members[:] = [ObservedMember(task.address, role, False, answering) for task in tasks]
         failure._poll()
         return failure.count
 

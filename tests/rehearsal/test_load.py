@@ -21,13 +21,13 @@ import pytest
 from awsstage.core.block import take_block
 from awsstage.core.world import World
 from awsstage.elb.balancer_state import IDLE_TIMEOUT
-from quorumshift_rehearsal.counting.protocols import KeyValues
+from quorumshift_rehearsal.counting.protocols import KeyValueProtocol
 from quorumshift_rehearsal.load import Load
 from quorumshift_rehearsal.load.generator import KEEP_ALIVE_SECONDS, HotKeys
 from quorumshift_rehearsal.load.tally import Latencies, Tally
 from quorumshift_rehearsal.observer import Observer
 from quorumshift_rehearsal.reporting import ReporterFailed
-from tests.rehearsal.fleet import running, until
+from tests.rehearsal.fleet import run_fleet, until
 
 pytestmark = pytest.mark.extended
 
@@ -88,13 +88,13 @@ def test_version_served_is_the_most_common_among_recent_responses() -> None:
 # Against servers that misbehave
 
 
-class Keeper(BaseHTTPRequestHandler):
+class KeyValueHandler(BaseHTTPRequestHandler):
     """A key-value server. Tests inject faults with ``spoil(request, key)``, which returns true if
     it handled the request."""
 
     protocol_version = "HTTP/1.1"
     store: ClassVar[dict[str, str]]
-    spoil: ClassVar[Callable[[Keeper, str], bool]]
+    spoil: ClassVar[Callable[[KeyValueHandler, str], bool]]
 
     def do_PUT(self) -> None:
         value = self.rfile.read(int(self.headers["Content-Length"])).decode()
@@ -135,9 +135,9 @@ def world(tmp_path: Path) -> Iterator[World]:
 
 
 @pytest.fixture
-def keeper(world: World) -> Iterator[tuple[str, type[Keeper]]]:
+def keeper(world: World) -> Iterator[tuple[str, type[KeyValueHandler]]]:
     """The URL and handler class of a running key-value server."""
-    handler = type("Spoiled", (Keeper,), {"store": {}, "spoil": lambda *_: False})
+    handler = type("Spoiled", (KeyValueHandler,), {"store": {}, "spoil": lambda *_: False})
     with ThreadingHTTPServer((world.block.balancer, 0), handler) as server:
         thread = threading.Thread(target=server.serve_forever, args=(0.05,))
         thread.start()
@@ -146,7 +146,7 @@ def keeper(world: World) -> Iterator[tuple[str, type[Keeper]]]:
         thread.join()
 
 
-def number(key: str) -> int:
+def parse_key_number(key: str) -> int:
     return int(key.rpartition("-")[2])
 
 
@@ -156,18 +156,18 @@ def test_client_keep_alive_is_shorter_than_the_load_balancer_idle_timeout() -> N
 
 @pytest.mark.slow
 def test_errors_disconnects_and_wrong_values_are_counted_and_not_retried(
-    world: World, keeper: tuple[str, type[Keeper]]
+    world: World, keeper: tuple[str, type[KeyValueHandler]]
 ) -> None:
     url, handler = keeper
     asked: list[str] = []
 
-    def spoil(request: Keeper, key: str) -> bool:
+    def spoil(request: KeyValueHandler, key: str) -> bool:
         asked.append(key)
         if request.command == "GET":
             request.answer(200, {"value": "wrong"})
-        elif number(key) == 4:
+        elif parse_key_number(key) == 4:
             request.answer(500, {"error": "out of order"})
-        elif number(key) == 6:  # a kept-alive connection is closed without an answer
+        elif parse_key_number(key) == 6:  # a kept-alive connection is closed without an answer
             request.close_connection = True
         else:
             return False
@@ -187,12 +187,12 @@ def test_errors_disconnects_and_wrong_values_are_counted_and_not_retried(
     }
     assert result.failed == wrong + 2
     assert (result.lost, result.unreadable, result.failed_writes) == (0, 0, 2)
-    assert [number(key) for key in asked if number(key) in (4, 6)] == [4, 6]
+    assert [parse_key_number(key) for key in asked if parse_key_number(key) in (4, 6)] == [4, 6]
 
 
 @pytest.mark.slow
 def test_acknowledged_writes_that_are_missing_or_wrong_are_lost(
-    world: World, keeper: tuple[str, type[Keeper]]
+    world: World, keeper: tuple[str, type[KeyValueHandler]]
 ) -> None:
     url, handler = keeper
     load = Load(world, url, 100)
@@ -206,13 +206,13 @@ def test_acknowledged_writes_that_are_missing_or_wrong_are_lost(
 
 @pytest.mark.slow
 def test_writes_that_cannot_be_read_back_count_as_unreadable_instead_of_lost(
-    world: World, keeper: tuple[str, type[Keeper]]
+    world: World, keeper: tuple[str, type[KeyValueHandler]]
 ) -> None:
     """The server returns one page of ten keys, which shows that the deleted key is lost, and then
     fails."""
     url, handler = keeper
 
-    def only_the_first_page(request: Keeper) -> None:
+    def only_the_first_page(request: KeyValueHandler) -> None:
         first = parse_qs(urlsplit(request.path).query).get("after", [""]) == [""]
         items = dict(sorted(request.store.items())[:10])
         request.answer(200 if first else 503, {"items": items, "more": True})
@@ -231,11 +231,11 @@ def test_writes_that_cannot_be_read_back_count_as_unreadable_instead_of_lost(
 
 @pytest.mark.slow
 def test_slow_responses_do_not_reduce_the_request_rate(
-    world: World, keeper: tuple[str, type[Keeper]]
+    world: World, keeper: tuple[str, type[KeyValueHandler]]
 ) -> None:
     url, handler = keeper
 
-    def spoil(_request: Keeper, _key: str) -> bool:
+    def spoil(_request: KeyValueHandler, _key: str) -> bool:
         time.sleep(0.5)
         return False
 
@@ -251,7 +251,7 @@ def test_slow_responses_do_not_reduce_the_request_rate(
 
 @pytest.mark.slow
 def test_killed_load_generator_raises_an_error_with_its_exit_code(
-    world: World, keeper: tuple[str, type[Keeper]]
+    world: World, keeper: tuple[str, type[KeyValueHandler]]
 ) -> None:
     url, _ = keeper
     load = Load(world, url, 10)
@@ -283,7 +283,7 @@ def test_load_fails_to_start_if_the_service_is_unreachable(world: World) -> None
 @pytest.mark.slow
 def test_hung_or_killed_leader_causes_no_failed_request_or_lost_write(tmp_path: Path) -> None:
     """The observer sees both elections, and no quorum loss until a second voter dies."""
-    with running(tmp_path, size=3) as fleet:
+    with run_fleet(tmp_path, size=3) as fleet:
         observer = Observer(fleet.world, fleet.instances)
         observer.start()
         first = until(lambda: observer.snapshot().leader)
@@ -323,13 +323,13 @@ def test_hung_or_killed_leader_causes_no_failed_request_or_lost_write(tmp_path: 
 # Keys that are overwritten
 
 
-def overwritten(url, done):
+def overwrite_keys_until(url, done):
     """Overwrite and read a few keys until ``done`` is set. Return the counts of stale reads and
     lost updates."""
 
     async def run():
         async with aiohttp.ClientSession() as session:
-            hot = HotKeys(session, url, KeyValues())
+            hot = HotKeys(session, url, KeyValueProtocol())
             writing = asyncio.create_task(hot.overwrite())
             await asyncio.to_thread(done.wait)
             writing.cancel()
@@ -338,7 +338,7 @@ def overwritten(url, done):
     return asyncio.run(run())
 
 
-def spoiled(handler, spoil, writes=9):
+def inject_fault(handler, spoil, writes=9):
     """Call ``spoil(request, key, writes so far)`` on each request. Return an event that is set
     after ``writes`` writes."""
     done, count = threading.Event(), [0]
@@ -364,7 +364,7 @@ def test_failed_write_that_is_applied_late_is_not_a_stale_read_or_lost_update(ke
             request.store[key] = "0"
         return False
 
-    found = overwritten(url, spoiled(handler, late))
+    found = overwrite_keys_until(url, inject_fault(handler, late))
     assert (found.stale_reads, found.lost_updates) == (0, 0)
     assert found.reads >= 7
 
@@ -383,7 +383,7 @@ def test_stale_reads_lasting_300_ms_are_detected(keeper):
             request.answer(200, {"value": frozen[key]})
         return within
 
-    found = overwritten(url, spoiled(handler, stale))
+    found = overwrite_keys_until(url, inject_fault(handler, stale))
     assert found.stale_reads >= 1
     assert found.lost_updates == 0
     assert found.examples[0] == "stale read: hot-1 was '0' after '3' was acknowledged"
@@ -398,6 +398,6 @@ def test_an_update_that_is_acknowledged_and_dropped_is_lost(keeper):
             request.answer(200, {})
         return drops
 
-    found = overwritten(url, spoiled(handler, dropping))
+    found = overwrite_keys_until(url, inject_fault(handler, dropping))
     assert found.lost_updates == 1
     assert found.examples[0].startswith("lost update: hot-2 was '1' after")

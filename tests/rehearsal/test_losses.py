@@ -6,9 +6,9 @@ from dataclasses import replace
 
 import pytest
 
-from quorumshift_rehearsal.command.endings import exit_code
+from quorumshift_rehearsal.command.exit_codes import choose_exit_code
 from quorumshift_rehearsal.counting.failures import Overwrites
-from quorumshift_rehearsal.result import GrpcClient, Outcome, Quorum, losses
+from quorumshift_rehearsal.result import GrpcClient, Outcome, Quorum, list_losses
 from quorumshift_rehearsal.views.outcome import as_text
 from tests.report.sample_results import GOOD
 
@@ -27,11 +27,11 @@ from tests.report.sample_results import GOOD
 )
 def test_each_kind_of_loss_is_printed_and_exits_with_code_5(changed, says, outcome):
     result = replace(GOOD, outcome=outcome, **changed)
-    result = replace(result, losses=losses(result))
-    assert exit_code(result) == 5
+    result = replace(result, losses=list_losses(result))
+    assert choose_exit_code(result) == 5
     assert says in as_text(result)
 
 
 def test_failed_grpc_requests_do_not_count_as_a_loss():
     """The client had nine acknowledged writes and two failed ones."""
-    assert losses(replace(GOOD, grpc=GrpcClient(9, 2, 0, 0, True))) == ()
+    assert list_losses(replace(GOOD, grpc=GrpcClient(9, 2, 0, 0, True))) == ()

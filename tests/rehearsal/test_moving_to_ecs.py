@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 
 from quorumshift.config import load
-from tests.rehearsal.blue_green_steps import found_by_doctor, while_nothing_runs
-from tests.rehearsal.command_runner import ended_as_documented
-from tests.rehearsal.stage import Stage, kept
+from tests.rehearsal.blue_green_steps import list_failed_doctor_checks, while_nothing_runs
+from tests.rehearsal.command_runner import assert_expected_outcome_without_losses
+from tests.rehearsal.stage import Stage, start_stage
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(1200)]
 
@@ -18,14 +18,14 @@ pytestmark = [pytest.mark.slow, pytest.mark.timeout(1200)]
 def test_move_from_codedeploy_to_ecs_loses_no_request_write_or_quorum(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    with kept(tmp_path, monkeypatch, capsys, "--engine", "codedeploy-to-ecs") as stage:
-        ended_as_documented(None, stage.result)
+    with start_stage(tmp_path, monkeypatch, capsys, "--engine", "codedeploy-to-ecs") as stage:
+        assert_expected_outcome_without_losses(None, stage.result)
         assert "controller: ECS" in stage.run(0, "doctor", "--all")[0]
         while_nothing_runs(stage)
-        without_our_hooks_it_is_adopted(stage, tmp_path / "drafted.toml")
+        check_adoption_without_hooks(stage, tmp_path / "drafted.toml")
 
 
-def without_our_hooks_it_is_adopted(stage: Stage, file: Path) -> None:
+def check_adoption_without_hooks(stage: Stage, file: Path) -> None:
     """Remove quorumshift's hooks, and check that ``init`` adopts the resulting plain ECS blue/green
     service.
 
@@ -45,4 +45,4 @@ def without_our_hooks_it_is_adopted(stage: Stage, file: Path) -> None:
     assert todo.count("to do:") == 1
     assert "sample-deployment" in todo  # its stacks still exist
     assert load(file).adopted_from_ecs
-    assert found_by_doctor(stage) == {"lifecycle hooks"}
+    assert list_failed_doctor_checks(stage) == {"lifecycle hooks"}

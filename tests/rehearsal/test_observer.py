@@ -16,15 +16,21 @@ import pytest
 
 from quorumshift.domain.cluster.observation import RaftRole
 from quorumshift_rehearsal.observer import Observer
-from quorumshift_rehearsal.observer.record import GONE_SECONDS, LeaderView, Outages, Record, Sample
-from tests.rehearsal.fleet import Fleet, change, running, sees_leader, until
+from quorumshift_rehearsal.observer.record import (
+    GONE_SECONDS,
+    LeaderView,
+    Outages,
+    Sample,
+    SampleTotals,
+)
+from tests.rehearsal.fleet import Fleet, change_membership, run_fleet, sees_leader, until
 
 VOTERS = ("a", "b", "c")
 A2 = LeaderView("a", 2)
 B3 = LeaderView("b", 3)
 
 
-def sample(
+def make_sample(
     at: float,
     reports: dict[str, LeaderView],
     heard: dict[str, float] | None = None,
@@ -40,81 +46,113 @@ def sample(
     return Sample(at, frozenset(voters), reports, down, blind)
 
 
-def good(at: float, leader: LeaderView = A2) -> Sample:
-    return sample(at, dict.fromkeys(VOTERS, leader))
+def make_healthy_sample(at: float, leader: LeaderView = A2) -> Sample:
+    return make_sample(at, dict.fromkeys(VOTERS, leader))
 
 
-def recorded(*samples: Sample) -> Record:
-    record = Record()
+def record_samples(*samples: Sample) -> SampleTotals:
+    record = SampleTotals()
     for next_sample in samples:
         record.add(next_sample)
     return record
 
 
 def test_time_before_the_first_quorum_is_not_an_outage() -> None:
-    record = recorded(sample(0, {}), sample(1, {"a": LeaderView(None, 1)}), good(2), good(3))
+    record = record_samples(
+        make_sample(0, {}),
+        make_sample(1, {"a": LeaderView(None, 1)}),
+        make_healthy_sample(2),
+        make_healthy_sample(3),
+    )
     assert (record.quorum_lost_seconds, record.longest_gap_seconds) == (0, 0)
 
 
 def test_one_follower_down_out_of_three_voters_is_not_an_outage() -> None:
-    record = recorded(good(1), sample(1.1, {"a": A2, "b": A2}), good(1.2))
+    record = record_samples(
+        make_healthy_sample(1), make_sample(1.1, {"a": A2, "b": A2}), make_healthy_sample(1.2)
+    )
     assert (record.quorum_lost_seconds, record.longest_gap_seconds) == (0, 0)
 
 
 def test_a_lost_quorum_lasts_from_the_last_good_sample_to_the_next() -> None:
-    record = recorded(good(1), sample(1.5, {"a": A2}), sample(2, {"a": A2}), good(2.5))
+    record = record_samples(
+        make_healthy_sample(1),
+        make_sample(1.5, {"a": A2}),
+        make_sample(2, {"a": A2}),
+        make_healthy_sample(2.5),
+    )
     assert record.quorum_lost_seconds == 1.5
 
 
 def test_ongoing_quorum_loss_is_counted_up_to_the_latest_sample() -> None:
-    assert recorded(good(1), sample(1.5, {"a": A2}), sample(3, {})).quorum_lost_seconds == 2
+    assert (
+        record_samples(
+            make_healthy_sample(1), make_sample(1.5, {"a": A2}), make_sample(3, {})
+        ).quorum_lost_seconds
+        == 2
+    )
 
 
 def test_quorum_loss_starts_at_the_last_response_of_the_voter_that_broke_it() -> None:
     """Of the two that are down the second one broke the quorum."""
     heard = {"b": 1.0, "c": 4.0}
-    record = recorded(good(4.9), sample(5, {"a": A2}, heard), good(6))
+    record = record_samples(
+        make_healthy_sample(4.9), make_sample(5, {"a": A2}, heard), make_healthy_sample(6)
+    )
     assert record.quorum_lost_seconds == 2
 
 
 def test_slow_voter_that_accepts_connections_still_counts_toward_the_quorum() -> None:
     """A busy machine may schedule the observer but none of the voters for a while."""
-    nobody = replace(sample(2, {}, dict.fromkeys(VOTERS, 1.0)), slow=frozenset(VOTERS))
-    record = recorded(good(1), nobody, good(3))
+    nobody = replace(make_sample(2, {}, dict.fromkeys(VOTERS, 1.0)), slow=frozenset(VOTERS))
+    record = record_samples(make_healthy_sample(1), nobody, make_healthy_sample(3))
     assert (record.quorum_lost_seconds, record.longest_gap_seconds) == (0, 2)
-    gone = replace(sample(5, {}, {"a": 3.0, "b": 4.0, "c": 3.5}), slow=frozenset("a"))
+    gone = replace(make_sample(5, {}, {"a": 3.0, "b": 4.0, "c": 3.5}), slow=frozenset("a"))
     record.add(gone)
-    record.add(good(6))
+    record.add(make_healthy_sample(6))
     assert record.quorum_lost_seconds == 3
 
 
 def test_durations_of_two_quorum_losses_add_up() -> None:
     bad = {"a": A2}
-    record = recorded(good(1), sample(1.1, bad), good(1.2), good(2), sample(2.1, bad), good(2.2))
+    record = record_samples(
+        make_healthy_sample(1),
+        make_sample(1.1, bad),
+        make_healthy_sample(1.2),
+        make_healthy_sample(2),
+        make_sample(2.1, bad),
+        make_healthy_sample(2.2),
+    )
     assert record.quorum_lost_seconds == 0.4
 
 
 def test_terminating_half_of_six_loses_the_quorum() -> None:
     six = ("a", "b", "c", "d", "e", "f")
-    record = recorded(
-        sample(1, dict.fromkeys(six, A2), voters=six),
-        sample(2, dict.fromkeys("abc", A2), voters=six),
-        sample(3, dict.fromkeys("abcd", A2), voters=six),
+    record = record_samples(
+        make_sample(1, dict.fromkeys(six, A2), voters=six),
+        make_sample(2, dict.fromkeys("abc", A2), voters=six),
+        make_sample(3, dict.fromkeys("abcd", A2), voters=six),
     )
     assert record.quorum_lost_seconds == 2
 
 
 def test_election_counts_as_a_leader_gap_but_not_as_quorum_loss() -> None:
     nobody = LeaderView(None, 3)
-    record = recorded(good(1), sample(1.1, dict.fromkeys("bc", nobody)), good(2, B3))
+    record = record_samples(
+        make_healthy_sample(1),
+        make_sample(1.1, dict.fromkeys("bc", nobody)),
+        make_healthy_sample(2, B3),
+    )
     assert (record.quorum_lost_seconds, record.longest_gap_seconds) == (0, 1)
     assert record.leader_changes == 1
 
 
 def test_dead_node_is_not_the_leader_even_if_followers_still_report_it() -> None:
-    record = recorded(good(1), sample(1.1, {"b": A2, "c": A2}, {"a": 0.9}))
+    record = record_samples(
+        make_healthy_sample(1), make_sample(1.1, {"b": A2, "c": A2}, {"a": 0.9})
+    )
     assert record.leader is None
-    record.add(good(2, B3))
+    record.add(make_healthy_sample(2, B3))
     assert record.longest_gap_seconds == 1.1
 
 
@@ -132,23 +170,35 @@ def test_dead_node_is_not_the_leader_even_if_followers_still_report_it() -> None
 def test_leader_must_be_a_voter_that_a_quorum_reports_in_the_same_term(
     said: dict[str, LeaderView], leads: bool
 ) -> None:
-    assert (sample(1, said).leader is not None) is leads
+    assert (make_sample(1, said).leader is not None) is leads
 
 
 def test_a_new_term_of_the_same_leader_is_a_change() -> None:
-    record = recorded(
-        good(1), good(2, LeaderView("a", 3)), good(3, LeaderView("a", 3)), good(4, B3)
+    record = record_samples(
+        make_healthy_sample(1),
+        make_healthy_sample(2, LeaderView("a", 3)),
+        make_healthy_sample(3, LeaderView("a", 3)),
+        make_healthy_sample(4, B3),
     )
     assert record.leader_changes == 2
     assert record.longest_gap_seconds == 0
 
 
 def test_time_while_the_observer_was_stalled_is_not_counted_as_quorum_loss() -> None:
-    asleep = recorded(good(1), sample(6, dict.fromkeys(VOTERS, A2), blind=5))
+    asleep = record_samples(
+        make_healthy_sample(1), make_sample(6, dict.fromkeys(VOTERS, A2), blind=5)
+    )
     assert (asleep.quorum_lost_seconds, asleep.unmeasured) == (0, 5)
-    woke_to_a_loss = recorded(good(1), sample(6, {"a": A2}, blind=4.9), good(6.5))
+    woke_to_a_loss = record_samples(
+        make_healthy_sample(1), make_sample(6, {"a": A2}, blind=4.9), make_healthy_sample(6.5)
+    )
     assert woke_to_a_loss.quorum_lost_seconds == 0.5
-    asleep_within = recorded(good(1), sample(1.5, {}), sample(6, {}, blind=4), good(6.5))
+    asleep_within = record_samples(
+        make_healthy_sample(1),
+        make_sample(1.5, {}),
+        make_sample(6, {}, blind=4),
+        make_healthy_sample(6.5),
+    )
     assert asleep_within.quorum_lost_seconds == 1.5
 
 
@@ -170,9 +220,9 @@ def test_observer_tracks_a_real_node_that_starts_joins_leaves_and_stops(tmp_path
             return None if found is None else (found.standing, found.answering)
 
         until(lambda: seen(second) == (RaftRole.NON_MEMBER, False))
-        added = change(first, "add", peerURLs=[f"http://{second}:2380"], isLearner=True)
+        added = change_membership(first, "add", peerURLs=[f"http://{second}:2380"], isLearner=True)
         until(lambda: seen(second) == (RaftRole.LEARNER, True))
-        change(first, "remove", ID=added["member"]["ID"])
+        change_membership(first, "remove", ID=added["member"]["ID"])
         until(lambda: seen(second) == (RaftRole.NON_MEMBER, False))
         fleet.terminate(second)
         until(lambda: seen(second) is None)
@@ -187,7 +237,7 @@ def test_observer_tracks_a_real_node_that_starts_joins_leaves_and_stops(tmp_path
 
 @pytest.mark.slow
 def test_a_slow_answer_is_not_a_lost_quorum_but_silence_is(tmp_path: Path) -> None:
-    with running(tmp_path, size=1) as fleet:
+    with run_fleet(tmp_path, size=1) as fleet:
         (address,) = fleet.tasks
         etcd = fleet.etcd(address)
         assert etcd is not None

@@ -24,11 +24,11 @@ from quorumshift_rehearsal.playground import CLUSTER, NODES, deploy_all_at_once,
 from quorumshift_rehearsal.samples import ROOT
 from quorumshift_rehearsal.service.node import CLIENT_PORT
 from quorumshift_rehearsal.waiting import wait_for
-from tests.clients.progress import show
+from tests.clients.progress import print_event
 from tests.rehearsal.init_command import INIT
 
 SPEED = 20
-KEY = "observe_only = true"
+OBSERVE_ONLY = "observe_only = true"
 READS = ("Describe", "Get", "List")
 
 
@@ -46,7 +46,9 @@ class Team:
         self.ecs = stage.world.client("ecs")
         self.run(f"{INIT} --from-service {CLUSTER}/{','.join(NODES)}")
         self.file = folder / "quorumshift.toml"
-        self.draft = self.file.read_text().replace(KEY, f"node_bake_seconds = 15\n{KEY}")
+        self.draft = self.file.read_text().replace(
+            OBSERVE_ONLY, f"node_bake_seconds = 15\n{OBSERVE_ONLY}"
+        )
         (folder / "libraries" / "python").mkdir(parents=True)
 
     def run(self, line, code=0):
@@ -63,7 +65,7 @@ class Team:
         return " ".join(process.stdout.split())
 
     def install(self, *, observes, code=0):
-        self.file.write_text(self.draft if observes else self.draft.replace(KEY, ""))
+        self.file.write_text(self.draft if observes else self.draft.replace(OBSERVE_ONLY, ""))
         return self.run("install --yes --libraries libraries", code)
 
     def switch(self, *, observes):
@@ -131,7 +133,7 @@ class Team:
         return " ".join(message.split()), counts, outage
 
 
-def play(team):
+def run_scenario(team):
     team.switch(observes=True)
     assert NOT_GUARDED in team.run("list")
     message, counts, outage = team.deploy_all_at_once("observed a deployment")
@@ -165,6 +167,6 @@ if __name__ == "__main__":
     folder = Path(sys.argv[1])
     (folder / "stage").mkdir(parents=True)
     with Stage(folder / "stage", SPEED) as stage:
-        stage.listen(show)
+        stage.listen(print_event)
         start_cluster(stage)
-        play(Team(stage, folder))
+        run_scenario(Team(stage, folder))

@@ -13,9 +13,9 @@ from awsstage.testing.service import until
 from quorumshift.adapters.access import Access
 from quorumshift.servers.declared import KIND
 from quorumshift.servers.declared.control import DeclaredNodes
-from quorumshift_rehearsal.stock.base import ask_json
+from quorumshift_rehearsal.stock.base import request_json
 from tests.rehearsal.without_http.servers import INSTALLED
-from tests.servers.declared.replay import declaration_of
+from tests.servers.declared.replay import load_declaration
 
 PORT = 9200
 
@@ -58,12 +58,12 @@ def address(version, tmp_path):
     ("preset", "version"), [("opensearch", "3.5.0"), ("elasticsearch", "2.19.1")]
 )
 def test_node_may_not_stop_once_it_holds_the_only_copy_of_a_shard(preset, address):
-    table = declaration_of(preset, empty_disks=True)
+    table = load_declaration(preset, empty_disks=True)
     nodes = DeclaredNodes(table, PORT, Access(), KIND.full_capabilities)
     until(lambda: nodes.run_checks("spare", address).passed, seconds=180)
     assert nodes.run_checks("drained", address).passed
 
-    ask_json(address, PORT, "/orders", "PUT", {"settings": {"number_of_replicas": 1}})
+    request_json(address, PORT, "/orders", "PUT", {"settings": {"number_of_replicas": 1}})
 
     report = nodes.observe([address]).reports[address]
     assert "the only copy of a shard of orders" in report.needed

@@ -8,9 +8,9 @@ from pathlib import Path
 import pytest
 
 from quorumshift_rehearsal.samples import ETCD
-from tests.docs.blocks import blocks
+from tests.docs.blocks import iter_code_blocks
 from tests.rehearsal.command_runner import rehearse
-from tests.rehearsal.quick import quick
+from tests.rehearsal.quick_config import write_quick_config
 
 pytestmark = pytest.mark.slow
 
@@ -48,7 +48,7 @@ def handler(event, context):
 
 def test_function_check_rolls_back_a_slow_version_at_a_tenth_of_the_traffic(tmp_path: Path) -> None:
     """No alarm fires, because this configuration's response time threshold is a minute."""
-    config_file, smoke = quick(ETCD, tmp_path, CANARY), tmp_path / "smoke.py"
+    config_file, smoke = write_quick_config(ETCD, tmp_path, CANARY), tmp_path / "smoke.py"
     config_file.write_text(config_file.read_text(encoding="utf-8") + CHECKS, encoding="utf-8")
     smoke.write_text(SMOKE, encoding="utf-8")
     arguments = ("--config", str(config_file), "--function", f"orders-smoke={smoke}")
@@ -67,8 +67,8 @@ def test_function_check_rolls_back_a_slow_version_at_a_tenth_of_the_traffic(tmp_
 def test_a_metric_check_catches_a_slow_version_at_a_tenth_of_the_traffic(tmp_path: Path) -> None:
     """Uses the check from the manual, with the load balancer's metrics. The Lambda functions call
     etcd over gRPC here, to show that their packages include what gRPC needs."""
-    config_file = quick(ETCD, tmp_path, {"[raft]": "[raft]\ngrpc = true"})
-    (block,) = (one for one in blocks() if one.heading == "Compare green with blue")
+    config_file = write_quick_config(ETCD, tmp_path, {"[raft]": "[raft]\ngrpc = true"})
+    (block,) = (one for one in iter_code_blocks() if one.heading == "Compare green with blue")
     config_file.write_text(config_file.read_text(encoding="utf-8") + block.text, encoding="utf-8")
     arguments = ("--config", str(config_file), "--engine", "ecs", "--strategy", "canary:10%/120m")
     code, result = rehearse("--fault", "slow-green", "--rate", "50", *arguments)

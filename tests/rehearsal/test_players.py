@@ -15,11 +15,11 @@ import pytest
 
 from awsstage.core.block import take_block
 from awsstage.core.world import World
-from quorumshift_rehearsal.counting.read_back import value_of
-from quorumshift_rehearsal.players import ANSWER_SECONDS, Players, PlayersResult
-from quorumshift_rehearsal.players.tally import Cause, Tally
+from quorumshift_rehearsal.counting.read_back import value_for_key
+from quorumshift_rehearsal.players import RESPONSE_TIMEOUT_SECONDS, Players, PlayersResult
+from quorumshift_rehearsal.players.tally import ReconnectCause, Tally
 from quorumshift_rehearsal.reporting import ReporterFailed
-from tests.rehearsal.fake_game_server import Arcade
+from tests.rehearsal.fake_game_server import FakeGameServer
 from tests.rehearsal.fleet import until
 
 FOR_EVER = (600.0, 600.0)
@@ -32,7 +32,7 @@ def test_a_gap_is_the_time_without_any_connection() -> None:
     tally = Tally(2, 0.0)
     tally.opened(1, "1", "a", 0.0, None)
     tally.opened(2, "1", "a", 0.0, None)
-    tally.opened(1, "2", "g", 5.0, Cause.TOLD)
+    tally.opened(1, "2", "g", 5.0, ReconnectCause.TOLD)
     tally.closed(1, "1", "a", 5.5, wanted=False)
     snapshot = tally.snapshot(6.0, 0)
     assert (snapshot.longest_gap_seconds, snapshot.told, snapshot.connected) == (0.0, 1, 2)
@@ -42,9 +42,9 @@ def test_a_gap_is_the_time_without_any_connection() -> None:
     assert tally.snapshot(7.5, 0).longest_gap_seconds == 0.5
     running = tally.snapshot(8.25, 0)
     assert (running.longest_gap_seconds, running.long_gaps, running.connected) == (1.25, 1, 1)
-    tally.opened(2, "2", "g", 9.5, Cause.BROKEN)
+    tally.opened(2, "2", "g", 9.5, ReconnectCause.BROKEN)
     tally.closed(1, "2", "g", 10.0, wanted=False)
-    tally.opened(1, "2", "g", 10.25, Cause.BROKEN)
+    tally.opened(1, "2", "g", 10.25, ReconnectCause.BROKEN)
     snapshot = tally.snapshot(20.0, 0)
     assert (
         snapshot.longest_gap_seconds,
@@ -88,42 +88,42 @@ def world(tmp_path: Path) -> Iterator[World]:
 
 
 @pytest.fixture
-def arcade(world: World) -> Iterator[Arcade]:
+def arcade(world: World) -> Iterator[FakeGameServer]:
     """A fake game server. Its ``spoil`` function picks a fault for each command."""
-    with Arcade(world.block.balancer) as arcade:
+    with FakeGameServer(world.block.balancer) as arcade:
         yield arcade
 
 
-def started(
+def start_players(
     world: World,
-    arcade: Arcade,
+    arcade: FakeGameServer,
     count: int = 6,
     pace: float = 60,
     session: tuple[float, float] = FOR_EVER,
-    timeout: float = ANSWER_SECONDS,
+    timeout: float = RESPONSE_TIMEOUT_SECONDS,
 ) -> Players:
     players = Players(world, arcade.url, count, pace, session, timeout)
     players.start()
     return players
 
 
-def whys(result: PlayersResult) -> dict[str, int]:
+def count_errors(result: PlayersResult) -> dict[str, int]:
     return {failure.what: failure.count for failure in result.errors}
 
 
-def check_exactly_once(arcade: Arcade, result: PlayersResult) -> None:
+def check_exactly_once(arcade: FakeGameServer, result: PlayersResult) -> None:
     """Every command was acknowledged once, and is kept with the value that was given."""
     assert (result.lost, result.unreadable, result.unanswered, result.nacked) == (0, 0, 0, 0)
-    assert arcade.store == {key: value_of(key) for key in arcade.store}
+    assert arcade.store == {key: value_for_key(key) for key in arcade.store}
     assert result.acknowledged == result.sent == len(arcade.store)
     assert result.resent >= len(arcade.heard) - len(arcade.store)
 
 
 @pytest.mark.slow
 def test_dropped_players_reconnect_and_record_a_gap_without_losing_commands(
-    world: World, arcade: Arcade
+    world: World, arcade: FakeGameServer
 ) -> None:
-    players = started(world, arcade)
+    players = start_players(world, arcade)
     until(lambda: players.snapshot().at > 1.5)  # all are settled
     began = time.monotonic()
     assert arcade.drop() == 6
@@ -134,43 +134,45 @@ def test_dropped_players_reconnect_and_record_a_gap_without_losing_commands(
     assert (result.told, result.broken, result.connected) == (0, 6, 6)
     assert 0 < result.longest_gap_seconds <= round(took, 3)
     assert arcade.handshakes == 2 * 6, "each came back with its first try"
-    assert whys(result) == {"connection: closed with no message": 6}
+    assert count_errors(result) == {"connection: closed with no message": 6}
     assert result.errors[0].at > 1.5
 
 
 @pytest.mark.slow
-def test_rejected_dropped_and_corrupted_commands_are_counted(world: World, arcade: Arcade) -> None:
+def test_rejected_dropped_and_corrupted_commands_are_counted(
+    world: World, arcade: FakeGameServer
+) -> None:
     """Dropped and corrupted commands count as lost. Duplicate acknowledgements and unrelated
     messages are ignored."""
     how = {7: "nack", 11: "lose", 13: "garble", 17: "twice", 19: "noise", 23: "nack"}
     arcade.spoil = lambda number, _id: how.get(number, "")
-    players = started(world, arcade)
+    players = start_players(world, arcade)
     until(lambda: len(arcade.heard) >= 40)
     result = players.finish()
     assert (result.nacked, result.lost, result.unanswered) == (2, 2, 0)
     assert result.acknowledged == result.sent - 2
-    assert whys(result) == {"rejected: the snake is dead": 2}
+    assert count_errors(result) == {"rejected: the snake is dead": 2}
     assert (result.reconnects, result.connected) == (0, 6)
 
 
 @pytest.mark.slow
 def test_player_reconnects_and_resends_after_a_response_timeout(
-    world: World, arcade: Arcade
+    world: World, arcade: FakeGameServer
 ) -> None:
     arcade.spoil = lambda number, _id: "mute" if number == 5 else ""
-    players = started(world, arcade, count=60, pace=10, timeout=2)  # each sends every 6 s
+    players = start_players(world, arcade, count=60, pace=10, timeout=2)  # each sends every 6 s
     until(lambda: players.snapshot().broken)
     result = players.finish()
     check_exactly_once(arcade, result)
-    assert whys(result) == {"connection: no response within 2 s": 1}
+    assert count_errors(result) == {"connection: no response within 2 s": 1}
     assert (result.broken, result.resent) == (1, 1)
 
 
 @pytest.mark.slow
 def test_commands_without_a_response_are_counted_as_unanswered(
-    world: World, arcade: Arcade
+    world: World, arcade: FakeGameServer
 ) -> None:
-    players = started(world, arcade)
+    players = start_players(world, arcade)
     arcade.spoil = lambda _number, _id: "mute"
     until(lambda: players.snapshot().waiting >= 6)
     result = players.finish(quorum=False)
@@ -182,8 +184,8 @@ def test_commands_without_a_response_are_counted_as_unanswered(
 def test_commands_that_cannot_be_read_back_count_as_unreadable_instead_of_lost(
     world: World,
 ) -> None:
-    with Arcade(world.block.balancer) as arcade:
-        players = started(world, arcade)
+    with FakeGameServer(world.block.balancer) as arcade:
+        players = start_players(world, arcade)
         until(lambda: players.snapshot().acknowledged >= 10)
     until(lambda: players.snapshot().connected == 0)
     result = players.finish(quorum=False)

@@ -10,7 +10,7 @@ from quorumshift_rehearsal.playground import event_text
 REASON = "Threshold Crossed: 1 datapoint was less than 1."
 
 
-def printed(message):
+def render_notification(message):
     event = Event(0.0, "notification", "the subject", {"message": message})
     return event_text(event).splitlines()
 
@@ -25,7 +25,7 @@ def printed(message):
 )
 def test_an_alarm_is_summarized_without_json(state, description, body):
     alarm = {"AlarmDescription": description, "NewStateValue": state, "NewStateReason": REASON}
-    assert printed(json.dumps(alarm)) == [
+    assert render_notification(json.dumps(alarm)) == [
         "message  the subject",
         *(f"         | {line}" for line in body),
     ]
@@ -33,4 +33,4 @@ def test_an_alarm_is_summarized_without_json(state, description, body):
 
 @pytest.mark.parametrize("message", ["Deployed v2.", "{oops", '{"test": 1}', "[]", "3"])
 def test_other_messages_are_printed_unchanged(message):
-    assert printed(message) == ["message  the subject", f"         | {message}"]
+    assert render_notification(message) == ["message  the subject", f"         | {message}"]

@@ -21,17 +21,17 @@ from quorumshift_rehearsal.programs.dockerfile import read_dockerfile
 from quorumshift_rehearsal.programs.etcd import BUNDLED, find_etcd
 from quorumshift_rehearsal.samples import ETCD, HTTP
 from tests.rehearsal.command_runner import COMMAND
-from tests.rehearsal.quick import quick
+from tests.rehearsal.quick_config import write_quick_config
 from tests.synthesized import ETCD as OWN_SUPERVISOR
 
 pytestmark = pytest.mark.extended
 
 
-def options(file, fault=None, command=()):
+def make_options(file, fault=None, command=()):
     return Options(3, 20, 50, 60.0, fault and parse_fault(fault), file, command=command)
 
 
-def script(file, text, mode=0o755):
+def write_script(file, text, mode=0o755):
     file.write_text(f"#!/bin/sh\n{text}\n")
     file.chmod(mode)
     return file
@@ -46,7 +46,7 @@ def started(tmp_path):
 
 
 def test_project_from_init_is_rehearsed_without_a_stand_in_or_overrides(started):
-    rehearsal_options = options(started, "stop@promote-2")
+    rehearsal_options = make_options(started, "stop@promote-2")
     assert not rehearsal_options.program.stand_in
     assert rehearsal_options.overrides == {}
 
@@ -62,7 +62,7 @@ def test_project_from_init_is_rehearsed_without_a_stand_in_or_overrides(started)
 def test_stand_in_is_announced_and_gets_peer_discovery_and_a_bootstrap_port(
     started, file, fault, says
 ):
-    rehearsal_options = options(file or started, fault)
+    rehearsal_options = make_options(file or started, fault)
     assert rehearsal_options.program.stand_in
     assert says in str(rehearsal_options.program)
     rehearsed = load(rehearsal_options.configuration, rehearsal_options.overrides)
@@ -91,7 +91,7 @@ def test_dockerfile_parser_handles_stages_comments_continuations_and_crlf(tmp_pa
 def test_missing_copy_source_is_reported_with_its_dockerfile_line(started):
     started.with_name(starter.LAUNCHER).unlink()
     with pytest.raises(CannotStart, match=r"Dockerfile:7: COPY: .*launcher\.pyz is missing"):
-        options(started).program  # noqa: B018 # it raises
+        make_options(started).program  # noqa: B018 # it raises
 
 
 @pytest.mark.parametrize(
@@ -106,7 +106,7 @@ def test_etcd_on_the_path_is_used_only_if_it_is_new_enough(
     tmp_path, monkeypatch, prints, version, origin
 ):
     """Otherwise the rehearsal uses the bundled etcd, which is version 3.5.1."""
-    script(tmp_path / "etcd", prints)
+    write_script(tmp_path / "etcd", prints)
     monkeypatch.setenv("PATH", os.pathsep.join([os.path.dirname(sys.executable), str(tmp_path)]))
     found = find_etcd.__wrapped__()
     assert found.version == version
@@ -124,19 +124,19 @@ def test_etcd_on_the_path_is_used_only_if_it_is_new_enough(
     ],
 )
 def test_unusable_command_is_rejected_with_the_reason(tmp_path, monkeypatch, command, fault, says):
-    script(tmp_path / "node.sh", "")
-    script(tmp_path / "plain", "", 0o644)
+    write_script(tmp_path / "node.sh", "")
+    write_script(tmp_path / "plain", "", 0o644)
     monkeypatch.chdir(tmp_path)
     with pytest.raises(CannotStart, match=says):
-        options(HTTP.configuration, fault, (command,)).program  # noqa: B018 # it raises
+        make_options(HTTP.configuration, fault, (command,)).program  # noqa: B018 # it raises
 
 
 def test_rehearsal_command_paths_are_relative_to_the_configuration_file(tmp_path):
-    node, settings = script(tmp_path / "node", ""), script(tmp_path / "node.conf", "")
-    file = quick(
+    node, settings = write_script(tmp_path / "node", ""), write_script(tmp_path / "node.conf", "")
+    file = write_quick_config(
         HTTP, tmp_path, {"[raft]": '[rehearsal]\ncommand = ["./node", "node.conf"]\n[raft]'}
     )
-    assert options(file).program.command == (str(node), str(settings))
+    assert make_options(file).program.command == (str(node), str(settings))
 
 
 def rehearse(file, command):
@@ -146,7 +146,9 @@ def rehearse(file, command):
 
 @pytest.mark.slow
 def test_program_that_exits_at_startup_fails_the_rehearsal_with_its_output(tmp_path):
-    dying = script(tmp_path / "node", "env | grep AWSSTAGE_[TIF]; echo no licence found; exit 7")
+    dying = write_script(
+        tmp_path / "node", "env | grep AWSSTAGE_[TIF]; echo no licence found; exit 7"
+    )
     process = rehearse(HTTP.configuration, [str(dying)])
     assert process.returncode == 2
     assert "exited with code 7" in process.stderr
@@ -158,7 +160,7 @@ def test_program_that_exits_at_startup_fails_the_rehearsal_with_its_output(tmp_p
 def test_custom_command_is_deployed_without_measuring_writes(tmp_path):
     (tmp_path / "node.pyz").write_bytes(starter.build_launcher("etcd"))
     # etcd's /health is a linearizable read, which a leadership transfer may fail.
-    own = quick(ETCD, tmp_path, {"launcher = true": "", '"/health"': '"/version"'})
+    own = write_quick_config(ETCD, tmp_path, {"launcher = true": "", '"/health"': '"/version"'})
     process = rehearse(own, [sys.executable, str(tmp_path / "node.pyz"), "etcd"])
     assert process.returncode == 0, process.stderr[-4000:]
     result = json.loads(process.stdout)

@@ -100,24 +100,24 @@ def test_doctor_before_provisioning_fails_only_prerequisites_and_skips_stack_che
     assert {"service/service", "deployment/application", "secrets/sample/api-token"} <= {*not_yet}
 
 
-EXPECTED = {"images/tags"}
+EXPECTED_FAILURES = {"images/tags"}
 """The checks that always fail in this setup."""
-OF_TASKS = {"service/steady", "traffic/healthy targets"}
+TASK_DEPENDENT_CHECKS = {"service/steady", "traffic/healthy targets"}
 """These vary from run to run, because the tasks here exit immediately and are restarted."""
 
 
-def wrong(findings: dict[str, Any]) -> set[str]:
+def list_failed_checks(findings: dict[str, Any]) -> set[str]:
     """Return the failed checks, except those that fail because the tasks exit immediately."""
     return {
         name
         for name, text in findings["ng"].items()
         if not name.startswith("Raft/") and "has no healthy target" not in text
-    } - OF_TASKS
+    } - TASK_DEPENDENT_CHECKS
 
 
 def test_doctor_finds_no_unexpected_failure_after_provisioning(came_up: dict[str, Any]) -> None:
     findings = came_up["doctor"]["fit"]
-    assert wrong(findings) == EXPECTED
+    assert list_failed_checks(findings) == EXPECTED_FAILURES
     assert not [
         name for name, text in findings["skip"].items() if "SimulatePrincipalPolicy" in text
     ]
@@ -127,7 +127,7 @@ def test_doctor_reports_a_broken_health_check_listener_hook_and_role(
     came_up: dict[str, Any],
 ) -> None:
     findings = came_up["doctor"]["spoilt"]["ng"]
-    assert wrong(came_up["doctor"]["spoilt"]) - EXPECTED == {
+    assert list_failed_checks(came_up["doctor"]["spoilt"]) - EXPECTED_FAILURES == {
         "traffic/health check of sample-blue",
         "traffic/test listener",
         "deployment/listeners of the group",

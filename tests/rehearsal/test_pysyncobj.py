@@ -23,13 +23,13 @@ from quorumshift.usecases.handover import Handover
 from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.vote_locks import VoteLocks
 from quorumshift_rehearsal.samples import PYSYNCOBJ, sample_of
-from tests.rehearsal.fleet import Fleet, http, sees_leader, until
+from tests.rehearsal.fleet import Fleet, sees_leader, send_http_request, until
 from tests.usecases.service import DEPLOYMENT, MemoryService
 
 pytestmark = pytest.mark.slow
 
 SIZE = 4
-PATIENT = Policy(stabilisation_seconds=600, settle_deadline_seconds=600)
+LONG_TIMEOUTS = Policy(stabilisation_seconds=600, settle_deadline_seconds=600)
 """A policy that waits for slow nodes."""
 
 
@@ -67,14 +67,14 @@ def test_write_to_blue_survives_a_four_node_handover_and_the_loss_of_blue(fleet:
         timeout=10,
         dialect=server_kind(raft_config.dialect).capabilities(raft_config.without),
     )
-    observer = Observer(ecs, raft, clock, PATIENT)
-    locks = VoteLocks(observer, ecs, PATIENT)
-    handover = Handover(observer, raft, locks, ecs, clock, PATIENT, stop_task=end_task)
-    until(lambda: http("PUT", blue[0], "/kv/before", "kept")[0] == 200)
+    observer = Observer(ecs, raft, clock, LONG_TIMEOUTS)
+    locks = VoteLocks(observer, ecs, LONG_TIMEOUTS)
+    handover = Handover(observer, raft, locks, ecs, clock, LONG_TIMEOUTS, stop_task=end_task)
+    until(lambda: send_http_request("PUT", blue[0], "/kv/before", "kept")[0] == 200)
 
     def turn() -> bool:
         observation = handover.observe(DEPLOYMENT)
-        planned = next_iteration(observation, Colour.GREEN, None, None, raft.dialect, PATIENT)
+        planned = next_iteration(observation, Colour.GREEN, None, None, raft.dialect, LONG_TIMEOUTS)
         if planned.decision is IterationDecision.STEP:
             handover.act(planned, observation, DEPLOYMENT)
         return planned.decision is IterationDecision.DONE and planned.goal is Colour.GREEN
@@ -83,4 +83,4 @@ def test_write_to_blue_survives_a_four_node_handover_and_the_loss_of_blue(fleet:
     assert len(fleet.tasks) >= 2 * SIZE - 1
     for address in {*blue, green[0]} & fleet.tasks.keys():
         fleet.kill(address)
-    assert until(lambda: http("GET", green[1], "/kv/before")[1].get("value")) == "kept"
+    assert until(lambda: send_http_request("GET", green[1], "/kv/before")[1].get("value")) == "kept"

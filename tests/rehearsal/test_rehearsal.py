@@ -14,11 +14,11 @@ from tests.rehearsal.command_runner import (
     COMMAND,
     _open_files,
     _processes_in,
-    ended_as_documented,
-    nothing_is_left_in,
+    assert_expected_outcome_without_losses,
+    assert_no_processes_remain,
     rehearse,
 )
-from tests.rehearsal.quick import quick
+from tests.rehearsal.quick_config import write_quick_config
 
 pytestmark = pytest.mark.slow
 
@@ -31,9 +31,9 @@ def test_scheduled_deployment_succeeds_although_its_handover_is_killed(tmp_path:
     crash matrix's ``skip`` scenario and the benchmarks cover a schedule that fires during a
     deployment.
     """
-    described = ("--config", str(quick(HTTP, tmp_path)), "--start", "schedule")
+    described = ("--config", str(write_quick_config(HTTP, tmp_path)), "--start", "schedule")
     code, result = rehearse("--fault", "handover-killed", *described)
-    ended_as_documented("handover-killed", result, version="1")
+    assert_expected_outcome_without_losses("handover-killed", result, version="1")
     assert (code, result["initiator"]) == (0, "schedule")
 
 
@@ -63,4 +63,4 @@ def test_interrupted_or_killed_rehearsal_leaves_no_processes(
         run.stderr.read()
         code = run.wait(60)
     assert code == (-signal.SIGKILL if signal_number is signal.SIGKILL else 130)
-    nothing_is_left_in(folder)
+    assert_no_processes_remain(folder)

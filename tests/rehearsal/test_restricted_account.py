@@ -235,7 +235,7 @@ class Writer(threading.Thread):
         return self.acknowledged - {base64.b64decode(entry["key"]).decode() for entry in stored}
 
 
-def play(company):
+def run_scenario(company):
     first = {cluster: company.tasks(cluster) for cluster in CLUSTERS}
     writers = [Writer(company, cluster) for cluster in CLUSTERS]
     for cluster in CLUSTERS:
@@ -289,4 +289,6 @@ if __name__ == "__main__":
     folder = Path(sys.argv[1])
     (folder / "stage").mkdir()
     with Stage(folder / "stage", SPEED) as stage:
-        play(Company(stage, folder, Path(sys.argv[2]) if sys.argv[2:] else BIN / "quorumshift"))
+        run_scenario(
+            Company(stage, folder, Path(sys.argv[2]) if sys.argv[2:] else BIN / "quorumshift")
+        )

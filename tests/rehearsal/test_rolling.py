@@ -170,7 +170,7 @@ def test_incompatible_options_are_rejected_with_the_reason(arguments, said, caps
     assert said in " ".join(capsys.readouterr().err.split())
 
 
-def from_init(folder, *keys):
+def write_init_config(folder, *keys):
     """The configuration that ``init --server etcd --engine rolling`` writes, with more keys."""
     assert main(["init", "--name", "orders", "--server", "etcd", "--engine", "rolling"]) == 0
     file = folder / starter.CONFIGURATION
@@ -186,7 +186,7 @@ def test_the_bake_is_shortened_by_the_speed_to_no_less_than_five_seconds(
     configured, speed, rehearsed, tmp_path, monkeypatch
 ):
     monkeypatch.chdir(tmp_path)
-    file = from_init(tmp_path, f"node_bake_seconds = {configured}")
+    file = write_init_config(tmp_path, f"node_bake_seconds = {configured}")
     overrides = Options(3, 20, 50, speed, None, file).overrides
     assert load(file, overrides).deployment.node_bake_seconds == rehearsed
 
@@ -194,7 +194,9 @@ def test_the_bake_is_shortened_by_the_speed_to_no_less_than_five_seconds(
 @pytest.mark.parametrize("engine", ["codedeploy", "ecs"])
 def test_a_rolling_file_can_be_rehearsed_with_another_engine(engine, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    file = from_init(tmp_path, "node_bake_seconds = 60", "node_minutes = 20")
+    file = write_init_config(tmp_path, "node_bake_seconds = 60", "node_minutes = 20")
     (tmp_path / "copy").mkdir()
-    copy = Options(3, 20, 50, 60, None, file, engine=engine).described(tmp_path / "copy")
+    copy = Options(3, 20, 50, 60, None, file, engine=engine).write_effective_config(
+        tmp_path / "copy"
+    )
     assert load(copy).deployment.engine == engine

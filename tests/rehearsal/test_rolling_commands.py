@@ -13,7 +13,7 @@ import pytest
 
 from quorumshift_rehearsal.rolling.shapes import SHAPES
 from tests.rehearsal.rolling_steps import STEPS
-from tests.rehearsal.stage import SharedStage, cases
+from tests.rehearsal.stage import SharedStage, make_step_params
 
 
 @pytest.fixture(scope="module", params=SHAPES)
@@ -24,6 +24,6 @@ def shared(request, tmp_path_factory):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("step", cases(STEPS))
+@pytest.mark.parametrize("step", make_step_params(STEPS))
 def test_cli_step_passes_against_the_packaged_lambda_functions(step, shared, tmp_path, capsys):
     shared.run(step, tmp_path, capsys)

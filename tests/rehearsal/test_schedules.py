@@ -22,7 +22,7 @@ from awsstage.testing.plugin import Functions
 from awsstage.testing.resources import function_arn, make_role
 from awsstage.testing.waiting import ECHO, wait_for_event
 from quorumshift.names import Names
-from quorumshift_rehearsal.deploying.scheduled import NotSkipped, Scheduled
+from quorumshift_rehearsal.deploying.scheduled import NotSkipped, ScheduledExecution
 
 FRIDAY = datetime(2026, 3, 27, 12, 0, tzinfo=UTC)
 
@@ -208,17 +208,17 @@ def test_skipped_check_raises_unless_the_scheduled_execution_was_skipped(
         FlexibleTimeWindow={"Mode": "OFF"},
         Target={"Arn": machine, "RoleArn": role, "Input": '{"initiator": "schedule"}'},
     )
-    second = Scheduled(world, names, aws.schedules)
+    second = ScheduledExecution(world, names, aws.schedules)
     try:
         second.start()
     finally:
         world.client("scheduler").delete_schedule(Name=names.canary)
     assert second.initiator() == "schedule"
     if end == "Skipped":
-        second.skipped()
+        second.wait_until_skipped()
     else:
         with pytest.raises(NotSkipped, match="ended in the Deployed state while another"):
-            second.skipped()
+            second.wait_until_skipped()
 
 
 @pytest.mark.parametrize(

@@ -13,7 +13,7 @@ from awsstage.core.processes import Spawner
 from awsstage.core.world import EventLog
 from quorumshift_rehearsal.load import Load
 from quorumshift_rehearsal.reporting import Reporter, ReporterFailed
-from quorumshift_rehearsal.views.live import Log
+from quorumshift_rehearsal.views.live import LogView
 
 CHILD = """
 import sys
@@ -63,7 +63,7 @@ def test_live_view_neither_raises_nor_prints_if_the_load_generator_has_died(
         load.start()
     monkeypatch.setattr(threading.Thread, "start", lambda _: None)
     output = io.StringIO()
-    view = Log(SimpleNamespace(world=bare_world, load=load, players=None), output)
+    view = LogView(SimpleNamespace(world=bare_world, load=load, players=None), output)
     refreshes = itertools.count()
     monkeypatch.setattr(view._closed, "wait", lambda _: next(refreshes) > 0)
     view._figures()

@@ -12,7 +12,7 @@ from typing import Any
 import pytest
 
 from quorumshift_rehearsal.samples import SNAKETRON
-from tests.rehearsal.quick import quick
+from tests.rehearsal.quick_config import write_quick_config
 
 pytestmark = pytest.mark.slow
 
@@ -35,7 +35,7 @@ def rehearse(*arguments: str) -> tuple[int, dict[str, Any]]:
 
 
 def test_players_move_to_green_with_at_most_a_second_disconnected(tmp_path: Path) -> None:
-    code, result = rehearse("--config", str(quick(SNAKETRON, tmp_path)))
+    code, result = rehearse("--config", str(write_quick_config(SNAKETRON, tmp_path)))
     assert (code, result["outcome"], result["versionServed"]) == (0, "Deployed", "2"), result
     assert result["requests"]["failed"] == 0
     assert result["quorum"]["lostSeconds"] == 0
@@ -58,7 +58,7 @@ def test_server_with_the_legacy_grpc_api_is_refused_before_a_deployment_is_creat
 
 
 def test_stop_during_the_handover_rolls_back_and_returns_players_to_blue(tmp_path: Path) -> None:
-    described = ("--config", str(quick(SNAKETRON, tmp_path)))
+    described = ("--config", str(write_quick_config(SNAKETRON, tmp_path)))
     code, result = rehearse("--fault", "stop@promote-2", *described)
     assert (code, result["outcome"], result["versionServed"]) == (3, "RolledBack", "1"), result
     assert result["quorum"]["lostSeconds"] == 0
@@ -77,7 +77,7 @@ def rehearse_migration(folder, statement, *arguments):
     script = Path(__file__).with_name("migrate.py")
     command = json.dumps([sys.executable, str(script), statement, str(folder / "report")])
     step = f'\n[[checks]]\nname = "migrate"\nwhen = "pre-deploy"\ncommand = {command}\n'
-    file = quick(SNAKETRON, folder)
+    file = write_quick_config(SNAKETRON, folder)
     file.write_text(file.read_text() + step)
     return rehearse("--config", str(file), "--run-pre-deploy", *arguments)
 

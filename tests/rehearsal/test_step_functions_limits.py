@@ -20,7 +20,7 @@ from awsstage.testing.machines import (
     wait_for_execution,
 )
 from awsstage.testing.plugin import Functions
-from tests.workflows.event_costs import BOTH_ENDS, cost
+from tests.workflows.event_costs import START_AND_END_EVENTS, count_visit_events
 
 SOURCE = """
 class Transient(Exception): pass
@@ -29,7 +29,7 @@ def echo(event, context): return event
 def refuse(event, context): raise Transient("nobody answers")
 def much(event, context): return "x" * event["letters"]
 """
-ROUND = {
+ENDLESS_LOOP = {
     "Again": {"Type": "Pass", "Next": "Rest"},
     "Rest": {"Type": "Wait", "Seconds": 0, "Next": "Again"},
 }
@@ -59,18 +59,22 @@ def test_each_state_type_adds_the_predicted_number_of_history_events(
     execution = start(world, machine(states))
     assert wait_for_execution(world, execution)["error"] == "Lost"
     passed = {name: states[name] for name in states if name not in ("Well", "Try")}
-    expected = sum(cost(state) for state in passed.values()) + cost(states["Try"], tries=3)
-    assert len(list_event_types(world, execution)) == BOTH_ENDS + expected
+    expected = sum(count_visit_events(state) for state in passed.values()) + count_visit_events(
+        states["Try"], tries=3
+    )
+    assert len(list_event_types(world, execution)) == START_AND_END_EVENTS + expected
     well = start(world, machine({"Well": states["Well"]}))
     assert wait_for_execution(world, well)["status"] == "SUCCEEDED"
-    assert len(list_event_types(world, well)) == BOTH_ENDS + cost(states["Well"])
+    assert len(list_event_types(world, well)) == START_AND_END_EVENTS + count_visit_events(
+        states["Well"]
+    )
 
 
 def test_execution_fails_at_the_history_event_limit(
     world: World, machine: Machines, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(step_functions_history, "MAX_HISTORY_EVENTS", 60)
-    execution = start(world, machine(ROUND))
+    execution = start(world, machine(ENDLESS_LOOP))
     result = wait_for_execution(world, execution)
     assert (result["status"], result["error"]) == ("FAILED", "States.Runtime")
     assert "reached the maximum number of history events (60)" in result["cause"]

@@ -13,16 +13,16 @@ import pytest
 from awsstage.core.preflight import CannotStart
 from quorumshift import registry
 from quorumshift.cli.main import main
-from quorumshift_rehearsal.counting.read_back import value_of
+from quorumshift_rehearsal.counting.read_back import value_for_key
 from quorumshift_rehearsal.load import stock
-from quorumshift_rehearsal.load.generator import Service
+from quorumshift_rehearsal.load.generator import ServiceOptions
 from quorumshift_rehearsal.rolling.shapes import ONE_SERVICE, SERVICE_PER_NODE
 from quorumshift_rehearsal.stock import NAMES, stock_server
 from tests.config.files import ROOT
 
 pytestmark = pytest.mark.extended
 
-ENDS = {
+EXPECTED_OUTCOMES = {
     "bad": ("RolledBack", "old"),
     "stopped": ("RolledBack", "old"),
     "leader": ("Deployed", "new"),
@@ -36,7 +36,7 @@ leader, and ``second-failure`` kills it before a restarted node votes again.
 """
 
 
-def stories():
+def list_cases():
     """Yield ``(server, shape, scenarios)``, dividing each server's scenarios between its service
     layouts."""
     for name in NAMES:
@@ -54,7 +54,7 @@ def stories():
 
 @pytest.mark.slow
 @pytest.mark.timeout(1500)
-@pytest.mark.parametrize(("server", "shape", "acts"), list(stories()))
+@pytest.mark.parametrize(("server", "shape", "acts"), list(list_cases()))
 def test_consecutive_deployments_end_as_expected_and_lose_no_write_or_quorum(server, shape, acts):
     try:
         stock_server(server).version()
@@ -69,7 +69,7 @@ def test_consecutive_deployments_end_as_expected_and_lose_no_write_or_quorum(ser
     assert {
         name: (deployment["outcome"], deployment["runs"])
         for name, deployment in result["acts"].items()
-    } == {name: ENDS[name] for name in acts.split()}
+    } == {name: EXPECTED_OUTCOMES[name] for name in acts.split()}
     assert (result["lost"], result["quorumLost"]) == (0, 0)
     assert result["acknowledged"] > 300
 
@@ -85,7 +85,7 @@ def test_rehearse_prints_install_instructions_if_the_server_is_missing(
 
 def test_write_missing_from_one_read_counts_as_lost_even_if_found_at_the_end(monkeypatch, tmp_path):
     """``read_back`` returns the numbers of lost and unreadable writes."""
-    answers = iter([None, value_of("key")])
+    answers = iter([None, value_for_key("key")])
 
     async def get(key):
         return next(answers)
@@ -97,7 +97,7 @@ def test_write_missing_from_one_read_counts_as_lost_even_if_found_at_the_end(mon
         return SimpleNamespace(get=get, close=nothing, rewind=nothing)
 
     async def count():
-        generator = stock.StockGenerator(None, "", 1, 50, Service(hosts=tmp_path / "hosts"))
+        generator = stock.StockGenerator(None, "", 1, 50, ServiceOptions(hosts=tmp_path / "hosts"))
         await generator.connect()
         generator.acknowledged.append("key")
         await generator._request(False, "key", 0.0)

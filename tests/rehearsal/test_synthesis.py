@@ -30,7 +30,7 @@ def cache(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return tmp_path / "quorumshift" / "assemblies"
 
 
-def silent(text: str) -> None:
+def ignore_progress(text: str) -> None:
     pass
 
 
@@ -56,7 +56,7 @@ def test_concurrent_callers_synthesize_once_without_nodejs_on_the_path(
     assemblies: list[Path] = []
 
     def ask() -> None:
-        assemblies.append(synthesis.assembly(CONFIG, overrides, messages.append))
+        assemblies.append(synthesis.get_assembly(CONFIG, overrides, messages.append))
 
     threads = [threading.Thread(target=ask) for _ in range(2)]
     for thread in threads:
@@ -79,7 +79,7 @@ def test_concurrent_callers_synthesize_once_without_nodejs_on_the_path(
 
     messages.clear()
     manifest = (assemblies[0] / "manifest.json").stat().st_mtime_ns
-    assert synthesis.assembly(CONFIG, overrides, messages.append) == assemblies[0]
+    assert synthesis.get_assembly(CONFIG, overrides, messages.append) == assemblies[0]
     assert messages == []
     assert (assemblies[0] / "manifest.json").stat().st_mtime_ns == manifest
 
@@ -142,7 +142,7 @@ def test_assembly_is_rebuilt_if_the_sources_change_during_synthesis(
         "    folder.mkdir()\n"
         "    (folder / 'changed').write_text(text)\n"
     )
-    found = synthesis.assembly(CONFIG, {}, silent)
+    found = synthesis.get_assembly(CONFIG, {}, ignore_progress)
     assert (found / "changed").read_text() == "before"
     assert found.name == synthesis.content_key(CONFIG, {})
     assert [entry.name for entry in cache.iterdir() if not entry.suffix] == [found.name]
@@ -150,7 +150,7 @@ def test_assembly_is_rebuilt_if_the_sources_change_during_synthesis(
 
 def test_bad_configuration_is_refused_before_anything_is_started(cache: Path) -> None:
     with pytest.raises(InvalidConfiguration, match="must be 3, 5, 7 or 9"):
-        synthesis.assembly(CONFIG, {"service.desired_count": 4}, silent)
+        synthesis.get_assembly(CONFIG, {"service.desired_count": 4}, ignore_progress)
     assert not cache.exists()
 
 
@@ -163,13 +163,13 @@ def test_failing_cdk_app_reports_its_error_and_caches_nothing(
     (broken / "infra" / "__init__.py").write_text("raise RuntimeError('no such construct')\n")
     monkeypatch.setattr(synthesis, "ROOT", broken)
     with pytest.raises(QuorumshiftError, match="no such construct"):
-        synthesis.assembly(CONFIG, {}, silent)
+        synthesis.get_assembly(CONFIG, {}, ignore_progress)
     assert [entry.suffix for entry in cache.iterdir()] == [".lock"]
 
 
 def test_pruning_keeps_only_the_current_and_most_recently_used_assemblies(cache: Path) -> None:
     cache.mkdir(parents=True)
-    for number in range(synthesis.KEPT + 3):
+    for number in range(synthesis.CACHED_ASSEMBLIES + 3):
         folder = cache / f"{number:032x}"
         folder.mkdir()
         os.utime(folder, (number + 1, number + 1))
@@ -178,12 +178,12 @@ def test_pruning_keeps_only_the_current_and_most_recently_used_assemblies(cache:
     newest = cache / f"{0:032x}"
     synthesis._prune(cache, {newest})
     left = {int(entry.name, 16) for entry in cache.iterdir()}
-    assert left == {0, *range(3, synthesis.KEPT + 3)}
+    assert left == {0, *range(3, synthesis.CACHED_ASSEMBLIES + 3)}
 
 
 def test_pruning_keeps_fresh_assemblies_even_above_the_limit(cache: Path) -> None:
     """Another rehearsal may still be using them."""
-    folders = [cache / f"{number:032x}" for number in range(synthesis.KEPT + 3)]
+    folders = [cache / f"{number:032x}" for number in range(synthesis.CACHED_ASSEMBLIES + 3)]
     for folder in folders:
         folder.mkdir(parents=True)
     synthesis._prune(cache, set())
@@ -191,14 +191,14 @@ def test_pruning_keeps_fresh_assemblies_even_above_the_limit(cache: Path) -> Non
 
 
 def test_concurrent_pruning_is_safe(cache: Path) -> None:
-    for number in range(synthesis.KEPT + 500):
+    for number in range(synthesis.CACHED_ASSEMBLIES + 500):
         folder = cache / f"{number:032x}"
         folder.mkdir(parents=True)
         os.utime(folder, (number + 1, number + 1))
     with ThreadPoolExecutor(8) as threads:
         for done in [threads.submit(synthesis._prune, cache, set()) for _ in range(8)]:
             done.result()
-    assert len(list(cache.iterdir())) == synthesis.KEPT
+    assert len(list(cache.iterdir())) == synthesis.CACHED_ASSEMBLIES
 
 
 @pytest.mark.parametrize(
@@ -238,9 +238,11 @@ def app_pipe(checkout: Path) -> Path:
 
 def test_callback_runs_during_synthesis_and_is_skipped_on_a_cache_hit(cache, app_pipe) -> None:
     pids = []
-    found = synthesis.assembly(CONFIG, {}, silent, lambda: pids.append(app_pipe.read_text()))
+    found = synthesis.get_assembly(
+        CONFIG, {}, ignore_progress, lambda: pids.append(app_pipe.read_text())
+    )
     assert len(pids) == 1
-    assert synthesis.assembly(CONFIG, {}, silent, pytest.fail) == found
+    assert synthesis.get_assembly(CONFIG, {}, ignore_progress, pytest.fail) == found
 
 
 @pytest.mark.parametrize("error", [KeyboardInterrupt, RuntimeError])
@@ -253,6 +255,6 @@ def test_cdk_app_is_stopped_if_the_callback_raises(cache, app_pipe, error) -> No
         raise error
 
     with pytest.raises(error):
-        synthesis.assembly(CONFIG, {}, silent, fail)
+        synthesis.get_assembly(CONFIG, {}, ignore_progress, fail)
     assert not Path("/proc", pids[0]).exists()
     assert [entry.suffix for entry in cache.iterdir()] == [".lock"]

@@ -24,13 +24,13 @@ from quorumshift_rehearsal.samples import SAMPLES
 from quorumshift_rehearsal.views.live import live_view
 from tests.config.files import ROOT
 from tests.rehearsal import stock
-from tests.servers.vault.cluster import NEW, OLD, program
+from tests.servers.vault.cluster import NEW, OLD, find_vault_binary
 
 
 @pytest.mark.slow
 @pytest.mark.timeout(1200)
 def test_an_upgrade_loses_nothing_and_the_older_version_never_leads_again():
-    program(OLD), program(NEW)
+    find_vault_binary(OLD), find_vault_binary(NEW)
     command = [sys.executable, "-m", "tests.rehearsal.test_vault_upgrade", ONE_SERVICE]
     process = subprocess.run(command, cwd=ROOT, capture_output=True, text=True)
     assert process.returncode == 0, process.stderr[-6000:]
@@ -44,12 +44,12 @@ def test_an_upgrade_loses_nothing_and_the_older_version_never_leads_again():
     assert results["acknowledged"] > 300
 
 
-def play(shape):
+def upgrade_and_downgrade(shape):
     """Each image has the Vault that is on the PATH when it is pushed."""
     path, sample, active = os.environ["PATH"], SAMPLES["vault"], []
 
     def use(version):
-        os.environ["PATH"] = f"{Path(program(version)).parent}{os.pathsep}{path}"
+        os.environ["PATH"] = f"{Path(find_vault_binary(version)).parent}{os.pathsep}{path}"
 
     use(OLD)
     options = Options(3, 20, 50, sample.speed, None, sample.file(), shape=shape)
@@ -60,7 +60,7 @@ def play(shape):
         results = {}
         for name, version in (("up", NEW), ("down", OLD)):
             use(version)
-            results[name] = stock.act(rehearsal, name, "normal", None, "ours")
+            results[name] = stock.run_deployment(rehearsal, name, "normal", None, "ours")
         load = rehearsal.load.finish(quorum=rehearsal.observer.snapshot().has_quorum)
         observed = rehearsal.observer.finish()
     return results | {
@@ -89,4 +89,4 @@ def _note_versions(rehearsal, active):
 
 if __name__ == "__main__":
     import_moto()
-    print(json.dumps(play(sys.argv[1]), indent=1))
+    print(json.dumps(upgrade_and_downgrade(sys.argv[1]), indent=1))

@@ -71,7 +71,7 @@ def handover(world: World, role: str, functions: Functions, hold: Path) -> str:
         Role=role,
         Runtime="python3.12",
         Handler="tasks.watchdog.handler",
-        Code={"ZipFile": package()},
+        Code={"ZipFile": build_lambda_zip()},
         Timeout=20,
         Environment={"Variables": replace(SETTINGS, handover=arn, topic=topic).environment()},
     )
@@ -86,7 +86,7 @@ def handover(world: World, role: str, functions: Functions, hold: Path) -> str:
     return str(arn)
 
 
-def package() -> bytes:
+def build_lambda_zip() -> bytes:
     file = io.BytesIO()
     with zipfile.ZipFile(file, "w") as archive:
         for name, path in list_lambda_sources(ROOT).items():
@@ -94,7 +94,7 @@ def package() -> bytes:
     return file.getvalue()
 
 
-def start(world: World, handover: str) -> str:
+def start_reverse_handover(world: World, handover: str) -> str:
     """Return the execution's ARN."""
     request = {"deploymentId": "d-9", "lifecycleEventHookExecutionId": "", "goal": "blue"}
     return str(
@@ -104,7 +104,7 @@ def start(world: World, handover: str) -> str:
     )
 
 
-def stop_and_see_it_resumed(world: World, execution: str) -> None:
+def stop_and_wait_for_redrive(world: World, execution: str) -> None:
     client = world.client("stepfunctions")
     client.stop_execution(executionArn=execution)
     until(lambda: client.describe_execution(executionArn=execution)["redriveCount"] == 1)
@@ -113,9 +113,9 @@ def stop_and_see_it_resumed(world: World, execution: str) -> None:
 def test_watchdog_redrives_a_stopped_handover_and_sends_a_notification(
     world: World, handover: str, hold: Path
 ) -> None:
-    execution = start(world, handover)
+    execution = start_reverse_handover(world, handover)
     until(lambda: "LambdaFunctionStarted" in list_event_types(world, execution))
-    stop_and_see_it_resumed(world, execution)
+    stop_and_wait_for_redrive(world, execution)
     hold.unlink()
     result = wait_for_execution(world, execution)
     assert (result["status"], result["redriveCount"]) == ("SUCCEEDED", 1)
@@ -133,8 +133,8 @@ def test_watchdog_redrives_a_stopped_handover_and_sends_a_notification(
 def test_a_handover_that_is_stopped_twice_stays_stopped(
     world: World, handover: str, hold: Path
 ) -> None:
-    execution = start(world, handover)
-    stop_and_see_it_resumed(world, execution)
+    execution = start_reverse_handover(world, handover)
+    stop_and_wait_for_redrive(world, execution)
     client = world.client("stepfunctions")
     client.stop_execution(executionArn=execution)
     (target,) = world.client("events").list_targets_by_rule(Rule=handover.rpartition(":")[2])[

@@ -45,7 +45,7 @@ from tests.crash.rolling.world import KINDS, RollingWorld
 from tests.crash.scripted import IMAGE
 from tests.crash.tables import Tables
 from tests.crash.world import World
-from tests.workflows.team import OverlappingReleases
+from tests.workflows.overlapping_releases import OverlappingReleases
 from workflows.rendered import VARIANTS
 
 Promises = Iterator[tuple[str, str]]
@@ -62,11 +62,11 @@ GUARDED_RUNS = {
 rollback, and a hold."""
 PRESET = "valkey"
 """A declared server that has the newest keys."""
-EVENTS_OF_A_FUNCTION = 2
+EVENTS_PER_FUNCTION = 2
 """The second event includes whatever the first invocation added to the execution's state."""
 
 
-def interface() -> dict[str, set[str]]:
+def describe_interface() -> dict[str, set[str]]:
     """Return the current code's promises, by subject."""
     promises = defaultdict(set)
     for subject, word in (
@@ -160,7 +160,7 @@ def _list_action_and_http_promises() -> Promises:
         yield from ((f"http {path}", method) for method in calls if method != "parameters")
 
 
-def stored() -> dict[str, Any]:
+def capture_execution_data() -> dict[str, Any]:
     """Simulate ``RUNS``, and return the state machines, the functions' events, and the response
     that ``Observe`` sends to the CLI."""
     events: dict[str, dict[str, list[Any]]] = {}
@@ -171,7 +171,7 @@ def stored() -> dict[str, Any]:
             if not responses:
                 responses.append(real_handler("Observe")({}, context))
             state_events = events[faults].setdefault(state, [])
-            if len(state_events) < EVENTS_OF_A_FUNCTION:
+            if len(state_events) < EVENTS_PER_FUNCTION:
                 state_events.append(json.loads(json.dumps(event)))
             return real_handler(state)(event, context)
 
@@ -185,7 +185,7 @@ def stored() -> dict[str, Any]:
     return {"machines": definitions, "events": events, "observe": responses[0]}
 
 
-def table_writes() -> list[tuple[str, Any]]:
+def capture_table_writes() -> list[tuple[str, Any]]:
     """Return the ID and value of each DynamoDB item that a simulated guard or pipeline writes."""
     with mock.patch.object(Tables, "_put", autospec=True, side_effect=Tables._put) as put:
         for faults, engine in GUARDED_RUNS.items():
@@ -198,7 +198,7 @@ def table_writes() -> list[tuple[str, Any]]:
     return [(item["id"]["S"], json.loads(item["value"]["S"])) for item in items]
 
 
-def manual_names() -> str:
+def format_manual_anchors() -> str:
     """Return a line for each page of the manual, with its name and anchors."""
     return "".join(
         " ".join((name, *manual.split_sections(file.read_text(encoding="utf-8")))) + "\n"
@@ -206,7 +206,7 @@ def manual_names() -> str:
     )
 
 
-def configurations() -> dict[str, str]:
+def collect_configurations() -> dict[str, str]:
     """Return the shipped configurations, and two that ``init`` writes for a guard, by name."""
     examples = ROOT.glob("examples/*/quorumshift.toml")
     return {
@@ -217,7 +217,7 @@ def configurations() -> dict[str, str]:
     }
 
 
-def as_text(promises: dict[str, set[str]]) -> str:
+def format_interface(promises: dict[str, set[str]]) -> str:
     """Return the text of ``interface.txt``. Subjects with the same promises share a line."""
     subjects = defaultdict(list)
     for subject, words in promises.items():
@@ -225,7 +225,7 @@ def as_text(promises: dict[str, set[str]]) -> str:
     return "".join(sorted(f"{', '.join(names)}\t{words}\n" for words, names in subjects.items()))
 
 
-def from_text(text: str) -> dict[str, set[str]]:
+def parse_interface(text: str) -> dict[str, set[str]]:
     """Parse the output of :func:`format_interface`."""
     lines = (line.split("\t") for line in text.splitlines())
     return {
@@ -235,18 +235,18 @@ def from_text(text: str) -> dict[str, set[str]]:
 
 def main(folder: Path) -> None:
     """Write the record, with the shipped configurations and the sample's outputs."""
-    from quorumshift_rehearsal.synthesis import assembly
-    from tests.infra.template import merged
+    from quorumshift_rehearsal.synthesis import get_assembly
+    from tests.infra.template import merge_stacks
 
     folder.mkdir()
     sample = ROOT / "examples" / "etcd" / "quorumshift.toml"
-    outputs = merged(assembly(sample, {}, print))["Outputs"]
-    promises = {**interface(), "outputs": set(outputs)}
-    (folder / "interface.txt").write_text(as_text(promises))
-    (folder / "manual.txt").write_text(manual_names())
-    data = {**stored(), "table": table_writes()}
+    outputs = merge_stacks(get_assembly(sample, {}, print))["Outputs"]
+    promises = {**describe_interface(), "outputs": set(outputs)}
+    (folder / "interface.txt").write_text(format_interface(promises))
+    (folder / "manual.txt").write_text(format_manual_anchors())
+    data = {**capture_execution_data(), "table": capture_table_writes()}
     (folder / "stored.json.xz").write_bytes(lzma.compress(json.dumps(data).encode()))
-    for name, text in configurations().items():
+    for name, text in collect_configurations().items():
         lines = (line for line in text.splitlines() if line and line[0] != "#")
         (folder / f"{name}.toml").write_text("".join(f"{line}\n" for line in lines))
 

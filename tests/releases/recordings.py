@@ -11,9 +11,9 @@ from tests.releases import record
 RECORDS = {file.parent.name: file.parent for file in Path(__file__).parent.glob("*/interface.txt")}
 
 
-def promised(release):
-    return record.from_text((RECORDS[release] / "interface.txt").read_text())
+def load_recorded_interface(release):
+    return record.parse_interface((RECORDS[release] / "interface.txt").read_text())
 
 
-def stored(release):
+def load_recorded_data(release):
     return json.loads(lzma.decompress((RECORDS[release] / "stored.json.xz").read_bytes()))

@@ -15,19 +15,19 @@ from botocore.exceptions import ClientError
 
 from awsstage.elb import forwarding
 from quorumshift_rehearsal.samples import ETCD
-from quorumshift_rehearsal.synthesis import assemblies
-from tests.infra.template import stacks
+from quorumshift_rehearsal.synthesis import get_assemblies
+from tests.infra.template import read_stack_templates
 
 pytestmark = pytest.mark.slow
 
-OWN = {
+BASE_OVERRIDES = {
     "service.name": "guarded",
     "load_balancer.listener_port": 18080,
     "load_balancer.test_listener_port": 19090,
 }
-BY_ECS = {**OWN, "deployment.engine": "ecs"}
-FILES = {
-    "codedeploy": (OWN, {**OWN, "load_balancer.listener_port": 18081}),
+BY_ECS = {**BASE_OVERRIDES, "deployment.engine": "ecs"}
+OVERRIDES_BY_ENGINE = {
+    "codedeploy": (BASE_OVERRIDES, {**BASE_OVERRIDES, "load_balancer.listener_port": 18081}),
     "ecs": (BY_ECS, {**BY_ECS, "load_balancer.rule_priority": 7}),
 }
 """For each engine, the original configuration and one that changes a listener or rule."""
@@ -36,7 +36,7 @@ REFUSED = (
 )
 
 
-def select(template, is_wanted):
+def select_resources(template, is_wanted):
     """Return some of the template's resources, without their dependencies on the others."""
     resources = {name: body for name, body in template["Resources"].items() if is_wanted(name)}
     for resource in resources.values():
@@ -44,21 +44,21 @@ def select(template, is_wanted):
     return resources
 
 
-class Balancing:
+class LoadBalancerStack:
     """The load balancer of the service's stack, without its tasks."""
 
     def __init__(self, world, engine):
         self.world, self.name = world, f"g{uuid.uuid4().hex[:6]}"
         self.client, self.engine = world.client("cloudformation"), engine
-        self.folders = assemblies(
-            [(ETCD.configuration, overrides) for overrides in FILES[engine]], print
+        self.folders = get_assemblies(
+            [(ETCD.configuration, overrides) for overrides in OVERRIDES_BY_ENGINE[engine]], print
         )
         network = self._template("network")
-        network["Resources"] = select(network, lambda name: "UpdateCheck" not in name)
+        network["Resources"] = select_resources(network, lambda name: "UpdateCheck" not in name)
         self.client.create_stack(**self._stack("network", network))
 
     def _template(self, part, changed=False):
-        template = stacks(self.folders[changed])[f"guarded-{part}"]
+        template = read_stack_templates(self.folders[changed])[f"guarded-{part}"]
         return json.loads(json.dumps(template).replace("guarded", self.name))
 
     def _stack(self, part, template):
@@ -71,7 +71,7 @@ class Balancing:
         ``changed`` selects the configuration with a changed route, ``guard`` includes the listener
         guard, ``sticky`` enables target group stickiness, and ``team`` is a stack tag's value.
         """
-        resources = select(
+        resources = select_resources(
             self._template("service", changed),
             lambda name: name.startswith("LoadBalancing") and (guard or "Guard" not in name),
         )
@@ -122,9 +122,9 @@ class Balancing:
         }
 
 
-@pytest.fixture(params=FILES)
+@pytest.fixture(params=OVERRIDES_BY_ENGINE)
 def balancing(world, request):
-    stack = Balancing(world, request.param)
+    stack = LoadBalancerStack(world, request.param)
     yield stack
     for listener in stack.listeners():
         world.client("elbv2").delete_listener(ListenerArn=listener["ListenerArn"])

@@ -49,7 +49,7 @@ def run_old(tmp_path_factory):
         yield run
 
 
-def security_groups(cli):
+def list_security_groups(cli):
     return [cli.world.service.security_groups[task.set] for task in cli.world.service.staying]
 
 
@@ -58,7 +58,7 @@ def change_network(cli, revision=OLD):
     cli.wait(610)
     cli.world.update_all(revision, security_group=OTHER_GROUP)
     cli.wait(120)
-    assert OTHER_GROUP in security_groups(cli)
+    assert OTHER_GROUP in list_security_groups(cli)
 
 
 @pytest.mark.parametrize("shape", ["static", "double"])
@@ -68,7 +68,7 @@ def test_stop_rolls_back_a_network_change(run_old, tmp_path, shape, new_revision
         change_network(cli, cli.world.register(FIRST) if new_revision else OLD)
         run_old(cli, "stop --no-wait")
         cli.wait(900)
-        assert security_groups(cli) == [FIRST_GROUP] * 3
+        assert list_security_groups(cli) == [FIRST_GROUP] * 3
         assert cli.world.aws.attributes[-1]["event"] == "rolled-back"
 
 
@@ -80,7 +80,7 @@ def test_stop_rolls_back_a_held_network_change(run_old, tmp_path):
         run_old(cli, "stop --no-wait")
         cli.wait(900)
         assert cli.message("restored")
-        assert security_groups(cli) == [FIRST_GROUP] * 3
+        assert list_security_groups(cli) == [FIRST_GROUP] * 3
 
 
 def test_network_change_can_be_rolled_back_after_the_old_cli_paused_the_guard(run_old, tmp_path):
@@ -88,4 +88,4 @@ def test_network_change_can_be_rolled_back_after_the_old_cli_paused_the_guard(ru
         change_network(cli)
         run_old(cli, "pause")
         cli.run(3, "stop")
-        assert security_groups(cli) == [FIRST_GROUP] * 3
+        assert list_security_groups(cli) == [FIRST_GROUP] * 3

@@ -17,7 +17,7 @@ RELEASES = ("45e7a142", "6a49cf22", "10044edb", "fe861c22", "4d80d968", "c1fcd7d
 """The commits of 0.1.0 to 0.6.0. The guard exists since 0.2.0, and its table since 0.4.0."""
 
 
-def upgrade(script, release, folder):
+def run_upgrade_script(script, release, folder):
     checkout = check_out(release, folder)
     command = [sys.executable, "-m", f"tests.releases.{script}", checkout, folder]
     process = subprocess.run(command, cwd=ROOT, capture_output=True, text=True)
@@ -28,7 +28,7 @@ def upgrade(script, release, folder):
 @pytest.mark.slow
 @pytest.mark.parametrize("release", RELEASES)
 def test_upgrade_then_deployment_and_rollback_lose_no_requests_writes_or_quorum(release, tmp_path):
-    upgrade("upgrade", release, tmp_path)
+    run_upgrade_script("upgrade", release, tmp_path)
 
 
 @pytest.mark.slow
@@ -37,5 +37,5 @@ def test_upgrade_then_deployment_and_rollback_lose_no_requests_writes_or_quorum(
 def test_a_guard_keeps_its_hold_through_the_upgrade(release, tmp_path):
     """Permission errors count only after the successful update. The script may first make an update
     fail, which revokes the permissions of new functions that are still running."""
-    _, afterwards = upgrade("upgrade_guard", release, tmp_path).split(UPDATED)
+    _, afterwards = run_upgrade_script("upgrade_guard", release, tmp_path).split(UPDATED)
     assert "not authorized" not in afterwards

@@ -23,20 +23,20 @@ from quorumshift.domain.releases import VERSION
 from quorumshift_rehearsal import run
 from quorumshift_rehearsal.options import Options
 from quorumshift_rehearsal.programs.choice import Program
-from quorumshift_rehearsal.programs.images import with_etcd
+from quorumshift_rehearsal.programs.images import prepare_etcd_environment
 from quorumshift_rehearsal.samples import ETCD
-from quorumshift_rehearsal.service.node import LAST_SECONDS
-from tests.rehearsal.quick import quick
+from quorumshift_rehearsal.service.node import LAST_SECONDS_VARIABLE
+from tests.rehearsal.quick_config import write_quick_config
 
 SPEED = 30.0
-FIRST = "0.1.0"
+FIRST_RELEASE = "0.1.0"
 _RENAMED_VARIABLES = {name: name for name in ("TASK_ADDRESS", "TASK_DIRECTORY", "INSTANCES")} | {
     "CLUSTER_SIZE": "FOUNDERS"
 }
 """Maps the simulator's environment variables in format 1 to their current names."""
 
 
-def version_of(checkout: Path) -> str:
+def read_release_version(checkout: Path) -> str:
     return tomllib.loads((checkout / "pyproject.toml").read_text())["project"]["version"]
 
 
@@ -47,13 +47,20 @@ class Upgrade(run.Rehearsal):
         old_sample = replace(
             ETCD, configuration=checkout / "examples" / "etcd" / "quorumshift.toml"
         )
-        file, self._is_format_1 = quick(old_sample, folder), not (checkout / "packages").exists()
+        file, self._is_format_1 = (
+            write_quick_config(old_sample, folder),
+            not (checkout / "packages").exists(),
+        )
         if self._is_format_1:  # format 1 has no such alarm
             file.write_text(file.read_text().replace("failed_percent = 100\n", ""))
         super().__init__(Options(3, 20, 50, SPEED, None, file))
-        self._checkout, self._folder, self._version = checkout, folder, version_of(checkout)
+        self._checkout, self._folder, self._version = (
+            checkout,
+            folder,
+            read_release_version(checkout),
+        )
         # 0.1.0 has no bootstrap, so its sample gets its peers from the simulator.
-        self.ecs.stage_variables |= self._version == FIRST
+        self.ecs.stage_variables |= self._version == FIRST_RELEASE
 
     def _push(self, world, repository, tag, version, behaviour, contract, last_seconds) -> str:
         """Push an image of that release's sample: an upgrade does not change the user's program."""
@@ -63,8 +70,8 @@ class Upgrade(run.Rehearsal):
             "QUORUMSHIFT_IMAGE_VERSION": version,
             "QUORUMSHIFT_IMAGE_BEHAVIOUR": behaviour,
             "QUORUMSHIFT_IMAGE_CONTRACT": contract,
-            LAST_SECONDS: str(last_seconds),
-            **with_etcd(world.directory),
+            LAST_SECONDS_VARIABLE: str(last_seconds),
+            **prepare_etcd_environment(world.directory),
         }
         module = f"quorumshift{'.' if self._is_format_1 else '_'}rehearsal.service"
         renamed = " ".join(
@@ -83,7 +90,7 @@ class Upgrade(run.Rehearsal):
             self.aws.lambdas.names_source = False
             return outputs
 
-        push = self._push if self._version == FIRST else Program.push  # later, a stock etcd
+        push = self._push if self._version == FIRST_RELEASE else Program.push  # later, a stock etcd
         with (
             mock.patch.object(run, "provision", provision_old),
             mock.patch.object(Program, "push", push),
@@ -119,7 +126,7 @@ class Upgrade(run.Rehearsal):
     def command(self, *words: str):
         """Run a command with the current CLI, which must succeed, and return its parsed JSON."""
         self.world.events.say("stage", f"quorumshift {' '.join(words)}")
-        file = self.options.described(self.world.directory)
+        file = self.options.write_effective_config(self.world.directory)
         aws = {
             **dict.fromkeys(("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"), "rehearsal"),
             **dict.fromkeys(("AWS_REGION", "AWS_DEFAULT_REGION"), REGION),
@@ -154,7 +161,7 @@ class Upgrade(run.Rehearsal):
         """Update the stacks to the current release, and check that no traffic moves."""
         serving = self.serving()
         if not self._is_format_1:  # ECS rejects the task set requests of format 1's functions
-            assert self.release() == (None if self._version == FIRST else self._version)
+            assert self.release() == (None if self._version == FIRST_RELEASE else self._version)
         outputs = provision(self.world, self._assembly({}))
         assert outputs["DeploymentVersion"] == VERSION
         assert (self.release(), self.serving()) == (VERSION, serving)
@@ -191,8 +198,13 @@ class Upgrade(run.Rehearsal):
 
 
 if __name__ == "__main__":
-    as_it_is = mock.patch.object(Program, "overrides", return_value={})  # 0.1.0 lacks their keys
-    is_first = version_of(Path(sys.argv[1])) == FIRST
-    with as_it_is if is_first else nullcontext(), Upgrade(*map(Path, sys.argv[1:])) as upgrade:
+    without_overrides = mock.patch.object(
+        Program, "overrides", return_value={}
+    )  # 0.1.0 lacks their keys
+    is_first = read_release_version(Path(sys.argv[1])) == FIRST_RELEASE
+    with (
+        without_overrides if is_first else nullcontext(),
+        Upgrade(*map(Path, sys.argv[1:])) as upgrade,
+    ):
         upgrade.world.events.listen(lambda event: print(event.text, file=sys.stderr, flush=True))
         upgrade.rehearse()

@@ -21,12 +21,12 @@ from quorumshift_rehearsal.instances import read_instances
 from quorumshift_rehearsal.options import Options
 from quorumshift_rehearsal.programs.images import NEW_TAG
 from quorumshift_rehearsal.result import Outcome
-from quorumshift_rehearsal.rolling.deploying import Outside
+from quorumshift_rehearsal.rolling.deploying import ExternalDeployment
 from quorumshift_rehearsal.rolling.shapes import SERVICE_PER_NODE
 from quorumshift_rehearsal.samples import ETCD
 from quorumshift_rehearsal.waiting import wait_for
 from tests.rehearsal.stock import LONGEST_SECONDS
-from tests.releases.upgrade import SPEED, Upgrade, version_of
+from tests.releases.upgrade import SPEED, Upgrade, read_release_version
 
 UPDATED = "the stack is updated"
 
@@ -45,7 +45,7 @@ class GuardUpgrade(run.Rehearsal):
         return Upgrade._old_assembly(self)
 
     def deploy(self, tag: str) -> Outcome:
-        deploying = Outside(self.running, tag)
+        deploying = ExternalDeployment(self.running, tag)
         deploying.start()
         wait_for(self.world, deploying.ended, tag, LONGEST_SECONDS)
         return deploying.outcome()[0]
@@ -77,7 +77,7 @@ class GuardUpgrade(run.Rehearsal):
         held = self.status()["hold"]
 
         new_assembly = run.Rehearsal._assembly(self, {})
-        if StackRelease(version_of(self._checkout), ()).predates_table:
+        if StackRelease(read_release_version(self._checkout), ()).predates_table:
             self.fail_without_dynamodb(new_assembly)
             assert self.status()["hold"] == held
 

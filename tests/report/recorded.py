@@ -26,13 +26,13 @@ from quorumshift.report.record import (
 from quorumshift.report.timeline import Timeline
 
 RECORDED = Path(__file__).parents[1] / "testdata" / "executions"
-NAMES = tuple(sorted(path.stem for path in RECORDED.glob("*.json")))
+RECORDING_NAMES = tuple(sorted(path.stem for path in RECORDED.glob("*.json")))
 
 Events = Iterable[Mapping[str, Any]]
 
 
 @dataclass(frozen=True)
-class Told:
+class Replay:
     """An execution and the timeline that was built from its events."""
 
     execution: Execution
@@ -63,20 +63,20 @@ class Told:
         return format_job_summary(self.record, self.timeline, console, footer)
 
 
-def recording(name: str) -> dict[str, Any]:
+def load_recording(name: str) -> dict[str, Any]:
     """Return a recording's ``described`` (the DescribeExecution response) and its ``events``."""
     return dict(json.loads((RECORDED / f"{name}.json").read_text(encoding="utf-8")))
 
 
-def told(described: Mapping[str, Any], events: Events) -> Told:
+def replay_events(described: Mapping[str, Any], events: Events) -> Replay:
     timeline = Timeline()
     for event in events:
         if parsed := read_event(event):
             timeline.add_event(parsed)
-    return Told(read_execution(described), timeline)
+    return Replay(read_execution(described), timeline)
 
 
-def entries(events: list[dict[str, Any]], state: str) -> list[int]:
+def find_state_entries(events: list[dict[str, Any]], state: str) -> list[int]:
     """Return the indexes of the events that enter ``state``."""
     return [
         index
@@ -85,20 +85,20 @@ def entries(events: list[dict[str, Any]], state: str) -> list[int]:
     ]
 
 
-def replayed(name: str, until: str = "", *, times: int = 1, **described: Any) -> Told:
+def replay_recording(name: str, until: str = "", *, times: int = 1, **described: Any) -> Replay:
     """Replay a recording, optionally only until the state ``until`` is entered ``times`` times.
 
     Other keyword arguments override fields of the DescribeExecution response.
     """
-    recorded = recording(name)
+    recorded = load_recording(name)
     events = recorded["events"]
     if until:
-        events = events[: entries(events, until)[times - 1] + 1]
+        events = events[: find_state_entries(events, until)[times - 1] + 1]
         described = {"status": "RUNNING", "stopDate": None, "error": "", "cause": "", **described}
-    return told({**recorded["described"], **described}, events)
+    return replay_events({**recorded["described"], **described}, events)
 
 
-def is_as_kept(name: str, page: str) -> None:
+def assert_matches_golden_file(name: str, page: str) -> None:
     """Compare ``page`` with the file ``name``. Set ``QUORUMSHIFT_REGENERATE=1`` to update it."""
     if os.environ.get("QUORUMSHIFT_REGENERATE"):
         (RECORDED / name).write_text(page)

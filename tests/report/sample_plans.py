@@ -9,12 +9,12 @@ from quorumshift.report.forecast import PlanPreview, preview_handover
 from tests.domain import cases
 
 
-def prospect(name: str) -> PlanPreview:
-    inputs = cases.question("handover", name)
+def preview_planner_case(name: str) -> PlanPreview:
+    inputs = cases.load_inputs("handover", name)
     dialect, policy = (
         from_json(Capabilities, inputs["dialect"]),
         from_json(Policy, inputs["policy"]),
     )
     return preview_handover(
-        cases.observation("handover", name), Colour(inputs["goal"]), dialect, policy
+        cases.load_observation("handover", name), Colour(inputs["goal"]), dialect, policy
     )

@@ -7,14 +7,14 @@ import io
 from rich.console import Console
 
 from quorumshift.report.watch_screen import Picture, Scene, build_scene
-from tests.report.recorded import Told
+from tests.report.recorded import Replay
 
 
-def seen(replay: Told) -> Scene:
+def build_latest_scene(replay: Replay) -> Scene:
     return build_scene(replay.execution, replay.timeline, replay.timeline.entries[-1].at)
 
 
-def drawn(scene: Scene, after: float = 1.0, width: int = 80, height: int = 40) -> str:
+def render_screen(scene: Scene, after: float = 1.0, width: int = 80, height: int = 40) -> str:
     """Render the screen as it looks ``after`` seconds after the last poll."""
     stream = io.StringIO()
     console = Console(

@@ -59,31 +59,33 @@ from tests.domain.strategies import (
     TERM,
     dialects,
     fleet,
+    mid_handover_observations,
     node,
     observations,
     policies,
-    under_way,
 )
 
 
-def case(name: str) -> PlanPreview:
+def preview_named_case(name: str) -> PlanPreview:
     """Preview the handover for one of the planner's test cases (see tests/domain/cases.py)."""
-    inputs = cases.question("handover", name)
+    inputs = cases.load_inputs("handover", name)
     dialect, policy = (
         from_json(Capabilities, inputs["dialect"]),
         from_json(Policy, inputs["policy"]),
     )
     return preview_handover(
-        cases.observation("handover", name), Colour(inputs["goal"]), dialect, policy
+        cases.load_observation("handover", name), Colour(inputs["goal"]), dialect, policy
     )
 
 
-def ahead(observation: ClusterObservation, goal: Colour = Colour.GREEN) -> PlanPreview:
+def preview_with_defaults(
+    observation: ClusterObservation, goal: Colour = Colour.GREEN
+) -> PlanPreview:
     """Preview a handover with etcd and the default policy."""
     return preview_handover(observation, goal, ETCD, Policy())
 
 
-def spare(row: PathRow, dead: str) -> int:
+def brute_force_tolerance(row: PathRow, dead: str) -> int:
     """Return how many more voters can fail after ``dead``, or -1 if the quorum is already lost."""
     alive = set(row.voters) - set(row.unhealthy) - {dead}
     for count in range(len(alive) + 1):
@@ -102,7 +104,7 @@ def test_leader_loss_keeps_the_quorum_when_a_follower_has_a_longer_log() -> None
         for node, log in zip(seen.nodes, logs.values(), strict=True)
         if node.report is not None
     )
-    preview = ahead(replace(seen, nodes=nodes), Colour.BLUE)
+    preview = preview_with_defaults(replace(seen, nodes=nodes), Colour.BLUE)
     (leader,) = (loss for loss in preview.forecast[0] if loss.address == seen.nodes[0].address)
     assert leader.election
     assert leader.outlook is not PredictedOutcome.QUORUM_LOST
@@ -110,7 +112,7 @@ def test_leader_loss_keeps_the_quorum_when_a_follower_has_a_longer_log() -> None
 
 @pytest.mark.slow
 @settings(max_examples=200, deadline=None)
-@given(observations() | under_way(), dialects(), policies())
+@given(observations() | mid_handover_observations(), dialects(), policies())
 def test_forecast_covers_every_task_and_matches_the_brute_force_tolerance(
     seen: ClusterObservation, dialect: Capabilities, policy: Policy
 ) -> None:
@@ -122,7 +124,7 @@ def test_forecast_covers_every_task_and_matches_the_brute_force_tolerance(
             tasks = {node.address for node in preview.observation.nodes if node.task}
             assert {loss.address for loss in losses} == tasks
             for loss in losses:
-                counted = spare(row, loss.address)
+                counted = brute_force_tolerance(row, loss.address)
                 assert max(-1, loss.tolerance) == counted
                 assert loss.tolerance == row.without(frozenset({loss.address}))
                 assert (loss.outlook is PredictedOutcome.QUORUM_LOST) is (counted < 0)
@@ -131,11 +133,11 @@ def test_forecast_covers_every_task_and_matches_the_brute_force_tolerance(
 
 @pytest.mark.slow
 @settings(max_examples=200, deadline=None)
-@given(observations() | under_way(), dialects(), policies())
+@given(observations() | mid_handover_observations(), dialects(), policies())
 def test_rows_of_random_plans_round_trip_through_simulated_observations(
     seen: ClusterObservation, dialect: Capabilities, policy: Policy
 ) -> None:
-    check_rows(preview_handover(seen, Colour.GREEN, dialect, policy))
+    assert_rows_round_trip(preview_handover(seen, Colour.GREEN, dialect, policy))
 
 
 def test_path_starts_with_the_current_locks_when_a_lock_needs_renewal() -> None:
@@ -148,19 +150,19 @@ def test_path_starts_with_the_current_locks_when_a_lock_needs_renewal() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", cases.names("handover"))
+@pytest.mark.parametrize("name", cases.list_cases("handover"))
 def test_rows_of_planner_cases_round_trip_through_simulated_observations(name: str) -> None:
-    check_rows(case(name))
+    assert_rows_round_trip(preview_named_case(name))
 
 
 def test_unresponsive_and_lagging_voters_stay_unhealthy_in_later_rows() -> None:
     for seen in (fleet(3, 3, silent="b3"), fleet(5, 5, behind="b5", silent="b4")):
-        preview = ahead(seen)
+        preview = preview_with_defaults(seen)
         assert any(row.step and row.unhealthy for row in preview.plan.path)
-        check_rows(preview)
+        assert_rows_round_trip(preview)
 
 
-def check_rows(preview: PlanPreview) -> None:
+def assert_rows_round_trip(preview: PlanPreview) -> None:
     """Assert that the planner derives each row again from an observation simulated for that row."""
     objective = Objective(preview.goal, preview.dialect, preview.policy)
     for row in preview.plan.path:
@@ -181,10 +183,10 @@ def test_replanning_from_any_row_gives_the_remaining_steps() -> None:
         path = objective.plan(seen).path
         for at, row in enumerate(path):
             onward = objective.plan(simulate_observation(seen, row, objective))
-            assert kinds(onward.path[1:]) == kinds(path[at + 1 :])
+            assert list_step_kinds(onward.path[1:]) == list_step_kinds(path[at + 1 :])
 
 
-def kinds(rows: tuple[PathRow, ...]) -> list[StepKind]:
+def list_step_kinds(rows: tuple[PathRow, ...]) -> list[StepKind]:
     """Return only the steps' kinds, because the choice between equivalent nodes doesn't matter."""
     return [row.step.kind for row in rows if row.step]
 
@@ -192,7 +194,9 @@ def kinds(rows: tuple[PathRow, ...]) -> list[StepKind]:
 # The forecast, compared with the real handover's decisions
 
 
-def later(preview: PlanPreview, row: PathRow, loss: TaskLoss) -> tuple[Iteration, Iteration]:
+def decide_after_loss(
+    preview: PlanPreview, row: PathRow, loss: TaskLoss
+) -> tuple[Iteration, Iteration]:
     """Return the real handover's decisions right after a loss, and after the settle deadline."""
     objective = Objective(preview.goal, preview.dialect, preview.policy)
     observation = simulate_observation(preview.observation, row, objective)
@@ -222,14 +226,14 @@ def later(preview: PlanPreview, row: PathRow, loss: TaskLoss) -> tuple[Iteration
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("name", cases.names("handover"))
+@pytest.mark.parametrize("name", cases.list_cases("handover"))
 def test_real_handover_decisions_after_a_task_loss_match_the_forecast(name: str) -> None:
-    preview = case(name)
+    preview = preview_named_case(name)
     for row, losses in zip(preview.plan.path, preview.forecast, strict=True):
         for loss in losses:
             if loss.election or loss.outlook is PredictedOutcome.QUORUM_LOST:
                 continue  # an election comes first; a lost quorum has nothing to plan
-            first, second = later(preview, row, loss)
+            first, second = decide_after_loss(preview, row, loss)
             if loss.outlook is PredictedOutcome.GOES_ON:
                 going = (
                     first.decision in (IterationDecision.STEP, IterationDecision.DONE)
@@ -254,7 +258,7 @@ def test_real_handover_decisions_after_a_task_loss_match_the_forecast(name: str)
 
 
 def test_three_node_handover_survives_any_single_task_loss() -> None:
-    preview = ahead(fleet(3, 3))
+    preview = preview_with_defaults(fleet(3, 3))
     outlooks = {loss.outlook for losses in preview.forecast for loss in losses}
     assert outlooks == {PredictedOutcome.GOES_ON, PredictedOutcome.WAITS}
     assert preview.ending is not None
@@ -262,38 +266,38 @@ def test_three_node_handover_survives_any_single_task_loss() -> None:
 
 
 def test_handover_waits_after_a_green_task_loss_but_continues_after_a_blue_loss() -> None:
-    for losses in ahead(fleet(3, 3)).forecast:
+    for losses in preview_with_defaults(fleet(3, 3)).forecast:
         for loss in losses:
             waits = loss.address.startswith("g")
             assert loss.outlook is (PredictedOutcome.WAITS if waits else PredictedOutcome.GOES_ON)
 
 
 def test_losing_a_healthy_voter_loses_the_quorum_if_another_is_unresponsive() -> None:
-    now, *_ = ahead(fleet(3, 3, silent="b3")).forecast
+    now, *_ = preview_with_defaults(fleet(3, 3, silent="b3")).forecast
     outlooks = {loss.address: loss.outlook for loss in now}
     assert outlooks["b1"] is outlooks["b2"] is PredictedOutcome.QUORUM_LOST
     assert outlooks["b3"] is PredictedOutcome.GOES_ON
 
 
 def test_too_few_green_nodes_are_predicted_to_reverse_the_handover() -> None:
-    preview = ahead(fleet(3, 2, desired=2))
+    preview = preview_with_defaults(fleet(3, 2, desired=2))
     assert preview.plan.decision is PlanDecision.BLOCKED
     assert preview.outlook is PredictedOutcome.TURNS_BACK
     assert not preview.safe
 
 
 def test_handover_is_predicted_stuck_if_the_server_reports_no_member_list() -> None:
-    preview = case("a-raft-that-does-not-tell-its-members-is-refused")
+    preview = preview_named_case("a-raft-that-does-not-tell-its-members-is-refused")
     assert preview.outlook is PredictedOutcome.STUCK
     assert not preview.safe
 
 
 def test_preview_uses_placeholder_green_tasks_when_none_are_running() -> None:
-    preview = ahead(fleet(3, 0))
+    preview = preview_with_defaults(fleet(3, 0))
     assert preview.imagined == ("green-1", "green-2", "green-3")
     assert preview.plan.path[-1].voters == preview.imagined
-    assert ahead(fleet(3, 1)).imagined == ()
-    assert ahead(fleet(3, 0), Colour.BLUE).imagined == ()
+    assert preview_with_defaults(fleet(3, 1)).imagined == ()
+    assert preview_with_defaults(fleet(3, 0), Colour.BLUE).imagined == ()
 
 
 @pytest.mark.parametrize(
@@ -313,25 +317,25 @@ def test_preview_uses_placeholder_green_tasks_when_none_are_running() -> None:
 def test_waiting_plan_is_safe_only_if_the_wait_is_sure_to_end_automatically(
     name: str, safe: bool
 ) -> None:
-    assert case(name).safe is safe
+    assert preview_named_case(name).safe is safe
 
 
 def test_preview_includes_the_path_when_a_lock_must_be_renewed_first() -> None:
-    preview = case("a-lock-about-to-end-is-renewed")
+    preview = preview_named_case("a-lock-about-to-end-is-renewed")
     assert preview.plan.step is not None
     assert len(preview.plan.path) > 1
 
 
 def test_green_task_loss_predicts_a_reversal_if_the_handover_is_impossible_anyway() -> None:
     """Waiting for a replacement task wouldn't help, because the server can't move leadership."""
-    (now,) = case("a-raft-that-cannot-move-leadership-is-refused").forecast
+    (now,) = preview_named_case("a-raft-that-cannot-move-leadership-is-refused").forecast
     outlooks = {loss.outlook for loss in now if loss.address.startswith("g")}
     assert outlooks == {PredictedOutcome.TURNS_BACK}
 
 
 def test_losing_the_only_node_that_can_remove_members_leaves_the_handover_stuck() -> None:
     """From g1's promotion until a second green node joins, blue can neither admit nor remove."""
-    preview = case("a-first-contract-cluster-moves-to-green")
+    preview = preview_named_case("a-first-contract-cluster-moves-to-green")
     stuck = [
         (row.step.kind, loss.address)
         for row, losses in zip(preview.plan.path, preview.forecast, strict=True)
@@ -345,7 +349,7 @@ def test_losing_the_only_node_that_can_remove_members_leaves_the_handover_stuck(
 
 def test_stopping_green_is_refused_if_a_reverse_handover_leaves_a_green_voter() -> None:
     """``ending`` is the verdict on stopping the outgoing tasks after the last step."""
-    preview = case("back-under-a-first-contract-leader-moves-leadership-first")
+    preview = preview_named_case("back-under-a-first-contract-leader-moves-leadership-first")
     assert preview.plan.path[-1].voters == ("b1", "b2", "b3", "g1")
     assert preview.ending is not None
     assert preview.ending.decision is Decision.ABORT
@@ -368,10 +372,12 @@ def test_simulated_observation_assumes_steps_succeed_and_unhealthy_voters_stay_u
 ) -> None:
     """``now`` sketches the current cluster, ``then`` the expected one, and ``always`` both."""
     expected = Sketch(f"{always}; {then}").seen
-    assert at_row_of(expected, Sketch(f"{always}; {now}").seen) == expected
+    assert simulate_future_observation(expected, Sketch(f"{always}; {now}").seen) == expected
 
 
-def at_row_of(then: ClusterObservation, now: ClusterObservation) -> ClusterObservation:
+def simulate_future_observation(
+    then: ClusterObservation, now: ClusterObservation
+) -> ClusterObservation:
     """Starting from ``now``, simulate the observation for the row that describes ``then``."""
     objective = Objective(Colour.GREEN, ETCD, Policy(lock_minutes=120))
     row = build_current_row(
@@ -389,21 +395,23 @@ def at_row_of(then: ClusterObservation, now: ClusterObservation) -> ClusterObser
 
 def test_a_voter_in_an_old_term_does_not_learn_of_a_new_leader() -> None:
     now = Sketch("stale b3").seen
-    assert at_row_of(Sketch("stale b3; leader b2").seen, now).node("b3") == now.node("b3")
+    assert simulate_future_observation(Sketch("stale b3; leader b2").seen, now).node(
+        "b3"
+    ) == now.node("b3")
 
 
 def test_simulating_a_later_row_fails_without_a_leader() -> None:
     with pytest.raises(
         ValueError, match="cannot plan a handover without a leader: There is no leader"
     ):
-        at_row_of(fleet(3, 3), fleet(3, 3, leader=""))
+        simulate_future_observation(fleet(3, 3), fleet(3, 3, leader=""))
 
 
 def test_partitioned_former_leader_stays_unhealthy_after_a_predicted_election() -> None:
     """g3 still claims to lead an old term. Losing b1 leaves three healthy voters out of five."""
     seen = fleet(3, 3, voters="b1 b2 g1 g2 g3", locked="b2 g1 g2")
     old = node("g3", RaftRole.VOTER, leader="g3", term=TERM - 1)
-    (leader, *_), *_ = ahead(replace(seen, nodes=(*seen.nodes[:-1], old))).forecast
+    (leader, *_), *_ = preview_with_defaults(replace(seen, nodes=(*seen.nodes[:-1], old))).forecast
     assert leader == TaskLoss("b1", RaftRole.VOTER, 0, True, PredictedOutcome.TURNS_BACK)
 
 
@@ -412,7 +420,7 @@ def test_required_tolerance_is_not_waived_for_a_voter_whose_task_is_lost() -> No
     treat the lost g1 that way, so the reverse handover is stuck."""
     seen = fleet(3, 1, voters="b1 b2 b3 g1")
     objective = Objective(Colour.BLUE, ETCD, Policy(tolerance=2))
-    (losses,) = predict_task_losses(seen, ahead(seen).plan.path[:1], objective)
+    (losses,) = predict_task_losses(seen, preview_with_defaults(seen).plan.path[:1], objective)
     assert losses[-1] == TaskLoss("g1", RaftRole.VOTER, 0, False, PredictedOutcome.STUCK)
 
 

@@ -24,14 +24,16 @@ from quorumshift.report.nodes import (
 from tests.domain.strategies import fleet
 
 
-def with_node(observation: ClusterObservation, address: str, **changes: Any) -> ClusterObservation:
+def change_node(
+    observation: ClusterObservation, address: str, **changes: Any
+) -> ClusterObservation:
     nodes = (
         replace(node, **changes) if node.address == address else node for node in observation.nodes
     )
     return replace(observation, nodes=tuple(nodes))
 
 
-def table(observation: ClusterObservation) -> list[str]:
+def render_table(observation: ClusterObservation) -> list[str]:
     return format_node_table(build_node_rows(observation, Policy(), deploying=False))
 
 
@@ -39,10 +41,10 @@ def test_each_node_has_a_line_with_zone_vote_and_lock() -> None:
     observation = replace(
         fleet(5, 0, voters="b1 b2 b3 b4", locked="b1", unready="b5"), at=1_000_000.0
     )
-    observation = with_node(observation, "b1", zone="eu-west-1a")
-    observation = with_node(observation, "b2", task=None, colour=Colour.NONE, stopping=True)
-    observation = with_node(observation, "b4", task=None, colour=Colour.NONE)
-    assert table(observation) == [
+    observation = change_node(observation, "b1", zone="eu-west-1a")
+    observation = change_node(observation, "b2", task=None, colour=Colour.NONE, stopping=True)
+    observation = change_node(observation, "b4", task=None, colour=Colour.NONE)
+    assert render_table(observation) == [
         "node  address  zone        raft    task",
         "b1    b1       eu-west-1a  leader  locked until 1970-01-12 15:46Z",
         "b2    b3       -           voter   running",
@@ -56,7 +58,7 @@ def test_table_fits_80_columns_with_a_long_address_and_zone() -> None:
     first = fleet(1, 0, locked="b1").nodes[0]
     long = replace(first, address="100.100.100.100", zone="ap-southeast-1a", role=RaftRole.VOTER)
     observation = replace(fleet(1, 0, locked="b1"), nodes=(long,))
-    assert max(map(len, table(observation))) <= 80
+    assert max(map(len, render_table(observation))) <= 80
 
 
 def test_unlocked_voters_are_grouped_by_reason() -> None:
@@ -69,7 +71,7 @@ def test_unlocked_voters_are_grouped_by_reason() -> None:
 
 def test_task_protection_set_by_another_tool_is_reported() -> None:
     observation = fleet(3, 0, locked="b1 b2 b3")
-    observation = with_node(observation, "b2", foreign_until=observation.nodes[1].locked_until)
+    observation = change_node(observation, "b2", foreign_until=observation.nodes[1].locked_until)
     assert describe_unusual_locks(build_node_rows(observation, Policy(), deploying=False)) == [
         "b2 is under scale-in protection that quorumshift did not set."
     ]

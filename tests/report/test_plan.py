@@ -29,7 +29,7 @@ from quorumshift.report.plan import (
     format_plan_json,
 )
 from tests.domain.strategies import ETCD, NEITHER, fleet
-from tests.report.sample_plans import prospect
+from tests.report.sample_plans import preview_planner_case
 
 PAGES = Path(__file__).parent.parent / "testdata" / "plan"
 
@@ -47,7 +47,7 @@ PAGES = Path(__file__).parent.parent / "testdata" / "plan"
     ],
 )
 def test_plan_text_matches_the_golden_file(name: str, width: int) -> None:
-    page = format_handover_plan(prospect(name), width) + "\n"
+    page = format_handover_plan(preview_planner_case(name), width) + "\n"
     path = PAGES / f"{name}.{width}.txt"
     if os.environ.get("QUORUMSHIFT_REGENERATE"):
         path.write_text(page)
@@ -71,14 +71,18 @@ def test_failure_grid_is_split_to_fit_the_width_with_many_nodes() -> None:
 
 
 def test_divider_precedes_the_first_step_at_which_the_quorum_needs_green() -> None:
-    lines = format_handover_plan(prospect("locks-come-before-the-first-change")).splitlines()
+    lines = format_handover_plan(
+        preview_planner_case("locks-come-before-the-first-change")
+    ).splitlines()
     (mark,) = [at for at, line in enumerate(lines) if "the quorum needs green" in line]
     assert "yes" in lines[mark - 1].split()
     assert lines[mark + 1].split()[-2:] == ["no", "no"]
 
 
 def test_divider_precedes_the_first_step_at_which_blue_has_a_quorum_again() -> None:
-    lines = format_handover_plan(prospect("back-past-the-point-of-no-return")).splitlines()
+    lines = format_handover_plan(
+        preview_planner_case("back-past-the-point-of-no-return")
+    ).splitlines()
     (mark,) = [at for at, line in enumerate(lines) if "blue alone has a quorum again" in line]
     assert [lines[at].split()[-2] for at in (mark - 1, mark + 1)] == ["no", "yes"]
 
@@ -122,7 +126,9 @@ def test_every_predicted_outcome_has_a_label_in_the_legend() -> None:
 
 
 def test_plan_json_keys_are_stable() -> None:
-    document = json.loads(format_plan_json(prospect("locks-come-before-the-first-change")))
+    document = json.loads(
+        format_plan_json(preview_planner_case("locks-come-before-the-first-change"))
+    )
     assert sorted(document) == [
         "bakeMinutes",
         "bakeSeconds",

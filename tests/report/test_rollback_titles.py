@@ -20,21 +20,21 @@ from quorumshift.guard.model.record import DeploymentRecord
 from quorumshift.guard.model.versions import Image, Version
 from quorumshift.report.record import build_execution_record, format_full_title, format_record
 from tests.docs.playground import playground
-from tests.report.recorded import replayed
+from tests.report.recorded import replay_recording
 
 OLD, NEW = "sha256:" + "a" * 64, "sha256:" + "b" * 64
 
 
-def version(name, digest="", *sidecars, revision=2, settings="same"):
+def make_version(name, digest="", *sidecars, revision=2, settings="same"):
     images = (Image("node", f"quay.io/{name}", digest), *sidecars)
     return Version(f"arn/node:{revision}", images, settings)
 
 
-GOOD = version("etcd:v2", OLD, Image("logs", "fluent-bit:1"), revision=1)
-BAD = version("etcd:bad")
+GOOD = make_version("etcd:v2", OLD, Image("logs", "fluent-bit:1"), revision=1)
+BAD = make_version("etcd:bad")
 
 
-def title_of(tried, state="RolledBack", status="FAILED", stored=(), **sections):
+def build_rollback_title(tried, state="RolledBack", status="FAILED", stored=(), **sections):
     """Return the title for a deployment of ``tried`` over ``GOOD`` that failed on node-2.
 
     ``stored`` overrides keys of the guard's deployment record, and ``sections`` overrides keys of
@@ -61,17 +61,17 @@ def title_of(tried, state="RolledBack", status="FAILED", stored=(), **sections):
     ("tried", "expected"),
     [
         (BAD, "etcd:v2: etcd:bad"),
-        (version("etcd:v2", NEW), f"etcd:v2@{OLD[:19]}: etcd:v2@{NEW[:19]}"),
-        (version(f"etcd@{NEW}", NEW), f"etcd:v2: etcd@{NEW[:19]}"),
-        (version("typo/etcd:v2"), "quay.io/etcd:v2: quay.io/typo/etcd:v2"),
-        (version("etcd:v2", OLD, Image("logs", "fluent-bit:2")), "fluent-bit:1: fluent-bit:2"),
-        (version("etcd:v2", OLD, settings="other"), "etcd:v2: a configuration change"),
-        (version("etcd:v2", OLD), "etcd:v2: a redeployment"),
-        (version("etcd:v2"), "etcd:v2: a redeployment"),
+        (make_version("etcd:v2", NEW), f"etcd:v2@{OLD[:19]}: etcd:v2@{NEW[:19]}"),
+        (make_version(f"etcd@{NEW}", NEW), f"etcd:v2: etcd@{NEW[:19]}"),
+        (make_version("typo/etcd:v2"), "quay.io/etcd:v2: quay.io/typo/etcd:v2"),
+        (make_version("etcd:v2", OLD, Image("logs", "fluent-bit:2")), "fluent-bit:1: fluent-bit:2"),
+        (make_version("etcd:v2", OLD, settings="other"), "etcd:v2: a configuration change"),
+        (make_version("etcd:v2", OLD), "etcd:v2: a redeployment"),
+        (make_version("etcd:v2"), "etcd:v2: a redeployment"),
     ],
 )
 def test_title_shows_the_difference_between_the_good_and_failed_versions(tried, expected):
-    assert title_of(tried) == f"Rolled back to {expected} failed on node-2"
+    assert build_rollback_title(tried) == f"Rolled back to {expected} failed on node-2"
 
 
 @pytest.mark.parametrize(
@@ -87,36 +87,44 @@ def test_title_shows_the_difference_between_the_good_and_failed_versions(tried, 
 def test_a_pinned_image_is_named_by_the_requested_tag(requested, resolved, expected):
     request = {"image": requested, "deploymentConfig": ""}
     revision = {"image": f"quay.io/etcd@{resolved}"}
-    title = title_of(version(f"etcd@{NEW}", NEW), request=request, revision=revision)
+    title = build_rollback_title(
+        make_version(f"etcd@{NEW}", NEW), request=request, revision=revision
+    )
     assert title == f"Rolled back to etcd:v2: {expected} failed on node-2"
 
 
 def test_an_image_is_not_blamed_for_a_manual_stop():
-    assert title_of(BAD, observation={}).endswith(": etcd:bad did not finish deploying")
+    assert build_rollback_title(BAD, observation={}).endswith(": etcd:bad did not finish deploying")
 
 
 def test_an_incomplete_rollback_does_not_claim_that_the_old_image_is_running():
-    assert title_of(BAD, "RollingBack", "RUNNING").startswith("Rolling back to etcd:v2: ")
-    held = title_of(BAD, "Held", outcome={"held": True})
+    assert build_rollback_title(BAD, "RollingBack", "RUNNING").startswith(
+        "Rolling back to etcd:v2: "
+    )
+    held = build_rollback_title(BAD, "Held", outcome={"held": True})
     assert held.startswith("Held while rolling back to etcd:v2: etcd:bad failed")
-    partial = title_of(BAD, stored={"notRestored": {"node-2": ["volumeConfigurations"]}})
+    partial = build_rollback_title(
+        BAD, stored={"notRestored": {"node-2": ["volumeConfigurations"]}}
+    )
     assert partial.startswith("Rolled back to etcd:v2, except for some service settings: ")
 
 
 def test_a_superseded_deployment_does_not_claim_a_rollback():
     observation = {"rollout": {"replacedBy": "r-2"}}
-    assert title_of(BAD, "Superseded", observation=observation) == "Superseded: etcd:bad"
-    assert " to " not in format_full_title(replayed("rolled-back", error=REPLACED).record)
+    assert (
+        build_rollback_title(BAD, "Superseded", observation=observation) == "Superseded: etcd:bad"
+    )
+    assert " to " not in format_full_title(replay_recording("rolled-back", error=REPLACED).record)
 
 
 @pytest.mark.parametrize("stored", [{"versions": {}, "tried": {}}, {"versions": 3}, {"id": None}])
 def test_old_or_unreadable_data_gets_a_title_without_images(stored):
     expected = "Rolled back to the previous version: the new version failed on node-2"
-    assert title_of(BAD, stored=stored) == expected
+    assert build_rollback_title(BAD, stored=stored) == expected
 
 
 def test_a_blue_green_rollback_names_both_revisions_and_the_new_image():
-    summary = format_record(replayed("rolled-back").record)
+    summary = format_record(replay_recording("rolled-back").record)
     assert re.match(r"Rolled back to revision \S+:1: revision \S+:2 \(sample:v2\)", summary)
     assert summary.count("sha256:") == 1
 

@@ -29,7 +29,7 @@ RECORD = {
     "started": "2026-11-23T06:48:40Z",
     "seconds": 75.0,
 }
-FOUND: dict[str, Any] = {
+IDLE_STATUS: dict[str, Any] = {
     "service": "app",
     "serving": {
         "taskDefinition": "arn:aws:ecs:r:1:task-definition/app:3",
@@ -46,7 +46,7 @@ FOUND: dict[str, Any] = {
 
 
 def test_idle_status_shows_the_quorum_service_and_last_execution() -> None:
-    assert format_status_page(FOUND).splitlines() == [
+    assert format_status_page(IDLE_STATUS).splitlines() == [
         "quorum     OK: 3 of 3 voters healthy (2 required)",
         "tolerance  1 more node can fail without losing quorum",
         "next       nothing",
@@ -68,7 +68,7 @@ def test_status_during_a_rollback_shows_the_deployment_traffic_and_execution() -
         "undoes": "d-1",
         "traffic": {"blue": 90.0, "green": 10.0},
     }
-    found = {**FOUND, "deployment": deployment, "execution": RECORD, "last": None}
+    found = {**IDLE_STATUS, "deployment": deployment, "execution": RECORD, "last": None}
     page = format_status_page(found)
     assert "deployment d-2 at the start, rolling back d-1\n" in page
     assert "traffic    blue 90%, green 10%\n" in page
@@ -78,7 +78,7 @@ def test_status_during_a_rollback_shows_the_deployment_traffic_and_execution() -
 
 
 def test_status_reports_an_unreachable_cluster_as_unknown() -> None:
-    found = {**FOUND, "cluster": None, "tasks": "", "trouble": "no reply"}
+    found = {**IDLE_STATUS, "cluster": None, "tasks": "", "trouble": "no reply"}
     page = format_status_page(found)
     assert page.endswith("cluster    unknown: no reply")
 
@@ -97,7 +97,7 @@ def test_status_reports_an_unreachable_cluster_as_unknown() -> None:
 )
 def test_status_summary_reports_the_quorum_tolerance_and_next_step(more, quorum, tolerance, then):
     """``more`` overrides fields of an idle status, and ``then`` is part of the expected advice."""
-    summary = summarize_status({**FOUND, **more})
+    summary = summarize_status({**IDLE_STATUS, **more})
     assert summary["quorum"] == quorum
     assert summary["tolerance"] == tolerance
     assert then in summary["next"]
@@ -105,7 +105,7 @@ def test_status_summary_reports_the_quorum_tolerance_and_next_step(more, quorum,
 
 def test_node_table_follows_the_summary_and_lock_notes_come_last() -> None:
     rows = build_node_rows(fleet(3, 0, locked="b1 b3"), Policy(), deploying=True)
-    lines = format_status_page(FOUND, rows, 80).splitlines()
+    lines = format_status_page(IDLE_STATUS, rows, 80).splitlines()
     assert lines[3:9] == ["", *format_node_table(rows), ""]
     assert lines[-2:] == [
         "locks      b2 is not locked: only a quorum of voters needs to be locked during a",
@@ -114,7 +114,7 @@ def test_node_table_follows_the_summary_and_lock_notes_come_last() -> None:
 
 
 def test_status_shows_a_running_execution_that_has_no_deployment_yet() -> None:
-    page = format_status_page({**FOUND, "execution": RECORD, "last": None})
+    page = format_status_page({**IDLE_STATUS, "execution": RECORD, "last": None})
     assert "deployment none right now\nexecution  one at PollDeployment" in page
     assert "last" not in page
 
@@ -125,7 +125,9 @@ def test_verify_warns_that_a_running_deployment_blocks_new_deployments() -> None
 
 
 def test_status_reports_that_nothing_has_been_deployed_yet() -> None:
-    assert "last       nothing has been deployed yet" in format_status_page({**FOUND, "last": None})
+    assert "last       nothing has been deployed yet" in format_status_page(
+        {**IDLE_STATUS, "last": None}
+    )
 
 
 def test_history_prints_a_table_row_for_each_execution() -> None:

@@ -28,11 +28,11 @@ from quorumshift.report.record import (
     select_notable_entries,
 )
 from tests.domain.strategies import fleet
-from tests.report.recorded import NAMES, is_as_kept, replayed
+from tests.report.recorded import RECORDING_NAMES, assert_matches_golden_file, replay_recording
 
 
 def test_progress_lines_are_built_from_the_execution_history_alone() -> None:
-    replay = replayed("deployed")
+    replay = replay_recording("deployed")
     text = "\n".join(replay.lines)
     assert "revision    sample:2 → sample:3 (registered), " in text
     assert "hook        BeforeInstall: pass. 3 of 3 voters are healthy" in text
@@ -44,14 +44,14 @@ def test_progress_lines_are_built_from_the_execution_history_alone() -> None:
 
 
 def test_only_raft_votes_and_traffic_lines_may_repeat() -> None:
-    for name in NAMES:
-        lines = replayed(name).lines
+    for name in RECORDING_NAMES:
+        lines = replay_recording(name).lines
         again = {text.split()[0] for text in lines if lines.count(text) > 1}
         assert again <= {"raft", "votes", "traffic"}
 
 
 def test_progress_lines_explain_the_cause_of_a_rollback() -> None:
-    replay = replayed("rolled-back")
+    replay = replay_recording("rolled-back")
     text = "\n".join(replay.lines)
     assert re.search(
         r"green task \w+ stopped: Essential container in task exited, exit code 1\n", text
@@ -66,7 +66,7 @@ def test_progress_lines_explain_the_cause_of_a_rollback() -> None:
 
 
 def test_stopped_deployment_reports_the_failed_stage_and_the_restored_revision() -> None:
-    replay = replayed("stopped")
+    replay = replay_recording("stopped")
     text = "\n".join(replay.lines)
     assert "stage       AfterAllowTraffic failed: The deployment was stopped by a user." in text
     assert "ERROR       StoppedByRequest: somebody stopped the rollout (after " in text
@@ -78,7 +78,7 @@ def test_stopped_deployment_reports_the_failed_stage_and_the_restored_revision()
 
 
 def test_execution_record_is_json_serializable_and_describes_the_rollback() -> None:
-    document = replayed("rolled-back").record
+    document = replay_recording("rolled-back").record
     assert json.loads(json.dumps(document)) == document
     assert document["ending"] == "rolledBack"
     assert document["deployment"] == "d-JHGCRM6DJ"
@@ -107,18 +107,18 @@ def test_every_execution_result_has_a_title() -> None:
     ("status", "cause"), [("ABORTED", "was stopped manually"), ("TIMED_OUT", "timed out")]
 )
 def test_aborted_or_timed_out_execution_gets_a_default_cause(status: str, cause: str) -> None:
-    replay = replayed("deployed", "WaitForDeployment", status=status)
+    replay = replay_recording("deployed", "WaitForDeployment", status=status)
     assert replay.record["cause"] == f"the execution {cause}"
     assert "the deployment's result is unknown" in replay.page
 
 
 def test_final_output_of_a_stopped_deployment_matches_the_golden_file() -> None:
-    replay = replayed("stopped")
+    replay = replay_recording("stopped")
     began = replay.execution.started
     news = select_notable_entries(replay.timeline.entries)
     lines = [f"{format_elapsed(one.at - began):>8}  {format_entry(one)}" for one in news]
     page = "\n".join([*lines[-8:], replay.page]) + "\n"
-    is_as_kept("stopped.txt", page)
+    assert_matches_golden_file("stopped.txt", page)
 
 
 def test_summary_labels_fit_their_column() -> None:
@@ -139,7 +139,7 @@ def test_summary_fits_an_80_column_terminal_except_for_image_digests(
     """Otherwise the terminal would wrap lines in the middle of words."""
     monkeypatch.setenv("COLUMNS", "80")
     monkeypatch.setattr("sys.stdout.isatty", lambda: True)
-    lines = replayed("stopped").page.splitlines()
+    lines = replay_recording("stopped").page.splitlines()
     assert [one for one in lines if len(one) > 80 and "sha256:" not in one] == []
 
 

@@ -19,11 +19,17 @@ from quorumshift.domain.messages.execution import (
     classify_execution,
 )
 from quorumshift.report.timeline import Timeline, TimelineEntry, Visit
-from tests.report.recorded import NAMES, entries, recording, replayed, told
+from tests.report.recorded import (
+    RECORDING_NAMES,
+    find_state_entries,
+    load_recording,
+    replay_events,
+    replay_recording,
+)
 from workflows.rendered import machine
 
 STATES = machine("deploy")["States"]
-FORMER = {
+LEGACY_TRANSITIONS = {
     ("ValidateRequest", "BuildOrNot"),
     ("VerifyRaft", "CreateDeployment"),
     ("CreateDeployment", "WaitForDeployment"),
@@ -33,14 +39,14 @@ FORMER = {
 and NotifyRollingBack."""
 
 
-def poll(**observation: Any) -> list[TimelineEntry]:
+def build_poll_entries(**observation: Any) -> list[TimelineEntry]:
     """Return the timeline entries for a single ``PollDeployment`` result."""
     document = {"observation": observation}
     return Timeline().add_event(Event(1, 0.0, EventType.LEFT, "PollDeployment", document))
 
 
 def test_entries_are_unique_and_in_chronological_order() -> None:
-    new_entries = replayed("deployed").timeline.entries
+    new_entries = replay_recording("deployed").timeline.entries
     lines = [f"{entry.kind} {entry.text}" for entry in new_entries if entry.kind != "state"]
     assert len(lines) == len(set(lines))
     order = [
@@ -58,7 +64,7 @@ def test_entries_are_unique_and_in_chronological_order() -> None:
 
 
 def test_entries_are_grouped_into_chapters_by_deployment_stage() -> None:
-    new_entries = replayed("rolled-back").timeline.entries
+    new_entries = replay_recording("rolled-back").timeline.entries
     chapters = {entry.text: entry.chapter for entry in new_entries}
     assert chapters["Install running"] == "Deployment: Install"
     assert chapters["the deployment was stopped"] == "Rollback"
@@ -69,7 +75,9 @@ def test_entries_are_grouped_into_chapters_by_deployment_stage() -> None:
 
 def test_a_cause_that_is_a_sentence_gets_no_second_full_stop() -> None:
     meaning = {"decision": "danger", "error": "Ill", "cause": "b1 is silent.", "advice": "Look."}
-    assert [entry.text for entry in poll(meaning=meaning)] == ["Ill: b1 is silent. Look."]
+    assert [entry.text for entry in build_poll_entries(meaning=meaning)] == [
+        "Ill: b1 is silent. Look."
+    ]
 
 
 def test_alarm_adds_an_entry_only_when_starting_or_ceasing_to_fire() -> None:
@@ -117,14 +125,14 @@ def test_timeline_tolerates_unknown_states_and_malformed_data(
 
 
 def test_recorded_transitions_match_the_state_machine_definition() -> None:
-    for name in NAMES:
-        visits = replayed(name).timeline.visits
+    for name in RECORDING_NAMES:
+        visits = replay_recording(name).timeline.visits
         assert len(visits) > 15
         for before, after in pairwise(visits):
             state = STATES[before.state]
             nexts = {state.get("Next"), state.get("Default")}
             nexts |= {each["Next"] for each in (*state.get("Choices", ()), *state.get("Catch", ()))}
-            former = (before.state, after.state) in FORMER
+            former = (before.state, after.state) in LEGACY_TRANSITIONS
             assert former or after.state in nexts, (before, after)
             assert before.left is not None
             assert before.entered <= before.left <= after.entered
@@ -132,9 +140,9 @@ def test_recorded_transitions_match_the_state_machine_definition() -> None:
 
 @pytest.mark.parametrize("entered_anew", [True, False])
 def test_redriven_execution_resumes_in_the_aborted_state(entered_anew: bool) -> None:
-    found = recording("deployed")
+    found = load_recording("deployed")
     events = list(found["events"])
-    at = entries(events, "VerifyRaft")[0]
+    at = find_state_entries(events, "VerifyRaft")[0]
     when = events[at]["timestamp"]
     between = [
         {"id": 9000, "type": "ExecutionAborted", "timestamp": when},
@@ -147,13 +155,16 @@ def test_redriven_execution_resumes_in_the_aborted_state(entered_anew: bool) -> 
         *([events[at]] if entered_anew else []),
     ]
     history = [*events[: at + 1], *between, *events[at + 1 :]]
-    plain, redriven = told(found["described"], events), told(found["described"], history)
+    plain, redriven = (
+        replay_events(found["described"], events),
+        replay_events(found["described"], history),
+    )
     assert redriven.timeline.visits == plain.timeline.visits
     assert redriven.ending is ExecutionResult.DEPLOYED
     assert set(redriven.lines) - set(plain.lines) == {
         "redrive     redrive 1: the execution resumed from where it stopped"
     }
-    midway = told({**found["described"], "status": "RUNNING"}, history[: at + 3])
+    midway = replay_events({**found["described"], "status": "RUNNING"}, history[: at + 3])
     assert midway.ending is ExecutionResult.RUNNING
     assert midway.timeline.state == "VerifyRaft"
 

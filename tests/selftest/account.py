@@ -35,7 +35,7 @@ _LIST_OPERATIONS = (
 )
 
 
-def grant(world, policy, name="selftest"):
+def grant_policy(world, policy, name="selftest"):
     """Attach a policy to the tester's role. The simulated account enforces it."""
     iam = world.client("iam")
     with contextlib.suppress(iam.exceptions.EntityAlreadyExistsException):
@@ -44,7 +44,7 @@ def grant(world, policy, name="selftest"):
     world.task_roles[TESTER] = f"arn:aws:iam::{ACCOUNT}:role/{TESTER}", "ada@example.com"
 
 
-def inventory(world):
+def list_account_resources(world):
     """Return a (kind, name) pair for every resource of the kinds that a self-test creates."""
     resources = {
         (operation, name)
@@ -63,19 +63,19 @@ def inventory(world):
     return resources | {("revision", arn) for arn in inactive}
 
 
-def deny(world, action):
+def deny_action(world, action):
     """Deny the tester an IAM action, replacing any earlier denial. Pass ``none:None`` to deny
     nothing."""
     statement = {"Effect": "Deny", "Action": action, "Resource": "*"}
-    grant(world, json.dumps({"Version": "2012-10-17", "Statement": [statement]}), "denied")
+    grant_policy(world, json.dumps({"Version": "2012-10-17", "Statement": [statement]}), "denied")
 
 
-def report():
+def read_selftest_report():
     """Return the Markdown report that the self-test wrote to the current folder."""
     (file,) = Path().glob("*.md")
     return file.read_text()
 
 
-def advised(printed):
+def find_suggested_command(printed):
     """Return the arguments of the last quorumshift command that the output quotes."""
     return re.findall(r"`quorumshift ([^`]+)`", printed)[-1]

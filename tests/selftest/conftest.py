@@ -5,9 +5,9 @@ import pytest
 
 from awsstage.core.world import REGION
 from quorumshift.cli.main import main
-from tests.selftest.account import TESTER, deny, grant, inventory
+from tests.selftest.account import TESTER, deny_action, grant_policy, list_account_resources
 
-SHORTER = {
+SHORTENED_WAITS = {
     "quorumshift.selftest.program.TOGGLE_SECONDS": 10,
     "quorumshift.selftest.observer.PAUSE_SECONDS": 0.3,
     "quorumshift.selftest.locks.WATCH_SECONDS": 2,
@@ -36,7 +36,7 @@ def typed(ecs, world, monkeypatch, tmp_path, capsys):
     After the test, assert that the account has the same resources as before.
     """
     monkeypatch.chdir(tmp_path)
-    for name, seconds in SHORTER.items():
+    for name, seconds in SHORTENED_WAITS.items():
         monkeypatch.setattr(name, seconds)
     monkeypatch.setenv("AWS_ENDPOINT_URL", world.endpoint)
     monkeypatch.setenv("AWS_REGION", REGION)
@@ -50,8 +50,8 @@ def typed(ecs, world, monkeypatch, tmp_path, capsys):
         assert exit_code == code, printed.err + printed.out
         return printed.out or printed.err
 
-    grant(world, run("policy selftest"))
-    deny(world, "none:None")
-    before = inventory(world)
+    grant_policy(world, run("policy selftest"))
+    deny_action(world, "none:None")
+    before = list_account_resources(world)
     yield run
-    assert inventory(world) == before
+    assert list_account_resources(world) == before

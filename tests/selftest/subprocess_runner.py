@@ -6,7 +6,7 @@ import sys
 from tests.docs.blocks import ROOT
 
 
-def play_apart(scenario, folder, *program):
+def run_scenario_in_subprocess(scenario, folder, *program):
     """Assert that the scenario passes. A process can host only one ``Stage``, so each needs its
     own."""
     command = [sys.executable, "-m", "tests.selftest.test_playground", scenario, folder, *program]

@@ -16,10 +16,10 @@ from awsstage.core.world import ACCOUNT
 from awsstage.ecr.images import push
 from quorumshift.probe.sandbox.service import EcsSandbox
 from quorumshift.selftest.removal import Remover
-from tests.rehearsal.fast_clock import LIMITS, SPEED, Hurried
-from tests.report.matching import misfits
-from tests.selftest.account import deny, inventory, report
-from tests.selftest.manual import is_shown
+from tests.rehearsal.fast_clock import SPEED, TIME_LIMIT_CONSTANTS, FastClock
+from tests.report.schema_validation import list_schema_errors
+from tests.selftest.account import deny_action, list_account_resources, read_selftest_report
+from tests.selftest.manual import matches_manual_output
 from tests.selftest.options import BLUE_GREEN, CLEAN
 
 pytestmark = pytest.mark.slow
@@ -34,9 +34,9 @@ def selftest(typed, world, monkeypatch):
     The self-test runs without the CDK, on a clock that advances only between polls.
     """
     monkeypatch.setattr(world, "speed", SPEED)
-    for limit in LIMITS:
+    for limit in TIME_LIMIT_CONSTANTS:
         monkeypatch.setattr(limit, 24 * 60)
-    monkeypatch.setattr("quorumshift.adapters.clock.SystemClock", Hurried)
+    monkeypatch.setattr("quorumshift.adapters.clock.SystemClock", FastClock)
     monkeypatch.setattr("quorumshift.cli.commands.selftest.find_spec", lambda _: None)
     return lambda engine, code, more="": typed(f"{BLUE_GREEN.format(engine=engine)} {more}", code)
 
@@ -44,9 +44,9 @@ def selftest(typed, world, monkeypatch):
 @ENGINES
 def test_the_selftest_passes_with_the_output_shown_in_the_manual(selftest, engine):
     printed = selftest(engine, 0)
-    assert is_shown(f"selftest --engine {engine}", printed), printed
-    assert "ROLLBACK_SUCCESSFUL" in report().partition("### Probe timeline")[2]
-    assert ACCOUNT not in report()
+    assert matches_manual_output(f"selftest --engine {engine}", printed), printed
+    assert "ROLLBACK_SUCCESSFUL" in read_selftest_report().partition("### Probe timeline")[2]
+    assert ACCOUNT not in read_selftest_report()
 
 
 @pytest.mark.parametrize(
@@ -66,16 +66,16 @@ def test_the_selftest_fails_if_aws_ignores_locks_or_nothing_keeps_voters_in_a_ro
     expected grade, in order."""
     vars(ecs.uncertain).update(settings)
     result = json.loads(selftest(engine, code, "--output json"))
-    assert not misfits("selftest", result)
+    assert not list_schema_errors("selftest", result)
     assert [step["grade"] for step in result["steps"]] == grades.split()
-    assert "### ECS service events" in report()
+    assert "### ECS service events" in read_selftest_report()
 
 
 def test_the_selftest_passes_if_codedeploy_never_reports_the_termination_wait(
     selftest, monkeypatch
 ):
     monkeypatch.setattr(Responses.engine.uncertain, "reports_termination_wait", False)
-    assert is_shown("selftest --engine codedeploy", selftest("codedeploy", 0))
+    assert matches_manual_output("selftest --engine codedeploy", selftest("codedeploy", 0))
 
 
 def test_a_failed_host_is_not_mistaken_for_an_ignored_lock(selftest, ecs, monkeypatch):
@@ -105,15 +105,17 @@ def test_clean_removes_a_test_that_was_killed_mid_deployment(
         killed.setattr(Remover, "remove", lambda _: ())
         selftest(engine, 130, f"--image {image}")
     assert ecs.tasks()[-1].container["image"] == image
-    assert {"describe_load_balancers", "list_schedules"} <= {kind for kind, _ in inventory(world)}
+    assert {"describe_load_balancers", "list_schedules"} <= {
+        kind for kind, _ in list_account_resources(world)
+    }
     assert typed(CLEAN).startswith("Removed")
 
 
 def test_denied_load_balancer_permissions_are_reported_and_cleanup_completes(selftest, world):
-    deny(world, "elasticloadbalancing:*")
+    deny_action(world, "elasticloadbalancing:*")
     assert "Cleanup is complete" in selftest("codedeploy", 1)
-    assert "lack elasticloadbalancing:CreateTargetGroup" in report()
-    assert "Likely cause: AWS denied a call" in report()
+    assert "lack elasticloadbalancing:CreateTargetGroup" in read_selftest_report()
+    assert "Likely cause: AWS denied a call" in read_selftest_report()
 
 
 def test_clean_handles_a_test_that_only_created_its_cluster(typed, world):

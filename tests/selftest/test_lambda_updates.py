@@ -6,7 +6,7 @@ import pytest
 
 from quorumshift.domain.errors import ObservationFailed
 from quorumshift.probe.sandbox.service import EcsSandbox
-from tests.adapters.aws.api import Api, refusal
+from tests.adapters.aws.api import Api, make_client_error
 
 UPDATING = {"FunctionName": "hook", "LastUpdateStatus": "InProgress"}
 
@@ -40,4 +40,4 @@ def test_an_update_that_fails_or_never_ends_stops_the_probe(status, reason):
 
 
 def test_the_probe_waits_a_minute_if_reading_the_update_status_is_denied():
-    assert release_hook(refusal("AccessDeniedException")) >= 60
+    assert release_hook(make_client_error("AccessDeniedException")) >= 60

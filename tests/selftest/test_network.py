@@ -7,26 +7,26 @@ import pytest
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.selftest.network import choose_network
 
-TABLES = [
+ROUTE_TABLES = [
     {"Associations": [{"Main": True}], "Routes": [{"GatewayId": "igw-1"}]},
     {"Associations": [{"SubnetId": "private"}], "Routes": [{"NatGatewayId": "nat-1"}]},
 ]
 
 
-def ec2(**vpc_by_subnet):
+def build_fake_ec2(**vpc_by_subnet):
     subnets = [
         {"SubnetId": name, "VpcId": vpc, "AvailabilityZone": "a"}
         for name, vpc in vpc_by_subnet.items()
     ]
     return SimpleNamespace(
         describe_subnets=lambda **_: {"Subnets": subnets},
-        describe_route_tables=lambda **_: {"RouteTables": TABLES},
+        describe_route_tables=lambda **_: {"RouteTables": ROUTE_TABLES},
     )
 
 
 def test_a_subnets_own_route_table_overrides_the_main_one_in_deciding_if_it_is_public():
-    assert not choose_network(ec2(private="vpc-1"), ["private"]).public
-    assert choose_network(ec2(other="vpc-1"), ["other"]).public
+    assert not choose_network(build_fake_ec2(private="vpc-1"), ["private"]).public
+    assert choose_network(build_fake_ec2(other="vpc-1"), ["other"]).public
 
 
 @pytest.mark.parametrize(
@@ -34,4 +34,4 @@ def test_a_subnets_own_route_table_overrides_the_main_one_in_deciding_if_it_is_p
 )
 def test_no_subnets_or_subnets_in_several_vpcs_are_rejected(vpcs, says):
     with pytest.raises(InvalidRequest, match=says):
-        choose_network(ec2(**vpcs), [*vpcs])
+        choose_network(build_fake_ec2(**vpcs), [*vpcs])

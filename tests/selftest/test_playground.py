@@ -24,12 +24,12 @@ from quorumshift.config.settings import evidence_group
 from quorumshift.selftest.names import PREFIX, RunNames
 from quorumshift_rehearsal.playground import SPEED, start_cluster
 from quorumshift_rehearsal.waiting import wait_for
-from tests.selftest.account import TESTER, grant, inventory
-from tests.selftest.manual import is_shown
-from tests.selftest.subprocess_runner import play_apart
+from tests.selftest.account import TESTER, grant_policy, list_account_resources
+from tests.selftest.manual import matches_manual_output
+from tests.selftest.subprocess_runner import run_scenario_in_subprocess
 
-SECONDS = 600
-STEPWISE = """
+TIMEOUT_SECONDS = 600
+STEPWISE_CLI_SCRIPT = """
 import sys
 from quorumshift.cli.entry import main
 from quorumshift.selftest import guarded, locks, program
@@ -61,7 +61,7 @@ class Tester:
             program.parent != Path(sys.executable).parent
         ):  # hide this checkout from an installed CLI
             self.variables.pop("PYTHONPATH", None)
-        grant(stage.world, self.run("policy selftest"))
+        grant_policy(stage.world, self.run("policy selftest"))
         self.variables["AWS_ACCESS_KEY_ID"] = TESTER
 
     def start(self, line, stdin=None):
@@ -98,7 +98,7 @@ def it_holds(tester):
     assert "| unguarded | OK |" in report.read_text()
     assert ACCOUNT not in report.read_text()
     assert [event.text for event in tester.stage.events("error")] == []
-    assert is_shown("selftest", printed)
+    assert matches_manual_output("selftest", printed)
 
 
 def a_guard_releases_two(tester):
@@ -127,7 +127,7 @@ def it_is_killed(tester):
                     stage.world,
                     lambda count=count: process.poll() is not None or len(tester.locked()) == count,
                     f"{count} locks",
-                    SECONDS,
+                    TIMEOUT_SECONDS,
                 )
             assert process.poll() is None
         finally:
@@ -143,11 +143,11 @@ def it_is_killed(tester):
             return described["desiredCount"] == 0
 
         stage.aws.schedules.approach(service.rpartition("/")[2], 1)
-        wait_for(stage.world, is_scaled_in, "the time limit", SECONDS)
+        wait_for(stage.world, is_scaled_in, "the time limit", TIMEOUT_SECONDS)
     assert tester.run("selftest --clean --yes").startswith(f"Removed {PREFIX}")
 
 
-def broken_run(tester, sabotage, symptom, code, cause):
+def run_sabotaged_selftest(tester, sabotage, symptom, code, cause):
     """Call ``sabotage`` with the installed guard's name, and deploy until ``symptom`` appears in
     the account. Return the report's logs."""
     stage = tester.stage
@@ -160,13 +160,13 @@ def broken_run(tester, sabotage, symptom, code, cause):
         )
         return symptom in f"{events} {actions}"
 
-    tester.command = [sys.executable, "-c", STEPWISE]
+    tester.command = [sys.executable, "-c", STEPWISE_CLI_SCRIPT]
     with tester.start("selftest --yes", stdin=subprocess.PIPE) as process:
         try:
             guard = process.stdout.readline().strip()
             sabotage(guard)
             print(file=process.stdin, flush=True)
-            wait_for(stage.world, has_symptom, symptom, SECONDS)
+            wait_for(stage.world, has_symptom, symptom, TIMEOUT_SECONDS)
             print(process.communicate("\n")[0])
         finally:
             process.kill()
@@ -189,7 +189,7 @@ def the_guard_is_denied_a_call(tester):
         role = function["Configuration"]["Role"].rpartition("/")[2]
         iam.put_role_policy(RoleName=role, PolicyName="company", PolicyDocument=policy)
 
-    logs = broken_run(tester, deny_releases, "not authorized", 5, "AWS denied a call")
+    logs = run_sabotaged_selftest(tester, deny_releases, "not authorized", 5, "AWS denied a call")
     assert "ecs:UpdateTaskProtection" in logs["Guard actions"]
     assert '"by"' not in logs["Lambda errors"]
 
@@ -198,7 +198,7 @@ def capacity_runs_out(tester):
     def fill_zones(_):
         tester.stage.ecs.lacking.update(f"{REGION}{zone}" for zone in "abc")
 
-    logs = broken_run(tester, fill_zones, "unable to place", 1, "AWS has no capacity")
+    logs = run_sabotaged_selftest(tester, fill_zones, "unable to place", 1, "AWS has no capacity")
     assert "Capacity is unavailable" in logs["ECS service events"]
     assert PREFIX in logs["Guard notifications"]
 
@@ -210,7 +210,7 @@ def the_guard_has_a_bug(tester):
             FunctionName=f"{guard}-poll-deployment", Handler="tasks.watchdog.handler"
         )
 
-    logs = broken_run(tester, swap_handler, "KeyError", 5, "a bug in quorumshift")
+    logs = run_sabotaged_selftest(tester, swap_handler, "KeyError", 5, "a bug in quorumshift")
     assert "PollDeployment: KeyError" in logs["Execution errors"]
     assert re.search(r"tasks/watchdog.py:\d+: KeyError", logs["Lambda errors"])
 
@@ -226,7 +226,7 @@ SCENARIOS = {play.__name__: play for play in (it_holds, *FAILURES)}
 def test_a_failed_or_killed_selftest_leaves_no_resources_after_cleanup(scenario, tmp_path):
     """The subprocess calls ``_run_scenario``. tests/wheels/test_selftest.py runs the passing
     scenario, ``it_holds``, with the installed package."""
-    play_apart(scenario, tmp_path)
+    run_scenario_in_subprocess(scenario, tmp_path)
 
 
 def _run_scenario(scenario, folder, program):
@@ -237,9 +237,9 @@ def _run_scenario(scenario, folder, program):
         if SCENARIOS[scenario] not in DIAGNOSED:  # the others show that bystanders are left alone
             start_cluster(stage)
         tester = Tester(stage, folder / "empty", program)
-        before = inventory(stage.world)
+        before = list_account_resources(stage.world)
         SCENARIOS[scenario](tester)
-        changed = inventory(stage.world) ^ before
+        changed = list_account_resources(stage.world) ^ before
         assert not changed, changed
 
 

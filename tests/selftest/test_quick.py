@@ -30,9 +30,15 @@ from quorumshift.selftest.network import choose_network
 from quorumshift.selftest.nodes import Nodes
 from quorumshift.selftest.observer import Observer
 from quorumshift.selftest.removal import Remover
-from tests.report.matching import misfits
-from tests.selftest.account import TESTER, advised, deny, inventory, report
-from tests.selftest.manual import is_shown
+from tests.report.schema_validation import list_schema_errors
+from tests.selftest.account import (
+    TESTER,
+    deny_action,
+    find_suggested_command,
+    list_account_resources,
+    read_selftest_report,
+)
+from tests.selftest.manual import matches_manual_output
 from tests.selftest.options import CLEAN, WITH_OPTIONS
 
 pytestmark = pytest.mark.slow
@@ -43,9 +49,9 @@ def test_the_quick_selftest_passes_without_the_cdk_and_matches_the_manual(typed,
     monkeypatch.setattr("quorumshift.cli.commands.selftest.find_spec", lambda _: None)
     assert "add --quick" in typed("selftest --yes", 2)
     printed = typed(QUICK)
-    assert is_shown("selftest --quick", printed), printed
-    assert re.findall(r"\| (OK|WARN) \|", report()) == ["OK"] * 8
-    assert "###" not in report()
+    assert matches_manual_output("selftest --quick", printed), printed
+    assert re.findall(r"\| (OK|WARN) \|", read_selftest_report()) == ["OK"] * 8
+    assert "###" not in read_selftest_report()
 
 
 def test_the_selftest_fails_if_ecs_ignores_task_protection(typed, monkeypatch):
@@ -53,7 +59,7 @@ def test_the_selftest_fails_if_ecs_ignores_task_protection(typed, monkeypatch):
     task = passes.Task
     monkeypatch.setattr(passes, "Task", lambda *fields: task(*fields[:-1], False))
     assert re.match(r"FAIL lock +ECS stopped the locked task", typed(QUICK, 5))
-    assert "Failed: " in report()
+    assert "Failed: " in read_selftest_report()
 
 
 def test_refused_lock_renewals_and_rollbacks_get_warnings_that_explain_the_consequences(
@@ -78,7 +84,7 @@ def test_refused_lock_renewals_and_rollbacks_get_warnings_that_explain_the_conse
 
     result = json.loads(typed(WITH_OPTIONS.format(image=image, subnet=subnet)))
 
-    assert not misfits("selftest", result)
+    assert not list_schema_errors("selftest", result)
     warned = {step["name"]: step["observed"] for step in result["steps"] if step["grade"] == "warn"}
     assert "DEPLOYMENT_BLOCKED" in warned["renewal"]
     assert "replaced the old task" in warned["rollback"]
@@ -92,8 +98,8 @@ def test_refused_lock_renewals_and_rollbacks_get_warnings_that_explain_the_conse
 def test_a_missing_image_stops_the_selftest_and_its_name_is_redacted_in_the_report(typed):
     printed = typed(f"{QUICK} --image {ACCOUNT}.dkr.ecr.{REGION}.amazonaws.com/payroll:1", 1)
     assert printed.startswith("Could not finish")
-    assert "CannotPullContainerError" in report()
-    assert not re.search(f"{ACCOUNT}|payroll", report())
+    assert "CannotPullContainerError" in read_selftest_report()
+    assert not re.search(f"{ACCOUNT}|payroll", read_selftest_report())
 
 
 def test_a_slow_rollback_and_unreported_sidecar_health_get_warnings(typed, monkeypatch):
@@ -101,39 +107,39 @@ def test_a_slow_rollback_and_unreported_sidecar_health_get_warnings(typed, monke
     monkeypatch.setattr("quorumshift.selftest.locks.HEALTH_SECONDS", 2)
     monkeypatch.setattr("awsstage.ecs.tasks.sidecars.Sidecar.watch", lambda *_: None)
     typed(QUICK)
-    assert re.search(r"ready \| WARN .* reported UNKNOWN", report())
-    assert re.search(r"rollback \| WARN .* but the guard waits", report())
+    assert re.search(r"ready \| WARN .* reported UNKNOWN", read_selftest_report())
+    assert re.search(r"rollback \| WARN .* but the guard waits", read_selftest_report())
 
 
 def test_missing_capacity_is_not_blamed_on_the_image(typed, ecs, monkeypatch):
     monkeypatch.setattr("quorumshift.selftest.observer.REST_SECONDS", 5)
     monkeypatch.setattr(ecs, "lacking", {f"{REGION}{zone}" for zone in "abc"})
     result = json.loads(typed(f"{QUICK} --output json", 1))
-    assert not misfits("selftest", result)
+    assert not list_schema_errors("selftest", result)
     assert [cause["kind"] for cause in result["causes"]] == ["capacity"]
-    assert "unable to place" in report().partition("### ECS service events")[2]
+    assert "unable to place" in read_selftest_report().partition("### ECS service events")[2]
 
 
 def test_the_report_locates_a_crash_in_the_selftest_even_if_a_log_cannot_be_read(
     typed, world, monkeypatch
 ):
     def crash(*_):
-        deny(world, "ecs:DescribeServices")
+        deny_action(world, "ecs:DescribeServices")
         raise KeyError("expirationDate")
 
     monkeypatch.setattr(Nodes, "lock", crash)
     typed(QUICK, 1)
-    assert re.findall("Likely cause: ([^.]*)", report()) == ["a bug in quorumshift"]
-    assert "selftest/test_quick.py:" in report()
-    assert re.search("Could not read this log: .*DescribeServices", report())
+    assert re.findall("Likely cause: ([^.]*)", read_selftest_report()) == ["a bug in quorumshift"]
+    assert "selftest/test_quick.py:" in read_selftest_report()
+    assert re.search("Could not read this log: .*DescribeServices", read_selftest_report())
 
 
 def test_the_output_of_a_failed_installation_is_in_the_report(typed, world):
-    deny(world, "cloudformation:Create*")
+    deny_action(world, "cloudformation:Create*")
     typed("selftest --yes", 1)
-    assert "Likely cause: AWS denied a call" in report(), report()
-    assert "cloudformation:Create" in report().partition("### Output of install")[2]
-    assert not re.search(f"{ACCOUNT}|ada@|TO DO", report())
+    assert "Likely cause: AWS denied a call" in read_selftest_report(), read_selftest_report()
+    assert "cloudformation:Create" in read_selftest_report().partition("### Output of install")[2]
+    assert not re.search(f"{ACCOUNT}|ada@|TO DO", read_selftest_report())
 
 
 def test_an_interrupt_while_logs_are_saved_still_cleans_up(typed, monkeypatch):
@@ -143,13 +149,13 @@ def test_an_interrupt_while_logs_are_saved_still_cleans_up(typed, monkeypatch):
 
 
 def test_no_service_is_created_if_its_time_limit_cannot_be_scheduled(typed, ecs, world):
-    deny(world, "scheduler:*")
+    deny_action(world, "scheduler:*")
     services = len(ecs.services())
     printed = typed(f"{QUICK} --region {REGION}", 1)
     assert "lack scheduler:CreateSchedule" in printed
     assert len(ecs.services()) == services
-    assert not re.search(f"{ACCOUNT}|ada@", report())
-    assert "scheduler:*" in typed(advised(printed))
+    assert not re.search(f"{ACCOUNT}|ada@", read_selftest_report())
+    assert "scheduler:*" in typed(find_suggested_command(printed))
 
 
 def interrupt(*_):
@@ -174,15 +180,17 @@ def test_a_leftover_service_keeps_its_time_limit_until_the_suggested_cleanup_suc
     typed, world, monkeypatch
 ):
     """Denying ``none:None`` lifts the earlier denial."""
-    deny(world, "ecs:DeleteService")
+    deny_action(world, "ecs:DeleteService")
     monkeypatch.setattr(Nodes, "release", interrupt)
     printed = typed(QUICK, 130)
     assert "Cleanup is complete" not in printed
-    assert any(kind == "list_schedules" and PREFIX in name for kind, name in inventory(world))
-    assert "could not be removed" in typed(advised(printed), 1)
-    deny(world, "none:None")
+    assert any(
+        kind == "list_schedules" and PREFIX in name for kind, name in list_account_resources(world)
+    )
+    assert "could not be removed" in typed(find_suggested_command(printed), 1)
+    deny_action(world, "none:None")
     assert "nothing to remove" in typed(f"selftest --clean {PREFIX}bcdfghjk --yes")
-    assert typed(advised(printed)).startswith("Removed")
+    assert typed(find_suggested_command(printed)).startswith("Removed")
 
 
 def test_an_abandoned_locked_task_stops_at_the_time_limit(typed, ecs, world, monkeypatch):

@@ -19,7 +19,7 @@ from quorumshift.selftest.result import (
 )
 
 
-def quoting(text):
+def build_result_containing(text):
     """Return a result that has ``text`` in each of its seven free-text fields."""
     return SelftestResult(
         verdict=SelftestVerdict.COULD_NOT_RUN,
@@ -60,7 +60,7 @@ def quoting(text):
     ],
 )
 def test_identifying_details_are_redacted_from_every_text_field(text, private):
-    result = quoting(text + " AccessDenied")
+    result = build_result_containing(text + " AccessDenied")
     public = repr(redact_result(result, "registry.acme.example/payroll/base:1"))
     assert private not in public
     assert public.count("AccessDenied") == 7
@@ -69,6 +69,6 @@ def test_identifying_details_are_redacted_from_every_text_field(text, private):
 def test_long_logs_keep_both_ends_and_fit_a_github_issue():
     entries = tuple(LogEntry(n, f"line {n}: {'x' * n}", 1) for n in range(1000))
     logs = (DiagnosticLog("events", entries, ""),) * 7
-    report = format_markdown(replace(quoting("x" * 2000), diagnostics=logs))
+    report = format_markdown(replace(build_result_containing("x" * 2000), diagnostics=logs))
     assert len(report) < 65_536
     assert all(text in report for text in ("line 0:", "lines omitted", "line 999:"))

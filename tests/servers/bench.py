@@ -14,7 +14,7 @@ from quorumshift.domain.cluster.observation import RaftRole, RaftView
 from quorumshift.domain.errors import Transient
 from quorumshift.ports.raft import RaftControl
 
-PAUSES = 300
+MAX_PAUSES = 300
 
 
 class RaftBench(Protocol):
@@ -54,14 +54,14 @@ class RaftBench(Protocol):
 def until(bench: RaftBench, what: str, done: Callable[[], bool]) -> None:
     """Wait up to 30 seconds of the bench's time for ``done``. ``what`` labels the condition in the
     failure message."""
-    for _ in range(PAUSES):
+    for _ in range(MAX_PAUSES):
         if done():
             return
         bench.pause()
     raise AssertionError(f"never came: {what}")
 
 
-def persist(bench: RaftBench, step: Callable[[], None]) -> None:
+def retry_while_transient(bench: RaftBench, step: Callable[[], None]) -> None:
     """Repeat a step until it stops raising ``Transient``, as the handover does."""
     last_error = [Transient("not tried")]
 
@@ -80,7 +80,7 @@ def persist(bench: RaftBench, step: Callable[[], None]) -> None:
 
 
 @contextlib.contextmanager
-def writing(write: Callable[[int], object], writers: int = 2) -> Iterator[None]:
+def write_in_background(write: Callable[[int], object], writers: int = 2) -> Iterator[None]:
     """Call ``write`` with 0, 1, 2 and so on from background threads, until the block exits."""
     stopped, numbers = threading.Event(), itertools.count()
 
@@ -98,15 +98,15 @@ def writing(write: Callable[[int], object], writers: int = 2) -> Iterator[None]:
             future.result()
 
 
-def ids(view: RaftView) -> dict[str, str]:
+def get_ids_by_address(view: RaftView) -> dict[str, str]:
     return {member.address: member.raft_id for member in view.members}
 
 
-def standings(view: RaftView) -> dict[str, RaftRole]:
+def get_roles_by_address(view: RaftView) -> dict[str, RaftRole]:
     return {member.address: member.role for member in view.members}
 
 
-def leader(view: RaftView) -> str | None:
+def find_agreed_leader(view: RaftView) -> str | None:
     """Return the leader's address, or ``None`` unless every responding node reports the same
     leader."""
     leader_ids = {report.leader for report in view.reports.values()}

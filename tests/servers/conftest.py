@@ -15,7 +15,7 @@ from tests.servers.http.cluster import HttpBench
 from tests.servers.memory_raft import MemoryBench
 from tests.servers.snaketron.cluster import RelayBench
 
-AHEAD = {False: 2, True: 1}
+PRESTARTED_COUNT = {False: 2, True: 1}
 """How many etcd clusters to start in advance, keyed by whether they use TLS and authentication."""
 
 
@@ -33,12 +33,12 @@ def prestarted() -> Iterator[dict[bool, deque[EtcdBench]]]:
 
 
 @contextlib.contextmanager
-def taken(
+def take_prestarted_cluster(
     prestarted: dict[bool, deque[EtcdBench]], factory: pytest.TempPathFactory, *, secured: bool
 ) -> Iterator[EtcdBench]:
     """Refill the queue, and yield its oldest cluster once that has a leader."""
     queue = prestarted[secured]
-    while len(queue) <= AHEAD[secured]:
+    while len(queue) <= PRESTARTED_COUNT[secured]:
         queue.append(EtcdBench(factory.mktemp("etcd"), secured=secured))
     with contextlib.closing(queue.popleft()) as bench:
         bench.wait_ready()
@@ -50,7 +50,7 @@ def etcd(
     prestarted: dict[bool, deque[EtcdBench]], tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[EtcdBench]:
     """A real three-node etcd cluster with a leader."""
-    with taken(prestarted, tmp_path_factory, secured=False) as bench:
+    with take_prestarted_cluster(prestarted, tmp_path_factory, secured=False) as bench:
         yield bench
 
 
@@ -59,7 +59,7 @@ def secured_etcd(
     prestarted: dict[bool, deque[EtcdBench]], tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[EtcdBench]:
     """A real three-node etcd cluster that requires TLS, client certificates and authentication."""
-    with taken(prestarted, tmp_path_factory, secured=True) as bench:
+    with take_prestarted_cluster(prestarted, tmp_path_factory, secured=True) as bench:
         yield bench
 
 
@@ -82,26 +82,26 @@ def snaketron() -> Iterator[RelayBench]:
 @pytest.fixture
 def http_nodes() -> Iterator[HttpBench]:
     """An in-memory cluster with a leader, behind three HTTP servers."""
-    with ready(HttpBench()) as bench:
+    with yield_when_writable(HttpBench()) as bench:
         yield bench
 
 
 @pytest.fixture
 def confirming_http_nodes() -> Iterator[HttpBench]:
     """Like ``http_nodes``, but the leader reports whether a quorum has confirmed its leadership."""
-    with ready(HttpBench(confirms=True)) as bench:
+    with yield_when_writable(HttpBench(confirms=True)) as bench:
         yield bench
 
 
 @pytest.fixture
 def mapped_nodes() -> Iterator[HttpBench]:
     """Like ``http_nodes``, but with a custom admin API that ``[raft.http]`` describes."""
-    with ready(MappedBench()) as bench:
+    with yield_when_writable(MappedBench()) as bench:
         yield bench
 
 
 @contextlib.contextmanager
-def ready(bench: HttpBench) -> Iterator[HttpBench]:
+def yield_when_writable(bench: HttpBench) -> Iterator[HttpBench]:
     with contextlib.closing(bench):
         while not bench.write("ready", "yes", bench.voters[0]):
             bench.pause()

@@ -26,7 +26,7 @@ DEADLINE_SECONDS = 60.0
 
 
 @dataclass
-class Locks:
+class FakeTaskProtection:
     """ECS task protection, limited to ``SIZE`` tasks. ``until`` holds each lock's expiry time."""
 
     until: dict[str, float] = field(default_factory=dict)
@@ -40,7 +40,7 @@ class Locks:
         assert len(self.until) <= SIZE, "DEPLOYMENT_BLOCKED"
 
 
-class Handover:
+class HandoverDriver:
     """Observes, plans and acts in a loop, as the state machine does.
 
     ``voters``: the voters' addresses before each step.
@@ -50,7 +50,7 @@ class Handover:
     def __init__(self, bench: RaftBench) -> None:
         self.bench = bench
         self.policy = Policy()
-        self.locks = Locks()
+        self.locks = FakeTaskProtection()
         self.green = tuple(bench.spare(number) for number in range(SIZE))
         self.colours = dict.fromkeys(bench.voters, Colour.BLUE)
         self.colours |= dict.fromkeys(self.green, Colour.GREEN)
@@ -95,9 +95,9 @@ class Handover:
             self.act(plan.step, observation)
         return self.last
 
-    def act(self, step: Step, seen: ClusterObservation) -> None:
+    def act(self, step: Step, observation: ClusterObservation) -> None:
         control = self.bench.control
-        answering = [node for node in seen.voters if node.report]
+        answering = [node for node in observation.voters if node.report]
         leader_first = sorted(answering, key=lambda node: node.report.leader != node.raft_id)
         via = [node.address for node in leader_first]
         if step.kind in (StepKind.LOCK, StepKind.RELEASE):

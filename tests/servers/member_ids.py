@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from tests.servers.bench import RaftBench, leader
+from tests.servers.bench import RaftBench, find_agreed_leader
 
-NOBODY = "123456789"
+UNKNOWN_MEMBER_ID = "123456789"
 
 
-def followers(bench: RaftBench) -> list[str]:
-    leader_address = leader(bench.control.observe(bench.voters))
+def list_followers(bench: RaftBench) -> list[str]:
+    leader_address = find_agreed_leader(bench.control.observe(bench.voters))
     assert leader_address is not None
     return [address for address in bench.voters if address != leader_address]

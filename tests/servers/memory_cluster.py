@@ -12,8 +12,8 @@ from dataclasses import dataclass
 
 from quorumshift.domain.cluster.observation import RaftRole, quorum
 
-TICK = 0.1
-ELECTION = 1.0
+TICK_SECONDS = 0.1
+ELECTION_SECONDS = 1.0
 SETTLED = 5.0
 """How many seconds a voter must have been up before it counts as connected."""
 CATCH_UP = 20
@@ -61,7 +61,7 @@ class MemoryCluster:
         first: Config = dict.fromkeys(self.nodes, RaftRole.VOTER)
         self.log: list[Config | tuple[str, str]] = [first]
         self.leader: str | None = None
-        self._election_at = ELECTION
+        self._election_at = ELECTION_SECONDS
 
     def config(self, applied: int | None = None) -> Config:
         """Return the configuration after ``applied`` entries, or the committed one by default."""
@@ -109,11 +109,11 @@ class MemoryCluster:
 
     def tick(self) -> None:
         """Let a tenth of a second pass: replication, loss of a leader, elections."""
-        self.now = round(self.now + TICK, 6)
+        self.now = round(self.now + TICK_SECONDS, 6)
         self._replicate()
         if self.leader is not None and not self.leads():
             self.leader = None
-            self._election_at = self.now + ELECTION
+            self._election_at = self.now + ELECTION_SECONDS
         if self.leader is None and self.now >= self._election_at:
             self._elect()
 

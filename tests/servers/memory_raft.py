@@ -142,13 +142,15 @@ class MemoryRaft:
 
         self._through(f"remove {raft_id}", via, change)
 
-    def _through(self, what: str, via: Sequence[str], change: Callable[[MemoryNode], None]) -> None:
+    def _through(
+        self, description: str, via: Sequence[str], change: Callable[[MemoryNode], None]
+    ) -> None:
         """Apply a change through the first address in ``via`` that's a running voter with a
         leader."""
         cluster = self._cluster
         failures = []
-        self.asked.append(what)
-        if what in self.lying:
+        self.asked.append(description)
+        if description in self.lying:
             return
         for address in via:
             node = cluster.at(self.losing.get(address, address))
@@ -157,13 +159,13 @@ class MemoryRaft:
             elif not cluster.leads():
                 failures.append(f"{address}: no leader")
             else:
-                if what in self.refusing:
-                    raise ChangeRefused(f"Cannot {what}: {address} answered no")
+                if description in self.refusing:
+                    raise ChangeRefused(f"Cannot {description}: {address} answered no")
                 change(node)
                 if address in self.losing:
                     change(node)  # changes are idempotent, so this only checks the result
                 return
-        raise Transient(f"Cannot {what}: {'; '.join(failures) or 'no address to ask'}")
+        raise Transient(f"Cannot {description}: {'; '.join(failures) or 'no address to ask'}")
 
     def _report(self, node: MemoryNode, *, leads: bool) -> MemberStatus:
         """Build a node's status. ``leads`` is whether the cluster has a leader."""

@@ -7,7 +7,7 @@ from quorumshift.domain.recovery.quorum_recovery import ManualStep
 from quorumshift.servers.restore import RestoreTarget
 
 
-def script(server, **containers):
+def build_restore_script(server, **containers):
     """Join the commands of the server's restore steps. ``containers`` holds each node's ECS
     container definition, and the timestamp in paths is "now"."""
     target = RestoreTarget(containers, ManualStep("stop"), ManualStep("start"), "now")

@@ -16,7 +16,7 @@ from quorumshift.adapters.http import ConnectionPool, post
 from quorumshift.domain.cluster.observation import MemberListSource
 from quorumshift.servers.etcd.control import EtcdRaft
 from tests.servers.etcd.cluster import EtcdBench
-from tests.servers.http.cluster import PATIENCE, PORT, Answer, serve
+from tests.servers.http.cluster import PORT, REQUEST_TIMEOUT, Answer, start_json_server
 
 pytestmark = pytest.mark.extended
 
@@ -36,13 +36,13 @@ def test_observation_makes_a_single_tls_connection_to_etcd_and_closes_it(
 
 
 @contextlib.contextmanager
-def answering(*responses: Answer) -> Iterator[tuple[str, ConnectionPool]]:
+def serve_responses(*responses: Answer) -> Iterator[tuple[str, ConnectionPool]]:
     """Yield a server's address and an empty pool. The server sends these ``(status, body)``
     responses in order, and closes the connection for ``None``."""
     block, remaining = take_block(), iter(responses)
     with (
         contextlib.closing(block.lock),
-        serve(block.task(0), lambda *_: next(remaining)) as server,
+        start_json_server(block.task(0), lambda *_: next(remaining)) as server,
         contextlib.closing(ConnectionPool()) as pool,
     ):
         vars(server)["handle_error"] = lambda *_: None  # it would print that we have hung up
@@ -53,15 +53,18 @@ def answering(*responses: Answer) -> Iterator[tuple[str, ConnectionPool]]:
 
 
 def test_dropped_request_is_retried_only_if_its_connection_was_reused() -> None:
-    with answering(None, (200, {"n": 1}), None, (200, {"n": 2})) as (at, pool):
+    with serve_responses(None, (200, {"n": 1}), None, (200, {"n": 2})) as (at, pool):
         with pytest.raises(NoReply):
-            post(at, PORT, "/", {}, PATIENCE, pool=pool)
-        assert [post(at, PORT, "/", {}, PATIENCE, pool=pool).body["n"] for _ in "12"] == [1, 2]
+            post(at, PORT, "/", {}, REQUEST_TIMEOUT, pool=pool)
+        assert [post(at, PORT, "/", {}, REQUEST_TIMEOUT, pool=pool).body["n"] for _ in "12"] == [
+            1,
+            2,
+        ]
 
 
 def test_connection_with_a_partly_read_oversized_response_is_not_reused() -> None:
-    with answering((200, "x" * MOST_BYTES)) as (at, pool):
-        post(at, PORT, "/", {}, PATIENCE, strict=False, pool=pool)
+    with serve_responses((200, "x" * MOST_BYTES)) as (at, pool):
+        post(at, PORT, "/", {}, REQUEST_TIMEOUT, strict=False, pool=pool)
         assert pool.take(at) is None
 
 

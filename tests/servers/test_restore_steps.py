@@ -6,9 +6,9 @@ import pytest
 
 from quorumshift import registry
 from quorumshift.servers.restore import SNAPSHOT_FILE
-from tests.servers.restore_script import script
+from tests.servers.restore_script import build_restore_script
 
-SAVED = [
+SERVERS_WITH_SNAPSHOTS = [
     name
     for name in registry.SERVERS
     if "raft.snapshot_days" in registry.server_kind(name).own_keys.exclusive
@@ -16,9 +16,9 @@ SAVED = [
 
 
 @pytest.mark.parametrize("containers", [{}, {"node": {}}], ids=["managed", "static"])
-@pytest.mark.parametrize("server", SAVED)
+@pytest.mark.parametrize("server", SERVERS_WITH_SNAPSHOTS)
 def test_restore_steps_use_the_snapshot_file_and_have_valid_shell_syntax(server, containers):
-    commands = script(server, **containers)
+    commands = build_restore_script(server, **containers)
     assert SNAPSHOT_FILE in commands
     subprocess.run(["sh", "-n", "-c", commands], check=True)
 
@@ -29,7 +29,7 @@ def test_etcd_restore_copies_known_options_and_requires_shell_variables_for_the_
         "environment": [{"name": "ETCD_DATA_DIR", "value": "/my data/"}],
         "secrets": [{"name": "ETCD_INITIAL_CLUSTER_TOKEN", "valueFrom": "arn"}],
     }
-    commands = script("etcd", node=container)
+    commands = build_restore_script("etcd", node=container)
     assert "--data-dir '/my data'/restored-now \\\n  --name one \\" in commands
     for variable in ("CLUSTER", "CLUSTER_TOKEN", "ADVERTISE_PEER_URLS"):
         assert f"${{ETCD_INITIAL_{variable}:?" in commands
@@ -38,7 +38,7 @@ def test_etcd_restore_copies_known_options_and_requires_shell_variables_for_the_
 def test_etcd_restore_takes_the_nodes_peer_urls_from_initial_cluster():
     flags = "--name a --initial-cluster a=http://a:1,ab=http://ab:1,a=http://a:2"
     container = {"command": [flags, "--initial-advertise-peer-urls=http://$IP:1,http://$IP:2"]}
-    assert "peer-urls http://a:1,http://a:2 &&" in script("etcd", node=container)
+    assert "peer-urls http://a:1,http://a:2 &&" in build_restore_script("etcd", node=container)
 
 
 @pytest.mark.parametrize(
@@ -47,7 +47,7 @@ def test_etcd_restore_takes_the_nodes_peer_urls_from_initial_cluster():
 def test_first_restore_step_rejects_etcdutl_older_than_3_5_6(version, code):
     """Those versions try to resolve the members' hostnames."""
     tool = f"etcdutl() {{ echo etcdutl version: {version}; echo API version: {version[:3]}; }}"
-    check = script("etcd", node={}).splitlines()[0]
+    check = build_restore_script("etcd", node={}).splitlines()[0]
     assert subprocess.run(["sh", "-c", f"{tool}\n{check}"], check=False).returncode == code
 
 
@@ -69,7 +69,9 @@ def test_etcds_old_data_are_moved_only_after_a_restore_and_never_deleted(tmp_pat
         (tmp_path / folder).mkdir(parents=True)
         (tmp_path / folder / "old").touch()
     flags = f"--data-dir {tmp_path}/data --wal-dir {tmp_path}/wal --name a --initial-cluster b"
-    commands = script("etcd", node={"command": [flags, "--initial-advertise-peer-urls=c"]})
+    commands = build_restore_script(
+        "etcd", node={"command": [flags, "--initial-advertise-peer-urls=c"]}
+    )
     etcdutl = f"etcdutl() {{ [ $1 = snapshot ] || return; {tool}; }}"
     subprocess.run(["sh", "-c", f"{etcdutl}\n{commands}"], check=False)
     files = (path for path in tmp_path.rglob("*") if path.is_file())

@@ -5,14 +5,14 @@ import pytest
 
 from quorumshift import starter
 from quorumshift.config import load
-from quorumshift_rehearsal.synthesis import assemblies
+from quorumshift_rehearsal.synthesis import get_assemblies
 from tests.engines.rolling.accounts import RollingAccount
-from tests.infra.service.resources import admitted
-from tests.infra.template import Template, merged
+from tests.infra.service.resources import index_ingress_sources
+from tests.infra.template import Template, merge_stacks
 
 pytestmark = pytest.mark.extended
 
-OFFICIAL = {
+IMAGES_AND_PORTS = {
     "zookeeper": ("zookeeper:3.9.4", (2888, 3888, 2181)),
     "nats": ("nats:2.10-alpine", (6222, 4222)),
     "consul": ("hashicorp/consul:1.21", (8300, 8301, 8500)),
@@ -24,10 +24,10 @@ client port."""
 
 
 @pytest.mark.parametrize("known_by", ["image", "ports"])
-@pytest.mark.parametrize("server", OFFICIAL)
+@pytest.mark.parametrize("server", IMAGES_AND_PORTS)
 def test_init_detects_the_server_from_its_image_or_ports(server, known_by, tmp_path):
     """When the ports are mapped, ``doctor`` must also report no failed ("ng") check."""
-    (image, ports), names = OFFICIAL[server], ("node-1", "node-2", "node-3")
+    (image, ports), names = IMAGES_AND_PORTS[server], ("node-1", "node-2", "node-3")
     account, file = RollingAccount(*names), tmp_path / starter.CONFIGURATION
     for app in map(account.app_of, names):
         if known_by == "image":
@@ -50,15 +50,15 @@ def test_each_starter_opens_the_ports_of_its_server(tmp_path):
     """``sources`` maps each port of the tasks' security group to the groups that may connect.
     ZooKeeper's snapshots also need port 8080."""
     described = []
-    for server in OFFICIAL:
+    for server in IMAGES_AND_PORTS:
         file = tmp_path / f"{server}.toml"
         file.write_bytes(starter.build_files(server, "sample")[starter.CONFIGURATION])
         saves = {"raft.snapshot_days": 7, "raft.secret": "nodes"} if server == "zookeeper" else {}
         described.append((file, saves))
     for (server, (_, ports)), folder in zip(
-        OFFICIAL.items(), assemblies(described, print), strict=True
+        IMAGES_AND_PORTS.items(), get_assemblies(described, print), strict=True
     ):
-        sources = admitted(Template(merged(folder)), "Tasks")
+        sources = index_ingress_sources(Template(merge_stacks(folder)), "Tasks")
         assert {port for port, who in sources.items() if "Tasks" in who} >= set(ports)
         assert "Functions" in sources[ports[-1]]
         assert all(sources[port] == {"Tasks"} for port in ports[:-1])

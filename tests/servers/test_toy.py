@@ -20,10 +20,10 @@ from quorumshift.domain.errors import InvalidConfiguration
 from quorumshift.ports.tasks import Roster
 from quorumshift.report.forecast import preview_handover
 from quorumshift.wiring import Wiring
-from tests.doctor.accounts import expecting, fit
+from tests.doctor.accounts import build_expected, fit
 from tests.engines.rolling.configuration_files import ONE_SERVICE
 from tests.sample import SETTINGS
-from tests.servers.etcd.strangers import PORT, answer, listening
+from tests.servers.etcd.fake_servers import PORT, build_http_response, run_fake_server
 
 pytestmark = pytest.mark.extended
 
@@ -40,7 +40,7 @@ def file(tmp_path, monkeypatch):
     return path
 
 
-def observe(file, replicas):
+def observe_toy_cluster(file, replicas):
     """Return the wiring for ``file``, and its observation of three fake nodes. Their Raft group has
     ``replicas`` replicas, and the configuration requires two."""
     resources = {name: getattr(SETTINGS, name) for name in RESOURCE_FIELDS}
@@ -53,11 +53,11 @@ def observe(file, replicas):
 
     def talk(connection):
         connection.recv(4096)
-        connection.sendall(answer(200, state))
+        connection.sendall(build_http_response(200, state))
 
     with contextlib.closing(block.lock), contextlib.ExitStack() as nodes:
         for address in addresses:
-            nodes.enter_context(listening(address, talk))
+            nodes.enter_context(run_fake_server(address, talk))
         return wiring, wiring.observer.observe(None)
 
 
@@ -70,7 +70,7 @@ def test_registering_a_server_kind_adds_its_configuration_keys_and_defaults(file
 
 @pytest.mark.parametrize(("replicas", "decision"), [(2, Decision.PROCEED), (1, Decision.ABORT)])
 def test_health_check_fails_when_the_toy_server_reports_too_few_replicas(file, replicas, decision):
-    wiring, observation = observe(file, replicas)
+    wiring, observation = observe_toy_cluster(file, replicas)
     verdict = assess_health(observation, wiring.policy)
     assert (len(observation.voters), verdict.decision) == (3, decision)
     assert ("The group orders lacks a replica" in verdict.sentence) == (replicas == 1)
@@ -87,7 +87,7 @@ def test_health_check_fails_when_the_toy_server_reports_too_few_replicas(file, r
 def test_handover_preview_explains_which_server_capability_prevents_a_handover(
     file, capabilities, reason
 ):
-    wiring, observation = observe(file, 2)
+    wiring, observation = observe_toy_cluster(file, 2)
     able = replace(wiring.raft.dialect, **capabilities)
     assert reason in preview_handover(observation, Colour.GREEN, able, wiring.policy).plan.sentence
 
@@ -95,6 +95,6 @@ def test_handover_preview_explains_which_server_capability_prevents_a_handover(
 def test_doctor_runs_the_server_kinds_own_check(file):
     """The check in ``toy/doctor.py`` requires more than one replica."""
     raft = load(file, {"raft.toy": {"replicas": 1}}).raft
-    groups = diagnose(expecting(raft=raft), fit())
+    groups = diagnose(build_expected(raft=raft), fit())
     found = {one.name: one.state for group in groups for one in group.checks}
     assert found["replicas"] is CheckState.FAIL

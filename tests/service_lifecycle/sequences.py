@@ -173,7 +173,7 @@ def choose_operations(seed: int, length: int = LENGTH) -> list[Operation]:
     return random.Random(seed).choices(OPERATIONS, k=length)
 
 
-def compare(service: SimulatedService, model: Model) -> None:
+def assert_matches_model(service: SimulatedService, model: Model) -> None:
     """The invariants also require that each serving task votes and is locked."""
     service.check_invariants()
     serving = [service.read_version(task) for task in service.service.serving()]
@@ -193,7 +193,7 @@ def run_sequence(engine: str, operations: Sequence[Operation], seed: int = 0) ->
             names.append(operation.__name__)
             try:
                 operation(service, model, rng)
-                compare(service, model)
+                assert_matches_model(service, model)
             except AssertionError as error:
                 raise AssertionError(f"{', '.join(names)}: {error}") from error
             service.sleep(rng.choice([1, 60, 900]))

@@ -20,10 +20,10 @@ from awsstage.core.limits import LoadAwareTimeout
 from awsstage.ecs.tasks.record import FAILED_TO_START
 from quorumshift.domain.cluster.observation import RaftRole
 from quorumshift_rehearsal.between_deployments.triggers import WEEK_SECONDS
-from quorumshift_rehearsal.counting.protocols import ETCD_JSON, EtcdJson
-from quorumshift_rehearsal.counting.read_back import value_of
-from quorumshift_rehearsal.deploying.execution import running
-from quorumshift_rehearsal.deploying.scheduled import Scheduled
+from quorumshift_rehearsal.counting.protocols import ETCD_JSON, EtcdJsonProtocol
+from quorumshift_rehearsal.counting.read_back import value_for_key
+from quorumshift_rehearsal.deploying.execution import list_active_executions
+from quorumshift_rehearsal.deploying.scheduled import ScheduledExecution
 from quorumshift_rehearsal.load import Load
 from quorumshift_rehearsal.options import Options
 from quorumshift_rehearsal.programs.images import VERSION
@@ -183,7 +183,7 @@ class LiveService(TerminalRehearsal):
 
     def fire_canary(self) -> str:
         """Move the scheduler's clock to the next scheduled deployment. Return its final state."""
-        canary = Scheduled(self.world, self.names, self.aws.schedules)
+        canary = ScheduledExecution(self.world, self.names, self.aws.schedules)
         canary.start()
         self.aws.schedules.hold(self.names.canary)
         self.wait_until(canary.ended, "the scheduled deployment to end")
@@ -249,7 +249,10 @@ class LiveService(TerminalRehearsal):
 
     def is_idle(self) -> bool:
         machines = self.names.deploy, self.names.handover
-        return not (self._founding() or any(running(self.world, name) for name in machines))
+        return not (
+            self._has_active_ecs_deployment()
+            or any(list_active_executions(self.world, name) for name in machines)
+        )
 
     def wait_until(self, condition: Callable[[], object], what: str) -> None:
         limit = LoadAwareTimeout(TIMEOUT_SECONDS, interval=1)
@@ -287,7 +290,7 @@ class LiveService(TerminalRehearsal):
         self._verified_keys = keys
 
     def delete_a_verified_key(self) -> None:
-        _, _, body = EtcdJson().read(min(self._verified_keys))
+        _, _, body = EtcdJsonProtocol().read(min(self._verified_keys))
         self._post("/v3/kv/deleterange", body)
 
     def _post(self, path: str, body: bytes) -> dict:
@@ -296,13 +299,13 @@ class LiveService(TerminalRehearsal):
             return json.load(response)
 
     def _read_intact_keys(self) -> set[str]:
-        etcd = EtcdJson()
+        etcd = EtcdJsonProtocol()
         items, has_more = {}, True
         while has_more:
             _, path, body = etcd.page("", after=max(items, default="\0"))
             page, has_more = etcd.items(self._post(path, body))
             items |= page
-        return {key for key, value in items.items() if value == value_of(key)}
+        return {key for key, value in items.items() if value == value_for_key(key)}
 
     def _list_production_targets(self) -> set[str]:
         """Return the healthy addresses to which the production listener's first rule forwards."""

@@ -7,7 +7,7 @@ from tests.crash.scripted import DEPLOYMENT
 from tests.sample import DEFINITION
 
 
-def payload(result):
+def build_invoke_response(result):
     """Wrap a function's result in a Lambda Invoke response. A string is sent without JSON
     encoding."""
     if isinstance(result, Exception):

@@ -11,7 +11,7 @@ import pytest
 from quorumshift.adapters.aws.snapshot_bucket import SnapshotBucket
 from tasks.wiring import wiring
 from tests.crash.scripted import ACCESS_DENIED, AFTER_BAKE, BLUE
-from tests.engines.rolling.saving import DAYS_KEPT, HOUR, Data
+from tests.engines.rolling.daily_snapshots import DAYS_KEPT, HOUR, FakeSnapshots
 
 pytestmark = pytest.mark.parametrize("world", ["codedeploy", "ecs"], indirect=True)
 DAY = 24 * HOUR
@@ -21,7 +21,7 @@ DAY = 24 * HOUR
 def bucket(world, monkeypatch):
     """Enable daily snapshots, and return a fake S3 bucket. Setting ``refuses`` makes uploads
     fail."""
-    data = Data()
+    data = FakeSnapshots()
     data.hub = world
     monkeypatch.setattr(SnapshotBucket, "_upload", data.upload)
     monkeypatch.setattr("quorumshift.wiring.Wiring._saved", SnapshotBucket(data, "snapshots"))

@@ -26,7 +26,7 @@ from quorumshift.domain.errors import (
 from quorumshift.names import HOOKS, Names
 from quorumshift.usecases.recovering import SnapshotSaver
 from tasks.wiring import wiring
-from tests.adapters.aws.api import refusal
+from tests.adapters.aws.api import make_client_error
 from tests.crash.scripted import (
     ACCESS_DENIED,
     BLUE,
@@ -345,7 +345,7 @@ def test_cleanup_stops_an_unlisted_deployment_only_if_the_execution_has_its_id(w
 
 def test_the_cause_includes_the_original_error_and_each_error_during_cleanup(world):
     world.answer("codedeploy.list_deployments", ACCESS_DENIED)
-    world.answer("sns.publish", refusal("NotFoundException", status=404))
+    world.answer("sns.publish", make_client_error("NotFoundException", status=404))
     cause = run_notify_failed(world, "InvalidRequest")["cause"]
     assert all(
         part in cause for part in ("the original error", "AccessDenied", "NotFoundException")

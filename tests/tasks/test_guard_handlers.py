@@ -7,7 +7,7 @@ from tasks import release_locks
 from tasks.rolling import recover
 from tests.crash.functions import Context, Invocation
 from tests.crash.rolling.runs import ends
-from tests.engines.rolling.saving import saving
+from tests.engines.rolling.daily_snapshots import open_terminal_with_snapshots
 from tests.engines.rolling.terminal import terminal
 
 
@@ -47,7 +47,7 @@ def test_notify_failed_ends_a_deployment_that_starts_during_a_freeze():
 def test_save_snapshot_uploads_the_daily_snapshot(tmp_path):
     """The simulated guard saves daily snapshots. ``bucket.content`` is the data that its nodes
     return."""
-    with saving(tmp_path) as (guard, bucket):
+    with open_terminal_with_snapshots(tmp_path) as (guard, bucket):
         guard.wait(60)
         assert [file["Size"] for file in bucket.files.values()] == [len(bucket.content)]
 

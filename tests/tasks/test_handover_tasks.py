@@ -82,7 +82,9 @@ def test_the_benchmarks_inputs_move_the_votes_to_green_and_back_within_one_deplo
         (Colour.GREEN, GREEN, "AnswerSucceeded"),
         (Colour.BLUE, BLUE, "Conclude"),
     ):
-        world.handovers[HANDOVER_TO_GREEN].given = executions.asked(DEPLOYMENT, goal).text()
+        world.handovers[HANDOVER_TO_GREEN].given = executions.build_handover_input(
+            DEPLOYMENT, goal
+        ).text()
         assert world.run_handover(until=stop_before).data["plan"]["decision"] == "done"
         assert world.voters == {*voters}
 

@@ -16,7 +16,7 @@ from quorumshift.domain.errors import (
 )
 from quorumshift.names import HOOKS, to_snake_case
 from tasks.wiring import wiring
-from tests.adapters.aws.api import refusal
+from tests.adapters.aws.api import make_client_error
 from tests.crash.scripted import (
     ACCESS_DENIED,
     AFTER_BAKE,
@@ -67,7 +67,7 @@ def test_a_hook_with_a_missing_environment_variable_fails_and_logs_its_name(
 @EVERY_HOOK
 @pytest.mark.parametrize(
     "error",
-    [SERVER_ERROR, refusal("DeploymentDoesNotExistException")],
+    [SERVER_ERROR, make_client_error("DeploymentDoesNotExistException")],
     ids=["outage", "not visible yet"],
 )
 def test_a_hook_that_cannot_read_its_deployment_raises_so_that_lambda_retries_it(

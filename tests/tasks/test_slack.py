@@ -15,9 +15,9 @@ from quorumshift.domain.errors import MessageRefused, MissingResource, Quorumshi
 from quorumshift_rehearsal.database.authority import ca_file
 from tasks import slack
 from tasks.wiring import wiring
-from tests.adapters.aws.api import refusal
+from tests.adapters.aws.api import make_client_error
 from tests.crash.scripted import Stepped
-from tests.tasks.webhook import Answer, Webhooks, webhooks
+from tests.tasks.webhook import Answer, Webhooks, serve_webhooks
 
 WEBHOOK, NEW_WEBHOOK = "/services/T0/B0/hunter2", "/services/T0/BLUE_1/hunter3"
 SECRET, READ_SECRET = "sample/slack", "secretsmanager.get_secret_value"
@@ -26,7 +26,7 @@ SECRET, READ_SECRET = "sample/slack", "secretsmanager.get_secret_value"
 @pytest.fixture
 def server(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Webhooks]:
     monkeypatch.setenv("SSL_CERT_FILE", str(ca_file()))
-    with webhooks(tmp_path) as fake_slack:
+    with serve_webhooks(tmp_path) as fake_slack:
         fake_slack.answers[WEBHOOK] = [Answer()]
         yield fake_slack
 
@@ -181,7 +181,7 @@ def test_a_malformed_webhook_secret_fails_with_an_error_that_asks_for_an_https_u
 
 
 def test_an_unreadable_secret_is_reported(world: Stepped, secret_versions: list[str]) -> None:
-    world.answer(READ_SECRET, refusal("ResourceNotFoundException"))
+    world.answer(READ_SECRET, make_client_error("ResourceNotFoundException"))
     assert_post_fails(MissingResource, "ResourceNotFoundException")
 
 

@@ -38,7 +38,7 @@ from tests.adapters.aws.api import Api
 from tests.handlers import HANDLERS
 from tests.sample import SETTINGS, SNAKETRON
 from tests.tasks.conftest import ECS_ENGINE
-from tests.workflows.interpreter import type_of
+from tests.workflows.interpreter import get_state_type
 
 ROOT = Path(__file__).parents[2]
 # Lambda's runtime has none of these.
@@ -224,7 +224,7 @@ def test_each_task_state_invokes_the_function_of_the_same_name(
     text = (ROOT / "workflows" / "golden" / f"{machine}.asl.json").read_text()
     states = json.loads(text)["States"]
     resources = {
-        name: state["Resource"] for name, state in states.items() if type_of(state) == "Task"
+        name: state["Resource"] for name, state in states.items() if get_state_type(state) == "Task"
     }
     if machine == "deploy":
         assert resources.pop("PollOtherSteps") == "${ClaimService}"

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from quorumshift_rehearsal.database.authority import certificate
+from quorumshift_rehearsal.database.authority import issue_certificate
 
 ADDRESS = "127.0.0.1"
 
@@ -51,10 +51,10 @@ class Webhooks:
 
 
 @contextmanager
-def webhooks(folder: Path) -> Iterator[Webhooks]:
+def serve_webhooks(folder: Path) -> Iterator[Webhooks]:
     """Run the server until the block ends. Its certificate is written to ``folder``."""
     pem = folder / "server.pem"
-    pem.write_bytes(certificate(ADDRESS))
+    pem.write_bytes(issue_certificate(ADDRESS))
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(pem)
 

@@ -18,7 +18,7 @@ from rich.cells import cell_len
 from awsstage.testing.service import until
 
 COLUMNS, LINES = 80, 24
-SECONDS = 600
+TIMEOUT_SECONDS = 600
 HOSTILE = "\x1b[5m\x1b]0;x\x07\x9b2J\u202e"
 """Control sequences that the CLI never sends: blink, set the title, clear the screen, and reverse
 the text."""
@@ -36,20 +36,20 @@ _MAX_LABEL_COLUMNS = 13
 _OVERRIDES = ("COLUMNS", "LINES", "NO_COLOR", "FORCE_COLOR", "QUORUMSHIFT_CONFIG")
 
 
-def lines_of(received: str) -> list[str]:
+def split_screen_lines(received: str) -> list[str]:
     """Return every line that was ever displayed, without the CLI's own colours and cursor
     movements."""
     return [line.rstrip(" ") for line in _REDRAW.split(re.sub(rf"\x1b{_STYLE}", "", received))]
 
 
-def faults(received: str, *, laid_out: bool = True) -> list[str]:
+def find_display_faults(received: str, *, laid_out: bool = True) -> list[str]:
     """Describe each display fault in the output.
 
     Pass ``laid_out=False`` for JSON, Markdown and scripts, which aren't wrapped to the terminal's
     width.
     """
     problems = []
-    for line in dict.fromkeys(lines_of(received)):
+    for line in dict.fromkeys(split_screen_lines(received)):
         if re.search(rf"\\(?:x1b|u001b){_STYLE}", line):
             problems.append(f"a colour's code shows: {line}")
         if any(unicodedata.category(letter) in ("Cc", "Cf") for letter in line):
@@ -57,7 +57,7 @@ def faults(received: str, *, laid_out: bool = True) -> list[str]:
         if laid_out and _is_too_wide(line):
             problems.append(f"too wide: {line}")
     if laid_out:
-        broken = _BROKEN_COMMAND.findall("\n".join(lines_of(received)))
+        broken = _BROKEN_COMMAND.findall("\n".join(split_screen_lines(received)))
         problems += [f"a command is broken: {command!r}" for command in dict.fromkeys(broken)]
     return problems
 
@@ -107,16 +107,18 @@ class Screen:
 
     @property
     def text(self) -> str:
-        return "\n".join(lines_of(self.received))
+        return "\n".join(split_screen_lines(self.received))
 
     def wait_for(self, text: str) -> None:
-        until(lambda: text.encode() in self._received or not self._reader.is_alive(), SECONDS)
+        until(
+            lambda: text.encode() in self._received or not self._reader.is_alive(), TIMEOUT_SECONDS
+        )
         assert text in self.text, self.text[-4000:]
 
     def wait(self) -> int:
         """Return the exit code, once all output is read."""
-        code = self.process.wait(SECONDS)
-        self._reader.join(SECONDS)
+        code = self.process.wait(TIMEOUT_SECONDS)
+        self._reader.join(TIMEOUT_SECONDS)
         return code
 
     def close(self) -> None:

@@ -19,13 +19,13 @@ import pytest
 
 from quorumshift.cli.main import build_parser
 from quorumshift_rehearsal.samples import ETCD
-from tests.rehearsal.quick import quick
-from tests.terminal.screen import ESCAPED, HOSTILE, Screen, faults
+from tests.rehearsal.quick_config import write_quick_config
+from tests.terminal.screen import ESCAPED, HOSTILE, Screen, find_display_faults
 
 pytestmark = pytest.mark.extended
 
 
-class Typed(NamedTuple):
+class CommandCase(NamedTuple):
     """A command to run, and its expected results.
 
     ``shows``: a regex that the output must match.
@@ -41,70 +41,72 @@ class Typed(NamedTuple):
     laid_out: bool = True
 
 
-SAFE = re.escape(ESCAPED)
-WHO = "--initiator ada.lovelace@analytical-engine.build.example.com"
-WHY = f"'{HOSTILE} because the new version answers slowly, and the night shift has gone home'"
-ASKS = f"{WHO} --approval --wait-until approval"
+ESCAPED_PATTERN = re.escape(ESCAPED)
+INITIATOR = "--initiator ada.lovelace@analytical-engine.build.example.com"
+REASON = f"'{HOSTILE} because the new version answers slowly, and the night shift has gone home'"
+UNTIL_APPROVAL = f"{INITIATOR} --approval --wait-until approval"
 NO_GUARD = "guard node not found in us-east-1.* `quorumshift install`"
 
-PLAYGROUND = Typed("rehearse --playground", "Ctrl-C")
-GUARD = (
-    Typed("status", "`quorumshift list`.* --guard NAME", 2),
-    Typed("selftest", "an estimated .* nothing was created", 4, answer="n"),
-    Typed("selftest --quick", "Passed: "),
-    Typed("list", "quorumshift init --from-service main/node-1,node-2,node-3"),
-    Typed("init --from-service main/node-1,node-2,node-3", "Created quorumshift.toml"),
-    Typed("status", NO_GUARD, 1),
-    Typed("plan", "No guard is installed", 1),
-    Typed("doctor", "0 FAIL"),
-    Typed("policy on-call", "ecs:UpdateTaskProtection", laid_out=False),
-    Typed("probe", "protected"),
-    Typed("probe protected", "cancelled; nothing was created", 4, answer="n"),
-    Typed("manual", "runbook"),
-    Typed("schema status", "nextCommand", laid_out=False),
-    Typed("complete bash", "uninstall", laid_out=False),
-    Typed("package", r"\.zip"),
-    Typed("synth --format terraform", "Generated quorumshift-guard"),
-    Typed("install", "node-3 .* Guarded: 3 of 3"),
-    Typed("doctor --all", "0 FAIL"),
-    Typed("list", "node main yes 3 of 3"),
-    Typed("verify --guard node", r"voters node-\d, node-\d, node-\d; leader node-\d"),
-    Typed("plan", "release node-1"),
-    Typed(f"unlock node-1 --for 47h30 {WHO} --reason {WHY}", "unlocked node-1 until"),
-    Typed("status", "unlocked node-1 until"),
-    Typed("resume", "lock"),
-    Typed(f"deploy --image v2 {ASKS}", "Reached approval"),
-    Typed(f"pause {WHO} --reason {WHY}", "will pause before the next node"),
-    Typed("status", "waits for"),
-    Typed(f"approve {WHO} --comment {WHY}", "approved by ada"),
-    Typed("resume --no-wait", "resumed"),
-    Typed("resume --skip baking --no-wait", "If you skip the baking rule"),
-    Typed("watch", "╭─ Deployed"),
-    Typed("status", r"tag v2, \S+@sha256:[0-9a-f]{64}"),
-    Typed(f"rollback {ASKS}", "Reached approval"),
-    Typed(f"reject {WHO} --comment {WHY}", "rejected by ada"),
-    Typed("watch", "╭─ Rolled back", 3),
-    Typed(f"deploy --image bad {ASKS}", "Reached approval"),
-    Typed(f"stop {WHO} --reason {WHY}", "StoppedByRequest", 3),
-    Typed("history", r"stopped by ada.*\\x9b2J\\u202e"),
-    Typed("history --actions", r"pause r-\w+ ada.*\\x9b2J\\u202e"),
-    Typed("report", r"\.html"),
-    Typed("wait -- true", "Unchanged"),
-    Typed("replace node-2", "Replaced"),
-    Typed("uninstall", "Removed"),
+PLAYGROUND = CommandCase("rehearse --playground", "Ctrl-C")
+GUARD_COMMANDS = (
+    CommandCase("status", "`quorumshift list`.* --guard NAME", 2),
+    CommandCase("selftest", "an estimated .* nothing was created", 4, answer="n"),
+    CommandCase("selftest --quick", "Passed: "),
+    CommandCase("list", "quorumshift init --from-service main/node-1,node-2,node-3"),
+    CommandCase("init --from-service main/node-1,node-2,node-3", "Created quorumshift.toml"),
+    CommandCase("status", NO_GUARD, 1),
+    CommandCase("plan", "No guard is installed", 1),
+    CommandCase("doctor", "0 FAIL"),
+    CommandCase("policy on-call", "ecs:UpdateTaskProtection", laid_out=False),
+    CommandCase("probe", "protected"),
+    CommandCase("probe protected", "cancelled; nothing was created", 4, answer="n"),
+    CommandCase("manual", "runbook"),
+    CommandCase("schema status", "nextCommand", laid_out=False),
+    CommandCase("complete bash", "uninstall", laid_out=False),
+    CommandCase("package", r"\.zip"),
+    CommandCase("synth --format terraform", "Generated quorumshift-guard"),
+    CommandCase("install", "node-3 .* Guarded: 3 of 3"),
+    CommandCase("doctor --all", "0 FAIL"),
+    CommandCase("list", "node main yes 3 of 3"),
+    CommandCase("verify --guard node", r"voters node-\d, node-\d, node-\d; leader node-\d"),
+    CommandCase("plan", "release node-1"),
+    CommandCase(
+        f"unlock node-1 --for 47h30 {INITIATOR} --reason {REASON}", "unlocked node-1 until"
+    ),
+    CommandCase("status", "unlocked node-1 until"),
+    CommandCase("resume", "lock"),
+    CommandCase(f"deploy --image v2 {UNTIL_APPROVAL}", "Reached approval"),
+    CommandCase(f"pause {INITIATOR} --reason {REASON}", "will pause before the next node"),
+    CommandCase("status", "waits for"),
+    CommandCase(f"approve {INITIATOR} --comment {REASON}", "approved by ada"),
+    CommandCase("resume --no-wait", "resumed"),
+    CommandCase("resume --skip baking --no-wait", "If you skip the baking rule"),
+    CommandCase("watch", "╭─ Deployed"),
+    CommandCase("status", r"tag v2, \S+@sha256:[0-9a-f]{64}"),
+    CommandCase(f"rollback {UNTIL_APPROVAL}", "Reached approval"),
+    CommandCase(f"reject {INITIATOR} --comment {REASON}", "rejected by ada"),
+    CommandCase("watch", "╭─ Rolled back", 3),
+    CommandCase(f"deploy --image bad {UNTIL_APPROVAL}", "Reached approval"),
+    CommandCase(f"stop {INITIATOR} --reason {REASON}", "StoppedByRequest", 3),
+    CommandCase("history", r"stopped by ada.*\\x9b2J\\u202e"),
+    CommandCase("history --actions", r"pause r-\w+ ada.*\\x9b2J\\u202e"),
+    CommandCase("report", r"\.html"),
+    CommandCase("wait -- true", "Unchanged"),
+    CommandCase("replace node-2", "Replaced"),
+    CommandCase("uninstall", "Removed"),
 )
-BLUE_GREEN = (
-    Typed("doctor --all", "0 FAIL"),
-    Typed("status", "tag v2"),
-    Typed("verify", "Healthy"),
-    Typed("recover", "The cluster has a quorum"),
-    Typed("plan", "promote g1"),
-    Typed("watch", "╭─ Deployed"),
-    Typed("history", "Deployed"),
-    Typed("rollback", "cancelled; nothing was started", 4, answer="n"),
-    Typed("replace b1", "cancelled at the prompt", 4, answer="n"),
+BLUE_GREEN_COMMANDS = (
+    CommandCase("doctor --all", "0 FAIL"),
+    CommandCase("status", "tag v2"),
+    CommandCase("verify", "Healthy"),
+    CommandCase("recover", "The cluster has a quorum"),
+    CommandCase("plan", "promote g1"),
+    CommandCase("watch", "╭─ Deployed"),
+    CommandCase("history", "Deployed"),
+    CommandCase("rollback", "cancelled; nothing was started", 4, answer="n"),
+    CommandCase("replace b1", "cancelled at the prompt", 4, answer="n"),
 )
-RAFT_CHECK = Typed("raft check", SAFE, 4)
+RAFT_CHECK = CommandCase("raft check", ESCAPED_PATTERN, 4)
 
 
 class Session:
@@ -125,7 +127,7 @@ class Session:
             screen.close()
             with (self.folder / "screens.log").open("a") as log:
                 log.write(f"$ {typed.line!r}\n{screen.text}\n")
-        problems = faults(screen.received, laid_out=typed.laid_out)
+        problems = find_display_faults(screen.received, laid_out=typed.laid_out)
         if not re.search(typed.shows, " ".join(screen.text.split())):
             problems.append(f"it does not show {typed.shows}")
         self.faults += [f"{typed.line.split()[0]}: {fault}" for fault in problems]
@@ -150,7 +152,7 @@ def test_every_cli_command_has_a_terminal_test_case():
     (commands,) = (
         one for one in build_parser()._actions if isinstance(one, argparse._SubParsersAction)
     )
-    every = (PLAYGROUND, *GUARD, *BLUE_GREEN, RAFT_CHECK)
+    every = (PLAYGROUND, *GUARD_COMMANDS, *BLUE_GREEN_COMMANDS, RAFT_CHECK)
     assert {typed.line.split()[0] for typed in every} == {*commands.choices}
 
 
@@ -159,17 +161,19 @@ def test_every_cli_command_has_a_terminal_test_case():
 def test_guard_commands_display_correctly_from_init_to_uninstall(tmp_path):
     session = Session(tmp_path)
     with session.account_of(PLAYGROUND):
-        for typed in GUARD:
+        for typed in GUARD_COMMANDS:
             session.run(typed)
     assert not session.faults, "\n".join(session.faults)
 
 
 @pytest.mark.slow
 def test_commands_display_correctly_after_a_blue_green_deployment(tmp_path):
-    session, file = Session(tmp_path), quick(ETCD, tmp_path)
-    with session.account_of(Typed("rehearse --keep --rate 20", "logs: "), "--config", file) as kept:
+    session, file = Session(tmp_path), write_quick_config(ETCD, tmp_path)
+    with session.account_of(
+        CommandCase("rehearse --keep --rate 20", "logs: "), "--config", file
+    ) as kept:
         (file,) = re.findall(r"quorumshift status --config (\S+)", kept.text)
-        for typed in BLUE_GREEN:
+        for typed in BLUE_GREEN_COMMANDS:
             session.run(typed, "--config", file)
     assert not session.faults, "\n".join(session.faults)
 
@@ -177,7 +181,7 @@ def test_commands_display_correctly_after_a_blue_green_deployment(tmp_path):
 @pytest.mark.parametrize("command", ["status", pytest.param("synth", marks=pytest.mark.slow)])
 def test_control_characters_in_the_config_path_are_escaped_in_the_error(command, tmp_path):
     session = Session(tmp_path)
-    session.run(Typed(command, SAFE, 2, laid_out=False), "--config", HOSTILE)
+    session.run(CommandCase(command, ESCAPED_PATTERN, 2, laid_out=False), "--config", HOSTILE)
     assert session.faults == []
 
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.terminal.screen import ESCAPED, faults
+from tests.terminal.screen import ESCAPED, find_display_faults
 
 
 @pytest.mark.parametrize(
@@ -21,7 +21,7 @@ from tests.terminal.screen import ESCAPED, faults
     ],
 )
 def test_each_kind_of_display_fault_is_detected(received, fault):
-    assert [found.partition(":")[0] for found in faults(received)] == [fault]
+    assert [found.partition(":")[0] for found in find_display_faults(received)] == [fault]
 
 
 @pytest.mark.parametrize(
@@ -34,4 +34,4 @@ def test_each_kind_of_display_fault_is_detected(received, fault):
     ],
 )
 def test_colours_escaped_text_and_long_unbroken_ids_or_commands_are_not_faults(received):
-    assert faults(received) == []
+    assert find_display_faults(received) == []

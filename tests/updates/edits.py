@@ -28,7 +28,7 @@ from tests.synthesized import IN_A_COMPANY, PRIVATE_BUILD, ROLLING, ROOT, SMALLE
 from tests.updates.services import ENGINES, FAMILY, ORDERS, REGISTRY, SECRETS, FakeService
 
 
-def adopting(keys):
+def prefix_with_adopt(keys):
     return {f"adopt.{name}": value for name, value in keys.items()}
 
 
@@ -70,12 +70,14 @@ CONTEXTS = [
     | LAUNCHER
     | {"raft.dialect": "zookeeper", "raft.launcher": True}
     | {"raft.snapshot_days": 30, "raft.secret": "team/zk"},
-    BASE | adopting(VPC),
-    BASE | adopting(VPC | PUBLIC),
-    BASE | adopting(VPC | {"vpc_ranges": ["10.0.0.0/16"]}) | {"load_balancer.internal": True},
-    BASE | adopting(VPC | BALANCER),
-    BASE | adopting(TRAFFIC),
-    ORDERS | adopting(ALL),
+    BASE | prefix_with_adopt(VPC),
+    BASE | prefix_with_adopt(VPC | PUBLIC),
+    BASE
+    | prefix_with_adopt(VPC | {"vpc_ranges": ["10.0.0.0/16"]})
+    | {"load_balancer.internal": True},
+    BASE | prefix_with_adopt(VPC | BALANCER),
+    BASE | prefix_with_adopt(TRAFFIC),
+    ORDERS | prefix_with_adopt(ALL),
 ]
 GUARD_CONTEXTS = [
     {},
@@ -125,7 +127,7 @@ SAME_VALUE = {
 VALUES = {
     **{key: value for value, keys in SAME_VALUE.items() for key in keys.split()},
     **PRIVATE_BUILD,
-    **{key: f"{arn[:-4]}9999" for key, arn in adopting(GROUPS | LISTENERS).items()},
+    **{key: f"{arn[:-4]}9999" for key, arn in prefix_with_adopt(GROUPS | LISTENERS).items()},
     "adopt.hook_roles": [ROLE],
     "adopt.host_ports": "32768-65535",
     "adopt.load_balancer": f"{BALANCER['load_balancer'][:-4]}9999",

@@ -18,7 +18,7 @@ USES_SECRET = (
 )
 
 
-def refusal(before, changes, **state):
+def explain_refusal(before, changes, **state):
     """Return why the edit is refused, or an empty string if it's allowed. ``state`` overrides
     ``FakeService``, whose three tasks fail any new health check by default."""
     return " ".join(list_refusals(make_edit(before, changes), FakeService(**state)))
@@ -27,29 +27,29 @@ def refusal(before, changes, **state):
 @pytest.mark.parametrize("engine", ENGINES)
 def test_a_fixed_key_can_change_only_until_the_service_exists(engine):
     edit = ENGINES[engine], {"service.port": 8081}
-    assert refusal(*edit) == (
+    assert explain_refusal(*edit) == (
         "service.port cannot be changed while the service is running. Set it back to 8080."
     )
-    assert refusal(*edit, desired_count=0)  # locked tasks outlive a scale-in
-    assert not refusal(*edit, is_created=False)
+    assert explain_refusal(*edit, desired_count=0)  # locked tasks outlive a scale-in
+    assert not explain_refusal(*edit, is_created=False)
 
 
 def test_writing_out_a_default_name_is_not_a_change():
-    assert not refusal({}, {"names.cluster": "orders-cluster"})
-    assert '"orders-cluster"' in refusal({}, {"names.cluster": "main"})
+    assert not explain_refusal({}, {"names.cluster": "orders-cluster"})
+    assert '"orders-cluster"' in explain_refusal({}, {"names.cluster": "main"})
 
 
 def test_a_recovery_port_can_be_added_but_not_moved_or_removed():
     added = {"raft.recovery_port": 2381}
-    assert not refusal({}, added)
-    assert "back to 2381" in refusal(added, {"raft.recovery_port": 2382})
-    assert "back to 2381" in refusal(added, {"raft.recovery_port": 0})
+    assert not explain_refusal({}, added)
+    assert "back to 2381" in explain_refusal(added, {"raft.recovery_port": 2382})
+    assert "back to 2381" in explain_refusal(added, {"raft.recovery_port": 0})
 
 
 def test_cloud_map_cannot_be_added_under_codedeploy():
     added = {"discovery.cloud_map": "orders.internal"}
-    assert "discovery.cloud_map" in refusal({}, added)
-    assert not refusal(ENGINES["ecs"], added, by_codedeploy=False)
+    assert "discovery.cloud_map" in explain_refusal({}, added)
+    assert not explain_refusal(ENGINES["ecs"], added, by_codedeploy=False)
 
 
 def test_forcing_covers_only_the_listed_key_and_only_one_update_and_its_revert():
@@ -58,22 +58,22 @@ def test_forcing_covers_only_the_listed_key_and_only_one_update_and_its_revert()
     edit = make_edit({}, force | boundary)
     assert list_refusals(edit, FakeService()) == []
     assert list_refusals(Edit(edit.new, edit.old), FakeService()) == []
-    assert "permissions_boundary" in refusal(force, boundary)
-    assert "raft.port" in refusal({}, force | {"raft.port": 2479})
+    assert "permissions_boundary" in explain_refusal(force, boundary)
+    assert "raft.port" in explain_refusal({}, force | {"raft.port": 2479})
 
 
 def test_a_failing_health_check_cannot_be_forced():
-    assert "404" in refusal({}, NEW_PATH | {"environment.force_changes": [*NEW_PATH]})
+    assert "404" in explain_refusal({}, NEW_PATH | {"environment.force_changes": [*NEW_PATH]})
 
 
 def test_the_engine_changes_only_through_the_migration_from_codedeploy():
     undo = {"deployment.engine": "codedeploy", "deployment.moved_from_codedeploy": False}
-    assert not refusal({}, MOVED)
-    assert not refusal(MOVED, undo)
-    assert "deployment.engine" in refusal(MOVED, undo, by_codedeploy=False)
-    assert "deployment.engine" in refusal({}, ENGINES["ecs"])
-    assert "deployment.engine" in refusal(MOVED, undo | ENGINES["rolling"])
-    assert "moved_from_codedeploy" in refusal(ENGINES["ecs"], MOVED)
+    assert not explain_refusal({}, MOVED)
+    assert not explain_refusal(MOVED, undo)
+    assert "deployment.engine" in explain_refusal(MOVED, undo, by_codedeploy=False)
+    assert "deployment.engine" in explain_refusal({}, ENGINES["ecs"])
+    assert "deployment.engine" in explain_refusal(MOVED, undo | ENGINES["rolling"])
+    assert "moved_from_codedeploy" in explain_refusal(ENGINES["ecs"], MOVED)
 
 
 @pytest.mark.parametrize(
@@ -92,21 +92,21 @@ def test_the_engine_changes_only_through_the_migration_from_codedeploy():
     ],
 )
 def test_the_serving_tasks_must_pass_a_new_health_check(states, statuses, expected):
-    reason = refusal({}, NEW_PATH, states=states.split(), statuses=statuses)
+    reason = explain_refusal({}, NEW_PATH, states=states.split(), statuses=statuses)
     assert expected in reason
     assert bool(reason) == bool(expected)
 
 
 def test_health_check_is_tried_on_the_tasks_only_if_the_edit_makes_it_stricter():
-    assert "within 2 s" in refusal({}, {"load_balancer.health_timeout_seconds": 2})
-    assert not refusal({}, {"load_balancer.health_timeout_seconds": 9})
-    assert not refusal(ENGINES["rolling"], NEW_PATH)
+    assert "within 2 s" in explain_refusal({}, {"load_balancer.health_timeout_seconds": 2})
+    assert not explain_refusal({}, {"load_balancer.health_timeout_seconds": 9})
+    assert not explain_refusal(ENGINES["rolling"], NEW_PATH)
 
 
 def test_an_edit_is_compared_with_a_health_check_that_was_changed_manually():
     repaired = HealthCheck(8080, "/healthz", 5)
-    assert not refusal({}, NEW_PATH, health_check=repaired)
-    restoring = refusal({}, {"load_balancer.healthy_threshold": 3}, health_check=repaired)
+    assert not explain_refusal({}, NEW_PATH, health_check=repaired)
+    restoring = explain_refusal({}, {"load_balancer.healthy_threshold": 3}, health_check=repaired)
     assert "GET /health on" in restoring
 
 
@@ -115,13 +115,15 @@ def test_the_health_port_moves_only_while_both_ports_are_open():
     opened = start | {"service.extra_health_port": 8082}
     moved = start | {"service.health_port": 8082, "service.extra_health_port": 8081}
     state = {"health_check": HealthCheck(8081, "/health", 5), "statuses": (200,) * 3}
-    assert "extra_health_port = 8082 first" in refusal(start, moved, **state)
-    assert not refusal(start, opened, **state)
-    assert "would close port 8081" in refusal(opened, {"service.health_port": 8082}, **state)
-    assert not refusal(opened, moved, **state)
+    assert "extra_health_port = 8082 first" in explain_refusal(start, moved, **state)
+    assert not explain_refusal(start, opened, **state)
+    assert "would close port 8081" in explain_refusal(
+        opened, {"service.health_port": 8082}, **state
+    )
+    assert not explain_refusal(opened, moved, **state)
     closed = {"service.extra_health_port": 0}
-    assert "would close port 8081" in refusal(moved, closed, **state)
-    assert not refusal(moved, closed, health_check=HealthCheck(8082, "/health", 5))
+    assert "would close port 8081" in explain_refusal(moved, closed, **state)
+    assert not explain_refusal(moved, closed, health_check=HealthCheck(8082, "/health", 5))
 
 
 @pytest.mark.parametrize(
@@ -137,31 +139,31 @@ def test_the_health_port_moves_only_while_both_ports_are_open():
     ],
 )
 def test_a_secret_in_use_must_stay_readable(before, changes):
-    reason = refusal(before, changes, revisions=USES_SECRET)
+    reason = explain_refusal(before, changes, revisions=USES_SECRET)
     assert "start orders:4 without the secret orders/old." in reason
     assert '"orders/old" in adopt.retired_secrets' in reason
     retired = changes | {"adopt.retired_secrets": ["orders/old"]}
-    assert not refusal(before, retired, revisions=USES_SECRET)
-    assert not refusal(before, changes, revisions=USES_SECRET[1:])
+    assert not explain_refusal(before, retired, revisions=USES_SECRET)
+    assert not explain_refusal(before, changes, revisions=USES_SECRET[1:])
 
 
 def test_a_generated_secret_in_use_must_not_be_deleted():
     removed = {"service.secrets": {}}
     advice = 'KEY = "old" under [service.retired_secrets]'
-    assert advice in refusal(GENERATED, removed, revisions=USES_SECRET)
-    assert advice in refusal(GENERATED, removed | ADOPTED, revisions=USES_SECRET)
+    assert advice in explain_refusal(GENERATED, removed, revisions=USES_SECRET)
+    assert advice in explain_refusal(GENERATED, removed | ADOPTED, revisions=USES_SECRET)
     retired = removed | {"service.retired_secrets": {"KEY": "old"}}
-    assert not refusal(GENERATED, retired, revisions=USES_SECRET)
+    assert not explain_refusal(GENERATED, retired, revisions=USES_SECRET)
     in_production = GENERATED | {"environment.name": "prod"}  # where the secret is retained
-    assert not refusal(in_production, removed | ADOPTED, revisions=USES_SECRET)
+    assert not explain_refusal(in_production, removed | ADOPTED, revisions=USES_SECRET)
 
 
 def test_a_secret_is_recognized_by_name_or_arn_but_only_in_its_own_account():
     arn = f"{SECRETS}:orders/old-a1B2c3"
-    assert not refusal(ADOPTED, {"adopt.secrets": {"KEY": arn}}, revisions=USES_SECRET)
-    assert not refusal({"adopt.secrets": {"KEY": arn}}, ADOPTED, revisions=USES_SECRET)
+    assert not explain_refusal(ADOPTED, {"adopt.secrets": {"KEY": arn}}, revisions=USES_SECRET)
+    assert not explain_refusal({"adopt.secrets": {"KEY": arn}}, ADOPTED, revisions=USES_SECRET)
     foreign = {"adopt.secrets": {"KEY": arn.replace("123456789012", "210987654321")}}
-    assert refusal(ADOPTED, foreign, revisions=USES_SECRET)
+    assert explain_refusal(ADOPTED, foreign, revisions=USES_SECRET)
 
 
 @pytest.mark.parametrize(
@@ -178,18 +180,18 @@ def test_a_repository_in_use_must_stay_allowed():
     renamed = {"names.repository": "shop"}
     allowed = renamed | {"images.allow": [f"{REGISTRY}/orders"]}
     advice = f'"{REGISTRY}/orders" in images.allow'
-    assert advice in refusal({}, renamed, revisions=revisions)
-    assert not refusal({}, allowed, revisions=revisions)
-    assert advice in refusal(allowed, {"images.allow": []}, revisions=revisions)
-    assert not refusal(allowed, {"images.allow": [f"{REGISTRY}/*"]}, revisions=revisions)
+    assert advice in explain_refusal({}, renamed, revisions=revisions)
+    assert not explain_refusal({}, allowed, revisions=revisions)
+    assert advice in explain_refusal(allowed, {"images.allow": []}, revisions=revisions)
+    assert not explain_refusal(allowed, {"images.allow": [f"{REGISTRY}/*"]}, revisions=revisions)
 
 
 def test_a_kms_key_cannot_be_removed_once_it_is_deployed():
     before, removed = {"service.kms_key_variable": "SEAL"}, {"service.kms_key_variable": ""}
     revisions = [Revision(f"{FAMILY}:4", kms_variables=("SEAL",))]
-    assert "would lose the KMS key" in refusal(before, removed, revisions=revisions)
-    assert not refusal(before, {"service.kms_key_variable": "KEY"}, revisions=revisions)
-    assert not refusal(before, removed, revisions=USES_SECRET)
+    assert "would lose the KMS key" in explain_refusal(before, removed, revisions=revisions)
+    assert not explain_refusal(before, {"service.kms_key_variable": "KEY"}, revisions=revisions)
+    assert not explain_refusal(before, removed, revisions=USES_SECRET)
 
 
 @pytest.mark.parametrize(
@@ -202,25 +204,31 @@ def test_a_kms_key_cannot_be_removed_once_it_is_deployed():
 )
 def test_an_edit_that_resets_the_weights_is_refused_while_green_serves(changes, engines):
     for engine in ("codedeploy", "ecs"):
-        reason = refusal(ENGINES[engine], changes, listener_refusal="green is serving")
+        reason = explain_refusal(ENGINES[engine], changes, listener_refusal="green is serving")
         assert bool(reason) == (engine in engines)
-        assert not refusal(ENGINES[engine], changes)
+        assert not explain_refusal(ENGINES[engine], changes)
 
 
 def test_an_unrelated_edit_must_not_undo_a_scale_out():
     alarms = {"alarms.own": ["errors"]}
-    assert "from 5 tasks to 3" in refusal(ENGINES["ecs"], alarms, desired_count=5)
-    assert not refusal(ENGINES["ecs"], alarms | {"service.desired_count": 5}, desired_count=5)
-    assert not refusal(ENGINES["codedeploy"], alarms, desired_count=5)
+    assert "from 5 tasks to 3" in explain_refusal(ENGINES["ecs"], alarms, desired_count=5)
+    assert not explain_refusal(
+        ENGINES["ecs"], alarms | {"service.desired_count": 5}, desired_count=5
+    )
+    assert not explain_refusal(ENGINES["codedeploy"], alarms, desired_count=5)
     tags = {"environment.tags": {"team": "data"}}
-    assert "from 5 tasks to 3" in refusal(ENGINES["rolling"], tags, desired_count=5)
+    assert "from 5 tasks to 3" in explain_refusal(ENGINES["rolling"], tags, desired_count=5)
 
 
 def test_scaling_in_requires_reconciliation():
     seven, three = {"service.desired_count": 7}, {"service.desired_count": 3}
-    assert not refusal(seven, three, desired_count=7)
-    assert "would stop voters" in refusal(seven | {"raft.reconcile": False}, three, desired_count=7)
+    assert not explain_refusal(seven, three, desired_count=7)
+    assert "would stop voters" in explain_refusal(
+        seven | {"raft.reconcile": False}, three, desired_count=7
+    )
 
 
 def test_cloudformation_must_not_update_a_service_that_has_left_codedeploy():
-    assert "update-service" in refusal(MOVED, {"service.desired_count": 5}, by_codedeploy=False)
+    assert "update-service" in explain_refusal(
+        MOVED, {"service.desired_count": 5}, by_codedeploy=False
+    )

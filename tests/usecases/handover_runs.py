@@ -22,7 +22,7 @@ from tests.usecases.service import MemoryService
 POLICY = Policy(stabilisation_seconds=2, settle_deadline_seconds=20)
 
 
-def machine(service: MemoryService, policy: Policy = POLICY) -> Handover:
+def build_handover(service: MemoryService, policy: Policy = POLICY) -> Handover:
     observer = Observer(service, service.raft, service.clock, policy)
     locks = VoteLocks(observer, service, policy)
     return Handover(
@@ -30,7 +30,7 @@ def machine(service: MemoryService, policy: Policy = POLICY) -> Handover:
     )
 
 
-class Executions:
+class FakeHandoverExecutions:
     """A fake handover state machine, which records the executions that were ``started``."""
 
     def __init__(self) -> None:
@@ -44,7 +44,7 @@ class Executions:
         return cause
 
 
-def reconcile(
+def run_reconciliation(
     service: MemoryService,
     policy: Policy = POLICY,
     meddle: Callable[[], None] = lambda: None,
@@ -53,7 +53,7 @@ def reconcile(
 
     ``meddle`` is called before each observation and each step.
     """
-    handover = machine(service, policy)
+    handover = build_handover(service, policy)
     iteration: Iteration | None = None
     step_result: StepResult | None = None
     for _ in range(200):
@@ -77,7 +77,7 @@ def reconcile(
     raise AssertionError(f"no end: {iteration}")
 
 
-def quiet(size: int) -> MemoryService:
+def build_idle_service(size: int) -> MemoryService:
     """Build a service with ``size`` blue voters and no running deployment."""
     service = MemoryService(size, green=False)
     service.rollout = replace(service.rollout, progress=DeploymentStatus.SUCCEEDED)
@@ -89,7 +89,7 @@ def has_quorum(service: MemoryService) -> bool:
     return sum(node.up for node in voters) >= quorum(len(voters))
 
 
-def add_elsewhere(service: MemoryService, role: RaftRole) -> None:
+def add_external_member(service: MemoryService, role: RaftRole) -> None:
     """Add the member e1 (Raft ID 9), which runs outside the ECS service."""
     cluster = service.cluster
     cluster.nodes["9"] = MemoryNode("e1", "9", up=True, applied=len(cluster.log))
@@ -97,7 +97,7 @@ def add_elsewhere(service: MemoryService, role: RaftRole) -> None:
 
 
 @dataclass
-class Size:
+class FakeServiceSize:
     """An in-memory ``ports.ServiceSize``, in which ECS starts and stops tasks immediately.
 
     ``started`` counts the new tasks, which are called n1, n2 and so on. If ``starts`` is false, ECS
@@ -133,12 +133,12 @@ class Size:
         self.service.scale_in()
 
 
-def replacing(service: MemoryService) -> tuple[NodeReplacer, Size]:
-    size = Size(service)
+def build_node_replacer(service: MemoryService) -> tuple[NodeReplacer, FakeServiceSize]:
+    size = FakeServiceSize(service)
     return NodeReplacer(size, service), size
 
 
-def finish(
+def finish_replacement(
     service: MemoryService, replacer: NodeReplacer, policy: Policy
 ) -> ReplacementProgress | None:
     """Finish the node replacement if it's over, and return its progress."""

@@ -19,9 +19,9 @@ from quorumshift.domain.request.request import parse_request
 from quorumshift.domain.serialization import to_json
 from quorumshift.usecases.stack_settings import MAX_REVISIONS_FOR_ADVICE, StackSettings
 from tasks import register_task_definition
-from tests.adapters.aws.loopback import session
+from tests.adapters.aws.loopback import get_shared_session
 
-OWN = "123456789012.dkr.ecr.us-east-1.amazonaws.com/app"
+OWN_REPOSITORY = "123456789012.dkr.ecr.us-east-1.amazonaws.com/app"
 MANIFEST = "application/vnd.oci.image.manifest.v1+json"
 
 
@@ -35,13 +35,15 @@ class Account:
 
     def __init__(self, tag="latest"):
         self.ecs, self.ecr = (
-            Client(lambda name=name: session().create_client(name, region_name="us-east-1"))
+            Client(
+                lambda name=name: get_shared_session().create_client(name, region_name="us-east-1")
+            )
             for name in ("ecs", "ecr")
         )
         self.ecr.create_repository(repositoryName="app")
         self.old = self.runs = self.push("old")
-        self.live, self.deployed = self.register(f"{OWN}:{tag}"), []
-        self.images = EcrImages(self.ecr, OWN)
+        self.live, self.deployed = self.register(f"{OWN_REPOSITORY}:{tag}"), []
+        self.images = EcrImages(self.ecr, OWN_REPOSITORY)
         self.definitions = EcsTaskDefinitions(
             self.ecs,
             "app",
@@ -85,11 +87,11 @@ class Account:
         """Register a revision as a 0.7.0 stack does. ``app:1`` is unmarked, as 0.6.0 left it."""
         environment = [{"name": name, "value": value} for name, value in variables.items()]
         tags = [{"key": STACK_TAG, "value": image_tag}]
-        return self.register(f"{OWN}:{image_tag}", tags, environment=environment)
+        return self.register(f"{OWN_REPOSITORY}:{image_tag}", tags, environment=environment)
 
     def update_service(self):
         """Update the service as CloudFormation does, after the stack's custom resource."""
-        ecs = session().create_client("ecs", region_name="us-east-1")
+        ecs = get_shared_session().create_client("ecs", region_name="us-east-1")
         running = {"name": "app", "imageDigest": self.runs}
         task = {"createdAt": 1, "taskDefinitionArn": self.live, "containers": [running]}
         service = {"status": "ACTIVE", "taskDefinition": self.live}

@@ -15,7 +15,7 @@ from quorumshift.domain.cluster.replacement import mark_leaving
 from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus
 from quorumshift.domain.errors import ChangeRefused
 from quorumshift.ports.tasks import Roster
-from tests.servers.memory_cluster import TICK, MemoryCluster
+from tests.servers.memory_cluster import TICK_SECONDS, MemoryCluster
 from tests.servers.memory_raft import MemoryRaft
 
 DEPLOYMENT = "d-1"
@@ -33,7 +33,7 @@ class MemoryClock:
 
     def sleep(self, seconds: float) -> None:
         """Sleep, one tick of the cluster after the other."""
-        for _ in range(max(1, round(seconds / TICK))):
+        for _ in range(max(1, round(seconds / TICK_SECONDS))):
             self.cluster.tick()
 
 

@@ -22,7 +22,7 @@ from tests.domain.strategies import fleet
 
 ARN = "arn:aws:states:r:1:execution:app-deploy:one"
 RUNNING = Execution(ARN, "one", "RUNNING", 1000.7, None, {}, "", "")
-ADA = StopRequest("ada", "the menu: empty")
+STOP_REQUEST = StopRequest("ada", "the menu: empty")
 FAILED = replace(RUNNING, status="FAILED", stopped=1010.0)
 
 
@@ -110,7 +110,7 @@ class Engine:
         raise AssertionError("whose it is matters, not whether there is one")
 
 
-def stop(
+def run_stop(
     account: Account,
     tell: Callable[[str], None] = lambda _: None,
     sees: Callable[[str], ClusterObservation] | None = None,
@@ -133,5 +133,5 @@ def stop(
         return observation
 
     log: Any = SimpleNamespace(write=write)
-    stopper = DeploymentStopper(machine, engine, sees or look, account, ADA, tell, log)
+    stopper = DeploymentStopper(machine, engine, sees or look, account, STOP_REQUEST, tell, log)
     return stopper.stop(account.execution)

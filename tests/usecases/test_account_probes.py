@@ -19,7 +19,7 @@ from quorumshift.probe.questions import QUESTIONS, ROLLING, Evidence, Finding, S
 from quorumshift.probe.sandbox.port import HANDOVER, ROLLBACK_SHIFT, ROLLBACK_TEST_SHIFT
 from tests.domain.cases import TESTDATA
 
-LOOKS = {
+SANDBOX_STATES = {
     "starts": SandboxState("IN_PROGRESS", "SCALE_UP", 1, 1, 0),
     "to-shift": SandboxState("IN_PROGRESS", SHIFT, 1, 1, 0),
     "shifted": SandboxState("IN_PROGRESS", SHIFT, 1, 1, 100),
@@ -44,7 +44,7 @@ LOOKS = {
 share."""
 
 
-class Account:
+class ScriptedSandbox:
     """A fake sandbox and clock that play back a ``course`` such as ``"held STOP turns back"``.
 
     Each poll consumes one lowercase word, which is a key of ``SANDBOX_STATES``. At an uppercase
@@ -58,7 +58,7 @@ class Account:
 
     def __init__(self, course: str, keeps: tuple[str, ...] = ()) -> None:
         self.course, self.keeps = course.split(), keeps
-        self.seen = LOOKS["done"]
+        self.seen = SANDBOX_STATES["done"]
         self.time, self.late, self.alarm_seconds = 1000.0, 0.0, 5.0
         self.measured: dict[bool, float] = {}
         self.deployments = 0
@@ -75,7 +75,7 @@ class Account:
 
     def deploy(self, *held: str, bake_minutes: int = 0, alarmed: bool = False) -> str:
         self.deployments += 1
-        self.seen = LOOKS["starts"]
+        self.seen = SANDBOX_STATES["starts"]
         self._do("DEPLOY", *held, f"{bake_minutes=}", f"{alarmed=}")
         return f"d-{self.deployments}"
 
@@ -84,13 +84,13 @@ class Account:
 
     def observe(self, deployment: str) -> SandboxState:
         assert deployment == f"d-{self.deployments}"
-        if self.course and self.course[0] in LOOKS:
-            self.seen = LOOKS[self.course.pop(0)]
+        if self.course and self.course[0] in SANDBOX_STATES:
+            self.seen = SANDBOX_STATES[self.course.pop(0)]
         return self.seen
 
     def was_hook_called(self, moment: str) -> bool:
         if moment == ROLLBACK_TEST_SHIFT:
-            return self.seen == LOOKS["guards"]
+            return self.seen == SANDBOX_STATES["guards"]
         return moment == (
             ROLLBACK_SHIFT if self.seen.status == "ROLLBACK_IN_PROGRESS" else self.seen.stage
         )
@@ -200,7 +200,7 @@ def test_each_probe_gives_the_expected_answer_and_leaves_no_deployment_running(
     review the diff."""
     lines = []
     for course, answer in COURSES[question].items():
-        account = Account(course, keeps=("first",))
+        account = ScriptedSandbox(course, keeps=("first",))
         found = replace(account.ask(question), evidence=())
         assert found == Finding(question, answer, QUESTIONS[question].explain_answer(answer), ()), (
             course
@@ -220,7 +220,7 @@ def test_each_probe_gives_the_expected_answer_and_leaves_no_deployment_running(
 def test_survivor_probe_is_inconclusive_unless_exactly_one_task_survives(
     keeps: tuple[str, ...], answer: str
 ) -> None:
-    assert Account("held DEPLOY back", keeps).ask("survivor").answer == answer
+    assert ScriptedSandbox("held DEPLOY back", keeps).ask("survivor").answer == answer
 
 
 @pytest.mark.parametrize(("late", "answer"), [(25, "false"), (25.1, "")])
@@ -230,24 +230,24 @@ def test_bake_probe_is_inconclusive_if_polls_are_over_30_seconds_apart(
 ) -> None:
     """The probe might have missed the bake, for example while a laptop slept or AWS throttled
     it."""
-    account = Account(course)
+    account = ScriptedSandbox(course)
     account.late = late
     assert account.ask("bakes_for_alarms").answer == answer
     assert any("30 s passed between two polls" in line for line in account.log) is not bool(answer)
 
 
 def test_bake_probe_reports_an_observed_bake_even_if_polls_are_slow() -> None:
-    account = Account("starts bakes STOP turns back")
+    account = ScriptedSandbox("starts bakes STOP turns back")
     account.late = 60
     assert account.ask("bakes_for_alarms").answer == "true"
 
 
 def test_evidence_records_each_state_change_once_to_a_tenth_of_a_second() -> None:
-    account = Account("starts starts done")
+    account = ScriptedSandbox("starts starts done")
     account.late = 0.06
     assert account.ask("stops_in_clean_up").evidence == (
-        Evidence(0.0, str(LOOKS["starts"])),
-        Evidence(10.1, str(LOOKS["done"])),
+        Evidence(0.0, str(SANDBOX_STATES["starts"])),
+        Evidence(10.1, str(SANDBOX_STATES["done"])),
     )
 
 
@@ -277,7 +277,7 @@ def test_evidence_records_each_state_change_once_to_a_tenth_of_a_second() -> Non
 def test_probe_fails_if_the_deployment_ends_early_or_a_wait_times_out(
     question: str, course: str, why: str, seconds: int
 ) -> None:
-    account = Account(course)
+    account = ScriptedSandbox(course)
     account.alarm_seconds, began = 3600, account.now()
     with pytest.raises(ObservationFailed, match=why):
         account.ask(question)
@@ -287,4 +287,4 @@ def test_probe_fails_if_the_deployment_ends_early_or_a_wait_times_out(
 @pytest.mark.parametrize("course", ["starts done", "starts turns"])
 def test_codedeploy_probe_fails_if_the_deployment_never_reaches_its_bake(course: str) -> None:
     with pytest.raises(ObservationFailed, match="finished before the probe could run"):
-        Account(course).ask("codedeploy_protects")
+        ScriptedSandbox(course).ask("codedeploy_protects")

@@ -25,12 +25,12 @@ from quorumshift.usecases.reconciling import Reconciler, ReconcileResult
 from quorumshift.usecases.vote_locks import VoteLocks
 from tests.usecases.handover_runs import (
     POLICY,
-    Executions,
-    add_elsewhere,
+    FakeHandoverExecutions,
+    add_external_member,
+    build_handover,
+    build_idle_service,
     has_quorum,
-    machine,
-    quiet,
-    reconcile,
+    run_reconciliation,
 )
 from tests.usecases.service import MemoryService
 
@@ -53,7 +53,7 @@ def test_reconciliation_restores_full_tolerance_after_each_loss_of_a_minority(
             address = f"n{started}-{which}"
             service.tasks[address] = Task(f"arn:{address}", address, Colour.BLUE, ready=True)
         service.clock.sleep(POLICY.stabilisation_seconds)
-        assert reconcile(service).decision is IterationDecision.DONE
+        assert run_reconciliation(service).decision is IterationDecision.DONE
         voters = service.cluster.voters()
         assert {node.address for node in voters} == set(service.tasks)
         assert sum(node.up for node in voters) - quorum(size) == (size - 1) // 2
@@ -66,7 +66,7 @@ def test_healthy_voters_are_locked_even_if_an_unresponsive_voter_blocks_reconcil
     node = service.cluster.at("b3")
     assert node is not None
     node.up = False
-    planned = reconcile(service)
+    planned = run_reconciliation(service)
     assert planned.decision == IterationDecision.BLOCKED
     assert "b3" in planned.reason
     assert service.locked == {"b1", "b2"}
@@ -79,7 +79,7 @@ def test_a_stuck_reconciliation_only_locks_and_never_relaxes_its_safety_rules() 
     node = service.cluster.at("b2")
     assert node is not None
     node.up = False
-    handover, planned = machine(service), None
+    handover, planned = build_handover(service), None
     for _ in range(100):
         look = ClusterState(handover.observe(None).cluster, stopped=False)
         planned = next_iteration(
@@ -94,8 +94,8 @@ def test_a_stuck_reconciliation_only_locks_and_never_relaxes_its_safety_rules() 
 
 @pytest.mark.parametrize(("before", "wanted"), [(7, 3), (9, 3), (5, 3), (5, 4), (9, 5)])
 def test_scale_in_never_stops_a_task_that_still_votes(before: int, wanted: int) -> None:
-    service = quiet(before)
-    assert reconcile(service).decision is IterationDecision.DONE
+    service = build_idle_service(before)
+    assert run_reconciliation(service).decision is IterationDecision.DONE
     assert service.locked == service.voters() == set(service.tasks)
     service.size = wanted
 
@@ -104,7 +104,7 @@ def test_scale_in_never_stops_a_task_that_still_votes(before: int, wanted: int) 
         assert has_quorum(service)
         assert service.voters() <= service.locked
 
-    planned = reconcile(service, meddle=scale_in)
+    planned = run_reconciliation(service, meddle=scale_in)
     scale_in()
     assert planned.decision is IterationDecision.DONE
     assert len(service.tasks) == wanted
@@ -112,22 +112,22 @@ def test_scale_in_never_stops_a_task_that_still_votes(before: int, wanted: int) 
 
 
 def test_an_external_read_replica_is_kept_when_a_voter_is_replaced() -> None:
-    service = quiet(3)
-    add_elsewhere(service, RaftRole.LEARNER)
+    service = build_idle_service(3)
+    add_external_member(service, RaftRole.LEARNER)
     service.kill("b3")
     service.add("b4")
     service.raft.learners = 2
-    planned = reconcile(service)
+    planned = run_reconciliation(service)
     assert planned.decision is IterationDecision.DONE, planned
     assert service.voters() == {"b1", "b2", "b4"}
     assert service.cluster.config()["9"] is RaftRole.LEARNER
 
 
 def test_reconciliation_is_blocked_if_an_external_replica_uses_the_only_learner_slot() -> None:
-    service = quiet(3)
-    add_elsewhere(service, RaftRole.LEARNER)
+    service = build_idle_service(3)
+    add_external_member(service, RaftRole.LEARNER)
     service.raft.dialect = replace(service.raft.dialect, learners_in_all=1)
-    planned = reconcile(service)
+    planned = run_reconciliation(service)
     assert planned.decision is IterationDecision.BLOCKED
     assert (
         "no new task can join to replace a failed voter. Remove it from the member list"
@@ -137,24 +137,24 @@ def test_reconciliation_is_blocked_if_an_external_replica_uses_the_only_learner_
 
 
 def test_an_external_voter_is_kept_and_blocks_reconciliation() -> None:
-    service = quiet(3)
-    add_elsewhere(service, RaftRole.VOTER)
-    planned = reconcile(service)
+    service = build_idle_service(3)
+    add_external_member(service, RaftRole.VOTER)
+    planned = run_reconciliation(service)
     assert planned.decision is IterationDecision.BLOCKED
     assert "e1 is an active voter but is not one of this service's tasks" in planned.reason
     assert service.voters() == {"b1", "b2", "b3", "e1"}
 
 
 def test_scale_in_does_not_change_the_leader() -> None:
-    service = quiet(5)
+    service = build_idle_service(5)
     service.cluster.leader = "4"
     service.size = 3
-    assert reconcile(service).decision is IterationDecision.DONE
+    assert run_reconciliation(service).decision is IterationDecision.DONE
     assert service.cluster.leader == "4"
 
 
 def test_scale_out_locks_new_tasks_before_they_vote() -> None:
-    service = quiet(3)
+    service = build_idle_service(3)
     service.size = 5
     service.add("b4")
     service.add("b5")
@@ -162,17 +162,19 @@ def test_scale_out_locks_new_tasks_before_they_vote() -> None:
     def locked() -> None:
         assert service.voters() - {"b1", "b2", "b3"} <= service.locked
 
-    assert reconcile(service, meddle=locked).decision is IterationDecision.DONE
+    assert run_reconciliation(service, meddle=locked).decision is IterationDecision.DONE
     assert service.locked == service.voters() == set(service.tasks)
 
 
 @pytest.mark.parametrize(("rule", "voters"), [("odd", 5), ("3", 3), ("all", 6), ("9", 6)])
 def test_voters_setting_determines_how_many_of_six_tasks_vote(rule: str, voters: int) -> None:
-    service = quiet(3)
+    service = build_idle_service(3)
     service.size = 6
     for number in range(4, 7):
         service.add(f"b{number}")
-    assert reconcile(service, replace(POLICY, voters=rule)).decision is IterationDecision.DONE
+    assert (
+        run_reconciliation(service, replace(POLICY, voters=rule)).decision is IterationDecision.DONE
+    )
     assert len(service.voters()) == voters
     assert service.locked == service.voters()
 
@@ -180,8 +182,8 @@ def test_voters_setting_determines_how_many_of_six_tasks_vote(rule: str, voters:
 @pytest.mark.parametrize("leads", [True, False])
 def test_a_stopping_voter_is_removed_while_its_task_still_runs(leads: bool) -> None:
     """This is what happens at a Spot interruption. A leader transfers its leadership first."""
-    service = quiet(3)
-    reconcile(service)
+    service = build_idle_service(3)
+    run_reconciliation(service)
     service.cluster.leader = "1" if leads else "2"
     began = service.clock.now()
     service.interrupt("b1")
@@ -194,25 +196,27 @@ def test_a_stopping_voter_is_removed_while_its_task_still_runs(leads: bool) -> N
             service.kill("b1")
         assert has_quorum(service)
 
-    assert reconcile(service, meddle=watch).decision is IterationDecision.DONE
+    assert run_reconciliation(service, meddle=watch).decision is IterationDecision.DONE
     assert removed[0] < 10
     assert service.locked == service.voters() == {"b2", "b3", "b4"}
 
 
 def test_voters_are_spread_over_the_zones() -> None:
     """Two of three voters were in one zone, whose loss would cost the quorum."""
-    service = quiet(3)
+    service = build_idle_service(3)
     for address, zone in (("b1", "a"), ("b2", "a"), ("b3", "b")):
         service.tasks[address] = replace(service.tasks[address], zone=zone)
     service.size = 5
     service.add("b4", "b")
     service.add("b5", "c")
-    assert reconcile(service, replace(POLICY, voters="3")).decision is IterationDecision.DONE
+    assert (
+        run_reconciliation(service, replace(POLICY, voters="3")).decision is IterationDecision.DONE
+    )
     assert {service.tasks[address].zone for address in service.voters()} == {"a", "b", "c"}
 
 
 def test_without_reconcile_nothing_stays_locked() -> None:
-    service = quiet(3)
+    service = build_idle_service(3)
     policy = replace(POLICY, reconcile=False)
     observer = Observer(service, service.raft, service.clock, policy)
     locks = VoteLocks(observer, service, policy)
@@ -224,20 +228,20 @@ def test_without_reconcile_nothing_stays_locked() -> None:
 # When the reconciler starts an execution, and when it sends an alert.
 
 
-def look(service: MemoryService) -> ReconcileResult:
-    executions: Any = Executions()
-    return Reconciler(machine(service), executions, service.raft.dialect, POLICY).reconcile()
+def poll_reconciler(service: MemoryService) -> ReconcileResult:
+    executions: Any = FakeHandoverExecutions()
+    return Reconciler(build_handover(service), executions, service.raft.dialect, POLICY).reconcile()
 
 
 @pytest.mark.parametrize("silent", [False, True])
 def test_execution_name_is_reused_for_longer_when_a_voter_is_unresponsive(silent: bool) -> None:
     """A new name would start a new execution, which would repeat the alert."""
-    service = quiet(3)
+    service = build_idle_service(3)
     service.cluster.nodes["3"].up = not silent
-    first = look(service).started
+    first = poll_reconciler(service).started
     service.cluster.now += SAME_CAUSE_SECONDS
     assert first
-    assert (look(service).started == first) is silent
+    assert (poll_reconciler(service).started == first) is silent
 
 
 @pytest.mark.parametrize(
@@ -248,17 +252,19 @@ def test_below_three_tasks_a_lost_voter_alerts_and_a_lost_quorum_starts_an_execu
     lost: tuple[str, ...], started: bool, needs_alert: bool
 ) -> None:
     """The execution then reports the lost quorum itself."""
-    service = quiet(3)
+    service = build_idle_service(3)
     service.lock(["arn:b1", "arn:b2", "arn:b3"], POLICY.lock_minutes)
     service.size = min(2, 3 - len(lost))
     for address in lost:
         service.kill(address)
-    found = look(service)
+    found = poll_reconciler(service)
     assert (bool(found.started), found.needs_alert) == (started, needs_alert)
 
 
 def test_an_unsupported_server_blocks_reconciliation_and_needs_an_alert() -> None:
-    service = quiet(3)
+    service = build_idle_service(3)
     view = replace(service.raft.observe(list(service.tasks)), unsupported=("It is too old.",))
     service.raft.observe = lambda addresses: view
-    assert look(service) == ReconcileResult("", "It is too old.", needs_alert=True, blocked=True)
+    assert poll_reconciler(service) == ReconcileResult(
+        "", "It is too old.", needs_alert=True, blocked=True
+    )

@@ -49,7 +49,7 @@ def with_users(observation: ClusterObservation, **users: int | None) -> ClusterO
     return replace(observation, nodes=tuple(nodes))
 
 
-def turn(
+def plan_iteration(
     observation: ClusterObservation,
     last: Iteration | None = None,
     policy: Policy = POLICY,
@@ -65,7 +65,7 @@ def turn(
 
 def test_drain_waits_for_blues_users_until_its_pauses_add_up_to_drain_minutes() -> None:
     seen = with_users(HANDED_OVER, b1=7, b2=5, g1=400)
-    planned, handed_out = turn(seen), 0
+    planned, handed_out = plan_iteration(seen), 0
     while planned.decision is IterationDecision.WAIT:
         assert planned.reason == (
             f"12 users are still connected to blue (limit 10); waited {handed_out / 60:.1f} of "
@@ -75,7 +75,7 @@ def test_drain_waits_for_blues_users_until_its_pauses_add_up_to_drain_minutes() 
         assert 0 < planned.settle_seconds <= DRAIN_PAUSE_SECONDS
         handed_out += planned.settle_seconds
         assert planned.drained_seconds == handed_out
-        planned = turn(seen, planned)
+        planned = plan_iteration(seen, planned)
     assert handed_out == 120, "by the pauses: to the observation no time has passed"
     assert (planned.decision, planned.goal) == (IterationDecision.DONE, Colour.GREEN)
     assert "12 users are still connected to blue (limit 10); waited 2.0 of 2 min." in planned.reason
@@ -83,8 +83,11 @@ def test_drain_waits_for_blues_users_until_its_pauses_add_up_to_drain_minutes() 
 
 def test_the_last_pause_is_only_as_long_as_the_time_left() -> None:
     seen = with_users(HANDED_OVER, b1=11)
-    nearly = replace(turn(seen), drained_seconds=110)
-    assert (turn(seen, nearly).settle_seconds, turn(seen, nearly).drained_seconds) == (10, 120)
+    nearly = replace(plan_iteration(seen), drained_seconds=110)
+    assert (
+        plan_iteration(seen, nearly).settle_seconds,
+        plan_iteration(seen, nearly).drained_seconds,
+    ) == (10, 120)
 
 
 @pytest.mark.parametrize(
@@ -102,7 +105,7 @@ def test_the_last_pause_is_only_as_long_as_the_time_left() -> None:
 def test_drain_waits_only_if_blues_total_connections_exceed_the_limit(
     users: dict[str, int | None], decision: IterationDecision
 ) -> None:
-    assert turn(with_users(HANDED_OVER, **users)).decision is decision
+    assert plan_iteration(with_users(HANDED_OVER, **users)).decision is decision
 
 
 def test_users_of_an_ended_task_do_not_count() -> None:
@@ -130,32 +133,36 @@ def test_hook_timeout_is_mentioned_only_if_it_cuts_the_drain_short() -> None:
 
 
 def test_the_wait_ends_when_few_users_are_left() -> None:
-    first = turn(with_users(HANDED_OVER, b1=30))
-    done = turn(with_users(HANDED_OVER, b1=9), first)
+    first = plan_iteration(with_users(HANDED_OVER, b1=30))
+    done = plan_iteration(with_users(HANDED_OVER, b1=9), first)
     assert (first.decision, done.decision) == (IterationDecision.WAIT, IterationDecision.DONE)
     assert "9 users are still connected to blue (limit 10)" in done.reason
 
 
 def test_without_drain_minutes_there_is_no_wait() -> None:
-    planned = turn(with_users(HANDED_OVER, b1=400), policy=replace(POLICY, drain_minutes=0))
+    planned = plan_iteration(
+        with_users(HANDED_OVER, b1=400), policy=replace(POLICY, drain_minutes=0)
+    )
     assert planned.decision is IterationDecision.DONE
     assert "user" not in planned.reason
 
 
 def test_drain_message_uses_the_singular_for_one_user() -> None:
     policy = replace(POLICY, drain_connections=0)
-    assert turn(with_users(HANDED_OVER, b1=1), policy=policy).reason.startswith("1 user is still")
+    assert plan_iteration(with_users(HANDED_OVER, b1=1), policy=policy).reason.startswith(
+        "1 user is still"
+    )
 
 
 def test_a_long_drain_ends_before_the_lifecycle_hook_times_out() -> None:
     """With slow iterations, counting only the pauses would exceed CodeDeploy's timeout."""
     policy = replace(POLICY, drain_minutes=30)
-    planned = turn(with_users(HANDED_OVER, b1=99), policy=policy)
+    planned = plan_iteration(with_users(HANDED_OVER, b1=99), policy=policy)
     passed = 0.0
     while planned.decision is IterationDecision.WAIT:
         passed += planned.settle_seconds + 60
         seen = replace(with_users(HANDED_OVER, b1=99), at=HANDED_OVER.at + passed)
-        planned = turn(seen, planned, policy)
+        planned = plan_iteration(seen, planned, policy)
     assert planned.decision is IterationDecision.DONE
     assert (
         DRAIN_DEADLINE_SECONDS
@@ -168,22 +175,22 @@ def test_a_long_drain_ends_before_the_lifecycle_hook_times_out() -> None:
 
 def test_locks_are_renewed_during_the_wait() -> None:
     seen = with_users(HANDED_OVER, b1=99)
-    waiting = turn(seen)
+    waiting = plan_iteration(seen)
     assert waiting.decision is IterationDecision.WAIT
     ending = tuple(
         replace(n, locked_until=seen.at + 60 if n.locked_until else None) for n in seen.nodes
     )
-    renewing = turn(replace(seen, nodes=ending), waiting)
+    renewing = plan_iteration(replace(seen, nodes=ending), waiting)
     assert renewing.plan.step is not None
     assert (renewing.decision, renewing.plan.step.kind) == (IterationDecision.STEP, StepKind.LOCK)
     assert (renewing.settle_seconds, renewing.drained_seconds) == (0, waiting.drained_seconds)
-    again = turn(seen, renewing)
+    again = plan_iteration(seen, renewing)
     assert again.drained_seconds == waiting.drained_seconds + DRAIN_PAUSE_SECONDS
 
 
 def test_rollback_reason_mentions_the_drain_that_a_stop_interrupted() -> None:
     seen = with_users(HANDED_OVER, b1=99)
-    back = turn(seen, turn(seen), stopped=True)
+    back = plan_iteration(seen, plan_iteration(seen), stopped=True)
     assert (back.decision, back.goal) == (IterationDecision.STEP, Colour.BLUE)
     assert back.rollback_reason.startswith(
         "the rollout was stopped while the handover was waiting: "
@@ -239,7 +246,7 @@ def test_draining_delays_only_the_completion_of_a_successful_handover(
     assert same == without
 
 
-def handover(service: MemoryService) -> Handover:
+def build_handover(service: MemoryService) -> Handover:
     observer = Observer(service, service.raft, service.clock, POLICY)
     locks = VoteLocks(observer, service, POLICY)
     return Handover(
@@ -247,7 +254,7 @@ def handover(service: MemoryService) -> Handover:
     )
 
 
-def run(
+def run_handover(
     service: MemoryService, users: int, stop_after: int | None
 ) -> tuple[Iteration, list[IterationDecision]]:
     """Run a handover with ``users`` connected to b1, and return its last iteration and all
@@ -255,7 +262,7 @@ def run(
 
     The deployment is stopped after ``stop_after`` iterations of draining.
     """
-    machine = handover(service)
+    machine = build_handover(service)
     iteration: Iteration | None = None
     step_result: StepResult | None = None
     decisions: list[IterationDecision] = []
@@ -284,7 +291,7 @@ def run(
 
 def test_handover_drains_after_green_has_all_the_votes() -> None:
     service = MemoryService()
-    planned, turns = run(service, users=50, stop_after=None)
+    planned, turns = run_handover(service, users=50, stop_after=None)
     assert (planned.decision, planned.goal) == (IterationDecision.DONE, Colour.GREEN)
     assert turns[-9:] == [IterationDecision.WAIT] * 8 + [IterationDecision.DONE]
     assert service.voters() == {"g1", "g2", "g3"}
@@ -294,7 +301,7 @@ def test_handover_drains_after_green_has_all_the_votes() -> None:
 @pytest.mark.parametrize("waits", [1, 4])
 def test_a_stop_during_the_drain_reverses_the_handover_immediately(waits: int) -> None:
     service = MemoryService()
-    planned, turns = run(service, users=50, stop_after=waits)
+    planned, turns = run_handover(service, users=50, stop_after=waits)
     assert (planned.decision, planned.goal) == (IterationDecision.DONE, Colour.BLUE)
     assert service.voters() == {"b1", "b2", "b3"}
     last_wait = max(at for at, decision in enumerate(turns) if decision is IterationDecision.WAIT)

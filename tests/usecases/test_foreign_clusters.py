@@ -20,7 +20,7 @@ from tests.domain.cluster_builder import cluster
 POLICY = Policy()
 
 
-def with_founders(observation: ClusterObservation, *addresses: str) -> ClusterObservation:
+def with_separate_clusters(observation: ClusterObservation, *addresses: str) -> ClusterObservation:
     """Put each of ``addresses`` in a cluster of its own, and lock two blue tasks."""
     nodes = (
         replace(node, other_cluster="formed a separate cluster")
@@ -31,19 +31,19 @@ def with_founders(observation: ClusterObservation, *addresses: str) -> ClusterOb
     return replace(observation, nodes=tuple(nodes))
 
 
-def after(seconds: float, seen: ClusterObservation) -> Iteration:
+def plan_iteration_after(seconds: float, observation: ClusterObservation) -> Iteration:
     """Plan a second iteration ``seconds`` after the first, with the cluster unchanged."""
     first = next_iteration(
-        ClusterState(seen, False), Colour.GREEN, None, None, KIND.capabilities(), POLICY
+        ClusterState(observation, False), Colour.GREEN, None, None, KIND.capabilities(), POLICY
     )
-    later = replace(seen, at=seen.at + seconds)
+    later = replace(observation, at=observation.at + seconds)
     return next_iteration(
         ClusterState(later, False), Colour.GREEN, first, None, KIND.capabilities(), POLICY
     )
 
 
 def test_a_node_in_a_separate_cluster_is_skipped_if_enough_green_tasks_remain() -> None:
-    seen = with_founders(cluster(green=("g1", "g2", "g3", "g4")), "g1")
+    seen = with_separate_clusters(cluster(green=("g1", "g2", "g3", "g4")), "g1")
     planned = next_iteration(
         ClusterState(seen, False), Colour.GREEN, None, None, KIND.capabilities(), POLICY
     )
@@ -52,9 +52,12 @@ def test_a_node_in_a_separate_cluster_is_skipped_if_enough_green_tasks_remain() 
 
 
 def test_handover_waits_and_then_reverses_if_too_few_green_tasks_can_join() -> None:
-    seen = with_founders(cluster(green=("g1", "g2", "g3")), "g1")
+    seen = with_separate_clusters(cluster(green=("g1", "g2", "g3")), "g1")
     said = "Only 2 of 3 green tasks can become voters: g1 formed a separate cluster."
-    early, late = after(1.0, seen), after(POLICY.settle_deadline_seconds + 1.0, seen)
+    early, late = (
+        plan_iteration_after(1.0, seen),
+        plan_iteration_after(POLICY.settle_deadline_seconds + 1.0, seen),
+    )
     assert (early.goal, early.plan.decision, early.plan.reason) == (Colour.GREEN, "wait", said)
     assert late.goal is Colour.BLUE
     assert late.rollback_reason.endswith(said)
@@ -62,13 +65,13 @@ def test_handover_waits_and_then_reverses_if_too_few_green_tasks_can_join() -> N
 
 def test_handover_is_reversed_if_every_green_node_formed_its_own_cluster() -> None:
     founders = ("g1", "g2", "g3")
-    seen = with_founders(cluster(green=founders), *founders)
-    late = after(POLICY.settle_deadline_seconds + 1.0, seen)
+    seen = with_separate_clusters(cluster(green=founders), *founders)
+    late = plan_iteration_after(POLICY.settle_deadline_seconds + 1.0, seen)
     assert late.goal is Colour.BLUE
     assert "No task can become a voter: g1 formed a separate cluster, " in late.rollback_reason
 
 
 def test_handover_is_reversed_if_green_has_no_task() -> None:
-    late = after(POLICY.settle_deadline_seconds + 1.0, cluster())
+    late = plan_iteration_after(POLICY.settle_deadline_seconds + 1.0, cluster())
     assert late.goal is Colour.BLUE
     assert "Waiting for ECS to start the tasks" in late.rollback_reason

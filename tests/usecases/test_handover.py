@@ -23,7 +23,7 @@ from quorumshift.usecases.handover import (
     RETRY_SECONDS,
     Handover,
 )
-from tests.usecases.handover_runs import POLICY, machine
+from tests.usecases.handover_runs import POLICY, build_handover
 from tests.usecases.service import DEPLOYMENT, MemoryService
 
 
@@ -50,7 +50,7 @@ class Service(MemoryService):
         self.rollout = replace(self.rollout, progress=progress)
 
 
-def planned(service: MemoryService, state: ClusterState, step: Step) -> Iteration:
+def build_iteration_with_step(service: MemoryService, state: ClusterState, step: Step) -> Iteration:
     iteration = next_iteration(state, Colour.GREEN, None, None, service.raft.dialect, POLICY)
     return replace(iteration, plan=replace(iteration.plan, step=step))
 
@@ -62,31 +62,31 @@ def test_observation_reports_stopped_once_the_deployment_has_ended(
     progress: DeploymentStatus,
 ) -> None:
     service = Service()
-    assert not machine(service).observe(DEPLOYMENT).stopped
+    assert not build_handover(service).observe(DEPLOYMENT).stopped
     service.ends(progress)
-    assert machine(service).observe(DEPLOYMENT).stopped
+    assert build_handover(service).observe(DEPLOYMENT).stopped
 
 
 def test_observation_reports_when_another_deployment_has_taken_over() -> None:
     service = Service()
-    assert machine(service).observe(DEPLOYMENT).superseded == ""
+    assert build_handover(service).observe(DEPLOYMENT).superseded == ""
     service.ends(DeploymentStatus.STOPPED)
-    assert machine(service).observe(DEPLOYMENT).superseded == ""
+    assert build_handover(service).observe(DEPLOYMENT).superseded == ""
     service.runs = "d-9"
-    assert "d-9 is in progress" in machine(service).observe(DEPLOYMENT).superseded
+    assert "d-9 is in progress" in build_handover(service).observe(DEPLOYMENT).superseded
 
 
 def test_observation_between_deployments_reports_a_newly_running_deployment() -> None:
     service = Service()
     service.ends(DeploymentStatus.SUCCEEDED)
-    look = machine(service).observe(None)
+    look = build_handover(service).observe(None)
     assert (look.stopped, look.busy, look.superseded) == (False, "", "")
     service.runs = "d-9"
-    look = machine(service).observe(None)
+    look = build_handover(service).observe(None)
     assert (look.stopped, look.busy, look.superseded) == (False, "d-9", "")
 
 
-class Refusing:
+class RefusingRaft:
     """A cluster that refuses every change."""
 
     def __init__(self, error: Exception) -> None:
@@ -101,8 +101,8 @@ class Refusing:
         return refuse
 
 
-def over(service: MemoryService, raft: object) -> Handover:
-    handover = machine(service)
+def build_handover_with_raft(service: MemoryService, raft: object) -> Handover:
+    handover = build_handover(service)
     handover._raft = raft
     return handover
 
@@ -122,10 +122,12 @@ def test_transient_errors_are_retried_except_for_transfers_and_refusals_are_not(
 ) -> None:
     """``patience`` is how many seconds the step is retried for."""
     service = Service()
-    look = machine(service).observe(DEPLOYMENT)
-    raft, began = Refusing(error), service.clock.now()
+    look = build_handover(service).observe(DEPLOYMENT)
+    raft, began = RefusingRaft(error), service.clock.now()
     step = Step(kind, "g1", "1", "arn:g1", "it is its turn")
-    act = over(service, raft).act(planned(service, look, step), look, DEPLOYMENT)
+    act = build_handover_with_raft(service, raft).act(
+        build_iteration_with_step(service, look, step), look, DEPLOYMENT
+    )
     assert act.refused == str(error)
     assert service.clock.now() - began == pytest.approx(patience, abs=1)
     assert (raft.tries > 1) == (patience > 0)
@@ -134,10 +136,12 @@ def test_transient_errors_are_retried_except_for_transfers_and_refusals_are_not(
 @pytest.mark.parametrize("kind", [StepKind.PROMOTE, StepKind.TRANSFER, StepKind.REMOVE])
 def test_a_step_on_a_member_needs_its_raft_id(kind: StepKind) -> None:
     service = Service()
-    look = machine(service).observe(DEPLOYMENT)
-    raft = Refusing(RuntimeError("asked"))
+    look = build_handover(service).observe(DEPLOYMENT)
+    raft = RefusingRaft(RuntimeError("asked"))
     step = Step(kind, "g1", None, "arn:g1", "it is its turn")
-    act = over(service, raft).act(planned(service, look, step), look, DEPLOYMENT)
+    act = build_handover_with_raft(service, raft).act(
+        build_iteration_with_step(service, look, step), look, DEPLOYMENT
+    )
     assert "g1 has no Raft member ID" in act.refused
     assert raft.tries == 0
 
@@ -151,8 +155,10 @@ def test_a_step_is_sent_to_the_newest_leader_first_and_rotates_after_refusals(
     """b4 leads, b2 still thinks that it leads, b1 lags, and b5 doesn't respond. ``asked_before``
     counts the earlier refusals, and ``says`` holds each node's leader ID and term."""
     service = Service(5)
-    look = machine(service).observe(DEPLOYMENT)
-    turn = planned(service, look, Step(StepKind.ADMIT, "g1", None, "arn:g1", "it is its turn"))
+    look = build_handover(service).observe(DEPLOYMENT)
+    turn = build_iteration_with_step(
+        service, look, Step(StepKind.ADMIT, "g1", None, "arn:g1", "it is its turn")
+    )
     says = {"b1": ("2", 1), "b2": ("2", 1), "b3": ("4", 2), "b4": ("4", 2)}
     nodes = []
     for node in look.cluster.nodes:
@@ -164,7 +170,7 @@ def test_a_step_is_sent_to_the_newest_leader_first_and_rotates_after_refusals(
     look = replace(look, cluster=replace(look.cluster, nodes=tuple(nodes)))
     sent: list[str] = []
     service.raft.admit = lambda address, via: sent.extend(via)
-    machine(service).act(replace(turn, asked_before=asked_before), look, DEPLOYMENT)
+    build_handover(service).act(replace(turn, asked_before=asked_before), look, DEPLOYMENT)
     assert sent == order.split()
 
 
@@ -180,20 +186,22 @@ def test_release_is_refused_only_if_a_voter_went_down_since_the_observation(
     service = Service()
     for raft_id in before:
         service.cluster.nodes[raft_id].up = False
-    look = machine(service).observe(DEPLOYMENT)
+    look = build_handover(service).observe(DEPLOYMENT)
     for raft_id in since:
         service.cluster.nodes[raft_id].up = False
-    turn = planned(service, look, Step(StepKind.RELEASE, "b2", "2", "arn:b2", "it is its turn"))
-    assert machine(service).act(turn, look, DEPLOYMENT).refused == refused
+    turn = build_iteration_with_step(
+        service, look, Step(StepKind.RELEASE, "b2", "2", "arn:b2", "it is its turn")
+    )
+    assert build_handover(service).act(turn, look, DEPLOYMENT).refused == refused
 
 
 def test_final_check_is_repeated_only_when_stale() -> None:
     service = Service()
-    last = machine(service).final_check(DEPLOYMENT)
+    last = build_handover(service).final_check(DEPLOYMENT)
     service.clock.sleep(MAX_CHECK_AGE_SECONDS)
-    assert machine(service).recheck_if_stale(last, DEPLOYMENT) == last
+    assert build_handover(service).recheck_if_stale(last, DEPLOYMENT) == last
     service.clock.sleep(0.1)
-    assert machine(service).recheck_if_stale(last, DEPLOYMENT).at == service.clock.now()
+    assert build_handover(service).recheck_if_stale(last, DEPLOYMENT).at == service.clock.now()
 
 
 @pytest.mark.parametrize(
@@ -206,7 +214,7 @@ def test_admission_waits_briefly_for_the_learner_if_only_one_is_allowed_at_a_tim
     """That learner is promoted next. It ``starts`` after some seconds, and ``waits`` is the
     expected delay."""
     service = Service()
-    handover, observe = machine(service), service.raft.observe
+    handover, observe = build_handover(service), service.raft.observe
     dialect = replace(service.raft.dialect, learners_at_a_time=learners)
     began, asked = service.clock.now(), []
 

@@ -35,23 +35,23 @@ from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.vote_locks import VoteLocks
 from quorumshift.usecases.watching import PollIntervals, RollbackStatus
 from tests.domain.strategies import NO_LEARNERS, NO_TRANSFER
-from tests.usecases.handover_runs import POLICY, machine
+from tests.usecases.handover_runs import POLICY, build_handover
 from tests.usecases.service import DEPLOYMENT, MemoryService
 
-Meddle = Callable[[int], None]
+BeforeIteration = Callable[[int], None]
 
 
-def run(
+def run_handover(
     service: MemoryService,
     goal: Colour = Colour.GREEN,
-    meddle: Meddle = lambda number: None,
+    meddle: BeforeIteration = lambda number: None,
     policy: Policy = POLICY,
 ) -> Iteration:
     """Run the state machine's loop until it's done or blocked, and return the last iteration.
 
     ``meddle`` is called with each iteration's number before it runs. The state passes through JSON.
     """
-    handover = machine(service, policy)
+    handover = build_handover(service, policy)
     iteration: Iteration | None = None
     step_result: StepResult | None = None
     for number in range(1000):
@@ -85,10 +85,10 @@ def check_locks(service: MemoryService, policy: Policy) -> None:
 @pytest.mark.parametrize("size", [3, 5])
 def test_handover_moves_all_votes_to_green_and_passes_the_final_check(size: int) -> None:
     service = MemoryService(size)
-    planned = run(service)
+    planned = run_handover(service)
     assert (planned.decision, planned.goal) == (IterationDecision.DONE, Colour.GREEN)
     assert service.voters() == {f"g{number}" for number in range(1, size + 1)}
-    assert machine(service).final_check(DEPLOYMENT).result.passed
+    assert build_handover(service).final_check(DEPLOYMENT).result.passed
 
 
 @pytest.mark.parametrize("turn", range(0, 30, 3))
@@ -99,10 +99,10 @@ def test_a_stop_at_any_iteration_returns_the_votes_to_blue(turn: int) -> None:
         if now == turn:
             service.stop(DEPLOYMENT)
 
-    planned = run(service, meddle=stop)
+    planned = run_handover(service, meddle=stop)
     if planned.goal is Colour.GREEN:  # it was done before the stop
         service.stop(DEPLOYMENT)
-        planned = run(service, Colour.BLUE)
+        planned = run_handover(service, Colour.BLUE)
     assert (planned.decision, planned.goal) == (IterationDecision.DONE, Colour.BLUE)
     assert service.voters() == {"b1", "b2", "b3"}
     assert not any(address.startswith("g") for address in service.locked)
@@ -130,7 +130,7 @@ def test_foreign_protection_is_kept_and_reverses_the_handover_if_lock_slots_run_
         if stopped and turn == 9:
             service.stop(DEPLOYMENT)
 
-    planned = run(service, meddle=meddle)
+    planned = run_handover(service, meddle=meddle)
     assert planned.decision is IterationDecision.DONE
     room = len(theirs) == 1 and min(theirs).startswith("g")
     assert (planned.goal is Colour.GREEN) is (room and not stopped)
@@ -148,7 +148,7 @@ def test_foreign_protection_seen_in_only_one_poll_does_not_reverse_the_handover(
     """ECS may return a lock before it returns the record that marks the lock as quorumshift's."""
     service = MemoryService()
     dialect = service.raft.dialect
-    look = machine(service).observe(DEPLOYMENT)
+    look = build_handover(service).observe(DEPLOYMENT)
     later = look.cluster.at + 50_000
     nodes = tuple(
         replace(node, locked_until=later, foreign_until=later)
@@ -174,10 +174,10 @@ def test_short_foreign_protection_is_waited_out_on_blue_and_preserved_on_green(
     service = MemoryService()
     leaving = "b1" if goal is Colour.GREEN else "g1"
     if goal is Colour.BLUE:
-        run(service)
+        run_handover(service)
         service.stop(DEPLOYMENT)
     service.protect(leaving, theirs := service.clock.now() + 900)
-    planned = run(service, goal)
+    planned = run_handover(service, goal)
     assert (planned.decision, planned.goal) == (IterationDecision.DONE, goal)
     # A blue task's slot is needed, so the handover has waited for it.
     assert (service.clock.now() > theirs) is (goal is Colour.GREEN)
@@ -189,7 +189,7 @@ def test_allow_unlocked_lets_a_handover_finish_without_free_lock_slots() -> None
     service = MemoryService()
     for address in ("b1", "b2", "b3"):
         service.protect(address, service.clock.now() + 50_000)
-    planned = run(service, policy=replace(POLICY, allow_unlocked=True))
+    planned = run_handover(service, policy=replace(POLICY, allow_unlocked=True))
     assert (planned.decision, planned.goal) == (IterationDecision.DONE, Colour.GREEN)
     assert service.locked == {"b1", "b2", "b3"}
 
@@ -201,7 +201,7 @@ def test_losing_a_green_task_before_the_quorum_needs_green_reverses_the_handover
         if service.cluster.at("g1") is not None and "g2" in service.tasks:
             service.kill("g2")  # and nobody starts another one
 
-    planned = run(service, meddle=kill)
+    planned = run_handover(service, meddle=kill)
     assert (planned.decision, planned.goal) == (IterationDecision.DONE, Colour.BLUE)
     assert planned.rollback_reason
     assert service.voters() == {"b1", "b2", "b3"}
@@ -210,8 +210,8 @@ def test_losing_a_green_task_before_the_quorum_needs_green_reverses_the_handover
 def test_reverse_handover_waits_until_the_deployment_has_stopped() -> None:
     """CodeDeploy may be ending blue already. Then the deployment succeeds, and the votes stay."""
     service = MemoryService()
-    run(service)
-    before, handover = service.voters(), machine(service)
+    run_handover(service)
+    before, handover = service.voters(), build_handover(service)
     planned: Iteration | None = None
     for turn in range(60):
         look = handover.observe(DEPLOYMENT)
@@ -232,11 +232,11 @@ def test_reverse_handover_waits_until_the_deployment_has_stopped() -> None:
 
 def test_locks_are_renewed_while_a_reverse_handover_waits_for_the_stop() -> None:
     service = MemoryService()
-    run(service)
+    run_handover(service)
     for address, task in service.tasks.items():
         if task.locked_until:
             service.tasks[address] = replace(task, locked_until=service.clock.now() + 60)
-    look = machine(service).observe(DEPLOYMENT)
+    look = build_handover(service).observe(DEPLOYMENT)
     dialect = service.raft.dialect
     found = next_iteration(look, Colour.BLUE, None, None, dialect, POLICY, rolling_back=True)
     assert found.decision is IterationDecision.STEP
@@ -247,7 +247,7 @@ def test_locks_are_renewed_while_a_reverse_handover_waits_for_the_stop() -> None
 def test_a_step_that_is_refused_for_too_long_reverses_the_handover() -> None:
     service = MemoryService()
     service.cluster.nodes["3"].since = 1e9  # never connected for long enough: etcd refuses
-    planned = run(service)
+    planned = run_handover(service)
     assert (planned.decision, planned.goal) == (IterationDecision.DONE, Colour.BLUE)
     assert "too young" in planned.rollback_reason
 
@@ -255,10 +255,10 @@ def test_a_step_that_is_refused_for_too_long_reverses_the_handover() -> None:
 def test_a_blocked_reverse_handover_waits_for_the_settle_deadline_before_its_last_resort() -> None:
     service = MemoryService()
     while "g1" not in service.voters():
-        look = machine(service).observe(DEPLOYMENT)
+        look = build_handover(service).observe(DEPLOYMENT)
         planned = next_iteration(look, Colour.GREEN, None, None, service.raft.dialect, POLICY)
-        machine(service).act(planned, look, DEPLOYMENT)
-    seen = machine(service).observe(DEPLOYMENT)
+        build_handover(service).act(planned, look, DEPLOYMENT)
+    seen = build_handover(service).observe(DEPLOYMENT)
     unable = replace(service.raft.dialect, removal=False)
     first = next_iteration(seen, Colour.BLUE, None, None, unable, POLICY)
     assert (first.decision, first.last_resort) == (IterationDecision.WAIT, False)
@@ -270,7 +270,7 @@ def test_a_blocked_reverse_handover_waits_for_the_settle_deadline_before_its_las
 
 def test_an_admission_just_after_a_reconnect_is_retried_within_the_same_iteration() -> None:
     service = MemoryService()
-    handover = machine(service)
+    handover = build_handover(service)
     while True:
         look = handover.observe(DEPLOYMENT)
         planned = next_iteration(look, Colour.GREEN, None, None, service.raft.dialect, POLICY)
@@ -286,7 +286,7 @@ def test_an_admission_just_after_a_reconnect_is_retried_within_the_same_iteratio
 def test_a_step_after_a_long_wait_has_no_pause_unless_it_was_refused() -> None:
     """The backoff from waiting, for example for a slow learner, must not delay the next step."""
     service = MemoryService()
-    look, dialect = machine(service).observe(DEPLOYMENT), service.raft.dialect
+    look, dialect = build_handover(service).observe(DEPLOYMENT), service.raft.dialect
     first = next_iteration(look, Colour.GREEN, None, None, dialect, POLICY)
     waited = replace(first, decision=IterationDecision.WAIT, stuck_since=look.cluster.at - 18)
     step = next_iteration(look, Colour.GREEN, waited, None, dialect, POLICY)
@@ -300,17 +300,19 @@ def test_end_step_stops_the_task_by_its_id_rather_than_its_arn(
 ) -> None:
     service, ended = MemoryService(), []
     monkeypatch.setattr(service, "end_task", lambda task, _: ended.append(task))
-    look = machine(service).observe(DEPLOYMENT)
+    look = build_handover(service).observe(DEPLOYMENT)
     planned = next_iteration(look, Colour.GREEN, None, None, service.raft.dialect, POLICY)
     end = Step(StepKind.END, "b1", "1", "arn:task/cluster/0a1b", "")
-    machine(service).act(replace(planned, plan=replace(planned.plan, step=end)), look, DEPLOYMENT)
+    build_handover(service).act(
+        replace(planned, plan=replace(planned.plan, step=end)), look, DEPLOYMENT
+    )
     assert ended == ["0a1b"]
 
 
 def test_handover_bakes_and_then_continues_with_bake_before_majority() -> None:
     service = MemoryService()
     policy = replace(POLICY, bake_before_majority=True, stabilisation_seconds=4)
-    planned = run(service, policy=policy)
+    planned = run_handover(service, policy=policy)
     assert planned.goal is Colour.GREEN
     assert planned.baked
 
@@ -319,7 +321,7 @@ def test_handover_times_out_if_the_cluster_never_elects_a_leader() -> None:
     service = MemoryService()
     service.cluster.leader = None
     service.cluster._election_at = 1e9
-    look = machine(service).observe(DEPLOYMENT)
+    look = build_handover(service).observe(DEPLOYMENT)
     first = next_iteration(look, Colour.GREEN, None, None, service.raft.dialect, POLICY)
     assert first.decision is IterationDecision.WAIT
     later = ClusterState(replace(look.cluster, at=look.cluster.at + LONGEST_SECONDS + 1), False)
@@ -330,7 +332,7 @@ def test_handover_times_out_if_the_cluster_never_elects_a_leader() -> None:
 
 def test_handover_adds_pauses_after_many_iterations_to_limit_its_execution_history() -> None:
     service = MemoryService()
-    look = machine(service).observe(DEPLOYMENT)
+    look = build_handover(service).observe(DEPLOYMENT)
     first = next_iteration(look, Colour.GREEN, None, None, service.raft.dialect, POLICY)
     assert (first.number, first.settle_seconds) == (1, 0)
     for turns in (MAX_UNPAUSED_ITERATIONS - 1, MAX_UNPAUSED_ITERATIONS):
@@ -352,15 +354,15 @@ def test_a_killed_handover_completes_when_it_is_started_again() -> None:
             raise Killed
 
     with pytest.raises(Killed):
-        run(service, meddle=kill)
-    assert run(service).decision is IterationDecision.DONE
+        run_handover(service, meddle=kill)
+    assert run_handover(service).decision is IterationDecision.DONE
     assert service.voters() == {"g1", "g2", "g3"}
 
 
 def test_a_failed_deployment_is_observed_as_stopped() -> None:
     service = MemoryService()
     service.rollout = replace(service.rollout, progress=DeploymentStatus.FAILED)
-    assert machine(service).observe(DEPLOYMENT).stopped
+    assert build_handover(service).observe(DEPLOYMENT).stopped
 
 
 def test_a_voter_that_misses_one_poll_keeps_its_vote() -> None:
@@ -373,7 +375,7 @@ def test_a_voter_that_misses_one_poll_keeps_its_vote() -> None:
         node.up = turn != 3
         voters.append(service.voters())
 
-    assert run(service, meddle=blink).goal is Colour.GREEN
+    assert run_handover(service, meddle=blink).goal is Colour.GREEN
     assert "b3" in voters[9], "it was taken out after one look that got no answer"
 
 
@@ -388,7 +390,7 @@ def test_a_voter_that_stays_unresponsive_is_removed_before_the_healthy_blue_vote
         if "b3" not in service.voters() and not gone_with:
             gone_with.append(service.voters())
 
-    assert run(service, meddle=silence).goal is Colour.GREEN
+    assert run_handover(service, meddle=silence).goal is Colour.GREEN
     assert gone_with[0] >= {"b1", "b2"}, "the sick voter leaves first"
 
 
@@ -405,7 +407,7 @@ def test_reverse_handover_replaces_a_blue_voter_that_stays_unresponsive() -> Non
             del service.tasks["b3"]  # its process has ended, and its task with it
             service.tasks["b4"] = Task("arn:b4", "b4", Colour.BLUE, ready=True)
 
-    planned = run(service, meddle=stop)
+    planned = run_handover(service, meddle=stop)
     assert (planned.decision, planned.goal) == (IterationDecision.DONE, Colour.BLUE)
     assert planned.last_resort
     assert service.voters() == {"b1", "b2", "b4"}
@@ -419,7 +421,7 @@ def test_handover_completes_even_if_one_green_node_refuses_leadership(
     node's Raft ID."""
     service = MemoryService()
     service.raft.refusing.add(f"move leadership to {green}")
-    planned = run(service)
+    planned = run_handover(service)
     assert (planned.decision, planned.goal) == (IterationDecision.DONE, Colour.GREEN)
 
 
@@ -437,10 +439,10 @@ def test_without_leadership_transfer_the_leader_is_stopped_and_awaited_past_the_
             if draining[-1] - draining[0] > 3 * POLICY.settle_deadline_seconds:
                 service.kill("b1")
 
-    planned = run(service, meddle=ecs)
+    planned = run_handover(service, meddle=ecs)
     assert (planned.decision, planned.goal) == (IterationDecision.DONE, Colour.GREEN)
     assert draining
-    assert machine(service).final_check(DEPLOYMENT).result.passed
+    assert build_handover(service).final_check(DEPLOYMENT).result.passed
 
 
 @pytest.mark.parametrize(
@@ -450,7 +452,7 @@ def test_a_step_that_lowers_tolerance_is_refused_if_a_voter_died_since_planning(
     dialect: Capabilities, kind: StepKind
 ) -> None:
     service = MemoryService(5)
-    handover = machine(service)
+    handover = build_handover(service)
     for _ in range(100):
         look = handover.observe(DEPLOYMENT)
         planned = next_iteration(look, Colour.GREEN, None, None, dialect, POLICY)

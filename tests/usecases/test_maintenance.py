@@ -23,7 +23,7 @@ def hours_ago(hours):
     return datetime.fromtimestamp(NOW - hours * 3600, UTC)
 
 
-def started_after(*executions):
+def run_maintenance_after(*executions):
     """Run maintenance with two voters in one zone, and return the deployment requests that it
     starts.
 
@@ -68,5 +68,5 @@ def started_after(*executions):
 def test_zone_rebalancing_is_not_repeated_within_24_hours_despite_other_deployments(
     ending, since, hours, count
 ):
-    requests = started_after(*since, ("due-1", ending, hours))
+    requests = run_maintenance_after(*since, ("due-1", ending, hours))
     assert ["same Availability Zone" in one["description"] for one in requests] == [True] * count

@@ -23,26 +23,26 @@ from quorumshift.domain.errors import (
 from quorumshift.ports.tasks import Roster
 from quorumshift.usecases.observer import PAUSE, HealthWait, Observer, require_healthy
 from tests.domain.strategies import fleet
-from tests.usecases.handover_runs import add_elsewhere
+from tests.usecases.handover_runs import add_external_member
 from tests.usecases.service import DEPLOYMENT, MemoryService
 
 POLICY = Policy(stabilisation_seconds=5, settle_deadline_seconds=20)
 
 
-def observer(service: MemoryService, policy: Policy = POLICY) -> Observer:
+def build_observer(service: MemoryService, policy: Policy = POLICY) -> Observer:
     return Observer(service, service.raft, service.clock, policy)
 
 
 def test_wait_until_steady_takes_the_stabilisation_time_on_a_healthy_cluster() -> None:
     service = MemoryService(green=False)
     began = service.clock.now()
-    seen = observer(service).wait_until_steady(None)
+    seen = build_observer(service).wait_until_steady(None)
     assert seen.verdict.decision is Decision.PROCEED
     assert service.clock.now() - began == pytest.approx(5)
     assert require_healthy(seen, "nothing was deployed") == seen
 
 
-def counted(service: MemoryService) -> list[int]:
+def count_polls(service: MemoryService) -> list[int]:
     """Return a list whose only element counts the polls of the service from now on."""
     poll_count, roster = [0], service.roster
 
@@ -56,8 +56,8 @@ def counted(service: MemoryService) -> list[int]:
 
 def test_wait_until_healthy_polls_a_healthy_cluster_once_without_pausing() -> None:
     service = MemoryService(green=False)
-    looks, began = counted(service), service.clock.now()
-    assert observer(service).wait_until_healthy(None).verdict.decision is Decision.PROCEED
+    looks, began = count_polls(service), service.clock.now()
+    assert build_observer(service).wait_until_healthy(None).verdict.decision is Decision.PROCEED
     assert looks == [1]
     assert service.clock.now() - began < 0.5
 
@@ -65,8 +65,8 @@ def test_wait_until_healthy_polls_a_healthy_cluster_once_without_pausing() -> No
 def test_judge_once_polls_only_once_even_if_a_voter_is_down() -> None:
     service = MemoryService(green=False)
     service.kill("b3")
-    looks = counted(service)
-    seen = observer(service).judge_once(None)
+    looks = count_polls(service)
+    seen = build_observer(service).judge_once(None)
     assert (looks, seen.verdict.decision) == ([1], Decision.ABORT)
     assert len(seen.observation.nodes) == 3
 
@@ -76,7 +76,7 @@ def test_wait_until_steady_times_out_after_the_stabilisation_time_plus_the_deadl
     service.cluster.leader = None
     service.cluster._election_at = 1e9
     began = service.clock.now()
-    assert observer(service).wait_until_steady(None).verdict.decision is Decision.WAIT
+    assert build_observer(service).wait_until_steady(None).verdict.decision is Decision.WAIT
     assert service.clock.now() - began == pytest.approx(5 + 20, abs=1)
 
 
@@ -84,7 +84,7 @@ def test_wait_until_steady_waits_for_an_election_to_finish() -> None:
     service = MemoryService(green=False)
     service.cluster.leader = None
     service.cluster._election_at = service.clock.now() + 3
-    assert observer(service).wait_until_steady(None).verdict.decision is Decision.PROCEED
+    assert build_observer(service).wait_until_steady(None).verdict.decision is Decision.PROCEED
 
 
 def test_a_leader_change_between_polls_restarts_the_stabilisation_time() -> None:
@@ -100,15 +100,15 @@ def test_a_leader_change_between_polls_restarts_the_stabilisation_time() -> None
 
     service.clock.sleep = move
     began = service.clock.now()
-    assert observer(service).wait_until_steady(None).verdict.decision is Decision.PROCEED
+    assert build_observer(service).wait_until_steady(None).verdict.decision is Decision.PROCEED
     assert service.clock.now() - began > 10
 
 
 def test_a_missing_voter_aborts_after_two_polls_without_waiting_for_the_deadline() -> None:
     service = MemoryService(green=False)
     service.kill("b3")
-    looks, began = counted(service), service.clock.now()
-    seen = observer(service).wait_until_steady(None)
+    looks, began = count_polls(service), service.clock.now()
+    seen = build_observer(service).wait_until_steady(None)
     assert (looks, seen.verdict.decision) == ([2], Decision.ABORT)
     assert service.clock.now() - began < 2
     with pytest.raises(ClusterUnsafe, match=r"nothing was deployed: .*b3"):
@@ -119,7 +119,7 @@ def test_a_leaderless_cluster_is_reported_as_unsettled_at_the_deadline() -> None
     service = MemoryService(green=False)
     service.cluster.leader = None
     service.cluster._election_at = 1e9
-    seen = observer(service).wait_until_healthy(None)
+    seen = build_observer(service).wait_until_healthy(None)
     assert seen.verdict.decision is Decision.WAIT
     with pytest.raises(ClusterUnsettled, match="timed out waiting for the cluster to stabilize"):
         require_healthy(seen, "nothing was deployed")
@@ -136,7 +136,7 @@ def test_a_throttled_poll_is_retried() -> None:
         return roster(deployment)
 
     service.roster = throttled
-    assert observer(service).wait_until_healthy(None).verdict.decision is Decision.PROCEED
+    assert build_observer(service).wait_until_healthy(None).verdict.decision is Decision.PROCEED
     assert left == [0]
 
 
@@ -190,15 +190,15 @@ def test_a_poll_that_keeps_failing_raises_its_error_at_the_deadline() -> None:
 def test_a_stopping_voter_is_still_recognized_as_one_of_the_services_tasks() -> None:
     service = MemoryService(green=False)
     service.interrupt("b3")
-    seen = observer(service).observe(None)
+    seen = build_observer(service).observe(None)
     assert ([node.stopping for node in seen.voters], seen.unknown) == ([False, False, True], ())
 
 
 def test_an_external_learner_that_uses_up_the_learner_limit_is_reported() -> None:
     service = MemoryService(green=False)
-    add_elsewhere(service, RaftRole.LEARNER)
+    add_external_member(service, RaftRole.LEARNER)
     service.raft.dialect = replace(service.raft.dialect, learners_in_all=1)
-    (doubt,) = observer(service).observe(None).unknown
+    (doubt,) = build_observer(service).observe(None).unknown
     assert doubt.startswith(
         "e1 is a learner outside this service, and the server's learner limit is 1"
     )
@@ -212,7 +212,10 @@ def test_a_recent_scale_in_delays_adding_voters_only_between_deployments(
     service = MemoryService(green=False)
     roster = replace(service.roster(None), desired=6, scaled_in=0.0)
     service.roster = lambda deployment: roster
-    assert observer(service, replace(POLICY, voters="odd")).observe(meant).desired_voters == seats
+    assert (
+        build_observer(service, replace(POLICY, voters="odd")).observe(meant).desired_voters
+        == seats
+    )
 
 
 def test_a_member_labelled_as_a_read_replica_is_not_polled(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -220,5 +223,5 @@ def test_a_member_labelled_as_a_read_replica_is_not_polled(monkeypatch: pytest.M
     view = service.raft.observe(list(service.tasks))
     view = replace(view, members=(*view.members, RaftMember("9", "e1", RaftRole.LEARNER, True)))
     monkeypatch.setattr(service.raft, "observe", lambda whom: asked.extend(whom) or view)
-    assert observer(service).observe(None).read_replicas == ("e1",)
+    assert build_observer(service).observe(None).read_replicas == ("e1",)
     assert asked == list(service.tasks)

@@ -27,9 +27,9 @@ from tests.usecases.service import MemoryClock
 
 POLICY = Policy(settle_deadline_seconds=2)
 NOT_SHOWN = "the request succeeded, but the leader's member list does not show the change"
-OF_A_CLUSTER = ("every node answers", "member list", "health", "handover")
-OF_A_SPARE = ("admission", "repetition", "promotion", "removal")
-UNKNOWN = "members that do not exist"
+CLUSTER_CHECKS = ("every node answers", "member list", "health", "handover")
+SPARE_NODE_CHECKS = ("admission", "repetition", "promotion", "removal")
+UNKNOWN_MEMBER_CHECK = "members that do not exist"
 
 
 class Nodes(MemoryRaft):
@@ -72,30 +72,32 @@ class Nodes(MemoryRaft):
     def observe(self, addresses: Sequence[str]) -> RaftView:
         return self.distort(super().observe(addresses))
 
-    def _through(self, what: str, via: Sequence[str], change: Callable[[MemoryNode], None]) -> None:
-        self.calls.append(f"{what} via {''.join(via)}")
-        if what in self.busy:
+    def _through(
+        self, description: str, via: Sequence[str], change: Callable[[MemoryNode], None]
+    ) -> None:
+        self.calls.append(f"{description} via {''.join(via)}")
+        if description in self.busy:
             raise Transient("busy")
-        super()._through(what, via, change)
+        super()._through(description, via, change)
 
     def as_before(self) -> bool:
         """Return whether the leader and the members are the same as at the start."""
         return (self.cluster.leader, self.cluster.config()) == ("1", self.cluster.log[0])
 
 
-def told(group: Group) -> list[str]:
+def format_results(group: Group) -> list[str]:
     return [f"{check.state} {check.name}: {check.seen}" for check in group.checks]
 
 
-def amiss(group: Group) -> list[str]:
-    return [line for line in told(group) if not line.startswith("ok")]
+def list_failed_or_skipped(group: Group) -> list[str]:
+    return [line for line in format_results(group) if not line.startswith("ok")]
 
 
-def skipped(reason: str, *names: str) -> list[str]:
+def format_skipped(reason: str, *names: str) -> list[str]:
     return [f"skip {name}: because {reason}" for name in names]
 
 
-def reporting(address: str, **changed: Any) -> Callable[[RaftView], RaftView]:
+def override_report(address: str, **changed: Any) -> Callable[[RaftView], RaftView]:
     """Return a ``distort`` function that changes the status that ``address`` reports."""
     return lambda view: replace(
         view,
@@ -106,7 +108,7 @@ def reporting(address: str, **changed: Any) -> Callable[[RaftView], RaftView]:
     )
 
 
-def unconfirmed(view: RaftView) -> RaftView:
+def hide_member_list(view: RaftView) -> RaftView:
     return replace(
         view, members=(), membership=MemberListSource.UNKNOWN, unknown=("No list.", "Wait.")
     )
@@ -119,14 +121,16 @@ def test_a_labelled_read_replica_fails_the_check_only_at_the_learner_limit() -> 
     nodes.distort = lambda view: replace(
         view, members=tuple(replace(one, replica=one.address == "d") for one in view.members)
     )
-    assert amiss(nodes.check("abcd").reads()) == []
+    assert list_failed_or_skipped(nodes.check("abcd").reads()) == []
     nodes.dialect = replace(nodes.dialect, learners_in_all=1)
-    assert "d is a learner outside this service" in " ".join(amiss(nodes.check("abcd").reads()))
+    assert "d is a learner outside this service" in " ".join(
+        list_failed_or_skipped(nodes.check("abcd").reads())
+    )
 
 
 def test_reading_changes_nothing_and_counts_each_node_once() -> None:
     nodes = Nodes()
-    assert told(nodes.check("abca").reads()) == [
+    assert format_results(nodes.check("abca").reads()) == [
         "ok status: all 3 nodes returned a valid status",
         "ok members: a, b, c",
         "ok every node answers: all 3 members responded",
@@ -159,8 +163,11 @@ def test_unreachable_nodes_fail_the_status_check_with_a_suggested_fix(
     nodes.silent = {"a": "a is mute", "c": "c is mute"}
     nodes.distort = lambda view: replace(view, unsupported=unworkable)
     found = nodes.check().reads()
-    rest = skipped("a node did not return a valid status", "members", *OF_A_CLUSTER)
-    assert (told(found), found.checks[0].fix) == (["ng status: a is mute; c is mute", *rest], fix)
+    rest = format_skipped("a node did not return a valid status", "members", *CLUSTER_CHECKS)
+    assert (format_results(found), found.checks[0].fix) == (
+        ["ng status: a is mute; c is mute", *rest],
+        fix,
+    )
 
 
 @pytest.mark.parametrize(
@@ -174,29 +181,35 @@ def test_members_check_fails_on_an_omitted_member_or_an_unknown_leader_id(
     named: str, leader: str, seen: str
 ) -> None:
     nodes = Nodes()
-    nodes.distort = reporting("b", leader=leader)
-    rest = skipped("the member list doesn't match the nodes that you passed", *OF_A_CLUSTER)
-    assert amiss(nodes.check(named).reads()) == [f"ng members: {seen}", *rest]
+    nodes.distort = override_report("b", leader=leader)
+    rest = format_skipped(
+        "the member list doesn't match the nodes that you passed", *CLUSTER_CHECKS
+    )
+    assert list_failed_or_skipped(nodes.check(named).reads()) == [f"ng members: {seen}", *rest]
 
 
 def test_nodes_that_deny_access_fail_the_status_check_and_get_no_changes() -> None:
     nodes = Nodes()
     nodes.distort = lambda view: replace(view, unsupported=("Set raft.secret.",))
-    assert told(nodes.check().reads())[0] == "ng status: the nodes denied access"
+    assert format_results(nodes.check().reads())[0] == "ng status: the nodes denied access"
     nodes.check().changes("d")
     assert nodes.calls == []
 
 
 def test_a_missing_member_list_is_reported_instead_of_an_unknown_leader_id() -> None:
     nodes = Nodes()
-    nodes.distort = unconfirmed
-    assert amiss(nodes.check().reads())[0] == "ng member list: unknown. No list. Wait."
+    nodes.distort = hide_member_list
+    assert (
+        list_failed_or_skipped(nodes.check().reads())[0]
+        == "ng member list: unknown. No list. Wait."
+    )
 
 
 def test_all_change_checks_pass_via_the_leader_and_restore_the_cluster() -> None:
     nodes = Nodes()
-    assert told(nodes.check().changes("d")) == [
-        f"ok {UNKNOWN}: removing an unknown member is a no-op, and promoting one is rejected",
+    assert format_results(nodes.check().changes("d")) == [
+        f"ok {UNKNOWN_MEMBER_CHECK}: removing an unknown member is a no-op, "
+        "and promoting one is rejected",
         "ok leadership: transferred to b and back",
         "ok admission: d is a learner",
         "ok repetition: d is a learner",
@@ -225,11 +238,14 @@ def test_the_nonexistent_member_id_is_exact_as_a_json_float() -> None:
 
 def test_change_checks_are_skipped_on_an_unhealthy_cluster() -> None:
     silent, unsure = Nodes(), Nodes()
-    silent.silent, unsure.distort = {"c": "mute"}, unconfirmed
+    silent.silent, unsure.distort = {"c": "mute"}, hide_member_list
     why = "the cluster is unhealthy, so a change would be unsafe"
     for nodes, named in ((silent, "abc"), (unsure, "abc"), (Nodes(), "ab")):
-        found = told(nodes.check(named).changes("d"))
-        assert (found, nodes.calls) == (skipped(why, UNKNOWN, "leadership", *OF_A_SPARE), [])
+        found = format_results(nodes.check(named).changes("d"))
+        assert (found, nodes.calls) == (
+            format_skipped(why, UNKNOWN_MEMBER_CHECK, "leadership", *SPARE_NODE_CHECKS),
+            [],
+        )
 
 
 @pytest.mark.parametrize(
@@ -240,22 +256,26 @@ def test_spare_node_checks_are_skipped_if_the_spare_is_missing_or_a_member(
     spare: str, why: str
 ) -> None:
     nodes = Nodes()
-    assert amiss(nodes.check().changes(spare)) == skipped(why, *OF_A_SPARE)
+    assert list_failed_or_skipped(nodes.check().changes(spare)) == format_skipped(
+        why, *SPARE_NODE_CHECKS
+    )
     assert nodes.as_before()
 
 
 def test_leadership_check_is_skipped_without_a_leader_or_a_second_voter() -> None:
     alone, leaderless = Nodes("ab"), Nodes("ab")
     alone.cluster.commit({"1": RaftRole.VOTER, "2": RaftRole.LEARNER})
-    leaderless.distort = reporting("a", leader=None)
+    leaderless.distort = override_report("a", leader=None)
     for nodes, why in ((alone, "there is only one voter"), (leaderless, "there is no leader")):
-        assert told(nodes.check("ab").changes(""))[1:2] == skipped(why, "leadership")
+        assert format_results(nodes.check("ab").changes(""))[1:2] == format_skipped(
+            why, "leadership"
+        )
 
 
 def test_a_leadership_claim_from_an_earlier_term_is_ignored() -> None:
     nodes = Nodes()
-    nodes.distort = reporting("c", leader="3", term=1)
-    assert amiss(nodes.check("cba").changes("d")) == []
+    nodes.distort = override_report("c", leader="3", term=1)
+    assert list_failed_or_skipped(nodes.check("cba").changes("d")) == []
 
 
 @pytest.mark.parametrize(
@@ -264,19 +284,19 @@ def test_a_leadership_claim_from_an_earlier_term_is_ignored() -> None:
         (
             "busy",
             f"remove {NOBODY}",
-            UNKNOWN,
+            UNKNOWN_MEMBER_CHECK,
             "removing an unknown member must succeed (204), but failed: busy",
         ),
         (
             "lying",
             f"promote {NOBODY}",
-            UNKNOWN,
+            UNKNOWN_MEMBER_CHECK,
             "promoting an unknown member must be rejected (409), but succeeded",
         ),
         (
             "busy",
             f"promote {NOBODY}",
-            UNKNOWN,
+            UNKNOWN_MEMBER_CHECK,
             "promoting an unknown member must be rejected (409), "
             "but returned a retryable error: busy",
         ),
@@ -302,8 +322,8 @@ def test_a_wrong_response_to_a_change_fails_the_corresponding_check(
 ) -> None:
     nodes = Nodes()
     getattr(nodes, how).add(change)
-    spare = "d" if name in OF_A_SPARE else ""
-    found = [line for line in told(nodes.check().changes(spare)) if f" {name}:" in line]
+    spare = "d" if name in SPARE_NODE_CHECKS else ""
+    found = [line for line in format_results(nodes.check().changes(spare)) if f" {name}:" in line]
     assert found == [f"ng {name}: {seen}"]
 
 
@@ -318,24 +338,27 @@ def test_a_removal_that_works_only_the_second_time_has_failed() -> None:
     nodes = Nodes()
     nodes.lying = {"remove 4"}
     nodes.meanwhile = lambda: nodes.lying.difference_update(nodes.asked)
-    assert amiss(nodes.check().changes("d")) == [f"ng removal: {NOT_SHOWN}"]
+    assert list_failed_or_skipped(nodes.check().changes("d")) == [f"ng removal: {NOT_SHOWN}"]
 
 
 def test_an_admission_that_takes_effect_late_fails_and_is_still_undone() -> None:
     nodes = Nodes()
     nodes.lying = {"admit d"}
     nodes.meanwhile = lambda: MemoryRaft(nodes.cluster).admit("d", "a")
-    rest = skipped("admission failed", "repetition", "promotion")
-    assert amiss(nodes.check().changes("d")) == [f"ng admission: {NOT_SHOWN}", *rest]
+    rest = format_skipped("admission failed", "repetition", "promotion")
+    assert list_failed_or_skipped(nodes.check().changes("d")) == [
+        f"ng admission: {NOT_SHOWN}",
+        *rest,
+    ]
     assert (nodes.asked[-1], nodes.as_before()) == ("remove 4", True)
 
 
 def test_admission_and_removal_checks_fail_without_a_confirmed_member_list() -> None:
     nodes = Nodes()
-    nodes.distort = lambda view: unconfirmed(view) if nodes.cluster.at("d") else view
-    assert amiss(nodes.check().changes("d")) == [
+    nodes.distort = lambda view: hide_member_list(view) if nodes.cluster.at("d") else view
+    assert list_failed_or_skipped(nodes.check().changes("d")) == [
         "ng admission: No list. Wait. (retried for 2 s)",
-        *skipped("admission failed", "repetition", "promotion"),
+        *format_skipped("admission failed", "repetition", "promotion"),
         "ng removal: No list. Wait. (retried for 2 s)",
     ]
     assert nodes.asked[-1] == "admit d"
@@ -360,16 +383,22 @@ def test_promotion_check_fails_on_a_wrong_id_a_wrong_leader_or_excessive_lag(
     report: dict[str, Any], seen: str
 ) -> None:
     nodes = Nodes()
-    nodes.distort = lambda view: reporting("d", **report)(reporting("a", last_index=253)(view))
-    assert amiss(nodes.check().changes("d")) == ([f"ng promotion: {seen}"] if seen else [])
+    nodes.distort = lambda view: override_report("d", **report)(
+        override_report("a", last_index=253)(view)
+    )
+    assert list_failed_or_skipped(nodes.check().changes("d")) == (
+        [f"ng promotion: {seen}"] if seen else []
+    )
     assert nodes.as_before()
 
 
 def test_a_new_voter_has_time_to_learn_who_leads() -> None:
     nodes = Nodes()
     learnt = nodes.now() + 1
-    nodes.distort = lambda view: reporting("d", leader=None)(view) if nodes.now() < learnt else view
-    assert amiss(nodes.check().changes("d")) == []
+    nodes.distort = lambda view: (
+        override_report("d", leader=None)(view) if nodes.now() < learnt else view
+    )
+    assert list_failed_or_skipped(nodes.check().changes("d")) == []
 
 
 @pytest.mark.parametrize(("why", "seen"), [("", "d did not respond"), ("d is mute", "d is mute")])
@@ -377,7 +406,7 @@ def test_promotion_check_fails_if_the_new_voter_does_not_respond(why: str, seen:
     nodes = Nodes()
     nodes.silent = {"d": why}
     nodes.distort = lambda view: replace(view, reports={at: view.reports[at] for at in "abc"})
-    assert amiss(nodes.check().changes("d")) == [f"ng promotion: {seen}"]
+    assert list_failed_or_skipped(nodes.check().changes("d")) == [f"ng promotion: {seen}"]
 
 
 @pytest.mark.parametrize(
@@ -393,10 +422,10 @@ def test_promotion_check_requires_the_new_voter_to_follow_for_two_polls(
     def left(view: RaftView) -> RaftView:
         if len(nodes.cluster.voters()) == 3 or next(seen) < looks:
             return view
-        return reporting("d", leader="4", term=9)(replace(view, members=view.members[:3]))
+        return override_report("d", leader="4", term=9)(replace(view, members=view.members[:3]))
 
     nodes.distort = left
-    assert amiss(nodes.check().changes("d")) == found
+    assert list_failed_or_skipped(nodes.check().changes("d")) == found
 
 
 def test_a_spare_that_leads_hands_over_to_a_voter_before_it_is_removed() -> None:
@@ -410,7 +439,7 @@ def test_a_spare_that_leads_hands_over_to_a_voter_before_it_is_removed() -> None
         return replace(view, members=(*view.members[3:], *view.members[:3]))
 
     nodes.distort = elected
-    assert told(nodes.check().changes("d"))[-1] == "ok removal: d is no longer a member"
+    assert format_results(nodes.check().changes("d"))[-1] == "ok removal: d is no longer a member"
     assert nodes.calls[-3:-1] == ["move leadership to 1 via dabc", "remove 4 via abc"]
 
 
@@ -428,7 +457,7 @@ def test_a_spare_that_leads_hands_over_to_a_voter_before_it_is_removed() -> None
 def test_an_interrupted_check_fails_and_restores_the_cluster(after: str, first: str) -> None:
     nodes = Nodes()
     found = nodes.check(stopped=lambda: after in nodes.asked).changes("d")
-    assert (amiss(found)[0], nodes.as_before()) == (first, True)
+    assert (list_failed_or_skipped(found)[0], nodes.as_before()) == (first, True)
 
 
 class VoteAtOnce(Nodes):
@@ -443,22 +472,22 @@ class VoteAtOnce(Nodes):
 def test_checks_for_unsupported_learners_and_leadership_transfer_are_skipped() -> None:
     nodes = VoteAtOnce()
     nodes.dialect = NEITHER
-    assert told(nodes.check().changes("d")) == [
-        f"ok {UNKNOWN}: removing an unknown member is a no-op",
-        *skipped(
+    assert format_results(nodes.check().changes("d")) == [
+        f"ok {UNKNOWN_MEMBER_CHECK}: removing an unknown member is a no-op",
+        *format_skipped(
             "this server can't transfer leadership (a handover stops the leader's task instead)",
             "leadership",
         ),
         "ok admission: d is a voter",
         "ok repetition: d is a voter",
-        *skipped("this server doesn't support learners", "promotion"),
+        *format_skipped("this server doesn't support learners", "promotion"),
         "ok removal: d is no longer a member",
     ]
     assert nodes.as_before()
 
 
 def test_admission_check_fails_if_a_supposed_learner_votes_immediately() -> None:
-    assert amiss(VoteAtOnce().check().changes("d"))[0].startswith("ng admission")
+    assert list_failed_or_skipped(VoteAtOnce().check().changes("d"))[0].startswith("ng admission")
 
 
 def test_an_elected_spare_is_not_removed_if_leadership_cannot_be_transferred() -> None:
@@ -471,7 +500,7 @@ def test_an_elected_spare_is_not_removed_if_leadership_cannot_be_transferred() -
     nodes.dialect = NEITHER
     assert (
         "d was elected leader; stop its process before removing it"
-        in told(nodes.check().changes("d"))[-1]
+        in format_results(nodes.check().changes("d"))[-1]
     )
     assert not any(call.startswith(("move", "remove 4")) for call in nodes.calls)
 
@@ -479,20 +508,20 @@ def test_an_elected_spare_is_not_removed_if_leadership_cannot_be_transferred() -
 @pytest.mark.parametrize(
     ("distort", "leader", "voters"),
     [
-        (reporting("b"), "ok leader: the nodes report a as the leader", ""),
+        (override_report("b"), "ok leader: the nodes report a as the leader", ""),
         (
-            reporting("b", leader="2"),
+            override_report("b", leader="2"),
             "ng leader: the nodes disagree: a and c report a as the leader; b reports b as the "
             "leader",
             "",
         ),
         (
-            reporting("b", leader=None),
+            override_report("b", leader=None),
             "ng leader: the nodes disagree: a and c report a as the leader; b reports no leader",
             "",
         ),
         (
-            unconfirmed,
+            hide_member_list,
             "ng leader: the nodes report a leader that isn't in the member list (ID '1')",
             "ng voters: No list. Wait.",
         ),
@@ -503,9 +532,9 @@ def test_an_api_with_missing_fields_still_gets_the_leader_and_voter_checks(
 ) -> None:
     nodes, api = Nodes(), NodeApi(gaps=("no `id`", "no `term`"))
     nodes.distort = distort
-    assert told(nodes.check(api=api).reads())[2:] == [
+    assert format_results(nodes.check(api=api).reads())[2:] == [
         leader,
         voters or "ok voters: a, b, c (not confirmed by a quorum)",
-        *skipped("this API doesn't report enough information", "member list", "health"),
+        *format_skipped("this API doesn't report enough information", "member list", "health"),
         f"ng handover: {'; '.join(api.gaps)}",
     ]

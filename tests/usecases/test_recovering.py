@@ -26,7 +26,14 @@ from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.reconciling import Reconciler
 from quorumshift.usecases.recovering import QuorumRecovery
 from tasks import recover
-from tests.usecases.handover_runs import POLICY, Executions, has_quorum, machine, quiet, reconcile
+from tests.usecases.handover_runs import (
+    POLICY,
+    FakeHandoverExecutions,
+    build_handover,
+    build_idle_service,
+    has_quorum,
+    run_reconciliation,
+)
 from tests.usecases.recovery import MemoryRestart, MemorySnapshots
 from tests.usecases.service import MemoryService
 
@@ -39,8 +46,8 @@ def lost() -> MemoryService:
 
     b1 and b2 survive, and b1 is missing the last log entry.
     """
-    service = quiet(5)
-    reconcile(service)
+    service = build_idle_service(5)
+    run_reconciliation(service)
     lagging_node = service.cluster.at("b1")
     assert lagging_node is not None
     for address in ("b3", "b4", "b5"):
@@ -52,22 +59,24 @@ def lost() -> MemoryService:
     return service
 
 
-def recovering(
+def build_recovery(
     service: MemoryService,
     restart: MemoryRestart | None,
-    executions: Executions | None = None,
+    executions: FakeHandoverExecutions | None = None,
     snapshots: MemorySnapshots | None = None,
 ) -> QuorumRecovery:
     policy = POLICY
-    handover = machine(service, policy)
-    reconciler = Reconciler(handover, executions or Executions(), service.raft.dialect, policy)
+    handover = build_handover(service, policy)
+    reconciler = Reconciler(
+        handover, executions or FakeHandoverExecutions(), service.raft.dialect, policy
+    )
     observer = Observer(service, service.raft, service.clock, policy)
     return QuorumRecovery(observer, restart, snapshots, reconciler, service.clock, policy)
 
 
 def test_recovery_restarts_one_voter_and_all_other_tasks_rejoin(lost: MemoryService) -> None:
-    tasks, executions = MemoryRestart(lost), Executions()
-    way = recovering(lost, tasks, executions)
+    tasks, executions = MemoryRestart(lost), FakeHandoverExecutions()
+    way = build_recovery(lost, tasks, executions)
     plan = way.plan()
     assert (plan.decision, plan.address) == (RecoveryDecision.RESTART, "b2")
     assert tasks.asked == [], "a plan changes nothing"
@@ -75,7 +84,7 @@ def test_recovery_restarts_one_voter_and_all_other_tasks_rejoin(lost: MemoryServ
     assert found.done
     assert tasks.asked == ["b2"]
     assert len(executions.started) == 1
-    assert reconcile(lost).decision is IterationDecision.DONE
+    assert run_reconciliation(lost).decision is IterationDecision.DONE
     assert lost.voters() == lost.locked == {"b1", "b2", "new-b3", "new-b4", "new-b5"}
     assert has_quorum(lost)
     assert way.plan().decision is RecoveryDecision.NOTHING
@@ -85,7 +94,7 @@ def test_recovery_is_cancelled_if_the_quorum_returns_before_the_restart(
     lost: MemoryService,
 ) -> None:
     tasks = MemoryRestart(lost)
-    way = recovering(lost, tasks)
+    way = build_recovery(lost, tasks)
     raft_id = way.plan().raft_id
     sleep = lost.clock.sleep
 
@@ -105,7 +114,7 @@ def test_recovery_is_cancelled_if_the_quorum_returns_before_the_restart(
 def test_tasks_that_are_starting_are_waited_for(lost: MemoryService) -> None:
     began = lost.clock.now()
     tasks = MemoryRestart(lost, starts={"new-b3": began + 5})
-    plan = recovering(lost, tasks).plan()
+    plan = build_recovery(lost, tasks).plan()
     assert plan.decision is RecoveryDecision.RESTART
     assert 5 <= lost.clock.now() - began < 10
 
@@ -114,7 +123,7 @@ def test_plan_is_to_wait_if_a_task_has_not_responded_by_the_deadline(lost: Memor
     """That task might belong to a quorum."""
     tasks = MemoryRestart(lost, starts={"new-b3": 1e9})
     deadline = lost.clock.now() + POLICY.settle_deadline_seconds
-    assert recovering(lost, tasks).plan().decision is RecoveryDecision.WAIT
+    assert build_recovery(lost, tasks).plan().decision is RecoveryDecision.WAIT
     assert lost.clock.now() == pytest.approx(deadline)
 
 
@@ -123,18 +132,18 @@ def test_nothing_is_restarted_if_the_confirmed_member_differs_from_the_plan(
 ) -> None:
     tasks = MemoryRestart(lost)
     began = lost.clock.now()
-    found = recovering(lost, tasks).recover("1", 900)
+    found = build_recovery(lost, tasks).recover("1", 900)
     assert (found.done, tasks.asked, lost.clock.now()) == (False, [], began)
 
 
 def test_a_member_that_does_not_lead_in_time_is_reported(lost: MemoryService) -> None:
-    way = recovering(lost, MemoryRestart(lost, deaf=True))
+    way = build_recovery(lost, MemoryRestart(lost, deaf=True))
     with pytest.raises(Transient, match="b2 is restarting as a single-node cluster"):
         way.recover(way.plan().raft_id, 900)
 
 
 def test_recovery_is_manual_without_a_recovery_port(lost: MemoryService) -> None:
-    way = recovering(lost, None)
+    way = build_recovery(lost, None)
     assert way.plan().decision is RecoveryDecision.BY_HAND
     assert not way.recover("2", 900).done
     assert not way.recover("", 900).done
@@ -145,9 +154,9 @@ def test_latest_snapshot_is_restored_if_every_voter_is_lost(lost: MemoryService)
     for address in ("b1", "b2"):
         lost.kill(address)
         lost.add(f"new-{address}")
-    tasks, executions = MemoryRestart(lost), Executions()
+    tasks, executions = MemoryRestart(lost), FakeHandoverExecutions()
     snapshots = MemorySnapshots({"s3://kept/old.db": b"old", "s3://kept/new.db": b"newer"})
-    way = recovering(lost, tasks, executions, snapshots)
+    way = build_recovery(lost, tasks, executions, snapshots)
     plan = way.plan()
     assert (plan.decision, plan.confirmation_key) == (RecoveryDecision.RESTORE, "s3://kept/new.db")
     assert not way.recover("s3://kept/old.db", 900).done, "a person has seen another one"
@@ -155,7 +164,7 @@ def test_latest_snapshot_is_restored_if_every_voter_is_lost(lost: MemoryService)
     assert way.recover(plan.confirmation_key, 900).done
     assert tasks.asked == [plan.address]
     assert len(executions.started) == 1
-    assert reconcile(lost).decision is IterationDecision.DONE
+    assert run_reconciliation(lost).decision is IterationDecision.DONE
     assert lost.voters() == lost.locked == {f"new-b{number}" for number in range(1, 6)}
     assert has_quorum(lost)
 
@@ -173,7 +182,7 @@ def test_recovery_times_out_unless_the_member_becomes_both_leader_and_sole_membe
     lost.raft.observe = lambda addresses: after if tasks.asked else before
     deadline = lost.clock.now() + POLICY.stabilisation_seconds + POLICY.settle_deadline_seconds
     with pytest.raises(Transient, match="has not become the leader yet"):
-        recovering(lost, tasks).recover("2", 900)
+        build_recovery(lost, tasks).recover("2", 900)
     assert lost.clock.now() == pytest.approx(deadline)
 
 
@@ -183,7 +192,7 @@ def test_a_stopping_task_is_also_asked_whether_it_has_data(lost: MemoryService) 
     tasks.have_data = lambda addresses: (
         asked.update(addresses) or MemoryRestart(lost).have_data(addresses)
     )
-    recovering(lost, tasks).plan()
+    build_recovery(lost, tasks).plan()
     assert asked == {*lost.tasks, "b1"}
 
 
@@ -191,7 +200,7 @@ def test_a_stopping_task_is_also_asked_whether_it_has_data(lost: MemoryService) 
 def test_plan_offers_to_save_the_remaining_data_only_if_there_is_a_bucket(
     lost: MemoryService, bucket: bool
 ) -> None:
-    way = recovering(lost, MemoryRestart(lost), snapshots=MemorySnapshots() if bucket else None)
+    way = build_recovery(lost, MemoryRestart(lost), snapshots=MemorySnapshots() if bucket else None)
     assert way.plan().can_be_saved is bucket
 
 
@@ -201,7 +210,7 @@ def test_lambda_function_only_plans_unless_the_event_has_a_confirmation_key(
 ) -> None:
     tasks = MemoryRestart(lost)
     monkeypatch.setattr(
-        recover, "wiring", lambda: SimpleNamespace(recovery=recovering(lost, tasks))
+        recover, "wiring", lambda: SimpleNamespace(recovery=build_recovery(lost, tasks))
     )
     told = recover.handler(event, CONTEXT)
     assert (told["plan"]["address"], told["done"], tasks.asked) == ("b2", bool(asked), asked)
@@ -212,7 +221,7 @@ def test_reconciliation_starts_despite_a_transient_aws_error_after_the_restart(
     lost: MemoryService, monkeypatch: pytest.MonkeyPatch, answered: int
 ) -> None:
     """``answered`` is the number of polls that succeed after the restart, before one fails."""
-    tasks, executions = MemoryRestart(lost), Executions()
+    tasks, executions = MemoryRestart(lost), FakeHandoverExecutions()
     roster, fails = lost.roster, [False] * answered + [True]
 
     def throttled(deployment: str | None) -> Roster:
@@ -221,7 +230,7 @@ def test_reconciliation_starts_despite_a_transient_aws_error_after_the_restart(
         return roster(deployment)
 
     monkeypatch.setattr(lost, "roster", throttled)
-    found = recovering(lost, tasks, executions).recover("2", 900)
+    found = build_recovery(lost, tasks, executions).recover("2", 900)
     assert found.done
     assert found.next, "a person reads what happens now"
     assert (fails, len(executions.started)) == ([], 1)
@@ -240,7 +249,7 @@ def test_a_persistent_aws_error_after_the_restart_is_raised_at_the_deadline(
     monkeypatch.setattr(lost, "roster", down)
     deadline = lost.clock.now() + POLICY.stabilisation_seconds + POLICY.settle_deadline_seconds
     with pytest.raises(Transient, match="list_tasks"):
-        recovering(lost, tasks).recover("2", 900)
+        build_recovery(lost, tasks).recover("2", 900)
     assert lost.clock.now() == pytest.approx(deadline)
 
 
@@ -259,7 +268,7 @@ def test_restore_timeout_is_the_lambda_functions_remaining_time_minus_a_reserve(
 
     monkeypatch.setattr("quorumshift.adapters.control_port.post", post)
     monkeypatch.setattr(tasks, "restore", RecoveryPort(2381).restore)
-    way = recovering(lost, tasks, snapshots=MemorySnapshots({"s3://kept/one.db": b"data"}))
+    way = build_recovery(lost, tasks, snapshots=MemorySnapshots({"s3://kept/one.db": b"data"}))
     monkeypatch.setattr(recover, "wiring", lambda: SimpleNamespace(recovery=way))
     assert recover.handler({"way": "s3://kept/one.db"}, CONTEXT)["done"]
     assert given == [pytest.approx(900 - POLICY.stabilisation_seconds - 30)]

@@ -17,12 +17,19 @@ from quorumshift.domain.cluster.replacement import REPLACEMENT_TIMEOUT_SECONDS, 
 from quorumshift.domain.handover.memory import IterationDecision
 from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.reconciling import NodeReplacer
-from tests.adapters.aws.ecs.one_target import OneTarget
-from tests.usecases.handover_runs import POLICY, Size, finish, quiet, reconcile, replacing
+from tests.adapters.aws.ecs.fake_scalable_target import FakeScalableTarget
+from tests.usecases.handover_runs import (
+    POLICY,
+    FakeServiceSize,
+    build_idle_service,
+    build_node_replacer,
+    finish_replacement,
+    run_reconciliation,
+)
 from tests.usecases.service import MemoryService
 
 
-def begin(service: MemoryService, replacer: NodeReplacer, address: str) -> None:
+def begin_replacement(service: MemoryService, replacer: NodeReplacer, address: str) -> None:
     size = service.size
     replacer.begin(Replacement(f"arn:{address}", size, service.clock.now()))
 
@@ -30,10 +37,10 @@ def begin(service: MemoryService, replacer: NodeReplacer, address: str) -> None:
 @pytest.mark.parametrize("size", [3, 5])
 @pytest.mark.parametrize("leaves", ["b1", "b2"])  # b1 leads
 def test_the_new_task_votes_before_the_replaced_node_leaves(size: int, leaves: str) -> None:
-    service = quiet(size)
-    reconcile(service)
-    replacer, ecs = replacing(service)
-    begin(service, replacer, leaves)
+    service = build_idle_service(size)
+    run_reconciliation(service)
+    replacer, ecs = build_node_replacer(service)
+    begin_replacement(service, replacer, leaves)
     assert service.size == size + 1
     fewest = size
 
@@ -44,45 +51,45 @@ def test_the_new_task_votes_before_the_replaced_node_leaves(size: int, leaves: s
         assert sum(node.up for node in voters) >= quorum(len(voters))
         assert {node.address for node in voters} >= {leaves} or "n1" in service.voters()
 
-    assert reconcile(service, meddle=watch).decision is IterationDecision.DONE
+    assert run_reconciliation(service, meddle=watch).decision is IterationDecision.DONE
     assert leaves not in service.voters()
     assert fewest == size
-    assert finish(service, replacer, POLICY) is ReplacementProgress.LEFT
+    assert finish_replacement(service, replacer, POLICY) is ReplacementProgress.LEFT
     assert service.size == size
     assert set(service.tasks) == service.voters() == service.locked
     assert leaves not in service.tasks
     assert ecs.started == 1
-    assert finish(service, replacer, POLICY) is None
+    assert finish_replacement(service, replacer, POLICY) is None
     assert service.deeds == ["suspend", "resume"]
 
 
 def test_an_unresponsive_node_can_be_replaced() -> None:
-    service = quiet(3)
-    reconcile(service)
+    service = build_idle_service(3)
+    run_reconciliation(service)
     silent = service.cluster.at("b3")
     assert silent is not None
     silent.up = False
-    replacer, _ = replacing(service)
-    begin(service, replacer, "b3")
+    replacer, _ = build_node_replacer(service)
+    begin_replacement(service, replacer, "b3")
     service.clock.sleep(POLICY.stabilisation_seconds)
-    assert reconcile(service).decision is IterationDecision.DONE
-    assert finish(service, replacer, POLICY) is ReplacementProgress.LEFT
+    assert run_reconciliation(service).decision is IterationDecision.DONE
+    assert finish_replacement(service, replacer, POLICY) is ReplacementProgress.LEFT
     assert service.voters() == set(service.tasks) == {"b1", "b2", "n1"}
 
 
 def test_replacement_times_out_and_restores_the_desired_count_if_no_task_starts() -> None:
-    service = quiet(3)
-    reconcile(service)
-    replacer, ecs = replacing(service)
+    service = build_idle_service(3)
+    run_reconciliation(service)
+    replacer, ecs = build_node_replacer(service)
     ecs.starts = False
-    begin(service, replacer, "b2")
-    reconcile(service)
-    assert finish(service, replacer, POLICY) is ReplacementProgress.MOVING
+    begin_replacement(service, replacer, "b2")
+    run_reconciliation(service)
+    assert finish_replacement(service, replacer, POLICY) is ReplacementProgress.MOVING
     assert service.voters() == {"b1", "b2", "b3"}
     began = service.replacement
     assert began is not None
     service.replacement = replace(began, since=began.since - REPLACEMENT_TIMEOUT_SECONDS - 1)
-    assert finish(service, replacer, POLICY) is ReplacementProgress.LATE
+    assert finish_replacement(service, replacer, POLICY) is ReplacementProgress.LATE
     assert (service.size, service.replacement) == (3, None)
     assert service.voters() == set(service.tasks) == {"b1", "b2", "b3"}
 
@@ -91,10 +98,10 @@ def test_replacement_times_out_and_restores_the_desired_count_if_no_task_starts(
 def test_following_a_replacement_clears_the_record_only_if_it_is_the_same_replacement(
     shown: str,
 ) -> None:
-    service = quiet(3)
-    reconcile(service)
-    replacer, _ = replacing(service)
-    begin(service, replacer, "b2")
+    service = build_idle_service(3)
+    run_reconciliation(service)
+    replacer, _ = build_node_replacer(service)
+    begin_replacement(service, replacer, "b2")
     ours = service.replacement
     assert ours is not None
     record = {"ours": ours, "none": None, "another": replace(ours, task="arn:gone")}[shown]
@@ -110,25 +117,28 @@ def test_following_a_replacement_clears_the_record_only_if_it_is_the_same_replac
 
 
 def test_a_desired_count_changed_during_the_replacement_is_kept() -> None:
-    service = quiet(3)
-    reconcile(service)
-    replacer, ecs = replacing(service)
-    begin(service, replacer, "b2")
+    service = build_idle_service(3)
+    run_reconciliation(service)
+    replacer, ecs = build_node_replacer(service)
+    begin_replacement(service, replacer, "b2")
     service.size = 5
     ecs.adjust()
-    reconcile(service)
-    assert finish(service, replacer, POLICY) is ReplacementProgress.LEFT
+    run_reconciliation(service)
+    assert finish_replacement(service, replacer, POLICY) is ReplacementProgress.LEFT
     assert service.size == 5
     assert "b2" not in service.tasks
 
 
 def test_replacement_suspends_scaling_and_does_not_stop_an_already_stopped_task() -> None:
-    service, scaling = quiet(3), ServiceScaling(OneTarget().api, "cluster", "sample")
-    ecs = Size(service)
+    service, scaling = (
+        build_idle_service(3),
+        ServiceScaling(FakeScalableTarget().api, "cluster", "sample"),
+    )
+    ecs = FakeServiceSize(service)
     ecs.stop = lambda task, reason: service.deeds.append(task)
     replacer = NodeReplacer(ecs, scaling)
-    begin(service, replacer, "b2")
+    begin_replacement(service, replacer, "b2")
     assert scaling.suspended_for() == "replace-arn:b2"
     service.kill("b2")
-    assert finish(service, replacer, POLICY) is ReplacementProgress.LEFT
+    assert finish_replacement(service, replacer, POLICY) is ReplacementProgress.LEFT
     assert (scaling.suspended_for(), service.deeds) == (None, [])

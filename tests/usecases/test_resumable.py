@@ -26,8 +26,8 @@ from tests.usecases.service import DEPLOYMENT, MemoryService
 pytestmark = pytest.mark.extended
 
 POLICY = Policy(stabilisation_seconds=2, settle_deadline_seconds=20)
-MOST_TURNS = 300
-TURNS = 25
+MAX_ITERATIONS = 300
+HANDOVER_ITERATIONS = 25
 """More iterations than a handover of three voters takes."""
 
 
@@ -84,7 +84,7 @@ class Driver:
         voters = self.service.voters()
         self.act = self.handover.act(self.last, self.look, DEPLOYMENT)
         assert len(voters ^ self.service.voters()) <= 1, "two changes at once"
-        check(self.service)
+        check_quorum(self.service)
 
     def turn(self) -> None:
         """Run one whole iteration."""
@@ -95,14 +95,14 @@ class Driver:
 
     def finish(self) -> Iteration:
         """Run the remaining iterations, and return the last one."""
-        for _ in range(MOST_TURNS):
+        for _ in range(MAX_ITERATIONS):
             self.turn()
             if self.last is not None and self.ended:
                 return self.last
         raise AssertionError(f"no end: {self.last}")
 
 
-def check(service: MemoryService) -> None:
+def check_quorum(service: MemoryService) -> None:
     """A quorum must be healthy, and locked as soon as green votes."""
     voters = service.cluster.voters()
     assert sum(voter.up for voter in voters) >= quorum(len(voters)), "the quorum is lost"
@@ -117,7 +117,7 @@ def check_done(service: MemoryService, last: Iteration) -> None:
     assert Driver(service).handover.final_check(DEPLOYMENT).result.passed
 
 
-@pytest.mark.parametrize("killed", range(TURNS))
+@pytest.mark.parametrize("killed", range(HANDOVER_ITERATIONS))
 @pytest.mark.parametrize("where", ["before the plan", "before the act", "after the act"])
 def test_a_handover_killed_at_any_point_completes_when_restarted(killed: int, where: str) -> None:
     service = MemoryService()
@@ -131,7 +131,7 @@ def test_a_handover_killed_at_any_point_completes_when_restarted(killed: int, wh
     check_done(service, Driver(service).finish())
 
 
-@pytest.mark.parametrize("killed", range(TURNS))
+@pytest.mark.parametrize("killed", range(HANDOVER_ITERATIONS))
 def test_a_resumed_handover_completes_even_if_the_killed_step_finishes_late(killed: int) -> None:
     service = MemoryService()
     first = Driver(service)
@@ -145,7 +145,7 @@ def test_a_resumed_handover_completes_even_if_the_killed_step_finishes_late(kill
     check_done(service, resumed.finish())
 
 
-@pytest.mark.parametrize("stopped", range(0, TURNS, 2))
+@pytest.mark.parametrize("stopped", range(0, HANDOVER_ITERATIONS, 2))
 def test_a_killed_reverse_handover_still_returns_the_votes_to_blue_when_restarted(
     stopped: int,
 ) -> None:
@@ -160,13 +160,13 @@ def test_a_killed_reverse_handover_still_returns_the_votes_to_blue_when_restarte
     assert service.voters() == {"b1", "b2", "b3"}
 
 
-DEEDS = ["plan one", "do one", "plan two", "do two", "kill one", "kill two", "wait"]
+ACTIONS = ["plan one", "do one", "plan two", "do two", "kill one", "kill two", "wait"]
 """What can happen next to the two executions, which are called ``one`` and ``two``."""
 
 
 @pytest.mark.slow
 @settings(max_examples=60, deadline=None)
-@given(deeds=st.lists(st.sampled_from(DEEDS), max_size=120))
+@given(deeds=st.lists(st.sampled_from(ACTIONS), max_size=120))
 def test_two_interleaved_handovers_keep_the_quorum_healthy_and_locked(deeds: list[str]) -> None:
     service = MemoryService()
     drivers = {"one": Driver(service), "two": Driver(service)}

@@ -25,7 +25,7 @@ class Context:
 
 
 @dataclass
-class Silent:
+class FlakyCall:
     """A call that raises a transient error for the first ``tries`` attempts. ``asked`` counts them
     all."""
 
@@ -46,7 +46,7 @@ def test_retry_budget_is_the_invocations_remaining_time_minus_a_reserve() -> Non
 
 
 def test_a_call_is_not_retried_without_a_lambda_context() -> None:
-    clock, silent = Clock(), Silent(9)
+    clock, silent = Clock(), FlakyCall(9)
     with pytest.raises(Transient, match="try 1"):
         RetryBudget.from_lambda_context(None, clock).call(silent)
     assert (silent.asked, clock.time) == (1, 1000)
@@ -55,7 +55,7 @@ def test_a_call_is_not_retried_without_a_lambda_context() -> None:
 def test_a_transient_error_is_logged_and_retried_after_a_pause(
     capsys: pytest.CaptureFixture[str],
 ) -> None:
-    clock, silent = Clock(), Silent(3)
+    clock, silent = Clock(), FlakyCall(3)
     assert RetryBudget(clock, until=2000).call(silent) == "done"
     assert clock.time == 1000 + 3 * RETRY_PAUSE_SECONDS
     assert "no reply to try 3" in capsys.readouterr().err
@@ -63,7 +63,7 @@ def test_a_transient_error_is_logged_and_retried_after_a_pause(
 
 @pytest.mark.parametrize(("seconds", "tries"), [(0, 1), (10, 1), (11, 2), (30, 3), (31, 4)])
 def test_no_retry_starts_at_or_after_the_deadline(seconds: float, tries: int) -> None:
-    clock, silent = Clock(), Silent(99)
+    clock, silent = Clock(), FlakyCall(99)
     with pytest.raises(Transient, match=f"try {tries}"):
         RetryBudget(clock, until=1000 + seconds).call(silent)
     assert silent.asked == tries

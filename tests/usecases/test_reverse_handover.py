@@ -33,15 +33,15 @@ from quorumshift.domain.handover.steps import LONGEST_SECONDS
 from quorumshift.domain.serialization import from_json, to_json
 from tests.servers.memory_cluster import MemoryNode
 from tests.usecases import test_reverse_handover as tests
-from tests.usecases.handover_runs import POLICY, machine
+from tests.usecases.handover_runs import POLICY, build_handover
 from tests.usecases.service import DEPLOYMENT, MemoryService
 
-Meddle = Callable[[Iteration | None], None]
-TURNS = 400
+BeforeIteration = Callable[[Iteration | None], None]
+MAX_ITERATIONS = 400
 """More iterations than the longest wait takes, with pauses of up to ten seconds."""
 
 
-class Back:
+class ReverseHandover:
     """Runs a handover until exactly ``voters`` vote, and stops the deployment. ``run`` then
     reverses it.
 
@@ -83,7 +83,7 @@ class Back:
 
     def turn(self, goal: Colour = Colour.BLUE) -> Iteration:
         """Run one iteration."""
-        service, handover = self.service, machine(self.service)
+        service, handover = self.service, build_handover(self.service)
         state = handover.observe(DEPLOYMENT)
         iteration = next_iteration(
             state, goal, self.planned, self.act, service.raft.dialect, POLICY
@@ -95,12 +95,12 @@ class Back:
         service.clock.sleep(iteration.settle_seconds)
         return iteration
 
-    def run(self, meddle: Meddle = lambda planned: None) -> Iteration:
+    def run(self, meddle: BeforeIteration = lambda planned: None) -> Iteration:
         """Run to the end, calling ``meddle`` before each iteration. No step may take the number of
         healthy voters below the minimum."""
         service = self.service
         self.began = service.clock.now()
-        for _ in range(TURNS):
+        for _ in range(MAX_ITERATIONS):
             meddle(self.planned)
             before = self.healthy()
             planned = self.turn()
@@ -117,7 +117,7 @@ class Back:
 
 @pytest.mark.parametrize("missing", ["b2", "b2 b3"])
 def test_reverse_handover_waits_for_missing_blue_tasks_and_alerts_once(missing: str) -> None:
-    back = Back("b1 g1 g2 g3") if " " in missing else Back("b1 b3 g1 g2")
+    back = ReverseHandover("b1 g1 g2 g3") if " " in missing else ReverseHandover("b1 b3 g1 g2")
     gone = [address for address in ("b1", "b2", "b3") if address not in back.service.voters()]
     for address in gone:
         back.service.kill(address)
@@ -138,7 +138,7 @@ def test_reverse_handover_waits_for_missing_blue_tasks_and_alerts_once(missing: 
 
 
 def test_reverse_handover_times_out_with_three_voters_if_a_task_never_starts() -> None:
-    back = Back("b1 b3 g1 g2")
+    back = ReverseHandover("b1 b3 g1 g2")
     back.service.kill("b2")
     planned = back.run()
     assert planned.decision is IterationDecision.BLOCKED
@@ -150,7 +150,7 @@ def test_reverse_handover_times_out_with_three_voters_if_a_task_never_starts() -
 
 def test_another_ready_task_takes_the_place_of_a_frozen_voter() -> None:
     """b2 has lost its vote and is ready; b3 freezes for good."""
-    back = Back("b1 b3 g1 g2")
+    back = ReverseHandover("b1 b3 g1 g2")
     back.freeze("b3")
     asked = len(back.service.raft.asked)
     planned = back.run(
@@ -162,7 +162,7 @@ def test_another_ready_task_takes_the_place_of_a_frozen_voter() -> None:
 
 
 def test_a_removed_voter_without_a_replacement_is_not_admitted_again() -> None:
-    back = Back("b1 b3 g1 g2")
+    back = ReverseHandover("b1 b3 g1 g2")
     back.freeze("b3")
     asked = len(back.service.raft.asked)
     planned = back.run()
@@ -175,7 +175,7 @@ def test_a_removed_voter_without_a_replacement_is_not_admitted_again() -> None:
 
 
 def test_a_voter_cut_off_from_its_peers_is_replaced() -> None:
-    back = Back("b1 b3 g1 g2")
+    back = ReverseHandover("b1 b3 g1 g2")
     node = back.node("b3")
     node.up, node.cut = False, True
     back.service.still.add("b3")
@@ -199,7 +199,7 @@ def test_a_voter_cut_off_from_its_peers_is_replaced() -> None:
     ],
 )
 def test_an_unreachable_green_node_does_not_block_the_reversal(voters: str, deaf: str) -> None:
-    back = Back(voters)
+    back = ReverseHandover(voters)
     back.node(deaf).deaf = True
     planned = back.run()
     assert (planned.decision, planned.goal) == (IterationDecision.DONE, Colour.BLUE)
@@ -209,7 +209,7 @@ def test_an_unreachable_green_node_does_not_block_the_reversal(voters: str, deaf
 
 @pytest.mark.parametrize("how", ["refusing", "lying"])
 def test_reverse_handover_times_out_and_reports_a_step_that_never_succeeds(how: str) -> None:
-    back = Back("b1 b2 b3 g1")
+    back = ReverseHandover("b1 b2 b3 g1")
     what = f"remove {back.node('g1').raft_id}"
     getattr(back.service.raft, how).add(what)
     planned = back.run()
@@ -222,7 +222,7 @@ def test_reverse_handover_times_out_and_reports_a_step_that_never_succeeds(how: 
 @pytest.mark.parametrize("how", ["refusing", "lying"])
 def test_leadership_goes_to_another_node_if_the_first_transfer_fails(how: str) -> None:
     """A run without faults (``usual``) shows which transfer is tried first."""
-    usual, back = Back("b1 g1 g2 g3"), Back("b1 g1 g2 g3")
+    usual, back = ReverseHandover("b1 g1 g2 g3"), ReverseHandover("b1 g1 g2 g3")
     usual.run()
     *_, first = (one for one in usual.service.raft.asked if one.startswith("move leadership"))
     getattr(back.service.raft, how).add(first)
@@ -234,7 +234,7 @@ def test_leadership_goes_to_another_node_if_the_first_transfer_fails(how: str) -
 def test_a_forward_handover_is_reversed_if_a_step_never_takes_effect() -> None:
     service = MemoryService()
     service.raft.lying.add("admit g1")
-    back = Back.__new__(Back)
+    back = ReverseHandover.__new__(ReverseHandover)
     back.service, back.planned, back.act, back.told = service, None, None, 0
     while (planned := back.turn(Colour.GREEN)).decision not in (
         IterationDecision.DONE,
@@ -247,7 +247,7 @@ def test_a_forward_handover_is_reversed_if_a_step_never_takes_effect() -> None:
 
 def test_a_briefly_unresponsive_voter_keeps_its_vote_in_the_last_resort() -> None:
     """The last resort replaces only voters that stay unreachable."""
-    back = Back("b1 b3 g1 g2")
+    back = ReverseHandover("b1 b3 g1 g2")
     back.service.still.add("b2")  # b2 can't rejoin, so the handover is stuck
     blinked = back.node("b3")
 
@@ -264,7 +264,7 @@ def test_a_briefly_unresponsive_voter_keeps_its_vote_in_the_last_resort() -> Non
 
 
 def test_an_iteration_is_read_from_json_with_missing_or_unknown_keys() -> None:
-    back = Back("b1 b3 g1")
+    back = ReverseHandover("b1 b3 g1")
     planned = back.turn()
     data = to_json(planned)
     del data["memory"], data["told"], data["tell"], data["askedBefore"]

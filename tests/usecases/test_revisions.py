@@ -17,7 +17,7 @@ from quorumshift.domain.request.images import is_mutable
 from quorumshift.domain.request.request import parse_request
 from quorumshift.usecases.revisions import RevisionChooser
 from tasks import register_task_definition
-from tests.usecases.revision_account import OWN, Account
+from tests.usecases.revision_account import OWN_REPOSITORY, Account
 
 
 @pytest.fixture
@@ -53,10 +53,10 @@ def test_a_scheduled_deployment_refuses_an_image_that_was_pushed_but_never_deplo
 
 
 def test_rollback_reuses_the_revision_if_its_tag_has_not_moved(account):
-    account.deploy(taskDefinition=account.register(f"{OWN}@{account.old}", cpu=1))
+    account.deploy(taskDefinition=account.register(f"{OWN_REPOSITORY}@{account.old}", cpu=1))
     back = account.deploy(taskDefinition="previous")
     assert back.to == "app:1"
-    assert f"mutable image tag: {OWN}:latest" in back.warns
+    assert f"mutable image tag: {OWN_REPOSITORY}:latest" in back.warns
 
 
 def test_an_immutable_tag_gets_no_warning(account):
@@ -93,7 +93,7 @@ def test_rollback_to_a_moved_tag_is_refused_if_the_old_digest_was_not_recorded(a
 @pytest.mark.parametrize("name", ["previous", "app:1"])
 def test_a_deregistered_revision_is_copied(account, name):
     first = account.live
-    account.deploy(taskDefinition=account.register(f"{OWN}@{account.old}", cpu=1))
+    account.deploy(taskDefinition=account.register(f"{OWN_REPOSITORY}@{account.old}", cpu=1))
     account.ecs.deregister_task_definition(taskDefinition=first)
     back = account.deploy(taskDefinition=name)
     assert back.to == "app:3"
@@ -112,8 +112,8 @@ def test_a_deregistered_revision_from_before_an_irreversible_deployment_is_refus
 
 
 def test_deployment_warns_of_a_newer_revision_unless_only_its_image_differs(account):
-    account.register(f"{OWN}:latest", environment=[{"name": "NEW", "value": "secret"}])
-    account.register(f"{OWN}:rolled-back")
+    account.register(f"{OWN_REPOSITORY}:latest", environment=[{"name": "NEW", "value": "secret"}])
+    account.register(f"{OWN_REPOSITORY}:rolled-back")
     warns = account.deploy(image="latest").warns
     assert "does not include the newer revision app:2, which changes app.environment.NEW." in warns
     assert account.deploy(taskDefinition="app:2", image="latest").warns == ""
@@ -171,9 +171,9 @@ def test_registering_the_same_file_twice_creates_one_revision(account):
     assert account.definitions.register_file(file).endswith("/app:2")
 
 
-def choose(account, **request):
+def choose_revision(account, **request):
     """Choose a revision as the rolling engine does, with Docker Hub's official images allowed."""
-    images = EcrImages(account.ecr, OWN, ("docker.io/library/*",), any_tag=True)
+    images = EcrImages(account.ecr, OWN_REPOSITORY, ("docker.io/library/*",), any_tag=True)
     return RevisionChooser(account.definitions, images).choose(parse_request(request, "config"))
 
 
@@ -181,29 +181,29 @@ def choose(account, **request):
 def test_a_docker_hub_tag_can_be_redeployed_and_rolled_back_to(account, image):
     old, account.live = account.register(image), account.register("zookeeper:3.9.4")
     account.deployed.append(SuccessfulDeployment(3, 2, False, ""))
-    assert not choose(account).needs_copy
-    back = choose(account, taskDefinition="previous")
+    assert not choose_revision(account).needs_copy
+    back = choose_revision(account, taskDefinition="previous")
     assert (back.base, back.needs_copy, back.refusals) == (old, False, ())
     assert f"mutable image tag: {image}" in back.warnings[-1]
     account.deployed[0] = SuccessfulDeployment(3, 2, False, account.old)
-    assert choose(account, taskDefinition="previous").image == f"{image}@{account.old}"
+    assert choose_revision(account, taskDefinition="previous").image == f"{image}@{account.old}"
 
 
 @pytest.mark.parametrize("image", ["vault:1.21.4", f"docker.io/library/vault:1@sha256:{'a' * 64}"])
 def test_a_docker_hub_image_keeps_its_tag(account, image):
-    assert choose(account, image=image).image == image
+    assert choose_revision(account, image=image).image == image
 
 
 def test_a_tagged_image_from_a_disallowed_repository_is_rejected(account):
     for image in ("hashicorp/vault:1.21.4", "ghcr.io/library/vault:1.21.4"):
         with pytest.raises(InvalidRequest, match="repository"):
-            choose(account, image=image)
+            choose_revision(account, image=image)
 
 
 def test_the_services_ecr_repository_takes_precedence_over_docker_hub(account):
-    assert choose(account, image="app:old").image == f"{OWN}@{account.old}"
+    assert choose_revision(account, image="app:old").image == f"{OWN_REPOSITORY}@{account.old}"
     account.ecr.delete_repository(repositoryName="app", force=True)
-    assert choose(account, image="app:old").image == "app:old"
+    assert choose_revision(account, image="app:old").image == "app:old"
 
 
 def test_a_retirement_keeps_the_serving_image_when_its_tag_has_moved(account):

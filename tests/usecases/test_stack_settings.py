@@ -19,7 +19,7 @@ from quorumshift.domain.request.provenance import STACK_TAG
 from quorumshift.guard.aws.images import Pinner
 from quorumshift.guard.model.versions import Image, Version
 from tasks import register_task_definition
-from tests.usecases.revision_account import OWN, Account
+from tests.usecases.revision_account import OWN_REPOSITORY, Account
 
 pytestmark = pytest.mark.extended
 
@@ -67,7 +67,7 @@ def test_upgrading_the_stack_leaves_nothing_pending(account):
 def test_settings_that_the_team_replaced_on_purpose_are_not_pending(account):
     account.update_stack(LEVEL="debug")
     account.deploy(applySettings=True)
-    account.deploy(taskDefinition=account.register(f"{OWN}:old", cpu=1))
+    account.deploy(taskDefinition=account.register(f"{OWN_REPOSITORY}:old", cpu=1))
     assert account.pending == ""
 
 
@@ -120,7 +120,9 @@ def test_another_tools_copy_of_a_stack_revision_keeps_its_own_image(account):
     v2 = account.release("v2")
     account.release("v3")
     account.deploy(
-        taskDefinition=account.register(f"{OWN}@{v2}", [{"key": STACK_TAG, "value": "old"}])
+        taskDefinition=account.register(
+            f"{OWN_REPOSITORY}@{v2}", [{"key": STACK_TAG, "value": "old"}]
+        )
     )
     assert account.runs == v2
 
@@ -141,16 +143,16 @@ def test_a_revision_from_outside_the_stack_warns_only_if_it_restores_an_older_im
 ):
     account.release("v2")
     account.release("v3")
-    result = account.deploy(taskDefinition=account.register(f"{OWN}:{tag}", cpu=1))
+    result = account.deploy(taskDefinition=account.register(f"{OWN_REPOSITORY}:{tag}", cpu=1))
     assert ("returns to the image" in result.warns) is warns
 
 
 def test_a_new_revision_with_an_image_from_before_an_irreversible_deployment_is_refused(account):
     account.release("v2", irreversible=True)
     account.release("v3")
-    account.deploy(taskDefinition=account.register(f"{OWN}:v2", cpu=1))
+    account.deploy(taskDefinition=account.register(f"{OWN_REPOSITORY}:v2", cpu=1))
     with pytest.raises(InvalidRequest, match="app:2 was marked irreversible"):
-        account.deploy(taskDefinition=account.register(f"{OWN}:old", cpu=1))
+        account.deploy(taskDefinition=account.register(f"{OWN_REPOSITORY}:old", cpu=1))
     account.deploy(image="old")
     assert account.runs == account.old
 
@@ -168,8 +170,8 @@ def test_a_service_update_and_its_rollback_leave_the_settings_pending(account):
 
 
 def test_a_service_update_does_not_restore_a_rolled_back_image(account):
-    account.live = account.register(f"{OWN}:latest")
-    account.register(f"{OWN}@{account.push('bad')}")
+    account.live = account.register(f"{OWN_REPOSITORY}:latest")
+    account.register(f"{OWN_REPOSITORY}@{account.push('bad')}")
     account.update_service()
     assert account.runs == account.old
 
@@ -194,7 +196,7 @@ SIDECAR = {"name": "agent", "image": "agent:1", "memory": 64}
 
 def release_many(account, count):
     """Release images as another tool would, without tags or a deployment history."""
-    contents = account.definitions.contents(account.live, f"{OWN}@{account.old}")
+    contents = account.definitions.contents(account.live, f"{OWN_REPOSITORY}@{account.old}")
     for _ in range(count):
         registered = account.ecs.register_task_definition(**contents)
     account.live = registered["taskDefinition"]["taskDefinitionArn"]
@@ -250,7 +252,7 @@ def test_apply_settings_is_refused_if_it_would_replace_the_teams_own_settings(ac
     if edit == "sidecar":
         own = register_with_sidecar(account)
     else:
-        own = account.register(f"{OWN}:old", environment=[{"name": "OWN", "value": "1"}])
+        own = account.register(f"{OWN_REPOSITORY}:old", environment=[{"name": "OWN", "value": "1"}])
     account.deploy(taskDefinition=own)
     account.release("v2")
     account.update_stack(LEVEL="debug")
@@ -316,7 +318,7 @@ def test_pinning_images_does_not_change_the_settings(account, pinned_by):
     stack = account.record(register_with_sidecar(account))
     digest = account.push("v2")
     if pinned_by == "guard":
-        images = (Image("app", f"{OWN}:old", digest), Image("agent", "agent:1", digest))
+        images = (Image("app", f"{OWN_REPOSITORY}:old", digest), Image("agent", "agent:1", digest))
         pinner = Pinner(account.ecr, lambda _: account.definitions)
         account.live = pinner.ensure_revision(Version(stack, images, ""))
     else:
@@ -338,6 +340,6 @@ def test_a_failed_builds_revision_causes_no_newer_revision_warning(account, owne
 
 
 def test_a_rolled_back_task_definition_causes_no_newer_revision_warning(account):
-    account.release("v2", taskDefinition=account.register(f"{OWN}:stale", cpu=1))
+    account.release("v2", taskDefinition=account.register(f"{OWN_REPOSITORY}:stale", cpu=1))
     account.deploy(taskDefinition="previous")
     assert account.deploy(image="old").warns == ""

@@ -23,21 +23,21 @@ from quorumshift.usecases.stopping import (
     StopEffect,
     StopResult,
 )
-from tests.usecases.stop_account import ADA, FAILED, Account, stop
+from tests.usecases.stop_account import FAILED, STOP_REQUEST, Account, run_stop
 
 
 def test_before_a_deployment_exists_the_execution_is_stopped() -> None:
     account = Account()
-    assert stop(account) == StopResult(
+    assert run_stop(account) == StopResult(
         StopEffect.STOPPED_EXECUTION,
         "stopped execution one before it created a deployment; nothing was changed",
     )
-    assert (account.done, account.cause) == (["execution"], ADA.cause)
+    assert (account.done, account.cause) == (["execution"], STOP_REQUEST.cause)
 
 
 def test_stop_reports_that_a_preempted_deployment_will_still_roll_back() -> None:
     account = Account(state="WaitForRoom", data={"room": {"deployment": "d-0", "stopped": True}})
-    done = stop(account)
+    done = run_stop(account)
     assert "d-0 was already stopped to make way for it and will still roll back" in done.text
     assert done.replaces == "d-0"
     assert account.done == ["execution"]
@@ -48,7 +48,7 @@ def test_stop_during_a_migration_prints_the_command_that_stops_its_task() -> Non
     step = {"status": "running", "name": "migrate", "task": task, "started": 1000.0, "seconds": 60}
     data = {"preDeploy": True, "preDeployResults": {}, "commandStep": step}
     account = Account(state="PollCommandStep", data=data)
-    message = stop(account).text
+    message = run_stop(account).text
     assert "`aws ecs stop-task --region us-east-1 --cluster main --task abc`" in message
     assert "nothing was changed" not in message
     assert account.done == ["execution"]
@@ -58,25 +58,25 @@ def test_a_running_deployment_is_stopped_and_its_execution_is_not() -> None:
     account = Account(
         state="WaitForDeployment", rollout=Deployment("d-1", DeploymentStatus.RUNNING)
     )
-    found = stop(account)
+    found = run_stop(account)
     assert found == StopResult(StopEffect.STOPPED_DEPLOYMENT, found.text, "d-1")
     assert account.done == ["d-1"]
 
 
 def test_a_deployment_is_stopped_even_if_its_execution_has_died() -> None:
     account = Account(FAILED, rollout=Deployment("d-1", DeploymentStatus.RUNNING))
-    assert "the watchdog Lambda function will monitor the rollback" in stop(account).text
+    assert "the watchdog Lambda function will monitor the rollback" in run_stop(account).text
     running = Account(
         state="WaitForDeployment", rollout=Deployment("d-1", DeploymentStatus.RUNNING)
     )
-    assert "its execution will monitor the rollback" in stop(running).text
+    assert "its execution will monitor the rollback" in run_stop(running).text
     assert account.done == ["d-1"]
 
 
 def test_stop_waits_for_a_deployment_that_is_being_created() -> None:
     account = Account(state="CreateDeployment", creates_at=20)
     told: list[str] = []
-    assert stop(account, told.append).deployment == "d-1"
+    assert run_stop(account, told.append).deployment == "d-1"
     assert account.done == ["d-1"]
     assert "stopped as soon as it exists" in told[0]
 
@@ -84,14 +84,14 @@ def test_stop_waits_for_a_deployment_that_is_being_created() -> None:
 def test_a_stop_that_races_with_create_deployment_also_stops_the_deployment() -> None:
     account = Account(moves_to="CreateDeployment", creates_at=20)
     told: list[str] = []
-    assert stop(account, told.append).effect is StopEffect.STOPPED_DEPLOYMENT
+    assert run_stop(account, told.append).effect is StopEffect.STOPPED_DEPLOYMENT
     assert account.done == ["execution", "d-1"]
     assert "just created; if so, it will be stopped" in told[0]
 
 
 def test_stop_waits_for_a_deployment_to_appear_only_while_its_creation_may_be_in_flight() -> None:
     account = Account(moves_to="CreateDeployment")
-    found = stop(account)
+    found = run_stop(account)
     assert (found.effect, found.deployment) == (StopEffect.STOPPED_EXECUTION, None)
     assert "execution one did not create a deployment" in found.text
     assert IN_FLIGHT_SECONDS <= account.time < IN_FLIGHT_SECONDS + 1
@@ -99,7 +99,7 @@ def test_stop_waits_for_a_deployment_to_appear_only_while_its_creation_may_be_in
 
 def test_stop_gives_up_waiting_once_the_execution_leaves_create_deployment() -> None:
     account = Account(state="CreateDeployment", leaves_at=2)
-    found = stop(account)
+    found = run_stop(account)
     assert found.effect is StopEffect.NOTHING
     assert "execution one did not create a deployment" in found.text
     assert account.time < 3
@@ -112,12 +112,12 @@ def test_a_deployment_created_just_before_the_execution_stops_is_also_stopped() 
         account.creates_at = 0
 
     account.stop_execution = created
-    assert stop(account).effect is StopEffect.STOPPED_DEPLOYMENT
+    assert run_stop(account).effect is StopEffect.STOPPED_DEPLOYMENT
 
 
 def test_stop_gives_up_waiting_for_a_deployment_once_the_execution_fails() -> None:
     account = Account(state="CreateDeployment", fails_at=2)
-    found = stop(account)
+    found = run_stop(account)
     assert (found.effect, found.text) == (
         StopEffect.NOTHING,
         "execution one ended without deploying anything",
@@ -128,7 +128,7 @@ def test_stop_gives_up_waiting_for_a_deployment_once_the_execution_fails() -> No
 
 def test_stop_times_out_if_the_deployment_is_never_created() -> None:
     account = Account(state="CreateDeployment")
-    assert stop(account).effect is StopEffect.NOTHING
+    assert run_stop(account).effect is StopEffect.NOTHING
     assert account.time == CREATION_TIMEOUT_SECONDS
 
 
@@ -142,7 +142,7 @@ def test_stop_times_out_if_the_deployment_is_never_created() -> None:
 )
 def test_stop_does_nothing_to_a_deployment_that_has_ended(rollout: Deployment, says: str) -> None:
     account = Account(state="WaitForRollback", rollout=rollout)
-    found = stop(account)
+    found = run_stop(account)
     assert (found.effect, found.deployment) == (StopEffect.NOTHING, "d-1")
     assert says in found.text
     assert account.done == []
@@ -150,7 +150,7 @@ def test_stop_does_nothing_to_a_deployment_that_has_ended(rollout: Deployment, s
 
 def test_stop_does_nothing_to_an_execution_that_ended_without_a_deployment() -> None:
     account = Account(FAILED, state="Failed")
-    assert stop(account).effect is StopEffect.NOTHING
+    assert run_stop(account).effect is StopEffect.NOTHING
     assert account.done == []
 
 
@@ -158,11 +158,11 @@ def test_an_irreversible_deployment_is_stopped_only_while_a_blue_voter_remains()
     moving = (DeploymentStage("AfterAllowTraffic", StageStatus.RUNNING),)
     one_way = Deployment("d-1", DeploymentStatus.RUNNING, moving, irreversible=True)
     account = Account(state="WaitForDeployment", rollout=one_way)
-    found = stop(account)
+    found = run_stop(account)
     assert (found.effect, found.deployment, account.done) == (StopEffect.NOTHING, "d-1", [])
     assert "the last old voter has been removed" in found.text
     account.old_voters = ("b1",)
-    assert stop(account).effect is StopEffect.STOPPED_DEPLOYMENT
+    assert run_stop(account).effect is StopEffect.STOPPED_DEPLOYMENT
     assert account.done == ["d-1"]
 
 
@@ -171,7 +171,7 @@ def test_a_stop_that_the_engine_refuses_announces_no_rollback() -> None:
         def stop_deployment(self, deployment: str) -> None:
             self.rollout = Deployment(deployment, DeploymentStatus.RUNNING, unstoppable=True)
 
-    stopped = stop(Late(rollout=Deployment("d-1", DeploymentStatus.RUNNING)))
+    stopped = run_stop(Late(rollout=Deployment("d-1", DeploymentStatus.RUNNING)))
     assert stopped.effect is StopEffect.NOTHING
     assert "d-1 was not stopped" in stopped.text
 
@@ -182,12 +182,14 @@ def test_a_deployment_with_unreadable_metadata_is_found_in_the_executions_data()
             return None
 
     account = Unmarked(state="PollDeployment", rollout=Deployment("d-1", DeploymentStatus.RUNNING))
-    assert stop(account).effect is StopEffect.STOPPED_DEPLOYMENT
+    assert run_stop(account).effect is StopEffect.STOPPED_DEPLOYMENT
     assert account.done == ["d-1"]
 
 
 def test_stop_recommends_an_upgrade_if_the_deployments_metadata_has_unknown_words() -> None:
-    stopped = stop(Account(rollout=Deployment("d-1", DeploymentStatus.RUNNING, unread=("fast",))))
+    stopped = run_stop(
+        Account(rollout=Deployment("d-1", DeploymentStatus.RUNNING, unread=("fast",)))
+    )
     assert stopped.effect is StopEffect.STOPPED_DEPLOYMENT
     assert "does not recognize (fast); upgrade the quorumshift CLI" in stopped.text
 
@@ -196,9 +198,9 @@ def test_requester_and_reason_are_logged_before_the_stop_and_not_as_a_failed_che
     account = Account(
         state="WaitForDeployment", rollout=Deployment("d-1", DeploymentStatus.RUNNING)
     )
-    stop(account, write=lambda _, record: account.done.append(record))
-    assert account.done == [ADA.record, "d-1"]
-    assert not ADA.record.refused
+    run_stop(account, write=lambda _, record: account.done.append(record))
+    assert account.done == [STOP_REQUEST.record, "d-1"]
+    assert not STOP_REQUEST.record.refused
 
 
 def test_a_failure_to_write_the_evidence_log_does_not_prevent_the_stop():
@@ -209,6 +211,6 @@ def test_a_failure_to_write_the_evidence_log_does_not_prevent_the_stop():
         Account(state="WaitForDeployment", rollout=Deployment("d-1", DeploymentStatus.RUNNING)),
         [],
     )
-    stop(account, told.append, write=denied)
+    run_stop(account, told.append, write=denied)
     assert account.done == ["d-1"]
     assert "could not record your name and reason (AccessDenied)" in told[0]

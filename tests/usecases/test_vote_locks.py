@@ -19,10 +19,10 @@ from quorumshift.usecases.vote_locks import VoteLocks
 from tests.usecases.service import DEPLOYMENT, MemoryService
 
 POLICY = Policy()
-LOCKED = POLICY.lock_minutes * 60
+LOCK_SECONDS = POLICY.lock_minutes * 60
 
 
-def locks(service: MemoryService, policy: Policy = POLICY) -> VoteLocks:
+def build_vote_locks(service: MemoryService, policy: Policy = POLICY) -> VoteLocks:
     observer = Observer(service, service.raft, service.clock, policy)
     return VoteLocks(observer, service, policy)
 
@@ -30,7 +30,7 @@ def locks(service: MemoryService, policy: Policy = POLICY) -> VoteLocks:
 @pytest.mark.parametrize(("size", "needed"), [(3, 2), (5, 3)])
 def test_a_quorum_is_locked_with_the_leader_in_it(size: int, needed: int) -> None:
     service = MemoryService(size)
-    seen = locks(service).lock_quorum(DEPLOYMENT)
+    seen = build_vote_locks(service).lock_quorum(DEPLOYMENT)
     assert {node.address for node in seen.nodes if node.locked_until} == service.locked
     assert len(service.locked) == needed
     assert "b1" in service.locked
@@ -38,16 +38,16 @@ def test_a_quorum_is_locked_with_the_leader_in_it(size: int, needed: int) -> Non
 
 def test_locking_twice_changes_nothing() -> None:
     service = MemoryService()
-    locks(service).lock_quorum(DEPLOYMENT)
+    build_vote_locks(service).lock_quorum(DEPLOYMENT)
     before = service.locked
-    locks(service).lock_quorum(DEPLOYMENT)
+    build_vote_locks(service).lock_quorum(DEPLOYMENT)
     assert service.locked == before
 
 
 def test_leftover_locks_on_non_voters_do_not_prevent_locking_a_quorum() -> None:
     service = MemoryService()
     service.lock(["arn:g1", "arn:g2", "arn:g3"], 120)
-    locks(service).lock_quorum(DEPLOYMENT)
+    build_vote_locks(service).lock_quorum(DEPLOYMENT)
     assert len(service.locked & service.voters()) == 2
 
 
@@ -55,12 +55,12 @@ def test_failing_to_lock_a_quorum_is_an_error_unless_allow_unlocked_is_set() -> 
     service = MemoryService()
     service.lock = lambda tasks, minutes: None
     with pytest.raises(ChangeRefused, match="only 0 of the 2 voters"):
-        locks(service).lock_quorum(DEPLOYMENT)
-    locks(service, replace(POLICY, allow_unlocked=True)).lock_quorum(DEPLOYMENT)
+        build_vote_locks(service).lock_quorum(DEPLOYMENT)
+    build_vote_locks(service, replace(POLICY, allow_unlocked=True)).lock_quorum(DEPLOYMENT)
 
 
 @dataclass
-class Overtaken(MemoryService):
+class ServiceWithRacingHandover(MemoryService):
     """A handover takes the vote of b3, and then its lock, just before b3 is locked again."""
 
     def lock(self, tasks: Sequence[str], minutes: int) -> None:
@@ -70,16 +70,16 @@ class Overtaken(MemoryService):
         super().lock(tasks, minutes)
 
 
-@pytest.mark.parametrize("left", [10, LOCKED])
+@pytest.mark.parametrize("left", [10, LOCK_SECONDS])
 def test_a_task_that_loses_its_vote_meanwhile_does_not_stay_locked(left: float) -> None:
     """Otherwise CodeDeploy couldn't stop the blue task until its lock expired, hours later.
     ``left`` is the seconds left on the locks."""
-    service = Overtaken()
+    service = ServiceWithRacingHandover()
     for address in ("b2", "b3"):
         until = service.clock.now() + left
         service.tasks[address] = replace(service.tasks[address], locked_until=until)
     ours, seen = (
-        locks(service),
+        build_vote_locks(service),
         Observer(service, service.raft, service.clock, POLICY).observe(None),
     )
     if left < 3600:
@@ -87,7 +87,7 @@ def test_a_task_that_loses_its_vote_meanwhile_does_not_stay_locked(left: float) 
     else:
         ours.renew(seen)
     assert service.locked == {"b2"}
-    assert service.tasks["b2"].locked_until == service.clock.now() + LOCKED
+    assert service.tasks["b2"].locked_until == service.clock.now() + LOCK_SECONDS
 
 
 def test_lock_error_lists_the_tasks_that_were_protected_outside_quorumshift() -> None:
@@ -97,7 +97,7 @@ def test_lock_error_lists_the_tasks_that_were_protected_outside_quorumshift() ->
     with pytest.raises(
         ChangeRefused, match=r"at most 3 tasks.*, and scale-in protection on g1, g2 was set outside"
     ):
-        locks(service).lock_quorum(DEPLOYMENT)
+        build_vote_locks(service).lock_quorum(DEPLOYMENT)
     assert service.locked == {"b1", "g1", "g2"}
 
 
@@ -111,7 +111,7 @@ def test_unresponsive_nodes_cause_a_retryable_error_rather_than_a_lock_error() -
 
     service.lock = silence
     with pytest.raises(Transient, match="no node returned the member list"):
-        locks(service).lock_quorum(DEPLOYMENT)
+        build_vote_locks(service).lock_quorum(DEPLOYMENT)
 
 
 def test_all_locks_are_released_when_reconcile_is_off() -> None:
@@ -120,5 +120,5 @@ def test_all_locks_are_released_when_reconcile_is_off() -> None:
     policy = replace(POLICY, reconcile=False)
     observer = Observer(service, service.raft, service.clock, policy)
     for _ in range(2):
-        locks(service, policy).keep_only_needed_locks(observer.observe(None))
+        build_vote_locks(service, policy).keep_only_needed_locks(observer.observe(None))
         assert service.locked == set()

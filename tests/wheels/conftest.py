@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from awsstage.testing.isolation import NO_ACCOUNT
-from tests.docs.blocks import in_block
+from tests.docs.blocks import list_section_commands
 
 ROOT = Path(__file__).parents[2]
 UV = Path(sys.executable).with_name("uv")
@@ -65,7 +65,7 @@ def alone(wheels: list[Path], tmp_path_factory: pytest.TempPathFactory) -> Insta
     Dependencies are pinned to ``uv.lock``, so that their new releases can't affect the tests.
     """
     folder = tmp_path_factory.mktemp("alone")
-    make, *prepare, product, _ = in_block("README.md", "From a checkout")
+    make, *prepare, product, _ = list_section_commands("README.md", "From a checkout")
     assert make == ["make", "dist"]
     assert wheels
     script = "\n".join(map(shlex.join, (*prepare, _expand_globs(product))))
@@ -74,7 +74,7 @@ def alone(wheels: list[Path], tmp_path_factory: pytest.TempPathFactory) -> Insta
         ["bash", "-ec", script],
         {"PIP_CONSTRAINT": str(_write_constraints(folder)), "PIP_NO_COMPILE": "1"},
     )
-    return _installed(folder)
+    return _prepare_installation(folder)
 
 
 @pytest.fixture(scope="session")
@@ -95,10 +95,10 @@ def whole(wheels: list[Path], tmp_path_factory: pytest.TempPathFactory) -> Insta
         "VIRTUAL_ENV": str(folder / "quorumshift"),
         "UV_CONSTRAINT": str(_write_constraints(folder)),
     }
-    words = in_block("README.md", "From a checkout")[-1]
+    words = list_section_commands("README.md", "From a checkout")[-1]
     assert words[:2] == ["pip", "install"]
     _run_uv(*_expand_globs(words), *refresh_options, **variables)
-    return _installed(folder)
+    return _prepare_installation(folder)
 
 
 @pytest.fixture(scope="session")
@@ -120,7 +120,7 @@ def _install_from_git(folder: Path, extra: str) -> Installed:
     _run(["git", "init", "--bare", folder / "repository"])
     _run([*git, "add", "--all"])
     _run([*git, "-c", "user.name=test", "-c", "user.email=test@example.com", "commit", "-m", "All"])
-    ((*_, requirement),) = in_block("README.md", "Install")
+    ((*_, requirement),) = list_section_commands("README.md", "Install")
     requirement = requirement.replace("[rehearsal]", extra).replace(
         "$PWD", str(folder / "repository")
     )
@@ -130,7 +130,7 @@ def _install_from_git(folder: Path, extra: str) -> Installed:
         "UV_CONSTRAINT": str(_write_constraints(folder)),
     }
     _run_uv("pip", "install", requirement, **variables)
-    return _installed(folder)
+    return _prepare_installation(folder)
 
 
 def _expand_globs(words: list[str]) -> list[str]:
@@ -151,7 +151,7 @@ def _get_distribution_name(wheel: Path) -> str:
     return wheel.name.partition("-")[0]
 
 
-def _installed(folder: Path) -> Installed:
+def _prepare_installation(folder: Path) -> Installed:
     (folder / "empty").mkdir()
     return Installed(folder / "quorumshift" / "bin", folder / "empty")
 

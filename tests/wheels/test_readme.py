@@ -15,15 +15,15 @@ from pathlib import Path
 
 import pytest
 
-from tests.docs.blocks import ROOT, in_block
-from tests.rehearsal.command_runner import ended_as_documented
-from tests.rehearsal.quick import calm
+from tests.docs.blocks import ROOT, list_section_commands
+from tests.rehearsal.command_runner import assert_expected_outcome_without_losses
+from tests.rehearsal.quick_config import relax_alarms
 from tests.synthesized import ROLLING
 from tests.wheels.conftest import Installed
 
 pytestmark = pytest.mark.slow
 
-IN_LESS_TIME = ("--rate", "20", "--output", "json", "--fault", "lost-task")
+EXTRA_REHEARSE_OPTIONS = ("--rate", "20", "--output", "json", "--fault", "lost-task")
 """Added to the README's command. No test rehearses this fault from the checkout."""
 
 
@@ -31,7 +31,7 @@ def test_readme_commands_init_rehearse_and_synthesize_a_project_in_an_empty_fold
     from_git: Installed,
 ) -> None:
     """Everything in the README that needs no AWS account."""
-    make, enter, *typed = in_block("README.md", "Provision it with the CDK")
+    make, enter, *typed = list_section_commands("README.md", "Provision it with the CDK")
     assert (make[0], enter[0]) == ("mkdir", "cd")
     folder = from_git.folder / make[1]
     folder.mkdir()
@@ -46,13 +46,13 @@ def test_readme_commands_init_rehearse_and_synthesize_a_project_in_an_empty_fold
     assert f'name = "{make[1]}"' in text
     (usual,) = re.findall(r'^config = "CodeDeployDefault.+"$', text, re.M)
     text = text.replace(usual, 'config = "CodeDeployDefault.ECSAllAtOnce"')
-    described.write_text(calm(text), encoding="utf-8")
+    described.write_text(relax_alarms(text), encoding="utf-8")
 
-    ran = here.run(*rehearse, *IN_LESS_TIME)
+    ran = here.run(*rehearse, *EXTRA_REHEARSE_OPTIONS)
     assert ran.stdout, ran.stderr[-4000:]
     assert f"creating the CloudFormation stacks for {make[1]}" in ran.stderr
     result = json.loads(ran.stdout)
-    ended_as_documented("lost-task", result)
+    assert_expected_outcome_without_losses("lost-task", result)
     assert result["standIn"] is False
     grpc = result["grpc"]
     assert grpc["acknowledged"] > 0

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.selftest.subprocess_runner import play_apart
+from tests.selftest.subprocess_runner import run_scenario_in_subprocess
 
 
 @pytest.mark.slow
@@ -12,4 +12,4 @@ def test_installed_selftest_passes_on_simulated_aws_with_the_iam_policy_it_print
 ):
     """``it_holds`` is the scenario in ``tests/selftest/test_playground.py`` that runs ``quorumshift
     selftest --yes`` and checks its report."""
-    play_apart("it_holds", tmp_path, for_a_guard.bin / "quorumshift")
+    run_scenario_in_subprocess("it_holds", tmp_path, for_a_guard.bin / "quorumshift")

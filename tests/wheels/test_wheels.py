@@ -17,12 +17,12 @@ import pytest
 
 from quorumshift import bundle
 from quorumshift.cli.errors import ExitCode
-from tests.docs.blocks import in_block
+from tests.docs.blocks import list_section_commands
 from tests.wheels.conftest import ROOT, Installed
 
 pytestmark = pytest.mark.slow
 
-ASKS_OF_AWS = ("status", "plan", "doctor", "watch", "verify", "stop", "history")
+COMMANDS_THAT_CALL_AWS = ("status", "plan", "doctor", "watch", "verify", "stop", "history")
 ETCD = bundle.root() / "examples" / "etcd" / "quorumshift.toml"
 
 
@@ -70,7 +70,7 @@ def test_installed_source_files_match_the_checkout(
     assert (different, unreadable) == ([], [])
 
 
-@pytest.mark.parametrize("verb", ASKS_OF_AWS)
+@pytest.mark.parametrize("verb", COMMANDS_THAT_CALL_AWS)
 def test_missing_config_file_is_reported_in_one_line(alone: Installed, verb: str) -> None:
     ran = alone.run(verb)
     assert ran.returncode == ExitCode.USAGE
@@ -93,7 +93,7 @@ def test_command_that_needs_a_missing_extra_prints_the_readmes_install_command(
 ) -> None:
     ran = alone.run(verb)
     assert ran.returncode == ExitCode.USAGE
-    assert " ".join(in_block("README.md", "From a checkout")[-1]) in ran.stderr
+    assert " ".join(list_section_commands("README.md", "From a checkout")[-1]) in ran.stderr
     assert ran.stderr.count("\n") == 1
 
 
@@ -120,7 +120,7 @@ def test_init_writes_a_config_file_and_refuses_to_overwrite_it(
 
 
 def test_cdk_construct_can_be_imported_from_the_installed_package(whole: Installed) -> None:
-    """``tests/infra/test_own_app.py`` tests the resources that it creates."""
+    """``tests/infra/test_custom_cdk_app.py`` tests the resources that it creates."""
     command = [
         str(whole.bin / "python"),
         "-c",

@@ -11,11 +11,11 @@ from typing import Any
 
 from tests.workflows.interpreter import waits_for_token
 
-BOTH_ENDS = 2
+START_AND_END_EVENTS = 2
 """ExecutionStarted, and the event that ends the execution."""
 
 
-def cost(state: dict[str, Any], tries: int = 1) -> int:
+def count_visit_events(state: dict[str, Any], tries: int = 1) -> int:
     """Return the number of events for one visit to a state.
 
     A state is entered and, unless it's a Fail state, exited. Each attempt at a task is scheduled,
@@ -28,7 +28,9 @@ def cost(state: dict[str, Any], tries: int = 1) -> int:
 
 def count_worst_case_events(state: dict[str, Any]) -> int:
     """Return the number of events for a visit that exhausts every retrier."""
-    return cost(state, 1 + sum(retry["MaxAttempts"] for retry in state.get("Retry", ())))
+    return count_visit_events(
+        state, 1 + sum(retry["MaxAttempts"] for retry in state.get("Retry", ()))
+    )
 
 
 def list_next_states(state: dict[str, Any]) -> Iterator[str]:

@@ -78,7 +78,10 @@ def run(
         if kind == "Succeed":
             return Ended(name, state, states=entered)
         if kind == "Fail":
-            error, cause = read(state, fields["ErrorPath"]), read(state, fields["CausePath"])
+            error, cause = (
+                read_path(state, fields["ErrorPath"]),
+                read_path(state, fields["CausePath"]),
+            )
             assert isinstance(error, str)
             assert isinstance(cause, str)
             return Ended(name, state, error, cause, entered)
@@ -87,18 +90,20 @@ def run(
             continue
         if kind == "Wait":
             seconds = (
-                fields["Seconds"] if "Seconds" in fields else read(state, fields["SecondsPath"])
+                fields["Seconds"]
+                if "Seconds" in fields
+                else read_path(state, fields["SecondsPath"])
             )
             assert isinstance(seconds, int)
             sleep(seconds)
         elif kind == "Pass":
-            state_input = read(state, fields.get("InputPath", "$"))
+            state_input = read_path(state, fields.get("InputPath", "$"))
             output = (
                 _fill_parameters(fields["Parameters"], state_input, context)
                 if "Parameters" in fields
                 else state_input
             )
-            state = place(state, fields.get("ResultPath", "$"), output)
+            state = write_path(state, fields.get("ResultPath", "$"), output)
         elif waits_for_token(fields):
             name, state = _task(
                 name, fields, state, _make_token_waiter(fields, listen or sleep), sleep, copied
@@ -121,7 +126,7 @@ def waits_for_token(state: dict[str, Any]) -> bool:
     return state.get("Resource") == "${SendToken}"
 
 
-def type_of(state: dict[str, Any]) -> str:
+def get_state_type(state: dict[str, Any]) -> str:
     """Return the type as ``quorumshift/states.py`` lists it, where a token wait is a Wait."""
     return "Wait" if waits_for_token(state) else str(state["Type"])
 
@@ -132,7 +137,7 @@ class _TimedOut(Exception):
 
 def _make_token_waiter(fields: dict[str, Any], listen: Listen) -> Call:
     def wait(name: str, state: dict[str, Any]) -> Any:
-        if (output := listen(read(state, fields["TimeoutSecondsPath"]))) is None:
+        if (output := listen(read_path(state, fields["TimeoutSecondsPath"]))) is None:
             raise _TimedOut
         return output
 
@@ -164,15 +169,15 @@ def _task(
             catch = next(rule for rule in fields["Catch"] if _matches_error(rule, kind))
             wrapped = {"errorMessage": str(error), "errorType": kind}
             caught = {"Error": kind, "Cause": json.dumps(wrapped)}
-            return catch["Next"], place(state, catch["ResultPath"], caught)
-        return fields["Next"], place(state, fields["ResultPath"], copied(result))
+            return catch["Next"], write_path(state, catch["ResultPath"], caught)
+        return fields["Next"], write_path(state, fields["ResultPath"], copied(result))
 
 
 def _matches_error(retry_or_catch: dict[str, Any], kind: str) -> bool:
     return bool({kind, "States.ALL"} & set(retry_or_catch["ErrorEquals"]))
 
 
-def read(state: Any, path: str) -> Any:
+def read_path(state: Any, path: str) -> Any:
     """Return the value at a path like ``$.a.b``. Raise ``KeyError`` if it's missing, because Step
     Functions would fail the execution."""
     for key in path.removeprefix("$").split(".")[1:]:
@@ -180,7 +185,7 @@ def read(state: Any, path: str) -> Any:
     return state
 
 
-def place(state: Any, path: str, value: Any) -> Any:
+def write_path(state: Any, path: str, value: Any) -> Any:
     """Return a copy of ``state`` with ``value`` at a path like ``$`` or ``$.a``."""
     if path == "$":
         return value
@@ -201,15 +206,15 @@ def _fill_parameters(template: Any, state: Any, context: dict[str, Any]) -> Any:
 def _evaluate_expression(text: str, state: Any, context: dict[str, Any]) -> Any:
     """Evaluate a path, or a call like ``States.MathAdd($.a, 1)``."""
     if added := re.fullmatch(r"States\.MathAdd\((\$[\w.]+), (\d+)\)", text):
-        return read(state, added[1]) + int(added[2])
+        return read_path(state, added[1]) + int(added[2])
     assert text.startswith("$"), text
-    return read(context if text.startswith("$$") else state, text.replace("$$", "$"))
+    return read_path(context if text.startswith("$$") else state, text.replace("$$", "$"))
 
 
 def _choose_next_state(fields: dict[str, Any], state: Any) -> str:
     for rule in fields["Choices"]:
         try:
-            value = read(state, rule["Variable"])
+            value = read_path(state, rule["Variable"])
         except KeyError:
             if "IsPresent" in rule:
                 continue
@@ -218,7 +223,10 @@ def _choose_next_state(fields: dict[str, Any], state: Any) -> str:
             rule.get("IsPresent") is True
             or ("StringEquals" in rule and value == rule["StringEquals"])
             or ("BooleanEquals" in rule and value is rule["BooleanEquals"])
-            or ("NumericLessThanPath" in rule and value < read(state, rule["NumericLessThanPath"]))
+            or (
+                "NumericLessThanPath" in rule
+                and value < read_path(state, rule["NumericLessThanPath"])
+            )
         ):
             return str(rule["Next"])
     return str(fields["Default"])

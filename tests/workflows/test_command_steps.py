@@ -15,7 +15,12 @@ from tasks import run_pre_deploy
 from tests.crash.faults import CALLS, read
 from tests.crash.scripted import ACCESS_DENIED, BLUE_3, IMAGE, outage
 from tests.crash.step_tasks import StepTasks, exit_with
-from tests.workflows.team import FIX_IMAGE, ROLLBACK, SCHEDULED_CANARY, OverlappingReleases
+from tests.workflows.overlapping_releases import (
+    FIX_IMAGE,
+    ROLLBACK,
+    SCHEDULED_CANARY,
+    OverlappingReleases,
+)
 
 pytestmark = pytest.mark.extended
 

@@ -21,7 +21,7 @@ from quorumshift.domain.errors import ClusterUnsettled, SnapshotFailed, Transien
 from quorumshift.function_specs import SPECS
 from quorumshift_rehearsal.samples import ETCD
 from tasks.wiring import wiring
-from tests.adapters.aws.api import refusal
+from tests.adapters.aws.api import make_client_error
 from tests.crash.functions import FunctionError, handler
 from tests.crash.scripted import (
     ACCESS_DENIED,
@@ -134,7 +134,7 @@ def start_other_deployment(world):
 def lose_creation_race(world):
     def refuse(**_):
         start_other_deployment(world)
-        return refusal("DeploymentLimitExceededException")
+        return make_client_error("DeploymentLimitExceededException")
 
     world.answer("codedeploy.create_deployment", refuse)
 
@@ -206,7 +206,7 @@ def test_deployment_rolls_back_if_a_poll_is_denied_access_to_the_alarms():
 
 def test_a_deployment_succeeds_even_if_its_notifications_cannot_be_sent():
     """The execution records the SNS error as ``unheard``."""
-    topic_missing = refusal("NotFoundException", status=404)
+    topic_missing = make_client_error("NotFoundException", status=404)
     world = run_deployment(
         before=before_first_call(
             "NotifyStarted", lambda world: world.answer("sns.publish", topic_missing)

@@ -33,13 +33,13 @@ from quorumshift.domain.handover.steps import LONGEST_SECONDS
 from quorumshift.domain.recovery.rollback import MAX_REVERSE_HANDOVERS
 from quorumshift.domain.request.request import BUILD_DEADLINE_SECONDS
 from tests.workflows.event_costs import (
-    BOTH_ENDS,
-    cost,
+    START_AND_END_EVENTS,
     count_loop_events,
+    count_visit_events,
     count_worst_case_events,
     list_next_states,
 )
-from tests.workflows.interpreter import type_of
+from tests.workflows.interpreter import get_state_type
 from workflows.rendered import machine
 
 DEPLOY = machine("deploy")
@@ -96,7 +96,7 @@ def count_longest_history(
     loops += (len(COMMAND_TIMEOUTS) + 1) * COMMAND_LOOP_EVENTS
     # Failed polls can continue past the deadline, because only a function can notice it.
     failed_polls = sum(MAX_FAILED_POLLS * events for events in EVENTS_BY_FAILED_LOOP.values())
-    return BOTH_ENDS + once + loops + failed_polls
+    return START_AND_END_EVENTS + once + loops + failed_polls
 
 
 def choose_interval(
@@ -111,7 +111,7 @@ def choose_interval(
 def test_every_loop_can_reach_a_wait_and_only_the_expected_tasks_repeat() -> None:
     for name in find_looping_states():
         assert any(wait == name or wait in _find_reachable(name) for wait in WAITS)
-    assert {name for name in find_looping_states() if type_of(STATES[name]) == "Task"} == {
+    assert {name for name in find_looping_states() if get_state_type(STATES[name]) == "Task"} == {
         "PollOtherSteps",
         "MakeRoom",
         "PollBuild",
@@ -200,7 +200,9 @@ ITERATION_STATES = ("Observe", "Plan", "WhatNext", "Act", "Settle")
 
 
 def test_a_handover_iteration_adds_as_many_history_events_as_the_budget_assumes() -> None:
-    assert sum(cost(HANDOVER[name]) for name in ITERATION_STATES) == EVENTS_PER_ITERATION
+    assert (
+        sum(count_visit_events(HANDOVER[name]) for name in ITERATION_STATES) == EVENTS_PER_ITERATION
+    )
 
 
 @given(seconds=st.floats(0, 10))
@@ -212,7 +214,7 @@ def test_a_handover_without_progress_reaches_its_deadline_before_the_history_lim
     on average."""
     retry = HANDOVER["Observe"]["Retry"][0]
     tries = LONGEST_SECONDS / (retry["MaxDelaySeconds"] / 2)
-    events, elapsed, iterations = BOTH_ENDS + 3 * tries, 0.0, 0
+    events, elapsed, iterations = START_AND_END_EVENTS + 3 * tries, 0.0, 0
     while elapsed <= LONGEST_SECONDS:
         iterations += 1
         events += EVENTS_PER_ITERATION

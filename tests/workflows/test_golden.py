@@ -16,7 +16,7 @@ from statelint.linter import Linter
 from quorumshift.domain.request.request import KEYS, parse_request
 from quorumshift.domain.rules import Phase
 from tests.workflows.event_costs import list_next_states
-from tests.workflows.interpreter import type_of
+from tests.workflows.interpreter import get_state_type
 from workflows.rendered import GOLDEN, NAMES, machine
 
 ROOT = Path(__file__).parents[2]
@@ -124,7 +124,7 @@ def test_states_retry_an_inactive_lambda_function_for_over_four_minutes(error: s
     exempt = {"PollOtherSteps", "PollCommandStep", "MakeRoom", "PollBuild"}
     exempt |= {"NotifyStarted", "NotifyRollingBack"}
     for name, state in (load_states("deploy") | load_states("handover")).items():
-        if type_of(state) != "Task" or name in exempt:
+        if get_state_type(state) != "Task" or name in exempt:
             continue
         if "Retry" not in state:  # its loop tries again
             assert error in state["Catch"][0]["ErrorEquals"], name
@@ -152,7 +152,7 @@ def test_every_state_can_still_reach_an_end(name: str) -> None:
 def test_every_task_retries_transient_errors_and_catches_the_rest(
     machine_name: str, name: str, state: dict[str, Any]
 ) -> None:
-    if type_of(state) != "Task":
+    if get_state_type(state) != "Task":
         return
     *specific_catches, catch_all = state["Catch"]
     assert catch_all["ErrorEquals"] == ["States.ALL"]

@@ -9,7 +9,12 @@ import pytest
 from quorumshift.domain.errors import Transient
 from tests.crash.scripted import ACCESS_DENIED, IMAGE, SERVER_ERROR
 from tests.crash.source import SOURCE
-from tests.workflows.team import FIX_IMAGE, ROLLBACK, SCHEDULED_CANARY, OverlappingReleases
+from tests.workflows.overlapping_releases import (
+    FIX_IMAGE,
+    ROLLBACK,
+    SCHEDULED_CANARY,
+    OverlappingReleases,
+)
 
 pytestmark = pytest.mark.extended
 

@@ -16,11 +16,11 @@ from quorumshift.config.reading import as_stored
 from quorumshift.domain.errors import InvalidConfiguration, Transient
 from quorumshift_rehearsal.options import Options
 from quorumshift_rehearsal.samples import ETCD, ROOT
-from tests.adapters.aws.api import refusal
+from tests.adapters.aws.api import make_client_error
 from tests.crash.aws import ALARM
 from tests.crash.scripted import ACCESS_DENIED, IMAGE, SERVER_ERROR, FunctionCrash, run_deployment
-from tests.docs.blocks import blocks
-from tests.tasks.stubs import payload
+from tests.docs.blocks import iter_code_blocks
+from tests.tasks.stubs import build_invoke_response
 
 MIGRATE = OwnCheck("migrate", function="migrate", seconds=30, when="pre-deploy")
 SEED = OwnCheck("seed", function="seed", when="pre-deploy")
@@ -42,7 +42,7 @@ def deploy_with_steps(*responses, prepare=lambda world: None, **options):
                 len(world.deployments),
             )
             response = next(remaining, OK)
-            return payload(response(world) if callable(response) else response)
+            return build_invoke_response(response(world) if callable(response) else response)
 
         world.answer("lambda.invoke", invoke)
         if function == "RunPreDeploy":
@@ -94,8 +94,8 @@ def test_a_failed_step_is_not_retried_and_nothing_is_deployed(response, cause):
 @pytest.mark.parametrize(
     "error",
     [
-        refusal("TooManyRequestsException", status=429),
-        refusal("ResourceNotReadyException", status=502),
+        make_client_error("TooManyRequestsException", status=429),
+        make_client_error("ResourceNotReadyException", status=502),
     ],
 )
 def test_a_call_that_lambda_rejected_is_retried_until_the_timeout(error):
@@ -171,7 +171,7 @@ def test_the_rollback_command_skips_the_steps():
 def test_the_manuals_example_event_has_the_keys_that_a_step_receives():
     (block,) = (
         candidate
-        for candidate in blocks()
+        for candidate in iter_code_blocks()
         if (candidate.heading, candidate.language) == ("Function steps", "json")
     )
     world, _ = deploy_with_steps({"ok": False})
@@ -216,7 +216,7 @@ def test_a_local_rehearsal_skips_command_steps_unless_run_pre_deploy_is_set(tmp_
     file.write_text(ETCD.configuration.read_text() + step)
     options = Options(nodes=3, rate=20, writes=50, speed=60, fault=None, configuration=file)
     assert options.overrides["checks"] == []
-    assert "--run-pre-deploy" in options.left_out
+    assert "--run-pre-deploy" in options.skipped_checks_message
     assert len(replace(options, run_pre_deploy=True).overrides["checks"]) == 1
 
 

@@ -4,7 +4,7 @@ import pytest
 
 from tests.crash.functions import handler
 from tests.crash.scripted import IMAGE
-from tests.workflows.team import FIX_IMAGE, OverlappingReleases
+from tests.workflows.overlapping_releases import FIX_IMAGE, OverlappingReleases
 
 pytestmark = pytest.mark.extended
 

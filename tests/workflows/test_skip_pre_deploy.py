@@ -11,8 +11,8 @@ from quorumshift.domain.request.request import parse_request
 from quorumshift.usecases.serving_image import is_serving_image
 from tasks import register_task_definition
 from tests.service_lifecycle.simulation import SimulatedService
-from tests.tasks.stubs import payload
-from tests.usecases.revision_account import OWN, Account
+from tests.tasks.stubs import build_invoke_response
+from tests.usecases.revision_account import OWN_REPOSITORY, Account
 
 
 @pytest.fixture(params=["codedeploy", "ecs"])
@@ -31,7 +31,7 @@ def account(monkeypatch):
         yield created
 
 
-def run(service, expected_end, **request):
+def deploy_and_expect(service, expected_end, **request):
     execution = service.start(**request)
     service.expect_end(execution, expected_end)
     service.sleep(60)
@@ -44,29 +44,34 @@ def test_a_setting_can_be_changed_after_a_migration_was_rolled_back(service):
 
     def migrate_forward_only(Payload, **_):
         digests.append(json.loads(Payload)["image"])
-        return payload({"ok": digests[-1] == max(digests), "reason": "unknown schema version"})
+        return build_invoke_response(
+            {"ok": digests[-1] == max(digests), "reason": "unknown schema version"}
+        )
 
     service.answer("lambda.invoke", migrate_forward_only)
-    run(service, "Deployed", image=service.push_image())
-    run(service, "Deployed", image=service.push_image())
-    run(service, "Deployed", taskDefinition="previous")
+    deploy_and_expect(service, "Deployed", image=service.push_image())
+    deploy_and_expect(service, "Deployed", image=service.push_image())
+    deploy_and_expect(service, "Deployed", taskDefinition="previous")
     service.update_stack("more memory")
 
-    assert "--skip-pre-deploy" in run(service, "Failed", applySettings=True).cause
-    run(service, "Deployed", applySettings=True, skipPreDeploy=True)
+    assert "--skip-pre-deploy" in deploy_and_expect(service, "Failed", applySettings=True).cause
+    deploy_and_expect(service, "Deployed", applySettings=True, skipPreDeploy=True)
     assert service.read_version(service.service.serving()[0]) == ("v2", "more memory")
 
     digests.clear()
-    run(service, "Deployed", image=service.push_image())
+    deploy_and_expect(service, "Deployed", image=service.push_image())
     assert len(digests) == 1
 
 
 @pytest.mark.extended
 def test_skipping_is_neither_suggested_nor_allowed_for_a_new_image(service):
-    service.answer("lambda.invoke", lambda **_: payload({"ok": False}))
+    service.answer("lambda.invoke", lambda **_: build_invoke_response({"ok": False}))
     image = service.push_image()
-    assert "skip" not in run(service, "Failed", image=image).cause
-    assert run(service, "Failed", image=image, skipPreDeploy=True).error == "InvalidRequest"
+    assert "skip" not in deploy_and_expect(service, "Failed", image=image).cause
+    assert (
+        deploy_and_expect(service, "Failed", image=image, skipPreDeploy=True).error
+        == "InvalidRequest"
+    )
     assert service.deployments == {}
 
 
@@ -80,7 +85,7 @@ def test_skip_pre_deploy_accepts_the_serving_image_under_any_of_its_tags(account
 @pytest.mark.extended
 def test_a_moved_tag_or_another_revisions_image_cannot_skip_the_steps(account):
     account.push("new")  # moves the serving revision's tag
-    for revision in ("current", account.register(f"{OWN}:new")):
+    for revision in ("current", account.register(f"{OWN_REPOSITORY}:new")):
         with pytest.raises(InvalidRequest, match="only if the image is unchanged"):
             account.deploy(taskDefinition=revision, skipPreDeploy=True)
 

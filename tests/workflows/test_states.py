@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from quorumshift.states import DEPLOY, HANDOVER, REPAIRS, ROLLING, STATES, State, StateType
-from tests.workflows.interpreter import type_of
+from tests.workflows.interpreter import get_state_type
 from workflows.rendered import machine
 
 ROOT = Path(__file__).parents[2]
@@ -42,7 +42,8 @@ def test_the_state_table_matches_each_machines_names_types_and_comments(
     name: str, states: tuple[State, ...]
 ) -> None:
     actual = {
-        key: (type_of(fields), fields["Comment"]) for key, fields in machine(name)["States"].items()
+        key: (get_state_type(fields), fields["Comment"])
+        for key, fields in machine(name)["States"].items()
     }
     assert actual == {state.name: (state.type, state.comment) for state in states}
 

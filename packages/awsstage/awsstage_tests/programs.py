@@ -68,10 +68,10 @@ def launch(service, definition, count=1, **options):
         networkConfiguration=service.network,
         **options,
     )
-    return started(service, count)
+    return wait_for_started_tasks(service, count)
 
 
-def started(service, count):
+def wait_for_started_tasks(service, count):
     """Wait until ``count`` tasks have started or failed to start, and return them, oldest first."""
 
     def past_pending():
@@ -82,7 +82,7 @@ def started(service, count):
     return sorted(past_pending(), key=lambda task: task.number)[:count]
 
 
-def inside(task, expression):
+def evaluate_in_task(task, expression):
     """Evaluate the expression in a task that runs ``SERVER``."""
 
     def post_expression():
@@ -97,11 +97,11 @@ def inside(task, expression):
     return until(post_expression)[0]
 
 
-def disk(service, task):
+def get_task_directory(service, task):
     return service.world.directory / "tasks" / task.id
 
 
-def alive(pid):
+def is_process_alive(pid):
     try:
         return Path(f"/proc/{pid}/stat").read_text().rpartition(") ")[2][0] != "Z"
     except OSError:

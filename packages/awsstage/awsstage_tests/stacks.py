@@ -21,15 +21,15 @@ def ref(name: str) -> dict[str, str]:
     return {"Ref": name}
 
 
-def att(name: str, attribute: str) -> dict[str, list[str]]:
+def get_att(name: str, attribute: str) -> dict[str, list[str]]:
     return {"Fn::GetAtt": [name, attribute]}
 
 
-def unique(name: str) -> str:
+def make_unique_name(name: str) -> str:
     return f"{name}-{uuid.uuid4().hex[:8]}"
 
 
-def parameter(value):
+def build_ssm_parameter(value):
     return resource("SSM::Parameter", Type="String", Value=value)
 
 
@@ -44,7 +44,11 @@ def policy_document(action, arn="*"):
 
 class Stack:
     def __init__(self, world):
-        self.world, self.client, self.name = world, world.client("cloudformation"), unique("stack")
+        self.world, self.client, self.name = (
+            world,
+            world.client("cloudformation"),
+            make_unique_name("stack"),
+        )
         self._exists = False
 
     def deploy(self, resources, exports=None):

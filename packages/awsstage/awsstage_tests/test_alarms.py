@@ -51,7 +51,7 @@ TWO_OF_THREE = {
 EARLY = {"----X": (KEEP, KEEP, ALARM, OK)}
 
 
-def cases() -> list[Any]:
+def build_missing_data_cases() -> list[Any]:
     return [
         pytest.param(points, needed, treatment, state, id=f"{needed}of3-{points}-{treatment}")
         for needed, table in ((3, THREE_OF_THREE), (2, TWO_OF_THREE), (3, EARLY))
@@ -60,17 +60,17 @@ def cases() -> list[Any]:
     ]
 
 
-def values(points: str) -> list[float | None]:
+def parse_datapoints(points: str) -> list[float | None]:
     return [{"X": 2.0, "0": 0.5, "-": None}[point] for point in points]
 
 
-@pytest.mark.parametrize(("points", "needed", "treatment", "state"), cases())
+@pytest.mark.parametrize(("points", "needed", "treatment", "state"), build_missing_data_cases())
 def test_missing_data_gives_the_alarm_states_that_aws_documents(
     points: str, needed: int, treatment: str, state: str | None
 ) -> None:
     criteria = AlarmCriteria("GreaterThanThreshold", 1.0, 3, needed, treatment)
     assert len(points) == criteria.periods + EXTRA_PERIODS
-    assert evaluate_datapoints(values(points), criteria).state == state
+    assert evaluate_datapoints(parse_datapoints(points), criteria).state == state
 
 
 def test_each_comparison_operator_alarms_on_its_side_of_the_threshold() -> None:
@@ -109,7 +109,7 @@ def test_state_reasons_use_cloudwatch_wording() -> None:
     )
 
 
-class Watched:
+class ObservedAlarm:
     """An alarm on a metric that's unique to the test.
 
     The ``notices`` queue receives the alarm's SNS notifications, and the ``events`` queue its
@@ -195,7 +195,7 @@ def until(condition: Callable[[], object], seconds: float = 60) -> None:
 
 @pytest.mark.slow
 def test_alarm_state_changes_reach_sns_eventbridge_and_the_event_log(world: World) -> None:
-    alarm = Watched(world, EvaluationPeriods=1)
+    alarm = ObservedAlarm(world, EvaluationPeriods=1)
     until(lambda: alarm.state() == "OK")  # no data is not breaching
     alarm.put_until(1.5, "ALARM")
     described = alarm.described()
@@ -245,7 +245,7 @@ def test_alarm_state_changes_reach_sns_eventbridge_and_the_event_log(world: Worl
 @pytest.mark.slow
 def test_an_alarm_without_data_follows_its_treat_missing_data_setting(world: World) -> None:
     alarms = {
-        treatment: Watched(world, TreatMissingData=treatment, EvaluationPeriods=1)
+        treatment: ObservedAlarm(world, TreatMissingData=treatment, EvaluationPeriods=1)
         for treatment in MISSING_DATA_TREATMENTS
     }
     until(lambda: alarms["breaching"].state() == "ALARM" and alarms["notBreaching"].state() == "OK")
@@ -268,7 +268,7 @@ def test_a_metric_math_alarm_follows_its_expression_and_reports_its_queries(worl
     """The error rate is 30% and then 10%, against a threshold of 20%."""
     percent = {"Id": "e", "Expression": "IF(bad > 0, 100 * bad / every, 0)", "Label": "percent"}
     queries = [percent, _build_sum_query("bad", "Bad"), _build_sum_query("every", "Every")]
-    alarm = Watched(world, EvaluationPeriods=1, Threshold=20, Metrics=queries, **NO_METRIC)
+    alarm = ObservedAlarm(world, EvaluationPeriods=1, Threshold=20, Metrics=queries, **NO_METRIC)
 
     def put_until(bad: int, state: str) -> None:
         data = [{"MetricName": "Bad", "Value": bad}, {"MetricName": "Every", "Value": 10}]
@@ -331,11 +331,11 @@ def test_unsupported_or_invalid_metric_math_is_refused(expression: str) -> None:
 def test_an_unsupported_alarm_logs_an_error_and_stays_in_insufficient_data(world: World) -> None:
     band = {"Id": "e", "Expression": "ANOMALY_DETECTION_BAND(m, 2)"}
     alarms = {
-        "metric math": Watched(
+        "metric math": ObservedAlarm(
             world, Metrics=[band, _build_sum_query("m", "Slowness")], **NO_METRIC
         ),
-        "p99": Watched(world, Statistic=None, ExtendedStatistic="p99"),
-        "period (10 s)": Watched(world, Period=10),
+        "p99": ObservedAlarm(world, Statistic=None, ExtendedStatistic="p99"),
+        "period (10 s)": ObservedAlarm(world, Period=10),
     }
     for what, alarm in alarms.items():
         until(
@@ -398,7 +398,7 @@ def test_alarms_ignore_data_from_before_the_alarm_engine_is_released(world: Worl
     """``hold`` makes an engine ignore all data until ``release``. The simulator's shared engine
     evaluates none of the minutes used here."""
     alarm, engine, length = (
-        Watched(world, EvaluationPeriods=1),
+        ObservedAlarm(world, EvaluationPeriods=1),
         AlarmEngine(world),
         real_seconds_per_minute(world),
     )

@@ -31,7 +31,7 @@ pytestmark = pytest.mark.extended
 Scenario = Callable[[Rig], Awaitable[None]]
 
 
-def play(folder: Path, scenario: Scenario, speed: float = 60) -> None:
+def run_scenario(folder: Path, scenario: Scenario, speed: float = 60) -> None:
     """Run a scenario against a new load balancer process, with a timeout of one minute."""
 
     async def run() -> None:
@@ -41,7 +41,7 @@ def play(folder: Path, scenario: Scenario, speed: float = 60) -> None:
     asyncio.run(run())
 
 
-async def two_colours(rig: Rig, **group_settings: Any) -> tuple[str, str]:
+async def start_blue_and_green(rig: Rig, **group_settings: Any) -> tuple[str, str]:
     """Start a healthy target in each of two groups, send all traffic to blue, and return both
     targets' addresses."""
     blue = (await rig.backend(0, "blue")).address
@@ -54,7 +54,7 @@ async def two_colours(rig: Rig, **group_settings: Any) -> tuple[str, str]:
     return blue, green
 
 
-async def ask(session: aiohttp.ClientSession, url: str, times: int) -> Counter[str]:
+async def count_responses(session: aiohttp.ClientSession, url: str, times: int) -> Counter[str]:
     """Send ``times`` GET requests, and count the responses by body, which is the target's name."""
     bodies: Counter[str] = Counter()
     for _ in range(times):
@@ -64,7 +64,7 @@ async def ask(session: aiohttp.ClientSession, url: str, times: int) -> Counter[s
     return bodies
 
 
-async def raw(rig: Rig, *pieces: bytes, until: bytes = b"") -> bytes:
+async def send_raw_bytes(rig: Rig, *pieces: bytes, until: bytes = b"") -> bytes:
     """Write ``pieces`` to the production listener and read to the end, or to ``until``."""
     reader, writer = await asyncio.open_connection(rig.world.block.balancer, PORT)
     response = b""
@@ -79,19 +79,19 @@ async def raw(rig: Rig, *pieces: bytes, until: bytes = b"") -> bytes:
 
 def test_requests_are_split_by_the_current_target_group_weights(tmp_path: Path) -> None:
     async def scenario(rig: Rig) -> None:
-        await two_colours(rig)
+        await start_blue_and_green(rig)
         async with aiohttp.ClientSession() as session:
-            assert await ask(session, rig.url, 50) == {"blue": 50}
+            assert await count_responses(session, rig.url, 50) == {"blue": 50}
             rig.weights(blue=0, green=100)
             await rig.apply()
-            assert await ask(session, rig.url, 50) == {"green": 50}
+            assert await count_responses(session, rig.url, 50) == {"green": 50}
             rig.weights(blue=70, green=30)
             await rig.apply()
-            answers = await ask(session, rig.url, 800)
+            answers = await count_responses(session, rig.url, 800)
         assert answers.total() == 800
         assert abs(answers["green"] - 240) < 78  # six standard deviations
 
-    play(tmp_path, scenario)
+    run_scenario(tmp_path, scenario)
 
 
 def test_healthy_targets_receive_requests_round_robin(tmp_path: Path) -> None:
@@ -102,14 +102,14 @@ def test_healthy_targets_receive_requests_round_robin(tmp_path: Path) -> None:
         await rig.apply()
         await rig.healthy(*addresses)
         async with aiohttp.ClientSession() as session:
-            assert await ask(session, rig.url, 30) == {"t0": 10, "t1": 10, "t2": 10}
+            assert await count_responses(session, rig.url, 30) == {"t0": 10, "t1": 10, "t2": 10}
 
-    play(tmp_path, scenario)
+    run_scenario(tmp_path, scenario)
 
 
 def test_changing_weights_under_load_drops_no_request_or_connection(tmp_path: Path) -> None:
     async def scenario(rig: Rig) -> None:
-        await two_colours(rig)
+        await start_blue_and_green(rig)
         opened: list[object] = []
         trace = aiohttp.TraceConfig()
 
@@ -141,12 +141,12 @@ def test_changing_weights_under_load_drops_no_request_or_connection(tmp_path: Pa
         assert answers["blue"] > 50
         assert answers["green"] > 50
 
-    play(tmp_path, scenario)
+    run_scenario(tmp_path, scenario)
 
 
 def test_stopping_a_drained_target_fails_no_request(tmp_path: Path) -> None:
     async def scenario(rig: Rig) -> None:
-        blue, green = await two_colours(rig)
+        blue, green = await start_blue_and_green(rig)
         over = asyncio.Event()
         served = asyncio.Semaphore(0)
 
@@ -176,7 +176,7 @@ def test_stopping_a_drained_target_fails_no_request(tmp_path: Path) -> None:
         assert rig.health(blue) == ["initial", "healthy", "draining", "unused"]
         assert rig.health(green)[-1] == "healthy"
 
-    play(tmp_path, scenario)
+    run_scenario(tmp_path, scenario)
 
 
 def test_sticky_cookies_keep_a_client_on_a_target_until_it_leaves_the_rotation(
@@ -192,25 +192,29 @@ def test_sticky_cookies_keep_a_client_on_a_target_until_it_leaves_the_rotation(
         for _ in range(6):
             jar = aiohttp.CookieJar(unsafe=True)  # cookies of IP addresses
             async with aiohttp.ClientSession(cookie_jar=jar) as session:
-                held = await ask(session, rig.url, 12)
+                held = await count_responses(session, rig.url, 12)
                 assert len(held) == 1
                 assert {cookie.key for cookie in jar} == {"AWSALB", "AWSALBTG"}
         rig.weights(blue=0, green=100, sticky=3600.0)
         await rig.apply()
         jar = aiohttp.CookieJar(unsafe=True)
         async with aiohttp.ClientSession(cookie_jar=jar) as session:
-            assert await ask(session, rig.url, 3) == {"t2": 3}
+            assert await count_responses(session, rig.url, 3) == {"t2": 3}
             rig.weights(blue=100, green=0, sticky=3600.0)
             await rig.apply()
-            [(first, _)] = (await ask(session, rig.url, 4)).items()  # always the same blue target
+            [(first, _)] = (
+                await count_responses(session, rig.url, 4)
+            ).items()  # always the same blue target
             gone = addresses[int(first[1])]
             other = addresses[1 - int(first[1])]
             rig.group("blue", other, sticky=86_400.0)
             await rig.apply()
-            assert list(await ask(session, rig.url, 4)) == [f"t{addresses.index(other)}"]
+            assert list(await count_responses(session, rig.url, 4)) == [
+                f"t{addresses.index(other)}"
+            ]
             assert rig.health(gone)[-1] == "draining"
 
-    play(tmp_path, scenario)
+    run_scenario(tmp_path, scenario)
 
 
 def test_expired_malformed_and_differently_named_cookies_are_ignored() -> None:
@@ -226,7 +230,7 @@ def test_a_websocket_stays_open_after_a_weight_change_and_while_its_target_drain
     tmp_path: Path,
 ) -> None:
     async def scenario(rig: Rig) -> None:
-        blue, _ = await two_colours(rig, delay=3600.0)
+        blue, _ = await start_blue_and_green(rig, delay=3600.0)
         async with (
             aiohttp.ClientSession() as session,
             session.ws_connect(rig.url + "/ws") as link,
@@ -238,9 +242,9 @@ def test_a_websocket_stays_open_after_a_weight_change_and_while_its_target_drain
             assert rig.health(blue)[-1] == "draining"
             await link.send_str("still here")
             assert await link.receive_str() == "still here"
-            assert await ask(session, rig.url, 10) == {"green": 10}
+            assert await count_responses(session, rig.url, 10) == {"green": 10}
 
-    play(tmp_path, scenario)
+    run_scenario(tmp_path, scenario)
 
 
 def test_the_deregistration_delay_closes_websockets_but_lets_requests_finish(
@@ -249,14 +253,14 @@ def test_the_deregistration_delay_closes_websockets_but_lets_requests_finish(
     """The delay runs in simulated time for WebSockets, but in real time for requests in flight."""
 
     async def scenario(rig: Rig) -> None:
-        blue, _ = await two_colours(rig, delay=60.0)
+        blue, _ = await start_blue_and_green(rig, delay=60.0)
         rig.backends[0].held_until = closed = asyncio.Event()
         async with (
             aiohttp.ClientSession() as session,
             session.ws_connect(rig.url + "/ws") as link,
         ):
             assert await link.receive_str() == "blue"
-            slow = asyncio.create_task(ask(session, rig.url, 1))
+            slow = asyncio.create_task(count_responses(session, rig.url, 1))
             while not rig.backends[0].seen:
                 await asyncio.sleep(0.01)
             rig.weights(blue=0, green=100)
@@ -272,7 +276,7 @@ def test_the_deregistration_delay_closes_websockets_but_lets_requests_finish(
         await rig.until(lambda: rig.health(blue)[-1] == "unused")
         assert rig.process.poll() is None
 
-    play(tmp_path, scenario)
+    run_scenario(tmp_path, scenario)
 
 
 def test_health_checks_report_failing_and_recovered_targets_with_reasons(tmp_path: Path) -> None:
@@ -304,7 +308,7 @@ def test_health_checks_report_failing_and_recovered_targets_with_reasons(tmp_pat
             "Health checks failed",
         )
 
-    play(tmp_path, scenario, speed=240)
+    run_scenario(tmp_path, scenario, speed=240)
 
 
 @pytest.mark.parametrize(("verdict", "pause"), [(groups.TIMED_OUT, 300), (groups.REFUSED, 5)])
@@ -332,12 +336,12 @@ def test_a_target_that_is_still_starting_is_not_unhealthy(tmp_path: Path) -> Non
         await rig.healthy(address)
         assert rig.health(address) == ["initial", "healthy"]
 
-    play(tmp_path, scenario, speed=240)
+    run_scenario(tmp_path, scenario, speed=240)
 
 
 def test_a_group_that_no_listener_uses_is_not_checked(tmp_path: Path) -> None:
     async def scenario(rig: Rig) -> None:
-        _, green = await two_colours(rig)
+        _, green = await start_blue_and_green(rig)
         rig.group("green", green, used=False)
         await rig.apply()
         assert rig.health(green) == ["initial", "healthy", "unused"]
@@ -346,7 +350,7 @@ def test_a_group_that_no_listener_uses_is_not_checked(tmp_path: Path) -> None:
         await rig.healthy(green)
         assert rig.health(green)[2:] == ["unused", "initial", "healthy"]
 
-    play(tmp_path, scenario)
+    run_scenario(tmp_path, scenario)
 
 
 def test_an_empty_group_returns_503_and_an_all_unhealthy_group_fails_open(tmp_path: Path) -> None:
@@ -363,9 +367,9 @@ def test_an_empty_group_returns_503_and_an_all_unhealthy_group_fails_open(tmp_pa
             await rig.apply()
             for one in ill:
                 await rig.until(lambda: rig.health(one.address)[-1] == "unhealthy")  # noqa: B023 # awaited at once
-            assert await ask(session, rig.url, 4) == {"ill0": 2, "ill1": 2}
+            assert await count_responses(session, rig.url, 4) == {"ill0": 2, "ill1": 2}
 
-    play(tmp_path, scenario, speed=240)
+    run_scenario(tmp_path, scenario, speed=240)
 
 
 def test_a_refused_connection_tries_another_target_and_a_dropped_one_returns_502(
@@ -381,17 +385,17 @@ def test_a_refused_connection_tries_another_target_and_a_dropped_one_returns_502
         await rig.healthy(*addresses)
         await targets[0].stop()
         async with aiohttp.ClientSession() as session:
-            assert await ask(session, rig.url, 6) == {"t1": 6}
+            assert await count_responses(session, rig.url, 6) == {"t1": 6}
             async with session.get(rig.url + "/cut") as answer:
                 assert answer.status == 502
             assert [one["path"] for one in targets[1].seen].count("/cut") == 1  # never sent twice
             await targets[1].stop()
             async with session.get(rig.url) as answer:
                 assert answer.status == 502
-        await rig.until(lambda: own_answers(rig, "502") == 2)
-        assert total(rig, "refused") >= 4
+        await rig.until(lambda: count_balancer_responses(rig, "502") == 2)
+        assert sum_group_metric(rig, "refused") >= 4
 
-    play(tmp_path, scenario, speed=240)
+    run_scenario(tmp_path, scenario, speed=240)
 
 
 def test_the_idle_timeout_returns_504_for_a_slow_target_and_closes_idle_clients(
@@ -399,7 +403,7 @@ def test_the_idle_timeout_returns_504_for_a_slow_target_and_closes_idle_clients(
 ) -> None:
     async def scenario(rig: Rig) -> None:
         rig.idle_timeout = 0.5
-        await two_colours(rig)
+        await start_blue_and_green(rig)
         rig.backends[0].delay = 30
         async with aiohttp.ClientSession() as session:
             waiting = asyncio.open_connection(rig.world.block.balancer, PORT)
@@ -409,12 +413,12 @@ def test_the_idle_timeout_returns_504_for_a_slow_target_and_closes_idle_clients(
             assert await reader.read() == b""  # the idle connection was closed
             writer.close()
 
-    play(tmp_path, scenario)
+    run_scenario(tmp_path, scenario)
 
 
 def test_bodies_stream_both_ways(tmp_path: Path) -> None:
     async def scenario(rig: Rig) -> None:
-        await two_colours(rig)
+        await start_blue_and_green(rig)
         body = bytes(range(256)) * 20_000
         async with aiohttp.ClientSession() as session:
             async with session.put(rig.url, data=body) as answer:
@@ -431,42 +435,48 @@ def test_bodies_stream_both_ways(tmp_path: Path) -> None:
                 assert len(await answer.read()) == 1_000_000
             async with session.head(rig.url) as answer:
                 assert (answer.status, await answer.read()) == (200, b"")
-            assert await ask(session, rig.url, 3) == {"blue": 3}
+            assert await count_responses(session, rig.url, 3) == {"blue": 3}
         headers = rig.backends[0].seen[0]
         assert headers["X-Forwarded-For"] == "127.0.0.1"
         assert (headers["X-Forwarded-Port"], headers["X-Forwarded-Proto"]) == ("8080", "http")
 
-    play(tmp_path, scenario)
+    run_scenario(tmp_path, scenario)
 
 
 def test_unusual_but_valid_http_is_served_and_malformed_http_is_rejected(tmp_path: Path) -> None:
     async def scenario(rig: Rig) -> None:
-        await two_colours(rig)
+        await start_blue_and_green(rig)
         get = b"GET / HTTP/1.1\r\nHost: a\r\n\r\n"
         last = b"GET / HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n"
-        assert (await raw(rig, get + get + last)).count(b"\r\n\r\nblue") == 3  # pipelined
-        assert b"\r\n\r\nblue" in await raw(rig, *(last[at : at + 7] for at in range(0, 60, 7)))
-        assert (await raw(rig, b"GET / HTTP/1.0\r\n\r\n")).endswith(b"\r\n\r\nblue")
+        assert (await send_raw_bytes(rig, get + get + last)).count(
+            b"\r\n\r\nblue"
+        ) == 3  # pipelined
+        assert b"\r\n\r\nblue" in await send_raw_bytes(
+            rig, *(last[at : at + 7] for at in range(0, 60, 7))
+        )
+        assert (await send_raw_bytes(rig, b"GET / HTTP/1.0\r\n\r\n")).endswith(b"\r\n\r\nblue")
         wants = b"PUT / HTTP/1.1\r\nHost: a\r\nContent-Length: 2\r\nExpect: 100-continue\r\n\r\n"
-        assert (await raw(rig, wants, until=b"Continue\r\n\r\n")).startswith(b"HTTP/1.1 100")
+        assert (await send_raw_bytes(rig, wants, until=b"Continue\r\n\r\n")).startswith(
+            b"HTTP/1.1 100"
+        )
         both = (
             b"PUT / HTTP/1.1\r\nHost: a\r\nContent-Length: 2\r\nTransfer-Encoding: chunked\r\n\r\n"
         )
-        assert (await raw(rig, both)).startswith(b"HTTP/1.1 400")
-        assert (await raw(rig, b"GET / HTTP/3\r\n\r\n")).startswith(b"HTTP/1.1 505")
+        assert (await send_raw_bytes(rig, both)).startswith(b"HTTP/1.1 400")
+        assert (await send_raw_bytes(rig, b"GET / HTTP/3\r\n\r\n")).startswith(b"HTTP/1.1 505")
         broken = b"PUT / HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\nxx\r\n"
-        assert (await raw(rig, broken)).startswith(b"HTTP/1.1 400")
+        assert (await send_raw_bytes(rig, broken)).startswith(b"HTTP/1.1 400")
         async with aiohttp.ClientSession() as session:
-            assert await ask(session, rig.url, 2) == {"blue": 2}
+            assert await count_responses(session, rig.url, 2) == {"blue": 2}
 
-    play(tmp_path, scenario)
+    run_scenario(tmp_path, scenario)
 
 
 def test_listener_rules_match_path_method_and_header_and_can_return_a_fixed_response(
     tmp_path: Path,
 ) -> None:
     async def scenario(rig: Rig) -> None:
-        await two_colours(rig)
+        await start_blue_and_green(rig)
         default = rig.rules
         green = state.Action((state.Share("green", 1),), 0, 0, "", "")
         fixed = state.Action((), 0, 418, "tea", "text/plain")
@@ -477,27 +487,27 @@ def test_listener_rules_match_path_method_and_header_and_can_return_a_fixed_resp
         rig.rules = tuple(state.Rule(conditions, action) for conditions, action in rules) + default
         await rig.apply()
         async with aiohttp.ClientSession() as session:
-            assert await ask(session, rig.url + "/new/thing?a=1", 2) == {"green": 2}
-            assert await ask(session, rig.url + "/naw", 2) == {"green": 2}
-            assert await ask(session, rig.url + "/New/thing", 2) == {"blue": 2}
+            assert await count_responses(session, rig.url + "/new/thing?a=1", 2) == {"green": 2}
+            assert await count_responses(session, rig.url + "/naw", 2) == {"green": 2}
+            assert await count_responses(session, rig.url + "/New/thing", 2) == {"blue": 2}
             async with session.delete(rig.url) as answer:
                 assert (answer.status, await answer.text()) == (418, "tea")
             async with session.get(rig.url, headers={"x-colour": "green"}) as answer:
                 assert await answer.text() == "green"
 
-    play(tmp_path, scenario)
+    run_scenario(tmp_path, scenario)
 
 
-def total(rig: Rig, key: str, group: str = "blue") -> Any:
+def sum_group_metric(rig: Rig, key: str, group: str = "blue") -> Any:
     return sum(report["groups"].get(group, {}).get(key, 0) for report in rig.heard("metrics"))
 
 
-def timed(rig: Rig) -> Any:
+def count_timed_requests(rig: Rig) -> Any:
     groups = (report["groups"].get("blue") for report in rig.heard("metrics"))
     return sum(group["time"]["count"] for group in groups if group)
 
 
-def own_answers(rig: Rig, status: str) -> Any:
+def count_balancer_responses(rig: Rig, status: str) -> Any:
     """Count the responses with ``status`` that the load balancer generated itself."""
     status_counts = [report["balancers"]["app/lb/1"]["own"] for report in rig.heard("metrics")]
     return sum(counts.get(status, 0) for counts in status_counts)
@@ -505,27 +515,29 @@ def own_answers(rig: Rig, status: str) -> Any:
 
 def test_metrics_count_every_request_once(tmp_path: Path) -> None:
     async def scenario(rig: Rig) -> None:
-        await two_colours(rig)
+        await start_blue_and_green(rig)
         rig.backends[0].delay = 0.02
         began = time.monotonic()
         async with aiohttp.ClientSession() as session:
-            await ask(session, rig.url, 40)
-        await rig.until(lambda: timed(rig) == 40)  # the last one may be answered a period later
+            await count_responses(session, rig.url, 40)
+        await rig.until(
+            lambda: count_timed_requests(rig) == 40
+        )  # the last one may be answered a period later
         took = time.monotonic() - began
         buckets = [one["bucket"] for one in rig.heard("metrics")]
         assert buckets == sorted(set(buckets))
         every = [one["groups"] for one in rig.heard("metrics")]
         groups = [one["blue"] for one in every if "blue" in one]
         times = [one["time"] for one in groups]
-        assert total(rig, "requests") == 40
+        assert sum_group_metric(rig, "requests") == 40
         assert 0.8 < sum(one["sum"] for one in times) < took  # the requests were sequential
         assert min(one["minimum"] for one in times if one["count"]) >= 0.02
         assert sum(one["codes"].get("2", 0) for one in groups) == 40
         assert groups[-1]["healthy"]["maximum"] == 1
         assert groups[-1]["unhealthy"]["maximum"] == 0
-        assert total(rig, "requests", "green") == 0
+        assert sum_group_metric(rig, "requests", "green") == 0
 
-    play(tmp_path, scenario, speed=300)
+    run_scenario(tmp_path, scenario, speed=300)
 
 
 def test_a_listener_reports_a_port_in_use_and_binds_it_once_it_is_free(tmp_path: Path) -> None:
@@ -543,12 +555,12 @@ def test_a_listener_reports_a_port_in_use_and_binds_it_once_it_is_free(tmp_path:
         await rig.apply()
         await rig.healthy(blue.address)
         async with aiohttp.ClientSession() as session:
-            await ask(session, rig.url, 1)
+            await count_responses(session, rig.url, 1)
             await rig.apply(listeners=False)
             with pytest.raises(aiohttp.ClientConnectionError):
-                await ask(session, rig.url, 1)
+                await count_responses(session, rig.url, 1)
 
-    play(tmp_path, scenario)
+    run_scenario(tmp_path, scenario)
 
 
 @settings(deadline=None, suppress_health_check=[HealthCheck.too_slow])

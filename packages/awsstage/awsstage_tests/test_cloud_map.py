@@ -13,8 +13,15 @@ from botocore.exceptions import ClientError
 from awsstage.cloudmap.hosts import build_resolver_variables, write_hosts
 from awsstage.lambdas.code import build_zip_package
 from awsstage.testing.service import engine, service, until
-from awsstage_tests.programs import READY, define, disk, inside, launch, started
-from awsstage_tests.stacks import att, create, ref, resource
+from awsstage_tests.programs import (
+    READY,
+    define,
+    evaluate_in_task,
+    get_task_directory,
+    launch,
+    wait_for_started_tasks,
+)
+from awsstage_tests.stacks import create, get_att, ref, resource
 
 __all__ = ["create", "engine", "service"]
 
@@ -33,7 +40,7 @@ def registry(service, create):
         nodes = resource(
             "ServiceDiscovery::Service",
             Name="nodes",
-            NamespaceId=att("Zone", "Id"),
+            NamespaceId=get_att("Zone", "Id"),
             DnsConfig={
                 "DnsRecords": [{"Type": kind, "TTL": 10}],
                 "NamespaceId": ref("Zone"),
@@ -41,13 +48,13 @@ def registry(service, create):
             },
             HealthCheckCustomConfig={"FailureThreshold": 1},
         )
-        outputs = create({"Zone": zone, "Nodes": nodes}, {"Arn": att("Nodes", "Arn")})
+        outputs = create({"Zone": zone, "Nodes": nodes}, {"Arn": get_att("Nodes", "Arn")})
         return [{"registryArn": outputs["Arn"]}]
 
     return make
 
 
-def lookup(name):
+def build_lookup_expression(name):
     """Return Python source that evaluates to the addresses of ``name``."""
     return f"[found[4][0] for found in socket.getaddrinfo({name!r}, 80, type=socket.SOCK_STREAM)]"
 
@@ -60,11 +67,11 @@ def test_dns_returns_the_healthy_running_tasks_or_all_tasks_if_none_is_healthy(s
 
     def becomes(*tasks):
         expected = sorted(task.address for task in tasks)
-        until(lambda: sorted(inside(two, lookup(name))) == expected)
+        until(lambda: sorted(evaluate_in_task(two, build_lookup_expression(name))) == expected)
         assert sorted(service.engine.resolve(name)) == expected
 
     becomes(one, two)  # no task is healthy, so DNS returns all of them
-    (disk(service, one) / "ready").touch()
+    (get_task_directory(service, one) / "ready").touch()
     becomes(one)
     discovered = service.world.client("servicediscovery").discover_instances(
         NamespaceName=f"{service.name}.test", ServiceName="nodes", HealthStatus="HEALTHY"
@@ -72,7 +79,7 @@ def test_dns_returns_the_healthy_running_tasks_or_all_tasks_if_none_is_healthy(s
     (instance,) = discovered["Instances"]
     assert instance["InstanceId"] == one.id
     assert instance["Attributes"]["AWS_INSTANCE_IPV4"] == one.address
-    (disk(service, two) / "ready").touch()
+    (get_task_directory(service, two) / "ready").touch()
     becomes(one, two)
     service.ecs.stop_task(cluster=service.name, task=one.arn)
     becomes(two)
@@ -87,7 +94,7 @@ def test_both_task_sets_are_registered_and_dns_returns_at_most_eight_addresses(s
     launch(service, definition, 5, serviceRegistries=registries, deploymentController=controller)
     green = service.add_task_set(taskDefinition=definition, loadBalancers=[])
     assert green["serviceRegistries"] == registries
-    everybody, seen = {task.address for task in started(service, 10)}, set()
+    everybody, seen = {task.address for task in wait_for_started_tasks(service, 10)}, set()
 
     def all_were_seen():
         seen.update(service.engine.resolve(f"nodes.{service.name}.test"))
@@ -105,10 +112,10 @@ def test_a_program_that_is_not_python_resolves_names_too(service, registry):
         pytest.skip("this machine refuses user and mount namespaces")
     name = f"nodes.{service.name}.test"
     one, two = launch(service, define(service), 2, serviceRegistries=registry())
-    assert "hosts: files" in inside(one, "open('/etc/nsswitch.conf').read()").splitlines()
+    assert "hosts: files" in evaluate_in_task(one, "open('/etc/nsswitch.conf').read()").splitlines()
 
     def by_libc():
-        lines = inside(one, f"os.popen('getent ahostsv4 {name}').readlines()")
+        lines = evaluate_in_task(one, f"os.popen('getent ahostsv4 {name}').readlines()")
         return {line.split()[0] for line in lines}
 
     until(lambda: by_libc() == {one.address, two.address})
@@ -124,7 +131,7 @@ def test_a_failed_etc_hosts_mount_warns_once_and_programs_still_run(service, mon
     monkeypatch.setattr(service.engine.cloud_map, "_warned", False)
     before = len(service.world.events.all("warning"))
     tasks = launch(service, define(service), 2)
-    assert [inside(task, "address") for task in tasks] == [task.address for task in tasks]
+    assert [evaluate_in_task(task, "address") for task in tasks] == [task.address for task in tasks]
     (warning,) = service.world.events.all("warning")[before:]
     assert "only Python programs resolve Cloud Map names" in warning.text
 
@@ -172,17 +179,25 @@ def resolve(tmp_path):
 
 
 def test_the_resolver_reads_its_hosts_file_without_a_running_simulator(resolve):
-    assert resolve(lookup("One.a.test.")) == resolve(lookup(b"one.a.test")) == ["127.0.0.9"]
+    assert (
+        resolve(build_lookup_expression("One.a.test."))
+        == resolve(build_lookup_expression(b"one.a.test"))
+        == ["127.0.0.9"]
+    )
     assert resolve("socket.gethostbyname('one.a.test')") == "127.0.0.9"
     assert resolve("socket.gethostbyname_ex('one.a.test')[2]") == ["127.0.0.9"]
-    assert resolve(lookup("127.0.0.5")) == ["127.0.0.5"]
-    answers = resolve(f"[{lookup('many.a.test')} for _ in range(50)]")
+    assert resolve(build_lookup_expression("127.0.0.5")) == ["127.0.0.5"]
+    answers = resolve(f"[{build_lookup_expression('many.a.test')} for _ in range(50)]")
     assert {len(set(answer)) for answer in answers} == {8}
     assert len({address for answer in answers for address in answer}) == 10
 
 
 def test_a_private_name_without_a_record_does_not_exist(resolve):
-    assert resolve(lookup("none.a.test")) == resolve(lookup("a.test")) == -2  # EAI_NONAME
+    assert (
+        resolve(build_lookup_expression("none.a.test"))
+        == resolve(build_lookup_expression("a.test"))
+        == -2
+    )  # EAI_NONAME
 
 
 def test_a_program_s_own_sitecustomize_still_runs(resolve, tmp_path):
@@ -195,7 +210,7 @@ def test_a_lambda_function_in_the_vpc_resolves_cloud_map_names(service, registry
     (task,) = launch(service, define(service), serviceRegistries=registry())
     name, client = f"nodes.{service.name}.test", service.world.client("lambda")
     until(lambda: service.engine.resolve(name))
-    code = f"import socket\ndef handler(event, context): return {lookup(name)}"
+    code = f"import socket\ndef handler(event, context): return {build_lookup_expression(name)}"
     client.create_function(
         FunctionName=service.name,
         Role=role,

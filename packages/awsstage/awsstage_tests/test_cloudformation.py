@@ -16,12 +16,12 @@ from awsstage.cloudformation.kinds import CREATED_BY_API, NATIVE, RECORDED
 from awsstage.cloudformation.shapes import to_api_parameters
 from awsstage.core.unsupported import NotStaged
 from awsstage.core.world import World
-from awsstage_tests.stacks import Create, att, create, ref, resource, unique
+from awsstage_tests.stacks import Create, create, get_att, make_unique_name, ref, resource
 
 __all__ = ["create"]
 
 
-def refused(create: Create, resources: dict[str, Any]) -> str:
+def get_creation_error(create: Create, resources: dict[str, Any]) -> str:
     """Assert that creating a stack with these resources fails, and return the error message."""
     with pytest.raises(ClientError) as caught:
         create(resources)
@@ -30,7 +30,9 @@ def refused(create: Create, resources: dict[str, Any]) -> str:
 
 
 def test_an_unsupported_resource_type_is_refused_with_its_logical_id(create: Create) -> None:
-    message = refused(create, {"Cache": resource("ElastiCache::CacheCluster", Engine="redis")})
+    message = get_creation_error(
+        create, {"Cache": resource("ElastiCache::CacheCluster", Engine="redis")}
+    )
     assert "Cache (AWS::ElastiCache::CacheCluster): awsstage does not support" in message
 
 
@@ -46,7 +48,7 @@ def test_an_unsupported_resource_type_is_refused_with_its_logical_id(create: Cre
 def test_a_failed_stack_cannot_roll_back_over_a_bucket_with_objects(
     world: World, monkeypatch: pytest.MonkeyPatch, policy: str, objects: int, status: str
 ) -> None:
-    name, client = unique("logs"), world.client("cloudformation")
+    name, client = make_unique_name("logs"), world.client("cloudformation")
 
     def fail(*_: Any) -> None:
         for key in range(objects):
@@ -65,22 +67,26 @@ def test_a_failed_stack_cannot_roll_back_over_a_bucket_with_objects(
 
 
 def test_a_property_that_moto_would_ignore_is_refused(create: Create) -> None:
-    message = refused(create, {"Group": resource("Logs::LogGroup", LogGroupClass="DELIVERY")})
+    message = get_creation_error(
+        create, {"Group": resource("Logs::LogGroup", LogGroupClass="DELIVERY")}
+    )
     assert "Group (AWS::Logs::LogGroup): awsstage would ignore the properties" in message
     assert "LogGroupClass" in message
 
 
 def test_a_property_unknown_to_the_service_api_is_refused(create: Create) -> None:
-    message = refused(create, {"App": resource("CodeDeploy::Application", Colour="green")})
+    message = get_creation_error(
+        create, {"App": resource("CodeDeploy::Application", Colour="green")}
+    )
     assert "App (AWS::CodeDeploy::Application): property .Colour" in message
 
 
 def test_get_att_of_an_unknown_attribute_is_refused(create: Create) -> None:
-    message = refused(
+    message = get_creation_error(
         create,
         {
             "App": resource("CodeDeploy::Application", ComputePlatform="ECS"),
-            "Topic": resource("SNS::Topic", DisplayName=att("App", "Arn")),
+            "Topic": resource("SNS::Topic", DisplayName=get_att("App", "Arn")),
         },
     )
     assert "Topic (AWS::SNS::Topic): Fn::GetAtt Arn of AWS::CodeDeploy::Application" in message
@@ -94,7 +100,7 @@ def test_a_failed_api_call_is_reported_with_the_logical_id_of_its_resource(creat
         Protocol="HTTP",
         DefaultActions=[{"Type": "fixed-response", "FixedResponseConfig": {"StatusCode": "404"}}],
     )
-    message = refused(create, {"Web": rule})
+    message = get_creation_error(create, {"Web": rule})
     assert message.startswith("Web (AWS::ElasticLoadBalancingV2::Listener): An error occurred")
 
 
@@ -110,7 +116,7 @@ def test_free_form_hook_details_are_passed_to_the_api_unchanged() -> None:
 def test_a_kms_key_from_a_template_can_be_described_by_its_alias(
     world: World, create: Create
 ) -> None:
-    name, kms = unique("alias/key"), world.client("kms")
+    name, kms = make_unique_name("alias/key"), world.client("kms")
     key = resource("KMS::Key", KeyPolicy={"Statement": []})
     create({"Key": key, "Alias": resource("KMS::Alias", AliasName=name, TargetKeyId=ref("Key"))})
     assert kms.describe_key(KeyId=name)["KeyMetadata"]["Enabled"]
@@ -119,7 +125,7 @@ def test_a_kms_key_from_a_template_can_be_described_by_its_alias(
 def test_an_alarm_is_created_with_its_properties_and_exposes_its_name_and_arn(
     world: World, create: Create
 ) -> None:
-    name = unique("alarm")
+    name = make_unique_name("alarm")
     alarm = resource(
         "CloudWatch::Alarm",
         AlarmName=name,
@@ -133,7 +139,7 @@ def test_an_alarm_is_created_with_its_properties_and_exposes_its_name_and_arn(
         ComparisonOperator="GreaterThanThreshold",
         TreatMissingData="notBreaching",
     )
-    outputs = create({"Slow": alarm}, {"Name": ref("Slow"), "Arn": att("Slow", "Arn")})
+    outputs = create({"Slow": alarm}, {"Name": ref("Slow"), "Arn": get_att("Slow", "Arn")})
     assert outputs["Name"] == name
     (made,) = world.client("cloudwatch").describe_alarms(AlarmNames=[name])["MetricAlarms"]
     assert outputs["Arn"] == made["AlarmArn"]
@@ -145,7 +151,7 @@ def test_an_email_subscription_is_created_for_a_topic(world: World, create: Crea
     address = "someone@example.com"
     outputs = create(
         {
-            "Topic": resource("SNS::Topic", TopicName=unique("topic")),
+            "Topic": resource("SNS::Topic", TopicName=make_unique_name("topic")),
             "Mail": resource(
                 "SNS::Subscription", TopicArn=ref("Topic"), Protocol="email", Endpoint=address
             ),
@@ -160,7 +166,7 @@ def test_an_email_subscription_is_created_for_a_topic(world: World, create: Crea
 def test_a_bucket_policy_that_requires_tls_does_not_block_the_simulators_plain_http(
     world: World, create: Create
 ) -> None:
-    name = unique("bucket")
+    name = make_unique_name("bucket")
     plain = {"Bool": {"aws:SecureTransport": "false"}}
     refuses = {"Effect": "Deny", "Principal": "*", "Action": "s3:*", "Resource": "*"}
     policy = {"Version": "2012-10-17", "Statement": [{**refuses, "Condition": plain}]}
@@ -199,7 +205,7 @@ def test_a_state_machine_with_definition_substitutions_runs(
     world: World, create: Create, role: str
 ) -> None:
     source = "def handler(event, context): return event"
-    name = unique("echo")
+    name = make_unique_name("echo")
     function = resource(
         "Lambda::Function",
         FunctionName=name,
@@ -213,11 +219,11 @@ def test_a_state_machine_with_definition_substitutions_runs(
     states = {"Echo": {"Type": "Task", "Resource": "${Echo}", "End": True}}
     machine = resource(
         "StepFunctions::StateMachine",
-        StateMachineName=unique("machine"),
+        StateMachineName=make_unique_name("machine"),
         StateMachineType="STANDARD",
         RoleArn=role,
         DefinitionString=json.dumps({"StartAt": "Echo", "States": states}),
-        DefinitionSubstitutions={"Echo": att("Function", "Arn")},
+        DefinitionSubstitutions={"Echo": get_att("Function", "Arn")},
         TracingConfiguration={"Enabled": True},
     )
     outputs = create({"Machine": machine, "Function": function}, {"Arn": ref("Machine")})
@@ -255,13 +261,13 @@ def test_a_layer_version_is_created_and_attached_to_its_function(
     package = io.BytesIO()
     with zipfile.ZipFile(package, "w") as archive:
         archive.writestr("python/README", "nothing")
-    bucket = unique("assets")
+    bucket = make_unique_name("assets")
     world.client("s3").create_bucket(Bucket=bucket)
     world.client("s3").put_object(Bucket=bucket, Key="layer.zip", Body=package.getvalue())
-    name = unique("function")
+    name = make_unique_name("function")
     layer = resource(
         "Lambda::LayerVersion",
-        LayerName=unique("layer"),
+        LayerName=make_unique_name("layer"),
         Description="what it needs",
         CompatibleArchitectures=["arm64"],
         CompatibleRuntimes=["python3.12"],
@@ -284,7 +290,7 @@ def test_a_layer_version_is_created_and_attached_to_its_function(
 
 
 def test_a_stack_update_adds_modifies_and_removes_resources(world: World, role: str) -> None:
-    client, name = world.client("cloudformation"), unique("updated")
+    client, name = world.client("cloudformation"), make_unique_name("updated")
     group = resource(
         "CodeDeploy::DeploymentGroup",
         ApplicationName=ref("Application"),
@@ -296,12 +302,12 @@ def test_a_stack_update_adds_modifies_and_removes_resources(world: World, role: 
             "CodeDeploy::Application", ApplicationName=name, ComputePlatform="ECS"
         ),
         "Group": group,
-        "Function": function(name, SAYS="one"),
-        "Role": granting("ecs:ListTasks"),
+        "Function": build_function(name, SAYS="one"),
+        "Role": build_role_allowing("ecs:ListTasks"),
     }
     new = {
-        "Function": function(name, SAYS=ref("Topic")),
-        "Role": granting("ecs:StopTask"),
+        "Function": build_function(name, SAYS=ref("Topic")),
+        "Role": build_role_allowing("ecs:StopTask"),
         "Topic": resource("SNS::Topic", TopicName=name),
     }
     client.create_stack(StackName=name, TemplateBody=json.dumps({"Resources": old}))
@@ -314,11 +320,11 @@ def test_a_stack_update_adds_modifies_and_removes_resources(world: World, role: 
     assert name not in world.client("codedeploy").list_applications()["applications"]
 
 
-def function(name: str, **variables: Any) -> dict[str, Any]:
+def build_function(name: str, **variables: Any) -> dict[str, Any]:
     return resource(
         "Lambda::Function",
         FunctionName=name,
-        Role=att("Role", "Arn"),
+        Role=get_att("Role", "Arn"),
         Runtime="python3.12",
         Handler="index.handler",
         Code={"ZipFile": "def handler(event, context): pass"},
@@ -326,7 +332,7 @@ def function(name: str, **variables: Any) -> dict[str, Any]:
     )
 
 
-def granting(action: str) -> dict[str, Any]:
+def build_role_allowing(action: str) -> dict[str, Any]:
     statement = {"Effect": "Allow", "Action": action, "Resource": "*"}
     document = {"Version": "2012-10-17", "Statement": [statement]}
     policies = [{"PolicyName": "grants", "PolicyDocument": document}]
@@ -334,7 +340,7 @@ def granting(action: str) -> dict[str, Any]:
 
 
 def test_an_export_that_another_stack_imports_cannot_be_removed(world: World) -> None:
-    client, name = world.client("cloudformation"), unique("exports")
+    client, name = world.client("cloudformation"), make_unique_name("exports")
     export = {"Name": {"Value": name, "Export": {"Name": name}}}
     topics = {"Topic": resource("SNS::Topic", TopicName=name)}
     user = {"User": resource("SNS::Topic", DisplayName={"Fn::ImportValue": name})}
@@ -346,7 +352,11 @@ def test_an_export_that_another_stack_imports_cannot_be_removed(world: World) ->
 
 
 def test_a_stack_update_changes_a_queue_policy(world: World) -> None:
-    client, sqs, name = world.client("cloudformation"), world.client("sqs"), unique("queue")
+    client, sqs, name = (
+        world.client("cloudformation"),
+        world.client("sqs"),
+        make_unique_name("queue"),
+    )
     for call, effect in ((client.create_stack, "Allow"), (client.update_stack, "Deny")):
         policy = {"Statement": [{"Effect": effect, "Action": "sqs:SendMessage"}]}
         made = {
@@ -360,7 +370,7 @@ def test_a_stack_update_changes_a_queue_policy(world: World) -> None:
 
 
 def test_a_property_update_that_the_simulator_does_not_support_is_refused(world: World) -> None:
-    client, name = world.client("cloudformation"), unique("changed")
+    client, name = world.client("cloudformation"), make_unique_name("changed")
     for display in ("one", "two"):
         made = {"Topic": resource("SNS::Topic", TopicName=name, DisplayName=display)}
         template = json.dumps({"Resources": made})
@@ -383,7 +393,9 @@ def test_get_azs_returns_the_three_zones_of_the_region(create: Create) -> None:
 def test_an_eventbridge_rule_with_an_unsupported_target_is_refused(create: Create) -> None:
     target = {"Arn": "arn:aws:kinesis:us-east-1:123456789012:stream/x", "Id": "1"}
     rule = resource("Events::Rule", EventPattern={"source": ["x"]}, Targets=[target])
-    assert "Rule (AWS::Events::Rule): events for arn:aws:kinesis" in refused(create, {"Rule": rule})
+    assert "Rule (AWS::Events::Rule): events for arn:aws:kinesis" in get_creation_error(
+        create, {"Rule": rule}
+    )
 
 
 def test_resource_type_tables_use_real_api_operations_and_do_not_overlap() -> None:
@@ -451,7 +463,7 @@ def test_a_load_balancer_can_be_internal(create, world):
         "Private": resource("EC2::Subnet", VpcId=ref("Vpc"), CidrBlock="10.0.0.0/24"),
         "Balancer": resource(
             "ElasticLoadBalancingV2::LoadBalancer",
-            Name=unique("internal"),
+            Name=make_unique_name("internal"),
             Scheme="internal",
             Subnets=[ref("Private")],
         ),
@@ -466,13 +478,13 @@ def test_a_target_group_that_needs_http_2_is_refused(create, version):
     group = resource(
         "ElasticLoadBalancingV2::TargetGroup", Protocol="HTTP", Port=80, ProtocolVersion=version
     )
-    message = refused(create, {"Group": group})
+    message = get_creation_error(create, {"Group": group})
     assert "Group (AWS::ElasticLoadBalancingV2::TargetGroup)" in message
     assert f"has ProtocolVersion {version}" in message
 
 
 def test_a_bucket_blocks_public_access_as_its_template_says(create: Create, world: World) -> None:
-    name = unique("bucket").lower()
+    name = make_unique_name("bucket").lower()
     blocks = dict.fromkeys(("BlockPublicAcls", "BlockPublicPolicy", "IgnorePublicAcls"), True)
     blocks["RestrictPublicBuckets"] = False
     create(
@@ -498,11 +510,11 @@ def test_a_bucket_blocks_public_access_as_its_template_says(create: Create, worl
     ],
 )
 def test_a_name_that_is_taken_fails_the_stack(create, kind, key, more):
-    name = unique("taken")
+    name = make_unique_name("taken")
     create({"Longer": resource(kind, **{key: f"{name}-2"}, **more)})
     resources = {"Same": resource(kind, **{key: name}, **more)}
     create(resources)
-    assert f"{name} already exists" in refused(create, resources)
+    assert f"{name} already exists" in get_creation_error(create, resources)
 
 
 @pytest.mark.parametrize("operation", ["create_stack", "update_stack"])
@@ -515,7 +527,7 @@ def test_role_and_stack_tag_keys_that_differ_only_in_case_fail_the_stack(world, 
         role = resource("IAM::Role", AssumeRolePolicyDocument={}, Tags=tags("team"))
         return json.dumps({"Description": description, "Resources": {"Role": role}})
 
-    client, name = world.client("cloudformation"), unique("tagged")
+    client, name = world.client("cloudformation"), make_unique_name("tagged")
     if operation == "update_stack":
         client.create_stack(StackName=name, TemplateBody=template("old"), Tags=tags("team"))
     with pytest.raises(ClientError, match=r"Role \(AWS::IAM::Role\): Duplicate tag keys"):
@@ -523,7 +535,7 @@ def test_role_and_stack_tag_keys_that_differ_only_in_case_fail_the_stack(world, 
 
 
 def test_a_stack_update_changes_a_build_projects_buildspec_and_environment(world):
-    name, client = unique("project"), world.client("cloudformation")
+    name, client = make_unique_name("project"), world.client("cloudformation")
 
     def template(buildspec, size):
         project = resource(
@@ -545,4 +557,6 @@ def test_a_stack_update_changes_a_build_projects_buildspec_and_environment(world
 
 def test_updating_a_missing_build_project_fails(world):
     with pytest.raises(ClientError, match="ResourceNotFoundException"):
-        world.client("codebuild").update_project(name=unique("missing"), description="new")
+        world.client("codebuild").update_project(
+            name=make_unique_name("missing"), description="new"
+        )

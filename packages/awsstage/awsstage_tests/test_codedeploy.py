@@ -55,7 +55,7 @@ def test_two_deployments_in_a_row_succeed_and_swap_the_target_groups(
     assert len(first) == 11
     assert info["description"] == "one"
     assert info["creator"] == "user"
-    each_hook_was_asked_once(group, questions, first)
+    assert_each_hook_ran_once(group, questions, first)
     assert {e["status"] for e in group.events(first).values()} == {"Succeeded"}
     times = [e["startTime"] for e in group.target(first)["lifecycleEvents"]]
     assert times == sorted(times)
@@ -79,10 +79,12 @@ def test_two_deployments_in_a_row_succeed_and_swap_the_target_groups(
     subjects = [e.text for e in stage_.world.events.all("notification") if first in e.text]
     assert [subject.split(":")[0] for subject in subjects] == ["CREATED", "SUCCEEDED"]
 
-    a_second_one_swaps_back(group, info)
+    assert_second_deployment_swaps_back(group, info)
 
 
-def each_hook_was_asked_once(group: DeploymentGroup, questions: HookCalls, deployment: str) -> None:
+def assert_each_hook_ran_once(
+    group: DeploymentGroup, questions: HookCalls, deployment: str
+) -> None:
     assert [name.rpartition("-")[2] for name, _ in questions.asked] == list(group.hooks)
     for _, ids in questions.asked:
         assert set(ids) == {"DeploymentId", "LifecycleEventHookExecutionId"}
@@ -95,7 +97,7 @@ def each_hook_was_asked_once(group: DeploymentGroup, questions: HookCalls, deplo
         )
 
 
-def a_second_one_swaps_back(group: DeploymentGroup, info: dict[str, Any]) -> None:
+def assert_second_deployment_swaps_back(group: DeploymentGroup, info: dict[str, Any]) -> None:
     stage_, first = group.stage, info["deploymentId"]
     second = group.deploy()
     group.end(second, "Succeeded")
@@ -211,7 +213,7 @@ def test_stop_deployment_rolls_back_unless_the_install_has_not_started(
     group.undone(late)
 
 
-def held_at(
+def pause_traffic_shift_at(
     percent: int, group: DeploymentGroup, monkeypatch: pytest.MonkeyPatch
 ) -> list[tuple[int, float]]:
     """Make the traffic step to ``percent`` last until the deployment is interrupted.
@@ -250,7 +252,7 @@ def test_linear_traffic_shifts_in_steps_and_an_alarm_rolls_the_deployment_back(
             "timeBasedLinear": {"linearPercentage": 40, "linearInterval": 5},
         },
     )
-    samples = held_at(80, group, monkeypatch)
+    samples = pause_traffic_shift_at(80, group, monkeypatch)
     deployment = group.deploy(deploymentConfigName=config)
     until(lambda: len(samples) >= 4)
     weights, times = zip(*samples, strict=True)

@@ -102,7 +102,7 @@ def test_an_invalid_hours_field_is_refused(hours: str) -> None:
         parse_cron(f"cron(0 {hours} * * ? *)")
 
 
-def dates(fields: str, year: int, month: int) -> list[int]:
+def list_matching_days(fields: str, year: int, month: int) -> list[int]:
     """Return the days of a month that match the day-of-month, month and day-of-week ``fields``."""
     cron = parse_cron(f"cron(0 4 {fields} *)")
     length = (date(year + month // 12, month % 12 + 1, 1) - date(year, month, 1)).days
@@ -135,7 +135,7 @@ def dates(fields: str, year: int, month: int) -> list[int]:
 def test_nearest_last_and_nth_weekday_are_resolved_for_each_month(
     fields: str, year: int, month: int, days: list[int]
 ) -> None:
-    assert dates(fields, year, month) == days
+    assert list_matching_days(fields, year, month) == days
 
 
 def test_an_expression_matches_only_its_months_and_years() -> None:
@@ -156,12 +156,12 @@ def test_times_are_in_order_however_they_are_written() -> None:
 
 @pytest.mark.parametrize("fields", ["? * FRIL", "? * 6L", "? * fril"])
 def test_the_last_friday_can_be_written_by_name_or_number(fields: str) -> None:
-    assert dates(fields, 2026, 4) == [24]
+    assert list_matching_days(fields, 2026, 4) == [24]
 
 
 @pytest.mark.parametrize(("which", "day"), [(1, 3), (2, 10), (3, 17), (4, 24), (5, 31)])
 def test_the_hash_sign_selects_the_nth_weekday_of_the_month(which: int, day: int) -> None:
-    assert dates(f"? * TUE#{which}", 2026, 3) == [day]
+    assert list_matching_days(f"? * TUE#{which}", 2026, 3) == [day]
 
 
 def test_a_step_is_allowed_in_a_list_and_must_be_smaller_than_the_field_range() -> None:

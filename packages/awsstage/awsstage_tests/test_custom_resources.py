@@ -9,7 +9,7 @@ import pytest
 from botocore.exceptions import ClientError
 
 from awsstage.testing.service import engine, prepare_sample_service
-from awsstage_tests.stacks import att, parameter, ref, resource, stack
+from awsstage_tests.stacks import build_ssm_parameter, get_att, ref, resource, stack
 
 __all__ = ["engine", "stack"]
 
@@ -60,9 +60,9 @@ def template(stack, role):
             Timeout=60,
             Code={"ZipFile": HANDLER},
         )
-        properties |= {"ServiceToken": att("Function", "Arn"), "Value": value}
+        properties |= {"ServiceToken": get_att("Function", "Arn"), "Value": value}
         return {
-            "User": parameter(att("Custom", "Upper")),
+            "User": build_ssm_parameter(get_att("Custom", "Upper")),
             "Custom": resource("CloudFormation::CustomResource", **properties),
             "Function": function,
         }
@@ -70,7 +70,7 @@ def template(stack, role):
     return build
 
 
-def requests(stack):
+def list_requests(stack):
     """Return each request's type, old value and new value, and the stack's status at the time."""
     log = stack.world.client("logs").filter_log_events(logGroupName=f"/aws/lambda/{stack.name}")
     lines = (event["message"].partition("request ")[2] for event in log["events"])
@@ -81,15 +81,15 @@ def test_new_data_updates_the_resources_that_use_it(stack, template):
     stack.deploy(template("old"), {stack.name: ref("Custom")})
     assert stack.parameter_value("User") == "OLD"
     stack.deploy(template("new"))
-    stack.deploy(template("new") | {"Unrelated": parameter("any")})
+    stack.deploy(template("new") | {"Unrelated": build_ssm_parameter("any")})
     assert stack.parameter_value("User") == "NEW"
-    assert requests(stack) == [CREATED, UPDATED]
+    assert list_requests(stack) == [CREATED, UPDATED]
 
 
 def test_a_later_failure_sends_an_update_with_the_properties_swapped(stack, template):
     stack.deploy(template("old"))
     stack.deploy_and_roll_back(template("new"))
-    assert requests(stack) == [CREATED, UPDATED, ROLLED_BACK]
+    assert list_requests(stack) == [CREATED, UPDATED, ROLLED_BACK]
     assert stack.parameter_value("User") == "OLD"
 
 
@@ -97,7 +97,7 @@ def test_a_refused_update_is_rolled_back_before_its_dependents_change(stack, tem
     stack.deploy(template("old"))
     with pytest.raises(ClientError, match="refused by the function"):
         stack.deploy(template("new", Fails="Update"))
-    assert requests(stack) == [CREATED, UPDATED, ROLLED_BACK]
+    assert list_requests(stack) == [CREATED, UPDATED, ROLLED_BACK]
     found = world.client("ssm").get_parameter(Name=stack.physical_id("User"))
     assert found["Parameter"]["Version"] == 1
 
@@ -115,13 +115,13 @@ def test_a_new_physical_id_is_a_replacement(stack, template):
     stack.deploy_and_roll_back(template("new", Id="second"))
     assert (stack.physical_id("Custom"), stack.parameter_value("User")) == ("first", "OLD")
     stack.deploy(template("new", Id="second"))
-    assert requests(stack) == [CREATED, UPDATED, DISCARDED, UPDATED, CLEANED_UP]
+    assert list_requests(stack) == [CREATED, UPDATED, DISCARDED, UPDATED, CLEANED_UP]
 
 
 def test_a_refused_deletion_does_not_fail_the_update(stack, template):
     stack.deploy(template("old", Fails="Delete"))
-    stack.deploy({"User": parameter("none")})
-    assert (stack.status, requests(stack)) == ("UPDATE_COMPLETE", [CREATED, CLEANED_UP])
+    stack.deploy({"User": build_ssm_parameter("none")})
+    assert (stack.status, list_requests(stack)) == ("UPDATE_COMPLETE", [CREATED, CLEANED_UP])
 
 
 def test_a_response_is_limited_to_four_kilobytes(stack, template):
@@ -135,14 +135,14 @@ def test_an_update_adds_a_custom_resource_with_a_function_in_a_vpc(stack, templa
     refusing, accepting = template("new", Fails="Create"), template("new")
     for resources in (refusing, accepting):
         resources["Function"]["Properties"]["VpcConfig"] = vpc
-    stack.deploy({"User": parameter("none")})
+    stack.deploy({"User": build_ssm_parameter("none")})
 
     with pytest.raises(ClientError, match="refused by the function"):
         stack.deploy(refusing)
     stack.deploy(accepting)
 
     added = ("Create", None, "new", "UPDATE_IN_PROGRESS")
-    assert requests(stack) == [added, DISCARDED, added]
+    assert list_requests(stack) == [added, DISCARDED, added]
     assert stack.parameter_value("User") == "NEW"
 
 

@@ -23,7 +23,7 @@ from awsstage.testing.waiting import capture_events
 
 __all__ = ["hook", "service"]
 
-LONG = 1440
+LONG_BAKE_MINUTES = 1440
 """A bake time that outlasts any test."""
 
 
@@ -35,7 +35,7 @@ def uncertain(service: TrafficShiftingService, monkeypatch: pytest.MonkeyPatch) 
     return deployments.uncertain
 
 
-def of(strategy: str, **settings: float) -> dict[str, Any]:
+def build_strategy(strategy: str, **settings: float) -> dict[str, Any]:
     key = f"{strategy.lower()}Configuration"
     return {"strategy": strategy, "bakeTimeInMinutes": 0, key: settings}
 
@@ -43,11 +43,17 @@ def of(strategy: str, **settings: float) -> dict[str, Any]:
 @pytest.mark.parametrize(
     ("asked", "steps"),
     [
-        (of("LINEAR"), [(10.0 * n, 6) for n in range(1, 10)] + [(100, 0)]),
-        (of("LINEAR", stepPercent=33.4, stepBakeTimeInMinutes=1), [(33.4, 1), (66.8, 1), (100, 0)]),
-        (of("LINEAR", stepPercent=100), [(100, 0)]),
-        (of("CANARY"), [(5, 10), (100, 0)]),
-        (of("CANARY", canaryPercent=0.1, canaryBakeTimeInMinutes=0), [(0.1, 0), (100, 0)]),
+        (build_strategy("LINEAR"), [(10.0 * n, 6) for n in range(1, 10)] + [(100, 0)]),
+        (
+            build_strategy("LINEAR", stepPercent=33.4, stepBakeTimeInMinutes=1),
+            [(33.4, 1), (66.8, 1), (100, 0)],
+        ),
+        (build_strategy("LINEAR", stepPercent=100), [(100, 0)]),
+        (build_strategy("CANARY"), [(5, 10), (100, 0)]),
+        (
+            build_strategy("CANARY", canaryPercent=0.1, canaryBakeTimeInMinutes=0),
+            [(0.1, 0), (100, 0)],
+        ),
         ({"strategy": "BLUE_GREEN", "bakeTimeInMinutes": 0}, [(100, 0)]),
     ],
 )
@@ -60,11 +66,11 @@ def test_each_strategy_is_parsed_into_traffic_percentages_and_bake_minutes(
 @pytest.mark.parametrize(
     "asked",
     [
-        of("LINEAR", stepPercent=2.9),
-        of("LINEAR", stepPercent=10.05),
-        of("CANARY", canaryPercent=0),
-        of("CANARY", canaryBakeTimeInMinutes=1441),
-        of("LINEAR", stepPercent=10) | {"strategy": "CANARY"},
+        build_strategy("LINEAR", stepPercent=2.9),
+        build_strategy("LINEAR", stepPercent=10.05),
+        build_strategy("CANARY", canaryPercent=0),
+        build_strategy("CANARY", canaryBakeTimeInMinutes=1441),
+        build_strategy("LINEAR", stepPercent=10) | {"strategy": "CANARY"},
         {"strategy": "SUDDEN"},
     ],
 )
@@ -112,7 +118,7 @@ def test_a_second_deployment_stops_the_first_and_cleans_up_its_tasks(
     or the last one that was deployed successfully."""
     uncertain.survivor = survivor
     (old,) = service.stage.tasks()
-    first = service.deploy(bakeTimeInMinutes=LONG)
+    first = service.deploy(bakeTimeInMinutes=LONG_BAKE_MINUTES)
     baking = service.at(first, "BAKE_TIME")
     revisions = [baking["targetServiceRevision"]["arn"], baking["sourceServiceRevisions"][0]["arn"]]
     second = service.deploy(lifecycleHooks=[hook("RECONCILE_SERVICE", "SUCCEEDED")])
@@ -132,7 +138,7 @@ def test_a_second_deployment_stops_the_first_and_cleans_up_its_tasks(
 def test_a_failed_reconcile_service_hook_rolls_back_to_the_serving_revision(
     service: TrafficShiftingService, hook: Hooks
 ) -> None:
-    first = service.deploy(bakeTimeInMinutes=LONG)
+    first = service.deploy(bakeTimeInMinutes=LONG_BAKE_MINUTES)
     serving = service.at(first, "BAKE_TIME")["targetServiceRevision"]["arn"]
     weights = service.weights(service.production)
     second = service.deploy(lifecycleHooks=[hook("RECONCILE_SERVICE", "FAILED")])
@@ -147,7 +153,7 @@ def test_an_abort_leaves_both_revisions_running_until_the_next_deployment(
     service: TrafficShiftingService, uncertain: Uncertain
 ) -> None:
     uncertain.takes_abort = True
-    first = service.deploy(bakeTimeInMinutes=LONG)
+    first = service.deploy(bakeTimeInMinutes=LONG_BAKE_MINUTES)
     service.at(first, "BAKE_TIME")
     weights = service.weights(service.production)
     service.ecs.stop_service_deployment(serviceDeploymentArn=first, stopType="ABORT")
@@ -205,7 +211,7 @@ def test_an_alarm_rolls_back_unless_it_was_firing_before_the_deployment(
 ) -> None:
     alarm = Alarm(service)
     watched = {"alarmNames": [alarm.name], "enable": True, "rollback": True}
-    deployment = service.deploy(bakeTimeInMinutes=LONG, alarms=watched)
+    deployment = service.deploy(bakeTimeInMinutes=LONG_BAKE_MINUTES, alarms=watched)
     assert service.at(deployment, "BAKE_TIME")["alarms"]["status"] == "MONITORING"
     alarm.set("ALARM")
     ended = service.end(deployment, "ROLLBACK_SUCCESSFUL")
@@ -225,7 +231,7 @@ def test_an_alarm_rollback_can_be_set_to_wait_for_the_running_hook(
     uncertain.alarms_wait_for_hooks = True
     alarm = Alarm(service)
     deployment = service.deploy(
-        bakeTimeInMinutes=LONG,
+        bakeTimeInMinutes=LONG_BAKE_MINUTES,
         alarms={"alarmNames": [alarm.name], "enable": True, "rollback": True},
         lifecycleHooks=[hook("POST_SCALE_UP", *["IN_PROGRESS"] * 6, "SUCCEEDED")],
     )
@@ -239,7 +245,7 @@ def test_an_alarm_rollback_can_be_set_to_wait_for_the_running_hook(
 def test_alarms_can_be_set_to_add_a_bake_time(
     service: TrafficShiftingService, uncertain: Uncertain, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("awsstage.ecs.deployments.models.ALARM_BAKE", LONG)
+    monkeypatch.setattr("awsstage.ecs.deployments.models.ALARM_BAKE", LONG_BAKE_MINUTES)
     uncertain.bakes_for_alarms = True
     watched = {"alarmNames": [Alarm(service).name], "enable": True, "rollback": True}
     deployment = service.deploy(alarms=watched)

@@ -15,15 +15,15 @@ pytestmark = pytest.mark.slow
 __all__ = ["engine", "service"]
 
 
-def arns(tasks: list[dict[str, Any]]) -> set[str]:
+def collect_arns(tasks: list[dict[str, Any]]) -> set[str]:
     return {task["taskArn"] for task in tasks}
 
 
-def zones(tasks: list[dict[str, Any]]) -> dict[str, int]:
+def count_tasks_by_zone(tasks: list[dict[str, Any]]) -> dict[str, int]:
     return dict(Counter(task["availabilityZone"] for task in tasks))
 
 
-def running(service: SampleService, count: int) -> list[dict[str, Any]]:
+def wait_for_running_tasks(service: SampleService, count: int) -> list[dict[str, Any]]:
     """Wait until the service has exactly ``count`` tasks, all running, and return them."""
 
     def settled() -> list[dict[str, Any]]:
@@ -39,21 +39,21 @@ def test_tasks_follow_the_count_and_stay_spread_over_the_zones(
     service: SampleService, controller: str
 ) -> None:
     service.create(desired=1, controller=controller)
-    running(service, 1)
+    wait_for_running_tasks(service, 1)
     service.scale(4)
-    four = running(service, 4)
-    assert zones(four) == {"us-east-1a": 2, "us-east-1b": 2}
+    four = wait_for_running_tasks(service, 4)
+    assert count_tasks_by_zone(four) == {"us-east-1a": 2, "us-east-1b": 2}
     spared = four[0]["taskArn"]
     service.protect([spared])
     service.scale(2)
-    two = running(service, 2)
-    assert zones(two) == {"us-east-1a": 1, "us-east-1b": 1}
-    assert spared in arns(two)
+    two = wait_for_running_tasks(service, 2)
+    assert count_tasks_by_zone(two) == {"us-east-1a": 1, "us-east-1b": 1}
+    assert spared in collect_arns(two)
     ended = service.tasks(desiredStatus="STOPPED")
     assert {task["stopCode"] for task in ended} == {"ServiceSchedulerInitiated"}
     (message,) = service.events("has stopped")
     assert "has stopped 2 running tasks: " in message
-    for arn in arns(ended):
+    for arn in collect_arns(ended):
         assert f"(task {arn.rpartition('/')[2]})" in message
 
 
@@ -61,7 +61,7 @@ def test_scale_in_waits_while_all_tasks_are_protected_and_logs_one_service_event
     service: SampleService,
 ) -> None:
     service.create(desired=2)
-    both = arns(running(service, 2))
+    both = collect_arns(wait_for_running_tasks(service, 2))
     service.protect(sorted(both))
     service.steady()
     service.scale(1)
@@ -72,10 +72,10 @@ def test_scale_in_waits_while_all_tasks_are_protected_and_logs_one_service_event
         f" {task_set['id']}) was unable to scale in due to (reason 2 tasks under protection)"
     )
     until(lambda: service.task_sets()[0]["stabilityStatus"] == "STABILIZING")
-    assert arns(service.tasks()) == both
+    assert collect_arns(service.tasks()) == both
     given_up = min(both)
     service.protect([given_up], on=False)
-    assert arns(running(service, 1)) == both - {given_up}
+    assert collect_arns(wait_for_running_tasks(service, 1)) == both - {given_up}
     service.steady()
     assert service.events("under protection") == [message]
 
@@ -90,10 +90,10 @@ def test_in_a_deployment_each_task_set_has_its_share_of_the_count(service: Sampl
     assert counts() == [1, 1]
     service.scale(3)
     assert counts() == [3, 2]
-    running(service, 5)
+    wait_for_running_tasks(service, 5)
     service.scale(2)
     assert counts() == [2, 1]
-    running(service, 3)
+    wait_for_running_tasks(service, 3)
     assert [task_set["runningCount"] for task_set in service.task_sets()] == [2, 1]
 
 

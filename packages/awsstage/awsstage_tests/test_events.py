@@ -19,7 +19,7 @@ from awsstage.testing.resources import function_arn
 from awsstage.testing.waiting import ECHO, wait_for_event
 
 
-def rule(world: World, pattern: dict[str, Any], *targets: dict[str, Any]) -> str:
+def create_rule(world: World, pattern: dict[str, Any], *targets: dict[str, Any]) -> str:
     """Create a rule with these targets on the default bus, and return its name."""
     name = f"rule-{uuid.uuid4().hex[:8]}"
     events = world.client("events")
@@ -31,12 +31,12 @@ def rule(world: World, pattern: dict[str, Any], *targets: dict[str, Any]) -> str
     return name
 
 
-def topic(world: World) -> str:
+def create_topic(world: World) -> str:
     response = world.client("sns").create_topic(Name=f"topic-{uuid.uuid4().hex[:8]}")
     return str(response["TopicArn"])
 
 
-def messages(world: World, arn: str) -> list[str]:
+def list_published_messages(world: World, arn: str) -> list[str]:
     name = arn.rpartition(":")[2]
     return [
         event.data["message"]
@@ -49,9 +49,9 @@ def test_an_aws_services_event_reaches_function_topic_and_queue(
     world: World, functions: Functions
 ) -> None:
     source = f"aws.test-{uuid.uuid4().hex[:8]}"
-    name, arn = functions(ECHO, "echo")["echo"], topic(world)
+    name, arn = functions(ECHO, "echo")["echo"], create_topic(world)
     queue = world.client("sqs").create_queue(QueueName=f"queue-{uuid.uuid4().hex[:8]}")["QueueUrl"]
-    rule(
+    create_rule(
         world,
         {"source": [source], "detail": {"state": ["START"]}},
         {"Arn": function_arn(name)},
@@ -61,7 +61,7 @@ def test_an_aws_services_event_reaches_function_topic_and_queue(
     emit(world, source, "A Change", {"state": "START", "deploymentId": "d-1"}, ["arn:one"])
     emit(world, source, "A Change", {"state": "PENDING", "deploymentId": "d-1"})
     wait_for_event(world, "lambda", lambda event: event.data.get("function") == name)
-    (published,) = messages(world, arn)
+    (published,) = list_published_messages(world, arn)
     event = json.loads(published)
     assert event["detail"] == {"state": "START", "deploymentId": "d-1"}
     assert event["detail-type"] == "A Change"
@@ -75,13 +75,15 @@ def test_an_aws_services_event_reaches_function_topic_and_queue(
 
 
 def test_put_events_delivers_only_while_the_rule_is_enabled(world: World) -> None:
-    events, arn, source = world.client("events"), topic(world), f"own-{uuid.uuid4().hex[:8]}"
-    name = rule(world, {"source": [source]}, {"Arn": arn})
+    events, arn, source = world.client("events"), create_topic(world), f"own-{uuid.uuid4().hex[:8]}"
+    name = create_rule(world, {"source": [source]}, {"Arn": arn})
     entry = {"Source": source, "DetailType": "x", "Detail": '{"n": 1}'}
     assert events.put_events(Entries=[entry])["FailedEntryCount"] == 0
     events.disable_rule(Name=name)
     events.put_events(Entries=[entry])
-    assert [json.loads(message)["detail"] for message in messages(world, arn)] == [{"n": 1}]
+    assert [json.loads(message)["detail"] for message in list_published_messages(world, arn)] == [
+        {"n": 1}
+    ]
 
 
 def test_an_aborted_execution_triggers_a_rule_that_starts_another_state_machine(
@@ -89,7 +91,7 @@ def test_an_aborted_execution_triggers_a_rule_that_starts_another_state_machine(
 ) -> None:
     """The rule mirrors that of quorumshift's watchdog, which reacts to executions that end
     abnormally."""
-    client, arn = world.client("stepfunctions"), topic(world)
+    client, arn = world.client("stepfunctions"), create_topic(world)
     machines = {}
     for name in ("watched", "watching"):
         state = {"Type": "Wait", "Seconds": 6000} if name == "watched" else {"Type": "Pass"}
@@ -97,7 +99,7 @@ def test_an_aborted_execution_triggers_a_rule_that_starts_another_state_machine(
         machines[name] = client.create_state_machine(
             name=f"{name}-{uuid.uuid4().hex[:8]}", definition=json.dumps(definition), roleArn=role
         )["stateMachineArn"]
-    rule(
+    create_rule(
         world,
         {
             "source": ["aws.states"],
@@ -118,7 +120,7 @@ def test_an_aborted_execution_triggers_a_rule_that_starts_another_state_machine(
     )
     execution = client.start_execution(stateMachineArn=machines["watched"])["executionArn"]
     client.stop_execution(executionArn=execution, cause='the "wrong" image')
-    assert messages(world, arn) == ['execution ABORTED: the "wrong" image']
+    assert list_published_messages(world, arn) == ['execution ABORTED: the "wrong" image']
     (started,) = client.list_executions(stateMachineArn=machines["watching"])["executions"]
     given = client.describe_execution(executionArn=started["executionArn"])["input"]
     assert json.loads(given)["executionArn"] == execution
@@ -131,7 +133,7 @@ def test_an_event_for_a_missing_target_logs_an_error_and_goes_to_the_dead_letter
     source = f"aws.test-{uuid.uuid4().hex[:8]}"
     queue = world.client("sqs").create_queue(QueueName=f"dead-{uuid.uuid4().hex[:8]}")["QueueUrl"]
     dead = f"arn:aws:sqs:us-east-1:123456789012:{queue.rpartition('/')[2]}"
-    name = rule(
+    name = create_rule(
         world,
         {"source": [source]},
         {"Arn": function_arn("no-such-function"), "DeadLetterConfig": {"Arn": dead}},
@@ -189,7 +191,7 @@ def test_a_json_path_filter_or_unknown_placeholder_in_target_input_is_refused(
 
 
 def test_an_sns_message_appears_in_the_simulator_event_log(world: World) -> None:
-    arn = topic(world)
+    arn = create_topic(world)
     world.client("sns").publish(TopicArn=arn, Subject="Deployed sample v2", Message="All\nwell")
     name = arn.rpartition(":")[2]
     logged = wait_for_event(world, "notification", lambda event: event.data["topic"] == name)
@@ -200,13 +202,13 @@ def test_an_sns_message_appears_in_the_simulator_event_log(world: World) -> None
 @pytest.mark.parametrize("subject", ["x" * 100, "two\nlines"])
 def test_an_overlong_or_multiline_sns_subject_is_refused(world: World, subject: str) -> None:
     with pytest.raises(ClientError, match="Invalid parameter: Subject"):
-        world.client("sns").publish(TopicArn=topic(world), Subject=subject, Message="m")
+        world.client("sns").publish(TopicArn=create_topic(world), Subject=subject, Message="m")
 
 
 def test_a_function_subscribed_to_a_topic_receives_its_messages(
     world: World, functions: Functions
 ) -> None:
-    name, arn = functions(ECHO, "echo")["echo"], topic(world)
+    name, arn = functions(ECHO, "echo")["echo"], create_topic(world)
     sns = world.client("sns")
     sns.subscribe(TopicArn=arn, Protocol="lambda", Endpoint=function_arn(name))
     sns.publish(TopicArn=arn, Subject="s", Message="m")
@@ -220,8 +222,8 @@ def test_a_function_subscribed_to_a_topic_receives_its_messages(
 def test_dropped_events_are_not_delivered_after_delivery_is_restored(
     world: World, aws: EmbeddedAws
 ) -> None:
-    source, arn = f"aws.test-{uuid.uuid4().hex[:8]}", topic(world)
-    rule(world, {"source": [source]}, {"Arn": arn, "InputPath": "$.detail"})
+    source, arn = f"aws.test-{uuid.uuid4().hex[:8]}", create_topic(world)
+    create_rule(world, {"source": [source]}, {"Arn": arn, "InputPath": "$.detail"})
     entry = {"Source": source, "DetailType": "x", "Detail": '{"of": "mine"}'}
     aws.events.drop()
     try:
@@ -230,6 +232,6 @@ def test_dropped_events_are_not_delivered_after_delivery_is_restored(
     finally:
         aws.events.restore()
     emit(world, source, "A Change", {"of": "AWS", "later": True})
-    assert [json.loads(message) for message in messages(world, arn)] == [
+    assert [json.loads(message) for message in list_published_messages(world, arn)] == [
         {"of": "AWS", "later": True}
     ]

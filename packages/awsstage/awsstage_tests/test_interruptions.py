@@ -20,7 +20,7 @@ __all__ = ["engine", "service"]
 SPOT = [{"capacityProvider": "FARGATE_SPOT", "weight": 1}]
 
 
-def stopped(service: SampleService, arn: str) -> dict[str, Any]:
+def wait_until_stopped(service: SampleService, arn: str) -> dict[str, Any]:
     """Wait for a task to stop, and return its description."""
 
     def describe_if_stopped() -> dict[str, Any] | None:
@@ -42,7 +42,7 @@ def test_an_interrupted_spot_task_gets_a_notice_and_is_replaced_before_it_stops(
     events = capture_events(world, {"source": ["aws.ecs"], "resources": [task["taskArn"]]})
     engine.interrupt(task["taskArn"])
 
-    ended = stopped(service, task["taskArn"])
+    ended = wait_until_stopped(service, task["taskArn"])
     assert ended["stopCode"] == "SpotInterruption"
     assert ended["stoppedReason"] == "Your Spot Task was interrupted."
     assert ended["containers"][0]["exitCode"] == 137  # it ignored SIGTERM for the whole notice
@@ -132,7 +132,7 @@ def test_a_retired_task_is_announced_and_ends_after_its_successor_runs(
     assert notice["detail-type"] == "AWS Health Event"
     assert notice["detail"]["eventTypeCode"] == "AWS_ECS_TASK_PATCHING_RETIREMENT"
     assert notice["detail"]["affectedEntities"] == [{"entityValue": task["taskArn"]}]
-    ended = stopped(service, task["taskArn"])
+    ended = wait_until_stopped(service, task["taskArn"])
     assert ended["stopCode"] == "ServiceSchedulerInitiated"
     assert ended["stoppedReason"].startswith("ECS is performing maintenance")
     (successor,) = service.tasks()
@@ -149,6 +149,6 @@ def test_a_task_on_impaired_infrastructure_stops_although_it_is_protected(
     arn = service.tasks()[0]["taskArn"]
     service.protect([arn])
     engine.impair(arn)
-    assert stopped(service, arn)["stopCode"] == "InfrastructureHealth"
+    assert wait_until_stopped(service, arn)["stopCode"] == "InfrastructureHealth"
     with pytest.raises(ClientError, match="The specified task is stopped"):
         service.ecs.untag_resource(resourceArn=arn, tagKeys=["any"])

@@ -39,14 +39,14 @@ def engine(aws: EmbeddedAws) -> Iterator[LambdaEngine]:
     aws.lambdas.bring_back()
 
 
-def lines(world: World, name: str) -> list[str]:
+def read_log_lines(world: World, name: str) -> list[str]:
     logs, group = world.client("logs"), f"/aws/lambda/{name}"
     if not logs.describe_log_groups(logGroupNamePrefix=group)["logGroups"]:
         return []
     return [event["message"] for event in logs.filter_log_events(logGroupName=group)["events"]]
 
 
-def call(aws: EmbeddedAws, name: str, event: Any) -> Outcome:
+def invoke_from_step_functions(aws: EmbeddedAws, name: str, event: Any) -> Outcome:
     from awsstage.stepfunctions.engine import StepFunctionsEngine
 
     engine = next(e for e in aws.engines if isinstance(e, StepFunctionsEngine))
@@ -57,14 +57,17 @@ def test_step_functions_gets_a_service_exception_during_a_lambda_outage(
     aws: EmbeddedAws, engine: LambdaEngine, functions: Functions
 ) -> None:
     name = functions(SOURCE, "tells")["tells"]
-    assert not call(aws, name, {"n": 1}).failed
+    assert not invoke_from_step_functions(aws, name, {"n": 1}).failed
     engine.take_down()
-    outcome = call(aws, name, {"n": 2})
+    outcome = invoke_from_step_functions(aws, name, {"n": 2})
     assert outcome.failed
     assert json.loads(outcome.payload)["errorType"] == "Lambda.ServiceException"
     engine.bring_back()
-    assert json.loads(call(aws, name, {"n": 3}).payload) == {"n": 3}
-    assert [line for line in lines(aws.world, name) if "told" in line] == ["told 1", "told 3"]
+    assert json.loads(invoke_from_step_functions(aws, name, {"n": 3}).payload) == {"n": 3}
+    assert [line for line in read_log_lines(aws.world, name) if "told" in line] == [
+        "told 1",
+        "told 3",
+    ]
 
 
 def test_invoke_returns_a_service_exception_during_a_lambda_outage(
@@ -83,7 +86,7 @@ def test_an_invocation_can_be_killed_only_once(
 ) -> None:
     """A test that kills three successive attempts must not mistake a dying attempt for the next."""
     name = functions(SOURCE, "hangs", timeout=60)["hangs"]
-    waits = threading.Thread(target=call, args=(aws, name, {}))
+    waits = threading.Thread(target=invoke_from_step_functions, args=(aws, name, {}))
     waits.start()
     until(lambda: engine.kill(name))
     assert not engine.kill(name)
@@ -96,7 +99,9 @@ def test_a_lambda_outage_kills_running_invocations(
 ) -> None:
     name = functions(SOURCE, "hangs", timeout=60)["hangs"]
     outcomes: list[Outcome] = []
-    caller = threading.Thread(target=lambda: outcomes.append(call(aws, name, {})))
+    caller = threading.Thread(
+        target=lambda: outcomes.append(invoke_from_step_functions(aws, name, {}))
+    )
     caller.start()
     folder = engine.folder
     until(lambda: any("hanging" in log.read_text() for log in folder.glob(f"{name}.*.log")))
@@ -117,9 +122,9 @@ def test_events_are_kept_until_lambda_is_back(
         answer = client.invoke(FunctionName=name, InvocationType="Event", Payload=payload)
         assert answer["StatusCode"] == 202
     world.sleep(10)
-    assert lines(world, name) == []
+    assert read_log_lines(world, name) == []
     engine.bring_back()
-    until(lambda: sum("told" in line for line in lines(world, name)) == 3)
+    until(lambda: sum("told" in line for line in read_log_lines(world, name)) == 3)
 
 
 def test_an_event_that_exceeds_its_maximum_age_during_an_outage_is_abandoned(
@@ -137,7 +142,7 @@ def test_an_event_that_exceeds_its_maximum_age_during_an_outage_is_abandoned(
         )
     )
     engine.bring_back()
-    assert lines(world, name) == []
+    assert read_log_lines(world, name) == []
 
 
 def test_an_around_wrapper_intercepts_only_the_invocations_of_its_function(
@@ -151,7 +156,7 @@ def test_an_around_wrapper_intercepts_only_the_invocations_of_its_function(
         return build_service_failure("Lambda.SdkClientException", "reset")
 
     engine.around(names[0], around)
-    outcomes = [call(aws, name, {"n": 7}) for name in names]
+    outcomes = [invoke_from_step_functions(aws, name, {"n": 7}) for name in names]
     assert intercepted == [({"n": 7}, {"n": 7})]
     assert [outcome.failed for outcome in outcomes] == [True, False]
     assert json.loads(outcomes[0].payload)["errorType"] == "Lambda.SdkClientException"
@@ -162,9 +167,9 @@ def test_an_inactive_function_fails_until_the_first_call_has_woken_it(
 ) -> None:
     name = functions(SOURCE, "tells")["tells"]
     engine.deactivate(name)
-    error = json.loads(call(aws, name, {"n": 1}).payload)
+    error = json.loads(invoke_from_step_functions(aws, name, {"n": 1}).payload)
     assert error["errorType"] == "Lambda.CodeArtifactUserPendingException"
-    until(lambda: not call(aws, name, {"n": 2}).failed)
+    until(lambda: not invoke_from_step_functions(aws, name, {"n": 2}).failed)
     engine.deactivate(name)
     with pytest.raises(ClientError, match="CodeArtifactUserPendingException"):
         aws.world.client("lambda").invoke(FunctionName=name, InvocationType="Event")

@@ -12,11 +12,11 @@ from awsstage.lambdas.code import build_zip_package
 
 pytestmark = pytest.mark.slow
 
-OF_THE_ACCOUNT = {"Condition": {"StringEquals": {"aws:SourceAccount": "123456789012"}}}
+SOURCE_ACCOUNT_CONDITION = {"Condition": {"StringEquals": {"aws:SourceAccount": "123456789012"}}}
 IN_A_VPC = {"VpcConfig": {"SubnetIds": ["subnet-1"], "SecurityGroupIds": ["sg-1"]}}
 
 
-def create(world, condition, network):
+def create_function(world, condition, network):
     name = f"trust-{uuid.uuid4().hex[:8]}"
     statement = {
         "Effect": "Allow",
@@ -41,9 +41,9 @@ def test_a_vpc_function_is_refused_if_its_trust_policy_has_a_source_condition(
     aws, world, monkeypatch
 ):
     """The simulator's ``names_source`` setting lifts the restriction."""
-    create(world, {}, IN_A_VPC)
-    create(world, OF_THE_ACCOUNT, {})
+    create_function(world, {}, IN_A_VPC)
+    create_function(world, SOURCE_ACCOUNT_CONDITION, {})
     with pytest.raises(ClientError, match="has a source condition"):
-        create(world, OF_THE_ACCOUNT, IN_A_VPC)
+        create_function(world, SOURCE_ACCOUNT_CONDITION, IN_A_VPC)
     monkeypatch.setattr(aws.lambdas, "names_source", True)
-    create(world, OF_THE_ACCOUNT, IN_A_VPC)
+    create_function(world, SOURCE_ACCOUNT_CONDITION, IN_A_VPC)

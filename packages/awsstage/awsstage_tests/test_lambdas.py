@@ -215,7 +215,7 @@ def test_a_function_that_exceeds_its_timeout_fails_and_logs_the_timeout(
     assert error == "Unhandled"
     assert answer["errorType"] == "Sandbox.Timedout"
     assert answer["errorMessage"].endswith("Error: Task timed out after 1.00 seconds")
-    lines = log(world, name)
+    lines = read_log_lines(world, name)
     assert "about to hang" in lines
     assert any(line.endswith("Task timed out after 1.00 seconds") for line in lines)
 
@@ -259,7 +259,7 @@ def test_a_function_whose_process_exits_fails_with_runtime_exit_error(
             answer, error = invoke(world, name)
             assert error == "Unhandled"
             assert answer["errorType"] == "Runtime.ExitError"
-    assert "about to die" in log(world, names["dies"])
+    assert "about to die" in read_log_lines(world, names["dies"])
 
 
 @pytest.mark.parametrize(
@@ -289,7 +289,7 @@ def test_an_error_while_importing_the_handler_is_returned_to_the_caller(
     assert "handlers.py" in answer["stackTrace"][0]
 
 
-def log(world: World, name: str) -> list[str]:
+def read_log_lines(world: World, name: str) -> list[str]:
     response = world.client("logs").filter_log_events(logGroupName=f"/aws/lambda/{name}")
     return [event["message"] for event in response["events"]]
 
@@ -299,7 +299,7 @@ def test_function_output_reaches_cloudwatch_logs_in_lambda_format(
 ) -> None:
     name = functions(SOURCE, "writes")["writes"]
     invoke(world, name, {"term": 3})
-    start, first, second, warning, stderr, end, report = log(world, name)
+    start, first, second, warning, stderr, end, report = read_log_lines(world, name)
     request = start.split()[2]
     assert start == f"START RequestId: {request} Version: $LATEST"
     assert json.loads(first) == {"evidence": {"term": 3}}
@@ -329,10 +329,12 @@ def test_asynchronous_invocations_are_tried_three_times(world: World, functions:
     while "third time" not in _read_log_lines_if_any(world, names["fails_twice"]):
         assert time.monotonic() < deadline
         time.sleep(0.1)
-    starts = [line for line in log(world, names["fails_twice"]) if line.startswith("START")]
+    starts = [
+        line for line in read_log_lines(world, names["fails_twice"]) if line.startswith("START")
+    ]
     assert len(starts) == 3
     assert len(set(starts)) == 1  # one request, three attempts
-    assert len([x for x in log(world, names["refuse"]) if x.startswith("START")]) == 1
+    assert len([x for x in read_log_lines(world, names["refuse"]) if x.startswith("START")]) == 1
     said = [event for event in world.events.all("lambda") if event.data.get("gaveUp")]
     assert names["refuse"] in [event.data["function"] for event in said]
 
@@ -404,7 +406,7 @@ def test_on_failure_delivery_to_a_missing_queue_is_logged_as_failed(
 
 def _read_log_lines_if_any(world: World, name: str) -> list[str]:
     groups = world.client("logs").describe_log_groups(logGroupNamePrefix=f"/aws/lambda/{name}")
-    return log(world, name) if groups["logGroups"] else []
+    return read_log_lines(world, name) if groups["logGroups"] else []
 
 
 def test_an_invocation_appears_in_the_simulator_event_log(

@@ -34,19 +34,19 @@ __all__ = ["hook", "service"]
 def test_each_lifecycle_stage_invokes_its_hook_until_the_hook_succeeds(
     service: TrafficShiftingService, hook: Hooks
 ) -> None:
-    asked = [hook(stage, "SUCCEEDED") for stage in HOOKED if stage != "POST_SCALE_UP"]
+    asked = [hook(stage, "SUCCEEDED") for stage in HOOK_STAGES if stage != "POST_SCALE_UP"]
     patient = hook("POST_SCALE_UP", "IN_PROGRESS", "IN_PROGRESS", "SUCCEEDED")
     deployment = service.deploy(lifecycleHooks=[*asked, patient])
     ended = service.end(deployment)
     events = hook.asked()
     assert [event["lifecycleStage"] for event in events] == [
-        stage for stage in HOOKED for _ in range(3 if stage == "POST_SCALE_UP" else 1)
+        stage for stage in HOOK_STAGES for _ in range(3 if stage == "POST_SCALE_UP" else 1)
     ]
     assert {event["resourceArn"] for event in events} == {deployment}
     target = ended["targetServiceRevision"]["arn"]
     assert {e["executionDetails"]["targetServiceRevisionArn"] for e in events} == {target}
-    assert len({event["executionId"] for event in events}) == len(HOOKED)
-    weights = {stage: hook.weights(stage)[0] for stage in HOOKED}
+    assert len({event["executionId"] for event in events}) == len(HOOK_STAGES)
+    weights = {stage: hook.weights(stage)[0] for stage in HOOK_STAGES}
     assert weights == {
         "PRE_SCALE_UP": ([], []),
         "POST_SCALE_UP": ([], []),
@@ -58,7 +58,7 @@ def test_each_lifecycle_stage_invokes_its_hook_until_the_hook_succeeds(
     }
 
 
-HOOKED = (
+HOOK_STAGES = (
     "PRE_SCALE_UP",
     "POST_SCALE_UP",
     "TEST_TRAFFIC_SHIFT",

@@ -13,7 +13,7 @@ pytestmark = pytest.mark.slow
 HOUR = 3600 * 1000
 
 
-def pages(world, hours_ago, **options):
+def write_and_read_pages(world, hours_ago, **options):
     """Log a line for each age in ``hours_ago``, and return each page's messages, newest page first.
     A line's message is its age in hours."""
     logs, now = world.client("logs"), int(time.time() * 1000)
@@ -33,12 +33,14 @@ def pages(world, hours_ago, **options):
 
 
 def test_a_long_gap_between_log_events_produces_empty_pages(world):
-    assert pages(world, [12, 11, 0]) == [["0"], [], [], ["11"], ["12"]]
+    assert write_and_read_pages(world, [12, 11, 0]) == [["0"], [], [], ["11"], ["12"]]
 
 
 def test_a_full_page_loses_no_line(world):
-    assert pages(world, [1, 0, 0], limit=2) == [["0", "0"], ["1"]]
+    assert write_and_read_pages(world, [1, 0, 0], limit=2) == [["0", "0"], ["1"]]
 
 
 def test_backward_paging_stops_at_the_start_time(world):
-    assert pages(world, [200, 0], startTime=int(time.time() * 1000) - HOUR) == [["0"]]
+    assert write_and_read_pages(world, [200, 0], startTime=int(time.time() * 1000) - HOUR) == [
+        ["0"]
+    ]

@@ -51,7 +51,7 @@ def inside(service, functions):
     return group["GroupId"], reaches
 
 
-def admit(ec2, group, source, port):
+def allow_ingress(ec2, group, source, port):
     rule = {"IpProtocol": "tcp", "FromPort": port, "ToPort": port}
     ec2.authorize_security_group_ingress(
         GroupId=group, IpPermissions=[rule | {"UserIdGroupPairs": [{"GroupId": source}]}]
@@ -66,9 +66,9 @@ def test_a_function_reaches_a_task_only_on_a_port_that_the_security_group_allows
     (task,) = until(
         lambda: [t for t in service.engine.tasks() if t.wanted and t.health == "HEALTHY"]
     )
-    admit(ec2, group, own, PORT + 1)
+    allow_ingress(ec2, group, own, PORT + 1)
     assert reaches(task=[task.address, PORT]) is False
-    admit(ec2, group, own, PORT)
+    allow_ingress(ec2, group, own, PORT)
     assert reaches(task=[task.address, PORT]) is True
 
 
@@ -91,7 +91,7 @@ def test_a_function_reaches_aws_only_by_a_default_route_or_an_open_vpc_endpoint(
         PrivateDnsEnabled=True,
     )
     assert reaches() is False
-    admit(ec2, group, own, 443)
+    allow_ingress(ec2, group, own, 443)
     assert reaches() is True
 
 

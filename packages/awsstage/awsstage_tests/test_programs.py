@@ -17,11 +17,20 @@ from awsstage.cloudmap.hosts import write_etc
 from awsstage.ecr import images
 from awsstage.ecs.tasks import health
 from awsstage.testing.service import engine, service, until
-from awsstage_tests.programs import READY, SERVER, alive, define, disk, inside, launch, started
+from awsstage_tests.programs import (
+    READY,
+    SERVER,
+    define,
+    evaluate_in_task,
+    get_task_directory,
+    is_process_alive,
+    launch,
+    wait_for_started_tasks,
+)
 
 __all__ = ["engine", "service"]
 
-FAMILY = """
+PROCESS_TREE_SCRIPT = """
 env -i sleep 600 & a=$!
 setsid sleep 600 & b=$!
 echo $$ $a $b > "$1.new"; mv "$1.new" "$1"; wait
@@ -29,7 +38,7 @@ echo $$ $a $b > "$1.new"; mv "$1.new" "$1"; wait
 """A program with two children: one has a new environment, the other a new session."""
 
 
-def pids(file):
+def wait_for_pids(file):
     until(file.exists)
     return [int(word) for word in file.read_text().split()]
 
@@ -37,7 +46,7 @@ def pids(file):
 @pytest.mark.slow
 def test_the_metadata_endpoint_describes_the_task(service):
     (task,) = launch(service, define(service))
-    container, whole = inside(task, "get(metadata), get(metadata + '/task')")
+    container, whole = evaluate_in_task(task, "get(metadata), get(metadata + '/task')")
     (described,) = service.tasks()
     assert container["Networks"][0]["IPv4Addresses"] == [task.address]
     assert whole["Containers"] == [container]
@@ -45,7 +54,7 @@ def test_the_metadata_endpoint_describes_the_task(service):
     assert whole["Family"] == whole["ServiceName"] == service.name
     assert (whole["Revision"], whole["Limits"]) == ("1", {"CPU": 0.25, "Memory": 512})
     assert whole["AvailabilityZone"] == described["availabilityZone"]
-    assert "404" in inside(task, "get(metadata + '/stats')")
+    assert "404" in evaluate_in_task(task, "get(metadata + '/stats')")
 
 
 @pytest.mark.slow
@@ -56,9 +65,11 @@ def test_a_program_gets_its_command_and_directory_but_not_the_users_environment(
     monkeypatch.setenv("PYTHONSTARTUP", "the user's")
     monkeypatch.setenv("VIRTUAL_ENV", "the user's")
     (task,) = launch(service, define(service, env={"COLOUR": "blue"}, command=["a b", "c"]))
-    arguments, folder, variables = inside(task, "sys.argv[1:], os.getcwd(), dict(os.environ)")
+    arguments, folder, variables = evaluate_in_task(
+        task, "sys.argv[1:], os.getcwd(), dict(os.environ)"
+    )
     assert arguments == ["a b", "c"]
-    assert folder == variables["HOME"] == str(disk(service, task))
+    assert folder == variables["HOME"] == str(get_task_directory(service, task))
     assert (variables["AWS_REGION"], variables["AWS_EXECUTION_ENV"]) == (
         "us-east-1",
         "AWS_ECS_FARGATE",
@@ -89,7 +100,7 @@ def test_a_python_module_task_runs_and_stops_without_simulator_environment_varia
     (life,) = service.engine.service(service.name, service.name).lives()
     child = int(life.log.read_text().split()[1])
     service.engine.kill(life.task.arn)
-    until(lambda: life.task.last_status == "STOPPED" and not alive(child), 30)
+    until(lambda: life.task.last_status == "STOPPED" and not is_process_alive(child), 30)
 
 
 @pytest.mark.slow
@@ -152,16 +163,16 @@ def test_an_empty_or_string_entrypoint_is_refused(world, entrypoint):
 @pytest.mark.slow
 @pytest.mark.usefixtures("either_start")
 def test_a_signal_reaches_the_program_and_its_children_end_with_it(service):
-    (task,) = launch(service, define(service, ["sh", "-c", FAMILY, "sh", "pids"]))
-    family = pids(disk(service, task) / "pids")
-    assert all(map(alive, family))
+    (task,) = launch(service, define(service, ["sh", "-c", PROCESS_TREE_SCRIPT, "sh", "pids"]))
+    family = wait_for_pids(get_task_directory(service, task) / "pids")
+    assert all(map(is_process_alive, family))
     assert os.getsid(family[0]) != os.getsid(0)  # out of the reach of the terminal's Ctrl-C
     service.engine.kill(task.arn, signal.SIGUSR1)
-    until(lambda: task.last_status == "STOPPED" and not any(map(alive, family)))
+    until(lambda: task.last_status == "STOPPED" and not any(map(is_process_alive, family)))
     assert task.exit_code == 128 + signal.SIGUSR1
 
 
-STAGE = """
+SIMULATOR_SCRIPT = """
 import sys
 from pathlib import Path
 from awsstage.stage import Stage
@@ -180,27 +191,27 @@ with Stage(folder, speed=600) as aws:
 @pytest.mark.slow
 def test_no_task_process_outlives_a_killed_simulator(tmp_path):
     with subprocess.Popen(
-        [sys.executable, "-c", STAGE, str(tmp_path), FAMILY],
+        [sys.executable, "-c", SIMULATOR_SCRIPT, str(tmp_path), PROCESS_TREE_SCRIPT],
         env={**os.environ, "PYTHONPATH": os.pathsep.join(sys.path)},
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
         start_new_session=True,
     ) as stage:
         assert stage.stdout.readline() == b"started\n"
-        family = pids(tmp_path / "pids")
-        assert all(map(alive, family))
+        family = wait_for_pids(tmp_path / "pids")
+        assert all(map(is_process_alive, family))
         os.killpg(stage.pid, signal.SIGKILL)
-    until(lambda: not any(map(alive, family)))
+    until(lambda: not any(map(is_process_alive, family)))
 
 
 @pytest.mark.slow
 def test_a_health_command_runs_in_the_task(service):
     check = READY | {"command": ["CMD-SHELL", 'echo >> runs; test -e "$FLAG"']}
     (task,) = launch(service, define(service, env={"FLAG": "up"}, healthCheck=check))
-    runs = disk(service, task) / "runs"
+    runs = get_task_directory(service, task) / "runs"
     until(lambda: runs.exists() and len(runs.read_text()) >= 2)
     assert task.health == "UNKNOWN"
-    (disk(service, task) / "up").touch()
+    (get_task_directory(service, task) / "up").touch()
     until(lambda: task.health == "HEALTHY")
 
 
@@ -212,10 +223,10 @@ def test_failed_health_commands_count_once_the_program_listens(service):
     definition = define(service, program, healthCheck=check)
     no_successor = {"minimumHealthyPercent": 0, "maximumPercent": 100}
     (task,) = launch(service, definition, deploymentConfiguration=no_successor)
-    runs = disk(service, task) / "runs"
+    runs = get_task_directory(service, task) / "runs"
     until(lambda: not task.wanted or (runs.exists() and len(runs.read_text()) >= 2))
     assert task.wanted
-    (disk(service, task) / "go").touch()
+    (get_task_directory(service, task) / "go").touch()
     until(lambda: not task.wanted)
     assert task.stopped_reason == "Task failed container health checks"
 
@@ -233,8 +244,8 @@ def test_a_health_command_that_hangs_is_killed(service, tmp_path):
     hangs = ["CMD-SHELL", f"sleep 600 & echo $! >> {tmp_path}/pids; wait"]
     check = {"command": hangs, "timeout": 2}
     (task,) = launch(service, define(service, ["sleep", "600"], healthCheck=check))
-    first = until(lambda: pids(tmp_path / "pids"))[0]
-    until(lambda: not alive(first), 30)
+    first = until(lambda: wait_for_pids(tmp_path / "pids"))[0]
+    until(lambda: not is_process_alive(first), 30)
     assert (task.wanted, task.health) == (True, "UNKNOWN")
 
 
@@ -287,7 +298,9 @@ def test_an_efs_volume_outlives_its_task_and_needs_an_existing_mount_path(servic
         assert f"cannot mount {path}: No such file" in first.stopped_reason
         return
     file = f"{path}/{service.name}"
-    assert inside(first, f"open({file!r}, 'w').write('kept')") == 4
+    assert evaluate_in_task(first, f"open({file!r}, 'w').write('kept')") == 4
     service.ecs.stop_task(cluster=service.name, task=first.arn)
-    assert inside(started(service, 2)[1], f"open({file!r}).read()") == "kept"
+    assert (
+        evaluate_in_task(wait_for_started_tasks(service, 2)[1], f"open({file!r}).read()") == "kept"
+    )
     assert not os.path.exists(file)

@@ -33,7 +33,7 @@ def slow(event, context):
 
 def refuse(event, context): raise RuntimeError("no")
 """
-REST = {"Rest": {"Type": "Wait", "Seconds": 6000, "End": True}}
+LONG_WAIT_STATES = {"Rest": {"Type": "Wait", "Seconds": 6000, "End": True}}
 
 
 @pytest.fixture
@@ -48,16 +48,16 @@ def notes(tmp_path: Path) -> Callable[[str], list[Any]]:
     return read
 
 
-def stop(world: World, execution: str) -> None:
+def stop_execution(world: World, execution: str) -> None:
     world.client("stepfunctions").stop_execution(executionArn=execution, error="ByHand")
 
 
-def redrive(world: World, execution: str, **options: str) -> Any:
+def redrive_execution(world: World, execution: str, **options: str) -> Any:
     response = world.client("stepfunctions").redrive_execution(executionArn=execution, **options)
     return response["redriveDate"]
 
 
-def describe(world: World, execution: str) -> dict[str, Any]:
+def describe_execution(world: World, execution: str) -> dict[str, Any]:
     return dict(world.client("stepfunctions").describe_execution(executionArn=execution))
 
 
@@ -78,14 +78,14 @@ def test_redrive_reruns_the_interrupted_state_but_not_the_states_that_succeeded(
     }
     execution = start(world, machine(states), {"asked": 1})
     until(lambda: len(notes("slow")) == 1)
-    before = describe(world, execution)
+    before = describe_execution(world, execution)
     assert (before["redriveCount"], before["redriveStatus"]) == (0, "NOT_REDRIVABLE")
-    stop(world, execution)
-    assert describe(world, execution)["redriveStatus"] == "REDRIVABLE"
+    stop_execution(world, execution)
+    assert describe_execution(world, execution)["redriveStatus"] == "REDRIVABLE"
     assert list_event_types(world, execution)[-1] == "ExecutionAborted"
 
-    redrive(world, execution)
-    again = describe(world, execution)
+    redrive_execution(world, execution)
+    again = describe_execution(world, execution)
     assert (again["status"], again["redriveCount"]) == ("RUNNING", 1)
     assert again["startDate"] == before["startDate"]
     assert not {"stopDate", "error", "cause"} & set(again)
@@ -96,10 +96,10 @@ def test_redrive_reruns_the_interrupted_state_but_not_the_states_that_succeeded(
     assert json.loads(result["output"]) == {"asked": 1, "first": "noted", "slow": "slow"}
     assert notes("first") == [{"asked": 1}]
     assert notes("slow") == [{"asked": 1, "first": "noted"}] * 2
-    the_history_shows_both_tries(world, execution)
+    assert_history_shows_both_attempts(world, execution)
 
 
-def the_history_shows_both_tries(world: World, execution: str) -> None:
+def assert_history_shows_both_attempts(world: World, execution: str) -> None:
     slow_again = ["TaskStateEntered", "LambdaFunctionScheduled", "LambdaFunctionStarted"]
     ends = ["LambdaFunctionSucceeded", "TaskStateExited"]
     assert list_event_types(world, execution) == [
@@ -122,10 +122,10 @@ def the_history_shows_both_tries(world: World, execution: str) -> None:
 def test_redrive_restarts_a_stopped_wait_state(
     world: World, machine: Machines, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    execution = start(world, machine(REST))
-    stop(world, execution)
+    execution = start(world, machine(LONG_WAIT_STATES))
+    stop_execution(world, execution)
     monkeypatch.setattr(world, "speed", 6000)  # only now does the wait take a second
-    date = redrive(world, execution)
+    date = redrive_execution(world, execution)
     assert (wait_for_execution(world, execution)["stopDate"] - date).total_seconds() >= 0.99
 
 
@@ -136,7 +136,7 @@ def test_redrive_resets_the_retry_count(
     name = functions(SOURCE, "refuse")["refuse"]
     execution = start(world, machine({"Try": task(name, Retry=[retry], End=True)}))
     assert wait_for_execution(world, execution)["status"] == "FAILED"
-    redrive(world, execution)
+    redrive_execution(world, execution)
     assert wait_for_execution(world, execution)["error"] == "RuntimeError"
     found = list_event_types(world, execution)
     assert found.count("LambdaFunctionFailed") == 6
@@ -144,9 +144,9 @@ def test_redrive_resets_the_retry_count(
 
 
 def test_redrive_resets_the_execution_timeout(world: World, machine: Machines) -> None:
-    execution = start(world, machine(REST, timeout=1))
+    execution = start(world, machine(LONG_WAIT_STATES, timeout=1))
     assert wait_for_execution(world, execution)["status"] == "TIMED_OUT"
-    date = redrive(world, execution)
+    date = redrive_execution(world, execution)
     result = wait_for_execution(world, execution)
     assert (result["status"], result["redriveCount"]) == ("TIMED_OUT", 1)
     assert (result["stopDate"] - date).total_seconds() >= 0.99
@@ -175,38 +175,38 @@ def test_the_context_object_includes_the_redrive_count(
         "redrives": 0
     }
     execution = start(world, arn, {"seconds": 6000})
-    stop(world, execution)
+    stop_execution(world, execution)
     monkeypatch.setattr(world, "speed", 6000)  # only now does the wait take a second
-    redrive(world, execution)
+    redrive_execution(world, execution)
     assert json.loads(wait_for_execution(world, execution)["output"]) == {"redrives": 1}
 
 
 def test_a_running_succeeded_or_missing_execution_cannot_be_redriven(
     world: World, machine: Machines
 ) -> None:
-    running = start(world, machine(REST))
+    running = start(world, machine(LONG_WAIT_STATES))
     succeeded = start(world, machine({"Done": {"Type": "Succeed"}}))
     wait_for_execution(world, succeeded)
     for status, execution in (("RUNNING", running), ("SUCCEEDED", succeeded)):
-        assert describe(world, execution)["status"] == status
+        assert describe_execution(world, execution)["status"] == status
         with pytest.raises(ClientError, match=f"Execution is {status}") as refused:
-            redrive(world, execution)
+            redrive_execution(world, execution)
         assert refused.value.response["Error"]["Code"] == "ExecutionNotRedrivable"
-        assert describe(world, execution)["redriveCount"] == 0
+        assert describe_execution(world, execution)["redriveCount"] == 0
     with pytest.raises(ClientError, match="ExecutionDoesNotExist"):
-        redrive(world, f"{succeeded}-not")
-    stop(world, running)
+        redrive_execution(world, f"{succeeded}-not")
+    stop_execution(world, running)
 
 
 def test_only_one_of_two_concurrent_redrives_succeeds(world: World, machine: Machines) -> None:
-    execution = start(world, machine(REST))
-    stop(world, execution)
+    execution = start(world, machine(LONG_WAIT_STATES))
+    stop_execution(world, execution)
     barrier, found = threading.Barrier(2), []
 
     def ask() -> None:
         barrier.wait(5)
         try:
-            redrive(world, execution)
+            redrive_execution(world, execution)
             found.append("redriven")
         except ClientError as error:
             found.append(error.response["Error"]["Code"])
@@ -217,27 +217,27 @@ def test_only_one_of_two_concurrent_redrives_succeeds(world: World, machine: Mac
     for thread in threads:
         thread.join(10)
     assert sorted(found) == ["ExecutionNotRedrivable", "redriven"]
-    assert describe(world, execution)["redriveCount"] == 1
-    stop(world, execution)
+    assert describe_execution(world, execution)["redriveCount"] == 1
+    stop_execution(world, execution)
 
 
 def test_redrive_is_idempotent_for_the_same_client_token(world: World, machine: Machines) -> None:
-    execution = start(world, machine(REST))
-    stop(world, execution)
-    date = redrive(world, execution, clientToken="once")
-    assert redrive(world, execution, clientToken="once") == date
-    stop(world, execution)
-    assert redrive(world, execution, clientToken="once") == date
-    assert describe(world, execution)["status"] == "ABORTED"
-    redrive(world, execution, clientToken="twice")
-    assert describe(world, execution)["redriveCount"] == 2
-    stop(world, execution)
+    execution = start(world, machine(LONG_WAIT_STATES))
+    stop_execution(world, execution)
+    date = redrive_execution(world, execution, clientToken="once")
+    assert redrive_execution(world, execution, clientToken="once") == date
+    stop_execution(world, execution)
+    assert redrive_execution(world, execution, clientToken="once") == date
+    assert describe_execution(world, execution)["status"] == "ABORTED"
+    redrive_execution(world, execution, clientToken="twice")
+    assert describe_execution(world, execution)["redriveCount"] == 2
+    stop_execution(world, execution)
 
 
 def test_status_change_events_include_the_redrive_count_status_and_date(
     world: World, machine: Machines
 ) -> None:
-    arn = machine(REST)
+    arn = machine(LONG_WAIT_STATES)
     sqs, events = world.client("sqs"), world.client("events")
     name = arn.rpartition(":")[2]
     queue = sqs.create_queue(QueueName=name)["QueueUrl"]
@@ -246,9 +246,9 @@ def test_status_change_events_include_the_redrive_count_status_and_date(
     queue_arn = arn.replace(":states:", ":sqs:").replace(":stateMachine:", ":")
     events.put_targets(Rule=name, Targets=[{"Id": "1", "Arn": queue_arn}])
     execution = start(world, arn)
-    stop(world, execution)
-    redrive(world, execution)
-    stop(world, execution)
+    stop_execution(world, execution)
+    redrive_execution(world, execution)
+    stop_execution(world, execution)
     received = sqs.receive_message(QueueUrl=queue, MaxNumberOfMessages=10)["Messages"]
     details = [json.loads(message["Body"])["detail"] for message in received]
     assert [(each["status"], each["redriveCount"], each["redriveStatus"]) for each in details] == [
@@ -269,11 +269,11 @@ def test_status_change_events_include_the_redrive_count_status_and_date(
 def test_redriving_a_parallel_state_is_refused_as_unsupported(
     world: World, machine: Machines
 ) -> None:
-    branch = {"StartAt": "Rest", "States": REST}
+    branch = {"StartAt": "Rest", "States": LONG_WAIT_STATES}
     both = {"Type": "Parallel", "Branches": [branch, branch], "End": True}
     execution = start(world, machine({"Both": both}))
     until(lambda: list_event_types(world, execution).count("WaitStateEntered") == 2)
-    stop(world, execution)
+    stop_execution(world, execution)
     with pytest.raises(ClientError, match=r"StageDoesNotImplement.*Both"):
-        redrive(world, execution)
-    assert describe(world, execution)["status"] == "ABORTED"
+        redrive_execution(world, execution)
+    assert describe_execution(world, execution)["status"] == "ABORTED"

@@ -37,7 +37,7 @@ __all__ = ["engine", "service"]
 BREAKER = {"enable": True, "thresholdConfiguration": {"type": "COUNT", "value": 2}}
 
 
-class Rolling:
+class RollingService:
     """Creates an ECS service in the cluster of ``stage``, and waits for its first deployment.
 
     ``percents`` is ``minimumHealthyPercent/maximumPercent``. ``first`` is the service's description
@@ -122,7 +122,10 @@ def uncertain(engine: EcsEngine, monkeypatch: pytest.MonkeyPatch) -> Iterator[Un
 def test_stop_first_and_start_first_services_deploy_concurrently_and_become_stable(
     service: SampleService,
 ) -> None:
-    stops_first, starts_first = Rolling(service, 1, "0/100", "other"), Rolling(service)
+    stops_first, starts_first = (
+        RollingService(service, 1, "0/100", "other"),
+        RollingService(service),
+    )
     began = datetime.now(UTC)
     arns = stops_first.deploy(), starts_first.update(forceNewDeployment=True)
     service.ecs.get_waiter("services_stable").wait(
@@ -152,7 +155,7 @@ def test_a_deployment_stops_each_old_task_only_after_its_protection_is_removed(
     service: SampleService,
 ) -> None:
     balancer = {"targetGroupArn": service.blue, "containerName": "app", "containerPort": PORT}
-    rolling = Rolling(service, 2, "100/150", loadBalancers=[balancer])
+    rolling = RollingService(service, 2, "100/150", loadBalancers=[balancer])
     service.protect(rolling.old)
     deployment = rolling.deploy()
     (new,) = rolling.held()
@@ -184,7 +187,7 @@ def test_the_circuit_breaker_rolls_back(
 ) -> None:
     uncertain.rollback_keeps_tasks = keeps
     pattern = {"detail-type": ["ECS Deployment State Change"], "resources": [service.arn]}
-    events, rolling = capture_events(world, pattern), Rolling(service)
+    events, rolling = capture_events(world, pattern), RollingService(service)
     deployment = rolling.deploy(behaviour, deploymentCircuitBreaker=BREAKER | {"rollback": True})
     (bad,), (first,) = rolling.shown("id")
     ended = rolling.end(deployment, "ROLLBACK_SUCCESSFUL")
@@ -217,7 +220,7 @@ def test_version_consistency_pins_the_image_digest_until_the_next_deployment(
 
     first, image = push("1"), f"{images.registry()}/{service.name}:stable"
     definition = service.definition(image=image, versionConsistency=consistency)
-    rolling, second = Rolling(service, taskDefinition=definition), push("2")
+    rolling, second = RollingService(service, taskDefinition=definition), push("2")
     service.engine.kill(rolling.old[0])
     until(lambda: set(rolling.arns()) - set(rolling.old))
     assert digest() == (first if consistency == "enabled" else second)
@@ -226,7 +229,7 @@ def test_version_consistency_pins_the_image_digest_until_the_next_deployment(
 
 
 def test_without_rollback_a_failed_deployment_stays_until_the_next(service: SampleService) -> None:
-    rolling = Rolling(service)
+    rolling = RollingService(service)
     failed = rolling.deploy("exit", deploymentCircuitBreaker=BREAKER | {"rollback": False})
     rolling.end(failed, "STOPPED")
     assert rolling.shown("rolloutState", "failedTasks") == [("FAILED", 2), ("COMPLETED", 0)]
@@ -243,7 +246,7 @@ def test_without_rollback_a_failed_deployment_stays_until_the_next(service: Samp
 def test_an_alarm_fails_a_baking_deployment_after_the_last_old_task_has_stopped(
     service: SampleService, world: World, rollback: bool, status: str
 ) -> None:
-    rolling, cloudwatch = Rolling(service), world.client("cloudwatch")
+    rolling, cloudwatch = RollingService(service), world.client("cloudwatch")
     cloudwatch.put_metric_alarm(
         AlarmName=service.name,
         Namespace="none",
@@ -265,7 +268,7 @@ def test_an_alarm_fails_a_baking_deployment_after_the_last_old_task_has_stopped(
 
 
 def test_a_requested_rollback_waits_for_a_protected_new_task(service: SampleService) -> None:
-    rolling = Rolling(service, 2, "100/150")
+    rolling = RollingService(service, 2, "100/150")
     service.protect(rolling.old)
     deployment = rolling.deploy()
     (new,) = rolling.held()
@@ -286,7 +289,7 @@ def test_a_superseded_deployments_protected_task_is_left_awaited_or_stopped_as_s
     service: SampleService, uncertain: Uncertain, superseded: ProtectedTaskPolicy
 ) -> None:
     uncertain.superseded = superseded
-    rolling = Rolling(service)
+    rolling = RollingService(service)
     first = rolling.deploy(bakeTimeInMinutes=1440)
     until(lambda: len(rolling.shown("id")) == 1)
     between = rolling.arns()
@@ -307,7 +310,7 @@ def test_early_success_skips_a_protected_task_and_ecs_can_be_set_to_stop_it_late
 ) -> None:
     """With ``stops_released = "late"``, ECS stops a task five minutes after its protection ends."""
     uncertain.stops_released = "late"
-    rolling = Rolling(service)
+    rolling = RollingService(service)
     service.protect(rolling.old)
     early = {"enable": True, "healthyPercent": 100, "sourceServiceRevisionCleanup": "DEFERRED"}
     rolling.end(rolling.deploy(earlySuccessCriteria=early))
@@ -324,7 +327,7 @@ def test_ecs_may_refuse_to_protect_a_task_that_a_deployment_replaces(
         return [one["reason"] for one in service.protect(list(tasks), minutes=2880)["failures"]]
 
     uncertain.protects_outdated = False
-    rolling = Rolling(service, 2)
+    rolling = RollingService(service, 2)
     old = rolling.old[0]
     assert refusals(old) == refusals(old) == []
     arn = rolling.deploy()
@@ -346,7 +349,7 @@ def test_a_stopping_task_counts_towards_the_protection_limit_by_default(
     slow = [{"Key": "deregistration_delay.timeout_seconds", "Value": "3000"}]
     service.elb.modify_target_group_attributes(TargetGroupArn=service.blue, Attributes=slow)
     balancer = {"targetGroupArn": service.blue, "containerName": "app", "containerPort": PORT}
-    rolling = Rolling(service, loadBalancers=[balancer])
+    rolling = RollingService(service, loadBalancers=[balancer])
     service.protect(rolling.old)
     service.ecs.stop_task(cluster=service.name, task=rolling.old[0])
     successor = until(rolling.arns)
@@ -363,7 +366,7 @@ def test_the_rolling_hooks_setting_selects_the_stages_that_run_hooks(
     service: SampleService, uncertain: Uncertain, hooks: RollingHooks, stages: list[str]
 ) -> None:
     uncertain.rolling_hooks = hooks
-    rolling = Rolling(service)
+    rolling = RollingService(service)
     pause = {"targetType": "PAUSE", "lifecycleStages": ["PRE_SCALE_UP", "POST_SCALE_UP"]}
     arn = rolling.deploy(lifecycleHooks=[pause])
     for name in stages:
@@ -379,7 +382,7 @@ def test_scaling_starts_no_deployment_and_a_low_maximum_percent_blocks_a_deploym
 ) -> None:
     """Invalid updates change nothing. With one task, 100/133 leaves no room to start or stop a
     task."""
-    rolling = Rolling(service, 0, "100/133")
+    rolling = RollingService(service, 0, "100/133")
     unmapped = {"targetGroupArn": service.blue, "containerName": "app", "containerPort": 1}
     for change, message in [
         ({"deploymentConfiguration": {"maximumPercent": 99}}, "at least 100"),
@@ -422,7 +425,7 @@ def test_a_deployment_registers_its_task_with_a_network_load_balancer_and_cloud_
         NamespaceId=operation["Targets"]["NAMESPACE"],
         DnsConfig={"DnsRecords": [{"Type": "A", "TTL": 1}]},
     )["Service"]["Arn"]
-    rolling = Rolling(
+    rolling = RollingService(
         made,
         loadBalancers=[{"targetGroupArn": group, "containerName": "app", "containerPort": PORT}],
         serviceRegistries=[{"registryArn": registry}],
@@ -461,7 +464,7 @@ def test_a_first_deployment_has_nothing_to_roll_back_to(service: SampleService) 
 def test_without_health_checks_a_retired_task_stops_after_its_replacement_warms_up(
     service: SampleService, world: World
 ) -> None:
-    rolling = Rolling(service, taskDefinition=service.definition(healthCheck=None))
+    rolling = RollingService(service, taskDefinition=service.definition(healthCheck=None))
     stopped = {"resources": rolling.old, "detail": {"lastStatus": ["STOPPED"]}}
     events = capture_events(world, stopped | {"detail-type": ["ECS Task State Change"]})
     service.protect(rolling.old)
@@ -478,7 +481,7 @@ def test_the_circuit_breaker_counts_tasks_that_fail_only_the_load_balancers_chec
 ) -> None:
     monkeypatch.setattr(task_sets, "STARTUP_GRACE_SECONDS", 1.5)
     balancer = {"targetGroupArn": service.blue, "containerName": "app", "containerPort": PORT}
-    rolling = Rolling(service, loadBalancers=[balancer])
+    rolling = RollingService(service, loadBalancers=[balancer])
     deployment = rolling.update(
         taskDefinition=service.definition("unhealthy", healthCheck=None),
         deploymentConfiguration={"deploymentCircuitBreaker": BREAKER | {"rollback": False}},

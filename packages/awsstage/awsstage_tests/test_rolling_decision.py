@@ -26,7 +26,9 @@ from awsstage.ecs.rolling.decision import (
 STATES = dict(zip("~+r-x", State, strict=True))
 
 
-def decided(desired: int, percents: str, tasks: str, *, launches: bool = True) -> Decision:
+def decide_from_sketch(
+    desired: int, percents: str, tasks: str, *, launches: bool = True
+) -> Decision:
     """Parse ``tasks`` and return the scheduler's decision. ``launches`` is false if the primary
     deployment has failed."""
     parsed_tasks = [
@@ -46,7 +48,7 @@ def decided(desired: int, percents: str, tasks: str, *, launches: bool = True) -
     )
 
 
-def words(tasks: tuple[Task, ...]) -> str:
+def format_tasks(tasks: tuple[Task, ...]) -> str:
     return " ".join(task.id.split()[0] for task in tasks)
 
 
@@ -93,21 +95,21 @@ def test_a_scheduler_pass_starts_and_stops_the_expected_tasks(
     desired: int, percents: str, tasks: str, start: str, stop: str
 ) -> None:
     """``start`` has the deployment's letter for each task to start."""
-    decision = decided(desired, percents, tasks)
-    assert ("".join(decision.start), words(decision.stop)) == (start, stop)
+    decision = decide_from_sketch(desired, percents, tasks)
+    assert ("".join(decision.start), format_tasks(decision.stop)) == (start, stop)
     assert not decision.blocked
 
 
 def test_a_failed_deployment_starts_nothing_and_stops_only_its_unhealthy_tasks() -> None:
-    decision = decided(2, "0/200", "n- o+ o+", launches=False)
-    assert (decision.start, words(decision.stop)) == ((), "n-")
+    decision = decide_from_sketch(2, "0/200", "n- o+ o+", launches=False)
+    assert (decision.start, format_tasks(decision.stop)) == ((), "n-")
 
 
 def test_a_decision_reports_when_percent_limits_or_protection_block_the_deployment() -> None:
-    assert decided(3, "100/133", "o+ o+ o+").blocked
-    assert decided(2, "75/100", "o+ o+").blocked
-    assert words(decided(2, "100/200", "n+ n~ o+! o+!").held) == "o+! o+!"
-    assert not decided(2, "100/200", "n~ n~ o+! o+!").held
+    assert decide_from_sketch(3, "100/133", "o+ o+ o+").blocked
+    assert decide_from_sketch(2, "75/100", "o+ o+").blocked
+    assert format_tasks(decide_from_sketch(2, "100/200", "n+ n~ o+! o+!").held) == "o+! o+!"
+    assert not decide_from_sketch(2, "100/200", "n~ n~ o+! o+!").held
 
 
 @pytest.mark.parametrize("desired", range(1, 8))

@@ -25,7 +25,7 @@ from awsstage.testing.waiting import capture_events
 __all__ = ["engine", "service"]
 
 
-class Scaled:
+class ScalableService:
     """An ECS service as a scalable target, whose load the test publishes to CloudWatch. ``which``
     holds the API parameters that identify the target."""
 
@@ -106,16 +106,18 @@ class Scaled:
 
 
 @pytest.fixture
-def scaled(service: SampleService, monkeypatch: pytest.MonkeyPatch) -> Iterator[Scaled]:
+def scaled(service: SampleService, monkeypatch: pytest.MonkeyPatch) -> Iterator[ScalableService]:
     """A scalable service at the alarm engine's speed of one simulated minute per second."""
     monkeypatch.setattr(service.world, "speed", 60)
-    target = Scaled(service)
+    target = ScalableService(service)
     yield target
     target.api.deregister_scalable_target(**target.which)
 
 
 @pytest.mark.slow
-def test_a_service_scales_out_with_its_load_up_to_its_maximum(scaled: Scaled, world: World) -> None:
+def test_a_service_scales_out_with_its_load_up_to_its_maximum(
+    scaled: ScalableService, world: World
+) -> None:
     scaled.service.create(desired=1)
     scaled.service.steady()
     scaled.register(MinCapacity=1, MaxCapacity=3)
@@ -143,7 +145,9 @@ def test_a_service_scales_out_with_its_load_up_to_its_maximum(scaled: Scaled, wo
 
 
 @pytest.mark.slow
-def test_a_service_scales_in_only_when_the_low_alarm_of_every_policy_fires(scaled: Scaled) -> None:
+def test_a_service_scales_in_only_when_the_low_alarm_of_every_policy_fires(
+    scaled: ScalableService,
+) -> None:
     scaled.service.create(desired=3)
     scaled.service.steady()
     scaled.register(MinCapacity=1, MaxCapacity=3)
@@ -162,7 +166,9 @@ def test_a_service_scales_in_only_when_the_low_alarm_of_every_policy_fires(scale
 
 
 @pytest.mark.slow
-def test_suspended_scaling_and_scale_in_during_a_deployment_do_nothing(scaled: Scaled) -> None:
+def test_suspended_scaling_and_scale_in_during_a_deployment_do_nothing(
+    scaled: ScalableService,
+) -> None:
     scaled.service.create(desired=2)
     scaled.service.steady()
     both = ("DynamicScalingInSuspended", "DynamicScalingOutSuspended")
@@ -182,7 +188,7 @@ def test_suspended_scaling_and_scale_in_during_a_deployment_do_nothing(scaled: S
 
 @pytest.mark.slow
 def test_registering_a_target_clamps_the_desired_count_to_its_capacity_limits(
-    scaled: Scaled,
+    scaled: ScalableService,
 ) -> None:
     scaled.service.create(desired=1)
     scaled.register(MinCapacity=2, MaxCapacity=3)
@@ -198,7 +204,7 @@ def test_registering_a_target_clamps_the_desired_count_to_its_capacity_limits(
 
 @pytest.mark.slow
 def test_the_request_count_per_target_alarm_uses_a_metric_that_the_balancer_publishes(
-    scaled: Scaled, world: World
+    scaled: ScalableService, world: World
 ) -> None:
     service = scaled.service
     service.create(desired=1, controller="ECS")
@@ -217,7 +223,9 @@ def test_the_request_count_per_target_alarm_uses_a_metric_that_the_balancer_publ
 
 
 @pytest.mark.slow
-def test_step_scaling_and_scheduled_actions_are_refused_as_unsupported(scaled: Scaled) -> None:
+def test_step_scaling_and_scheduled_actions_are_refused_as_unsupported(
+    scaled: ScalableService,
+) -> None:
     scaled.service.create(desired=1)
     scaled.register(MinCapacity=1, MaxCapacity=2)
     with pytest.raises(ClientError, match="StageDoesNotImplement"):

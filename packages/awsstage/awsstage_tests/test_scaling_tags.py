@@ -17,7 +17,7 @@ def scaling(world: World) -> Any:
     return world.client("application-autoscaling")
 
 
-def target(scaling: Any) -> tuple[str, dict[str, str]]:
+def register_target(scaling: Any) -> tuple[str, dict[str, str]]:
     """Register a scalable target, and return its ARN and the API parameters that identify it."""
     identity = {
         "ServiceNamespace": "dynamodb",
@@ -32,19 +32,19 @@ def target(scaling: Any) -> tuple[str, dict[str, str]]:
     return description["ScalableTargetARN"], identity
 
 
-def tags(scaling: Any, arn: str) -> dict[str, str]:
+def read_tags(scaling: Any, arn: str) -> dict[str, str]:
     return dict(scaling.list_tags_for_resource(ResourceARN=arn)["Tags"])
 
 
 def test_tagging_changes_only_the_specified_keys_of_the_specified_target(scaling: Any) -> None:
-    (one, _), (other, _) = target(scaling), target(scaling)
-    assert tags(scaling, one) == {}
+    (one, _), (other, _) = register_target(scaling), register_target(scaling)
+    assert read_tags(scaling, one) == {}
     scaling.tag_resource(ResourceARN=one, Tags={"a": "1", "b": "2"})
     scaling.tag_resource(ResourceARN=one, Tags={"b": "3", "c": "4"})
-    assert tags(scaling, one) == {"a": "1", "b": "3", "c": "4"}
-    assert tags(scaling, other) == {}
+    assert read_tags(scaling, one) == {"a": "1", "b": "3", "c": "4"}
+    assert read_tags(scaling, other) == {}
     scaling.untag_resource(ResourceARN=one, TagKeys=["a", "never there"])
-    assert tags(scaling, one) == {"b": "3", "c": "4"}
+    assert read_tags(scaling, one) == {"b": "3", "c": "4"}
 
 
 @pytest.mark.parametrize(
@@ -58,7 +58,7 @@ def test_tagging_changes_only_the_specified_keys_of_the_specified_target(scaling
 def test_tag_operations_fail_for_a_deregistered_or_unknown_target(
     scaling: Any, operation: str, more: dict[str, Any]
 ) -> None:
-    arn, which = target(scaling)
+    arn, which = register_target(scaling)
     scaling.tag_resource(ResourceARN=arn, Tags={"a": "1"})
     scaling.deregister_scalable_target(**which)
     for gone in (arn, arn[:-4] + "none"):
@@ -67,10 +67,10 @@ def test_tag_operations_fail_for_a_deregistered_or_unknown_target(
 
 
 def test_a_target_has_fifty_tags_at_most(scaling: Any) -> None:
-    arn, _ = target(scaling)
+    arn, _ = register_target(scaling)
     scaling.tag_resource(ResourceARN=arn, Tags={f"k{n}": "" for n in range(MAX_TAGS)})
     scaling.tag_resource(ResourceARN=arn, Tags={"k0": "again"})
     with pytest.raises(ClientError, match="TooManyTagsException"):
         scaling.tag_resource(ResourceARN=arn, Tags={"one": "more", "k0": "not set"})
-    assert tags(scaling, arn)["k0"] == "again"
-    assert len(tags(scaling, arn)) == MAX_TAGS == 50
+    assert read_tags(scaling, arn)["k0"] == "again"
+    assert len(read_tags(scaling, arn)) == MAX_TAGS == 50

@@ -72,7 +72,7 @@ def test_the_new_revision_takes_the_traffic_and_after_the_bake_the_old_tasks_end
     assert left["taskArn"] == green["taskArn"] != old["taskArn"]
     service.ecs.get_waiter("services_stable").wait(cluster=name, services=[name])
 
-    it_is_listed_first(service, deployment, target)
+    assert_deployment_is_listed_first(service, deployment, target)
 
     found = service.ecs.describe_service_revisions(
         serviceRevisionArns=[source["arn"], target["arn"], f"{target['arn']}0"]
@@ -89,7 +89,7 @@ def test_the_new_revision_takes_the_traffic_and_after_the_bake_the_old_tasks_end
     assert sorted(groups) == sorted([service.stage.blue, service.stage.green])
 
 
-def it_is_listed_first(
+def assert_deployment_is_listed_first(
     service: TrafficShiftingService, deployment: str, target: dict[str, Any]
 ) -> None:
     name = service.stage.name
@@ -297,20 +297,20 @@ def test_a_stack_that_changes_the_service_deploys_the_newest_revision(
     """CloudFormation sends all properties when one differs (its issue 1529)."""
     world, name = service.stage.world, f"stacked-{service.stage.name}"
     client, found = world.client("cloudformation"), service.stage.ecs
-    template = stacked(name, service)
+    template = build_service_template(name, service)
     client.create_stack(StackName=name, TemplateBody=json.dumps(template))
     definition, wanted = template["Resources"]["Definition"], template["Resources"]["Service"]
     definition["Properties"]["Memory"] = "1024"
     client.update_stack(StackName=name, TemplateBody=json.dumps(template))
-    assert len(deployments(found, name)) == 1  # the family's name is the same
+    assert len(list_deployments(found, name)) == 1  # the family's name is the same
     wanted["Properties"]["HealthCheckGracePeriodSeconds"] = 90
     client.update_stack(StackName=name, TemplateBody=json.dumps(template))
-    newest, _ = deployments(found, name)
+    newest, _ = list_deployments(found, name)
     (revision,) = found.describe_service_revisions(
         serviceRevisionArns=[newest["targetServiceRevisionArn"]]
     )["serviceRevisions"]
     assert revision["taskDefinition"].endswith(f"/{name}:2")
-    until(lambda: deployments(found, name)[0]["status"] == "SUCCESSFUL")
+    until(lambda: list_deployments(found, name)[0]["status"] == "SUCCESSFUL")
     found.delete_service(cluster=service.stage.name, service=name, force=True)
 
 
@@ -318,7 +318,7 @@ def test_a_stack_cannot_update_a_service_that_codedeploy_controls(
     service: TrafficShiftingService,
 ) -> None:
     client, name = service.stage.world.client("cloudformation"), f"owned-{service.stage.name}"
-    template = stacked(name, service)
+    template = build_service_template(name, service)
     properties = template["Resources"]["Service"]["Properties"]
     properties["DeploymentController"] = {"Type": "CODE_DEPLOY"}
     del properties["DeploymentConfiguration"]
@@ -330,7 +330,7 @@ def test_a_stack_cannot_update_a_service_that_codedeploy_controls(
     service.stage.ecs.delete_service(cluster=service.stage.name, service=name, force=True)
 
 
-def stacked(name: str, service: TrafficShiftingService) -> dict[str, Any]:
+def build_service_template(name: str, service: TrafficShiftingService) -> dict[str, Any]:
     """Return a template for a service with no tasks."""
     definition = {
         "Family": name,
@@ -367,7 +367,7 @@ def stacked(name: str, service: TrafficShiftingService) -> dict[str, Any]:
     }
 
 
-def deployments(ecs: Any, name: str) -> list[dict[str, Any]]:
+def list_deployments(ecs: Any, name: str) -> list[dict[str, Any]]:
     """Return a service's deployments, newest first."""
     cluster = name.partition("-")[2]
     response = ecs.list_service_deployments(cluster=cluster, service=name)

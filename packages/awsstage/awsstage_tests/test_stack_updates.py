@@ -7,20 +7,28 @@ import pytest
 from botocore.exceptions import ClientError
 
 from awsstage.testing.service import PORT, engine, service, until
-from awsstage_tests.stacks import Stack, att, parameter, policy_document, ref, resource, stack
+from awsstage_tests.stacks import (
+    Stack,
+    build_ssm_parameter,
+    get_att,
+    policy_document,
+    ref,
+    resource,
+    stack,
+)
 
 __all__ = ["engine", "service", "stack"]
 
 VPC = {"Vpc": resource("EC2::VPC", CidrBlock="10.0.0.0/16")}
 
 
-def target_group(**properties):
+def build_target_group_template(**properties):
     defaults = {"Protocol": "HTTP", "Port": PORT, "TargetType": "ip", "VpcId": ref("Vpc")}
     return VPC | {"Group": resource("ElasticLoadBalancingV2::TargetGroup", **defaults | properties)}
 
 
 def test_ecs_replaces_a_task_that_fails_the_updated_health_check(stack, service):
-    stack.deploy(target_group(HealthCheckPath="/health"))
+    stack.deploy(build_target_group_template(HealthCheckPath="/health"))
     service.blue = stack.physical_id("Group")
     forward = {"Type": "forward", "TargetGroupArn": service.blue}
     service.elb.modify_listener(ListenerArn=service.production, DefaultActions=[forward])
@@ -28,7 +36,7 @@ def test_ecs_replaces_a_task_that_fails_the_updated_health_check(stack, service)
     service.steady()
     (task,) = service.tasks()
 
-    stack.deploy(target_group(HealthCheckPath="/missing"))
+    stack.deploy(build_target_group_template(HealthCheckPath="/missing"))
 
     stopped = until(lambda: service.tasks(desiredStatus="STOPPED"))[0]
     assert stopped["taskArn"] == task["taskArn"]
@@ -46,12 +54,12 @@ def test_a_target_groups_settings_change_and_return_to_their_defaults(stack, wor
         seconds = next(one["Value"] for one in attributes if one["Key"] == delay)
         return group["HealthCheckPort"], group["Matcher"]["HttpCode"], seconds
 
-    changed = target_group(
+    changed = build_target_group_template(
         HealthCheckPort="9000",
         Matcher={"HttpCode": "204"},
         TargetGroupAttributes=[{"Key": delay, "Value": "7"}],
     )
-    stack.deploy(target_group())
+    stack.deploy(build_target_group_template())
     stack.deploy_and_roll_back(changed)
     assert settings() == ("traffic-port", "200", "300")
     stack.deploy(changed)
@@ -59,28 +67,28 @@ def test_a_target_groups_settings_change_and_return_to_their_defaults(stack, wor
 
 
 def test_a_custom_named_resource_is_replaced_only_under_a_new_name(stack, world):
-    stack.deploy(target_group(Name=stack.name))
+    stack.deploy(build_target_group_template(Name=stack.name))
     with pytest.raises(ClientError, match=f"requires replacing. Rename {stack.name} and"):
-        stack.deploy(target_group(Name=stack.name, Port=9000))
+        stack.deploy(build_target_group_template(Name=stack.name, Port=9000))
     assert stack.status == "UPDATE_ROLLBACK_COMPLETE"
 
-    stack.deploy(target_group(Name=f"{stack.name}-2", Port=9000))
+    stack.deploy(build_target_group_template(Name=f"{stack.name}-2", Port=9000))
 
     groups = world.client("elbv2").describe_target_groups()["TargetGroups"]
     assert [one["Port"] for one in groups if stack.name in one["TargetGroupName"]] == [9000]
 
 
 def test_references_follow_a_replacement_and_its_rollback(stack, world):
-    user = {"User": parameter(ref("Group"))}
-    stack.deploy(target_group() | user)
+    user = {"User": build_ssm_parameter(ref("Group"))}
+    stack.deploy(build_target_group_template() | user)
     first = stack.physical_id("Group")
 
-    stack.deploy_and_roll_back(target_group(Port=9000) | user)
+    stack.deploy_and_roll_back(build_target_group_template(Port=9000) | user)
     groups = world.client("elbv2").describe_target_groups()["TargetGroups"]
     assert [one["Port"] for one in groups if stack.name in one["TargetGroupName"]] == [PORT]
     assert stack.parameter_value("User") == first
 
-    stack.deploy(target_group(Port=9000) | user)
+    stack.deploy(build_target_group_template(Port=9000) | user)
     assert stack.parameter_value("User") == stack.physical_id("Group") != first
 
 
@@ -133,7 +141,7 @@ def test_a_security_group_rule_moves_to_another_port(stack, world, direction, fo
             group["Properties"][kind] = [rule | {"CidrIp": "10.0.0.0/16"}]
             return VPC | {"Group": group}
         peer = "Source" if direction == "Ingress" else "Destination"
-        rule |= dict.fromkeys(("GroupId", f"{peer}SecurityGroupId"), att("Group", "GroupId"))
+        rule |= dict.fromkeys(("GroupId", f"{peer}SecurityGroupId"), get_att("Group", "GroupId"))
         name = "Rule" if form == "standalone" else f"Rule{port}"
         return VPC | {"Group": group, name: resource(f"EC2::{kind}", **rule)}
 
@@ -150,23 +158,23 @@ def test_a_security_group_rule_moves_to_another_port(stack, world, direction, fo
     assert open_ports() == [81]
 
 
-def secret(name, policy="Delete", **properties):
+def build_secret_template(name, policy="Delete", **properties):
     created = resource("SecretsManager::Secret", Name=name, GenerateSecretString={}, **properties)
     return VPC | {"Secret": created | {"DeletionPolicy": policy}}
 
 
 def test_a_secret_keeps_its_value_when_its_description_changes(stack, world):
     secrets = world.client("secretsmanager")
-    stack.deploy(secret(stack.name, Description="old"))
+    stack.deploy(build_secret_template(stack.name, Description="old"))
     value = secrets.get_secret_value(SecretId=stack.name)["SecretString"]
-    stack.deploy(secret(stack.name, Description="new"))
+    stack.deploy(build_secret_template(stack.name, Description="new"))
     assert secrets.describe_secret(SecretId=stack.name)["Description"] == "new"
     assert secrets.get_secret_value(SecretId=stack.name)["SecretString"] == value
 
 
 def test_a_removed_secret_is_deleted_only_if_the_update_succeeds(stack, world):
     secrets = world.client("secretsmanager")
-    stack.deploy(secret(stack.name))
+    stack.deploy(build_secret_template(stack.name))
     stack.deploy_and_roll_back(VPC)
     assert secrets.get_secret_value(SecretId=stack.name)["SecretString"]
     stack.deploy(VPC)
@@ -176,28 +184,28 @@ def test_a_removed_secret_is_deleted_only_if_the_update_succeeds(stack, world):
 
 @pytest.mark.parametrize("policy", ["Retain", "RetainExceptOnCreate"])
 def test_a_retained_secret_stays_and_cannot_be_added_again(stack, world, policy):
-    stack.deploy(secret(stack.name))
-    stack.deploy(secret(stack.name, policy))
+    stack.deploy(build_secret_template(stack.name))
+    stack.deploy(build_secret_template(stack.name, policy))
     stack.deploy(VPC)
     with pytest.raises(ClientError, match="ResourceExistsException"):
-        stack.deploy(secret(stack.name, policy))
+        stack.deploy(build_secret_template(stack.name, policy))
     assert world.client("secretsmanager").get_secret_value(SecretId=stack.name)["SecretString"]
 
 
 def test_a_rollback_deletes_a_new_secret_that_is_retained_except_on_create(stack, world):
     stack.deploy(VPC)
-    stack.deploy_and_roll_back(secret(stack.name, "RetainExceptOnCreate"))
+    stack.deploy_and_roll_back(build_secret_template(stack.name, "RetainExceptOnCreate"))
     with pytest.raises(ClientError, match="ResourceNotFoundException"):
         world.client("secretsmanager").describe_secret(SecretId=stack.name)
 
 
 def test_a_parameter_is_updated_and_removed(stack, world):
-    copy = {"Copy": parameter({"Fn::Sub": "${Original.Value}!"})}
-    stack.deploy(copy | {"Original": parameter("old")})
-    stack.deploy(copy | {"Original": parameter("new")})
+    copy = {"Copy": build_ssm_parameter({"Fn::Sub": "${Original.Value}!"})}
+    stack.deploy(copy | {"Original": build_ssm_parameter("old")})
+    stack.deploy(copy | {"Original": build_ssm_parameter("new")})
     assert stack.parameter_value("Copy") == "new!"
     name = stack.physical_id("Copy")
-    stack.deploy({"Original": parameter("new")})
+    stack.deploy({"Original": build_ssm_parameter("new")})
     with pytest.raises(ClientError, match="ParameterNotFound"):
         world.client("ssm").get_parameter(Name=name)
 
@@ -284,19 +292,19 @@ def test_a_schedules_expression_is_updated(stack, world, role, machine):
     assert found["ScheduleExpression"] == "cron(0 5 * * ? *)"
 
 
-@pytest.mark.parametrize("value", ["new", att("Port", "Value")], ids=["literal", "attribute"])
+@pytest.mark.parametrize("value", ["new", get_att("Port", "Value")], ids=["literal", "attribute"])
 def test_an_imported_value_changes_only_after_the_import_is_removed(stack, world, value):
-    importer, imports = Stack(world), {"Copy": parameter({"Fn::ImportValue": stack.name})}
-    stack.deploy({"Port": parameter("old")})
-    stack.deploy({"Port": parameter("old")}, {stack.name: "old"})
+    importer, imports = Stack(world), {"Copy": build_ssm_parameter({"Fn::ImportValue": stack.name})}
+    stack.deploy({"Port": build_ssm_parameter("old")})
+    stack.deploy({"Port": build_ssm_parameter("old")}, {stack.name: "old"})
     importer.deploy(imports)
 
     with pytest.raises(ClientError, match=f"cannot be updated as it is in use by {importer.name}"):
-        stack.deploy({"Port": parameter("new")}, {stack.name: value})
+        stack.deploy({"Port": build_ssm_parameter("new")}, {stack.name: value})
     assert (stack.status, stack.parameter_value("Port")) == ("UPDATE_ROLLBACK_COMPLETE", "old")
 
-    importer.deploy({"Copy": parameter("unrelated")})
-    stack.deploy({"Port": parameter("new")}, {stack.name: value})
+    importer.deploy({"Copy": build_ssm_parameter("unrelated")})
+    stack.deploy({"Port": build_ssm_parameter("new")}, {stack.name: value})
     importer.deploy(imports)
     assert importer.parameter_value("Copy") == "new"
 

@@ -6,8 +6,8 @@ import pytest
 
 from awsstage.core.world import ACCOUNT, REGION
 from awsstage.testing.service import engine, service
-from awsstage_tests.programs import define, inside, launch
-from awsstage_tests.stacks import att, create, ref, resource
+from awsstage_tests.programs import define, evaluate_in_task, launch
+from awsstage_tests.stacks import create, get_att, ref, resource
 
 __all__ = ["create", "engine", "service"]
 
@@ -15,13 +15,13 @@ __all__ = ["create", "engine", "service"]
 def list_tasks(task, cluster):
     """Call ListTasks from inside ``task``, and return the ARNs or the error's text."""
     ecs = "__import__('botocore.session').session.get_session().create_client('ecs')"
-    return inside(task, f"{ecs}.list_tasks(cluster={cluster!r})['taskArns']")
+    return evaluate_in_task(task, f"{ecs}.list_tasks(cluster={cluster!r})['taskArns']")
 
 
 @pytest.mark.slow
 def test_a_task_lists_tasks_only_with_the_grant_and_in_its_cluster(aws, service, create):
     role = resource("IAM::Role", AssumeRolePolicyDocument={"Statement": []})
-    made = create({"Role": role}, {"Arn": att("Role", "Arn"), "Name": ref("Role")})
+    made = create({"Role": role}, {"Arn": get_att("Role", "Arn"), "Name": ref("Role")})
     (task,) = launch(service, define(service, role=made["Arn"]))
     before = aws.calls.count()
     denied = f"/{task.id} is not authorized to perform: ecs:ListTasks"

@@ -15,7 +15,7 @@ PREFIX = f"arn:aws:secretsmanager:{REGION}:{ACCOUNT}:secret:"
 DENIED = "is not authorized to perform: secretsmanager:GetSecretValue"
 
 
-def template(name, suffix):
+def build_template(name, suffix):
     """Return a secret, and a role that may read the secret's partial ARN followed by ``suffix``."""
     document = policy_document("secretsmanager:GetSecretValue", PREFIX + name + suffix)
     return {
@@ -32,7 +32,7 @@ def create_service(service, name):
     service.create(execution_role=role, secrets=[{"name": "TOKEN", "valueFrom": PREFIX + name}])
 
 
-def start_failure(service):
+def wait_for_start_failure(service):
     def failed_tasks():
         stopped = service.tasks(desiredStatus="STOPPED")
         return [task for task in stopped if task.get("stopCode") == "TaskFailedToStart"]
@@ -46,27 +46,27 @@ def start_failure(service):
 def test_the_grant_must_match_the_complete_arn(stack, service, suffix):
     """A secret's complete ARN ends in a hyphen and six characters, which none of these suffixes
     match."""
-    stack.deploy(template(stack.name, suffix))
+    stack.deploy(build_template(stack.name, suffix))
     create_service(service, stack.name)
-    assert DENIED in start_failure(service)
+    assert DENIED in wait_for_start_failure(service)
 
 
 def test_a_task_without_an_execution_role_cannot_read_a_secret(stack, service):
-    stack.deploy(template(stack.name, "*"))
+    stack.deploy(build_template(stack.name, "*"))
     service.create(secrets=[{"name": "TOKEN", "valueFrom": stack.physical_id("Secret")}])
-    assert "no executionRoleArn" in start_failure(service)
+    assert "no executionRoleArn" in wait_for_start_failure(service)
 
 
 def test_a_task_is_replaced_only_while_its_role_has_the_grant(stack, service, engine):
-    stack.deploy(template(stack.name, "-??????"))
+    stack.deploy(build_template(stack.name, "-??????"))
     create_service(service, stack.name)
     service.steady()
 
-    stack.deploy(template(stack.name, "-other*"))
+    stack.deploy(build_template(stack.name, "-other*"))
     engine.kill(service.tasks()[0]["taskArn"])
-    assert DENIED in start_failure(service)
+    assert DENIED in wait_for_start_failure(service)
 
-    stack.deploy(template(stack.name, "*"))
+    stack.deploy(build_template(stack.name, "*"))
     until(lambda: any(task["lastStatus"] == "RUNNING" for task in service.tasks()))
 
 
@@ -75,8 +75,8 @@ def test_a_task_is_replaced_only_while_its_role_has_the_grant(stack, service, en
     [(True, "ResourceNotFoundException"), (False, "InvalidRequestException")],
 )
 def test_a_task_cannot_start_with_a_deleted_secret(stack, service, world, immediately, code):
-    stack.deploy(template(stack.name, "*"))
+    stack.deploy(build_template(stack.name, "*"))
     secrets = world.client("secretsmanager")
     secrets.delete_secret(SecretId=stack.name, ForceDeleteWithoutRecovery=immediately)
     create_service(service, stack.name)
-    assert code in start_failure(service)
+    assert code in wait_for_start_failure(service)

@@ -16,7 +16,7 @@ from awsstage.ecs.tasks.record import CONTAINER_EXITED, RUNNING, Place, TaskReco
 PLACE = Place("subnet-1", "us-east-1a")
 
 
-class Owner:
+class FakeService:
     """A service that creates task records instead of processes, and ignores all other calls."""
 
     most_percent = 200.0
@@ -43,7 +43,7 @@ class Owner:
 def test_a_task_that_fails_during_reconciliation_is_not_replaced_immediately(
     world: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    owner: Any = Owner()
+    owner: Any = FakeService()
     task_set = TaskSet(world, "", "", "", "", {}, [], {}, {}, 0.0, owner, (PLACE,))
     task_set.reconcile(1)
     (first,) = owner.started
@@ -61,7 +61,7 @@ def test_a_new_task_survives_failed_target_health_checks_until_it_was_once_healt
 ) -> None:
     """A real process needs real time to start, so a task that's 20 seconds old is still in its
     grace period."""
-    owner: Any = Owner()
+    owner: Any = FakeService()
     balancers: Any = [{"targetGroupArn": "blue"}]
     task_set = TaskSet(world, "", "", "", "", {}, balancers, {}, {}, 0.0, owner, (PLACE,))
     health = "unhealthy"

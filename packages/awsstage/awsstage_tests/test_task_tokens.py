@@ -13,7 +13,7 @@ from awsstage.core.world import World
 from awsstage.testing.machines import Machines, start, wait_for_execution
 
 
-def waits(queue: str, seconds: int, **fields: Any) -> dict[str, Any]:
+def build_wait_for_token_state(queue: str, seconds: int, **fields: Any) -> dict[str, Any]:
     return {
         "Type": "Task",
         "Resource": "arn:aws:states:::sqs:sendMessage.waitForTaskToken",
@@ -28,8 +28,8 @@ def test_a_token_works_only_while_its_state_waits(world: World, machine: Machine
     queue = sqs.create_queue(QueueName=uuid.uuid4().hex)["QueueUrl"]
     late = [{"ErrorEquals": ["States.Timeout"], "Next": "Long"}]
     states = {
-        "Short": waits(queue, 30, Catch=late, Next="Long"),
-        "Long": waits(queue, 86_400, End=True),
+        "Short": build_wait_for_token_state(queue, 30, Catch=late, Next="Long"),
+        "Long": build_wait_for_token_state(queue, 86_400, End=True),
     }
     execution = start(world, machine(states))
     old, new = (

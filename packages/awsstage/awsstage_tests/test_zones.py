@@ -18,22 +18,22 @@ from awsstage.testing.waiting import capture_events
 __all__ = ["engine", "service"]
 
 
-def zones(service: SampleService) -> dict[str, int]:
+def count_tasks_by_zone(service: SampleService) -> dict[str, int]:
     return dict(Counter(task["availabilityZone"] for task in service.tasks()))
 
 
-def crowded(service: SampleService) -> list[dict[str, Any]]:
+def create_unbalanced_service(service: SampleService) -> list[dict[str, Any]]:
     """Create a service with rebalancing disabled, two tasks in zone a and none in zone b. Return
     the tasks."""
     service.create(desired=4)
     service.steady()
     service.update(availabilityZoneRebalancing="DISABLED")
     tasks = service.tasks()
-    assert zones(service) == {"us-east-1a": 2, "us-east-1b": 2}
+    assert count_tasks_by_zone(service) == {"us-east-1a": 2, "us-east-1b": 2}
     kept = [task["taskArn"] for task in tasks if task["availabilityZone"] == "us-east-1a"]
     service.protect(kept)
     service.scale(2)
-    until(lambda: zones(service) == {"us-east-1a": 2})
+    until(lambda: count_tasks_by_zone(service) == {"us-east-1a": 2})
     service.protect(kept, on=False)
     service.steady()
     return service.tasks()
@@ -54,10 +54,10 @@ def test_a_task_is_in_the_availability_zone_of_its_subnet(service: SampleService
 def test_rebalancing_starts_a_task_in_the_empty_zone_before_stopping_a_task(
     service: SampleService,
 ) -> None:
-    both = crowded(service)
+    both = create_unbalanced_service(service)
     assert service.described()["availabilityZoneRebalancing"] == "DISABLED"
     service.update(availabilityZoneRebalancing="ENABLED")
-    until(lambda: zones(service) == {"us-east-1a": 1, "us-east-1b": 1})
+    until(lambda: count_tasks_by_zone(service) == {"us-east-1a": 1, "us-east-1b": 1})
     (new,) = (task for task in service.tasks() if task["availabilityZone"] == "us-east-1b")
     (task_set,) = service.task_sets()
     (ended,) = (
@@ -82,13 +82,13 @@ def test_rebalancing_starts_a_task_in_the_empty_zone_before_stopping_a_task(
 
 @pytest.mark.slow
 def test_rebalancing_does_not_move_protected_tasks(service: SampleService) -> None:
-    both = [task["taskArn"] for task in crowded(service)]
+    both = [task["taskArn"] for task in create_unbalanced_service(service)]
     service.protect(both)
     service.update(availabilityZoneRebalancing="ENABLED")
     (blocked,) = until(lambda: service.events("unable to AZ Rebalance"))
     assert "2 tasks under protection" in blocked
     service.protect(both[:1], on=False)
-    until(lambda: zones(service) == {"us-east-1a": 1, "us-east-1b": 1})
+    until(lambda: count_tasks_by_zone(service) == {"us-east-1a": 1, "us-east-1b": 1})
     assert both[1] in {task["taskArn"] for task in service.tasks()}
 
 
@@ -131,14 +131,14 @@ def test_a_lost_zone_loses_all_its_tasks_and_gets_none_until_it_is_back(
     service.protect(lost)
     engine.lose_zone("us-east-1a")
     try:
-        until(lambda: zones(service) == {"us-east-1b": 4})
+        until(lambda: count_tasks_by_zone(service) == {"us-east-1b": 4})
         service.steady()
         ended = service.ecs.describe_tasks(cluster=service.name, tasks=lost)["tasks"]
         assert [task["containers"][0]["exitCode"] for task in ended] == [137, 137]
         assert not service.events("AZ Rebalanc")
     finally:
         engine.restore_zone("us-east-1a")
-    until(lambda: zones(service) == {"us-east-1a": 2, "us-east-1b": 2})
+    until(lambda: count_tasks_by_zone(service) == {"us-east-1a": 2, "us-east-1b": 2})
     until(lambda: service.events("is AZ balanced"))
 
 

@@ -13,10 +13,10 @@ from quorumshift.cli.service import add_web, tell
 from quorumshift.domain.text import escape_control_characters
 from quorumshift_rehearsal.between_deployments import scenarios
 from quorumshift_rehearsal.command import arguments
-from quorumshift_rehearsal.command.arguments import add_scale_to, scale_of
-from quorumshift_rehearsal.command.endings import exit_code, explained
+from quorumshift_rehearsal.command.arguments import add_common_options, resolve_common_options
+from quorumshift_rehearsal.command.exit_codes import choose_exit_code, run_reporting_errors
 from quorumshift_rehearsal.deploying.starts import Start
-from quorumshift_rehearsal.faults.table import Action, table
+from quorumshift_rehearsal.faults.table import Action, format_fault_table
 from quorumshift_rehearsal.rolling.shapes import OUTSIDE
 
 if TYPE_CHECKING:
@@ -39,18 +39,20 @@ def add_to(parser: Any) -> None:
         "and a simulated AWS account. Progress is printed to standard error, and the\n"
         "result to standard output."
     )
-    parser.epilog = f"{table()}\n\n{scenarios.table()}\n\n{_EXIT_CODES_HELP}"
-    add_scale_to(parser)
+    parser.epilog = (
+        f"{format_fault_table()}\n\n{scenarios.format_scenario_table()}\n\n{_EXIT_CODES_HELP}"
+    )
+    add_common_options(parser)
     parser.add_argument(
         "--fault",
-        type=arguments.fault,
+        type=arguments.parse_fault_option,
         metavar="NAME[@MOMENT]",
         help="inject this fault, optionally at a specific point in the deployment; the faults are "
         "listed below",
     )
     parser.add_argument(
         "--between",
-        type=arguments.scenario,
+        type=arguments.parse_scenario_option,
         metavar="SCENARIO",
         help="instead of deploying, simulate an event that happens between deployments, such as a "
         "Spot interruption; the scenarios are listed below",
@@ -127,7 +129,7 @@ def run(options: argparse.Namespace) -> int:
         message = "--deployed-by outside can't be combined with --between, --build or --start"
         return report_exit("rehearse", message, ExitCode.USAGE)
     if not options.baseline:
-        return explained(lambda: _run_one(options), options.debug)
+        return run_reporting_errors(lambda: _run_one(options), options.debug)
     if options.build:
         message = "--baseline deploys an existing image, so it can't be combined with --build"
         return report_exit("rehearse", message, ExitCode.USAGE)
@@ -138,9 +140,9 @@ def run(options: argparse.Namespace) -> int:
             "combined with --fault, --start, --keep or --web"
         )
         return report_exit("rehearse", message, ExitCode.USAGE)
-    from quorumshift_rehearsal.command.arms import compare
+    from quorumshift_rehearsal.command.arms import compare_with_baseline
 
-    return explained(lambda: compare(options), options.debug)
+    return run_reporting_errors(lambda: compare_with_baseline(options), options.debug)
 
 
 def _run_playground(options: argparse.Namespace) -> int:
@@ -163,7 +165,7 @@ def _run_playground(options: argparse.Namespace) -> int:
         playground.play(tell, print_result)
         return ExitCode.OK
 
-    return explained(play, options.debug)
+    return run_reporting_errors(play, options.debug)
 
 
 def _find_conflict_with_between(options: argparse.Namespace) -> str:
@@ -181,24 +183,33 @@ def _find_conflict_with_between(options: argparse.Namespace) -> str:
 def _run_one(options: argparse.Namespace) -> int:
     """Run a single rehearsal with a live view, print its result, and return the exit code. With
     ``--keep``, return only after Ctrl-C."""
-    from quorumshift_rehearsal.between_deployments.course import without_deployment
-    from quorumshift_rehearsal.deploying.modes import MOVE, STARTED_BY
+    from quorumshift_rehearsal.between_deployments.scenario_run import build_scenario_mode
+    from quorumshift_rehearsal.deploying.modes import ENGINE_MIGRATION, MODE_BY_START
     from quorumshift_rehearsal.options import Options
     from quorumshift_rehearsal.rolling import deploying
     from quorumshift_rehearsal.run import Rehearsal
-    from quorumshift_rehearsal.views.live import Kept, live_view
+    from quorumshift_rehearsal.views.live import KeepRunningView, live_view
 
     fault = options.fault
     if scenario := options.between:
         rehearsal_options = Options(
-            **scale_of(options, scenario.tasks, scenario.speed) | {"nodes": scenario.tasks},
+            **resolve_common_options(options, scenario.tasks, scenario.speed)
+            | {"nodes": scenario.tasks},
             fault=None,
-            way=without_deployment(scenario),
+            way=build_scenario_mode(scenario),
         )
     else:
-        mode = MOVE if options.engine == MOVE.name else STARTED_BY[options.start]
+        mode = (
+            ENGINE_MIGRATION
+            if options.engine == ENGINE_MIGRATION.name
+            else MODE_BY_START[options.start]
+        )
         rehearsal_options = Options(
-            **(scale_of(options, fault.nodes, fault.speed) if fault else scale_of(options)),
+            **(
+                resolve_common_options(options, fault.nodes, fault.speed)
+                if fault
+                else resolve_common_options(options)
+            ),
             fault=fault,
             way=deploying.OUTSIDE if options.deployed_by == OUTSIDE else mode,
             build=options.build,
@@ -212,9 +223,9 @@ def _run_one(options: argparse.Namespace) -> int:
         _print_outcome(result, options)
         if options.keep:
             print(escape_control_characters(rehearsal.how_to_reach()), file=sys.stderr, flush=True)
-            with contextlib.closing(Kept(rehearsal, sys.stderr)):
+            with contextlib.closing(KeepRunningView(rehearsal, sys.stderr)):
                 rehearsal.wait_for_end()
-        return exit_code(result)
+        return choose_exit_code(result)
 
 
 def _print_outcome(result: Result, options: argparse.Namespace) -> None:

@@ -58,8 +58,10 @@ class Etcdctl:
                 f"etcdctl got no successful response from {self.endpoint}; see {self._log}"
             )
         # From the first revision, so that it does not matter when the watch begins.
-        self._keep(self._watch_log, "watch", "--rev=1", "--prefix", _PREFIX)
-        self._keep(self._world.directory / "etcdctl-lease.log", "lease", "keep-alive", lease[0])
+        self._start_in_background(self._watch_log, "watch", "--rev=1", "--prefix", _PREFIX)
+        self._start_in_background(
+            self._world.directory / "etcdctl-lease.log", "lease", "keep-alive", lease[0]
+        )
         self._writer.start()
 
     def finish(self, *, quorum: bool) -> GrpcClient | None:
@@ -93,7 +95,7 @@ class Etcdctl:
         self._relay.server_close()
         self._reaper.close()
 
-    def _keep(self, log: Path, *arguments: str) -> None:
+    def _start_in_background(self, log: Path, *arguments: str) -> None:
         """Run an etcdctl command until the rehearsal ends. The reaper finds the process by an
         environment variable, and stops it even if the rehearsal gets SIGKILL."""
         self._reaper.watch(f"{_REAPER_VARIABLE}={self.endpoint}")

@@ -21,13 +21,13 @@ RELOCATED = "relocated"
 """The subfolder for the copy of etcd that runs without user namespaces."""
 
 
-def new_folder() -> tuple[Path, IO[str]]:
+def create_locked_folder() -> tuple[Path, IO[str]]:
     """Clean up after earlier rehearsals, and return a new folder with its lock file. The lock lasts
     as long as the file is open.
 
     Raises ``CannotStart`` if there isn't enough disk space.
     """
-    sweep(Path(tempfile.gettempdir()))
+    clean_up_old_folders(Path(tempfile.gettempdir()))
     check_disk_space(Path(tempfile.gettempdir()))
     folder = Path(tempfile.mkdtemp(prefix=PREFIX))
     lock = (folder / "lock").open("w")
@@ -35,7 +35,7 @@ def new_folder() -> tuple[Path, IO[str]]:
     return folder, lock
 
 
-def sweep(base: Path) -> None:
+def clean_up_old_folders(base: Path) -> None:
     """Delete the task disks, Lambda code and etcd copies of this user's finished rehearsals."""
     for folder in base.glob(f"{PREFIX}*"):
         large_folders = [path for path in folder.glob("tasks/*") if path.is_dir()]

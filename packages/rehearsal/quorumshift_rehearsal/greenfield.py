@@ -14,13 +14,13 @@ _MIN_UNPRIVILEGED_PORT = 1024
 """Only root can listen on lower ports."""
 _PORT_OFFSET = 8000
 
-SAYS = (
+ADOPT_IGNORED_MESSAGE = (
     "ignoring [adopt]: the rehearsal creates its own network, load balancer, cluster, service "
     "and secrets, using your names, ports and deployment settings"
 )
 
 
-def greenfield(configuration: Configuration) -> dict[str, Any]:
+def build_greenfield_overrides(configuration: Configuration) -> dict[str, Any]:
     """Return overrides for :func:`quorumshift.config.load` that reset ``[adopt]`` to its defaults,
     and replace adopted secrets with generated ones."""
     defaults = type(configuration.adopt)()
@@ -35,7 +35,7 @@ def greenfield(configuration: Configuration) -> dict[str, Any]:
     return overrides
 
 
-def in_the_clear(configuration: Configuration) -> dict[str, Any]:
+def build_plain_http_overrides(configuration: Configuration) -> dict[str, Any]:
     """Return overrides that make the listeners use plain HTTP on unprivileged ports."""
     balancer = configuration.load_balancer
     overrides: dict[str, Any] = {}

@@ -9,7 +9,7 @@ from quorumshift.domain.cluster.observation import RaftRole, quorum
 from quorumshift_rehearsal.observer import Observer, ObserverSnapshot
 from quorumshift_rehearsal.reporting import ReporterFailed
 
-EVERY_SECONDS = 0.2
+POLL_SECONDS = 0.2
 
 
 def report_membership(world: World, observer: Observer) -> None:
@@ -18,19 +18,19 @@ def report_membership(world: World, observer: Observer) -> None:
 
     def run() -> None:
         before: ObserverSnapshot | None = None
-        while not world.stopping.wait(EVERY_SECONDS):
+        while not world.stopping.wait(POLL_SECONDS):
             try:
                 now = observer.snapshot()
             except ReporterFailed:
                 return  # the failure is reported when the rehearsal asks for the result
-            for text in changes(before, now):
+            for text in describe_cluster_changes(before, now):
                 world.events.say("raft", text)
             before = now
 
     threading.Thread(target=run, name="membership", daemon=True).start()
 
 
-def changes(before: ObserverSnapshot | None, now: ObserverSnapshot) -> list[str]:
+def describe_cluster_changes(before: ObserverSnapshot | None, now: ObserverSnapshot) -> list[str]:
     """Return a message for each role change, for a lost or restored quorum, and for a new
     leader."""
     old_roles = {member.address: member.standing for member in before.members} if before else {}

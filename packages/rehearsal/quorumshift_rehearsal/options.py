@@ -27,21 +27,21 @@ from quorumshift_rehearsal import ECS, ROLLING
 from quorumshift_rehearsal.between_deployments.scenarios import SCENARIOS, Trigger
 from quorumshift_rehearsal.counting.protocols import KV
 from quorumshift_rehearsal.database.authority import ca_file
-from quorumshift_rehearsal.deploying.modes import QUORUMSHIFT, SCHEDULED, VERSION_2, Way
+from quorumshift_rehearsal.deploying.modes import QUORUMSHIFT, SCHEDULED, VERSION_2, RehearsalMode
 from quorumshift_rehearsal.faults.moments import Moment, Phase
-from quorumshift_rehearsal.faults.table import INTERRUPTS, Action, Fault
-from quorumshift_rehearsal.greenfield import greenfield, in_the_clear
-from quorumshift_rehearsal.players import PACE
-from quorumshift_rehearsal.programs.choice import Program, choose
+from quorumshift_rehearsal.faults.table import SPOT_INTERRUPTIONS, Action, Fault
+from quorumshift_rehearsal.greenfield import build_greenfield_overrides, build_plain_http_overrides
+from quorumshift_rehearsal.players import COMMANDS_PER_SECOND
+from quorumshift_rehearsal.programs.choice import Program, choose_program
 from quorumshift_rehearsal.rolling.deploying import OUTSIDE
 from quorumshift_rehearsal.rolling.faults import check_fault
 from quorumshift_rehearsal.rolling.shapes import (
     AWSVPC,
     SERVICE_PER_NODE,
     Network,
-    for_blue_green,
-    for_node_services,
-    for_rolling,
+    build_adoption_overrides,
+    build_blue_green_overrides,
+    build_rolling_overrides,
 )
 from quorumshift_rehearsal.samples import (
     CONTRACTS,
@@ -88,7 +88,7 @@ class Options:
     speed: float
     fault: Fault | None
     configuration: Path
-    way: Way = QUORUMSHIFT
+    way: RehearsalMode = QUORUMSHIFT
     contract: Contract = CONTRACTS[EXTENDED]
     players: int | None = None
     build: bool = False
@@ -117,7 +117,7 @@ class Options:
         return self.rolls and bool(original.cluster.services) and not original.pooled
 
     @property
-    def teams_own(self) -> bool:
+    def uses_existing_services(self) -> bool:
         """Whether the guard is installed on ECS services that the user created, instead of one that
         quorumshift creates. That's the case with one service per node, and for a declared server.
         """
@@ -127,7 +127,7 @@ class Options:
     def program(self) -> Program:
         """The program that the tasks run. It must support the image behaviours that the fault or
         the baseline needs. Raises ``InvalidConfiguration`` and ``CannotStart``."""
-        if self.teams_own:
+        if self.uses_existing_services:
             return Program(sample_of(load(self.configuration)), stock=True)
         fault = self.fault or Fault("", "nothing")
         behaviours = {fault.behaviour, fault.blue_behaviour}
@@ -136,10 +136,10 @@ class Options:
             behaviours = {"self-join"}
             option_name = "--baseline"
         file = self.configuration
-        return choose(file, load(file), self.command, behaviours, option_name)
+        return choose_program(file, load(file), self.command, behaviours, option_name)
 
     @property
-    def spoken(self) -> Contract:
+    def effective_contract(self) -> Contract:
         """The membership API that the nodes implement. Nodes that join as voters on their own
         always use the legacy one."""
         return CONTRACTS[LEGACY] if self.way.self_joining else self.contract
@@ -173,10 +173,10 @@ class Options:
         """
         original = load(self.configuration)
         overrides: dict[str, Any] = {
-            **greenfield(original),
-            **({} if self.rolls else in_the_clear(original)),
+            **build_greenfield_overrides(original),
+            **({} if self.rolls else build_plain_http_overrides(original)),
             **self.contract.overrides,
-            **({} if self.teams_own else self.program.overrides(original)),
+            **({} if self.uses_existing_services else self.program.overrides(original)),
         }
         if self.way.self_joining and original.raft.reconcile and not self.rolls:
             overrides["raft.reconcile"] = False  # the baseline runs without quorumshift
@@ -187,7 +187,7 @@ class Options:
         if original.alarms.own:
             overrides["alarms.own"] = []  # the user's alarms aren't simulated
         if original.checks:
-            overrides["checks"] = to_json(tuple(self._checks(original)))
+            overrides["checks"] = to_json(tuple(self._list_runnable_checks(original)))
         # The hook waits for the listener in real time.
         if (original.checks or original.trial.requests) and not self.rolls:
             overrides["trial.listener_seconds"] = math.ceil(
@@ -198,7 +198,7 @@ class Options:
             overrides["notifications.slack_secret"] = ""
         if original.raft.tls != TLS_OFF or original.raft.secret:  # samples have no TLS or login
             overrides |= {"raft.tls": TLS_OFF, "raft.tls_name": "", "raft.secret": ""}
-        if self.fault and self.fault.action in INTERRUPTS:
+        if self.fault and self.fault.action in SPOT_INTERRUPTIONS:
             overrides |= ON_SPOT
         if self.fault and self.fault.action is Action.WITHOUT_FUNCTIONS:
             overrides |= SHORT_LOCKS
@@ -208,15 +208,16 @@ class Options:
         if self.way.scenario is not None:
             overrides |= self.way.scenario.overrides(original)
         if self.rolls:
-            overrides |= for_rolling(original, self.speed, bakes=self.bakes)
+            overrides |= build_rolling_overrides(original, self.speed, bakes=self.bakes)
         else:
-            overrides |= for_blue_green(original)
-        if self.teams_own:
-            overrides |= for_node_services(
+            overrides |= build_blue_green_overrides(original)
+        if self.uses_existing_services:
+            overrides |= build_adoption_overrides(
                 original, self.nodes if self.per_node else 1, self.network
             )
         overrides |= {
-            f"deployment.{key}": value for key, value in self._deployment(original).items()
+            f"deployment.{key}": value
+            for key, value in self._build_deployment_overrides(original).items()
         }
         if original.service.desired_count != self.nodes:
             overrides["service.desired_count"] = self.nodes
@@ -229,7 +230,7 @@ class Options:
             overrides[f"service.environment.{_DATABASE_CA_VARIABLE}"] = str(ca_file())
         return overrides
 
-    def _checks(self, original: Configuration) -> Iterator[OwnCheck]:
+    def _list_runnable_checks(self, original: Configuration) -> Iterator[OwnCheck]:
         """Yield the user's ``[[checks]]`` that can run on this machine."""
         local_functions = dict(self.functions)
         for check in original.checks:
@@ -241,11 +242,11 @@ class Options:
                 if self.run_pre_deploy:
                     yield check
             elif _uses_simulated_metrics(check) or (
-                check.path and self._answers(check.path, original)
+                check.path and self._can_serve_path(check.path, original)
             ):
                 yield check
 
-    def _answers(self, path: str, original: Configuration) -> bool:
+    def _can_serve_path(self, path: str, original: Configuration) -> bool:
         """Return whether a check can request ``path`` from the tasks. Path checks are skipped for
         servers from the ``stock`` package, and the key-value samples serve only two paths."""
         if self.program.server:
@@ -253,10 +254,10 @@ class Options:
         return self.program.protocol != KV or path in (original.service.trial, _DATA_PATH)
 
     @property
-    def left_out(self) -> str:
+    def skipped_checks_message(self) -> str:
         """A message that lists the checks that can't run locally, or an empty string if all can."""
         original = load(self.configuration)
-        runnable = {check.name for check in self._checks(original)}
+        runnable = {check.name for check in self._list_runnable_checks(original)}
         skipped = [check.name for check in original.checks if check.name not in runnable]
         return (
             f"skipping [[checks]] that can't run locally: {', '.join(skipped)}. Function checks "
@@ -268,7 +269,7 @@ class Options:
             else ""
         )
 
-    def _deployment(self, original: Configuration) -> dict[str, str | int]:
+    def _build_deployment_overrides(self, original: Configuration) -> dict[str, str | int]:
         """Return the ``[deployment]`` settings for which the options differ from the file."""
         requested: dict[str, str | int | None] = {"engine": self.engine, "config": self.strategy}
         if self.fault and self.fault.moment == Moment(Phase.HANDED_OVER) and self._engine == ECS:
@@ -283,9 +284,11 @@ class Options:
     def adopts(self) -> bool:
         """Whether the file has ``[adopt]`` settings that the rehearsal replaces with its own
         resources. Raises ``InvalidConfiguration``."""
-        return not self.teams_own and bool(greenfield(load(self.configuration)))
+        return not self.uses_existing_services and bool(
+            build_greenfield_overrides(load(self.configuration))
+        )
 
-    def described(self, folder: Path) -> Path:
+    def write_effective_config(self, folder: Path) -> Path:
         """Write a copy of the configuration with the overrides to ``folder``, for other commands to
         use, and return its path. Without overrides, return the original file."""
         file = self.configuration
@@ -299,13 +302,13 @@ class Options:
         copy.write_bytes(tomli_w.dumps(tables).encode())
         return copy
 
-    def crowd(self, sample: Sample) -> tuple[int, float]:
+    def choose_player_load(self, sample: Sample) -> tuple[int, float]:
         """Return the number of players, and their commands per second. Players add load, so both
         scale with ``--rate`` unless ``--players`` is set."""
         if self.players is not None:
-            return self.players, PACE
+            return self.players, COMMANDS_PER_SECOND
         share = min(1.0, self.rate / _FULL_RATE)
-        return round(sample.players * share), PACE * share
+        return round(sample.players * share), COMMANDS_PER_SECOND * share
 
     def check(self, sample: Sample) -> None:
         """Raise :class:`CannotStart` if the options conflict, or if the sample doesn't support
@@ -348,7 +351,7 @@ class Options:
             except BadFile as error:
                 raise CannotStart(f"--function {name}={code}: {error.located}") from None
         if self.way.deploys != VERSION_2:
-            self._check_without_version_2()
+            self._check_redeployment()
 
     def _check_rolling(self, sample: Sample) -> None:
         """Reject rolling-only options with a blue/green engine, and options that a rolling
@@ -367,7 +370,7 @@ class Options:
             raise CannotStart(
                 f"the {sample.name} sample doesn't support {option}; use --service {ETCD.name}"
             )
-        server = self.program.server if self.teams_own and not self.per_node else None
+        server = self.program.server if self.uses_existing_services and not self.per_node else None
         if server and not server.pool("", self.nodes):
             raise CannotStart(f"{sample.name} requires --shape {SERVICE_PER_NODE}")
         if self.per_node and sample.stock and not can_mount():
@@ -376,7 +379,7 @@ class Options:
                 f"machine does not allow; use --service {ETCD.name}, or see "
                 "`quorumshift manual try-it#user-namespaces`"
             )
-        if self.teams_own and self.command:
+        if self.uses_existing_services and self.command:
             raise CannotStart(
                 f"--command can't be combined with --shape {SERVICE_PER_NODE}, which runs an "
                 "unmodified server"
@@ -397,7 +400,7 @@ class Options:
         if self.ec2 and self.way.scenario and self.way.scenario.trigger is Trigger.RETIRE_ALL:
             raise CannotStart("task retirement applies only to Fargate; remove --ec2")
         if self.fault:
-            check_fault(self.fault, per_node=self.per_node, declared=self.teams_own)
+            check_fault(self.fault, per_node=self.per_node, declared=self.uses_existing_services)
 
     def _check_command(self) -> None:
         """Reject the options that don't work with the user's own command."""
@@ -415,7 +418,7 @@ class Options:
                 "for etcd and servers with GET /raft/status; remove these options"
             )
 
-    def _check_without_version_2(self) -> None:
+    def _check_redeployment(self) -> None:
         """Reject the options that need a new image, in a mode that redeploys the current
         revision."""
         conflict = ""

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
     from quorumshift.config import Configuration
     from quorumshift_rehearsal.load import LoadResult, Second
 
-NAME = "report.html"
+REPORT_FILE = "report.html"
 
 
 def write_page(world: World, configuration: Configuration, arn: str, load: LoadResult) -> Path:
@@ -32,23 +32,23 @@ def write_page(world: World, configuration: Configuration, arn: str, load: LoadR
     model = read_page_model(executions, handovers, arn, configuration.raft.policy, names.cluster)
     document = remove_report_advice(model.build_full_data(executions.describe(arn), time.time()))
     if document["tasks"]:
-        logs = _logs(world, configuration, str(model.document["revision"]["to"]))
+        logs = _create_log_reader(world, configuration, str(model.document["revision"]["to"]))
         document["tasks"] = [
             {**task, "log": logs.read_tail(task["task"])} for task in document["tasks"]
         ]
-    file = world.directory / NAME
-    html = render_html({**document, "load": seconds(load.began, load.timeline)})
+    file = world.directory / REPORT_FILE
+    html = render_html({**document, "load": build_load_series(load.began, load.timeline)})
     file.write_text(html, encoding="utf-8")
     return file
 
 
-def _logs(world: World, configuration: Configuration, revision: str) -> TaskLogs:
+def _create_log_reader(world: World, configuration: Configuration, revision: str) -> TaskLogs:
     response = world.client("ecs").describe_task_definition(taskDefinition=revision)
     container = configuration.service.container
     return TaskLogs(world.client("logs"), response["taskDefinition"], container)
 
 
-def seconds(began: float, timeline: Iterable[Second]) -> list[dict[str, Any]]:
+def build_load_series(began: float, timeline: Iterable[Second]) -> list[dict[str, Any]]:
     """Convert the load's per-second statistics to the page's format. ``began`` is when the load
     started, in epoch seconds."""
     return [

@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterable
 from awsstage.core.world import Event
 from awsstage.stage import Stage
 from quorumshift.report.wrapping import format_log_line
-from quorumshift_rehearsal.folder import new_folder
+from quorumshift_rehearsal.folder import create_locked_folder
 from quorumshift_rehearsal.prerequisites import check_first_tasks
 from quorumshift_rehearsal.programs.images import push_command, push_stock_etcd
 from quorumshift_rehearsal.rolling.services import NodeServices, create_network
@@ -34,7 +34,7 @@ _SHOWN = ("notification", "task", "error")
 def play(tell: Callable[[str], None], put: Callable[[str], None]) -> None:
     """Stay up until Ctrl-C. ``put`` gets the line to paste, and ``tell`` all else. Raises
     ``CannotStart``."""
-    folder, lock = new_folder()
+    folder, lock = create_locked_folder()
     with lock, Stage(folder, SPEED) as stage:
         tell(f"starting etcd in the ECS cluster {CLUSTER} (services {', '.join(NODES)})")
         start_cluster(stage)

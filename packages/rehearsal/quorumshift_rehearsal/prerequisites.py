@@ -24,9 +24,9 @@ from quorumshift_rehearsal.database.server import Database
 from quorumshift_rehearsal.faults.table import Action, Fault
 from quorumshift_rehearsal.options import Options
 from quorumshift_rehearsal.programs import images
-from quorumshift_rehearsal.rolling.shapes import alarm_of
+from quorumshift_rehearsal.rolling.shapes import get_alarm_name
 
-END_SECONDS = 2.0
+SHUTDOWN_SECONDS = 2.0
 """The real seconds of a task's stop timeout that are reserved for shutting down. A voter may keep
 running for the rest."""
 _MAX_CHECK_SECONDS = 60
@@ -34,7 +34,9 @@ COMMIT = "2" * 40
 """The made-up commit that ``--build`` builds version 2 from."""
 
 
-def provide(aws: EmbeddedAws, configuration: Configuration, options: Options) -> dict[str, Any]:
+def create_prerequisites(
+    aws: EmbeddedAws, configuration: Configuration, options: Options
+) -> dict[str, Any]:
     """Create the prerequisites, push both images, and return the request that deploys version 2.
 
     The fault or the mode determines how the images behave. With ``--build``, version 2 isn't pushed
@@ -47,10 +49,10 @@ def provide(aws: EmbeddedAws, configuration: Configuration, options: Options) ->
             Url="https://token.actions.githubusercontent.com", ClientIDList=["sts.amazonaws.com"]
         )
     if options.rolls:
-        _add_alarm(aws.world, alarm_of(configuration))
+        _add_alarm(aws.world, get_alarm_name(configuration))
     if server := options.program.server:
         server.prepare(aws.world, configuration)
-    contract = options.spoken
+    contract = options.effective_contract
     fault = options.fault or Fault("", "nothing")
     repository, program = configuration.names.repository, options.program
     stop_seconds = aws.world.real(configuration.service.stop_timeout_seconds)
@@ -63,7 +65,7 @@ def provide(aws: EmbeddedAws, configuration: Configuration, options: Options) ->
             version=version,
             behaviour=behaviour,
             contract=contract_name,
-            last_seconds=max(0.0, stop_seconds - END_SECONDS),
+            last_seconds=max(0.0, stop_seconds - SHUTDOWN_SECONDS),
         )
 
     push(configuration.service.image_tag, "1", fault.blue_behaviour, contract.blue)

@@ -27,7 +27,7 @@ R = TypeVar("R")
 _TAIL_LINES = 15
 
 
-async def standard_input() -> asyncio.StreamReader:
+async def open_standard_input() -> asyncio.StreamReader:
     """Return a non-blocking reader from which the child reads the parent's commands."""
     reader = asyncio.StreamReader()
     loop = asyncio.get_running_loop()
@@ -77,7 +77,9 @@ class Reporter(Generic[S, R]):
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
         )
-        threading.Thread(target=self._read, name=f"{self._module} reader", daemon=True).start()
+        threading.Thread(
+            target=self._read_reports, name=f"{self._module} reader", daemon=True
+        ).start()
 
     def latest(self) -> S | None:
         """Return the last snapshot, or ``None`` before the first. It never waits or raises, so a
@@ -93,9 +95,9 @@ class Reporter(Generic[S, R]):
                 lambda: self._ended or (self._snapshot is not None and condition(self._snapshot)),
                 seconds,
             )
-            self._check(description)
+            self._raise_if_crashed(description)
             if self._snapshot is None or not condition(self._snapshot):
-                raise self._failure(
+                raise self._build_error(
                     f"timed out after {seconds:.0f} s waiting for {description}; the last report "
                     f"was {self._snapshot}"
                 )
@@ -114,36 +116,36 @@ class Reporter(Generic[S, R]):
                 pass  # it has ended: reported below, with its log
         with self._changed:
             wait_on(self._changed, lambda: self._ended or self._result is not None, seconds)
-            self._check("its result")
+            self._raise_if_crashed("its result")
             if self._result is None:
-                raise self._failure(f"no result within {seconds:.0f} s")
+                raise self._build_error(f"no result within {seconds:.0f} s")
             return self._result
 
-    def _check(self, waiting_for: str) -> None:
+    def _raise_if_crashed(self, waiting_for: str) -> None:
         if self._ended and self._result is None:
             code = None if self._process is None else self._process.wait()
-            raise self._failure(
+            raise self._build_error(
                 f"exited with code {code} while the rehearsal was waiting for {waiting_for}"
             )
 
-    def _failure(self, problem: str) -> ReporterFailed:
+    def _build_error(self, problem: str) -> ReporterFailed:
         lines = self._log.read_text(errors="replace").splitlines()[-_TAIL_LINES:]
         return ReporterFailed("\n".join([f"{self._module}: {problem} (log: {self._log})", *lines]))
 
-    def _read(self) -> None:
+    def _read_reports(self) -> None:
         """Store each report until the child's output closes, then wake the waiting threads."""
         assert self._process is not None
         assert self._process.stdout is not None
         try:
             with self._process.stdout as lines:
                 for line in lines:
-                    self._take(json.loads(line))
+                    self._store_report(json.loads(line))
         finally:
             with self._changed:
                 self._ended = True
                 self._changed.notify_all()
 
-    def _take(self, report: dict[str, Any]) -> None:
+    def _store_report(self, report: dict[str, Any]) -> None:
         with self._changed:
             if "result" in report:
                 self._result = from_json(self._result_type, report["result"])

@@ -282,7 +282,7 @@ class Result:
     bake: Bake | None = None
 
 
-def losses(result: Result, *, in_outage: bool = False) -> tuple[str, ...]:
+def list_losses(result: Result, *, in_outage: bool = False) -> tuple[str, ...]:
     """Describe each loss of data, consistency or quorum in a result.
 
     ``in_outage`` means that the quorum was lost on purpose. The outage and its effects on watches

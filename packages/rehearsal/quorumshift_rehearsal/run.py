@@ -45,16 +45,17 @@ from quorumshift.config.keys import MANAGED
 from quorumshift.domain.cluster.observation import RaftRole
 from quorumshift.function_specs import PINGED
 from quorumshift_rehearsal import greenfield
-from quorumshift_rehearsal.between_deployments.course import Course
+from quorumshift_rehearsal.between_deployments.scenario_run import ScenarioRun
 from quorumshift_rehearsal.counting.protocols import ETCD_JSON, GET, KV
+from quorumshift_rehearsal.cpu_usage import CpuMeter
 from quorumshift_rehearsal.database.process import PORT as DATABASE_PORT
 from quorumshift_rehearsal.database.server import Database
-from quorumshift_rehearsal.deploying.execution import Execution, running
+from quorumshift_rehearsal.deploying.execution import Execution, list_active_executions
 from quorumshift_rehearsal.deploying.modes import QUORUMSHIFT, Deployer
 from quorumshift_rehearsal.etcdctl import Etcdctl
 from quorumshift_rehearsal.faults.injector import FaultInjector
 from quorumshift_rehearsal.faults.table import Action
-from quorumshift_rehearsal.folder import new_folder
+from quorumshift_rehearsal.folder import create_locked_folder
 from quorumshift_rehearsal.instances import read_instances
 from quorumshift_rehearsal.late_voters import delay_for_late_voters
 from quorumshift_rehearsal.load import Load
@@ -63,8 +64,11 @@ from quorumshift_rehearsal.observer import Observer
 from quorumshift_rehearsal.options import Options
 from quorumshift_rehearsal.page import write_page
 from quorumshift_rehearsal.players import Players
-from quorumshift_rehearsal.prerequisites import check_first_tasks, provide, provide_database
-from quorumshift_rehearsal.processors import Processors
+from quorumshift_rehearsal.prerequisites import (
+    check_first_tasks,
+    create_prerequisites,
+    provide_database,
+)
 from quorumshift_rehearsal.result import (
     Bake,
     Duration,
@@ -74,20 +78,20 @@ from quorumshift_rehearsal.result import (
     Requests,
     Result,
     Writes,
-    losses,
+    list_losses,
 )
-from quorumshift_rehearsal.rolling.deploying import GUARDED, WAY_OF_FAULT
+from quorumshift_rehearsal.rolling.deploying import GUARDED, MODE_BY_FAULT_ACTION
 from quorumshift_rehearsal.rolling.faults import RollingInjector
 from quorumshift_rehearsal.rolling.instances import add_instances_for, with_launch_type_ec2
 from quorumshift_rehearsal.rolling.services import NodeServices, create_network
 from quorumshift_rehearsal.running import RunningService
 from quorumshift_rehearsal.service.node import CLIENT_PORT
-from quorumshift_rehearsal.synthesis import assembly
-from quorumshift_rehearsal.used_actions import used_actions, write
+from quorumshift_rehearsal.synthesis import get_assembly
+from quorumshift_rehearsal.used_actions import collect_used_actions, write_used_actions
 
 BOOT_SECONDS = 60.0
 """Real seconds that a three-node service may take to start."""
-BOOT_SECONDS_A_NODE = 15.0
+BOOT_SECONDS_PER_EXTRA_NODE = 15.0
 LISTENER_SECONDS = 20.0
 """Simulated seconds until the test listener applies new weights."""
 WARM_UP_SECONDS = 1.0
@@ -127,7 +131,7 @@ class Rehearsal:
         self.world = self._new_world()
         self.ecs = EcsEngine(self.world)
         self.ecs.stage_variables = False  # a task gets what AWS would give it
-        if self.program.server and not options.teams_own:
+        if self.program.server and not options.uses_existing_services:
             self.ecs.least_start_seconds = self.program.server.election_seconds
         for name, value in options.uncertain:
             setattr(self.ecs.deployments.uncertain, name, value)
@@ -145,7 +149,7 @@ class Rehearsal:
         folder."""
         block = take_block(self._check_ports)
         try:
-            directory, self._folder_lock = new_folder()
+            directory, self._folder_lock = create_locked_folder()
         except CannotStart:
             block.lock.close()
             raise
@@ -187,10 +191,10 @@ class Rehearsal:
         self.world.processes.close()
         self.world.block.lock.close()
         self._folder_lock.close()
-        if kind in (None, KeyboardInterrupt) and self._nothing_to_read():
+        if kind in (None, KeyboardInterrupt) and self._can_discard_logs():
             shutil.rmtree(self.world.directory, ignore_errors=True)
 
-    def _nothing_to_read(self) -> bool:
+    def _can_discard_logs(self) -> bool:
         """Return whether there's no result. A result refers the user to the logs, so they must
         stay."""
         return self.result is None
@@ -220,14 +224,14 @@ class Rehearsal:
         say = world.events.say
         say("stage", f"the tasks run {self.program}")
         if options.adopts:
-            say("stage", greenfield.SAYS)
-        if options.left_out:
-            say("stage", options.left_out)
+            say("stage", greenfield.ADOPT_IGNORED_MESSAGE)
+        if options.skipped_checks_message:
+            say("stage", options.skipped_checks_message)
         if self._bake:
             say("stage", f"the first new node bakes for {self._bake}")
         say("stage", "synthesizing CloudFormation templates (cached for later runs)")
         # With user-created services, the templates need the IDs of a network that is created later.
-        folder = None if options.teams_own else self._assembly({})
+        folder = None if options.uses_existing_services else self._assembly({})
         self._start_account()
         if folder:
             say(
@@ -247,13 +251,13 @@ class Rehearsal:
         self.observer.start()
         report_membership(world, self.observer)
         self._wait_until(self._is_up, "the service to start")
-        if options.rolls and (options.way.guarded or not options.teams_own):
+        if options.rolls and (options.way.guarded or not options.uses_existing_services):
             self._wait_until(self.is_guarded, "every voter to be locked")
-        if options.way.self_joining or not (options.way.guarded or options.teams_own):
+        if options.way.self_joining or not (options.way.guarded or options.uses_existing_services):
             self.remove_guard()  # quorumshift was needed only to bootstrap the cluster
         self._calls_before = self.aws.calls.count()
         self._alarms.release()
-        write_config = functools.partial(self.options.described, world.directory)
+        write_config = functools.partial(self.options.write_effective_config, world.directory)
         self.injector = (RollingInjector if options.rolls else FaultInjector)(
             world, self.configuration, self.ecs, self.observer, self.aws, write_config
         )
@@ -262,7 +266,7 @@ class Rehearsal:
         self.start_users()
         self._pause(WARM_UP_SECONDS)
         if options.fault is None or options.fault.action is not Action.CUT_FOLLOWER_BEFORE:
-            self._wait_until(self._quiet, "the alarms to clear under load")
+            self._wait_until(self._are_alarms_clear, "the alarms to clear under load")
 
     def _start_account(self) -> None:
         """Start the simulated AWS and what the stacks depend on, unless they already run."""
@@ -290,7 +294,7 @@ class Rehearsal:
         self._exits.callback(aws.stop)
         aws.start()
         self.aws = aws
-        self._request = provide(aws, self.configuration, self.options)
+        self._request = create_prerequisites(aws, self.configuration, self.options)
         if database:
             provide_database(world, self.configuration, database)
 
@@ -349,7 +353,7 @@ class Rehearsal:
 
         def services_started() -> bool:
             check_first_tasks(world, self.ecs)
-            return not self._founding()
+            return not self._has_active_ecs_deployment()
 
         self._wait_until(services_started, "the ECS services to start")
         self._set_up_server()
@@ -381,7 +385,7 @@ class Rehearsal:
         locked = sum(task.protected for task in self.ecs.tasks() if task.wanted)
         uses_handovers = self.configuration.membership == MANAGED
         return locked >= voter_count and not (
-            uses_handovers and running(self.world, self.configuration.names.handover)
+            uses_handovers and list_active_executions(self.world, self.configuration.names.handover)
         )
 
     def remove_guard(self) -> None:
@@ -411,7 +415,7 @@ class Rehearsal:
     def _instances(self) -> Path:
         """The file in which the simulator lists the service's running tasks, or for user-created
         services, the folder with all such files."""
-        if self.options.teams_own:
+        if self.options.uses_existing_services:
             return self.world.directory
         return self.ecs.instances_path(self.configuration.names.service)
 
@@ -446,7 +450,7 @@ class Rehearsal:
             self.etcdctl = Etcdctl(world, self._addresses, service.port)
             self._exits.callback(self.etcdctl.close)
             self.etcdctl.start()
-        count, pace = options.crowd(self.sample)
+        count, pace = options.choose_player_load(self.sample)
         if count and self.configuration.service.websocket_path:
             say("stage", f"connecting {count} players over WebSockets")
             self.players = Players(world, url, count, pace)
@@ -469,7 +473,7 @@ class Rehearsal:
             self.world.events.say("stage", text)
 
         overrides = {**self.overrides, **changed}
-        return assembly(self.options.configuration, overrides, say, self._prepare_for_stacks)
+        return get_assembly(self.options.configuration, overrides, say, self._prepare_for_stacks)
 
     def _is_up(self) -> bool:
         """Return whether the cluster has its voters and a leader, ECS's initial deployment has
@@ -486,17 +490,17 @@ class Rehearsal:
         has_formed = len(voters) in (initial_voters, target_voters) and any(
             m.is_leader for m in voters
         )
-        if (self.program.observed and not has_formed) or self._founding():
+        if (self.program.observed and not has_formed) or self._has_active_ecs_deployment():
             return False
-        return self.options.rolls or self._healthy(nodes)
+        return self.options.rolls or self._are_targets_healthy(nodes)
 
-    def _founding(self) -> bool:
+    def _has_active_ecs_deployment(self) -> bool:
         """Return whether ECS is still deploying a service. At startup, that's its initial
         deployment."""
         deployments = (service.deployment for service in self.ecs.services())
         return any(deployment is not None and deployment.active for deployment in deployments)
 
-    def _quiet(self) -> bool:
+    def _are_alarms_clear(self) -> bool:
         """Return whether no alarm that would stop a deployment is firing. One can fire when the
         load starts."""
         alarms = self.world.client("cloudwatch").describe_alarms(StateValue="ALARM")
@@ -504,7 +508,7 @@ class Rehearsal:
         ignored_alarm = self.configuration.names.unguarded
         return all(alarm["AlarmName"] == ignored_alarm for alarm in alarms["MetricAlarms"])
 
-    def _healthy(self, nodes: int) -> bool:
+    def _are_targets_healthy(self, nodes: int) -> bool:
         """Return whether the target groups have exactly ``nodes`` healthy targets in total."""
         elb = self.world.client("elbv2")
         states = [
@@ -536,10 +540,10 @@ class Rehearsal:
         mode = self.options.way
         mode = GUARDED if self.options.rolls and mode is QUORUMSHIFT else mode
         if self.options.fault and mode.guarded:
-            mode = WAY_OF_FAULT.get(self.options.fault.action, mode)
+            mode = MODE_BY_FAULT_ACTION.get(self.options.fault.action, mode)
         deployer = mode.begin(self.running)
         self.world.events.say("stage", str(mode))
-        cpu_meter = Processors()
+        cpu_meter = CpuMeter()
         rolls = self.options.rolls
         if not rolls:
             deployer.start()
@@ -575,7 +579,10 @@ class Rehearsal:
         report = ""
         if isinstance(deployer, Execution):
             report = str(write_page(self.world, self.configuration, deployer.arn, load))
-        write(self.world.directory, used_actions(self.aws.calls.all(), self.configuration.names))
+        write_used_actions(
+            self.world.directory,
+            collect_used_actions(self.aws.calls.all(), self.configuration.names),
+        )
         result = Result(
             outcome=outcome,
             cause=cause,
@@ -597,10 +604,10 @@ class Rehearsal:
             logs=str(self.world.directory),
             report=report,
             service=self.sample.name if program.stand_in else self.configuration.service.name,
-            contract=self.options.spoken.name if self.sample.contracts else "",
+            contract=self.options.effective_contract.name if self.sample.contracts else "",
             players=PlayersFound.of(players) if players else None,
             initiator=deployer.initiator(),
-            between=deployer.found(load) if isinstance(deployer, Course) else None,
+            between=deployer.build_result(load) if isinstance(deployer, ScenarioRun) else None,
             busy_percent=busy_percent,
             stand_in=program.stand_in,
             program=str(program),
@@ -613,7 +620,7 @@ class Rehearsal:
         if self.options.loses_quorum:
             return result
         hangs = fault is not None and fault.action is Action.HANG_MAJORITY
-        return replace(result, losses=losses(result, in_outage=hangs))
+        return replace(result, losses=list_losses(result, in_outage=hangs))
 
     def _wait_until(
         self, condition: Callable[[], bool], description: str, seconds: float | None = None
@@ -621,7 +628,7 @@ class Rehearsal:
         """Poll until ``condition()`` is true, or raise :class:`Broken` after ``seconds``. The
         default allows for the whole cluster to start."""
         if seconds is None:
-            seconds = BOOT_SECONDS + BOOT_SECONDS_A_NODE * (self.options.nodes - 3)
+            seconds = BOOT_SECONDS + BOOT_SECONDS_PER_EXTRA_NODE * (self.options.nodes - 3)
             seconds += self.world.real(BOOT_SECONDS)  # ECS's own waits, which count at a low speed
             seconds += self.program.server.boots_seconds if self.program.server else 0
         timeout = LoadAwareTimeout(seconds)
@@ -642,7 +649,7 @@ class Rehearsal:
         """Return the instructions that ``--keep`` prints for connecting to the running
         rehearsal."""
         balancer = self.configuration.load_balancer
-        file = self.options.described(self.world.directory)
+        file = self.options.write_effective_config(self.world.directory)
         config_option = "" if file == default_configuration().absolute() else f" --config {file}"
         url = f"http://{self.world.block.balancer}:{balancer.listener_port}"
         if self.options.rolls:

@@ -29,10 +29,10 @@ from quorumshift import bundle
 from quorumshift.config import load
 from quorumshift.domain.errors import QuorumshiftError
 
-Described = tuple[Path, Mapping[str, Any]]
+ConfigInput = tuple[Path, Mapping[str, Any]]
 """A configuration file and its overrides."""
 ROOT = bundle.root()
-KEPT = 16
+CACHED_ASSEMBLIES = 16
 IN_USE_SECONDS = 7200
 """How long a process may keep reading an assembly after requesting it."""
 DEADLINE_SECONDS = 300
@@ -40,7 +40,7 @@ _WORK_FOLDER_PREFIX = "synth-"
 _CDK_APP_PATTERNS = ("cdk.json", "infra/**/*.py", "workflows/golden/*.json")
 
 
-def assembly(
+def get_assembly(
     config_path: Path,
     overrides: Mapping[str, Any],
     say: Callable[[str], None],
@@ -53,12 +53,12 @@ def assembly(
     ``meanwhile`` is called in this thread each time the CDK app runs, so not on a cache hit. Raises
     ``InvalidConfiguration``, or ``QuorumshiftError`` if the CDK app fails.
     """
-    (folder,) = assemblies([(config_path, overrides)], say, meanwhile)
+    (folder,) = get_assemblies([(config_path, overrides)], say, meanwhile)
     return folder
 
 
-def assemblies(
-    inputs: Sequence[Described],
+def get_assemblies(
+    inputs: Sequence[ConfigInput],
     say: Callable[[str], None],
     meanwhile: Callable[[], None] = lambda: None,
 ) -> list[Path]:
@@ -156,7 +156,7 @@ def _exclusive_lock(lock: Path, say: Callable[[str], None]) -> Iterator[None]:
 
 
 def _synthesize(
-    missing: Mapping[Path, Described], cache: Path, meanwhile: Callable[[], None]
+    missing: Mapping[Path, ConfigInput], cache: Path, meanwhile: Callable[[], None]
 ) -> None:
     """Run the CDK app in a child process, and move each assembly into the cache atomically.
 
@@ -246,7 +246,7 @@ def _prune(cache: Path, wanted: Container[Path]) -> None:
     last_used = {entry: seconds for entry in cache.iterdir() if (seconds := _last_use(entry))}
     unfinished = {entry for entry in last_used if entry.name.startswith(_WORK_FOLDER_PREFIX)}
     newest_first = sorted(last_used.keys() - unfinished, key=last_used.__getitem__, reverse=True)
-    for old in newest_first[KEPT:]:
+    for old in newest_first[CACHED_ASSEMBLIES:]:
         if old not in wanted and _last_use(old) < now - IN_USE_SECONDS:
             shutil.rmtree(old, ignore_errors=True)
             old.with_suffix(".lock").unlink(missing_ok=True)

@@ -19,7 +19,7 @@ from botocore.validate import validate_parameters
 from quorumshift.adapters.aws.newer_fields import RAW
 
 
-def refusal(code: str, operation: str = "Operation", status: int = 400) -> Exception:
+def make_client_error(code: str, operation: str = "Operation", status: int = 400) -> Exception:
     """Return a ``ClientError`` whose message is "<code> was said"."""
     error: Exception = ClientError(
         {
@@ -32,7 +32,7 @@ def refusal(code: str, operation: str = "Operation", status: int = 400) -> Excep
 
 
 @functools.cache
-def model(service: str) -> Any:
+def load_service_model(service: str) -> Any:
     """Return botocore's model of a service. It is cached because loading is slow."""
     return botocore.session.get_session().get_service_model(service)
 
@@ -46,7 +46,7 @@ class Api:
     """
 
     def __init__(self, service: str, **answers: Any) -> None:
-        self._model = model(service)
+        self._model = load_service_model(service)
         self.meta = types.SimpleNamespace(
             service_model=self._model, events=botocore.hooks.HierarchicalEmitter()
         )

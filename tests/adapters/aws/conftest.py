@@ -9,10 +9,12 @@ import pytest
 from moto import mock_aws
 
 from quorumshift.adapters.aws.client import Client
-from tests.adapters.aws.loopback import session
+from tests.adapters.aws.loopback import get_shared_session
 
 
 @pytest.fixture
 def client() -> Iterator[Any]:
     with mock_aws():
-        yield lambda name: Client(lambda: session().create_client(name, region_name="us-east-1"))
+        yield lambda name: Client(
+            lambda: get_shared_session().create_client(name, region_name="us-east-1")
+        )

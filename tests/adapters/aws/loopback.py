@@ -28,14 +28,14 @@ class Reply:
 
 
 DROPPED = Reply(b"", 0)
-PAGE = Reply(
+SIGN_IN_PAGE = Reply(
     b"<!DOCTYPE html><html><body>Please sign in</body></html>",
     headers={"Content-Type": "text/html"},
 )
 
 
 @contextlib.contextmanager
-def serving(answer: Callable[[str, bytes], Reply]) -> Iterator[str]:
+def serve_fake_aws(answer: Callable[[str, bytes], Reply]) -> Iterator[str]:
     """Run the server and yield its URL. ``answer`` receives the operation name and request body."""
 
     class Handler(BaseHTTPRequestHandler):
@@ -70,12 +70,12 @@ def serving(answer: Callable[[str, bytes], Reply]) -> Iterator[str]:
         server.server_close()
 
 
-def client(service: str, url: str, limits: CallLimits | None = None) -> Client:
+def make_loopback_client(service: str, url: str, limits: CallLimits | None = None) -> Client:
     """Return a real client for ``service`` that sends its requests to ``url``."""
     config = limits.config() if limits else Config(retries={"total_max_attempts": 2})
 
     def make() -> Any:
-        return session().create_client(
+        return get_shared_session().create_client(
             service, region_name="us-east-1", endpoint_url=url, config=config
         )
 
@@ -83,7 +83,7 @@ def client(service: str, url: str, limits: CallLimits | None = None) -> Client:
 
 
 @functools.cache
-def session() -> botocore.session.Session:
+def get_shared_session() -> botocore.session.Session:
     """Return one session for all clients, so that service models are loaded only once.
 
     It is created on first use in a test, and so after any import of moto.

@@ -15,7 +15,7 @@ SERVICES = (
 )
 
 
-def called() -> dict[str, str]:
+def find_called_methods() -> dict[str, str]:
     """Map the name of every directly called method to one ``file:line`` that calls it.
 
     The sandbox is excluded, because its resources have their own names and are always deleted.

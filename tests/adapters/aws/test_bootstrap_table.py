@@ -25,19 +25,19 @@ def name(world):
     return table_name
 
 
-def record(version, cluster=""):
+def make_record(version, cluster=""):
     return BootstrapRecord(version, BootstrapState.NAMED, 1.5, cluster)
 
 
 def test_only_the_next_version_is_stored(world, name):
     table = BootstrapTable(world.client("dynamodb"), name)
-    table.write(record(2))
+    table.write(make_record(2))
     assert table.read() is None
     for version, cluster in ((1, "a"), (1, "b"), (3, "c")):
-        table.write(record(version, cluster))
-        assert table.read() == record(1, "a")
-    table.write(record(2, "d"))
-    assert table.read() == record(2, "d")
+        table.write(make_record(version, cluster))
+        assert table.read() == make_record(1, "a")
+    table.write(make_record(2, "d"))
+    assert table.read() == make_record(2, "d")
 
 
 def test_concurrent_writers_read_back_the_same_record(world, name, monkeypatch):
@@ -54,7 +54,7 @@ def test_concurrent_writers_read_back_the_same_record(world, name, monkeypatch):
         return parse(*given, **named)
 
     def write(cluster):
-        table.write(record(1, cluster))
+        table.write(make_record(1, cluster))
         return table.read()
 
     monkeypatch.setattr(moto, "get_filter_expression", meeting)

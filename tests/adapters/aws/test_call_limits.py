@@ -18,8 +18,8 @@ from botocore.retries.standard import ExponentialBackoff, RetryContext
 from quorumshift.adapters.aws.call_limits import FUNCTION_LIMITS, CallLimits, max_backoff_seconds
 from quorumshift.adapters.aws.client import NON_RETRYABLE_OPERATIONS, Client
 from quorumshift.domain.errors import Transient
-from tests.adapters.aws.loopback import DROPPED, Reply, client, serving
-from tests.adapters.aws.operations import SERVICES, called
+from tests.adapters.aws.loopback import DROPPED, Reply, make_loopback_client, serve_fake_aws
+from tests.adapters.aws.operations import SERVICES, find_called_methods
 
 
 def test_call_to_an_unresponsive_api_raises_transient_within_the_time_limit(
@@ -47,7 +47,7 @@ def test_call_to_an_unresponsive_api_raises_transient_within_the_time_limit(
     assert limits.tries * limits.read <= took <= limits.longest
 
 
-class Always:
+class AlwaysThrottled:
     """Treats every error as throttling, which produces the longest backoff."""
 
     def is_throttling_error_from_context(self, context: RetryContext) -> bool:
@@ -57,12 +57,12 @@ class Always:
 @pytest.mark.parametrize("attempts", range(1, 9))
 def test_max_backoff_seconds_matches_botocores_longest_delay(attempts: int) -> None:
     hours = AWSResponse("http://x", 503, {"x-amz-retry-after": "9999999"}, None)
-    backoff = ExponentialBackoff(random=lambda: 1.0, throttling_detector=Always())
+    backoff = ExponentialBackoff(random=lambda: 1.0, throttling_detector=AlwaysThrottled())
     context = RetryContext(attempts, http_response=hours, parsed_response={})
     assert backoff.delay_amount(context) == max_backoff_seconds(attempts)
 
 
-class Slow:
+class SlowAws:
     """A fake clock and endpoint. Each attempt takes ``seconds``, and then times out or, with
     ``retry_after`` (in milliseconds), returns HTTP 503."""
 
@@ -100,7 +100,7 @@ class Slow:
 def test_a_call_ends_in_time_however_long_aws_asks_to_wait(
     monkeypatch: pytest.MonkeyPatch, seconds: float, retry_after: str | None, tries: int
 ) -> None:
-    slow = Slow(seconds, retry_after)
+    slow = SlowAws(seconds, retry_after)
     monkeypatch.setattr(botocore.endpoint, "time", slow)
     session = botocore.session.Session()
     session.set_credentials("testing", "testing")
@@ -139,8 +139,8 @@ def test_only_idempotent_calls_are_retried_after_a_lost_reply_or_503(
         return reply
 
     service = "ecs" if operation == "update_service" else "codedeploy"
-    with serving(answer) as url, pytest.raises(Transient):
-        getattr(client(service, url), operation)(**parameters)
+    with serve_fake_aws(answer) as url, pytest.raises(Transient):
+        getattr(make_loopback_client(service, url), operation)(**parameters)
     assert len(asked) == sent
 
 
@@ -150,35 +150,38 @@ def test_throttled_create_deployment_is_retried() -> None:
         Reply(json.dumps({"__type": "ThrottlingException"}).encode(), 400),
         Reply(b'{"deploymentId": "d-1"}'),
     ]
-    with serving(lambda *_: replies.pop(0)) as url:
-        assert client("codedeploy", url).create_deployment(**CREATE)["deploymentId"] == "d-1"
+    with serve_fake_aws(lambda *_: replies.pop(0)) as url:
+        assert (
+            make_loopback_client("codedeploy", url).create_deployment(**CREATE)["deploymentId"]
+            == "d-1"
+        )
 
 
-SETS = "sets what is so already"
-TWICE = {
+IDEMPOTENT = "sets what is so already"
+SAFE_TO_RETRY = {
     "create_log_stream": "is refused as there already, which is no error",
     "invoke": "the function that is asked looks, or sees that it has been done",
     "publish": "people read it twice, which is better than never",
     "put_lifecycle_event_hook_execution_status": "is refused as answered, which is no error",
     "put_log_events": "of several answers by one hook the first counts",
     "redrive_execution": "carries a token",
-    "register_scalable_target": SETS,
+    "register_scalable_target": IDEMPOTENT,
     "send_task_success": "is refused as over, and at worst the next wait is ended too",
     "start_build": "carries a token",
     "run_task": "it has a client token",
     "start_execution": "carries a name",
-    "stop_build": SETS,
-    "stop_deployment": SETS,
-    "stop_execution": SETS,
-    "stop_service_deployment": SETS,
-    "stop_task": SETS,
-    "tag_resource": SETS,
-    "untag_resource": SETS,
-    "update_service": f"{SETS}; one that deploys is sent once",
-    "update_task_protection": SETS,
+    "stop_build": IDEMPOTENT,
+    "stop_deployment": IDEMPOTENT,
+    "stop_execution": IDEMPOTENT,
+    "stop_service_deployment": IDEMPOTENT,
+    "stop_task": IDEMPOTENT,
+    "tag_resource": IDEMPOTENT,
+    "untag_resource": IDEMPOTENT,
+    "update_service": f"{IDEMPOTENT}; one that deploys is sent once",
+    "update_task_protection": IDEMPOTENT,
 }
 """The operations that the SDK may send twice, each with the reason why that is harmless."""
-READS = ("batch_get_", "describe_", "get_", "list_", "simulate_")
+READ_PREFIXES = ("batch_get_", "describe_", "get_", "list_", "simulate_")
 
 
 def test_every_mutating_operation_is_listed_as_safe_to_retry_or_non_retryable() -> None:
@@ -188,7 +191,11 @@ def test_every_mutating_operation_is_listed_as_safe_to_retry_or_non_retryable() 
         for service in SERVICES
         for name in session.get_service_model(service).operation_names
     }
-    changes = {name for name in called() if name in known and not name.startswith(READS)}
+    changes = {
+        name
+        for name in find_called_methods()
+        if name in known and not name.startswith(READ_PREFIXES)
+    }
     once = {name for name in changes if known[name] in NON_RETRYABLE_OPERATIONS}
-    assert changes - once == TWICE.keys()
+    assert changes - once == SAFE_TO_RETRY.keys()
     assert {known[name] for name in once} == NON_RETRYABLE_OPERATIONS

@@ -19,8 +19,8 @@ from quorumshift.config import load
 from quorumshift.domain.errors import ObservationFailed, Transient
 from quorumshift.names import Names
 from quorumshift_rehearsal.samples import ETCD
-from tests.adapters.aws.api import Api, refusal
-from tests.adapters.aws.loopback import PAGE, Reply, client, serving
+from tests.adapters.aws.api import Api, make_client_error
+from tests.adapters.aws.loopback import SIGN_IN_PAGE, Reply, make_loopback_client, serve_fake_aws
 
 
 def test_a_client_is_built_on_first_use_and_once() -> None:
@@ -40,8 +40,8 @@ def test_a_client_is_built_on_first_use_and_once() -> None:
 @pytest.mark.parametrize(
     "error",
     [
-        refusal("ThrottlingException"),
-        refusal("Unheard", status=503),
+        make_client_error("ThrottlingException"),
+        make_client_error("Unheard", status=503),
         botocore.exceptions.ReadTimeoutError(endpoint_url="https://sns"),
         botocore.exceptions.EndpointConnectionError(endpoint_url="https://sns"),
     ],
@@ -52,7 +52,7 @@ def test_throttling_server_and_network_errors_are_transient(error: Exception) ->
 
 
 def test_authorization_error_is_raised_unchanged() -> None:
-    api = Api("sns", publish=refusal("AuthorizationErrorException", status=403))
+    api = Api("sns", publish=make_client_error("AuthorizationErrorException", status=403))
     with pytest.raises(botocore.exceptions.ClientError, match="AuthorizationErrorException"):
         Client(lambda: api).publish(Message="a")
 
@@ -120,10 +120,12 @@ def test_config_file_with_a_byte_order_mark_gets_a_specific_error(tmp_path, enco
 
 
 XHTML = Reply(b"<?xml version='1.0'?><html xmlns='http://www.w3.org/1999/xhtml'><body/></html>")
-CUT = Reply(b'{"deployments": ["d-1"')
-NOTHING = Reply(b"")
-LOGIN = Reply(PAGE.body, 302, {"Location": "http://login.example", "Content-Type": "text/html"})
-FORBIDDEN = Reply(PAGE.body, 403, {"Content-Type": "text/html"})
+TRUNCATED = Reply(b'{"deployments": ["d-1"')
+EMPTY = Reply(b"")
+LOGIN = Reply(
+    SIGN_IN_PAGE.body, 302, {"Location": "http://login.example", "Content-Type": "text/html"}
+)
+FORBIDDEN = Reply(SIGN_IN_PAGE.body, 403, {"Content-Type": "text/html"})
 CALLS: list[tuple[str, str, dict[str, Any]]] = [
     ("codedeploy", "list_deployments", {}),  # json
     ("logs", "get_log_events", {"logGroupName": "g", "logStreamName": "s"}),
@@ -136,7 +138,7 @@ CALLS: list[tuple[str, str, dict[str, Any]]] = [
 ]
 
 
-FUNCTIONS_OWN = ("invoke", (XHTML, CUT, NOTHING))
+VALID_LAMBDA_PAYLOADS = ("invoke", (XHTML, TRUNCATED, EMPTY))
 """A Lambda function's payload is for its caller to parse, so the client only rejects HTML pages."""
 
 
@@ -145,20 +147,20 @@ FUNCTIONS_OWN = ("invoke", (XHTML, CUT, NOTHING))
     [
         (*call, reply)
         for call in CALLS
-        for reply in (PAGE, XHTML, CUT, NOTHING, LOGIN, FORBIDDEN)
-        if not (call[1] == FUNCTIONS_OWN[0] and reply in FUNCTIONS_OWN[1])
+        for reply in (SIGN_IN_PAGE, XHTML, TRUNCATED, EMPTY, LOGIN, FORBIDDEN)
+        if not (call[1] == VALID_LAMBDA_PAYLOADS[0] and reply in VALID_LAMBDA_PAYLOADS[1])
     ],
 )
 def test_response_that_did_not_come_from_aws_is_transient(
     service: str, operation: str, parameters: dict[str, Any], reply: Reply
 ) -> None:
-    with serving(lambda *_: reply) as url, pytest.raises(Transient, match="try again"):
-        getattr(client(service, url), operation)(**parameters)
+    with serve_fake_aws(lambda *_: reply) as url, pytest.raises(Transient, match="try again"):
+        getattr(make_loopback_client(service, url), operation)(**parameters)
 
 
 def test_error_quotes_a_short_excerpt_of_a_non_aws_response() -> None:
-    with serving(lambda *_: PAGE) as url, pytest.raises(Transient) as raised:
-        client("codedeploy", url).list_deployments()
+    with serve_fake_aws(lambda *_: SIGN_IN_PAGE) as url, pytest.raises(Transient) as raised:
+        make_loopback_client("codedeploy", url).list_deployments()
     assert "ListDeployments did not come from AWS (HTTP 200, text/html: '<!DOCTYPE" in str(
         raised.value
     )
@@ -167,37 +169,37 @@ def test_error_quotes_a_short_excerpt_of_a_non_aws_response() -> None:
 
 def test_readable_errors_converts_a_non_aws_response_to_observation_failed() -> None:
     with (
-        serving(lambda *_: PAGE) as url,
+        serve_fake_aws(lambda *_: SIGN_IN_PAGE) as url,
         pytest.raises(ObservationFailed, match="did not come from AWS"),
         readable_errors(Names("sample")),
     ):
-        client("sts", url).get_caller_identity()
+        make_loopback_client("sts", url).get_caller_identity()
 
 
 def test_reading_a_missing_response_field_raises_transient() -> None:
-    with serving(lambda *_: Reply(b"{}")) as url:
-        answer = client("codedeploy", url).get_deployment(deploymentId="d-1")
+    with serve_fake_aws(lambda *_: Reply(b"{}")) as url:
+        answer = make_loopback_client("codedeploy", url).get_deployment(deploymentId="d-1")
     with pytest.raises(Transient, match="response to get_deployment is missing deploymentInfo"):
         answer["deploymentInfo"]
 
 
 def test_xml_response_without_its_result_element_is_transient() -> None:
     with (
-        serving(lambda *_: Reply(b"<PublishResponse/>")) as url,
+        serve_fake_aws(lambda *_: Reply(b"<PublishResponse/>")) as url,
         pytest.raises(Transient, match="cannot parse"),
     ):
-        client("sns", url).publish(TopicArn="arn:aws:sns:us-east-1:1:t", Message="m")
+        make_loopback_client("sns", url).publish(TopicArn="arn:aws:sns:us-east-1:1:t", Message="m")
 
 
 def test_empty_body_is_accepted_for_an_operation_without_output() -> None:
-    with serving(lambda *_: NOTHING) as url:
-        client("logs", url).create_log_stream(logGroupName="g", logStreamName="s")
+    with serve_fake_aws(lambda *_: EMPTY) as url:
+        make_loopback_client("logs", url).create_log_stream(logGroupName="g", logStreamName="s")
 
 
 def test_genuine_aws_error_keeps_its_error_code() -> None:
     refused = Reply(b'{"__type": "DeploymentDoesNotExistException", "message": "no"}', 400)
     with (
-        serving(lambda *_: refused) as url,
+        serve_fake_aws(lambda *_: refused) as url,
         pytest.raises(Exception, match="DeploymentDoesNotExistException"),
     ):
-        client("codedeploy", url).get_deployment(deploymentId="d-1")
+        make_loopback_client("codedeploy", url).get_deployment(deploymentId="d-1")

@@ -14,7 +14,7 @@ from quorumshift.adapters.aws.codebuild import CodeBuilds
 from quorumshift.domain.errors import BuildFailed, InvalidRequest, Transient
 from quorumshift.domain.request.builds import check_image_ready
 from quorumshift.domain.request.request import Source
-from tests.adapters.aws.api import Api, build_environment, refusal
+from tests.adapters.aws.api import Api, build_environment, make_client_error
 
 ACCOUNT = "123456789012"
 REGISTRY = f"{ACCOUNT}.dkr.ecr.us-east-1.amazonaws.com"
@@ -22,13 +22,13 @@ PROJECT = {"name": "sample-build", "source": {"type": "GITHUB", "location": "htt
 SOURCE = Source("A/b", "0a1b2c3")
 
 
-def builds(**answers: Any) -> tuple[CodeBuilds, Api]:
+def make_adapter(**answers: Any) -> tuple[CodeBuilds, Api]:
     api = Api("codebuild", **{"batch_get_projects": {"projects": [PROJECT]}, **answers})
     return CodeBuilds(Client(lambda: api), "sample-build", f"{REGISTRY}/sample"), api
 
 
 def test_build_starts_at_the_commit_with_the_execution_mark_as_idempotency_token() -> None:
-    adapter, api = builds(start_build={"build": {"id": "sample-build:1"}})
+    adapter, api = make_adapter(start_build={"build": {"id": "sample-build:1"}})
     assert adapter.start(SOURCE, "mark") == "sample-build:1"
     (asked,) = api.asked("start_build")
     assert (asked["sourceVersion"], asked["idempotencyToken"]) == ("0a1b2c3", "mark")
@@ -37,18 +37,20 @@ def test_build_starts_at_the_commit_with_the_execution_mark_as_idempotency_token
 
 
 def test_start_fails_for_a_wrong_repository_missing_project_or_account_limit() -> None:
-    adapter, api = builds()
+    adapter, api = make_adapter()
     with pytest.raises(InvalidRequest, match=r"builds https://g/a/b\.git, not x/y"):
         adapter.start(Source("x/y", "0a1b2c3"), "mark")
     with pytest.raises(InvalidRequest, match="no build project"):
         CodeBuilds(Client(lambda: api), "", "r").start(SOURCE, "mark")
     with pytest.raises(BuildFailed, match="project sample-build was not found"):
-        builds(batch_get_projects={"projects": []})[0].start(SOURCE, "mark")
+        make_adapter(batch_get_projects={"projects": []})[0].start(SOURCE, "mark")
     with pytest.raises(BuildFailed, match="AccountLimitExceededException"):
-        builds(start_build=refusal("AccountLimitExceededException"))[0].start(SOURCE, "mark")
+        make_adapter(start_build=make_client_error("AccountLimitExceededException"))[0].start(
+            SOURCE, "mark"
+        )
 
 
-def ended(status: str, *phases: tuple[str, str, str], **more: Any) -> dict[str, Any]:
+def make_finished_build(status: str, *phases: tuple[str, str, str], **more: Any) -> dict[str, Any]:
     """Return a build description. Each phase is a (name, status, message) tuple."""
     return {
         "arn": f"arn:aws:codebuild:us-east-1:{ACCOUNT}:build/sample-build:1",
@@ -66,13 +68,13 @@ def ended(status: str, *phases: tuple[str, str, str], **more: Any) -> dict[str, 
 
 
 def test_failed_build_reports_its_phase_reason_and_log_link() -> None:
-    build = ended(
+    build = make_finished_build(
         "FAILED",
         ("INSTALL", "SUCCEEDED", ""),
         ("BUILD", "FAILED", "exit 2"),
         logs={"deepLink": "https://log", "streamName": "1"},
     )
-    adapter, _ = builds(batch_get_builds={"builds": [build]})
+    adapter, _ = make_adapter(batch_get_builds={"builds": [build]})
     described = adapter.describe("sample-build:1")
     assert (described.running, described.succeeded) == (False, False)
     assert (described.phase, described.failure_reason, described.log) == (
@@ -92,8 +94,10 @@ def test_failed_build_reports_its_phase_reason_and_log_link() -> None:
     ],
 )
 def test_stopped_timed_out_or_faulted_build_reports_the_reason(status: str, says: str) -> None:
-    build = ended(status, ("BUILD", status, "60 min" if status == "TIMED_OUT" else ""))
-    described = builds(batch_get_builds={"builds": [build]})[0].describe("b")
+    build = make_finished_build(
+        status, ("BUILD", status, "60 min" if status == "TIMED_OUT" else "")
+    )
+    described = make_adapter(batch_get_builds={"builds": [build]})[0].describe("b")
     assert (described.running, described.succeeded, described.phase) == (False, False, "BUILD")
     assert described.failure_reason.startswith(says)
 
@@ -101,8 +105,8 @@ def test_stopped_timed_out_or_faulted_build_reports_the_reason(status: str, says
 def test_log_link_points_to_the_build_page_if_there_is_no_log_yet() -> None:
     """CodeBuild's own link then names the log group "null"."""
     nowhere = {"deepLink": "https://console/#logEvent:group=null;stream=null"}
-    build = ended("FAILED", ("PROVISIONING", "FAILED", "no capacity"), logs=nowhere)
-    described = builds(batch_get_builds={"builds": [build]})[0].describe("b")
+    build = make_finished_build("FAILED", ("PROVISIONING", "FAILED", "no capacity"), logs=nowhere)
+    described = make_adapter(batch_get_builds={"builds": [build]})[0].describe("b")
     assert described.log.endswith(
         f"/codebuild/{ACCOUNT}/projects/sample-build/build/sample-build%3A1/?region=us-east-1"
     )
@@ -111,12 +115,14 @@ def test_log_link_points_to_the_build_page_if_there_is_no_log_yet() -> None:
 def test_built_image_comes_from_the_exported_image_digest() -> None:
     digest = "sha256:" + "4" * 64
     told = [{"name": "IMAGE", "value": "r:c"}, {"name": "IMAGE_DIGEST", "value": digest}]
-    build = ended("SUCCEEDED", resolvedSourceVersion="0a1b2c3d", exportedEnvironmentVariables=told)
-    described = builds(batch_get_builds={"builds": [build]})[0].describe("b")
+    build = make_finished_build(
+        "SUCCEEDED", resolvedSourceVersion="0a1b2c3d", exportedEnvironmentVariables=told
+    )
+    described = make_adapter(batch_get_builds={"builds": [build]})[0].describe("b")
     assert (described.succeeded, described.commit) == (True, "0a1b2c3d")
     assert described.image == f"{REGISTRY}/sample@{digest}"
     told[1]["value"] = "None"
-    assert builds(batch_get_builds={"builds": [build]})[0].describe("b").image == ""
+    assert make_adapter(batch_get_builds={"builds": [build]})[0].describe("b").image == ""
 
 
 def test_stop_only_stops_the_running_build_with_the_executions_mark() -> None:
@@ -129,7 +135,7 @@ def test_stop_only_stops_the_running_build_with_the_executions_mark() -> None:
         started("b:2", "IN_PROGRESS", "mark"),
         started("b:1", "FAILED", "over"),
     ]
-    adapter, api = builds(
+    adapter, api = make_adapter(
         list_builds_for_project={"ids": [each["id"] for each in known]},
         batch_get_builds={"builds": known},
         stop_build={},
@@ -138,13 +144,13 @@ def test_stop_only_stops_the_running_build_with_the_executions_mark() -> None:
     assert adapter.stop("over") is None
     assert adapter.stop("nobody's") is None
     assert [asked["id"] for asked in api.asked("stop_build")] == ["b:2"]
-    assert builds(list_builds_for_project={})[0].stop("mark") is None
+    assert make_adapter(list_builds_for_project={})[0].stop("mark") is None
     assert CodeBuilds(Client(lambda: Api("codebuild")), "", "r").stop("mark") is None
 
 
 def test_response_without_its_projects_or_builds_list_is_transient() -> None:
     """JSON from a proxy must not be taken to mean that the project or build doesn't exist."""
-    adapter, _ = builds(batch_get_projects={}, batch_get_builds={})
+    adapter, _ = make_adapter(batch_get_projects={}, batch_get_builds={})
     with pytest.raises(Transient, match="is missing projects"):
         adapter.start(SOURCE, "mark")
     with pytest.raises(Transient, match="is missing builds"):
@@ -153,14 +159,14 @@ def test_response_without_its_projects_or_builds_list_is_transient() -> None:
 
 def test_running_build_reports_its_phase_and_missing_build_is_an_error() -> None:
     build = {"buildStatus": "IN_PROGRESS", "currentPhase": "BUILD", "sourceVersion": "c"}
-    described = builds(batch_get_builds={"builds": [build]})[0].describe("b")
+    described = make_adapter(batch_get_builds={"builds": [build]})[0].describe("b")
     assert (described.running, described.phase) == (True, "BUILD")
     with pytest.raises(BuildFailed, match="build b was not found"):
-        builds(batch_get_builds={"builds": []})[0].describe("b")
+        make_adapter(batch_get_builds={"builds": []})[0].describe("b")
 
 
 def describe_failure(log_response):
-    build = ended(
+    build = make_finished_build(
         "FAILED", ("BUILD", "FAILED", "exit 2"), logs={"groupName": "g", "streamName": "s"}
     )
     codebuild = Api("codebuild", batch_get_builds={"builds": [build]})
@@ -180,6 +186,6 @@ def test_a_failed_build_quotes_its_output_without_codebuilds_own_lines():
 
 
 def test_an_unreadable_log_does_not_hide_the_failure():
-    message = describe_failure(refusal("AccessDeniedException"))
+    message = describe_failure(make_client_error("AccessDeniedException"))
     assert "exit 2" in message
     assert "logs:GetLogEvents was denied" in message

@@ -8,20 +8,20 @@ from quorumshift.adapters.aws.alarms import find_serving_alarms
 from quorumshift.domain.deployment.serving import ForwardedGroup
 
 
-def metric(group):
+def make_metric(group):
     return {"Dimensions": [{"Name": "TargetGroup", "Value": f"targetgroup/{group}/0a1b"}]}
 
 
-def expression(*metrics):
+def make_math_alarm(*metrics):
     return {"Metrics": [{"Expression": "a / b"}, *({"MetricStat": {"Metric": m}} for m in metrics)]}
 
 
 ALARMS = {
-    "old": metric("a"),
-    "old ratio": expression(metric("a"), metric("a")),
-    "new": metric("b"),
-    "both": expression(metric("a"), metric("b")),
-    "old and service-wide": expression(metric("a"), {}),
+    "old": make_metric("a"),
+    "old ratio": make_math_alarm(make_metric("a"), make_metric("a")),
+    "new": make_metric("b"),
+    "both": make_math_alarm(make_metric("a"), make_metric("b")),
+    "old and service-wide": make_math_alarm(make_metric("a"), {}),
     "service-wide": {},
 }
 

@@ -10,13 +10,13 @@ import pytest
 from quorumshift.adapters.aws.client import Client
 from quorumshift.adapters.aws.ecr import EcrImages
 from quorumshift.domain.errors import InvalidRequest
-from tests.adapters.aws.api import Api, refusal
+from tests.adapters.aws.api import Api, make_client_error
 
-OWN = "111122223333.dkr.ecr.us-east-1.amazonaws.com/app"
+OWN_REPOSITORY = "111122223333.dkr.ecr.us-east-1.amazonaws.com/app"
 INDEX, PLATFORM, OTHER = ("sha256:" + digit * 64 for digit in "123")
 
 
-def images(*allow: str) -> tuple[EcrImages, Api]:
+def make_adapter(*allow: str) -> tuple[EcrImages, Api]:
     """Return the adapter and its fake ECR client. ``allow`` lists other permitted repositories.
 
     Tag 7 is a multi-platform image with digest ``INDEX``. ``PLATFORM`` is one platform's digest.
@@ -25,7 +25,7 @@ def images(*allow: str) -> tuple[EcrImages, Api]:
     def describe(imageIds: list[dict[str, str]], **_: Any) -> Any:
         if imageIds[0] in ({"imageTag": "7"}, {"imageDigest": INDEX}):
             return {"imageDetails": [{"imageDigest": INDEX}]}
-        return refusal("ImageNotFoundException")
+        return make_client_error("ImageNotFoundException")
 
     manifest = json.dumps({"manifests": [{"digest": PLATFORM}, {"digest": "sha256:" + "9" * 64}]})
     api = Api(
@@ -33,10 +33,10 @@ def images(*allow: str) -> tuple[EcrImages, Api]:
         describe_images=describe,
         batch_get_image={"images": [{"imageManifest": manifest}]},
     )
-    return EcrImages(Client(lambda: api), OWN, allow), api
+    return EcrImages(Client(lambda: api), OWN_REPOSITORY, allow), api
 
 
-AS_PEOPLE_HAVE_THEM = {
+EXPECTED_ERRORS = {
     "nginx": "no valid tag",
     "nginx:1.27": "is in repository docker.io/library/nginx",
     "public.ecr.aws/x/y:1.0": "is in repository public.ecr.aws/x/y",
@@ -44,17 +44,17 @@ AS_PEOPLE_HAVE_THEM = {
     "111122223333.dkr.ecr-fips.us-east-1.amazonaws.com/app:7": "",
     "111122223333.dkr-ecr.us-east-1.on.aws/app:7": "",
     f"ghcr.io/o/r:sha-1@{OTHER}": "is in repository ghcr.io/o/r",
-    f"{OWN}:8": "was not found in repository app",
+    f"{OWN_REPOSITORY}:8": "was not found in repository app",
     "app:7": "docker.io/library/app",  # means the ECR repository only in a request
 }
 """Maps each image reference to its expected error, or to "" if it is accepted."""
 
 
-@pytest.mark.parametrize(("image", "refused"), AS_PEOPLE_HAVE_THEM.items())
+@pytest.mark.parametrize(("image", "refused"), EXPECTED_ERRORS.items())
 def test_check_accepts_only_existing_images_in_the_services_repository(
     image: str, refused: str
 ) -> None:
-    adapter, api = images()
+    adapter, api = make_adapter()
     if not refused:
         adapter.check(image)
         assert adapter.matches_digest(image, INDEX)
@@ -68,7 +68,7 @@ def test_check_accepts_only_existing_images_in_the_services_repository(
     "image", ["nginx:1.27", "public.ecr.aws/x/y:1.0", "ghcr.io/o/r:7"], ids=str
 )
 def test_image_from_an_allowed_external_repository_must_be_pinned_by_digest(image: str) -> None:
-    adapter, api = images("docker.io/library/nginx", "public.ecr.aws/*", "ghcr.io/o/r")
+    adapter, api = make_adapter("docker.io/library/nginx", "public.ecr.aws/*", "ghcr.io/o/r")
     with pytest.raises(InvalidRequest, match=r"specify it as .*@sha256:"):
         adapter.check(image)
     pinned = f"{image}@{OTHER}"
@@ -81,7 +81,7 @@ def test_image_from_an_allowed_external_repository_must_be_pinned_by_digest(imag
 
 
 def test_resolve_applies_the_repository_allowlist_without_calling_ecr() -> None:
-    adapter, api = images("ghcr.io/o/*")
+    adapter, api = make_adapter("ghcr.io/o/*")
     with pytest.raises(InvalidRequest, match=r"images from .*/app, ghcr\.io/o/\*"):
         adapter.resolve(f"evil.example/o/r@{OTHER}")
     assert adapter.resolve(f"ghcr.io/o/r:7@{OTHER}") == f"ghcr.io/o/r:7@{OTHER}"
@@ -89,15 +89,15 @@ def test_resolve_applies_the_repository_allowlist_without_calling_ecr() -> None:
 
 
 def test_resolve_keeps_a_fips_hostname_and_passes_the_registry_id() -> None:
-    adapter, api = images()
+    adapter, api = make_adapter()
     fips = "111122223333.dkr.ecr-fips.us-east-1.amazonaws.com/app"
     assert adapter.resolve(f"{fips}:7") == f"{fips}@{INDEX}"
     assert api.asked("describe_images")[0]["registryId"] == "111122223333"
 
 
-@pytest.mark.parametrize("image", [f"{OWN}:7", f"{OWN}@{INDEX}"])
+@pytest.mark.parametrize("image", [f"{OWN_REPOSITORY}:7", f"{OWN_REPOSITORY}@{INDEX}"])
 def test_multi_platform_image_matches_its_index_and_platform_digests(image: str) -> None:
-    adapter, api = images()
+    adapter, api = make_adapter()
     assert adapter.matches_digest(image, INDEX)
     assert not api.asked("batch_get_image")
     assert adapter.matches_digest(image, PLATFORM)
@@ -105,9 +105,9 @@ def test_multi_platform_image_matches_its_index_and_platform_digests(image: str)
 
 
 def test_unreported_digest_matches_only_an_image_pinned_by_digest() -> None:
-    adapter, _ = images()
-    assert adapter.matches_digest(f"{OWN}@{INDEX}", "")
-    assert not adapter.matches_digest(f"{OWN}:7", "")
+    adapter, _ = make_adapter()
+    assert adapter.matches_digest(f"{OWN_REPOSITORY}@{INDEX}", "")
+    assert not adapter.matches_digest(f"{OWN_REPOSITORY}:7", "")
 
 
 @pytest.mark.parametrize(
@@ -118,23 +118,23 @@ def test_unreported_digest_matches_only_an_image_pinned_by_digest() -> None:
     ],
 )
 def test_an_image_that_cannot_be_pulled_from_the_archive_is_refused(status: str, says: str) -> None:
-    adapter, api = images()
+    adapter, api = make_adapter()
     detail = {"imageDigest": INDEX, "imageStatus": status}
     api.answers["describe_images"] = {"imageDetails": [detail]}
     with pytest.raises(InvalidRequest, match=says):
         adapter.resolve("7")
     with pytest.raises(InvalidRequest, match=says):
-        adapter.check(f"{OWN}@{INDEX}")
+        adapter.check(f"{OWN_REPOSITORY}@{INDEX}")
     detail["imageStatus"] = "ACTIVE"
-    assert adapter.resolve("7") == f"{OWN}@{INDEX}"
+    assert adapter.resolve("7") == f"{OWN_REPOSITORY}@{INDEX}"
 
 
 def test_only_the_index_digest_matches_if_batch_get_image_is_denied() -> None:
     """The IAM policy of 0.1.0 lacks BatchGetImage, and `rollback` must still work with it."""
-    adapter, api = images()
-    api.answers["batch_get_image"] = refusal("AccessDeniedException")
-    assert adapter.matches_digest(f"{OWN}:7", INDEX)
-    assert not adapter.matches_digest(f"{OWN}:7", PLATFORM)
+    adapter, api = make_adapter()
+    api.answers["batch_get_image"] = make_client_error("AccessDeniedException")
+    assert adapter.matches_digest(f"{OWN_REPOSITORY}:7", INDEX)
+    assert not adapter.matches_digest(f"{OWN_REPOSITORY}:7", PLATFORM)
 
 
 # Tags become digests, in moto.
@@ -146,7 +146,7 @@ ACCOUNT = "123456789012"
 REGISTRY = f"{ACCOUNT}.dkr.ecr.us-east-1.amazonaws.com"
 
 
-def manifest(version: str) -> str:
+def make_manifest(version: str) -> str:
     return json.dumps(
         {
             "schemaVersion": 2,
@@ -162,7 +162,7 @@ def test_every_form_of_image_reference_resolves_to_the_digest_uri(client: Any) -
     ecr = client("ecr")
     ecr.create_repository(repositoryName="sample")
     image = ecr.put_image(
-        repositoryName="sample", imageManifest=manifest("2"), imageTag="v2", registryId=ACCOUNT
+        repositoryName="sample", imageManifest=make_manifest("2"), imageTag="v2", registryId=ACCOUNT
     )["image"]
     digest = image["imageId"]["imageDigest"]
     images = EcrImages(ecr, f"{REGISTRY}/sample")

@@ -77,7 +77,7 @@ def test_read_tail_returns_a_stopped_tasks_output_or_explains_its_absence(
     configured = {"logDriver": "awslogs", "options": options}
     service.create(behaviour="exit", logConfiguration=configured)
     stopped = until(lambda: service.tasks(desiredStatus="STOPPED"))[0]["taskArn"]
-    task_logs = TaskLogs(logs, contents(service), "app")
+    task_logs = TaskLogs(logs, fetch_task_definition(service), "app")
     assert until(lambda: task_logs.read_tail(stopped.rpartition("/")[2]) == "told to exit")
     assert task_logs.read_tail("another").startswith("(could not read the logs: ")
     logs.create_log_stream(logGroupName=service.name, logStreamName="tiny/app/silent")
@@ -88,10 +88,10 @@ def test_read_tail_reports_the_log_driver_if_logs_are_not_in_cloudwatch(
     service: SampleService,
 ) -> None:
     service.create(desired=0)
-    task_logs = TaskLogs(service.world.client("logs"), contents(service), "app")
+    task_logs = TaskLogs(service.world.client("logs"), fetch_task_definition(service), "app")
     assert task_logs.read_tail("any") == "(logs are not in CloudWatch Logs; the log driver is None)"
 
 
-def contents(service: SampleService) -> dict[str, Any]:
+def fetch_task_definition(service: SampleService) -> dict[str, Any]:
     revision = service.described()["taskDefinition"]
     return dict(service.ecs.describe_task_definition(taskDefinition=revision)["taskDefinition"])

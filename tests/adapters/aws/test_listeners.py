@@ -13,7 +13,7 @@ from quorumshift.domain.errors import MissingResource
 from tests.adapters.aws.api import Api
 
 
-def route(listeners: list[dict[str, Any]]) -> ListenerRoute:
+def make_test_route(listeners: list[dict[str, Any]]) -> ListenerRoute:
     health = {
         "arn:two": [("10.0.0.4", "healthy"), ("10.0.0.5", "initial")],
         "arn:one": [("10.0.0.1", "healthy")],
@@ -31,7 +31,7 @@ def route(listeners: list[dict[str, Any]]) -> ListenerRoute:
     return ListenerRoute(Client(lambda: api), "arn:production", "http://lb.example:9090")
 
 
-def listener(port: int, **weights: int) -> dict[str, Any]:
+def make_listener(port: int, **weights: int) -> dict[str, Any]:
     """Return a listener that forwards to the named target groups with the given weights."""
     groups = [
         {"TargetGroupArn": f"arn:{name}", "Weight": weight} for name, weight in weights.items()
@@ -92,10 +92,10 @@ def test_a_target_group_that_no_listener_uses_is_found_through_the_service():
 
 
 def test_healthy_targets_come_from_the_listener_on_the_test_port() -> None:
-    adapter = route([listener(8080, one=100), listener(9090, one=0, two=1)])
+    adapter = make_test_route([make_listener(8080, one=100), make_listener(9090, one=0, two=1)])
     assert adapter.healthy_targets() == {"10.0.0.4"}
     with pytest.raises(MissingResource, match="no test listener on port 9090"):
-        route([listener(8080, one=100)]).healthy_targets()
+        make_test_route([make_listener(8080, one=100)]).healthy_targets()
 
 
 @pytest.mark.parametrize(
@@ -111,7 +111,7 @@ def test_healthy_targets_come_from_the_listener_on_the_test_port() -> None:
     ],
 )
 def test_the_services_rules_are_found_by_target_group(path, of_rule, of_default, selected):
-    rule, default = (listener(80, **one)["DefaultActions"] for one in (of_rule, of_default))
+    rule, default = (make_listener(80, **one)["DefaultActions"] for one in (of_rule, of_default))
     conditions = [{"Field": "path-pattern", "Values": [path]}]
     rules = [
         {"Priority": "default", "IsDefault": True, "Actions": default},

@@ -6,7 +6,7 @@ import pytest
 
 from quorumshift.adapters.aws.client import Client
 from quorumshift.adapters.aws.log_tail import read_log_tail
-from tests.adapters.aws.api import Api, refusal
+from tests.adapters.aws.api import Api, make_client_error
 
 
 def read_pages(pages, **limits):
@@ -58,8 +58,8 @@ def test_endless_empty_pages_count_as_an_empty_log():
     ],
 )
 def test_an_unreadable_log_returns_the_reason(code, expected):
-    assert read_pages([refusal(code)]) == expected
+    assert read_pages([make_client_error(code)]) == expected
 
 
 def test_lines_that_were_read_before_an_error_are_kept():
-    assert read_pages([["last"], refusal("ThrottlingException")]) == "last"
+    assert read_pages([["last"], make_client_error("ThrottlingException")]) == "last"

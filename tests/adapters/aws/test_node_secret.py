@@ -15,20 +15,22 @@ from quorumshift.adapters.aws.secrets import NodeSecret
 from quorumshift.domain.errors import MissingResource
 from tests.adapters.aws.api import Api
 
-PAIR = {"certificate": "PEM", "key": "hunter2"}
+KEY_PAIR = {"certificate": "PEM", "key": "hunter2"}
 USER = {"username": "root", "password": "hunter2"}
 
 
-def read(secret: Any) -> NodeCredentials:
+def read_credentials(secret: Any) -> NodeCredentials:
     api = Api("secretsmanager", get_secret_value={"SecretString": json.dumps(secret)})
     return NodeSecret(api, "etcd")()
 
 
-@pytest.mark.parametrize("written", [{"ca": "PEM"}, PAIR, USER, {"ca": "PEM", **PAIR, **USER}])
+@pytest.mark.parametrize(
+    "written", [{"ca": "PEM"}, KEY_PAIR, USER, {"ca": "PEM", **KEY_PAIR, **USER}]
+)
 def test_ca_key_pair_and_user_are_each_optional_and_secrets_are_not_printed(
     written: dict[str, str],
 ) -> None:
-    credentials = read({**written, "comment": "ours"})
+    credentials = read_credentials({**written, "comment": "ours"})
     assert credentials == NodeCredentials(**written)
     assert "hunter2" not in f"{credentials} {credentials!r}"
 
@@ -51,7 +53,7 @@ def test_invalid_secret_error_explains_the_problem_without_leaking_values(
     written: Any, said: str
 ) -> None:
     with pytest.raises(MissingResource, match=f"the node credentials secret etcd {said}") as caught:
-        read(written)
+        read_credentials(written)
     assert "hunter2" not in "".join(traceback.format_exception(caught.value))
 
 
@@ -59,10 +61,10 @@ def test_invalid_secret_error_explains_the_problem_without_leaking_values(
 def test_previous_secret_version_is_included_if_it_is_valid(before):
     with mock_aws():
         client = boto3.client("secretsmanager", region_name="us-east-1")
-        client.create_secret(Name="etcd", SecretString=json.dumps(before or PAIR))
+        client.create_secret(Name="etcd", SecretString=json.dumps(before or KEY_PAIR))
         if before:
-            client.put_secret_value(SecretId="etcd", SecretString=json.dumps(PAIR))
+            client.put_secret_value(SecretId="etcd", SecretString=json.dumps(KEY_PAIR))
         credentials = NodeSecret(client, "etcd")()
     previous = NodeCredentials(**USER) if before == USER else None
-    assert credentials == NodeCredentials(**PAIR, previous=previous)
+    assert credentials == NodeCredentials(**KEY_PAIR, previous=previous)
     assert "hunter2" not in repr(credentials)

@@ -15,7 +15,7 @@ from quorumshift.domain.errors import ObservationFailed
 from quorumshift.function_specs import SPECS
 from quorumshift.names import RECOVER
 from quorumshift_rehearsal.samples import ETCD
-from tests.adapters.aws.api import Api, refusal
+from tests.adapters.aws.api import Api, make_client_error
 
 NAMES = load(ETCD.configuration).names
 
@@ -50,7 +50,7 @@ def test_lambda_runs_one_recovery_at_a_time() -> None:
 
 
 def test_throttled_invocation_reports_that_another_recovery_is_running() -> None:
-    api = Api("lambda", invoke=refusal("TooManyRequestsException", status=429))
+    api = Api("lambda", invoke=make_client_error("TooManyRequestsException", status=429))
     function = RecoverFunction(Client(lambda: api), NAMES)
     for ask in (function.plan, lambda: function.recover("2")):
         with pytest.raises(ObservationFailed, match="another `quorumshift recover` is running"):

@@ -497,14 +497,14 @@ class RollingWatcher(Watcher):
         voting = sorted(task.address for task in self.voting())
         return f"the members are {members}, of which {voting} vote, and the tasks are {tasks}"
 
-    def may_run(self, one: Execution) -> bool:
+    def may_run(self, execution: Execution) -> bool:
         """Whether this execution may still be running when the scenario ends.
 
         The repair loop runs while a version whose nodes vote automatically is held, or while ECS
         starts tasks that can't join. A ``watch-`` execution only has to finish for a bad version.
         """
         service = self.world.service
-        if one.name.startswith("watch-"):
+        if execution.name.startswith("watch-"):
             return not any(service.flaws.get(task) in FAIL_AS_VOTERS for task in self.voting())
         return (self.world.service.shape.joins and self.is_held()) or self._cannot_be_whole()
 

@@ -423,11 +423,11 @@ class Scheduler(Service):
         self.end(task, self.evicted.get(task, SCALED))
         self.sweep()
 
-    def _start(self, one: TaskSet) -> None:
-        if one.group in self.no_room:
+    def _start(self, task_set: TaskSet) -> None:
+        if task_set.group in self.no_room:
             return
-        super()._start(one)
-        self.created[one.tasks[-1]] = self.hub.now
+        super()._start(task_set)
+        self.created[task_set.tasks[-1]] = self.hub.now
 
     def _runs(self, task: Task) -> None:
         """Pull the task's image and start it, applying its version's flaw."""

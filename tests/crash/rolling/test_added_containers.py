@@ -42,7 +42,7 @@ class Aws(world.RollingWorld.aws_kind):
         return described
 
 
-class Adding(world.RollingWorld):
+class CheckContainerWorld(world.RollingWorld):
     """``old`` and ``new`` set whether the old and new revisions have the check containers."""
 
     aws_kind = Aws
@@ -75,13 +75,13 @@ def by_containers(monkeypatch):
     ],
 )
 def test_check_containers_are_added_one_node_at_a_time_without_advice_to_unlock(shape, faults, end):
-    scenario = Adding(faults, shape, old=False, new=True)
+    scenario = CheckContainerWorld(faults, shape, old=False, new=True)
     assert (scenario.run().wrong, scenario.first.ended.at) == ((), end)
     assert [text for _, _, text in scenario.aws.messages if "quorumshift unlock" in text] == []
 
 
 def test_no_node_is_replaced_if_the_new_revision_lacks_the_check_containers():
-    scenario = Adding("", "static", old=False, new=False)
+    scenario = CheckContainerWorld("", "static", old=False, new=False)
     scenario.run()
     assert scenario.service.ended == []
     assert any(
@@ -91,7 +91,7 @@ def test_no_node_is_replaced_if_the_new_revision_lacks_the_check_containers():
 
 
 def test_leader_reported_by_a_check_container_is_replaced_last():
-    scenario = Adding("", "static", old=True, new=True)
+    scenario = CheckContainerWorld("", "static", old=True, new=True)
     leader = scenario.cluster.nodes[scenario.cluster.leader].address
     assert scenario.run().wrong == ()
     assert [address for _, address, _ in scenario.service.ended].index(leader) == 2
@@ -101,7 +101,7 @@ def test_leader_reported_by_a_check_container_is_replaced_last():
 @pytest.mark.parametrize("by", ["rollback", "the team's tool"])
 def test_deployment_that_added_the_check_containers_can_be_rolled_back(by, tmp_path, monkeypatch):
     """Revision 11 is the original, which has no check containers."""
-    scenario = Adding("", "static,unbaked", old=False, new=True)
+    scenario = CheckContainerWorld("", "static,unbaked", old=False, new=True)
     monkeypatch.setattr(terminal, "RollingWorld", lambda **_: scenario)
     with terminal.terminal("static", tmp_path) as cli:
         cli.somebody_deploys()

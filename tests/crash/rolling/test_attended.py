@@ -29,7 +29,7 @@ from tests.crash.rolling.world import KINDS
 pytestmark = pytest.mark.extended
 
 PARTS, SEEDS = 2, 30
-EXCUSED = {15: NO_EVENTS, 35: SPOKEN_AGAINST, 47: SPOKEN_AGAINST}
+KNOWN_EXCEPTIONS = {15: NO_EVENTS, 35: SPOKEN_AGAINST, 47: SPOKEN_AGAINST}
 """The seeds that end worse than without a guard, and the accepted reason for each."""
 
 
@@ -52,7 +52,7 @@ def test_fix_is_deployed_after_hung_voters_have_lost_the_quorum(engine, faults, 
 
 
 UNREACHABLE_LEADER = "leader@0#2 unreachable@0+600 anonymous@0 bad:hangs@0+200 chain@0+20"
-BAD_DAYS = {
+FAILURE_SCENARIOS = {
     "only the guard can't reach the leader": ("static,outside", 3, UNREACHABLE_LEADER),
     "AWS is down for longer than a node may take": ("static,outside", 3, "outage:all@166+1094"),
     "all members change while the table is down": (
@@ -131,9 +131,9 @@ BAD_DAYS = {
 """Each scenario's engine string, cluster size and faults."""
 
 
-@pytest.mark.parametrize("name", BAD_DAYS)
+@pytest.mark.parametrize("name", FAILURE_SCENARIOS)
 def test_failure_scenario_ends_no_worse_than_without_a_guard(name):
-    engine, size, faults = BAD_DAYS[name]
+    engine, size, faults = FAILURE_SCENARIOS[name]
     _, result = day(engine, faults, size)
     assert (result.wrong, result.forced) == ((), "")
 
@@ -196,7 +196,9 @@ def test_random_failure_scenarios_end_no_worse_than_without_a_guard(part):
     seeds = range(part * SEEDS, (part + 1) * SEEDS)
     tally = tally_of_seeds(seeds, ATTENDED_ENGINES)
     assert not tally.wrong, "\n".join(tally.wrong)
-    assert dict(tally.forced) == {seed: why for seed, why in EXCUSED.items() if seed in seeds}
+    assert dict(tally.forced) == {
+        seed: why for seed, why in KNOWN_EXCEPTIONS.items() if seed in seeds
+    }
 
 
 @pytest.mark.slow

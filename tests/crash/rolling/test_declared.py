@@ -39,7 +39,7 @@ from tests.crash.rolling.attended import (
 from tests.crash.rolling.declared import DECLARATION
 from tests.crash.rolling.runs import ends
 from tests.crash.rolling.scheduler import BAD, NEVER_JOINS, POOLS
-from tests.engines.rolling.scenarios import cluster, followers, hang, voters
+from tests.engines.rolling.scenarios import cluster, hang_task, list_old_followers, list_voters
 
 pytestmark = pytest.mark.extended
 
@@ -47,7 +47,7 @@ __all__ = ["cluster"]
 OUTSIDE = "static,declared,outside"
 
 
-def kinds(engine, faults):
+def list_violations(engine, faults):
     """Run a scenario, and return the kinds of invariant that it violates."""
     return run(read(faults, world.KINDS), engine=f"rolling:{engine}").kinds
 
@@ -81,27 +81,29 @@ def test_spare_check_protects_the_quorum_if_nodes_report_ready_too_early(faults,
 def test_quorum_is_lost_without_a_spare_check_if_nodes_report_ready_too_early(monkeypatch):
     """The manual documents this limitation."""
     monkeypatch.setattr(world, "DECLARATION", replace(DECLARATION, spare=""))
-    assert "quorum" in kinds(f"{OUTSIDE},early", "bad:joins@0")
+    assert "quorum" in list_violations(f"{OUTSIDE},early", "bad:joins@0")
 
 
 @pytest.mark.parametrize("faults", ["bad:joins@0", "stop:deploy@20"])
 def test_reconciler_sends_done_to_undo_a_drain_after_a_hold(faults, monkeypatch):
     """With ``older``, the guard holds instead of rolling back. The second run disables ``done``, to
     show that a leftover drain is detected as the ``astray`` violation."""
-    assert kinds(f"{OUTSIDE},older", faults) == ()
+    assert list_violations(f"{OUTSIDE},older", faults) == ()
     monkeypatch.setattr(reconciler, "build_done_step", lambda *_: None)
-    assert "astray" in kinds(f"{OUTSIDE},older", faults)
+    assert "astray" in list_violations(f"{OUTSIDE},older", faults)
 
 
 def test_no_node_is_released_while_both_followers_are_unresponsive(cluster):
     cli = cluster(OUTSIDE)
-    original, down = voters(cli), followers(cli)
+    original, down = list_voters(cli), list_old_followers(cli)
     for task in down:
         cli.world.server.state = _make_unresponsive(cli.world.server.state, task.address)
     cli.somebody_deploys()
     cli.wait(600)
     assert (
-        voters(cli) == original == [voter for voter in original if voter.locked(cli.world.hub.now)]
+        list_voters(cli)
+        == original
+        == [voter for voter in original if voter.locked(cli.world.hub.now)]
     )
     assert "1 node is ready" in cli.run(0, "status")
 
@@ -113,7 +115,7 @@ def _make_unresponsive(state, address):
 
 def test_hung_node_is_replaced_first(cluster):
     cli = cluster(OUTSIDE)
-    hang(cli, down := followers(cli)[-1])
+    hang_task(cli, down := list_old_followers(cli)[-1])
     cli.somebody_deploys()
     cli.until_ended()
     assert (cli.world.service.stopped[0][1], cli.world.first.ended.at) == (down, "Deployed")
@@ -262,7 +264,7 @@ def test_status_suggests_no_unlock_command_if_the_broken_node_cannot_be_identifi
     """One node is partitioned, so every node fails the cluster-wide readiness check. The nodes have
     no volumes, so unlocking a healthy node would lose its data."""
     cli = cluster("pool,declared,outside,wide")
-    cut = cli.world.cluster.at(followers(cli)[0].address)
+    cut = cli.world.cluster.at(list_old_followers(cli)[0].address)
     cut.up, cut.cut = False, True
     cli.somebody_deploys()
     cli.wait(300)

@@ -37,13 +37,13 @@ from tests.crash.rolling.runs import ends
 from tests.crash.rolling.scheduler import BAD, JOINING, SHAPES
 from tests.crash.rolling.world import KINDS, ROLLING_ENGINES, RollingWorld
 from tests.crash.world import BEGAN
-from tests.releases.recordings import stored
+from tests.releases.recordings import load_recorded_data
 
 pytestmark = pytest.mark.extended
 
 PARTS, SEEDS = 9, 41
 """Each part has one seed for every engine."""
-EXCUSED = {
+KNOWN_EXCEPTIONS = {
     104: UNSEEN,  # all events are lost, so the new version crashes unnoticed for ten minutes
 }
 """The seeds that lose the quorum where no guard could have kept it, and why."""
@@ -82,7 +82,7 @@ def test_state_machines_of_0_2_0_deploy_and_roll_back_with_the_current_handlers(
     faults, end, monkeypatch
 ):
     """An execution keeps its definition when the stack is updated."""
-    old = stored("0.2.0")["machines"]
+    old = load_recorded_data("0.2.0")["machines"]
     named = {"guard": old["deploy-polling"], "repair": old["handover"]}
     monkeypatch.setattr(machines, "definition", named.get)
     assert ends("double", faults) == [end]
@@ -247,7 +247,7 @@ def test_fault_schedule_with_a_bake_ends_each_execution_in_the_expected_state(
     assert ends(engine, faults, size) == expected.split()
 
 
-BAD_DAYS = {
+FAILURE_SCENARIOS = {
     "a fix follows ECS's rollback, one service after the other": (
         "each,outside,same",
         3,
@@ -350,9 +350,9 @@ BAD_DAYS = {
 """Each scenario's engine string, cluster size and faults."""
 
 
-@pytest.mark.parametrize("day", BAD_DAYS)
+@pytest.mark.parametrize("day", FAILURE_SCENARIOS)
 def test_failure_scenario_keeps_the_quorum_and_violates_no_invariant(day):
-    engine, size, faults = BAD_DAYS[day]
+    engine, size, faults = FAILURE_SCENARIOS[day]
     result = again(read(faults, KINDS), size, f"rolling:{engine}")
     assert (result.wrong, result.forced) == ((), "")
 
@@ -417,7 +417,9 @@ def test_random_fault_schedules_violate_no_invariant(part, record_property):
     tally = tally_of_seeds(seeds, ROLLING_ENGINES)
     record_property("crash", ("rolling", dict(tally.ends)))
     assert not tally.wrong, "\n".join(tally.wrong)
-    assert dict(tally.forced) == {seed: why for seed, why in EXCUSED.items() if seed in seeds}
+    assert dict(tally.forced) == {
+        seed: why for seed, why in KNOWN_EXCEPTIONS.items() if seed in seeds
+    }
 
 
 PLANTED = {

@@ -62,7 +62,7 @@ from quorumshift.guard.model.record import derive_record_id
 from quorumshift.guard.model.services import ServiceState
 from quorumshift.guard.model.state import EarlierVersion, GuardState
 from quorumshift.guard.model.versions import Image, Version, fingerprint
-from tests.adapters.aws.api import refusal
+from tests.adapters.aws.api import make_client_error
 from tests.crash.aws import ALARM
 from tests.crash.external_faults import Deeds
 from tests.crash.faults import Fault, Schedule
@@ -475,13 +475,14 @@ class RollingWorld(World):
 
     # Starting deployments
 
-    def begin(self, name: str, given: dict[str, Any]) -> None:
-        """Start a deployment with the request ``given``. A ``late`` fault delays the first one."""
+    def begin(self, name: str, request: dict[str, Any]) -> None:
+        """Start a deployment with the request ``request``. A ``late`` fault delays the first
+        one."""
         delay = max((fault.at for fault in self.schedule if fault.kind == LATE), default=0)
         if name == FIRST and delay:
-            self.hub.after(delay, lambda: self._deploy(name, given))
+            self.hub.after(delay, lambda: self._deploy(name, request))
         else:
-            self._deploy(name, given)
+            self._deploy(name, request)
 
     def _deploy(self, name: str, given: dict[str, Any]) -> None:
         """Deploy an image whose digest is derived from ``name``."""
@@ -600,9 +601,9 @@ class RollingWorld(World):
             (self.aws.alarms.add if fires else self.aws.alarms.discard)(ALARM)
             service.touch()
 
-    def _execution_changed(self, one: Execution) -> None:
-        if not self.is_deaf and (one.machine == DEPLOY or one.status == "SUCCEEDED"):
-            self.functions.send("Reconcile", status_changed(one))
+    def _execution_changed(self, execution: Execution) -> None:
+        if not self.is_deaf and (execution.machine == DEPLOY or execution.status == "SUCCEEDED"):
+            self.functions.send("Reconcile", status_changed(execution))
 
     # Raft
 
@@ -651,22 +652,22 @@ class RollingWorld(World):
     def _authorize(self, call: Call) -> None:
         if action := roles.lacking(self.settings, call.by, call.api, call.operation):
             self.watcher.say("denied", f"{call.by} may not call {action}")
-            raise refusal("AccessDeniedException")
+            raise make_client_error("AccessDeniedException")
 
-    def _call(self, api: str, operation: str, given: Any) -> Any:
+    def _call(self, api: str, operation: str, arguments: Any) -> Any:
         if api == "probe":
-            return self._answer_check(given)
+            return self._answer_check(arguments)
         if operation == "put_log_events":
             self.hub.after(
-                READABLE_SECONDS, functools.partial(super()._call, api, operation, given)
+                READABLE_SECONDS, functools.partial(super()._call, api, operation, arguments)
             )
             return {}
         if operation == "update_service":
             caller = next(
                 call.by for call in reversed(self.calls.made) if call.operation == operation
             )
-            self.updates.append((caller, given["service"]))
-        return super()._call(api, operation, given)
+            self.updates.append((caller, arguments["service"]))
+        return super()._call(api, operation, arguments)
 
     def _is_over(self) -> bool:
         return self.watcher.is_lost or super()._is_over()

@@ -29,7 +29,7 @@ ARN = "arn:aws:elasticloadbalancing:eu-west-1:123456789012"
 BALANCER = f"{ARN}:loadbalancer/app/orders/50dc6c495c0c9188"
 LISTENER = f"{ARN}:listener/app/orders/50dc6c495c0c9188"
 SECRET = "arn:aws:secretsmanager:eu-west-1:123456789012:secret:orders/token-a1b2c3"
-RUNS = RunningService(
+CODEDEPLOY_SERVICE = RunningService(
     cluster="shop",
     service="orders",
     controller="CODE_DEPLOY",
@@ -65,7 +65,7 @@ RUNS = RunningService(
 )
 
 
-def read(text: str, folder: Path) -> Configuration:
+def load_draft(text: str, folder: Path) -> Configuration:
     file = folder / "quorumshift.toml"
     file.write_text(text, encoding="utf-8")
     return load(file)
@@ -73,18 +73,18 @@ def read(text: str, folder: Path) -> Configuration:
 
 @pytest.mark.parametrize("name", ["orders", "a-very-long-name-of-25-cha"[:25], "x1"])
 def test_draft_for_a_new_service_loads(name: str, tmp_path: Path) -> None:
-    assert read(draft_new_service(name), tmp_path).service.name == name
+    assert load_draft(draft_new_service(name), tmp_path).service.name == name
 
 
 def test_a_service_under_codedeploy_is_adopted_as_it_is(tmp_path: Path) -> None:
-    found = read(draft_running_service(RUNS), tmp_path)
+    found = load_draft(draft_running_service(CODEDEPLOY_SERVICE), tmp_path)
     service, adopt, names = found.service, found.adopt, found.given_names
     assert (service.name, service.container, service.port) == ("orders", "server", 8000)
     assert (service.health, service.desired_count) == ((8000, "/ready"), 5)
     assert (service.cpu, service.memory, service.stop_timeout_seconds) == (512, 1024, 60)
     assert (service.capacity_providers, service.on_demand_base) == ({"FARGATE_SPOT": 1}, 3)
-    assert (adopt.service, adopt.cluster, adopt.vpc) == (True, True, RUNS.vpc)
-    assert (adopt.blue_target_group, adopt.green_target_group) == RUNS.groups
+    assert (adopt.service, adopt.cluster, adopt.vpc) == (True, True, CODEDEPLOY_SERVICE.vpc)
+    assert (adopt.blue_target_group, adopt.green_target_group) == CODEDEPLOY_SERVICE.groups
     assert adopt.production_listener.endswith("ab2")
     assert adopt.test_listener.endswith("ab3")
     assert (names.cluster, names.service, names.family) == ("shop", "orders", "orders-server")
@@ -94,19 +94,22 @@ def test_a_service_under_codedeploy_is_adopted_as_it_is(tmp_path: Path) -> None:
     assert found.load_balancer.plain_http
     assert not service.environment  # its live revision has them
     warning = ": this plain-text environment variable looks like a secret"
-    assert [each.split(warning)[0] for each in list_to_dos(RUNS)] == ["DB_PASSWORD", "DB"]
+    assert [each.split(warning)[0] for each in list_to_dos(CODEDEPLOY_SERVICE)] == [
+        "DB_PASSWORD",
+        "DB",
+    ]
 
 
 def test_draft_creates_a_new_service_if_the_existing_one_is_not_blue_green(tmp_path: Path) -> None:
     seen = replace(
-        RUNS,
+        CODEDEPLOY_SERVICE,
         controller="ECS",
-        groups=RUNS.groups[:1],
+        groups=CODEDEPLOY_SERVICE.groups[:1],
         test=None,
         application="",
         deployment_group="",
     )
-    found = read(draft_running_service(seen), tmp_path)
+    found = load_draft(draft_running_service(seen), tmp_path)
     assert not found.adopt.service
     assert not found.adopt.execution_role
     assert found.service.environment == {"MODE": "fast"}
@@ -114,7 +117,9 @@ def test_draft_creates_a_new_service_if_the_existing_one_is_not_blue_green(tmp_p
     assert any("alongside it" in each for each in list_to_dos(seen))
 
 
-OF_ECS = replace(RUNS, controller="ECS", application="", deployment_group="")
+ECS_CONTROLLED_SERVICE = replace(
+    CODEDEPLOY_SERVICE, controller="ECS", application="", deployment_group=""
+)
 
 
 def test_an_ecs_blue_green_service_is_adopted_with_its_hook_roles_and_alarms(
@@ -122,52 +127,59 @@ def test_an_ecs_blue_green_service_is_adopted_with_its_hook_roles_and_alarms(
 ) -> None:
     role = "arn:aws:iam::123456789012:role/hooks"
     hooks = frozenset({("smoke", role), ("our-before-install", role)})
-    seen = replace(OF_ECS, safeguards=Safeguards(hook_roles=hooks, alarms=("errors",)))
-    found = read(draft_running_service(seen), tmp_path)
+    seen = replace(
+        ECS_CONTROLLED_SERVICE, safeguards=Safeguards(hook_roles=hooks, alarms=("errors",))
+    )
+    found = load_draft(draft_running_service(seen), tmp_path)
     assert found.adopted_from_ecs
     assert found.adopt == replace(
-        read(draft_running_service(RUNS), tmp_path).adopt,
+        load_draft(draft_running_service(CODEDEPLOY_SERVICE), tmp_path).adopt,
         hook_roles=(role,),
         deployment_group=False,
     )
     assert found.alarms.own == ("errors",)
-    assert list_to_dos(seen) == list_to_dos(RUNS)
+    assert list_to_dos(seen) == list_to_dos(CODEDEPLOY_SERVICE)
 
 
 def test_obstacles_to_adoption_come_first_in_the_to_do_list(tmp_path: Path) -> None:
     """The obstacles are a missing test listener, hooks that quorumshift already installed, and one
     listener for both test and production traffic."""
-    assert list_to_dos(replace(OF_ECS, test=None))[0].startswith("adopt.test_listener: create")
+    assert list_to_dos(replace(ECS_CONTROLLED_SERVICE, test=None))[0].startswith(
+        "adopt.test_listener: create"
+    )
     ours = frozenset((Names("any").function(hook), "arn:role") for hook in HOOKS)
-    guarded = replace(OF_ECS, safeguards=Safeguards(hook_roles=ours))
+    guarded = replace(ECS_CONTROLLED_SERVICE, safeguards=Safeguards(hook_roles=ours))
     assert "do not deploy stacks from this one" in list_to_dos(guarded)[0]
-    shared = replace(OF_ECS, test=RUNS.production)
+    shared = replace(ECS_CONTROLLED_SERVICE, test=CODEDEPLOY_SERVICE.production)
     assert "alongside it" in list_to_dos(shared)[0]
-    assert not read(draft_running_service(shared), tmp_path).adopt.blue_target_group
+    assert not load_draft(draft_running_service(shared), tmp_path).adopt.blue_target_group
 
 
 def test_drafting_handles_missing_listeners_one_target_group_and_many_hook_roles(
     tmp_path: Path,
 ) -> None:
-    assert replace(OF_ECS, test=None, production=None).is_ours_to_deploy
-    assert "\nblue_target_group" not in draft_running_service(replace(RUNS, groups=RUNS.groups[:1]))
+    assert replace(ECS_CONTROLLED_SERVICE, test=None, production=None).is_ours_to_deploy
+    assert "\nblue_target_group" not in draft_running_service(
+        replace(CODEDEPLOY_SERVICE, groups=CODEDEPLOY_SERVICE.groups[:1])
+    )
     roles = tuple(f"arn:aws:iam::123456789012:role/{name}" for name in "abcdefgh")
     seen = replace(
-        OF_ECS, safeguards=Safeguards(hook_roles=frozenset(("smoke", role) for role in roles))
+        ECS_CONTROLLED_SERVICE,
+        safeguards=Safeguards(hook_roles=frozenset(("smoke", role) for role in roles)),
     )
-    found = read(draft_running_service(seen), tmp_path)
+    found = load_draft(draft_running_service(seen), tmp_path)
     assert (found.adopt.hook_roles, found.raft.admin_api) == (roles, None)
 
 
 def test_a_separate_health_check_port_is_drafted_and_listed_as_a_to_do() -> None:
-    seen = replace(RUNS, health_port=8001)
+    seen = replace(CODEDEPLOY_SERVICE, health_port=8001)
     assert "health_port = 8001" in draft_running_service(seen)
     assert any("the health check uses a different port" in each for each in list_to_dos(seen))
 
 
 def test_no_secret_gets_into_a_draft() -> None:
     for controller in ("ECS", "CODE_DEPLOY", "EXTERNAL"):
-        text = draft_running_service(replace(RUNS, controller=controller))
+        text = draft_running_service(replace(CODEDEPLOY_SERVICE, controller=controller))
         assert "hunter2" not in text
         assert "a:b@c" not in text
 
@@ -177,7 +189,9 @@ def test_unknown_and_invalid_settings_become_to_dos_instead_of_guesses() -> None
         f"{LISTENER}/f2f7dc8efc522ab2", 443, True, "arn:aws:acm:eu-west-1:1:x"
     )
     unseen = ("its roles could not be seen",)
-    seen = replace(RUNS, container=None, production=secured, test=None, unseen=unseen, desired=4)
+    seen = replace(
+        CODEDEPLOY_SERVICE, container=None, production=secured, test=None, unseen=unseen, desired=4
+    )
     said = " ".join(list_to_dos(seen))
     assert "its roles could not be seen" in said
     assert "must be 3, 5, 7 or 9, but is currently 4" in said
@@ -214,7 +228,7 @@ def test_a_parameter_store_secret_is_listed_as_a_to_do() -> None:
     assert (
         "KEY: this secret was not copied because it is in Parameter Store. Store it in Secrets "
         "Manager, and add it to [adopt.secrets]"
-    ) in (left := list_to_dos(replace(RUNS, controller="EXTERNAL")))
+    ) in (left := list_to_dos(replace(CODEDEPLOY_SERVICE, controller="EXTERNAL")))
     assert not any("TOKEN" in each for each in left)
 
 
@@ -259,7 +273,9 @@ def test_environment_name_comes_from_tags_then_the_cluster_name_then_defaults_to
     cluster, tags, name
 ):
     described = {"tags": [{"key": key, "value": value} for key, value in tags.items()]}
-    drafted = draft_running_service(replace(RUNS, cluster=cluster, described=described))
+    drafted = draft_running_service(
+        replace(CODEDEPLOY_SERVICE, cluster=cluster, described=described)
+    )
     assert tomllib.loads(drafted)["environment"] == {"name": name}
 
 
@@ -281,7 +297,7 @@ def test_every_draft_loads_with_its_environment_and_notifications_filled_in(serv
     )
 
 
-SECURED = RunningListener(LISTENER, 443, True, "ours")
+HTTPS_LISTENER = RunningListener(LISTENER, 443, True, "ours")
 WITH_SECRETS = RunningContainer("app", 8000, secrets={"A": SECRET, "B": f"{SECRET}:b"})
 
 
@@ -301,11 +317,15 @@ WITH_SECRETS = RunningContainer("app", 8000, secrets={"A": SECRET, "B": f"{SECRE
             "adopt.secrets",
             {"A": SECRET, "B": f"{SECRET}#b"},
         ),
-        ({"production": SECURED}, "load_balancer.certificate", None),
-        ({"production": SECURED, "test": None}, "load_balancer.certificate", None),
-        ({"production": SECURED, "controller": "EXTERNAL"}, "load_balancer.certificate", "ours"),
+        ({"production": HTTPS_LISTENER}, "load_balancer.certificate", None),
+        ({"production": HTTPS_LISTENER, "test": None}, "load_balancer.certificate", None),
         (
-            {"production": replace(SECURED, certificate=""), "controller": "EXTERNAL"},
+            {"production": HTTPS_LISTENER, "controller": "EXTERNAL"},
+            "load_balancer.certificate",
+            "ours",
+        ),
+        (
+            {"production": replace(HTTPS_LISTENER, certificate=""), "controller": "EXTERNAL"},
             "load_balancer.certificate",
             None,
         ),
@@ -317,17 +337,24 @@ def test_optional_keys_are_drafted_only_where_they_apply(
     """``changed`` modifies the running service. A ``value`` of ``None`` means that the key is
     omitted."""
     table, name = key.split(".")
-    assert tomllib.loads(draft_running_service(replace(RUNS, **changed)))[table].get(name) == value
+    assert (
+        tomllib.loads(draft_running_service(replace(CODEDEPLOY_SERVICE, **changed)))[table].get(
+            name
+        )
+        == value
+    )
 
 
 def test_capacity_providers_are_sorted_by_name() -> None:
-    text = draft_running_service(replace(RUNS, capacity={"FARGATE_SPOT": 3, "FARGATE": 1}))
+    text = draft_running_service(
+        replace(CODEDEPLOY_SERVICE, capacity={"FARGATE_SPOT": 3, "FARGATE": 1})
+    )
     assert "capacity_providers = { FARGATE = 1, FARGATE_SPOT = 3 }" in text.splitlines()
 
 
 def test_a_second_security_group_adds_a_to_do() -> None:
-    assert list_to_dos(replace(RUNS, security_groups=("sg-1", "sg-2"))) == (
-        *list_to_dos(RUNS),
+    assert list_to_dos(replace(CODEDEPLOY_SERVICE, security_groups=("sg-1", "sg-2"))) == (
+        *list_to_dos(CODEDEPLOY_SERVICE),
         "adopt.tasks_security_group: the tasks have several security groups, and the first was "
         "selected. Check that it is the right one",
     )
@@ -335,15 +362,15 @@ def test_a_second_security_group_adds_a_to_do() -> None:
 
 def test_a_stock_etcd_behind_grpc_target_groups_is_adopted(tmp_path):
     seen = replace(
-        RUNS,
+        CODEDEPLOY_SERVICE,
         container=RunningContainer("etcd", 2379, ports=(2379, 2380)),
         protocol="GRPC",
         health_path="/AWS.ALB/healthcheck",
         health_port=2379,
-        production=replace(RUNS.production, port=443, secured=True),
-        test=replace(RUNS.test, secured=True),
+        production=replace(CODEDEPLOY_SERVICE.production, port=443, secured=True),
+        test=replace(CODEDEPLOY_SERVICE.test, secured=True),
     )
-    found = read(draft_running_service(seen).replace("# host =", "host ="), tmp_path)
+    found = load_draft(draft_running_service(seen).replace("# host =", "host ="), tmp_path)
     assert (found.service.port, found.raft.port, found.load_balancer.grpc) == (2379, 2379, True)
     assert found.service.health == (2379, "/health")
     assert list_to_dos(seen)[1].startswith(

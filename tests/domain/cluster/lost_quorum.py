@@ -16,7 +16,7 @@ from quorumshift.domain.cluster.state import (
 from tests.domain.strategies import fleet
 
 
-def without_quorum(
+def build_leaderless_cluster(
     size: int = 3,
     *,
     silent: str = "",
@@ -39,7 +39,7 @@ def without_quorum(
     return replace(observation, nodes=nodes, membership=MemberListSource.LOCAL)
 
 
-def lost(observation: ClusterObservation) -> LostQuorum:
+def require_lost_quorum(observation: ClusterObservation) -> LostQuorum:
     lost_quorum = find_lost_quorum(observation)
     assert lost_quorum is not None
     return lost_quorum

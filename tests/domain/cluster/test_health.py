@@ -49,16 +49,16 @@ from tests.domain.cluster_builder import cluster
 from tests.domain.strategies import NOW, TERM, fleet, node, observations, policies
 
 
-@pytest.mark.parametrize("name", cases.names("health"))
+@pytest.mark.parametrize("name", cases.list_cases("health"))
 def test_health_verdict_matches_the_golden_file(name: str) -> None:
-    asked = cases.question("health", name)
+    asked = cases.load_inputs("health", name)
     policy = from_json(Policy, asked["policy"])
     first = from_json(LimitedContract, asked.get("limitedContract", {}))
-    verdict = assess_health(cases.observation("health", name), policy, first)
-    cases.compare("health", name, "verdict", to_json(verdict))
+    verdict = assess_health(cases.load_observation("health", name), policy, first)
+    cases.assert_matches_golden("health", name, "verdict", to_json(verdict))
 
 
-def leads(observation: ClusterObservation) -> Node | None:
+def find_leader(observation: ClusterObservation) -> Node | None:
     """The only node that leads in the highest term and that a majority follows, by brute force."""
     members = [n for n in observation.nodes if n.role is not RaftRole.NON_MEMBER and n.report]
     highest_term = max((n.report.term for n in members if n.report), default=None)
@@ -83,9 +83,9 @@ def leads(observation: ClusterObservation) -> Node | None:
     return None
 
 
-def works(observation: ClusterObservation, policy: Policy, dead: set[str]) -> bool:
+def has_quorum_without(observation: ClusterObservation, policy: Policy, dead: set[str]) -> bool:
     """Whether a majority of the voters would be left alive and caught up."""
-    leader = leads(observation)
+    leader = find_leader(observation)
     if leader is None or leader.report is None:
         return False
     survivors = [
@@ -110,7 +110,7 @@ def test_health_check_passes_exactly_when_a_brute_force_failure_check_passes(
 ) -> None:
     voters = [node.address for node in observation.voters]
     survives = all(
-        works(observation, policy, set(dead))
+        has_quorum_without(observation, policy, set(dead))
         for many in range(policy.tolerance + 1)
         for dead in combinations(voters, many)
     )
@@ -140,8 +140,8 @@ def test_approved_termination_keeps_the_leader_and_the_required_tolerance(
         voters = [node.address for node in observation.voters]
         for many in range(policy.tolerance + 1):
             for dead in combinations(voters, many):
-                assert works(observation, policy, ended | set(dead))
-        leader = leads(observation)
+                assert has_quorum_without(observation, policy, ended | set(dead))
+        leader = find_leader(observation)
         assert leader is not None
         assert leader.address not in ended
         inferred = observation.membership is MemberListSource.INFERRED and policy.allow_inferred
@@ -357,13 +357,15 @@ def test_unresponsive_voter_within_the_tolerance_adds_no_abort_reason() -> None:
 
 
 POLICY = Policy()
-WELL = fleet(3, 0)
-LEADER, FOLLOWER, _ = WELL.nodes
+HEALTHY_CLUSTER = fleet(3, 0)
+LEADER, FOLLOWER, _ = HEALTHY_CLUSTER.nodes
 SILENT = replace(FOLLOWER, report=None)
 
 
 def test_healthy_cluster_has_a_leader_and_no_unhealthy_voters() -> None:
-    assert evaluate_health(WELL, POLICY) == ClusterHealth(TERM, LEADER, "", WELL.nodes, {})
+    assert evaluate_health(HEALTHY_CLUSTER, POLICY) == ClusterHealth(
+        TERM, LEADER, "", HEALTHY_CLUSTER.nodes, {}
+    )
 
 
 def test_learner_is_not_accepted_as_leader_even_if_all_voters_follow() -> None:
@@ -372,7 +374,9 @@ def test_learner_is_not_accepted_as_leader_even_if_all_voters_follow() -> None:
 
 def test_leadership_claim_from_an_earlier_term_is_ignored() -> None:
     stale = node("b3", RaftRole.VOTER, leader="b3", term=TERM - 1)
-    assert list_claimed_leaders(replace(WELL, nodes=(LEADER, FOLLOWER, stale))) == (LEADER,)
+    assert list_claimed_leaders(replace(HEALTHY_CLUSTER, nodes=(LEADER, FOLLOWER, stale))) == (
+        LEADER,
+    )
 
 
 @pytest.mark.parametrize(
@@ -383,7 +387,7 @@ def test_member_reporting_as_a_learner_is_unhealthy_only_if_listed_as_a_voter(
     role: RaftRole, said: str
 ) -> None:
     member = node("b2", role, leader="b1", learns=True)
-    assert why_member_unhealthy(member, LEADER, WELL.voters, POLICY) == said
+    assert why_member_unhealthy(member, LEADER, HEALTHY_CLUSTER.voters, POLICY) == said
 
 
 @pytest.mark.parametrize(
@@ -398,18 +402,20 @@ def test_member_is_unhealthy_if_its_voters_differ_from_the_member_list(
 ) -> None:
     assert FOLLOWER.report
     member = replace(FOLLOWER, report=replace(FOLLOWER.report, voters=frozenset(known.split())))
-    assert why_member_unhealthy(member, LEADER, WELL.voters, POLICY) == said
+    assert why_member_unhealthy(member, LEADER, HEALTHY_CLUSTER.voters, POLICY) == said
 
 
 def test_node_of_another_cluster_is_reported_as_foreign_rather_than_unresponsive() -> None:
     foreign = replace(SILENT, other_cluster="founded a cluster")
-    assert why_member_unhealthy(foreign, LEADER, WELL.voters, POLICY) == "founded a cluster"
+    assert (
+        why_member_unhealthy(foreign, LEADER, HEALTHY_CLUSTER.voters, POLICY) == "founded a cluster"
+    )
     assert describe_foreign_nodes([LEADER, foreign]) == "b2 founded a cluster"
 
 
 def test_comparing_against_an_unresponsive_node_raises() -> None:
     with pytest.raises(ValueError, match="the leader b2 did not report its status"):
-        why_member_unhealthy(LEADER, SILENT, WELL.voters, POLICY)
+        why_member_unhealthy(LEADER, SILENT, HEALTHY_CLUSTER.voters, POLICY)
     for pair in ((SILENT, LEADER), (LEADER, SILENT)):
         with pytest.raises(ValueError, match="did not respond"):
             measure_lag(*pair)

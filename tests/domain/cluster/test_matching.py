@@ -36,11 +36,11 @@ from quorumshift.domain.cluster.observation import (
     quorum,
 )
 from quorumshift.domain.cluster.policy import Policy
-from tests.domain.cluster.join_oracle import places
+from tests.domain.cluster.matching_oracle import list_consistent_assignments
 from tests.domain.strategies import fleet
 
 
-def view(*members: RaftMember, **reports: MemberStatus) -> RaftView:
+def build_view(*members: RaftMember, **reports: MemberStatus) -> RaftView:
     """Build a confirmed member list. Each keyword is the address of a node that responded."""
     return RaftView(members, MemberListSource.CONFIRMED, reports)
 
@@ -52,7 +52,7 @@ class TestMatchingTasksToMembers:
 
     def test_a_task_and_its_member_are_one_node(self) -> None:
         seen = build_cluster_observation(
-            at=1.0, tasks=[self.blue], desired=1, view=view(self.member, a=self.report)
+            at=1.0, tasks=[self.blue], desired=1, view=build_view(self.member, a=self.report)
         )
         (node,) = seen.nodes
         assert (node.address, node.colour, node.role) == ("a", Colour.BLUE, RaftRole.VOTER)
@@ -61,7 +61,7 @@ class TestMatchingTasksToMembers:
 
     def test_a_member_without_a_task_has_no_colour(self) -> None:
         seen = build_cluster_observation(
-            at=1.0, tasks=[], desired=1, view=view(self.member, a=self.report)
+            at=1.0, tasks=[], desired=1, view=build_view(self.member, a=self.report)
         )
         (node,) = seen.nodes
         assert node == Node("a", Colour.NONE, RaftRole.VOTER, raft_id="id-a", report=self.report)
@@ -69,7 +69,7 @@ class TestMatchingTasksToMembers:
 
     def test_task_missing_from_the_member_list_is_a_non_member_without_a_report(self) -> None:
         seen = build_cluster_observation(
-            at=1.0, tasks=[self.blue], desired=1, view=view(a=self.report)
+            at=1.0, tasks=[self.blue], desired=1, view=build_view(a=self.report)
         )
         (node,) = seen.nodes
         assert (node.role, node.raft_id, node.report) == (RaftRole.NON_MEMBER, None, None)
@@ -78,7 +78,7 @@ class TestMatchingTasksToMembers:
     def test_client_connections_are_recorded_for_members_and_non_members(self) -> None:
         report = replace(self.report, connections=7)
         others = [Task("task/2", "b", Colour.BLUE, ready=True)]
-        told = view(self.member, a=report, b=replace(report, raft_id="id-b", connections=5))
+        told = build_view(self.member, a=report, b=replace(report, raft_id="id-b", connections=5))
         seen = build_cluster_observation(at=1.0, tasks=[self.blue, *others], desired=1, view=told)
         assert [(n.address, n.role, n.connections) for n in seen.nodes] == [
             ("a", RaftRole.VOTER, 7),
@@ -86,34 +86,36 @@ class TestMatchingTasksToMembers:
         ]
         assert [n.report for n in seen.nodes] == [report, None]
         silent = build_cluster_observation(
-            at=1.0, tasks=others, desired=1, view=view(self.member, a=self.report)
+            at=1.0, tasks=others, desired=1, view=build_view(self.member, a=self.report)
         )
         assert [n.connections for n in silent.nodes] == [None, None]
 
     def test_unresponsive_voter_is_not_matched_to_a_new_task_that_reuses_its_address(self) -> None:
         after = replace(self.blue, locked_until=None, successor=True)
-        seen = build_cluster_observation(at=1.0, tasks=[after], desired=1, view=view(self.member))
+        seen = build_cluster_observation(
+            at=1.0, tasks=[after], desired=1, view=build_view(self.member)
+        )
         assert [(n.address, n.task, n.role) for n in seen.nodes] == [
             ("a", "task/1", RaftRole.NON_MEMBER),
             ("a (member id-a)", None, RaftRole.VOTER),
         ]
         answers = build_cluster_observation(
-            at=1.0, tasks=[after], desired=1, view=view(self.member, a=self.report)
+            at=1.0, tasks=[after], desired=1, view=build_view(self.member, a=self.report)
         )
         assert [n.task for n in answers.nodes] == ["task/1"]
         learner = replace(self.member, role=RaftRole.LEARNER)  # it may only be starting
-        seen = build_cluster_observation(at=1.0, tasks=[after], desired=1, view=view(learner))
+        seen = build_cluster_observation(at=1.0, tasks=[after], desired=1, view=build_view(learner))
         assert [n.task for n in seen.nodes] == ["task/1"]
 
     def test_observation_keeps_the_time_desired_count_errors_and_list_source(self) -> None:
         seen = build_cluster_observation(
-            at=1.0, tasks=[], desired=3, view=view(self.member), unknown=["x"]
+            at=1.0, tasks=[], desired=3, view=build_view(self.member), unknown=["x"]
         )
         assert (seen.at, seen.desired, seen.unknown) == (1.0, 3, ("x",))
         assert seen.membership is MemberListSource.CONFIRMED
 
     def test_observation_keeps_unsupported_reasons_wanted_voters_and_replacement(self) -> None:
-        told, leaves = replace(view(), unsupported=("x",)), Replacement("1", 3, 0.0)
+        told, leaves = replace(build_view(), unsupported=("x",)), Replacement("1", 3, 0.0)
         seen = build_cluster_observation(
             at=1.0, tasks=[], desired=4, view=told, wanted_voters=3, replacement=leaves
         )
@@ -121,11 +123,16 @@ class TestMatchingTasksToMembers:
 
     def test_node_inherits_its_tasks_protection_zone_spot_and_leaving_fields(self) -> None:
         told = replace(self.blue, foreign_until=4.0, zone="west", spot=True, leaving=True)
-        (node,) = build_cluster_observation(at=1.0, tasks=[told], desired=1, view=view()).nodes
+        (node,) = build_cluster_observation(
+            at=1.0, tasks=[told], desired=1, view=build_view()
+        ).nodes
         assert (node.foreign_until, node.zone, node.spot, node.leaving) == (4.0, "west", True, True)
 
     def test_stopping_task_is_a_node_if_listed_or_if_the_member_list_is_empty(self) -> None:
-        for told, nodes in ((view(self.member, a=self.report), ["a"]), (view(), ["a", "b"])):
+        for told, nodes in (
+            (build_view(self.member, a=self.report), ["a"]),
+            (build_view(), ["a", "b"]),
+        ):
             seen = build_cluster_observation(
                 at=1.0, tasks=[], desired=1, view=told, stopping=["a", "b"]
             )
@@ -134,7 +141,7 @@ class TestMatchingTasksToMembers:
 
     def test_nodes_are_found_by_address(self) -> None:
         seen = build_cluster_observation(
-            at=1.0, tasks=[self.blue], desired=1, view=view(self.member)
+            at=1.0, tasks=[self.blue], desired=1, view=build_view(self.member)
         )
         assert seen.node("a") == seen.nodes[0]
         assert seen.node("b") is None
@@ -148,21 +155,23 @@ def voter(raft_id: str, address: str) -> RaftMember:
     return RaftMember(raft_id, address, RaftRole.VOTER)
 
 
-def says(raft_id: str) -> MemberStatus:
+def build_status(raft_id: str) -> MemberStatus:
     """Build the status of a node that reports this member ID and follows member 1."""
     return MemberStatus(raft_id, 5, "1", 100, 100)
 
 
-THREE = [task("a"), task("b"), task("c")]
+THREE_TASKS = [task("a"), task("b"), task("c")]
 MEMBERS = [voter("1", "a"), voter("2", "b"), voter("3", "c")]
 
 
 class TestContradictions:
     def test_six_members_on_three_addresses_are_six_voters(self) -> None:
         twins = [voter("11", "a"), voter("12", "b"), voter("13", "c")]
-        told = view(*MEMBERS, *twins, a=says("1"), b=says("2"), c=says("3"))
+        told = build_view(
+            *MEMBERS, *twins, a=build_status("1"), b=build_status("2"), c=build_status("3")
+        )
         verdict = assess_health(
-            build_cluster_observation(at=1.0, tasks=THREE, desired=3, view=told), Policy()
+            build_cluster_observation(at=1.0, tasks=THREE_TASKS, desired=3, view=told), Policy()
         )
         assert (len(verdict.evidence.voters), verdict.evidence.quorum) == (6, 4)
         assert verdict.decision is Decision.ABORT
@@ -173,8 +182,8 @@ class TestContradictions:
         assert "Members 1 and 11 have the same address, a" in verdict.sentence
 
     def test_a_new_task_at_a_dead_voters_address_is_a_node_of_its_own(self) -> None:
-        told = view(*MEMBERS, a=says("1"), b=says("2"), c=says("9"))
-        seen = build_cluster_observation(at=1.0, tasks=THREE, desired=3, view=told)
+        told = build_view(*MEMBERS, a=build_status("1"), b=build_status("2"), c=build_status("9"))
+        seen = build_cluster_observation(at=1.0, tasks=THREE_TASKS, desired=3, view=told)
         assert [(n.address, n.task, n.role, n.raft_id) for n in seen.nodes[2:]] == [
             ("c", "task/c/1", RaftRole.NON_MEMBER, None),
             ("c (member 3)", None, RaftRole.VOTER, "3"),
@@ -183,15 +192,15 @@ class TestContradictions:
         assert assess_health(seen, Policy()).evidence.unhealthy == ("c (member 3)",)
 
     def test_unresponsive_task_is_matched_to_the_member_at_its_address(self) -> None:
-        told = view(*MEMBERS, a=says("1"), b=says("2"))
-        seen = build_cluster_observation(at=1.0, tasks=THREE, desired=3, view=told)
+        told = build_view(*MEMBERS, a=build_status("1"), b=build_status("2"))
+        seen = build_cluster_observation(at=1.0, tasks=THREE_TASKS, desired=3, view=told)
         assert [n.raft_id for n in seen.nodes] == ["1", "2", "3"]
         assert assess_health(seen, Policy()).decision is Decision.ABORT
 
     def test_member_responding_at_another_address_is_matched_and_flagged(self) -> None:
         listed = [voter("1", "a"), voter("2", "b"), voter("3", "x")]
-        told = view(*listed, a=says("1"), b=says("2"), c=says("3"))
-        seen = build_cluster_observation(at=1.0, tasks=THREE, desired=3, view=told)
+        told = build_view(*listed, a=build_status("1"), b=build_status("2"), c=build_status("3"))
+        seen = build_cluster_observation(at=1.0, tasks=THREE_TASKS, desired=3, view=told)
         assert [(n.address, n.task is None, n.raft_id) for n in seen.nodes] == [
             ("a", False, "1"),
             ("b", False, "2"),
@@ -201,8 +210,8 @@ class TestContradictions:
         assert doubt.startswith("c reports member ID 3, but that member is listed at x")
 
     def test_duplicate_member_id_is_flagged(self) -> None:
-        told = view(*MEMBERS, a=says("1"), b=says("2"), c=says("2"))
-        seen = build_cluster_observation(at=1.0, tasks=THREE, desired=3, view=told)
+        told = build_view(*MEMBERS, a=build_status("1"), b=build_status("2"), c=build_status("2"))
+        seen = build_cluster_observation(at=1.0, tasks=THREE_TASKS, desired=3, view=told)
         assert [(n.address, n.raft_id) for n in seen.nodes] == [
             ("a", "1"),
             ("b", "2"),
@@ -213,8 +222,8 @@ class TestContradictions:
         assert doubt.startswith("b and c report the same member ID, 2.")
 
     def test_duplicate_task_address_is_flagged(self) -> None:
-        tasks = [*THREE, task("c", 2)]
-        told = view(*MEMBERS, a=says("1"), b=says("2"), c=says("3"))
+        tasks = [*THREE_TASKS, task("c", 2)]
+        told = build_view(*MEMBERS, a=build_status("1"), b=build_status("2"), c=build_status("3"))
         (doubt,) = build_cluster_observation(at=1.0, tasks=tasks, desired=3, view=told).unknown
         assert doubt.startswith("Tasks task/c/1 and task/c/2 share the address c")
 
@@ -222,14 +231,16 @@ class TestContradictions:
         def seen(addresses: str) -> object:
             tasks = [task(at, number) for at in addresses for number in (1, 2)]
             twins = [voter(f"{at}{number}", at) for at in addresses for number in (1, 2)]
-            told = view(voter("9", "x"), *twins, **dict.fromkeys(addresses, says("9")))
+            told = build_view(
+                voter("9", "x"), *twins, **dict.fromkeys(addresses, build_status("9"))
+            )
             return build_cluster_observation(at=1.0, tasks=tasks, desired=3, view=told)
 
         assert seen("ba") == seen("ab")
 
     def test_node_of_another_cluster_is_flagged_unless_green(self) -> None:
         tasks = [task("a"), replace(task("b"), colour=Colour.GREEN)]
-        told = replace(view(), other_cluster=dict.fromkeys("ab", "founded a cluster"))
+        told = replace(build_view(), other_cluster=dict.fromkeys("ab", "founded a cluster"))
         assert build_cluster_observation(at=1.0, tasks=tasks, desired=1, view=told).unknown == (
             "a founded a cluster. Cannot determine which cluster belongs to this service.",
         )
@@ -239,22 +250,26 @@ class TestMembersOutsideTheService:
     def seen(self, addresses: str, role: RaftRole, learner_limit: int | None) -> ClusterObservation:
         """Observe three voters, plus an external member for each letter of ``addresses``."""
         others = [RaftMember(address, address, role) for address in addresses]
-        raft_view = view(*MEMBERS, *others, **{address: says(address) for address in addresses})
+        raft_view = build_view(
+            *MEMBERS, *others, **{address: build_status(address) for address in addresses}
+        )
         return build_cluster_observation(
-            at=1.0, tasks=THREE, desired=3, view=raft_view, learners_in_all=learner_limit
+            at=1.0, tasks=THREE_TASKS, desired=3, view=raft_view, learners_in_all=learner_limit
         )
 
     def test_labelled_read_replica_is_recognised_even_if_unresponsive(self) -> None:
         silent = [RaftMember(at, at, RaftRole.LEARNER, replica=at == "x") for at in "xy"]
         seen = build_cluster_observation(
-            at=1.0, tasks=THREE, desired=3, view=view(*MEMBERS, *silent)
+            at=1.0, tasks=THREE_TASKS, desired=3, view=build_view(*MEMBERS, *silent)
         )
         assert [node.address for node in seen.nodes] == list("abcy")
         assert (seen.read_replicas, seen.unknown) == (("x",), ())
 
     def test_read_replica_label_on_a_service_task_is_flagged(self) -> None:
-        told = view(*MEMBERS, RaftMember("x", "x", RaftRole.LEARNER, replica=True))
-        seen = build_cluster_observation(at=1.0, tasks=[*THREE, task("x")], desired=4, view=told)
+        told = build_view(*MEMBERS, RaftMember("x", "x", RaftRole.LEARNER, replica=True))
+        seen = build_cluster_observation(
+            at=1.0, tasks=[*THREE_TASKS, task("x")], desired=4, view=told
+        )
         (doubt,) = seen.unknown
         assert doubt.startswith(
             "x is labelled as a read replica, but the address belongs to one of this service's "
@@ -292,7 +307,7 @@ ADDRESSES = ["a", "b", "c"]
 
 
 @st.composite
-def stories(draw: st.DrawFn) -> tuple[list[Task], RaftView]:
+def tasks_and_views(draw: st.DrawFn) -> tuple[list[Task], RaftView]:
     """Generate tasks, members and reports that are mostly consistent with each other."""
     tasks = [
         task(address) for address in ADDRESSES if draw(st.sampled_from([True, True, True, False]))
@@ -307,7 +322,9 @@ def stories(draw: st.DrawFn) -> tuple[list[Task], RaftView]:
         if draw(st.booleans() if number > len(ADDRESSES) else st.sampled_from([True, True, False]))
     ]
     reports = {
-        ecs_task.address: says(draw(st.sampled_from([str(number), str(number), "1", "2", "9"])))
+        ecs_task.address: build_status(
+            draw(st.sampled_from([str(number), str(number), "1", "2", "9"]))
+        )
         for number, ecs_task in enumerate(tasks, 1)
         if draw(st.sampled_from([True, True, False]))
     }
@@ -316,7 +333,7 @@ def stories(draw: st.DrawFn) -> tuple[list[Task], RaftView]:
 
 @pytest.mark.extended
 @settings(max_examples=400, deadline=None)
-@given(stories())
+@given(tasks_and_views())
 def test_every_member_and_every_task_counts_once(story: tuple[list[Task], RaftView]) -> None:
     tasks, told = story
     seen = build_cluster_observation(at=1.0, tasks=tasks, desired=3, view=told)
@@ -335,13 +352,15 @@ def test_every_member_and_every_task_counts_once(story: tuple[list[Task], RaftVi
 
 @pytest.mark.extended
 @settings(max_examples=400, deadline=None)
-@given(stories())
+@given(tasks_and_views())
 def test_matching_equals_the_best_brute_force_assignment_or_is_flagged_as_ambiguous(
     story: tuple[list[Task], RaftView],
 ) -> None:
     tasks, told = story
     seen = build_cluster_observation(at=1.0, tasks=tasks, desired=3, view=told)
-    possible = places(told.members, [one.address for one in tasks], told.reports)
+    possible = list_consistent_assignments(
+        told.members, [one.address for one in tasks], told.reports
+    )
     most = max((sum(at is not None for at in one.values()) for one in possible), default=0)
     best = [one for one in possible if sum(at is not None for at in one.values()) == most]
     shared = any(one.address == two.address for one, two in itertools.combinations(told.members, 2))

@@ -65,14 +65,14 @@ def test_voters_setting_determines_the_voter_count_for_zero_to_six_tasks(
 # Which nodes have limited capabilities, and how that is reported.
 
 
-OLD = fleet(3, 3, limited="b1 b2 b3")
-FIRST = KIND.capabilities().limited_contract
+LIMITED_BLUE = fleet(3, 3, limited="b1 b2 b3")
+FIRST_CONTRACT = KIND.capabilities().limited_contract
 """Describes the first version of SnakeTron's API, whose nodes are limited."""
 
 
 def test_node_without_a_report_inherits_the_capabilities_of_its_colour() -> None:
-    assert list_limited_nodes(OLD) == ("b1", "b2", "b3")
-    assert find_fully_capable_nodes(OLD) == {"g1", "g2", "g3"}
+    assert list_limited_nodes(LIMITED_BLUE) == ("b1", "b2", "b3")
+    assert find_fully_capable_nodes(LIMITED_BLUE) == {"g1", "g2", "g3"}
     assert find_fully_capable_nodes(fleet(3, 3, limited="b1 b2 b3", silent="b3")) == {
         "g1",
         "g2",
@@ -89,14 +89,14 @@ def test_nodes_that_never_answered_count_as_fully_capable() -> None:
 
 
 def test_missing_member_list_message_lists_the_limited_nodes_missing_calls_and_advice() -> None:
-    reason, advice = explain_missing_list(OLD, FIRST)
+    reason, advice = explain_missing_list(LIMITED_BLUE, FIRST_CONTRACT)
     assert reason.startswith("b1, b2 and b3 use SnakeTron's first contract")
     assert "RequestRemoval, RequestLeadershipTransfer missing" in reason
     assert "cannot be verified" in reason
     assert "docs/servers/snaketron.md" in advice
-    alone, _ = explain_missing_list(fleet(3, 3, limited="b1"), FIRST)
+    alone, _ = explain_missing_list(fleet(3, 3, limited="b1"), FIRST_CONTRACT)
     assert alone.startswith("b1 uses SnakeTron's first contract")
-    assert "SnakeTron" not in " ".join(explain_missing_list(OLD, LimitedContract()))
+    assert "SnakeTron" not in " ".join(explain_missing_list(LIMITED_BLUE, LimitedContract()))
 
 
 @pytest.mark.parametrize(("names", "text"), [("a", "a"), ("ab", "a and b"), ("abc", "a, b and c")])
@@ -108,7 +108,7 @@ class TestLimitedNodesInTheVerdict:
     allowed = Policy(allow_inferred=True)
 
     def test_a_cluster_of_limited_nodes_is_refused_at_once_by_default(self) -> None:
-        assert assess_health(OLD, Policy(), FIRST).decision is Decision.ABORT
+        assert assess_health(LIMITED_BLUE, Policy(), FIRST_CONTRACT).decision is Decision.ABORT
 
     def test_health_check_waits_while_limited_nodes_have_no_leader(self) -> None:
         electing = replace(
@@ -125,12 +125,12 @@ class TestLimitedNodesInTheVerdict:
         )
 
     def test_allow_inferred_allows_the_inferred_list_and_nothing_else(self) -> None:
-        assert list_membership_problems(OLD, self.allowed) == ()
-        doubtful = replace(OLD, unknown=("The table cannot be read.",))
+        assert list_membership_problems(LIMITED_BLUE, self.allowed) == ()
+        doubtful = replace(LIMITED_BLUE, unknown=("The table cannot be read.",))
         assert list_membership_problems(doubtful, self.allowed) == ("The table cannot be read.",)
         assert assess_health(doubtful, self.allowed).decision is Decision.WAIT
         for membership in (MemberListSource.LOCAL, MemberListSource.UNKNOWN):
-            verdict = assess_health(replace(OLD, membership=membership), self.allowed)
+            verdict = assess_health(replace(LIMITED_BLUE, membership=membership), self.allowed)
             assert verdict.decision is Decision.WAIT
 
     def test_blue_may_stop_on_an_inferred_member_list_only_with_allow_inferred(self) -> None:

@@ -16,7 +16,7 @@ from tests.domain.cluster_builder import cluster
 BEFORE, AFTER = ("b1", "b2", "b3"), ("b1", "b2", "b3", "g1")
 
 
-def verdict(listed, reported, down=(), behind=()):
+def assess_poll(listed, reported, down=(), behind=()):
     """Assess a poll in which the member list has the voters ``listed``, and the nodes report the
     voters ``reported``."""
 
@@ -37,22 +37,22 @@ def verdict(listed, reported, down=(), behind=()):
 
 @pytest.mark.parametrize(("listed", "reported"), [(AFTER, BEFORE), (BEFORE, AFTER)])
 def test_a_promotion_during_a_poll_is_not_a_lost_quorum(listed, reported):
-    found = verdict(listed, reported)
+    found = assess_poll(listed, reported)
     assert "quorum is lost" not in found.sentence
     assert "membership change" in found.sentence
     assert found.decision is Decision.WAIT
 
 
 def test_a_voter_that_is_down_during_a_promotion_is_still_reported():
-    found = verdict(AFTER, BEFORE, down=("b3",))
+    found = assess_poll(AFTER, BEFORE, down=("b3",))
     assert "b3 did not respond" in found.sentence
     assert found.decision is Decision.ABORT
 
 
 def test_real_quorum_loss_during_a_promotion_is_still_reported():
-    assert "quorum is lost" in verdict(AFTER, BEFORE, behind=("b2", "b3")).sentence
-    assert verdict(AFTER, BEFORE, down=("b2", "b3")).decision is Decision.ABORT
+    assert "quorum is lost" in assess_poll(AFTER, BEFORE, behind=("b2", "b3")).sentence
+    assert assess_poll(AFTER, BEFORE, down=("b2", "b3")).decision is Decision.ABORT
 
 
 def test_a_majority_of_only_the_older_member_list_is_not_enough():
-    assert "quorum is lost" in verdict(BEFORE, AFTER, down=("b3",)).sentence
+    assert "quorum is lost" in assess_poll(BEFORE, AFTER, down=("b3",)).sentence

@@ -77,7 +77,7 @@ def test_task_is_marked_as_leaving_once_enough_other_blue_tasks_are_ready(
     assert len(marked) == len(tasks)
 
 
-def seen(seconds: float = 60.0, **changed: Any) -> ClusterObservation:
+def observe_replacement(seconds: float = 60.0, **changed: Any) -> ClusterObservation:
     """Observe three voters and b4, whose replacement began ``seconds`` ago. b4 is an unlocked
     non-member, unless ``changed`` overrides its fields."""
     observation = fleet(4, 0)
@@ -93,14 +93,17 @@ def seen(seconds: float = 60.0, **changed: Any) -> ClusterObservation:
     )
 
 
-def progress(observation: ClusterObservation) -> ReplacementProgress:
+def assess_progress(observation: ClusterObservation) -> ReplacementProgress:
     assert observation.replacement is not None
     return assess_replacement(observation.replacement, observation, POLICY)
 
 
 def test_replacement_is_complete_when_the_node_has_neither_a_vote_nor_a_lock() -> None:
-    assert progress(seen()) is ReplacementProgress.LEFT
-    assert progress(replace(seen(), nodes=seen().nodes[:-1])) is ReplacementProgress.LEFT
+    assert assess_progress(observe_replacement()) is ReplacementProgress.LEFT
+    assert (
+        assess_progress(replace(observe_replacement(), nodes=observe_replacement().nodes[:-1]))
+        is ReplacementProgress.LEFT
+    )
 
 
 @pytest.mark.parametrize(
@@ -115,22 +118,31 @@ def test_replacement_is_complete_when_the_node_has_neither_a_vote_nor_a_lock() -
 def test_replacement_of_a_node_still_in_use_stays_in_progress_until_the_timeout(
     changed: dict[str, Any],
 ) -> None:
-    assert progress(seen(**changed)) is ReplacementProgress.MOVING
-    assert progress(seen(REPLACEMENT_TIMEOUT_SECONDS, **changed)) is ReplacementProgress.MOVING
-    assert progress(seen(REPLACEMENT_TIMEOUT_SECONDS + 1, **changed)) is ReplacementProgress.LATE
+    assert assess_progress(observe_replacement(**changed)) is ReplacementProgress.MOVING
+    assert (
+        assess_progress(observe_replacement(REPLACEMENT_TIMEOUT_SECONDS, **changed))
+        is ReplacementProgress.MOVING
+    )
+    assert (
+        assess_progress(observe_replacement(REPLACEMENT_TIMEOUT_SECONDS + 1, **changed))
+        is ReplacementProgress.LATE
+    )
 
 
 def test_external_task_protection_does_not_delay_completion() -> None:
-    assert progress(seen(locked_until=1e12, foreign_until=1e12)) is ReplacementProgress.LEFT
+    assert (
+        assess_progress(observe_replacement(locked_until=1e12, foreign_until=1e12))
+        is ReplacementProgress.LEFT
+    )
 
 
 def test_replacement_stays_in_progress_while_the_member_list_is_unconfirmed() -> None:
-    doubted = replace(seen(), membership=MemberListSource.LOCAL)
-    assert progress(doubted) is ReplacementProgress.MOVING
+    doubted = replace(observe_replacement(), membership=MemberListSource.LOCAL)
+    assert assess_progress(doubted) is ReplacementProgress.MOVING
 
 
 def test_find_leaving_node_returns_the_node_being_replaced() -> None:
-    node = find_leaving_node(seen())
+    node = find_leaving_node(observe_replacement())
     assert node is not None
     assert node.address == "b4"
-    assert find_leaving_node(replace(seen(), replacement=None)) is None
+    assert find_leaving_node(replace(observe_replacement(), replacement=None)) is None

@@ -33,20 +33,20 @@ from quorumshift.domain.cluster.state import (
     parse_cluster_state,
 )
 from quorumshift.domain.serialization import to_json
-from tests.domain.cluster.lost_quorum import lost, without_quorum
+from tests.domain.cluster.lost_quorum import build_leaderless_cluster, require_lost_quorum
 from tests.domain.strategies import fleet
 
 
-def addresses(nodes: tuple[Node, ...]) -> str:
+def join_addresses(nodes: tuple[Node, ...]) -> str:
     return " ".join(node.address for node in nodes)
 
 
 def test_lost_quorum_groups_voters_into_responding_unreachable_and_stopped() -> None:
-    found = lost(without_quorum(5, silent="b2", gone="b3 b4"))
+    found = require_lost_quorum(build_leaderless_cluster(5, silent="b2", gone="b3 b4"))
     assert (found.quorum, found.voters) == (3, 5)
-    assert addresses(found.answering) == "b1 b5"
-    assert addresses(found.unreachable) == "b2"
-    assert addresses(found.gone) == "b3 b4"
+    assert join_addresses(found.answering) == "b1 b5"
+    assert join_addresses(found.unreachable) == "b2"
+    assert join_addresses(found.gone) == "b3 b4"
 
 
 @pytest.mark.parametrize(
@@ -60,16 +60,21 @@ def test_lost_quorum_groups_voters_into_responding_unreachable_and_stopped() -> 
 def test_surviving_voters_are_sorted_by_highest_term_then_log_index(
     logs: dict[str, tuple[int, int]], order: str
 ) -> None:
-    assert addresses(lost(without_quorum(5, gone="b3 b4 b5", logs=logs)).answering) == order
+    assert (
+        join_addresses(
+            require_lost_quorum(build_leaderless_cluster(5, gone="b3 b4 b5", logs=logs)).answering
+        )
+        == order
+    )
 
 
 def test_election_with_a_responding_majority_is_not_a_lost_quorum() -> None:
-    assert find_lost_quorum(without_quorum(3, silent="b3")) is None
+    assert find_lost_quorum(build_leaderless_cluster(3, silent="b3")) is None
 
 
 def test_quorum_is_not_lost_if_a_quorum_confirmed_the_member_list() -> None:
     """Two of the three voters were too slow to report their own status."""
-    seen = without_quorum(3, silent="b2 b3")
+    seen = build_leaderless_cluster(3, silent="b2 b3")
     assert find_lost_quorum(replace(seen, membership=MemberListSource.CONFIRMED)) is None
 
 
@@ -84,52 +89,61 @@ def test_lost_quorum_is_not_reported_without_a_member_list() -> None:
 def test_quorum_can_recover_only_if_a_majority_of_voters_still_have_tasks(
     silent: str, gone: str, may: bool
 ) -> None:
-    assert lost(without_quorum(3, silent=silent, gone=gone)).may_come_back is may
+    assert (
+        require_lost_quorum(build_leaderless_cluster(3, silent=silent, gone=gone)).may_come_back
+        is may
+    )
 
 
 def test_stopping_voter_counts_as_unreachable_rather_than_gone() -> None:
-    seen = without_quorum(3, gone="b2 b3")
+    seen = build_leaderless_cluster(3, gone="b2 b3")
     nodes = tuple(replace(node, stopping=node.address == "b2") for node in seen.nodes)
-    found = lost(replace(seen, nodes=nodes))
-    assert (addresses(found.unreachable), addresses(found.gone)) == ("b2", "b3")
+    found = require_lost_quorum(replace(seen, nodes=nodes))
+    assert (join_addresses(found.unreachable), join_addresses(found.gone)) == ("b2", "b3")
 
 
 def test_log_position_is_a_question_mark_for_an_unresponsive_node() -> None:
-    nodes = without_quorum(2, silent="b2").nodes
+    nodes = build_leaderless_cluster(2, silent="b2").nodes
     assert [format_log_position(node) for node in nodes] == ["term 7, index 1,000", "?"]
 
 
 # Fingerprints of a lost quorum.
 
 
-def named(observation: ClusterObservation) -> str:
+def fingerprint_problem(observation: ClusterObservation) -> str:
     return fingerprint(observation, SAME_PROBLEM_SECONDS)
 
 
 def test_lost_quorum_fingerprint_ignores_non_member_tasks() -> None:
-    seen = without_quorum(3, gone="b2 b3")
+    seen = build_leaderless_cluster(3, gone="b2 b3")
     more = fleet(5, 0).nodes[3:]
     outside = tuple(replace(node, role=fleet(1, 0, voters="").nodes[0].role) for node in more)
-    assert named(replace(seen, nodes=(*seen.nodes, *outside))) == named(seen)
+    assert fingerprint_problem(replace(seen, nodes=(*seen.nodes, *outside))) == fingerprint_problem(
+        seen
+    )
 
 
 def test_lost_quorum_fingerprint_changes_with_time_stopped_voters_and_logs() -> None:
-    seen = without_quorum(5, silent="b2", gone="b3 b4")
+    seen = build_leaderless_cluster(5, silent="b2", gone="b3 b4")
     later = replace(seen, at=seen.at + SAME_PROBLEM_SECONDS)
-    more = without_quorum(5, gone="b2 b3 b4")
-    again = without_quorum(5, silent="b2", gone="b3 b4", logs={"b1": (8, 1003), "b5": (8, 1003)})
-    assert len({named(each) for each in (seen, later, more, again)}) == 4
+    more = build_leaderless_cluster(5, gone="b2 b3 b4")
+    again = build_leaderless_cluster(
+        5, silent="b2", gone="b3 b4", logs={"b1": (8, 1003), "b5": (8, 1003)}
+    )
+    assert len({fingerprint_problem(each) for each in (seen, later, more, again)}) == 4
 
 
 def test_lost_quorum_fingerprint_ignores_an_additional_unresponsive_voter() -> None:
-    once = without_quorum(5, silent="b2", gone="b3 b4")
-    assert named(without_quorum(5, silent="b2 b5", gone="b3 b4")) == named(once)
+    once = build_leaderless_cluster(5, silent="b2", gone="b3 b4")
+    assert fingerprint_problem(
+        build_leaderless_cluster(5, silent="b2 b5", gone="b3 b4")
+    ) == fingerprint_problem(once)
 
 
 # Parsing a cluster state from a file or a Lambda function's response.
 
 
-def many(count: int) -> ClusterObservation:
+def observe_non_members(count: int) -> ClusterObservation:
     nodes = tuple(Node(f"n{index}", Colour.BLUE, RaftRole.NON_MEMBER) for index in range(count))
     return replace(fleet(0, 0, voters=""), nodes=nodes)
 
@@ -143,10 +157,13 @@ def test_parser_accepts_a_cluster_state_or_a_bare_observation() -> None:
 @pytest.mark.parametrize(
     ("seen", "says"),
     [
-        (replace(many(2), nodes=many(1).nodes * 2), "two nodes have the same address, 'n0'"),
-        (many(MAX_OBSERVED_NODES + 1), "at most 36 tasks"),
-        (replace(many(1), desired=MAX_OBSERVED_NODES + 1), "at most 36 tasks"),
-        (replace(many(1), desired=-1), "at most 36 tasks"),
+        (
+            replace(observe_non_members(2), nodes=observe_non_members(1).nodes * 2),
+            "two nodes have the same address, 'n0'",
+        ),
+        (observe_non_members(MAX_OBSERVED_NODES + 1), "at most 36 tasks"),
+        (replace(observe_non_members(1), desired=MAX_OBSERVED_NODES + 1), "at most 36 tasks"),
+        (replace(observe_non_members(1), desired=-1), "at most 36 tasks"),
     ],
 )
 def test_parser_rejects_duplicate_addresses_and_out_of_range_task_counts(
@@ -157,7 +174,7 @@ def test_parser_rejects_duplicate_addresses_and_out_of_range_task_counts(
 
 
 def test_parser_rejects_duplicate_raft_ids_but_allows_missing_ids() -> None:
-    seen = many(3)
+    seen = observe_non_members(3)
     assert parse_cluster_state(to_json(seen)).cluster == seen
     twins = tuple(replace(node, raft_id="7") for node in seen.nodes[:2])
     with pytest.raises(ValueError, match="two nodes have the same raftId, '7'"):
@@ -166,7 +183,7 @@ def test_parser_rejects_duplicate_raft_ids_but_allows_missing_ids() -> None:
 
 @pytest.mark.parametrize("desired", [0, MAX_OBSERVED_NODES])
 def test_parser_accepts_the_maximum_node_count_and_both_desired_count_limits(desired: int) -> None:
-    seen = replace(many(MAX_OBSERVED_NODES), desired=desired)
+    seen = replace(observe_non_members(MAX_OBSERVED_NODES), desired=desired)
     assert parse_cluster_state(to_json(seen)).cluster == seen
 
 
@@ -187,11 +204,11 @@ def test_stopped_deployment_hands_over_to_blue_if_blue_tasks_exist() -> None:
 # Fingerprints of any cluster.
 
 
-WELL = fleet(3, 1)
+HEALTHY_CLUSTER = fleet(3, 1)
 LOST = replace(fleet(5, 0, gone="b3 b4", silent="b5"), membership=MemberListSource.LOCAL)
 
 
-@pytest.mark.parametrize("seen", [WELL, LOST])
+@pytest.mark.parametrize("seen", [HEALTHY_CLUSTER, LOST])
 def test_fingerprint_is_16_hex_digits_and_independent_of_node_order(
     seen: ClusterObservation,
 ) -> None:
@@ -202,10 +219,10 @@ def test_fingerprint_is_16_hex_digits_and_independent_of_node_order(
 @pytest.mark.parametrize(
     ("seen", "changed"),
     [
-        (WELL, {"raft_id": "other"}),
-        (WELL, {"task": "other"}),
-        (WELL, {"report": None}),
-        (WELL, {"role": RaftRole.LEARNER}),
+        (HEALTHY_CLUSTER, {"raft_id": "other"}),
+        (HEALTHY_CLUSTER, {"task": "other"}),
+        (HEALTHY_CLUSTER, {"report": None}),
+        (HEALTHY_CLUSTER, {"role": RaftRole.LEARNER}),
         (LOST, {"raft_id": "other"}),
     ],
 )

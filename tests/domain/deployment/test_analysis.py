@@ -6,7 +6,7 @@ means that green had 10% of the traffic from second 60 to second 120, first obse
 waiting. ``PassingRun(180, 7)`` ends with the data point at second 180, and was observed after 7 s
 of waiting. ``ok`` is ``None`` while a check is undecided.
 
-``tests/tasks/test_analysis.py`` covers whole deployments.
+``tests/tasks/test_metric_checks.py`` covers whole deployments.
 """
 
 from __future__ import annotations
@@ -27,22 +27,26 @@ from quorumshift.domain.deployment.analysis import (
 )
 from quorumshift.domain.deployment.checks import Answer
 from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus, HookResult, Traffic
-from tests.adapters.aws.api import model
+from tests.adapters.aws.api import load_service_model
 
 
-def said(percent: float, *, passed: bool = True, name: str = "Metrics") -> HookResult:
+def build_result(percent: float, *, passed: bool = True, name: str = "Metrics") -> HookResult:
     """Build a check result that was recorded with ``percent`` of the traffic on green."""
     return HookResult(name, passed, "", {"greenPercent": percent})
 
 
 def test_analysis_passes_only_when_the_metrics_pass_with_all_traffic_on_green() -> None:
-    others = (said(50), said(100, passed=False), said(100, name="AllowTraffic"))
+    others = (
+        build_result(50),
+        build_result(100, passed=False),
+        build_result(100, name="AllowTraffic"),
+    )
     assert not has_passed(others)
-    assert has_passed((*others, said(100)))
+    assert has_passed((*others, build_result(100)))
 
 
 def test_analysis_ends_after_any_failure_or_a_pass_at_full_traffic() -> None:
-    found = (None, said(50), said(50, passed=False), said(100))
+    found = (None, build_result(50), build_result(50, passed=False), build_result(100))
     assert [Analysis(0, result=one).is_over for one in found] == [False, False, True, True]
 
 
@@ -59,10 +63,10 @@ def test_each_traffic_step_records_when_it_was_first_and_last_observed() -> None
     assert analysis == Analysis(1001, shares)
 
 
-HOLDS = "green.n < percent"
+CONDITION = "green.n < percent"
 
 
-def at_ten(
+def evaluate_at_ten_percent(
     *values: float, waited: int = 0, good: PassingRun | None = None
 ) -> tuple[Answer, PassingRun]:
     """Evaluate ``CONDITION`` on one value per minute, with 10% of the traffic on green.
@@ -72,24 +76,31 @@ def at_ten(
     """
     series = {"green.n": {60.0 * minute: value for minute, value in enumerate(values, start=1)}}
     analysis = Analysis(0, (ObservedStep(10, 60, 6000, 0),), {"n": good} if good else {})
-    return evaluate_metric_check(Comparison("n", HOLDS, 3), series, analysis, waited)
+    return evaluate_metric_check(Comparison("n", CONDITION, 3), series, analysis, waited)
 
 
 def test_metric_check_reports_the_values_of_the_last_complete_minute() -> None:
-    shown = f"{HOLDS}, where green.n = {{}}, percent = 10".format
-    assert at_ten(1, 2, 3, 99, waited=7) == (Answer(True, shown(3)), PassingRun(180, 7))
-    assert at_ten(11, 12, 13, 0)[0] == Answer(
+    shown = f"{CONDITION}, where green.n = {{}}, percent = 10".format
+    assert evaluate_at_ten_percent(1, 2, 3, 99, waited=7) == (
+        Answer(True, shown(3)),
+        PassingRun(180, 7),
+    )
+    assert evaluate_at_ten_percent(11, 12, 13, 0)[0] == Answer(
         False, f"the condition was false for 3 min: {shown(13)}"
     )
-    late, _ = at_ten(1, 12, 3, 0, waited=660, good=PassingRun(0, 0))
+    late, _ = evaluate_at_ten_percent(1, 12, 3, 0, waited=660, good=PassingRun(0, 0))
     assert late == Answer(
         False, f"the condition was not met within 11 min (last evaluated: {shown(3)})"
     )
 
 
 def test_passing_run_is_updated_only_when_a_newer_minute_passes() -> None:
-    assert at_ten(1, 1, 1, 1, waited=9, good=PassingRun(180, 7))[1] == PassingRun(180, 7)
-    assert at_ten(1, 1, 1, 1, 1, waited=9, good=PassingRun(180, 7))[1] == PassingRun(240, 9)
+    assert evaluate_at_ten_percent(1, 1, 1, 1, waited=9, good=PassingRun(180, 7))[1] == PassingRun(
+        180, 7
+    )
+    assert evaluate_at_ten_percent(1, 1, 1, 1, 1, waited=9, good=PassingRun(180, 7))[
+        1
+    ] == PassingRun(240, 9)
 
 
 @pytest.mark.parametrize(
@@ -100,31 +111,33 @@ def test_only_the_final_traffic_step_times_out_without_a_full_passing_run(
 ) -> None:
     analysis = Analysis(0, (ObservedStep(10, 0, 0, 0), ObservedStep(percent, began, 600, 0)))
     series = {"green.n": dict.fromkeys((60.0, 120.0, 180.0), 1)}
-    assert evaluate_metric_check(Comparison("n", HOLDS, 2), series, analysis, 600)[0].ok is ok
+    assert evaluate_metric_check(Comparison("n", CONDITION, 2), series, analysis, 600)[0].ok is ok
 
 
 def test_last_minute_of_a_traffic_step_is_evaluated_with_that_steps_percentage() -> None:
     """The value 20 fails the condition at 10%, but would pass it at 50%."""
     analysis = Analysis(0, (ObservedStep(10, 60, 120, 0), ObservedStep(50, 180, 180, 0)))
     series = {"green.n": dict.fromkeys((60.0, 120.0, 180.0), 20)}
-    assert evaluate_metric_check(Comparison("n", HOLDS, 2), series, analysis, 0)[0].ok is False
+    assert evaluate_metric_check(Comparison("n", CONDITION, 2), series, analysis, 0)[0].ok is False
 
 
 # Parsing metrics and conditions.
 
 
-GREEN = ("targetgroup/two/2", "app/lb/1", "12")
+GREEN_PLACEHOLDER_VALUES = ("targetgroup/two/2", "app/lb/1", "12")
 
 
 def test_a_load_balancer_metric_gets_target_group_dimensions_automatically() -> None:
-    found = parse_metric("AWS/ApplicationELB RequestCount Sum").fill_placeholders(GREEN)
+    found = parse_metric("AWS/ApplicationELB RequestCount Sum").fill_placeholders(
+        GREEN_PLACEHOLDER_VALUES
+    )
     group = {"TargetGroup": "targetgroup/two/2", "LoadBalancer": "app/lb/1"}
     assert found == Metric("AWS/ApplicationELB", "RequestCount", "Sum", group)
 
 
 def test_a_custom_metric_has_only_the_dimensions_that_are_specified() -> None:
     found = parse_metric("Orders 'Time to pay' p99.9 Task=orders:{revision}").fill_placeholders(
-        GREEN
+        GREEN_PLACEHOLDER_VALUES
     )
     assert found == Metric("Orders", "Time to pay", "p99.9", {"Task": "orders:12"})
     assert parse_metric("Orders Paid Sum").dimensions == {}
@@ -190,7 +203,7 @@ def test_an_invalid_condition_is_rejected_with_a_reason(text: str, why: str) -> 
         Condition(text)
 
 
-@pytest.mark.parametrize("statistic", model("cloudwatch").shape_for("Statistic").enum)
+@pytest.mark.parametrize("statistic", load_service_model("cloudwatch").shape_for("Statistic").enum)
 def test_every_cloudwatch_statistic_is_accepted(statistic: str) -> None:
     assert parse_metric(f"Orders Paid {statistic}").statistic == statistic
 
@@ -202,4 +215,6 @@ def test_condition_lists_its_metrics_sorted_and_without_duplicates() -> None:
 
 def test_filling_placeholders_with_too_few_values_fails() -> None:
     with pytest.raises(ValueError, match="shorter"):
-        parse_metric("Orders Paid Sum Task={revision}").fill_placeholders(GREEN[:2])
+        parse_metric("Orders Paid Sum Task={revision}").fill_placeholders(
+            GREEN_PLACEHOLDER_VALUES[:2]
+        )

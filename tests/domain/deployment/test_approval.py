@@ -67,7 +67,7 @@ def test_a_handover_approval_is_logged_in_the_format_that_every_release_reads() 
 GREEN = ("g1", "g2", "g3")
 
 
-def rollout(stage: StageStatus) -> Deployment:
+def build_irreversible_deployment(stage: StageStatus) -> Deployment:
     """Build a running deployment whose handover stage has the status ``stage``."""
     stages = (DeploymentStage("AfterAllowTraffic", stage),)
     return Deployment("d-1", DeploymentStatus.RUNNING, stages, irreversible=True)
@@ -89,18 +89,22 @@ def test_irreversible_deployment_is_past_rollback_once_the_last_blue_voter_has_l
     stage: StageStatus, voters: tuple[str, ...], final: bool
 ) -> None:
     seen = cluster(green=GREEN, voters=voters)
-    assert is_past_rollback(rollout(stage), seen) is final
-    assert not is_past_rollback(replace(rollout(stage), irreversible=False), seen)
-    assert not is_past_rollback(replace(rollout(stage), progress=DeploymentStatus.STOPPED), seen)
+    assert is_past_rollback(build_irreversible_deployment(stage), seen) is final
+    assert not is_past_rollback(
+        replace(build_irreversible_deployment(stage), irreversible=False), seen
+    )
+    assert not is_past_rollback(
+        replace(build_irreversible_deployment(stage), progress=DeploymentStatus.STOPPED), seen
+    )
 
 
 def test_an_unconfirmed_member_list_allows_rollback_until_the_handover_is_done() -> None:
-    moving = rollout(StageStatus.RUNNING)
+    moving = build_irreversible_deployment(StageStatus.RUNNING)
     assert not is_past_rollback(moving, None)
     for membership in (MemberListSource.LOCAL, MemberListSource.UNKNOWN):
         seen = cluster(green=GREEN, voters=GREEN, membership=membership)
         assert not is_past_rollback(moving, seen)
-        assert is_past_rollback(rollout(StageStatus.DONE), seen)
+        assert is_past_rollback(build_irreversible_deployment(StageStatus.DONE), seen)
 
 
 def test_deployment_is_irreversible_only_if_requested_and_the_revision_changes() -> None:
@@ -129,7 +133,7 @@ def test_stopping_is_unsafe_if_too_few_blue_tasks_remain_after_the_handover() ->
     seen = cluster(green=GREEN, voters=GREEN)
     nodes = (replace(one, task=None) if one.address in ("b1", "b2") else one for one in seen.nodes)
     few = replace(seen, nodes=tuple(nodes))
-    done = replace(rollout(StageStatus.DONE), irreversible=False)
+    done = replace(build_irreversible_deployment(StageStatus.DONE), irreversible=False)
     assert is_unsafe_to_stop(done, few)
     assert not is_unsafe_to_stop(done, seen)
     assert not is_unsafe_to_stop(done, None)

@@ -65,10 +65,10 @@ RUNNING = Deployment(
     ),
     Traffic(70, 30),
 )
-DIED = TaskFailure("arn:t", "Essential container in task exited", 1)
+TASK_FAILURE = TaskFailure("arn:t", "Essential container in task exited", 1)
 
 
-def seen(**changes: Any) -> DeploymentObservation:
+def build_poll(**changes: Any) -> DeploymentObservation:
     """Build a poll of a running deployment and a healthy cluster."""
     healthy = cluster()
     base = DeploymentObservation(
@@ -82,13 +82,13 @@ def seen(**changes: Any) -> DeploymentObservation:
     return replace(base, **changes)
 
 
-def sick(at: float = 1000.0, **changes: Any) -> DeploymentObservation:
+def build_unhealthy_poll(at: float = 1000.0, **changes: Any) -> DeploymentObservation:
     """Build a poll at which two of the three voters are down."""
     broken = cluster(down=("b2", "b3"), at=at)
-    return seen(at=at, cluster=broken, verdict=assess_health(broken, POLICY), **changes)
+    return build_poll(at=at, cluster=broken, verdict=assess_health(broken, POLICY), **changes)
 
 
-def follow(*polls: DeploymentObservation) -> DeploymentObservation:
+def assess_polls(*polls: DeploymentObservation) -> DeploymentObservation:
     """Assess the polls in order, and return the last one with its assessment."""
     previous = None
     for poll in polls:
@@ -97,19 +97,19 @@ def follow(*polls: DeploymentObservation) -> DeploymentObservation:
     return previous
 
 
-def decision(poll: DeploymentObservation) -> tuple[str, str]:
+def get_decision_and_error(poll: DeploymentObservation) -> tuple[str, str]:
     assert poll.assessment is not None
     return poll.assessment.decision.value, poll.assessment.error
 
 
 def test_polling_continues_while_a_healthy_deployment_runs() -> None:
-    assert decision(follow(seen())) == ("wait", "")
+    assert get_decision_and_error(assess_polls(build_poll())) == ("wait", "")
 
 
 def test_success_takes_precedence_over_an_unhealthy_cluster_and_the_deadline() -> None:
     ended = replace(RUNNING, progress=DeploymentStatus.SUCCEEDED)
     assert (
-        assess_deployment(sick(deployment=ended, waited=9999), POLICY).decision
+        assess_deployment(build_unhealthy_poll(deployment=ended, waited=9999), POLICY).decision
         is DeploymentDecision.SUCCEEDED
     )
 
@@ -122,33 +122,42 @@ def test_task_failure_limit_is_half_the_desired_count_but_at_least_three(
 
 
 def test_deployment_is_stopped_after_three_green_tasks_fail() -> None:
-    assert decision(follow(seen(failures=(DIED,) * 2))) == ("wait", "")
-    look = follow(seen(failures=(DIED,) * 3))
-    assert decision(look) == ("danger", "TasksDoNotStart")
+    assert get_decision_and_error(assess_polls(build_poll(failures=(TASK_FAILURE,) * 2))) == (
+        "wait",
+        "",
+    )
+    look = assess_polls(build_poll(failures=(TASK_FAILURE,) * 3))
+    assert get_decision_and_error(look) == ("danger", "TasksDoNotStart")
     assert look.assessment is not None
     assert "Essential container in task exited, exit code 1" in look.assessment.cause
 
 
 def test_deployment_is_stopped_at_its_deadline() -> None:
-    look = follow(seen(waited=3600))
-    assert decision(look) == ("danger", "DeadlinePassed")
+    look = assess_polls(build_poll(waited=3600))
+    assert get_decision_and_error(look) == ("danger", "DeadlinePassed")
     assert look.assessment is not None
     assert "during AllowTraffic, with 30% of traffic on green" in look.assessment.cause
 
 
 def test_deployment_is_stopped_if_the_cluster_is_unhealthy_for_the_stabilisation_time() -> None:
-    assert decision(follow(sick(1000))) == ("wait", "")
-    assert decision(follow(sick(1000), sick(1001))) == ("wait", "")
-    assert decision(follow(sick(1000), sick(1003))) == ("danger", "ClusterInDanger")
+    assert get_decision_and_error(assess_polls(build_unhealthy_poll(1000))) == ("wait", "")
+    assert get_decision_and_error(
+        assess_polls(build_unhealthy_poll(1000), build_unhealthy_poll(1001))
+    ) == ("wait", "")
+    assert get_decision_and_error(
+        assess_polls(build_unhealthy_poll(1000), build_unhealthy_poll(1003))
+    ) == ("danger", "ClusterInDanger")
 
 
-def blue_goes(left: int) -> DeploymentObservation:
+def build_poll_after_handover(left: int) -> DeploymentObservation:
     """Build a poll at which green votes, g1 has just died, and ``left`` blue tasks still run."""
     green = ("g1", "g2", "g3")
     observation = cluster(("b1", "b2", "b3")[:left], green, voters=green, down=("g1",))
     observation = replace(observation, desired=3)
     done = replace(RUNNING, stages=(DeploymentStage("AfterAllowTraffic", StageStatus.DONE),))
-    return seen(deployment=done, cluster=observation, verdict=assess_health(observation, POLICY))
+    return build_poll(
+        deployment=done, cluster=observation, verdict=assess_health(observation, POLICY)
+    )
 
 
 def test_only_the_deadline_stops_a_deployment_once_most_blue_tasks_are_gone() -> None:
@@ -156,45 +165,60 @@ def test_only_the_deadline_stops_a_deployment_once_most_blue_tasks_are_gone() ->
     ringing = (Alarm("5xx", firing=True, reason="so"),)
 
     def later(look: DeploymentObservation) -> tuple[str, str]:
-        look = replace(look, alarms=ringing, failures=(DIED, DIED, DIED))
-        return decision(follow(look, replace(look, at=1060.0, waited=120)))
+        look = replace(look, alarms=ringing, failures=(TASK_FAILURE, TASK_FAILURE, TASK_FAILURE))
+        return get_decision_and_error(assess_polls(look, replace(look, at=1060.0, waited=120)))
 
-    assert later(blue_goes(left=1)) == later(blue_goes(left=0)) == ("wait", "")
-    assert later(blue_goes(left=2))[0] == later(blue_goes(left=3))[0] == "danger"
-    late = follow(replace(blue_goes(left=1), waited=3600))
-    assert decision(late) == ("danger", "DeadlinePassed")
+    assert (
+        later(build_poll_after_handover(left=1))
+        == later(build_poll_after_handover(left=0))
+        == ("wait", "")
+    )
+    assert (
+        later(build_poll_after_handover(left=2))[0]
+        == later(build_poll_after_handover(left=3))[0]
+        == "danger"
+    )
+    late = assess_polls(replace(build_poll_after_handover(left=1), waited=3600))
+    assert get_decision_and_error(late) == ("danger", "DeadlinePassed")
 
 
 def test_an_ignored_alarm_does_not_stop_the_rollout() -> None:
     ringing = (Alarm("slow", True, "2 datapoints over 1.0"),)
-    ignored = replace(seen().deployment, ignores_alarms=True)
-    looks = [seen(waited=waited, alarms=ringing, deployment=ignored) for waited in (15, 30, 300)]
-    assert decision(follow(*looks)) == ("wait", "")
-    assert follow(*looks).alarms == ringing
+    ignored = replace(build_poll().deployment, ignores_alarms=True)
+    looks = [
+        build_poll(waited=waited, alarms=ringing, deployment=ignored) for waited in (15, 30, 300)
+    ]
+    assert get_decision_and_error(assess_polls(*looks)) == ("wait", "")
+    assert assess_polls(*looks).alarms == ringing
 
 
 def test_a_healthy_poll_resets_the_unhealthy_timer() -> None:
-    assert decision(follow(sick(1000), seen(at=1001), sick(1003))) == ("wait", "")
+    assert get_decision_and_error(
+        assess_polls(build_unhealthy_poll(1000), build_poll(at=1001), build_unhealthy_poll(1003))
+    ) == ("wait", "")
 
 
 def test_an_election_is_only_waited_for_until_the_settle_deadline() -> None:
     def election(at: float) -> DeploymentObservation:
         voting = cluster(at=at, leader="nobody")
-        return seen(at=at, cluster=voting, verdict=assess_health(voting, POLICY))
+        return build_poll(at=at, cluster=voting, verdict=assess_health(voting, POLICY))
 
-    assert decision(follow(election(1000), election(1009))) == ("wait", "")
-    assert decision(follow(election(1000), election(1010))) == ("danger", "ClusterInDanger")
+    assert get_decision_and_error(assess_polls(election(1000), election(1009))) == ("wait", "")
+    assert get_decision_and_error(assess_polls(election(1000), election(1010))) == (
+        "danger",
+        "ClusterInDanger",
+    )
 
 
 def test_during_the_handover_the_cluster_may_be_unhealthy_for_longer() -> None:
     moving = replace(RUNNING, stages=(DeploymentStage("AfterAllowTraffic", StageStatus.RUNNING),))
     looks = [
-        sick(1000, deployment=moving),
-        sick(1005, deployment=moving),
-        sick(1010, deployment=moving),
+        build_unhealthy_poll(1000, deployment=moving),
+        build_unhealthy_poll(1005, deployment=moving),
+        build_unhealthy_poll(1010, deployment=moving),
     ]
-    assert decision(follow(*looks[:2])) == ("wait", "")
-    assert decision(follow(*looks)) == ("danger", "ClusterInDanger")
+    assert get_decision_and_error(assess_polls(*looks[:2])) == ("wait", "")
+    assert get_decision_and_error(assess_polls(*looks)) == ("danger", "ClusterInDanger")
 
 
 @pytest.mark.parametrize(
@@ -207,39 +231,48 @@ def test_during_the_handover_the_cluster_may_be_unhealthy_for_longer() -> None:
 def test_engine_gets_a_minute_to_react_to_an_alarm_or_failed_hook_before_the_stop(
     changes: dict[str, Any], error: str
 ) -> None:
-    looks = [seen(waited=waited, **changes) for waited in (15, 30, 45, 60, 75)]
-    assert decision(follow(*looks[:4])) == ("wait", "")
-    assert decision(follow(*looks)) == ("danger", error)
+    looks = [build_poll(waited=waited, **changes) for waited in (15, 30, 45, 60, 75)]
+    assert get_decision_and_error(assess_polls(*looks[:4])) == ("wait", "")
+    assert get_decision_and_error(assess_polls(*looks)) == ("danger", error)
 
 
 def test_handover_approval_times_out_after_15_minutes_unless_approved_or_rejected() -> None:
     """The timeout is measured by the clock and by the time waited, whichever expires first."""
-    asked = seen(
+    asked = build_poll(
         checks=(build_handover_approval_request("hook-2", 1000),), at=1000, waited=60, deadline=9000
     )
-    assert decision(follow(asked, replace(asked, at=1899, waited=959))) == ("wait", "")
+    assert get_decision_and_error(assess_polls(asked, replace(asked, at=1899, waited=959))) == (
+        "wait",
+        "",
+    )
     yes, no = (
         build_approval_decision(HANDOVER, approved=each, who="ada") for each in (True, False)
     )
     for late in (replace(asked, at=1900), replace(asked, waited=960)):
-        assert decision(follow(asked, late)) == ("danger", "NotApproved")
-        assert decision(follow(asked, replace(late, checks=(*late.checks, yes)))) == ("wait", "")
-    assert decision(follow(ended(EndedBy.CHECK, checks=(*asked.checks, no)))) == (
+        assert get_decision_and_error(assess_polls(asked, late)) == ("danger", "NotApproved")
+        assert get_decision_and_error(
+            assess_polls(asked, replace(late, checks=(*late.checks, yes)))
+        ) == ("wait", "")
+    assert get_decision_and_error(
+        assess_polls(assess_failed_deployment(EndedBy.CHECK, checks=(*asked.checks, no)))
+    ) == (
         "failed",
         "Rejected",
     )
 
 
-def ended(by: EndedBy, **changes: Any) -> DeploymentObservation:
+def assess_failed_deployment(by: EndedBy, **changes: Any) -> DeploymentObservation:
     stopped = replace(RUNNING, progress=DeploymentStatus.FAILED, ended_by=by, message="said (CODE)")
-    return follow(seen(deployment=stopped, **changes))
+    return assess_polls(build_poll(deployment=stopped, **changes))
 
 
 def test_a_replaced_deployment_fails_with_the_id_of_its_replacement() -> None:
-    look = follow(
-        seen(deployment=replace(RUNNING, progress=DeploymentStatus.STOPPED, replaced_by="d-9"))
+    look = assess_polls(
+        build_poll(
+            deployment=replace(RUNNING, progress=DeploymentStatus.STOPPED, replaced_by="d-9")
+        )
     )
-    assert decision(look) == ("failed", "ReplacedByAnother")
+    assert get_decision_and_error(look) == ("failed", "ReplacedByAnother")
     assert look.assessment is not None
     assert "d-9, which quorumshift did not start" in look.assessment.cause
 
@@ -251,20 +284,52 @@ def test_each_way_a_deployment_can_fail_has_an_error_a_cause_and_advice() -> Non
     ringing = Alarm("slow", True, "2 datapoints over 1.0")
     room = build_preemption_record("two", "ada", "image v2")
     for look, error, says in (
-        (ended(EndedBy.CHECK, checks=(said_no,)), "CheckFailed", "RuntimeError: boom"),
-        (ended(EndedBy.CHECK, checks=(asked,)), "NotApproved", "received no production traffic"),
-        (ended(EndedBy.CHECK, checks=(asked, rejected)), "Rejected", "rejected by ada: too red"),
-        (ended(EndedBy.REQUEST, checks=(asked,)), "StoppedByRequest", "stopped manually"),
-        (ended(EndedBy.ALARM, alarms=(ringing,)), "AlarmRang", "2 datapoints over 1.0"),
-        (ended(EndedBy.REQUEST, checks=(said_no,)), "StoppedByRequest", "stopped manually"),
-        (ended(EndedBy.REQUEST, checks=(said_no, room)), "StoppedForAnother", "execution two"),
-        (ended(EndedBy.ENGINE, checks=(asked,)), "RolloutFailed", "said (CODE)"),
-        (ended(EndedBy.ALARM), "AlarmRang", "said (CODE)"),
-        (ended(EndedBy.REQUEST), "StoppedByRequest", "during AllowTraffic"),
-        (ended(EndedBy.ENGINE, failures=(DIED,)), "TasksDoNotStart", "exit code 1"),
-        (ended(EndedBy.ENGINE), "RolloutFailed", "said (CODE)"),
+        (
+            assess_failed_deployment(EndedBy.CHECK, checks=(said_no,)),
+            "CheckFailed",
+            "RuntimeError: boom",
+        ),
+        (
+            assess_failed_deployment(EndedBy.CHECK, checks=(asked,)),
+            "NotApproved",
+            "received no production traffic",
+        ),
+        (
+            assess_failed_deployment(EndedBy.CHECK, checks=(asked, rejected)),
+            "Rejected",
+            "rejected by ada: too red",
+        ),
+        (
+            assess_failed_deployment(EndedBy.REQUEST, checks=(asked,)),
+            "StoppedByRequest",
+            "stopped manually",
+        ),
+        (
+            assess_failed_deployment(EndedBy.ALARM, alarms=(ringing,)),
+            "AlarmRang",
+            "2 datapoints over 1.0",
+        ),
+        (
+            assess_failed_deployment(EndedBy.REQUEST, checks=(said_no,)),
+            "StoppedByRequest",
+            "stopped manually",
+        ),
+        (
+            assess_failed_deployment(EndedBy.REQUEST, checks=(said_no, room)),
+            "StoppedForAnother",
+            "execution two",
+        ),
+        (assess_failed_deployment(EndedBy.ENGINE, checks=(asked,)), "RolloutFailed", "said (CODE)"),
+        (assess_failed_deployment(EndedBy.ALARM), "AlarmRang", "said (CODE)"),
+        (assess_failed_deployment(EndedBy.REQUEST), "StoppedByRequest", "during AllowTraffic"),
+        (
+            assess_failed_deployment(EndedBy.ENGINE, failures=(TASK_FAILURE,)),
+            "TasksDoNotStart",
+            "exit code 1",
+        ),
+        (assess_failed_deployment(EndedBy.ENGINE), "RolloutFailed", "said (CODE)"),
     ):
-        assert decision(look) == ("failed", error)
+        assert get_decision_and_error(look) == ("failed", error)
         assert look.assessment is not None
         assert says in look.assessment.cause
         assert look.assessment.advice
@@ -275,7 +340,7 @@ def test_a_failed_hook_without_a_logged_result_is_reported_by_its_stage() -> Non
     stopped = Deployment(
         "d-1", DeploymentStatus.FAILED, stages, ended_by=EndedBy.CHECK, message="failed"
     )
-    meaning = assess_deployment(seen(deployment=stopped), POLICY)
+    meaning = assess_deployment(build_poll(deployment=stopped), POLICY)
     assert meaning.cause == "stage AfterInstall failed: no reply; failed"
 
 
@@ -285,17 +350,23 @@ def test_a_hook_failure_caused_by_the_stop_is_not_reported_as_the_cause() -> Non
     timed_out = Deployment(
         "d-1", DeploymentStatus.FAILED, stages, ended_by=EndedBy.CHECK, message="failed"
     )
-    meaning = assess_deployment(seen(deployment=timed_out, checks=(no,)), POLICY)
+    meaning = assess_deployment(build_poll(deployment=timed_out, checks=(no,)), POLICY)
     assert (meaning.error, meaning.cause) == (
         "RolloutFailed",
         "stage AfterAllowTraffic failed: no answer within an hour; failed",
     )
-    assert decision(follow(seen(checks=(no,)), seen(checks=(no,), waited=900))) == ("wait", "")
+    assert get_decision_and_error(
+        assess_polls(build_poll(checks=(no,)), build_poll(checks=(no,), waited=900))
+    ) == ("wait", "")
 
 
 def test_a_poll_round_trips_through_json() -> None:
     checks = (HookResult("BeforeInstall", True, "fine", {"term": 7, "voters": ["b1"]}),)
-    look = follow(sick(1000, alarms=(Alarm("a", True),), checks=checks, failures=(DIED,)))
+    look = assess_polls(
+        build_unhealthy_poll(
+            1000, alarms=(Alarm("a", True),), checks=checks, failures=(TASK_FAILURE,)
+        )
+    )
     assert from_json(DeploymentObservation, to_json(look)) == look
 
 
@@ -307,26 +378,30 @@ def test_alarm_stops_an_irreversible_deployment_at_once_but_only_while_blue_vote
     one_way = replace(RUNNING, stages=moving, irreversible=True)
     before = cluster(green=green, voters=("b1", *green))
     after = cluster(green=green, voters=green)
-    assert decision(follow(seen(alarms=ringing, deployment=one_way, cluster=before))) == (
+    assert get_decision_and_error(
+        assess_polls(build_poll(alarms=ringing, deployment=one_way, cluster=before))
+    ) == (
         "danger",
         "AlarmRang",
     )
     looks = [
-        seen(waited=waited, alarms=ringing, deployment=one_way, cluster=after)
+        build_poll(waited=waited, alarms=ringing, deployment=one_way, cluster=after)
         for waited in (15, 300)
     ]
-    assert decision(follow(*looks)) == ("wait", "")
+    assert get_decision_and_error(assess_polls(*looks)) == ("wait", "")
     late = replace(looks[0], waited=3600)
-    assert decision(follow(late)) == ("danger", "DeadlinePassed")
+    assert get_decision_and_error(assess_polls(late)) == ("danger", "DeadlinePassed")
 
 
 def test_a_larger_service_may_lose_more_green_tasks() -> None:
-    three = seen(failures=(replace(DIED, exit_code=None),) * 3, cluster=None)
+    three = build_poll(failures=(replace(TASK_FAILURE, exit_code=None),) * 3, cluster=None)
     assert (
         assess_deployment(three, POLICY).cause
-        == f"3 green tasks stopped (most recent reason: {DIED.reason})"
+        == f"3 green tasks stopped (most recent reason: {TASK_FAILURE.reason})"
     )
-    assert decision(follow(replace(three, cluster=replace(cluster(), desired=7)))) == ("wait", "")
+    assert get_decision_and_error(
+        assess_polls(replace(three, cluster=replace(cluster(), desired=7)))
+    ) == ("wait", "")
 
 
 @pytest.mark.parametrize(
@@ -338,14 +413,14 @@ def test_a_larger_service_may_lose_more_green_tasks() -> None:
 )
 def test_a_failure_without_a_reason_from_aws_still_gets_advice(by: EndedBy, advice: str) -> None:
     meaning = assess_deployment(
-        seen(deployment=Deployment("d-1", DeploymentStatus.FAILED, ended_by=by)), POLICY
+        build_poll(deployment=Deployment("d-1", DeploymentStatus.FAILED, ended_by=by)), POLICY
     )
     assert meaning.cause == "the deployment failed: AWS reported no reason"
     assert meaning.advice.startswith(advice)
 
 
 def test_unhealthy_cluster_cause_includes_the_health_verdict_if_available() -> None:
-    look = follow(sick(1000), sick(1010))
+    look = assess_polls(build_unhealthy_poll(1000), build_unhealthy_poll(1010))
     assert look.verdict is not None
     since = "the Raft cluster has been unhealthy for 10 s: "
     assert assess_deployment(look, POLICY).cause == since + look.verdict.sentence
@@ -365,12 +440,12 @@ def test_manual_stop_reports_the_last_completed_stage_or_passed_hook(
 ) -> None:
     stages = (DeploymentStage("Install", install),)
     stopped = Deployment("d-1", DeploymentStatus.STOPPED, stages, ended_by=EndedBy.REQUEST)
-    look = seen(deployment=stopped, checks=(HookResult("BeforeInstall", passed, ""),))
+    look = build_poll(deployment=stopped, checks=(HookResult("BeforeInstall", passed, ""),))
     assert assess_deployment(look, POLICY).cause == f"the deployment was stopped manually ({where})"
 
 
 def test_counters_missing_from_an_earlier_releases_state_default_to_zero() -> None:
-    known = to_json(follow(seen(missed=0, renewed=0)))
+    known = to_json(assess_polls(build_poll(missed=0, renewed=0)))
     earlier = {key: value for key, value in known.items() if key not in ("missed", "renewed")}
     assert to_json(from_json(DeploymentObservation, earlier)) == known
 
@@ -378,7 +453,7 @@ def test_counters_missing_from_an_earlier_releases_state_default_to_zero() -> No
 # Each poll prints a line in CloudWatch's embedded metric format.
 
 
-def look(
+def build_metrics_poll(
     observation: ClusterObservation | None, green_percent: float | None = None
 ) -> DeploymentObservation:
     traffic = None if green_percent is None else Traffic(100 - green_percent, green_percent)
@@ -401,8 +476,10 @@ def with_term(observation: ClusterObservation, term: int) -> ClusterObservation:
 
 
 def test_every_metric_that_is_declared_has_a_number_and_its_dimension() -> None:
-    before = look(with_term(cluster(), 7))
-    document = build_poll_metrics("orders", look(with_term(cluster(), 9), 30.0), before)
+    before = build_metrics_poll(with_term(cluster(), 7))
+    document = build_poll_metrics(
+        "orders", build_metrics_poll(with_term(cluster(), 9), 30.0), before
+    )
     assert json.loads(json.dumps(document)) == document
     (described,) = document["_aws"]["CloudWatchMetrics"]
     assert document["_aws"]["Timestamp"] == 1700000000250
@@ -419,21 +496,23 @@ def test_every_metric_that_is_declared_has_a_number_and_its_dimension() -> None:
 
 
 def test_metrics_without_data_are_omitted() -> None:
-    document = build_poll_metrics("orders", look(None), None)
+    document = build_poll_metrics("orders", build_metrics_poll(None), None)
     (described,) = document["_aws"]["CloudWatchMetrics"]
     assert described["Metrics"] == []
-    first = build_poll_metrics("orders", look(cluster()), None)
+    first = build_poll_metrics("orders", build_metrics_poll(cluster()), None)
     assert "LeaderChanges" not in first, "there is nothing to compare the first look with"
 
 
 def test_leader_changes_are_never_negative() -> None:
     document = build_poll_metrics(
-        "orders", look(with_term(cluster(), 7)), look(with_term(cluster(), 8))
+        "orders",
+        build_metrics_poll(with_term(cluster(), 7)),
+        build_metrics_poll(with_term(cluster(), 8)),
     )
     assert document["LeaderChanges"] == 0
 
 
-def silent(observation: ClusterObservation) -> ClusterObservation:
+def without_node_reports(observation: ClusterObservation) -> ClusterObservation:
     return replace(
         observation, nodes=tuple(replace(node, report=None) for node in observation.nodes)
     )
@@ -441,20 +520,24 @@ def silent(observation: ClusterObservation) -> ClusterObservation:
 
 def test_leader_changes_and_lag_are_omitted_without_node_reports() -> None:
     for now, before in (
-        (cluster(), look(None)),
-        (cluster(), look(silent(cluster()))),
-        (silent(cluster()), look(cluster())),
+        (cluster(), build_metrics_poll(None)),
+        (cluster(), build_metrics_poll(without_node_reports(cluster()))),
+        (without_node_reports(cluster()), build_metrics_poll(cluster())),
     ):
-        document = build_poll_metrics("orders", look(now), before)
+        document = build_poll_metrics("orders", build_metrics_poll(now), before)
         assert "LeaderChanges" not in document
-    assert "Lag" not in build_poll_metrics("orders", look(silent(cluster())), None)
+    assert "Lag" not in build_poll_metrics(
+        "orders", build_metrics_poll(without_node_reports(cluster())), None
+    )
 
 
 def test_leader_changes_use_the_highest_term_and_metrics_have_units() -> None:
     seen = with_term(cluster(), 7)
     first, *_ = with_term(cluster(), 9).nodes
     ahead = replace(seen, nodes=(first, *seen.nodes[1:]))
-    document = build_poll_metrics("orders", look(ahead, 30.0), look(seen))
+    document = build_poll_metrics(
+        "orders", build_metrics_poll(ahead, 30.0), build_metrics_poll(seen)
+    )
     assert document["LeaderChanges"] == 2
     (described,) = document["_aws"]["CloudWatchMetrics"]
     units = {metric["Name"]: metric["Unit"] for metric in described["Metrics"]}

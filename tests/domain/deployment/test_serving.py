@@ -20,7 +20,7 @@ from quorumshift.domain.deployment.serving import (
 
 ARN = "arn:aws:ecs:eu-west-1:123456789012:task-definition/app:"
 REVISIONS = {"b1": f"{ARN}7", "b2": f"{ARN}7", "g1": f"{ARN}9", "g2": f"{ARN}9"}
-EMPTY = (
+NO_HEALTHY_TARGETS = (
     "no traffic is being served: the production listener forwards to green, which has no "
     "healthy targets"
 )
@@ -33,7 +33,10 @@ EMPTY = (
             (ForwardedGroup("blue", 100, ("b1", "b2")), ForwardedGroup("green", 0, ("g1",))),
             Serving("app:7 is serving all traffic (2 healthy targets)", "app:7"),
         ),
-        ((ForwardedGroup("green", 100, ()), ForwardedGroup("blue", 0, ("b1",))), Serving(EMPTY)),
+        (
+            (ForwardedGroup("green", 100, ()), ForwardedGroup("blue", 0, ("b1",))),
+            Serving(NO_HEALTHY_TARGETS),
+        ),
         (
             (ForwardedGroup("blue", 90, ("b1",)), ForwardedGroup("green", 10, ())),
             Serving(
@@ -82,7 +85,7 @@ def test_serving_summary_follows_the_weights_and_healthy_targets(
 # The previous revision is the one that served before, however often the live one was deployed.
 
 
-FIFTY = [SuccessfulDeployment(9, 9)] * 50
+FIFTY_REDEPLOYMENTS = [SuccessfulDeployment(9, 9)] * 50
 
 
 @pytest.mark.parametrize(
@@ -93,7 +96,7 @@ FIFTY = [SuccessfulDeployment(9, 9)] * 50
             [SuccessfulDeployment(9, 7), SuccessfulDeployment(7, 1)],
             7,
         ),  # 8 was rolled back, so it is not among them
-        (9, [*FIFTY, SuccessfulDeployment(9, 7), SuccessfulDeployment(7, 1)], 7),
+        (9, [*FIFTY_REDEPLOYMENTS, SuccessfulDeployment(9, 7), SuccessfulDeployment(7, 1)], 7),
         (
             9,
             [*[SuccessfulDeployment(9)] * 50, SuccessfulDeployment(9), SuccessfulDeployment(7)],
@@ -114,7 +117,7 @@ FIFTY = [SuccessfulDeployment(9, 9)] * 50
             [SuccessfulDeployment(9, 7), SuccessfulDeployment(7, 1)],
             9,
         ),  # somebody else brought 7 back
-        (9, [*FIFTY], None),
+        (9, [*FIFTY_REDEPLOYMENTS], None),
         (9, [], None),
     ],
 )

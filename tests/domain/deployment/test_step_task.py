@@ -21,7 +21,7 @@ SERVER = {
 }
 
 
-def build(*containers, **task):
+def build_migration_definition(*containers, **task):
     revision = {"family": "orders", "containerDefinitions": list(containers), **task}
     return build_step_definition(revision, "app", ("/app", "migrate", "$HOME"), [RAFT_PORT])
 
@@ -29,7 +29,7 @@ def build(*containers, **task):
 def test_the_command_replaces_the_server_and_keeps_its_settings_and_roles():
     roles = {"taskRoleArn": "arn:task", "executionRoleArn": "arn:execution"}
     command = {"entryPoint": ["/app"], "command": ["migrate", "$HOME"]}
-    assert build(SERVER, **roles) == {
+    assert build_migration_definition(SERVER, **roles) == {
         "family": "pre-deploy-orders",
         "containerDefinitions": [{**SETTINGS, **command, "essential": True, "portMappings": []}],
         **roles,
@@ -41,7 +41,7 @@ def test_only_the_sidecars_that_the_container_needs_are_kept():
         "dependsOn": [{"containerName": "proxy", "condition": "START"}],
         "logConfiguration": {"logDriver": "awsfirelens"},
     }
-    definition = build(
+    definition = build_migration_definition(
         {"name": "mesh"},
         {"name": "certificates"},
         {"name": "proxy", "volumesFrom": [{"sourceContainer": "certificates"}]},
@@ -57,9 +57,11 @@ def test_only_the_sidecars_that_the_container_needs_are_kept():
 def test_a_needed_sidecar_that_could_join_the_cluster_is_rejected():
     app = SETTINGS | {"dependsOn": [{"containerName": "etcd", "condition": "START"}]}
     with pytest.raises(ValueError, match="etcd, which listens on Raft port 2380"):
-        build(app, SERVER | {"name": "etcd"})
+        build_migration_definition(app, SERVER | {"name": "etcd"})
 
 
 def test_the_task_needs_no_ebs_volume():
-    definition = build(SERVER, volumes=[{"name": "data", "configuredAtLaunch": True}])
+    definition = build_migration_definition(
+        SERVER, volumes=[{"name": "data", "configuredAtLaunch": True}]
+    )
     assert definition["volumes"] == [{"name": "data"}]

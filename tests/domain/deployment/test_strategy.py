@@ -109,7 +109,7 @@ def test_bake_warning_includes_the_duration() -> None:
 # ECS's lifecycle stages are reported under CodeDeploy's names.
 
 
-ALL = (
+CODEDEPLOY_STAGES = (
     *("BeforeInstall", "Install", "AfterInstall", "AllowTestTraffic", "AfterAllowTestTraffic"),
     *("BeforeAllowTraffic", "AllowTraffic", "AfterAllowTraffic"),
 )
@@ -139,7 +139,7 @@ def test_ecs_stage_determines_which_codedeploy_stages_are_done_or_running(
     stage: str, done: int, running: str | None
 ) -> None:
     found = infer_stage_statuses(stage)
-    assert tuple(each.name for each in found) == ALL
+    assert tuple(each.name for each in found) == CODEDEPLOY_STAGES
     assert [each.status for each in found].count(StageStatus.DONE) == done
     assert (
         next((each.name for each in found if each.status is StageStatus.RUNNING), None) == running

@@ -6,7 +6,7 @@ from quorumshift.domain.deployment.serving import ForwardedGroup, Routing, merge
 from quorumshift.domain.deployment.traffic_shift import find_unshifted_traffic
 
 
-def rule(**weights):
+def build_rule(**weights):
     """Build a listener rule from target group weights. In these tests, ``a`` is blue and ``b`` is
     green."""
     return Routing(
@@ -15,17 +15,17 @@ def rule(**weights):
 
 
 def test_routes_that_forward_only_to_green_pass():
-    assert find_unshifted_traffic([rule(a=0, b=100), rule(b=1)], ["b"]) == ""
+    assert find_unshifted_traffic([build_rule(a=0, b=100), build_rule(b=1)], ["b"]) == ""
 
 
 @pytest.mark.parametrize(
     ("rules", "green", "reason"),
     [
-        ([rule(a=1, b=99)], ["b"], "rule forwards to a"),
-        ([rule(b=1), rule(a=1)], ["b"], "rule forwards to a"),
-        ([rule(a=0, b=0)], ["b"], "doesn't forward to any target group"),
+        ([build_rule(a=1, b=99)], ["b"], "rule forwards to a"),
+        ([build_rule(b=1), build_rule(a=1)], ["b"], "rule forwards to a"),
+        ([build_rule(a=0, b=0)], ["b"], "doesn't forward to any target group"),
         ([], ["b"], "no rule on the production listener"),
-        ([rule(b=1)], [], "ECS doesn't list a target group"),
+        ([build_rule(b=1)], [], "ECS doesn't list a target group"),
     ],
 )
 def test_routing_that_is_not_entirely_to_green_prevents_the_handover(rules, green, reason):
@@ -33,4 +33,7 @@ def test_routing_that_is_not_entirely_to_green_prevents_the_handover(rules, gree
 
 
 def test_merged_rules_count_equally_whatever_the_scale_of_their_weights():
-    assert [one.weight for one in merge_groups([rule(a=1), rule(a=0, b=100)])] == [100, 100]
+    assert [one.weight for one in merge_groups([build_rule(a=1), build_rule(a=0, b=100)])] == [
+        100,
+        100,
+    ]

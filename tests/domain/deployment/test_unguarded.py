@@ -5,7 +5,7 @@ import pytest
 from quorumshift.domain.deployment.percentages import Percentages, describe_unguarded_deployment
 
 
-def services(service_count, desired, minimum_percent, maximum_percent, static=False):
+def build_services(service_count, desired, minimum_percent, maximum_percent, static=False):
     """Build identical services with ``desired`` tasks each. ``static`` selects static
     membership."""
     percent = {"minimumHealthyPercent": minimum_percent, "maximumPercent": maximum_percent}
@@ -42,6 +42,6 @@ def services(service_count, desired, minimum_percent, maximum_percent, static=Fa
     ],
 )
 def test_unguarded_deployment_is_predicted_from_the_minimum_and_maximum_percent(given, does, ends):
-    text = describe_unguarded_deployment(services(*given))
+    text = describe_unguarded_deployment(build_services(*given))
     assert does in text
     assert text.endswith(ends)

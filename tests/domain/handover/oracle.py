@@ -223,7 +223,7 @@ def solve(puzzle: Puzzle, start: State) -> tuple[int, Cost] | None:
     return None
 
 
-def cost_of(puzzle: Puzzle, weakest: int, rows: tuple[PathRow, ...]) -> Cost:
+def compute_path_cost(puzzle: Puzzle, weakest: int, rows: tuple[PathRow, ...]) -> Cost:
     """What a planned path costs. Raises ``AssertionError`` if one of its steps is not allowed."""
     puzzle = replace(puzzle, weakest=weakest)
     total: Cost = (0,) * (10 + LEVELS)

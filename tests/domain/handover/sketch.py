@@ -28,7 +28,7 @@ from quorumshift.domain.handover.steps import Step, StepKind
 from tests.domain.strategies import ETCD, LAST, LATER, NOW, TERM, fleet
 
 _ENDED = {"task": None, "colour": Colour.NONE, "ready": False, "locked_until": None}
-OF_NODE: dict[str, dict[str, Any]] = {
+NODE_KEYWORDS: dict[str, dict[str, Any]] = {
     "expiring": {"locked_until": NOW + 60},
     "pinned": {"locked_until": LATER, "foreign_until": LATER},
     "shared": {"locked_until": LATER, "foreign_until": NOW + 600},
@@ -49,7 +49,7 @@ OF_NODE: dict[str, dict[str, Any]] = {
 - ``reused``: another task has the address, and is locked.
 """
 
-OF_REPORT: dict[str, dict[str, Any]] = {
+REPORT_KEYWORDS: dict[str, dict[str, Any]] = {
     "stale": {"term": TERM - 1},
     "leaderless": {"leader": None},
     "applying": {"applied_index": LAST - 251},
@@ -58,7 +58,7 @@ OF_REPORT: dict[str, dict[str, Any]] = {
 }
 """Keywords that change the status reported by the nodes whose addresses follow them."""
 
-OTHERS = {
+OTHER_KEYWORDS = {
     "to": "the colour that should vote",
     "refused": "steps to avoid: `admit g1, lock b1`",
     "without": "addresses that are left out of the goal",
@@ -84,7 +84,14 @@ class Sketch:
     def __init__(self, line: str) -> None:
         parts = (part.strip().partition(" ") for part in line.split(";"))
         self.words = {word: rest for word, _, rest in parts if word}
-        assert self.words.keys() <= {*_FLEET, *_POLICY, *_DIALECT, *OF_NODE, *OF_REPORT, *OTHERS}
+        assert self.words.keys() <= {
+            *_FLEET,
+            *_POLICY,
+            *_DIALECT,
+            *NODE_KEYWORDS,
+            *REPORT_KEYWORDS,
+            *OTHER_KEYWORDS,
+        }
         self.to = Colour(self.words.get("to", "green"))
         self.policy = Policy(**self._values(_POLICY))
         self.dialect = replace(ETCD, **self._values(_DIALECT))
@@ -112,16 +119,16 @@ class Sketch:
         )
 
     def _changed(self, node: Node) -> Node:
-        for word, change in OF_NODE.items():
+        for word, change in NODE_KEYWORDS.items():
             if node.address in self.addresses(word):
                 node = replace(node, **change)
-        for word, change in OF_REPORT.items():
+        for word, change in REPORT_KEYWORDS.items():
             if node.report and node.address in self.addresses(word):
                 node = replace(node, report=replace(node.report, **change))
         return node
 
 
-def words(step: Step | None) -> str:
+def format_step(step: Step | None) -> str:
     """Return the step's kind and targets, such as ``lock b1 b2``."""
     if step is None:
         return "nothing"

@@ -34,9 +34,9 @@ from tests.domain.strategies import (
     ETCD,
     dialects,
     fleet,
+    mid_handover_observations,
     observations,
     policies,
-    under_way,
 )
 
 GREENS = Goal(frozenset({"g1", "g2", "g3"}))
@@ -44,7 +44,7 @@ BLUES = Goal(frozenset({"b1", "b2", "b3"}))
 
 
 @settings(max_examples=100, deadline=None)
-@given(observations() | under_way(), dialects(), policies())
+@given(observations() | mid_handover_observations(), dialects(), policies())
 def test_fallback_goal_is_green_or_blue_and_a_blue_goal_never_changes(
     observation: ClusterObservation, dialect: Capabilities, policy: Policy
 ) -> None:

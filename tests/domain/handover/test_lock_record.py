@@ -26,15 +26,15 @@ from quorumshift.domain.handover.lock_record import (
 )
 
 NOW = 1_790_000_000.0
-HOURS = 7200.0
-MINUTES = 120
+TWO_HOURS = 7200.0
+LOCK_MINUTES = 120
 
 
 @pytest.mark.parametrize("before", [None, NOW, NOW + 12.25])
 def test_a_record_can_be_read_back_from_its_tag(before: float | None) -> None:
-    read = parse_lock_record(LockRecord(NOW + HOURS, before).text())
+    read = parse_lock_record(LockRecord(NOW + TWO_HOURS, before).text())
     assert read is not None
-    assert read.until == NOW + HOURS
+    assert read.until == NOW + TWO_HOURS
     assert (read.before is None) is (before is None)
     assert (before or 0) <= (read.before or 0) < (before or 0) + 1
 
@@ -49,92 +49,99 @@ def test_missing_or_malformed_lock_tag_is_ignored(text: str | None) -> None:
 
 
 def test_release_removes_protection_from_a_previously_unprotected_task() -> None:
-    record = build_lock_record(None, None, NOW, MINUTES)
-    assert record == LockRecord(NOW + HOURS)
-    assert find_external_expiry(record, NOW + HOURS + 3) is None
-    assert minutes_to_restore(record, NOW + HOURS + 3, NOW + 600) == 0
+    record = build_lock_record(None, None, NOW, LOCK_MINUTES)
+    assert record == LockRecord(NOW + TWO_HOURS)
+    assert find_external_expiry(record, NOW + TWO_HOURS + 3) is None
+    assert minutes_to_restore(record, NOW + TWO_HOURS + 3, NOW + 600) == 0
 
 
 def test_release_removes_a_lock_that_ecs_does_not_report_yet() -> None:
     """Otherwise only the record would be removed, and the lock would count as external protection
     for hours (seed 129028 of the crash matrix)."""
-    assert minutes_to_restore(LockRecord(NOW + HOURS), None, NOW) == 0
+    assert minutes_to_restore(LockRecord(NOW + TWO_HOURS), None, NOW) == 0
     assert minutes_to_restore(LockRecord(NOW), None, NOW) is None
     assert minutes_to_restore(None, None, NOW) is None
 
 
 def test_shorter_external_protection_is_extended_and_restored_on_release() -> None:
     theirs = NOW + 1800
-    record = build_lock_record(None, theirs, NOW, MINUTES)
-    assert record == LockRecord(NOW + HOURS, theirs)
-    assert find_external_expiry(record, NOW + HOURS) == theirs
-    assert minutes_to_restore(record, NOW + HOURS, NOW + 600) == 20
-    assert minutes_to_restore(record, NOW + HOURS, NOW + 601) == 20, "never for less than it was"
-    assert minutes_to_restore(record, NOW + HOURS, NOW + 1800) == 0
+    record = build_lock_record(None, theirs, NOW, LOCK_MINUTES)
+    assert record == LockRecord(NOW + TWO_HOURS, theirs)
+    assert find_external_expiry(record, NOW + TWO_HOURS) == theirs
+    assert minutes_to_restore(record, NOW + TWO_HOURS, NOW + 600) == 20
+    assert minutes_to_restore(record, NOW + TWO_HOURS, NOW + 601) == 20, (
+        "never for less than it was"
+    )
+    assert minutes_to_restore(record, NOW + TWO_HOURS, NOW + 1800) == 0
 
 
 def test_longer_external_protection_is_left_alone() -> None:
-    theirs = NOW + HOURS + 1
-    assert build_lock_record(None, theirs, NOW, MINUTES) is None
-    assert build_lock_record(LockRecord(NOW + 60), theirs, NOW, MINUTES) is None
+    theirs = NOW + TWO_HOURS + 1
+    assert build_lock_record(None, theirs, NOW, LOCK_MINUTES) is None
+    assert build_lock_record(LockRecord(NOW + 60), theirs, NOW, LOCK_MINUTES) is None
     assert minutes_to_restore(None, theirs, NOW) is None
 
 
 def test_renewal_remembers_external_protection_that_has_not_expired() -> None:
-    first = LockRecord(NOW + HOURS, NOW + 4000)
-    again = build_lock_record(first, NOW + HOURS, NOW + 3600, MINUTES)
-    assert again == LockRecord(NOW + 3600 + HOURS, NOW + 4000)
-    late = build_lock_record(first, NOW + HOURS, NOW + 4000, MINUTES)
-    assert late == LockRecord(NOW + 4000 + HOURS), "which has ended by then"
+    first = LockRecord(NOW + TWO_HOURS, NOW + 4000)
+    again = build_lock_record(first, NOW + TWO_HOURS, NOW + 3600, LOCK_MINUTES)
+    assert again == LockRecord(NOW + 3600 + TWO_HOURS, NOW + 4000)
+    late = build_lock_record(first, NOW + TWO_HOURS, NOW + 4000, LOCK_MINUTES)
+    assert late == LockRecord(NOW + 4000 + TWO_HOURS), "which has ended by then"
 
 
 def test_a_task_that_protects_itself_during_a_lock_stays_protected() -> None:
-    record, theirs = LockRecord(NOW + HOURS), NOW + HOURS + 600
+    record, theirs = LockRecord(NOW + TWO_HOURS), NOW + TWO_HOURS + 600
     assert find_external_expiry(record, theirs) == theirs
     assert minutes_to_restore(record, theirs, NOW + 600) is None
-    assert build_lock_record(record, theirs, NOW + 3600, MINUTES) == LockRecord(
-        NOW + 3600 + HOURS, theirs
+    assert build_lock_record(record, theirs, NOW + 3600, LOCK_MINUTES) == LockRecord(
+        NOW + 3600 + TWO_HOURS, theirs
     )
 
 
 def test_a_task_that_ends_its_protection_during_a_lock_is_locked_again() -> None:
-    record = LockRecord(NOW + HOURS, NOW + 3600)
+    record = LockRecord(NOW + TWO_HOURS, NOW + 3600)
     assert minutes_to_restore(record, None, NOW) is None
-    assert build_lock_record(record, None, NOW + 60, MINUTES) == LockRecord(NOW + 60 + HOURS)
+    assert build_lock_record(record, None, NOW + 60, LOCK_MINUTES) == LockRecord(
+        NOW + 60 + TWO_HOURS
+    )
 
 
 def test_expiry_within_two_minutes_of_a_recorded_time_matches_the_record() -> None:
-    record, until = LockRecord(NOW + HOURS), NOW + HOURS + SLACK_SECONDS
+    record, until = LockRecord(NOW + TWO_HOURS), NOW + TWO_HOURS + SLACK_SECONDS
     assert find_external_expiry(record, until) is None
     assert find_external_expiry(record, until + 1) == until + 1
-    theirs = LockRecord(NOW + HOURS, NOW + 3600)
+    theirs = LockRecord(NOW + TWO_HOURS, NOW + 3600)
     assert find_external_expiry(theirs, NOW + 3600 + SLACK_SECONDS) == NOW + 3600 + SLACK_SECONDS
     assert find_external_expiry(theirs, NOW + 3600 + SLACK_SECONDS + 1) == NOW + 3600
 
 
 def test_protection_that_expires_exactly_now_counts_as_expired() -> None:
-    record = LockRecord(NOW + HOURS, NOW)
+    record = LockRecord(NOW + TWO_HOURS, NOW)
     assert minutes_to_restore(record, NOW, NOW) is None
-    assert minutes_to_restore(LockRecord(NOW + HOURS), NOW, NOW) is None
+    assert minutes_to_restore(LockRecord(NOW + TWO_HOURS), NOW, NOW) is None
     assert minutes_to_restore(LockRecord(NOW), NOW - 1, NOW) is None
-    assert minutes_to_restore(record, NOW + HOURS, NOW) == 0
-    assert build_lock_record(None, NOW, NOW, MINUTES) == LockRecord(NOW + HOURS)
-    assert build_lock_record(None, NOW + HOURS, NOW, MINUTES) == LockRecord(
-        NOW + HOURS, NOW + HOURS
+    assert minutes_to_restore(record, NOW + TWO_HOURS, NOW) == 0
+    assert build_lock_record(None, NOW, NOW, LOCK_MINUTES) == LockRecord(NOW + TWO_HOURS)
+    assert build_lock_record(None, NOW + TWO_HOURS, NOW, LOCK_MINUTES) == LockRecord(
+        NOW + TWO_HOURS, NOW + TWO_HOURS
     )
 
 
 def test_restored_protection_is_capped_at_the_ecs_maximum() -> None:
     most = MAX_PROTECTION_MINUTES * 60
-    record = LockRecord(NOW + most + HOURS, NOW + most + 600)
-    assert minutes_to_restore(record, NOW + most + HOURS, NOW) == MAX_PROTECTION_MINUTES
-    assert minutes_to_restore(record, NOW + most + HOURS, NOW + 1200) == MAX_PROTECTION_MINUTES - 10
+    record = LockRecord(NOW + most + TWO_HOURS, NOW + most + 600)
+    assert minutes_to_restore(record, NOW + most + TWO_HOURS, NOW) == MAX_PROTECTION_MINUTES
+    assert (
+        minutes_to_restore(record, NOW + most + TWO_HOURS, NOW + 1200)
+        == MAX_PROTECTION_MINUTES - 10
+    )
 
 
 @given(
     theirs=st.none() | st.floats(NOW + 1, NOW + MAX_PROTECTION_MINUTES * 60),
     minutes=st.integers(60, MAX_PROTECTION_MINUTES),
-    later=st.floats(0, HOURS),
+    later=st.floats(0, TWO_HOURS),
     delay=st.floats(0, SLACK_SECONDS),
 )
 def test_crash_between_tagging_and_protecting_a_task_preserves_external_protection(

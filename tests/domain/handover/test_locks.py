@@ -35,11 +35,11 @@ from quorumshift.domain.request.request import BUILD_DEADLINE_SECONDS
 from tests.domain.strategies import ETCD, NOW, fleet
 
 POLICY = Policy(lock_minutes=120)
-NOBODY: frozenset[str] = frozenset()
+EMPTY_GOAL: frozenset[str] = frozenset()
 """No node is about to become a voter."""
 
 
-def ending(observation: ClusterObservation, seconds: float) -> ClusterObservation:
+def expire_locks_in(observation: ClusterObservation, seconds: float) -> ClusterObservation:
     nodes = (
         replace(node, locked_until=NOW + seconds if node.locked_until else None)
         for node in observation.nodes
@@ -117,25 +117,25 @@ def test_without_a_leader_voters_that_answer_are_locked() -> None:
 
 def test_a_lock_with_little_time_left_is_renewed() -> None:
     observation = fleet(3, 3, locked="b1 b2")
-    assert plan_lock_renewal(ending(observation, 1801), NOBODY, POLICY) is None
-    step = plan_lock_renewal(ending(observation, 1800), NOBODY, POLICY)
+    assert plan_lock_renewal(expire_locks_in(observation, 1801), EMPTY_GOAL, POLICY) is None
+    step = plan_lock_renewal(expire_locks_in(observation, 1800), EMPTY_GOAL, POLICY)
     assert step is not None
     assert (step.kind, step.tasks) == (StepKind.LOCK, ("task/b1", "task/b2"))
-    assert plan_quorum_lock(ending(observation, 60), POLICY) == plan_lock_renewal(
-        ending(observation, 60), NOBODY, POLICY
+    assert plan_quorum_lock(expire_locks_in(observation, 60), POLICY) == plan_lock_renewal(
+        expire_locks_in(observation, 60), EMPTY_GOAL, POLICY
     )
 
 
 def test_lock_without_a_healthy_vote_is_renewed_only_for_a_future_voter() -> None:
     silent = fleet(3, 3, locked="b3 g1", silent="b3")
-    assert plan_lock_renewal(ending(silent, 60), NOBODY, POLICY) is None
-    step = plan_lock_renewal(ending(silent, 60), frozenset({"g1"}), POLICY)
+    assert plan_lock_renewal(expire_locks_in(silent, 60), EMPTY_GOAL, POLICY) is None
+    step = plan_lock_renewal(expire_locks_in(silent, 60), frozenset({"g1"}), POLICY)
     assert step is not None
     assert step.tasks == ("task/g1",)
 
 
 def test_a_plan_renews_before_anything_else_even_during_an_election() -> None:
-    observation = ending(fleet(3, 3, locked="b1 b2", leader=""), 60)
+    observation = expire_locks_in(fleet(3, 3, locked="b1 b2", leader=""), 60)
     found = plan_handover(observation, Goal(frozenset({"g1", "g2", "g3"})), ETCD, POLICY)
     assert found.decision is PlanDecision.STEP
     assert found.step is not None
@@ -155,19 +155,21 @@ def test_locking_all_voters_skips_an_unresponsive_voter() -> None:
     assert plan_locking_all_voters(fleet(3, 0, locked="b1 b2", silent="b3"), POLICY) is None
 
 
-UNLOCKING = replace(POLICY, reconcile=False)
+NO_RECONCILE = replace(POLICY, reconcile=False)
 
 
-def given_back(observation: ClusterObservation, policy: Policy = UNLOCKING) -> set[str]:
+def find_releasable_addresses(
+    observation: ClusterObservation, policy: Policy = NO_RECONCILE
+) -> set[str]:
     return {node.address for node in list_unneeded_locks(observation, policy)}
 
 
 def test_voters_stay_locked_after_a_deployment_only_if_reconcile_is_on() -> None:
     observation = fleet(3, 3, locked="b2 g1")
-    assert given_back(observation, POLICY) == {"g1"}
-    assert given_back(observation) == {"b2", "g1"}
-    assert given_back(fleet(3, 3)) == set()
-    assert given_back(ending(observation, -1)) == set()
+    assert find_releasable_addresses(observation, POLICY) == {"g1"}
+    assert find_releasable_addresses(observation) == {"b2", "g1"}
+    assert find_releasable_addresses(fleet(3, 3)) == set()
+    assert find_releasable_addresses(expire_locks_in(observation, -1)) == set()
 
 
 def test_too_few_locks_are_spread_over_both_colours() -> None:
@@ -192,7 +194,9 @@ def test_the_shortest_lock_outlasts_a_handover() -> None:
     assert MIN_LOCK_MINUTES * 60 > LONGEST_SECONDS
 
 
-def protected(observation: ClusterObservation, *addresses: str) -> ClusterObservation:
+def mark_externally_protected(
+    observation: ClusterObservation, *addresses: str
+) -> ClusterObservation:
     nodes = (
         replace(node, foreign_until=node.locked_until) if node.address in addresses else node
         for node in observation.nodes
@@ -201,20 +205,22 @@ def protected(observation: ClusterObservation, *addresses: str) -> ClusterObserv
 
 
 def test_externally_protected_tasks_are_not_released() -> None:
-    seen = protected(fleet(3, 3, locked="b1 b2 g1"), "b2", "g1")
-    assert given_back(seen) == {"b1"}
-    assert given_back(protected(seen, "b1", "b2", "g1")) == set()
+    seen = mark_externally_protected(fleet(3, 3, locked="b1 b2 g1"), "b2", "g1")
+    assert find_releasable_addresses(seen) == {"b1"}
+    assert find_releasable_addresses(mark_externally_protected(seen, "b1", "b2", "g1")) == set()
 
 
 def test_releasing_our_lock_on_an_externally_protected_task_frees_no_slot() -> None:
     seen = fleet(3, 3, locked="g1 g2 g3")
     over = tuple(replace(n, foreign_until=NOW + 60 if n.locked_until else None) for n in seen.nodes)
-    assert given_back(replace(seen, nodes=over)) == {"g1", "g2", "g3"}
+    assert find_releasable_addresses(replace(seen, nodes=over)) == {"g1", "g2", "g3"}
     assert plan_quorum_lock(replace(seen, nodes=over), POLICY) is None
 
 
 def test_externally_protected_task_occupies_a_lock_slot() -> None:
-    step = plan_quorum_lock(protected(fleet(3, 3, locked="g1 g2 g3"), "g1", "g3"), POLICY)
+    step = plan_quorum_lock(
+        mark_externally_protected(fleet(3, 3, locked="g1 g2 g3"), "g1", "g3"), POLICY
+    )
     assert step is not None
     assert (step.kind, step.tasks) == (StepKind.RELEASE, ("task/g2",))
 

@@ -48,14 +48,14 @@ from quorumshift.domain.handover.planner import plan_handover
 from quorumshift.domain.handover.search.space import Space
 from quorumshift.domain.handover.steps import Goal, PathRow, Plan, PlanDecision
 from quorumshift.report.forecast import Objective, simulate_observation
-from tests.domain.handover.oracle import Puzzle, State, cost_of, solve
+from tests.domain.handover.oracle import Puzzle, State, compute_path_cost, solve
 from tests.domain.handover.sketch import Sketch
-from tests.domain.strategies import ETCD, LACKING, fleet, under_way
+from tests.domain.strategies import ETCD, LACKING, fleet, mid_handover_observations
 
-SMALL = Policy(tolerance=0, minimum_voters=1)
+SMALL_CLUSTER_POLICY = Policy(tolerance=0, minimum_voters=1)
 
 
-def route(path: tuple[PathRow, ...]) -> str:
+def summarize_path(path: tuple[PathRow, ...]) -> str:
     """List the path's voter counts: ``2/3`` is two blue and three green, and ``G`` means that green
     leads."""
     stations: list[str] = []
@@ -66,7 +66,7 @@ def route(path: tuple[PathRow, ...]) -> str:
     return " ".join(stations)
 
 
-def planned(observation: ClusterObservation, policy: Policy | None = None) -> Plan:
+def plan_to_green(observation: ClusterObservation, policy: Policy | None = None) -> Plan:
     return plan_handover(observation, goal_for(observation, Colour.GREEN), ETCD, policy or Policy())
 
 
@@ -80,21 +80,21 @@ def planned(observation: ClusterObservation, policy: Policy | None = None) -> Pl
 def test_three_and_five_node_handovers_follow_the_documented_paths(
     size: int, stations: str
 ) -> None:
-    assert route(planned(fleet(size, size)).path) == stations
+    assert summarize_path(plan_to_green(fleet(size, size)).path) == stations
 
 
 def test_fourth_lock_slot_lets_all_green_nodes_join_before_blue_is_removed() -> None:
     observation = fleet(3, 3, desired=4)
     goal = Goal(frozenset({"g1", "g2", "g3"}))
     found = plan_handover(observation, goal, ETCD, Policy())
-    assert route(found.path) == "3/0 3/1 3/2 3/3 2/3 2/3G 1/3G 0/3G"
+    assert summarize_path(found.path) == "3/0 3/1 3/2 3/3 2/3 2/3G 1/3G 0/3G"
 
 
 def test_path_has_exactly_one_configuration_whose_quorum_needs_both_colours() -> None:
     for size in (3, 4, 5, 7, 9):
-        path = planned(fleet(size, size)).path
+        path = plan_to_green(fleet(size, size)).path
         mixed = {(row.blue, row.green) for row in path if row.mixed}
-        assert len(mixed) == 1, f"{size}: {route(path)}"
+        assert len(mixed) == 1, f"{size}: {summarize_path(path)}"
         assert sum(row.point_of_no_return for row in path) == 1
 
 
@@ -115,27 +115,27 @@ def test_green_voters_and_a_quorum_stay_locked_along_the_whole_path(size: int, b
 
 def test_handover_waits_for_an_externally_held_lock_slot_unless_allow_unlocked_is_set() -> None:
     it = Sketch("pinned b1")
-    found = planned(it.seen)
+    found = plan_to_green(it.seen)
     assert (found.decision, len(found.path)) == (PlanDecision.WAIT, 1)
     assert "protection on b1 was set outside quorumshift. Remove that protection" in found.sentence
-    allowed = planned(it.seen, Policy(allow_unlocked=True))
+    allowed = plan_to_green(it.seen, Policy(allow_unlocked=True))
     assert allowed.path[-1].voters == ("g1", "g2", "g3")
 
 
 def test_single_task_handover_is_blocked_unless_allow_unlocked_is_set() -> None:
-    assert planned(fleet(1, 1), SMALL).decision is PlanDecision.BLOCKED
+    assert plan_to_green(fleet(1, 1), SMALL_CLUSTER_POLICY).decision is PlanDecision.BLOCKED
     unlocked = Policy(tolerance=0, minimum_voters=1, allow_unlocked=True)
-    assert planned(fleet(1, 1), unlocked).decision is PlanDecision.STEP
+    assert plan_to_green(fleet(1, 1), unlocked).decision is PlanDecision.STEP
 
 
 PUZZLES: dict[str, tuple[Callable[[], ClusterObservation], Policy]] = {
     "three": (lambda: fleet(3, 3), Policy()),
     "three, a lock more": (lambda: fleet(3, 3, desired=4), Policy()),
     "three, nothing to spare asked": (lambda: fleet(3, 3), Policy(tolerance=0)),
-    "two": (lambda: fleet(2, 2), SMALL),
-    "one to three": (lambda: fleet(1, 3), SMALL),
-    "three to one": (lambda: fleet(3, 1, desired=3), SMALL),
-    "two to three": (lambda: fleet(2, 3), SMALL),
+    "two": (lambda: fleet(2, 2), SMALL_CLUSTER_POLICY),
+    "one to three": (lambda: fleet(1, 3), SMALL_CLUSTER_POLICY),
+    "three to one": (lambda: fleet(3, 1, desired=3), SMALL_CLUSTER_POLICY),
+    "two to three": (lambda: fleet(2, 3), SMALL_CLUSTER_POLICY),
     "one of three is silent": (lambda: fleet(3, 3, silent="b2"), Policy()),
     "the task of one of three is gone": (lambda: fleet(3, 3, gone="b2"), Policy()),
     "half-way": (lambda: fleet(3, 3, voters="b1 b2 g1", locked="b1 g1"), Policy()),
@@ -143,7 +143,7 @@ PUZZLES: dict[str, tuple[Callable[[], ClusterObservation], Policy]] = {
     "all vote": (lambda: fleet(3, 3, voters="b1 b2 b3 g1 g2 g3"), Policy()),
     "locks where nobody votes": (lambda: fleet(3, 3, locked="g1 g2 g3"), Policy()),
     "blue is limited": (lambda: fleet(3, 3, limited="b1 b2 b3"), Policy()),
-    "blue is limited, two": (lambda: fleet(2, 2, limited="b1 b2"), SMALL),
+    "blue is limited, two": (lambda: fleet(2, 2, limited="b1 b2"), SMALL_CLUSTER_POLICY),
     "blue is limited, half-way": (
         lambda: fleet(3, 3, voters="b1 b2 g1", locked="b1 g1", limited="b1 b2"),
         Policy(),
@@ -159,19 +159,19 @@ def test_planned_path_is_as_cheap_as_the_brute_force_optimum(
     name: str, unlocked_green: bool
 ) -> None:
     make, policy = PUZZLES[name]
-    compare(make(), policy, unlocked_green=unlocked_green)
+    assert_path_is_optimal(make(), policy, unlocked_green=unlocked_green)
 
 
 @pytest.mark.parametrize("voters", ["g1 g2 g3", "g1 g2", "b1 g1 g2", "b1 b2 g1 g2"])
 def test_reverse_handover_is_optimal_and_never_releases_a_green_voter(voters: str) -> None:
     leader, locks = voters.split()[-1], " ".join(sorted(voters.split(), reverse=True)[:3])
     seen = fleet(3, 3, voters=voters, leader=leader, locked=locks)
-    compare(seen, Policy(), back=True)
+    assert_path_is_optimal(seen, Policy(), back=True)
     goal = Goal(frozenset({"b1", "b2", "b3"}))
     rows = plan_handover(seen, goal, ETCD, Policy()).path
     for before, after in pairwise(rows):
         unlocked = {at for at in before.locked if at.startswith("g")} - set(after.locked)
-        assert unlocked.isdisjoint(after.voters), route(rows)
+        assert unlocked.isdisjoint(after.voters), summarize_path(rows)
 
 
 def _subsets(addresses: str, *sizes: int) -> list[str]:
@@ -201,7 +201,7 @@ def test_reverse_handover_does_not_release_a_needed_green_voter_to_free_a_lock_s
         assert rows[-1].voters == ("b1", "b2", "b3"), "the last resort gets home"
 
 
-def puzzle_of(
+def build_puzzle(
     observation: ClusterObservation, goal: frozenset[str], policy: Policy, *, back: bool
 ) -> Puzzle:
     """Translate the planner's input for the brute-force solver."""
@@ -236,7 +236,7 @@ def can_remove(node: Node, observation: ClusterObservation) -> bool:
     )
 
 
-def compare(
+def assert_path_is_optimal(
     observation: ClusterObservation,
     policy: Policy,
     keep: bool = False,
@@ -270,7 +270,7 @@ def compare(
         planner_input = replace(planner_input, extra_voters=frozenset(others[:1]))
     path = find_path(planner_input)
     puzzle = replace(
-        puzzle_of(observation, planner_input.wanted, policy, back=back),
+        build_puzzle(observation, planner_input.wanted, policy, back=back),
         has_learners=bool(dialect.learners_at_a_time),
         has_transfer=dialect.leadership_transfer,
         locks_green=not unlocked_green,
@@ -284,7 +284,7 @@ def compare(
     assert (best is None) is (path is None)
     if best is not None and path is not None:
         weakest, cost = best
-        assert cost_of(puzzle, weakest, path) == cost, route(path)
+        assert compute_path_cost(puzzle, weakest, path) == cost, summarize_path(path)
 
 
 def test_search_expands_fewer_than_500_states_for_nine_voters(
@@ -302,26 +302,31 @@ def test_search_expands_fewer_than_500_states_for_nine_voters(
     monkeypatch.setattr(Space, "list_edges", counted)
     for blue, green in ((9, 9), (9, 3), (3, 9), (7, 9)):
         expanded = 0
-        planned(fleet(blue, green))
+        plan_to_green(fleet(blue, green))
         assert expanded < 500, f"{blue} to {green}: {expanded} states"
 
 
 @pytest.mark.extended
 @settings(max_examples=150, deadline=None)
-@given(under_way(), st.integers(0, 1), st.booleans(), st.booleans())
+@given(mid_handover_observations(), st.integers(0, 1), st.booleans(), st.booleans())
 def test_path_is_optimal_from_any_mid_handover_state(
     observation: ClusterObservation, tolerance: int, keep: bool, back: bool
 ) -> None:
-    compare(observation, Policy(tolerance=tolerance), keep, back)
+    assert_path_is_optimal(observation, Policy(tolerance=tolerance), keep, back)
 
 
 @pytest.mark.extended
 @settings(max_examples=150, deadline=None)
-@given(under_way(), st.integers(0, 1), st.booleans(), st.sampled_from(list(LACKING.values())))
+@given(
+    mid_handover_observations(),
+    st.integers(0, 1),
+    st.booleans(),
+    st.sampled_from(list(LACKING.values())),
+)
 def test_path_is_optimal_on_a_server_without_learners_or_leadership_transfer(
     observation: ClusterObservation, tolerance: int, back: bool, dialect: Capabilities
 ) -> None:
-    compare(observation, Policy(tolerance=tolerance), back=back, dialect=dialect)
+    assert_path_is_optimal(observation, Policy(tolerance=tolerance), back=back, dialect=dialect)
 
 
 @pytest.mark.slow
@@ -330,7 +335,7 @@ def test_path_is_optimal_on_a_server_without_learners_or_leadership_transfer(
 def test_a_whole_handover_takes_the_best_path_on_a_server_with_limited_capabilities(
     lacks: str, size: int, tolerance: int
 ) -> None:
-    compare(fleet(size, size), Policy(tolerance=tolerance), dialect=LACKING[lacks])
+    assert_path_is_optimal(fleet(size, size), Policy(tolerance=tolerance), dialect=LACKING[lacks])
 
 
 @pytest.mark.parametrize("lacks", LACKING)
@@ -354,14 +359,14 @@ def test_voter_count_recommended_by_a_blocked_plan_unblocks_the_handover(
 def test_the_nodes_of_a_row_are_sorted() -> None:
     blue, green = (tuple(f"{colour}{at}" for at in range(1, 10)) for colour in "bg")
     seen = fleet(9, 9, learners=" ".join(green), locked=" ".join(blue), behind=" ".join(blue[1:]))
-    (row,) = planned(seen).path
+    (row,) = plan_to_green(seen).path
     assert (row.voters, row.learners, row.locked, row.unhealthy) == (blue, green, blue, blue[1:])
 
 
 # The search's input.
 
 
-def situation(goal: str, leader: str = "b1") -> PlannerInput:
+def build_planner_input(goal: str, leader: str = "b1") -> PlannerInput:
     observation = fleet(3, 3, leader=leader)
     return PlannerInput(
         analyse_cluster(observation, ETCD, Policy()), Goal(frozenset(goal.split())), ETCD, Policy()
@@ -372,12 +377,12 @@ def test_building_a_path_row_without_a_leader_raises() -> None:
     with pytest.raises(
         ValueError, match="cannot plan a handover without a leader: There is no leader"
     ):
-        build_current_row(situation("g1 g2 g3", leader=""))
+        build_current_row(build_planner_input("g1 g2 g3", leader=""))
 
 
 def test_goal_with_any_green_node_counts_as_a_handover_to_green() -> None:
-    assert is_towards_green(situation("b1 b2 g1"))
-    assert not is_towards_green(situation(""))
+    assert is_towards_green(build_planner_input("b1 b2 g1"))
+    assert not is_towards_green(build_planner_input(""))
 
 
 def test_empty_goal_is_not_treated_as_unable_to_remove_the_last_old_voter() -> None:
@@ -388,7 +393,7 @@ def test_empty_goal_is_not_treated_as_unable_to_remove_the_last_old_voter() -> N
 # On its way, the handover keeps the voters spread over the zones.
 
 
-def in_zones(size: int, shift: int) -> ClusterObservation:
+def build_zoned_cluster(size: int, shift: int) -> ClusterObservation:
     """Spread ``size`` tasks of each colour over three zones, with green's rotated by ``shift``."""
     observation = fleet(
         size, size, locked=" ".join(f"b{index}" for index in range(1, quorum(size) + 1))
@@ -406,10 +411,10 @@ def test_quorum_survives_a_zone_failure_at_every_step_with_an_odd_voter_count(
     size: int, shift: int
 ) -> None:
     """An even count is exempt: with four voters in three zones, one zone must hold two."""
-    seen = in_zones(size, shift)
+    seen = build_zoned_cluster(size, shift)
     zone = {node.address: node.zone for node in seen.nodes}
     objective = Objective(Colour.GREEN, ETCD, Policy())
-    while len(path := planned(seen).path) > 1:
+    while len(path := plan_to_green(seen).path) > 1:
         row = path[1]
         seen = simulate_observation(seen, row, objective)
         votes = Counter(zone[address] for address in row.voters)

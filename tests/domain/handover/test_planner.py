@@ -49,16 +49,16 @@ from tests.domain.strategies import (
     ETCD,
     dialects,
     fleet,
+    mid_handover_observations,
     observations,
     policies,
-    under_way,
 )
 
 GREENS = Goal(frozenset({"g1", "g2", "g3"}))
 BLUES = Goal(frozenset({"b1", "b2", "b3"}))
 
 
-def line(row: PathRow) -> str:
+def format_row(row: PathRow) -> str:
     step = row.step
     action = f"{step.kind} {' '.join(step.tasks) or step.address}" if step else "now"
     notes = [f"{row.blue}/{row.green} led by {row.leader}"]
@@ -72,23 +72,23 @@ def line(row: PathRow) -> str:
     return f"{action} → {'; '.join(notes)}"
 
 
-def readable(plan: Plan) -> dict[str, Any]:
+def format_plan(plan: Plan) -> dict[str, Any]:
     """Convert a plan to the form used in the golden files."""
-    return {**to_json(plan), "path": [line(row) for row in plan.path]}
+    return {**to_json(plan), "path": [format_row(row) for row in plan.path]}
 
 
-@pytest.mark.parametrize("name", cases.names("handover"))
+@pytest.mark.parametrize("name", cases.list_cases("handover"))
 def test_plan_matches_the_golden_file(name: str) -> None:
-    asked = cases.question("handover", name)
-    seen = cases.observation("handover", name)
+    asked = cases.load_inputs("handover", name)
+    seen = cases.load_observation("handover", name)
     dialect = from_json(Capabilities, asked["dialect"])
     policy = from_json(Policy, asked["policy"])
     plan = plan_handover(seen, goal_for(seen, Colour(asked["goal"])), dialect, policy)
-    cases.compare("handover", name, "plan", readable(plan))
+    cases.assert_matches_golden("handover", name, "plan", format_plan(plan))
 
 
 def test_at_least_20_golden_cases_exist() -> None:
-    assert len(cases.names("handover")) >= 20
+    assert len(cases.list_cases("handover")) >= 20
 
 
 # Invariants of every plan.
@@ -96,7 +96,7 @@ def test_at_least_20_golden_cases_exist() -> None:
 
 @pytest.mark.extended
 @settings(max_examples=400, deadline=None)
-@given(observations() | under_way(), dialects(), policies())
+@given(observations() | mid_handover_observations(), dialects(), policies())
 def test_every_plan_is_well_formed_and_keeps_the_quorum_tolerance_and_locks(
     observation: ClusterObservation, dialect: Capabilities, policy: Policy
 ) -> None:
@@ -113,11 +113,11 @@ def test_every_plan_is_well_formed_and_keeps_the_quorum_tolerance_and_locks(
             assert not uncertain
             assert not plan.baking
         if plan.path and plan.path[-1].step:
-            check_end(plan, goal, observation)
-            check_path(plan, policy, observation.desired, back=colour is Colour.BLUE)
+            assert_path_reaches_goal(plan, goal, observation)
+            assert_path_is_safe(plan, policy, observation.desired, back=colour is Colour.BLUE)
 
 
-def check_end(plan: Plan, goal: Goal, observation: ClusterObservation) -> None:
+def assert_path_reaches_goal(plan: Plan, goal: Goal, observation: ClusterObservation) -> None:
     """A path ends with the goal. It may end with some voters more, if tasks are missing; or with
     one more, if only that one could have removed the others."""
     last = plan.path[-1]
@@ -134,7 +134,7 @@ def check_end(plan: Plan, goal: Goal, observation: ClusterObservation) -> None:
         assert last_removal_impossible(observation, goal)
 
 
-def check_path(plan: Plan, policy: Policy, desired: int, *, back: bool = False) -> None:
+def assert_path_is_safe(plan: Plan, policy: Policy, desired: int, *, back: bool = False) -> None:
     """Assert that every row keeps the quorum, the required tolerance and its locks."""
     for before, after in pairwise(plan.path):
         healthy = set(after.voters) - set(after.unhealthy)
@@ -149,18 +149,20 @@ def check_path(plan: Plan, policy: Policy, desired: int, *, back: bool = False) 
         changed = set(before.voters) ^ set(after.voters)
         assert len(changed) <= 1
         if changed and plan.cover is LockCover.QUORUM:
-            check_locks(assume_caught_up(before), after, desired)
+            assert_change_keeps_locks(assume_caught_up(before), after, desired)
 
 
-def check_locks(before: PathRow, after: PathRow, desired: int) -> None:
+def assert_change_keeps_locks(before: PathRow, after: PathRow, desired: int) -> None:
     """Before the change as many voters are locked as possible, and after it no more are missing."""
     healthy = set(before.voters) - set(before.unhealthy)
     kept = sum(address.startswith("g") and address in before.locked for address in before.unhealthy)
-    assert before.quorum - lacking(before) >= min(before.quorum, len(healthy), desired - kept)
-    assert lacking(after) <= lacking(before)
+    assert before.quorum - count_missing_locks(before) >= min(
+        before.quorum, len(healthy), desired - kept
+    )
+    assert count_missing_locks(after) <= count_missing_locks(before)
 
 
-def lacking(row: PathRow) -> int:
+def count_missing_locks(row: PathRow) -> int:
     """How many locks are missing until a quorum of healthy voters is locked."""
     healthy = set(row.voters) - set(row.unhealthy)
     return max(0, row.quorum - len(healthy & set(row.locked)))
@@ -275,7 +277,7 @@ def test_three_node_handover_has_the_expected_step_sequence() -> None:
     """The steps in order, as in the log of a rehearsal."""
     path = plan_handover(fleet(3, 3), GREENS, ETCD, Policy()).path
     steps = [row.step for row in path if row.step]
-    assert [sketch.words(step) for step in steps] == [
+    assert [sketch.format_step(step) for step in steps] == [
         "lock b1 b2 g1",
         "admit g1",
         "promote g1",

@@ -13,10 +13,10 @@ from quorumshift.domain.maintenance.notices import (
 
 HOME = ClusterLocation("eu-west-1", "123456789012", "main", ("db-1", "db-2"))
 ECS, TASK = "arn:aws:ecs:eu-west-1:123456789012", "0a" * 16
-DATE = 1_692_227_931.0
+DEADLINE = 1_692_227_931.0
 
 
-def read(resources=(), entities=(), **detail):
+def parse_notice(resources=(), entities=(), **detail):
     """Parse a notice that arrives at time 5 for the services db-1 and db-2 in the ECS cluster
     ``main``."""
     defaults = {
@@ -43,14 +43,18 @@ def read(resources=(), entities=(), **detail):
     ],
 )
 def test_every_service_and_task_format_is_parsed_from_resources_and_entities(name, services, tasks):
-    assert read([name]) == read([], [name]) == Retirement(5.0, DATE, services, tasks)
+    assert (
+        parse_notice([name])
+        == parse_notice([], [name])
+        == Retirement(5.0, DEADLINE, services, tasks)
+    )
 
 
 @pytest.mark.parametrize(
     "name", ["main|web", "other|db-1", f"{ECS}:task/other/{TASK}", f"{ECS}:cluster/db-1", "", None]
 )
 def test_notices_for_other_services_and_clusters_are_ignored(name):
-    assert read([name], [name]) is None
+    assert parse_notice([name], [name]) is None
 
 
 @pytest.mark.parametrize(
@@ -63,21 +67,21 @@ def test_notices_for_other_services_and_clusters_are_ignored(name):
     ],
 )
 def test_notices_for_other_regions_accounts_and_event_types_are_ignored(detail):
-    assert read(["main|db-1"], **detail) is None
+    assert parse_notice(["main|db-1"], **detail) is None
 
 
 @pytest.mark.parametrize(
-    ("text", "deadline"), [("2023-08-16T23:18:51Z", DATE), ("soon", None), (None, None)]
+    ("text", "deadline"), [("2023-08-16T23:18:51Z", DEADLINE), ("soon", None), (None, None)]
 )
 def test_a_notice_counts_even_if_its_date_cannot_be_read(text, deadline):
-    assert read(["main|db-1"], startTime=text).deadline == deadline
+    assert parse_notice(["main|db-1"], startTime=text).deadline == deadline
 
 
 def test_a_replacement_task_is_retired_by_a_new_notice_but_not_by_a_reminder():
     """``Retirement`` starts with the notice's arrival time, and a reminder repeats an earlier
     deadline. The old task dates from time 5, and its replacement from time 20."""
-    first, reminder = Retirement(10, DATE, ("db-1",)), Retirement(30, DATE, ("db-1",))
-    later, by_id = Retirement(40, DATE + 9, ("db-1",)), Retirement(50, DATE, (), (TASK,))
+    first, reminder = Retirement(10, DEADLINE, ("db-1",)), Retirement(30, DEADLINE, ("db-1",))
+    later, by_id = Retirement(40, DEADLINE + 9, ("db-1",)), Retirement(50, DEADLINE, (), (TASK,))
     assert find_task_retirements([reminder, first], "old", "db-1", 5) == [first]
     assert find_task_retirements([reminder, first], "old", "db-2", 5) == []
     assert find_task_retirements([later, reminder, first, by_id], "new", "db-1", 20) == [later]

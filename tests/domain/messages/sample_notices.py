@@ -13,25 +13,36 @@ from quorumshift.domain.messages.notice import (
     build_handover_resumed_notice,
 )
 from quorumshift.domain.messages.outcome import Outcome
-from tests.domain.messages.samples import SAID_NO, SAYS, observed, state
+from tests.domain.messages.samples import (
+    FAILED_HOOK_RESULT,
+    MESSAGE_BUILDER,
+    build_deploy_state,
+    build_failed_poll,
+)
 
 EXECUTION = "arn:aws:states:eu-west-1:123456789012:execution:sample-deploy:one"
-CAUGHT = {"Error": "ClusterUnsafe", "Cause": json.dumps({"errorMessage": "1 of 3 is down"})}
+CAUGHT_ERROR = {"Error": "ClusterUnsafe", "Cause": json.dumps({"errorMessage": "1 of 3 is down"})}
 VERIFIED = {"reasons": ["3 of 3 voters are healthy"]}
 
 
-def told(**overrides: Any) -> DeployState:
+def build_verified_state(**overrides: Any) -> DeployState:
     """Build the state of an execution that has a full ARN and has verified the cluster's health."""
-    return state(execution={"id": EXECUTION}, verification=VERIFIED, **overrides)
+    return build_deploy_state(execution={"id": EXECUTION}, verification=VERIFIED, **overrides)
 
 
-UNDONE = told(observation=observed((SAID_NO,)), stop={"wasRunning": False})
+ROLLED_BACK_STATE = build_verified_state(
+    observation=build_failed_poll((FAILED_HOOK_RESULT,)), stop={"wasRunning": False}
+)
 MESSAGES: dict[str, Callable[[], Notification | Outcome]] = {
-    "started": lambda: SAYS.started(told()),
-    "rolling back": lambda: SAYS.rolling_back(UNDONE, Policy()),
-    "rolled back": lambda: SAYS.rolled_back(UNDONE, Policy()),
-    "deployed": lambda: SAYS.deployed(told()),
-    "failed": lambda: SAYS.failed(told(failure=CAUGHT), "It stands so", touched=True),
-    "refused": lambda: SAYS.failed(told(failure=CAUGHT), "Nothing was touched", touched=False),
+    "started": lambda: MESSAGE_BUILDER.started(build_verified_state()),
+    "rolling back": lambda: MESSAGE_BUILDER.rolling_back(ROLLED_BACK_STATE, Policy()),
+    "rolled back": lambda: MESSAGE_BUILDER.rolled_back(ROLLED_BACK_STATE, Policy()),
+    "deployed": lambda: MESSAGE_BUILDER.deployed(build_verified_state()),
+    "failed": lambda: MESSAGE_BUILDER.failed(
+        build_verified_state(failure=CAUGHT_ERROR), "It stands so", touched=True
+    ),
+    "refused": lambda: MESSAGE_BUILDER.failed(
+        build_verified_state(failure=CAUGHT_ERROR), "Nothing was touched", touched=False
+    ),
     "resumed": lambda: build_handover_resumed_notice("sample", "d-1", EXECUTION),
 }

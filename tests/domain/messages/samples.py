@@ -14,9 +14,9 @@ from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.messages.outcome import Messages
 from quorumshift.domain.serialization import to_json
 
-SAYS = Messages("sample")
+MESSAGE_BUILDER = Messages("sample")
 ARN = "arn:aws:ecs:eu-west-1:123456789012:task-definition/sample:"
-SAID_NO = HookResult("AfterInstall", False, "RuntimeError: boom")
+FAILED_HOOK_RESULT = HookResult("AfterInstall", False, "RuntimeError: boom")
 
 
 REQUEST = {
@@ -28,7 +28,7 @@ REQUEST = {
 read = DeployState.read
 
 
-def state(**overrides: Any) -> DeployState:
+def build_deploy_state(**overrides: Any) -> DeployState:
     """Build the state of an execution whose deployment d-1 replaces sample:11 with sample:12."""
     defaults = {
         "request": REQUEST,
@@ -39,7 +39,7 @@ def state(**overrides: Any) -> DeployState:
     return read(defaults | overrides)
 
 
-def observed(checks: tuple[HookResult, ...]) -> dict[str, Any]:
+def build_failed_poll(checks: tuple[HookResult, ...]) -> dict[str, Any]:
     """Return, as JSON, an assessed poll of a deployment that a hook has failed."""
     deployment = Deployment(
         "d-1", DeploymentStatus.FAILED, ended_by=EndedBy.CHECK, message="hook failed"

@@ -14,26 +14,26 @@ from quorumshift.domain.messages.execution import (
     classify_execution,
 )
 
-TOUCHED = {"deployment": {"id": "d-1"}}
+WITH_DEPLOYMENT = {"deployment": {"id": "d-1"}}
 
 
 @pytest.mark.parametrize(
     ("status", "last", "document", "expected"),
     [
-        ("RUNNING", "PollDeployment", TOUCHED, ExecutionResult.RUNNING),
-        ("SUCCEEDED", "Deployed", TOUCHED, ExecutionResult.DEPLOYED),
+        ("RUNNING", "PollDeployment", WITH_DEPLOYMENT, ExecutionResult.RUNNING),
+        ("SUCCEEDED", "Deployed", WITH_DEPLOYMENT, ExecutionResult.DEPLOYED),
         ("SUCCEEDED", "Skipped", {}, ExecutionResult.SKIPPED),
-        ("FAILED", "RolledBack", TOUCHED, ExecutionResult.ROLLED_BACK),
+        ("FAILED", "RolledBack", WITH_DEPLOYMENT, ExecutionResult.ROLLED_BACK),
         ("FAILED", "Failed", {}, ExecutionResult.REFUSED),
-        ("PENDING_REDRIVE", "Observe", TOUCHED, ExecutionResult.RUNNING),
-        ("FAILED", "Failed", TOUCHED, ExecutionResult.FAILED),
+        ("PENDING_REDRIVE", "Observe", WITH_DEPLOYMENT, ExecutionResult.RUNNING),
+        ("FAILED", "Failed", WITH_DEPLOYMENT, ExecutionResult.FAILED),
         ("FAILED", "Failed", {"outcome": {"touched": True}}, ExecutionResult.FAILED),
         ("FAILED", "Failed", {"outcome": "another version's"}, ExecutionResult.REFUSED),
         ("ABORTED", "VerifyRaft", {}, ExecutionResult.REFUSED),
         ("ABORTED", "CreateDeployment", {}, ExecutionResult.STOPPED),
-        ("ABORTED", "WaitForDeployment", TOUCHED, ExecutionResult.STOPPED),
-        ("ABORTED", "RolledBack", TOUCHED, ExecutionResult.STOPPED),
-        ("TIMED_OUT", "PollRollback", TOUCHED, ExecutionResult.TIMED_OUT),
+        ("ABORTED", "WaitForDeployment", WITH_DEPLOYMENT, ExecutionResult.STOPPED),
+        ("ABORTED", "RolledBack", WITH_DEPLOYMENT, ExecutionResult.STOPPED),
+        ("TIMED_OUT", "PollRollback", WITH_DEPLOYMENT, ExecutionResult.TIMED_OUT),
         ("TIMED_OUT", "VerifyRaft", {}, ExecutionResult.REFUSED),
     ],
 )
@@ -65,7 +65,7 @@ def test_execution_reports_whether_it_is_running_and_its_start_time(
 # Links into the console, in each partition.
 
 
-REST = "123456789012"
+ACCOUNT_ID = "123456789012"
 
 
 @pytest.mark.parametrize(
@@ -79,16 +79,16 @@ REST = "123456789012"
 def test_console_links_use_the_host_of_the_arns_partition(
     partition: str, region: str, host: str
 ) -> None:
-    arn = f"arn:{partition}:states:{region}:{REST}:execution:sample-deploy:one"
+    arn = f"arn:{partition}:states:{region}:{ACCOUNT_ID}:execution:sample-deploy:one"
     assert link_to_execution(arn) == (
         f"https://{host}/states/home?region={region}#/v2/executions/details/{arn}"
     )
-    build = f"arn:{partition}:codebuild:{region}:{REST}:build/sample-build:0f-1"
+    build = f"arn:{partition}:codebuild:{region}:{ACCOUNT_ID}:build/sample-build:0f-1"
     assert link_to_build(build) == (
-        f"https://{host}/codesuite/codebuild/{REST}/projects/sample-build/"
+        f"https://{host}/codesuite/codebuild/{ACCOUNT_ID}/projects/sample-build/"
         f"build/sample-build%3A0f-1/?region={region}"
     )
-    alarm = f"arn:{partition}:cloudwatch:{region}:{REST}:alarm:blue: a/b"
+    alarm = f"arn:{partition}:cloudwatch:{region}:{ACCOUNT_ID}:alarm:blue: a/b"
     assert link_to_alarm(alarm) == (
         f"https://{host}/cloudwatch/home?region={region}#alarmsV2:alarm/blue%3A%20a%2Fb"
     )
@@ -96,7 +96,8 @@ def test_console_links_use_the_host_of_the_arns_partition(
 
 @pytest.mark.parametrize("page", [link_to_execution, link_to_build, link_to_alarm])
 @pytest.mark.parametrize(
-    "arn", ["", "one", "arn:aws", "ARN:aws:x:r:1:z", f"arn:aws-iso:x:us-iso-east-1:{REST}:y:z"]
+    "arn",
+    ["", "one", "arn:aws", "ARN:aws:x:r:1:z", f"arn:aws-iso:x:us-iso-east-1:{ACCOUNT_ID}:y:z"],
 )
 def test_an_invalid_arn_or_unknown_partition_has_no_link(page: object, arn: str) -> None:
     assert callable(page)

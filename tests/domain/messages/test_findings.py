@@ -21,26 +21,26 @@ from quorumshift.report import execution_data as read
 from quorumshift.report.findings import Finding, list_findings
 from quorumshift.report.view import View
 
-Made = dict[str, Any]
+JsonObject = dict[str, Any]
 
 
-def only(document: Made) -> Finding:
+def get_only_finding(document: JsonObject) -> Finding:
     (finding,) = list_findings(document)
     return finding
 
 
-def seen(**observation: Any) -> Made:
+def with_observation(**observation: Any) -> JsonObject:
     return {"observation": observation}
 
 
-def rolled(**rollout: Any) -> Made:
-    return seen(rollout=rollout)
+def with_rollout(**rollout: Any) -> JsonObject:
+    return with_observation(rollout=rollout)
 
 
 REQUEST = {"image": "v7", "description": "", "build": {"repository": "r", "commit": "c", "x": None}}
 REVISION = {"from": "arn:x/app:6", "to": "arn:x/app:7", "image": "r@sha256:1"}
 EVIDENCE = {"voters": ["a", "b"], "learners": ["c"], "healthy": ["a"], "leader": "a", "term": 7}
-LINE = "voters a, b; learners c; leader a, term 7; 1 of 2 healthy"
+CLUSTER_SUMMARY = "voters a, b; learners c; leader a, term 7; 1 of 2 healthy"
 
 
 @pytest.mark.parametrize(
@@ -86,19 +86,19 @@ LINE = "voters a, b; learners c; leader a, term 7; 1 of 2 healthy"
             "d-1 created by an earlier attempt",
         ),
         (
-            rolled(stages=[{"name": "Install", "status": "running"}]),
+            with_rollout(stages=[{"name": "Install", "status": "running"}]),
             "stage",
             "stage Install",
             "Install running",
         ),
         (
-            rolled(stages=[{"name": "Install", "status": "failed", "message": "no room"}]),
+            with_rollout(stages=[{"name": "Install", "status": "failed", "message": "no room"}]),
             "stage",
             "stage Install",
             "Install failed: no room",
         ),
         (
-            rolled(traffic={"blue": 87.5, "green": 12.5}),
+            with_rollout(traffic={"blue": 87.5, "green": 12.5}),
             "traffic",
             "traffic",
             "blue 87.5%, green 12.5%",
@@ -110,19 +110,21 @@ LINE = "voters a, b; learners c; leader a, term 7; 1 of 2 healthy"
             "blue 100%, green 0%",
         ),
         (
-            seen(checks=[{"name": "AfterInstall", "passed": False, "reason": "two tasks"}]),
+            with_observation(
+                checks=[{"name": "AfterInstall", "passed": False, "reason": "two tasks"}]
+            ),
             "hook",
             "hook AfterInstall",
             "AfterInstall: FAIL. two tasks",
         ),
         (
-            seen(alarms=[{"name": "slow", "ringing": True, "reason": "8 > 1"}]),
+            with_observation(alarms=[{"name": "slow", "ringing": True, "reason": "8 > 1"}]),
             "alarm",
             "alarm slow",
             "slow is in ALARM state: 8 > 1",
         ),
         (
-            seen(
+            with_observation(
                 alarms=[{"name": "slow", "ringing": True, "reason": "8 > 1"}],
                 rollout={"ignoresAlarms": True},
             ),
@@ -131,51 +133,55 @@ LINE = "voters a, b; learners c; leader a, term 7; 1 of 2 healthy"
             "slow is in ALARM state (all alarms are ignored): 8 > 1",
         ),
         (
-            seen(alarms=[{"name": "slow", "ringing": False, "off": True}]),
+            with_observation(alarms=[{"name": "slow", "ringing": False, "off": True}]),
             "alarm",
             "alarm slow",
             "slow is disabled in the deployment group",
         ),
         (
-            seen(failures=[{"task": "arn:t/c/7", "reason": "exited", "exitCode": 0}]),
+            with_observation(failures=[{"task": "arn:t/c/7", "reason": "exited", "exitCode": 0}]),
             "task",
             "task arn:t/c/7",
             "green task 7 stopped: exited, exit code 0",
         ),
         (
-            seen(failures=[{"task": "arn:t/c/7", "reason": "exited"}]),
+            with_observation(failures=[{"task": "arn:t/c/7", "reason": "exited"}]),
             "task",
             "task arn:t/c/7",
             "green task 7 stopped: exited",
         ),
         (
-            seen(verdict={"decision": "proceed", "reasons": ["Well."], "evidence": EVIDENCE}),
+            with_observation(
+                verdict={"decision": "proceed", "reasons": ["Well."], "evidence": EVIDENCE}
+            ),
             "raft",
             "cluster",
-            LINE,
+            CLUSTER_SUMMARY,
         ),
         (
-            seen(verdict={"decision": "wait", "reasons": ["Not yet."], "evidence": EVIDENCE}),
+            with_observation(
+                verdict={"decision": "wait", "reasons": ["Not yet."], "evidence": EVIDENCE}
+            ),
             "raft",
             "cluster",
-            f"{LINE}. Not yet.",
+            f"{CLUSTER_SUMMARY}. Not yet.",
         ),
         (
-            seen(verdict={"decision": "proceed", "evidence": {"term": None}}),
+            with_observation(verdict={"decision": "proceed", "evidence": {"term": None}}),
             "raft",
             "cluster",
             "voters unknown; leader none, term None; 0 of 0 healthy",
         ),
-        (seen(analysis={"waits": "for data"}), "metrics", "analysis", "for data"),
-        (seen(unseen="no reply"), "error", "unseen", "Could not query AWS: no reply"),
+        (with_observation(analysis={"waits": "for data"}), "metrics", "analysis", "for data"),
+        (with_observation(unseen="no reply"), "error", "unseen", "Could not query AWS: no reply"),
         (
-            seen(meaning={"error": "AlarmRang", "cause": "it rang", "advice": "Look."}),
+            with_observation(meaning={"error": "AlarmRang", "cause": "it rang", "advice": "Look."}),
             "error",
             "meaning",
             "AlarmRang: it rang. Look.",
         ),
         (
-            seen(meaning={"error": "AlarmRang", "cause": "it rang", "advice": ""}),
+            with_observation(meaning={"error": "AlarmRang", "cause": "it rang", "advice": ""}),
             "error",
             "meaning",
             "AlarmRang: it rang",
@@ -206,9 +212,9 @@ LINE = "voters a, b; learners c; leader a, term 7; 1 of 2 healthy"
     ],
 )
 def test_each_part_of_the_execution_data_produces_exactly_one_finding(
-    document: Made, kind: str, about: str, text: str
+    document: JsonObject, kind: str, about: str, text: str
 ) -> None:
-    found = only(document)
+    found = get_only_finding(document)
     assert (found.kind, found.subject, found.text) == (kind, about, text)
 
 
@@ -229,22 +235,25 @@ NODES = [
         ({"verification": {"decision": "wait", "reasons": ["r"]}}, {"decision": "wait"}),
         ({"deployment": {"id": "d-1"}}, {"id": "d-1"}),
         (
-            rolled(stages=[{"name": "Install", "status": "done"}]),
+            with_rollout(stages=[{"name": "Install", "status": "done"}]),
             {"name": "Install", "status": "done"},
         ),
-        (rolled(traffic={"blue": 90, "green": 10}), {"blue": 90, "green": 10}),
+        (with_rollout(traffic={"blue": 90, "green": 10}), {"blue": 90, "green": 10}),
         (
-            seen(checks=[{"name": "n", "passed": True, "reason": "r"}]),
+            with_observation(checks=[{"name": "n", "passed": True, "reason": "r"}]),
             {"name": "n", "passed": True, "reason": "r"},
         ),
-        (seen(alarms=[{"name": "n", "ringing": False}]), {"name": "n", "ringing": False}),
-        (seen(failures=[{"task": "t", "reason": "r"}]), {"task": "t", "reason": "r"}),
-        (seen(cluster={"nodes": NODES}), {"blue": 1, "green": 2}),
         (
-            seen(verdict={"decision": "wait", "evidence": {"term": 7}}),
+            with_observation(alarms=[{"name": "n", "ringing": False}]),
+            {"name": "n", "ringing": False},
+        ),
+        (with_observation(failures=[{"task": "t", "reason": "r"}]), {"task": "t", "reason": "r"}),
+        (with_observation(cluster={"nodes": NODES}), {"blue": 1, "green": 2}),
+        (
+            with_observation(verdict={"decision": "wait", "evidence": {"term": 7}}),
             {"decision": "wait", "term": 7},
         ),
-        (seen(meaning={"error": "E", "cause": "c"}), {"error": "E", "cause": "c"}),
+        (with_observation(meaning={"error": "E", "cause": "c"}), {"error": "E", "cause": "c"}),
         ({"stop": {"wasRunning": True}}, {"wasRunning": True}),
         ({"rollback": {"undo": "d-2"}}, {"undo": "d-2"}),
         (
@@ -257,19 +266,23 @@ NODES = [
         ),
     ],
 )
-def test_a_finding_includes_the_data_it_was_built_from(document: Made, data: Made) -> None:
-    assert only(document).data == data
+def test_a_finding_includes_the_data_it_was_built_from(
+    document: JsonObject, data: JsonObject
+) -> None:
+    assert get_only_finding(document).data == data
 
 
 def test_the_votes_are_counted_by_colour() -> None:
-    found = only(seen(cluster={"nodes": NODES}))
+    found = get_only_finding(with_observation(cluster={"nodes": NODES}))
     assert (found.kind, found.subject, found.text) == ("votes", "votes", "1 blue, 2 green")
 
 
 def test_vote_counts_are_sorted_by_colour_even_for_unknown_colours() -> None:
     letters = "qwertyuiop"
     nodes = [{"address": one, "colour": one, "standing": "voter"} for one in letters]
-    assert list(only(seen(cluster={"nodes": nodes})).data) == sorted(letters)
+    assert list(get_only_finding(with_observation(cluster={"nodes": nodes})).data) == sorted(
+        letters
+    )
 
 
 def test_a_builds_log_is_a_finding_of_its_own() -> None:
@@ -289,14 +302,17 @@ def test_a_builds_log_is_a_finding_of_its_own() -> None:
     ],
 )
 def test_only_an_enabled_alarm_that_is_not_firing_is_initially_hidden(
-    alarm: Made, quiet: bool
+    alarm: JsonObject, quiet: bool
 ) -> None:
-    assert only(seen(alarms=[{"name": "slow", **alarm}])).quiet_at_first is quiet
+    assert (
+        get_only_finding(with_observation(alarms=[{"name": "slow", **alarm}])).quiet_at_first
+        is quiet
+    )
 
 
 @pytest.mark.parametrize("status", ["pending", "skipped", "unknown"])
 def test_a_stage_that_has_not_started_produces_no_finding(status: str) -> None:
-    assert list_findings(rolled(stages=[{"name": "Install", "status": status}])) == ()
+    assert list_findings(with_rollout(stages=[{"name": "Install", "status": status}])) == ()
 
 
 @pytest.mark.parametrize(
@@ -309,10 +325,10 @@ def test_a_stage_that_has_not_started_produces_no_finding(status: str) -> None:
         {"stop": {}},
         {"rollback": {}},
         {"outcome": {}},
-        seen(meaning={"cause": "c"}, verdict={"decision": "wait"}, unseen=None),
+        with_observation(meaning={"cause": "c"}, verdict={"decision": "wait"}, unseen=None),
     ],
 )
-def test_missing_data_makes_no_finding(document: Made) -> None:
+def test_missing_data_makes_no_finding(document: JsonObject) -> None:
     assert list_findings(document) == ()
 
 
@@ -322,7 +338,7 @@ def test_check_results_in_the_outcome_override_those_of_the_last_poll() -> None:
         "observation": {"checks": [{**check, "passed": False, "reason": "before"}]},
         "outcome": {"checks": [check]},
     }
-    assert only(document).text == "AfterInstall: pass. later"
+    assert get_only_finding(document).text == "AfterInstall: pass. later"
     assert read.list_check_results(document) == [check]
 
 
@@ -358,9 +374,9 @@ def test_check_results_in_the_outcome_override_those_of_the_last_poll() -> None:
     ],
 )
 def test_rows_with_missing_keys_are_ignored(
-    reader: Callable[[Made], list[Made]], path: tuple[str, ...], row: Made
+    reader: Callable[[JsonObject], list[JsonObject]], path: tuple[str, ...], row: JsonObject
 ) -> None:
-    def at(value: Any) -> Made:
+    def at(value: Any) -> JsonObject:
         for key in reversed(path):
             value = {key: value}
         return dict(value)
@@ -386,23 +402,23 @@ def test_rollback_traffic_and_nodes_override_those_of_the_last_poll() -> None:
 
 
 @pytest.mark.parametrize("weights", [{"blue": 10}, {"green": 10}, {"blue": "10", "green": 90}])
-def test_incomplete_traffic_is_ignored(weights: Made) -> None:
-    assert read.get_traffic_split(rolled(traffic=weights)) == {}
+def test_incomplete_traffic_is_ignored(weights: JsonObject) -> None:
+    assert read.get_traffic_split(with_rollout(traffic=weights)) == {}
 
 
 def test_health_verdict_is_the_latest_and_is_empty_during_a_rollback() -> None:
     now, after = {"decision": "wait"}, {"decision": "proceed"}
-    assert read.get_health_verdict(seen(verdict=now)) == now
-    assert read.get_health_verdict({**seen(verdict=now), "rollback": {}}) == {}
+    assert read.get_health_verdict(with_observation(verdict=now)) == now
+    assert read.get_health_verdict({**with_observation(verdict=now), "rollback": {}}) == {}
     assert read.get_health_verdict(
-        {**seen(verdict=now), "rollback": {}, "outcome": {"cluster": after}}
+        {**with_observation(verdict=now), "rollback": {}, "outcome": {"cluster": after}}
     ) == (after)
 
 
 @pytest.mark.parametrize("said", [None, False, "true", 1])
 def test_alarms_are_ignored_only_if_the_flag_is_exactly_true(said: Any) -> None:
-    assert not read.ignores_all_alarms(rolled(ignoresAlarms=said))
-    assert read.ignores_all_alarms(rolled(ignoresAlarms=True))
+    assert not read.ignores_all_alarms(with_rollout(ignoresAlarms=said))
+    assert read.ignores_all_alarms(with_rollout(ignoresAlarms=True))
 
 
 def test_string_arn_and_build_readers_tolerate_malformed_values() -> None:
@@ -438,7 +454,9 @@ def test_approval_is_pending_only_while_requested_undecided_and_its_stage_runs(
 def test_preemption_finding_needs_both_a_deployment_and_a_reason() -> None:
     """The ``room`` key describes the deployment that this execution preempted."""
     room = {"deployment": "d-0", "reason": "d-0 is rolled back", "stopped": True}
-    assert only({"room": room}) == Finding("deployment", "room", "d-0 is rolled back", room)
+    assert get_only_finding({"room": room}) == Finding(
+        "deployment", "room", "d-0 is rolled back", room
+    )
     for little in ({"deployment": "d-0"}, {"reason": "nothing is under way", "stopped": True}):
         assert list_findings({"room": little}) == ()
 

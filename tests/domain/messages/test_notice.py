@@ -27,9 +27,21 @@ from quorumshift.domain.messages.notice import (
     describe_voters,
     format_subject,
 )
-from tests.domain.cluster.lost_quorum import lost, without_quorum
-from tests.domain.messages.sample_notices import CAUGHT, EXECUTION, MESSAGES, UNDONE, told
-from tests.domain.messages.samples import ARN, SAID_NO, SAYS, observed, state
+from tests.domain.cluster.lost_quorum import build_leaderless_cluster, require_lost_quorum
+from tests.domain.messages.sample_notices import (
+    CAUGHT_ERROR,
+    EXECUTION,
+    MESSAGES,
+    ROLLED_BACK_STATE,
+    build_verified_state,
+)
+from tests.domain.messages.samples import (
+    ARN,
+    FAILED_HOOK_RESULT,
+    MESSAGE_BUILDER,
+    build_deploy_state,
+    build_failed_poll,
+)
 
 
 @pytest.mark.parametrize("which", MESSAGES)
@@ -43,7 +55,7 @@ def test_every_message_has_a_subject_a_deployment_id_and_a_console_link(which: s
     assert not [line for line in rest if "None" in line or "{" in line]
 
 
-LONG = "orders: failed (" + "Word" * 30 + ")"
+LONG_SUBJECT = "orders: failed (" + "Word" * 30 + ")"
 
 
 @pytest.mark.parametrize(
@@ -59,7 +71,7 @@ LONG = "orders: failed (" + "Word" * 30 + ")"
         ("five " * 20, ("five " * 20).strip()),
         ("five " * 21, "five " * 18 + "five…"),
         ("a" * 67 + " " + "b" * 40, "a" * 67 + "…"),
-        (LONG, LONG[:98] + "…"),
+        (LONG_SUBJECT, LONG_SUBJECT[:98] + "…"),
     ],
 )
 def test_a_subject_is_valid_for_sns(text: str, subject: str) -> None:
@@ -85,8 +97,8 @@ def test_suggested_commands_are_accepted_by_the_cli_parser(which: str) -> None:
 def test_rolling_back_message_has_the_cause_deployment_status_and_target_revision(
     running: bool, says: str
 ) -> None:
-    said = SAYS.rolling_back(
-        DeployState.read({**UNDONE.data, "stop": {"wasRunning": running}}), Policy()
+    said = MESSAGE_BUILDER.rolling_back(
+        DeployState.read({**ROLLED_BACK_STATE.data, "stop": {"wasRunning": running}}), Policy()
     )
     assert said.subject == "sample: rolling back (CheckFailed)"
     assert says in said.message
@@ -95,15 +107,19 @@ def test_rolling_back_message_has_the_cause_deployment_status_and_target_revisio
 
 
 def test_names_are_quoted_for_the_shell() -> None:
-    odd = state(execution={"id": EXECUTION.replace(":one", ":it's me")})
+    odd = build_deploy_state(execution={"id": EXECUTION.replace(":one", ":it's me")})
     (line,) = [
-        line for line in SAYS.started(odd).message.splitlines() if "quorumshift watch" in line
+        line
+        for line in MESSAGE_BUILDER.started(odd).message.splitlines()
+        if "quorumshift watch" in line
     ]
     assert shlex.split(line.partition("  follow")[0])[2] == "it's me"
 
 
 def test_failure_message_can_be_built_from_the_error_alone() -> None:
-    bare = SAYS.failed(DeployState.read({"failure": CAUGHT}), "Nothing was touched", touched=False)
+    bare = MESSAGE_BUILDER.failed(
+        DeployState.read({"failure": CAUGHT_ERROR}), "Nothing was touched", touched=False
+    )
     assert bare.message.splitlines()[:3] == [
         "sample: failed (ClusterUnsafe)",
         "",
@@ -113,7 +129,7 @@ def test_failure_message_can_be_built_from_the_error_alone() -> None:
     assert ARN not in bare.message
 
 
-WHOLE = """\
+FULL_MESSAGE = """\
 sample: done
 
 request:     image v12
@@ -142,13 +158,13 @@ Commands:
 
 
 def test_a_message_has_every_fact_and_the_latest_evidence() -> None:
-    known = state(
+    known = build_deploy_state(
         room={"deployment": "d-0", "stopped": True},
         build={"log": "https://log"},
         saved={"location": "s3://kept/one.db"},
         rollback={"undo": "d-2"},
         verification={"reasons": ["Three vote.", "A detail."]},
-        observation=observed((SAID_NO,)),
+        observation=build_failed_poll((FAILED_HOOK_RESULT,)),
         outcome={
             "checks": [{"name": "BeforeInstall", "passed": True, "reason": "read at the end"}]
         },
@@ -160,20 +176,20 @@ def test_a_message_has_every_fact_and_the_latest_evidence() -> None:
         "So it went.",
         [Command("quorumshift status", "look")],
     )
-    assert said == Notification("sample: done", WHOLE, Event.DEPLOYED)
+    assert said == Notification("sample: done", FULL_MESSAGE, Event.DEPLOYED)
 
 
 def test_traffic_line_is_omitted_before_a_deployment_exists() -> None:
     assert (
         "traffic:"
         not in compose_notification(
-            "sample", Headline(Event.FAILED, "failed"), state(deployment=None), "", ()
+            "sample", Headline(Event.FAILED, "failed"), build_deploy_state(deployment=None), "", ()
         ).message
     )
 
 
 def test_revisions_that_are_not_known_are_called_old_and_new() -> None:
-    text = SAYS.started(told(revision=None)).message.split("\n\n")[2]
+    text = MESSAGE_BUILDER.started(build_verified_state(revision=None)).message.split("\n\n")[2]
     assert text.startswith(
         "Deployment d-1 has started: the new revision will replace the old revision."
     )
@@ -203,7 +219,8 @@ LOGS = {"b1": (7, 1203), "b5": (7, 1204)}
 
 def test_lost_quorum_notice_lists_the_voters_the_longest_log_and_a_warning() -> None:
     message = build_quorum_lost_notice(
-        "sample", lost(without_quorum(5, silent="b2", gone="b3 b4", logs=LOGS))
+        "sample",
+        require_lost_quorum(build_leaderless_cluster(5, silent="b2", gone="b3 b4", logs=LOGS)),
     )
     assert message.subject == "sample: the Raft cluster has lost its quorum"
     for line in (
@@ -220,17 +237,22 @@ def test_lost_quorum_notice_lists_the_voters_the_longest_log_and_a_warning() -> 
 def test_lost_quorum_notice_mentions_automatic_recovery_only_if_the_tasks_still_run() -> None:
     hope = "the quorum is restored automatically"
     assert (
-        hope in build_quorum_lost_notice("sample", lost(without_quorum(3, silent="b2 b3"))).message
+        hope
+        in build_quorum_lost_notice(
+            "sample", require_lost_quorum(build_leaderless_cluster(3, silent="b2 b3"))
+        ).message
     )
     assert (
         hope
-        not in build_quorum_lost_notice("sample", lost(without_quorum(3, gone="b2 b3"))).message
+        not in build_quorum_lost_notice(
+            "sample", require_lost_quorum(build_leaderless_cluster(3, gone="b2 b3"))
+        ).message
     )
 
 
 def test_lost_quorum_commands_are_accepted_by_the_cli_parser() -> None:
     lines = build_quorum_lost_notice(
-        "sample", lost(without_quorum(3, gone="b2 b3"))
+        "sample", require_lost_quorum(build_leaderless_cluster(3, gone="b2 b3"))
     ).message.splitlines()
     commands = [line.split("  ")[1] for line in lines if line.startswith("  quorumshift ")]
     assert commands
@@ -243,12 +265,14 @@ def test_lost_quorum_notice_counts_the_voters_that_responded() -> None:
         ("b2 b3 b4 b5", "1 of 5 voters responded"),
         ("b3 b4 b5", "2 of 5 voters responded"),
     ):
-        said = build_quorum_lost_notice("sample", lost(without_quorum(5, gone=gone)))
+        said = build_quorum_lost_notice(
+            "sample", require_lost_quorum(build_leaderless_cluster(5, gone=gone))
+        )
         assert f": {says} (3 required)." in said.message
 
 
 def test_a_stopping_task_is_described_as_running_rather_than_not_ready() -> None:
-    found = lost(without_quorum(3, silent="b2 b3"))
+    found = require_lost_quorum(build_leaderless_cluster(3, silent="b2 b3"))
     b2, b3 = (replace(node, ready=False) for node in found.unreachable)
     assert list(describe_voters(replace(found, unreachable=(b2, replace(b3, stopping=True)))))[
         1:

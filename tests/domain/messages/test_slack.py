@@ -14,7 +14,7 @@ from quorumshift.domain.messages.slack import MAX_BLOCKS, MAX_SECTION_LENGTH, bu
 from tests.domain.messages.sample_notices import EXECUTION, MESSAGES
 
 
-def texts(subject: str, message: str) -> list[str]:
+def render_blocks(subject: str, message: str) -> list[str]:
     """Build the Slack payload, check its structure, and return the text of each block."""
     blocks = build_slack_payload(subject, message)["blocks"]
     assert 1 <= len(blocks) <= MAX_BLOCKS
@@ -27,7 +27,7 @@ def texts(subject: str, message: str) -> list[str]:
 @pytest.mark.parametrize("which", MESSAGES)
 def test_every_message_has_a_bold_title_a_code_block_and_a_console_link(which: str) -> None:
     said = MESSAGES[which]()
-    title, *rest = texts(said.subject, said.message)
+    title, *rest = render_blocks(said.subject, said.message)
     assert title == f"*{said.subject}*"
     assert build_slack_payload(said.subject, said.message)["text"] == said.subject
     assert said.subject not in rest
@@ -42,7 +42,7 @@ def test_every_message_has_a_bold_title_a_code_block_and_a_console_link(which: s
 
 
 def test_texts_cannot_notify_a_channel_or_forge_a_link() -> None:
-    said = texts("<!channel>", "a & b <https://x|y>\n\ndescription:  ```<!here>")
+    said = render_blocks("<!channel>", "a & b <https://x|y>\n\ndescription:  ```<!here>")
     assert said == [
         "*&lt;!channel&gt;*",
         "a &amp; b &lt;<https://x>|y&gt;",
@@ -51,7 +51,7 @@ def test_texts_cannot_notify_a_channel_or_forge_a_link() -> None:
 
 
 def test_a_full_stop_does_not_belong_to_a_link() -> None:
-    assert texts("s", "Its log: https://x/a?b=1&c=2. Next")[1] == (
+    assert render_blocks("s", "Its log: https://x/a?b=1&c=2. Next")[1] == (
         "Its log: <https://x/a?b=1&amp;c=2>. Next"
     )
 
@@ -64,7 +64,7 @@ def test_cloudwatch_alarm_json_is_rendered_as_text_with_a_link() -> None:
         "NewStateValue": "ALARM",
         "NewStateReason": "Threshold Crossed: 1 > 0",
     }
-    title, *rest = texts('ALARM: "sample-deploy-failed" in US East', json.dumps(alarm))
+    title, *rest = render_blocks('ALARM: "sample-deploy-failed" in US East', json.dumps(alarm))
     assert title == "*ALARM: sample-deploy-failed*"
     assert rest[:2] == ["An execution has failed.", "Threshold Crossed: 1 &gt; 0"]
     assert rest[2].startswith("Console: <https://us-east-1.console.aws.amazon.com/cloudwatch/")
@@ -72,25 +72,25 @@ def test_cloudwatch_alarm_json_is_rendered_as_text_with_a_link() -> None:
 
 @pytest.mark.parametrize("message", ["[1]", '{"a": 1}', "7", "plain", ""])
 def test_a_message_that_is_not_an_alarm_is_passed_through(message: str) -> None:
-    assert texts("subject", message)[1:] == ([message] if message else [])
+    assert render_blocks("subject", message)[1:] == ([message] if message else [])
 
 
 def test_without_a_subject_the_first_line_is_the_title() -> None:
-    assert texts("", "one\ntwo")[0] == "*one*"
+    assert render_blocks("", "one\ntwo")[0] == "*one*"
 
 
 def test_an_alarm_without_an_arn_has_no_link() -> None:
-    assert texts("s", json.dumps({"AlarmName": "slow"})) == ["*ALARM: slow*"]
+    assert render_blocks("s", json.dumps({"AlarmName": "slow"})) == ["*ALARM: slow*"]
 
 
 def test_a_long_title_is_cut_and_fills_its_block() -> None:
-    assert texts("x" * 5000, "m") == [f"*{'x' * (MAX_SECTION_LENGTH - 2)}*", "m"]
+    assert render_blocks("x" * 5000, "m") == [f"*{'x' * (MAX_SECTION_LENGTH - 2)}*", "m"]
 
 
 def test_too_many_blocks_are_cut_off_with_a_note() -> None:
     paragraphs = [f"p{at}" for at in range(MAX_BLOCKS)]
-    assert texts("s", "\n\n".join(paragraphs[1:])) == ["*s*", *paragraphs[1:]]
-    cut = texts("s", "\n\n".join(paragraphs))
+    assert render_blocks("s", "\n\n".join(paragraphs[1:])) == ["*s*", *paragraphs[1:]]
+    cut = render_blocks("s", "\n\n".join(paragraphs))
     assert cut[:-1] == ["*s*", *paragraphs[:-2]]
     assert "too long for Slack" in cut[-1]
 
@@ -98,7 +98,7 @@ def test_too_many_blocks_are_cut_off_with_a_note() -> None:
 @pytest.mark.parametrize("before", ["", "https://x ", "a  "])
 def test_a_long_line_is_cut_where_a_block_is_full_and_nothing_is_lost(before: str) -> None:
     line = before + "".join(chr(ord("a") + at % 26) for at in range(7000))
-    first, *rest = texts("s", line)[1:]
+    first, *rest = render_blocks("s", line)[1:]
     assert len(first) == MAX_SECTION_LENGTH
     whole = "".join(one.removeprefix("```\n").removesuffix("\n```") for one in (first, *rest))
     assert whole.replace("<https://x>", "https://x") == line
@@ -106,8 +106,8 @@ def test_a_long_line_is_cut_where_a_block_is_full_and_nothing_is_lost(before: st
 
 def test_lines_share_a_block_as_long_as_it_has_room() -> None:
     one, other = "a" * (MAX_SECTION_LENGTH - 1001), "b" * 1000
-    assert texts("s", f"{one}\n{other}")[1:] == [f"{one}\n{other}"]
-    assert texts("s", f"{one}a\n{other}")[1:] == [f"{one}a", other]
+    assert render_blocks("s", f"{one}\n{other}")[1:] == [f"{one}\n{other}"]
+    assert render_blocks("s", f"{one}a\n{other}")[1:] == [f"{one}a", other]
 
 
 @given(
@@ -115,11 +115,11 @@ def test_lines_share_a_block_as_long_as_it_has_room() -> None:
     st.sampled_from(["", "  name:   ", "https://x ", "<" * 5000, "a\n\n" * 80]),
 )
 def test_every_text_stays_within_slacks_limits(text: str, before: str) -> None:
-    for said in texts("s", before + text):
+    for said in render_blocks("s", before + text):
         assert 0 < len(said) <= MAX_SECTION_LENGTH
         assert not re.search(r"&(?!amp;|lt;|gt;)", said), "cut within a character"
-    assert len(texts(text, "m")[0]) <= MAX_SECTION_LENGTH
+    assert len(render_blocks(text, "m")[0]) <= MAX_SECTION_LENGTH
 
 
 def test_an_empty_message_gets_a_placeholder_title() -> None:
-    assert texts("", " ") == ["*(empty message)*"]
+    assert render_blocks("", " ") == ["*(empty message)*"]

@@ -30,24 +30,24 @@ from quorumshift.domain.recovery.bootstrap import (
 from quorumshift.domain.recovery.quorum_recovery import RecoveryDecision, plan_recovery
 
 NODES = tuple(Node(name, Colour.BLUE, RaftRole.NON_MEMBER, task=name) for name in "abc")
-SEEN = ClusterObservation(0, NODES, 3, MemberListSource.UNKNOWN)
+OBSERVATION = ClusterObservation(0, NODES, 3, MemberListSource.UNKNOWN)
 FRESH = {name: TaskStatus(f"id-{name}", data=False, fresh=True) for name in "abc"}
 WAITING = BootstrapRecord(1, BootstrapState.WAITING, 0)
-NAMED = name_bootstrap_nodes(2, SEEN, FRESH)
+NAMED = name_bootstrap_nodes(2, OBSERVATION, FRESH)
 RUNNING = replace(NAMED, version=3, state=BootstrapState.RUNNING)
 
 
-def with_c(**changes):
-    return replace(SEEN, nodes=(*NODES[:2], replace(NODES[2], **changes)))
+def change_node_c(**changes):
+    return replace(OBSERVATION, nodes=(*NODES[:2], replace(NODES[2], **changes)))
 
 
 @pytest.mark.parametrize(
     ("seen", "tasks"),
     [
-        (SEEN, FRESH | {"c": TaskStatus("id-c", data=True, fresh=True)}),
-        (SEEN, FRESH | {"c": TaskStatus("id-c", data=False, fresh=False)}),
-        (with_c(role=RaftRole.VOTER, raft_id="3"), dict.fromkeys("abc")),
-        (with_c(other_cluster="leads its own"), FRESH),
+        (OBSERVATION, FRESH | {"c": TaskStatus("id-c", data=True, fresh=True)}),
+        (OBSERVATION, FRESH | {"c": TaskStatus("id-c", data=False, fresh=False)}),
+        (change_node_c(role=RaftRole.VOTER, raft_id="3"), dict.fromkeys("abc")),
+        (change_node_c(other_cluster="leads its own"), FRESH),
     ],
 )
 def test_an_existing_cluster_without_a_record_is_recorded_as_running(seen, tasks):
@@ -60,13 +60,13 @@ def test_an_existing_cluster_without_a_record_is_recorded_as_running(seen, tasks
     ("seen", "tasks", "says"),
     [
         (
-            replace(SEEN, desired=5),
+            replace(OBSERVATION, desired=5),
             FRESH,
             "needs 5 tasks on the same revision, and the service is running 3",
         ),
-        (replace(SEEN, desired=0, nodes=()), {}, "desired count is 0"),
-        (with_c(colour=Colour.GREEN), FRESH, "on the same revision"),
-        (SEEN, FRESH | {"stopping": None}, "from stopping"),
+        (replace(OBSERVATION, desired=0, nodes=()), {}, "desired count is 0"),
+        (change_node_c(colour=Colour.GREEN), FRESH, "on the same revision"),
+        (OBSERVATION, FRESH | {"stopping": None}, "from stopping"),
     ],
 )
 def test_first_voters_are_not_chosen_until_all_tasks_run_one_revision_and_respond(
@@ -81,7 +81,7 @@ def test_a_chosen_node_is_not_started_if_too_few_others_remain_for_a_quorum():
     """Tasks a and b now run other processes than the chosen ones, so only c is left. Sending c the
     record would start a member that never gets a quorum."""
     tasks = FRESH | {name: TaskStatus("another", data=False, fresh=True) for name in "ab"}
-    assert decide_bootstrap_step(NAMED, SEEN, tasks).send_to == ("a", "b")
+    assert decide_bootstrap_step(NAMED, OBSERVATION, tasks).send_to == ("a", "b")
 
 
 @pytest.mark.parametrize(
@@ -99,8 +99,8 @@ def test_a_chosen_node_is_not_started_if_too_few_others_remain_for_a_quorum():
 def test_recovery_bootstraps_an_empty_cluster_only_if_no_data_or_snapshot_is_left(
     record, tasks, has_snapshot, decision
 ):
-    found = plan_recovery(SEEN, None)
-    plan = plan_bootstrap(found, record, SEEN, tasks, has_snapshot=has_snapshot)
+    found = plan_recovery(OBSERVATION, None)
+    plan = plan_bootstrap(found, record, OBSERVATION, tasks, has_snapshot=has_snapshot)
     assert plan.decision is decision
     assert plan.confirmation_key == (
         "bootstrap-4" if decision is RecoveryDecision.BOOTSTRAP else ""
@@ -108,7 +108,7 @@ def test_recovery_bootstraps_an_empty_cluster_only_if_no_data_or_snapshot_is_lef
 
 
 def test_a_cluster_scaled_to_zero_is_bootstrapped_again_with_a_restarted_timeout():
-    record, later = build_scaled_to_zero_record(RUNNING, 5), replace(SEEN, at=9000)
+    record, later = build_scaled_to_zero_record(RUNNING, 5), replace(OBSERVATION, at=9000)
     assert (record.version, record.state, record.since) == (4, BootstrapState.WAITING, 5)
     assert build_scaled_to_zero_record(record, 6) is build_scaled_to_zero_record(None, 6) is None
     asleep = decide_bootstrap_step(record, replace(later, nodes=(), desired=0), {})

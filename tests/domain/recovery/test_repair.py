@@ -11,7 +11,9 @@ from quorumshift.registry import server_kind
 from tests.domain.handover.sketch import fleet
 
 
-def advise(*, reconcile=True, membership=MemberListSource.CONFIRMED, **third_node):
+def recommend_for_hung_voter(
+    *, reconcile=True, membership=MemberListSource.CONFIRMED, **third_node
+):
     """Return the advice for three voters of which b3 doesn't respond. ``third_node`` overrides b3's
     fields."""
     observation = fleet(3, 0, locked="b1 b2 b3")
@@ -24,7 +26,7 @@ def advise(*, reconcile=True, membership=MemberListSource.CONFIRMED, **third_nod
 
 
 def test_replace_is_recommended_for_a_hung_voter():
-    assert "`quorumshift replace b3`" in advise()
+    assert "`quorumshift replace b3`" in recommend_for_hung_voter()
 
 
 @pytest.mark.parametrize(
@@ -38,4 +40,4 @@ def test_replace_is_recommended_for_a_hung_voter():
     ids=str,
 )
 def test_replace_is_not_recommended_if_it_would_not_help(change):
-    assert advise(**change) == ""
+    assert recommend_for_hung_voter(**change) == ""

@@ -6,7 +6,7 @@ from quorumshift.domain.recovery.quorum_recovery import SavedSnapshot
 from quorumshift.domain.recovery.retention import DAY_SECONDS, list_expired_snapshots
 
 
-def bucket(text):
+def parse_snapshots(text):
     """Build one snapshot per word and day, starting on 1 January 1970, and return them newest
     first.
 
@@ -36,11 +36,11 @@ def bucket(text):
 )
 def test_old_daily_snapshots_expire_except_the_last_of_a_series_or_before_a_shrink(saved, days):
     """``days`` lists the deleted snapshots by their position in ``saved``, counting from 1."""
-    deleted = list_expired_snapshots(bucket(saved), 30, 365 * DAY_SECONDS)
+    deleted = list_expired_snapshots(parse_snapshots(saved), 30, 365 * DAY_SECONDS)
     assert [int(snapshot.saved_at[9]) for snapshot in deleted] == days
 
 
 def test_snapshots_are_kept_for_the_retention_period():
     """After three days with a retention of two, only the oldest snapshot has expired."""
-    snapshots = bucket("a8 a8 a8 a8")
+    snapshots = parse_snapshots("a8 a8 a8 a8")
     assert list_expired_snapshots(snapshots, 2, 3 * DAY_SECONDS) == snapshots[-1:]

@@ -39,18 +39,18 @@ from tests.domain.cluster_builder import cluster
 from tests.domain.strategies import fleet
 
 STOPPED = Deployment("d-1", DeploymentStatus.STOPPED, undone_by="d-2")
-UNDONE = Deployment("d-2", DeploymentStatus.SUCCEEDED, undoes="d-1")
+FINISHED_ROLLBACK = Deployment("d-2", DeploymentStatus.SUCCEEDED, undoes="d-1")
 GREEN = ("g1", "g2", "g3")
 
 
-def seen(**changes: Any) -> RollbackObservation:
+def build_rollback_poll(**changes: Any) -> RollbackObservation:
     """Build a poll at which d-1 is stopped, its rollback d-2 (``undo``) has succeeded, and blue
     votes."""
     base = RollbackObservation(
         waited=15,
         deadline=3600,
         deployment=STOPPED,
-        undo=UNDONE,
+        undo=FINISHED_ROLLBACK,
         cluster=cluster(),
         reverse_handovers=ReverseHandovers(running=False),
         minimum_voters=3,
@@ -58,16 +58,20 @@ def seen(**changes: Any) -> RollbackObservation:
     return replace(base, **changes)
 
 
-ALONE = replace(STOPPED, undone_by=None)
+STOPPED_WITHOUT_ROLLBACK = replace(STOPPED, undone_by=None)
 
 
 @pytest.mark.parametrize(
     ("changes", "decision", "says"),
     [
         ({}, "done", "d-2 succeeded"),
-        ({"undo": replace(UNDONE, progress=DeploymentStatus.RUNNING)}, "wait", "in progress"),
         (
-            {"undo": replace(UNDONE, progress=DeploymentStatus.FAILED)},
+            {"undo": replace(FINISHED_ROLLBACK, progress=DeploymentStatus.RUNNING)},
+            "wait",
+            "in progress",
+        ),
+        (
+            {"undo": replace(FINISHED_ROLLBACK, progress=DeploymentStatus.FAILED)},
             "failed",
             "d-2 ended with status failed",
         ),
@@ -76,26 +80,33 @@ ALONE = replace(STOPPED, undone_by=None)
             "wait",
             "being stopped",
         ),
-        ({"deployment": ALONE, "undo": None}, "done", "nothing to roll back"),
+        ({"deployment": STOPPED_WITHOUT_ROLLBACK, "undo": None}, "done", "nothing to roll back"),
         (
-            {"deployment": ALONE, "undo": None, "waited": 10},
+            {"deployment": STOPPED_WITHOUT_ROLLBACK, "undo": None, "waited": 10},
             "done",
             "nothing to roll back",
         ),
-        ({"deployment": ALONE, "undo": None, "waited": 9}, "wait", "rollback has not started yet"),
         (
-            {"deployment": replace(ALONE, replaced_by="d-3"), "cluster": cluster(green=GREEN)},
+            {"deployment": STOPPED_WITHOUT_ROLLBACK, "undo": None, "waited": 9},
+            "wait",
+            "rollback has not started yet",
+        ),
+        (
+            {
+                "deployment": replace(STOPPED_WITHOUT_ROLLBACK, replaced_by="d-3"),
+                "cluster": cluster(green=GREEN),
+            },
             "done",
             "d-3 superseded this one",
         ),
         (
-            {"deployment": ALONE, "undo": None, "cluster": cluster(green=GREEN)},
+            {"deployment": STOPPED_WITHOUT_ROLLBACK, "undo": None, "cluster": cluster(green=GREEN)},
             "wait",
             "the rollback has not started",
         ),
         (
             {
-                "deployment": ALONE,
+                "deployment": STOPPED_WITHOUT_ROLLBACK,
                 "undo": None,
                 "cluster": cluster(green=GREEN),
                 "waited": ROLLBACK_START_SECONDS,
@@ -129,7 +140,7 @@ ALONE = replace(STOPPED, undone_by=None)
 def test_rollback_is_assessed_as_done_waiting_or_failed_with_a_reason(
     changes: dict[str, Any], decision: str, says: str
 ) -> None:
-    meaning = assess_rollback(seen(**changes))
+    meaning = assess_rollback(build_rollback_poll(**changes))
     assert meaning.decision.value == decision, meaning
     assert says in meaning.reason, meaning
 
@@ -139,26 +150,31 @@ def test_a_deployment_that_has_succeeded_is_not_rolled_back(waited: int) -> None
     """The blue tasks are gone, so the votes can't return to them."""
     gone = cluster(blue=(), green=GREEN, voters=GREEN)
     deployment = replace(STOPPED, progress=DeploymentStatus.SUCCEEDED, undone_by=None)
-    meaning = assess_rollback(seen(deployment=deployment, undo=None, cluster=gone, waited=waited))
+    meaning = assess_rollback(
+        build_rollback_poll(deployment=deployment, undo=None, cluster=gone, waited=waited)
+    )
     assert meaning.decision is RollbackDecision.SUCCEEDED
 
 
 def test_no_reverse_handover_starts_once_another_deployment_has_started() -> None:
     voting = cluster(green=GREEN, voters=("b1", "b2", "g1"))
-    meaning = assess_rollback(seen(cluster=voting, superseded="d-9 is in progress"))
+    meaning = assess_rollback(build_rollback_poll(cluster=voting, superseded="d-9 is in progress"))
     assert meaning.decision is RollbackDecision.DONE
 
 
 def test_a_green_voter_triggers_a_reverse_handover() -> None:
     voting = cluster(green=GREEN, voters=("b1", "b2", "g1"))
-    meaning = assess_rollback(seen(cluster=voting))
+    meaning = assess_rollback(build_rollback_poll(cluster=voting))
     assert meaning.decision is RollbackDecision.REVERSE_HANDOVER
     assert "g1" in meaning.reason
 
 
 def test_a_voter_without_a_task_triggers_a_reverse_handover() -> None:
     gone = cluster(voters=("b1", "b2", "b3", "g1"), down=("g1",))
-    assert assess_rollback(seen(cluster=gone)).decision is RollbackDecision.REVERSE_HANDOVER
+    assert (
+        assess_rollback(build_rollback_poll(cluster=gone)).decision
+        is RollbackDecision.REVERSE_HANDOVER
+    )
 
 
 def test_rollback_fails_after_the_maximum_number_of_reverse_handovers() -> None:
@@ -166,7 +182,7 @@ def test_rollback_fails_after_the_maximum_number_of_reverse_handovers() -> None:
     spent = ReverseHandovers(
         running=False, ended=MAX_REVERSE_HANDOVERS, why="no blue task is ready"
     )
-    meaning = assess_rollback(seen(cluster=voting, reverse_handovers=spent))
+    meaning = assess_rollback(build_rollback_poll(cluster=voting, reverse_handovers=spent))
     assert meaning.decision is RollbackDecision.FAILED
     assert "no blue task is ready" in meaning.reason
 
@@ -213,7 +229,9 @@ def test_too_few_blue_voters_trigger_only_one_reverse_handover(
     """This happens if the cluster was recovered from one node before the handover began. ``ended``
     counts earlier reverse handovers, and ``handBack`` starts one."""
     left = cluster(voters=("b1", "b2", "b3")[:voters])
-    found = assess_rollback(seen(cluster=left, reverse_handovers=ReverseHandovers(False, ended)))
+    found = assess_rollback(
+        build_rollback_poll(cluster=left, reverse_handovers=ReverseHandovers(False, ended))
+    )
     assert found.decision == decision
 
 
@@ -221,45 +239,51 @@ def test_too_few_blue_voters_trigger_only_one_reverse_handover(
 # or the result is reported on its behalf (ANSWER).
 
 
-LONGEST = 2400.0
+MAX_HANDOVER_SECONDS = 2400.0
 ABORTED = EndedHandover("arn:d-1-green", "ABORTED", stopped=True, resumed=0, age=600.0)
-DEATHS = {
+ENDED_HANDOVERS = {
     "stopped": ABORTED,
     "stopped again": replace(ABORTED, resumed=1),
-    "stopped late": replace(ABORTED, age=LONGEST + 1),
+    "stopped late": replace(ABORTED, age=MAX_HANDOVER_SECONDS + 1),
     "timed out": replace(ABORTED, status="TIMED_OUT", stopped=False),
     "failed": replace(ABORTED, status="FAILED", stopped=False),
 }
 
 
-def deployment(progress: DeploymentStatus, stage: StageStatus) -> Deployment:
+def build_deployment(progress: DeploymentStatus, stage: StageStatus) -> Deployment:
     """Build a deployment whose handover stage has the status ``stage``."""
     return Deployment("d-1", progress, stages=(DeploymentStage(HANDOVER_STAGE, stage),))
 
 
 @pytest.mark.parametrize("stage", [StageStatus.RUNNING, StageStatus.PENDING])
-@pytest.mark.parametrize("death", DEATHS)
+@pytest.mark.parametrize("death", ENDED_HANDOVERS)
 def test_a_pending_hook_is_answered_unless_the_handover_can_be_resumed(
     death: str, stage: StageStatus
 ) -> None:
     found = choose_handover_recovery(
-        DEATHS[death], deployment(DeploymentStatus.RUNNING, stage), LONGEST
+        ENDED_HANDOVERS[death],
+        build_deployment(DeploymentStatus.RUNNING, stage),
+        MAX_HANDOVER_SECONDS,
     )
     assert found is (Recovery.RESUME if death == "stopped" else Recovery.ANSWER)
 
 
 @pytest.mark.parametrize("stage", [StageStatus.DONE, StageStatus.FAILED])
-@pytest.mark.parametrize("death", DEATHS)
+@pytest.mark.parametrize("death", ENDED_HANDOVERS)
 def test_a_completed_hook_is_not_answered_again(death: str, stage: StageStatus) -> None:
     assert (
         choose_handover_recovery(
-            DEATHS[death], deployment(DeploymentStatus.RUNNING, stage), LONGEST
+            ENDED_HANDOVERS[death],
+            build_deployment(DeploymentStatus.RUNNING, stage),
+            MAX_HANDOVER_SECONDS,
         )
         is Recovery.NOTHING
     )
     assert (
         choose_handover_recovery(
-            DEATHS[death], deployment(DeploymentStatus.SUCCEEDED, stage), LONGEST
+            ENDED_HANDOVERS[death],
+            build_deployment(DeploymentStatus.SUCCEEDED, stage),
+            MAX_HANDOVER_SECONDS,
         )
         is Recovery.NOTHING
     )
@@ -272,25 +296,36 @@ def test_during_a_rollback_an_aborted_handover_is_resumed_but_a_failed_one_is_no
     """The votes still have to return to blue."""
     for stage in (StageStatus.RUNNING, StageStatus.FAILED):
         assert (
-            choose_handover_recovery(ABORTED, deployment(progress, stage), LONGEST)
+            choose_handover_recovery(
+                ABORTED, build_deployment(progress, stage), MAX_HANDOVER_SECONDS
+            )
             is Recovery.RESUME
         )
-    failed = DEATHS["failed"]
+    failed = ENDED_HANDOVERS["failed"]
     assert (
-        choose_handover_recovery(failed, deployment(progress, StageStatus.RUNNING), LONGEST)
+        choose_handover_recovery(
+            failed, build_deployment(progress, StageStatus.RUNNING), MAX_HANDOVER_SECONDS
+        )
         is Recovery.ANSWER
     )
     assert (
-        choose_handover_recovery(failed, deployment(progress, StageStatus.FAILED), LONGEST)
+        choose_handover_recovery(
+            failed, build_deployment(progress, StageStatus.FAILED), MAX_HANDOVER_SECONDS
+        )
         is Recovery.NOTHING
     )
 
 
-@pytest.mark.parametrize("death", DEATHS)
+@pytest.mark.parametrize("death", ENDED_HANDOVERS)
 def test_without_a_deployment_a_handover_may_be_resumed_but_no_hook_is_answered(death: str) -> None:
-    found = choose_handover_recovery(DEATHS[death], None, LONGEST)
+    found = choose_handover_recovery(ENDED_HANDOVERS[death], None, MAX_HANDOVER_SECONDS)
     assert found is (Recovery.RESUME if death == "stopped" else Recovery.NOTHING)
 
 
 def test_a_handover_is_still_resumed_at_exactly_its_maximum_age() -> None:
-    assert choose_handover_recovery(replace(ABORTED, age=LONGEST), None, LONGEST) is Recovery.RESUME
+    assert (
+        choose_handover_recovery(
+            replace(ABORTED, age=MAX_HANDOVER_SECONDS), None, MAX_HANDOVER_SECONDS
+        )
+        is Recovery.RESUME
+    )

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 from quorumshift.domain.request.freeze import DAYS, find_freeze_end, parse_freeze, why_frozen
 
 
-def until(now: str, *texts: str) -> str | None:
+def format_freeze_end(now: str, *texts: str) -> str | None:
     """Return when the freezes in ``texts`` end, or ``None`` if none is in effect at ``now``."""
     end = find_freeze_end(map(parse_freeze, texts), datetime.fromisoformat(now))
     return f"{end:%Y-%m-%d %H:%M}" if end else None
@@ -47,11 +47,11 @@ def until(now: str, *texts: str) -> str | None:
 def test_a_freeze_lasts_until_the_end_of_all_adjoining_windows(
     now: str, texts: list[str], ends: str | None
 ) -> None:
-    assert until(now, *texts) == ends
+    assert format_freeze_end(now, *texts) == ends
 
 
 def test_search_for_the_end_terminates_when_freezes_cover_the_whole_week() -> None:
-    assert until("2026-12-24 09:00", "Mon 00:00 - Thu 00:00", "Thu 00:00 - Mon 00:00")
+    assert format_freeze_end("2026-12-24 09:00", "Mon 00:00 - Thu 00:00", "Thu 00:00 - Mon 00:00")
 
 
 MINUTES = st.integers(0, 7 * 24 * 60 - 1)
@@ -93,7 +93,10 @@ def test_an_invalid_freeze_period_is_rejected_with_a_reason(text: str, said: str
 
 def test_weekday_abbreviations_match_the_calendar() -> None:
     for day in (datetime(2026, 12, number) for number in range(7, 14)):
-        assert until(f"{day:%F} 09:00", f"{day:%a} 08:00 - {day:%a} 10:00") == f"{day:%F} 10:00"
+        assert (
+            format_freeze_end(f"{day:%F} 09:00", f"{day:%a} 08:00 - {day:%a} 10:00")
+            == f"{day:%F} 10:00"
+        )
 
 
 def test_without_time_zone_data_utc_works_and_other_zones_block_deployments(

@@ -23,7 +23,7 @@ from quorumshift.domain.request.images import (
 )
 from quorumshift.domain.request.request import parse_image
 
-OWN = "111122223333.dkr.ecr.us-east-1.amazonaws.com/app"
+OWN_REPOSITORY = "111122223333.dkr.ecr.us-east-1.amazonaws.com/app"
 DIGEST = "sha256:" + "2" * 64
 
 
@@ -38,10 +38,10 @@ DIGEST = "sha256:" + "2" * 64
         ("localhost:5000/app:7", "localhost:5000/app"),
         ("localhost/app:7", "localhost/app"),
         (f"ghcr.io/o/r:sha-1@{DIGEST}", "ghcr.io/o/r"),
-        ("111122223333.dkr.ecr-fips.us-east-1.amazonaws.com/app:7", OWN),
-        ("111122223333.dkr-ecr.us-east-1.on.aws/app:7", OWN),
-        ("111122223333.dkr-ecr-fips.us-east-1.on.aws/app:7", OWN),
-        (f"{OWN}:7", OWN),
+        ("111122223333.dkr.ecr-fips.us-east-1.amazonaws.com/app:7", OWN_REPOSITORY),
+        ("111122223333.dkr-ecr.us-east-1.on.aws/app:7", OWN_REPOSITORY),
+        ("111122223333.dkr-ecr-fips.us-east-1.on.aws/app:7", OWN_REPOSITORY),
+        (f"{OWN_REPOSITORY}:7", OWN_REPOSITORY),
     ],
 )
 def test_image_repository_is_normalized_as_a_container_runtime_would(
@@ -49,7 +49,7 @@ def test_image_repository_is_normalized_as_a_container_runtime_would(
 ) -> None:
     found = parse_container_image(image)
     assert normalize_repository(found) == whose
-    assert is_in_own_repository(found, OWN) is (whose == OWN)
+    assert is_in_own_repository(found, OWN_REPOSITORY) is (whose == OWN_REPOSITORY)
 
 
 @pytest.mark.parametrize(
@@ -63,9 +63,9 @@ def test_image_repository_is_normalized_as_a_container_runtime_would(
     ],
 )
 def test_a_lookalike_of_the_services_repository_is_rejected(image: str) -> None:
-    assert not is_in_own_repository(parse_container_image(image), OWN)
+    assert not is_in_own_repository(parse_container_image(image), OWN_REPOSITORY)
     with pytest.raises(InvalidRequest, match=r"add its repository to \[images\] allow"):
-        require_allowed_repository(parse_container_image(image), image, OWN, ())
+        require_allowed_repository(parse_container_image(image), image, OWN_REPOSITORY, ())
 
 
 @pytest.mark.parametrize(
@@ -106,7 +106,7 @@ def test_allow_entry_matches_an_exact_repository_or_everything_under_a_wildcard(
     entry: str, image: str, allowed: bool
 ) -> None:
     try:
-        require_allowed_repository(parse_container_image(image), image, OWN, (entry,))
+        require_allowed_repository(parse_container_image(image), image, OWN_REPOSITORY, (entry,))
         taken = True
     except InvalidRequest:
         taken = False
@@ -116,14 +116,16 @@ def test_allow_entry_matches_an_exact_repository_or_everything_under_a_wildcard(
 def test_an_image_from_another_repository_must_be_pinned_to_a_digest() -> None:
     image = "111122223333.dkr.ecr.eu-west-1.amazonaws.com/app:7"
     with pytest.raises(InvalidRequest, match=r"specify it as 1111.*/app@sha256:"):
-        refuse_unpinned(parse_container_image(image), image, OWN)
-    refuse_unpinned(parse_container_image(f"{OWN}:7"), f"{OWN}:7", OWN)
-    refuse_unpinned(parse_container_image(f"ghcr.io/o/r:7@{DIGEST}"), "", OWN)
+        refuse_unpinned(parse_container_image(image), image, OWN_REPOSITORY)
+    refuse_unpinned(
+        parse_container_image(f"{OWN_REPOSITORY}:7"), f"{OWN_REPOSITORY}:7", OWN_REPOSITORY
+    )
+    refuse_unpinned(parse_container_image(f"ghcr.io/o/r:7@{DIGEST}"), "", OWN_REPOSITORY)
 
 
-@pytest.mark.parametrize("image", ["v7", "app:v7", DIGEST, f"app@{DIGEST}", f"{OWN}:v7"])
+@pytest.mark.parametrize("image", ["v7", "app:v7", DIGEST, f"app@{DIGEST}", f"{OWN_REPOSITORY}:v7"])
 def test_a_short_reference_resolves_to_the_services_repository(image: str) -> None:
-    assert is_in_own_repository(qualify_image(image, OWN), OWN)
+    assert is_in_own_repository(qualify_image(image, OWN_REPOSITORY), OWN_REPOSITORY)
 
 
 @pytest.mark.parametrize(
@@ -142,17 +144,27 @@ def test_china_dual_stack_and_fips_ecr_hosts_are_recognized(host: str, region: s
 
 @pytest.mark.parametrize(
     "host",
-    ["", "public.ecr.aws", "docker.io", "11112222333.dkr.ecr.us-east-1.amazonaws.com", f"x{OWN}"],
+    [
+        "",
+        "public.ecr.aws",
+        "docker.io",
+        "11112222333.dkr.ecr.us-east-1.amazonaws.com",
+        f"x{OWN_REPOSITORY}",
+    ],
 )
 def test_hosts_other_than_private_ecr_parse_to_none(host: str) -> None:
     assert parse_ecr_host(host) is None
 
 
 def test_allow_list_compares_hosts_case_insensitively() -> None:
-    assert is_allowed(parse_container_image(f"GHCR.io/o/r@{DIGEST}"), OWN, ("ghcr.io/o/r",))
-    assert is_allowed(parse_container_image(f"ghcr.io/o/r@{DIGEST}"), OWN, ("GHCR.io/o/*",))
-    assert is_allowed(parse_container_image(f"{OWN}:7"), OWN, ())
-    assert not is_allowed(parse_container_image(f"ghcr.io/o/r@{DIGEST}"), OWN, ())
+    assert is_allowed(
+        parse_container_image(f"GHCR.io/o/r@{DIGEST}"), OWN_REPOSITORY, ("ghcr.io/o/r",)
+    )
+    assert is_allowed(
+        parse_container_image(f"ghcr.io/o/r@{DIGEST}"), OWN_REPOSITORY, ("GHCR.io/o/*",)
+    )
+    assert is_allowed(parse_container_image(f"{OWN_REPOSITORY}:7"), OWN_REPOSITORY, ())
+    assert not is_allowed(parse_container_image(f"ghcr.io/o/r@{DIGEST}"), OWN_REPOSITORY, ())
 
 
 @pytest.mark.parametrize("image", ["other:v7", f"other@{DIGEST}", "team/app:v7"])
@@ -160,11 +172,11 @@ def test_a_short_reference_to_another_repository_is_refused(image: str) -> None:
     with pytest.raises(
         InvalidRequest, match="has no registry and does not match this service's repository"
     ):
-        qualify_image(image, OWN)
+        qualify_image(image, OWN_REPOSITORY)
 
 
 def test_a_fully_qualified_reference_is_unchanged() -> None:
-    found = qualify_image("ghcr.io/o/r:7", OWN)
+    found = qualify_image("ghcr.io/o/r:7", OWN_REPOSITORY)
     assert (found.registry, found.name, found.tag) == ("ghcr.io", "o/r", "7")
 
 
@@ -172,18 +184,20 @@ def test_error_for_a_disallowed_image_lists_the_allowed_repositories() -> None:
     image = f"ghcr.io/o/r@{DIGEST}"
     with pytest.raises(
         InvalidRequest,
-        match=f"only allows images from {OWN}. Push the image to an allowed repository",
+        match=f"only allows images from {OWN_REPOSITORY}. Push the image to an allowed repository",
     ):
-        require_allowed_repository(parse_container_image(image), image, OWN, ())
-    with pytest.raises(InvalidRequest, match=f"images from {OWN}, a.io/b, c.io/d. Push"):
-        require_allowed_repository(parse_container_image(image), image, OWN, ("a.io/b", "c.io/d"))
+        require_allowed_repository(parse_container_image(image), image, OWN_REPOSITORY, ())
+    with pytest.raises(InvalidRequest, match=f"images from {OWN_REPOSITORY}, a.io/b, c.io/d. Push"):
+        require_allowed_repository(
+            parse_container_image(image), image, OWN_REPOSITORY, ("a.io/b", "c.io/d")
+        )
 
 
 @pytest.mark.parametrize(
     ("status", "said"), [("ARCHIVED", f"imageDigest={DIGEST}"), ("ACTIVATING", "being restored")]
 )
 def test_an_archived_image_is_refused_until_it_is_restored(status: str, said: str) -> None:
-    image = f"{OWN}:7"
+    image = f"{OWN_REPOSITORY}:7"
     assert is_archived(status)
     with pytest.raises(InvalidRequest, match=said):
         refuse_archived(parse_image(image), image, DIGEST, status)
@@ -194,30 +208,34 @@ def test_an_archived_image_is_refused_until_it_is_restored(status: str, said: st
 
 
 COMMIT = "0a1b2c3d" * 5
-DONE = BuildStatus(
+FINISHED_BUILD = BuildStatus(
     "b:1", False, True, COMMIT, "r@sha256:1", "COMPLETED", "SUCCEEDED", "https://log"
 )
-RUNS = replace(DONE, running=True, succeeded=False, commit="", image="", phase="BUILD")
+RUNNING_BUILD = replace(
+    FINISHED_BUILD, running=True, succeeded=False, commit="", image="", phase="BUILD"
+)
 DEADLINE = 3600
 
 
 def test_image_is_ready_after_a_successful_build_but_not_while_it_runs() -> None:
-    assert check_image_ready(DONE, COMMIT, 15, DEADLINE)
-    assert check_image_ready(DONE, COMMIT[:7], DEADLINE, DEADLINE), "late, and there all the same"
-    assert not check_image_ready(RUNS, COMMIT, DEADLINE - 1, DEADLINE)
+    assert check_image_ready(FINISHED_BUILD, COMMIT, 15, DEADLINE)
+    assert check_image_ready(FINISHED_BUILD, COMMIT[:7], DEADLINE, DEADLINE), (
+        "late, and there all the same"
+    )
+    assert not check_image_ready(RUNNING_BUILD, COMMIT, DEADLINE - 1, DEADLINE)
 
 
 @pytest.mark.parametrize(
     ("build", "says"),
     [
-        (RUNS, "the build timed out after 60 minutes"),
+        (RUNNING_BUILD, "the build timed out after 60 minutes"),
         (
-            replace(DONE, succeeded=False, phase="BUILD", failure_reason="exit 2"),
+            replace(FINISHED_BUILD, succeeded=False, phase="BUILD", failure_reason="exit 2"),
             r"\(phase BUILD\): exit 2",
         ),
-        (replace(DONE, commit="f" * 40), f"checked out {'f' * 40} instead of {COMMIT}"),
-        (replace(DONE, commit=""), "an unknown commit"),
-        (replace(DONE, image=""), "did not report an image"),
+        (replace(FINISHED_BUILD, commit="f" * 40), f"checked out {'f' * 40} instead of {COMMIT}"),
+        (replace(FINISHED_BUILD, commit=""), "an unknown commit"),
+        (replace(FINISHED_BUILD, image=""), "did not report an image"),
     ],
 )
 def test_a_build_without_the_image_that_was_asked_for_has_failed(

@@ -18,15 +18,15 @@ from quorumshift.domain.request.request import (
 )
 from quorumshift.domain.serialization import from_json, to_json
 
-DEFAULT = "CodeDeployDefault.ECSLinear10PercentEvery1Minutes"
+DEFAULT_CONFIG = "CodeDeployDefault.ECSLinear10PercentEvery1Minutes"
 DIGEST = "sha256:" + "0123456789abcdef" * 4
 ARN = "arn:aws:ecs:eu-west-1:123456789012:task-definition/sample:12"
 REPOSITORY = "123456789012.dkr.ecr.eu-west-1.amazonaws.com/sample"
 
 
 def test_an_empty_request_redeploys_the_current_revision() -> None:
-    assert parse_request({}, DEFAULT) == Request(deployment_config=DEFAULT)
-    assert parse_request({}, DEFAULT).describe() == "task definition current"
+    assert parse_request({}, DEFAULT_CONFIG) == Request(deployment_config=DEFAULT_CONFIG)
+    assert parse_request({}, DEFAULT_CONFIG).describe() == "task definition current"
 
 
 @pytest.mark.parametrize(
@@ -72,17 +72,19 @@ def test_an_empty_request_redeploys_the_current_revision() -> None:
 def test_each_request_key_is_parsed_into_its_field(
     given: dict[str, Any], expected: dict[str, Any]
 ) -> None:
-    assert parse_request(given, DEFAULT) == Request(deployment_config=DEFAULT, **expected)
+    assert parse_request(given, DEFAULT_CONFIG) == Request(
+        deployment_config=DEFAULT_CONFIG, **expected
+    )
 
 
 def test_requested_deployment_config_overrides_the_default() -> None:
     canary = "CodeDeployDefault.ECSCanary10Percent5Minutes"
-    assert parse_request({"deploymentConfig": canary}, DEFAULT).deployment_config == canary
+    assert parse_request({"deploymentConfig": canary}, DEFAULT_CONFIG).deployment_config == canary
 
 
 def test_irreversible_defaults_to_the_service_setting_unless_the_request_overrides_it() -> None:
     def read(**given: Any) -> bool:
-        return parse_request(given, DEFAULT, irreversible=True).irreversible
+        return parse_request(given, DEFAULT_CONFIG, irreversible=True).irreversible
 
     assert read(image="v2")
     assert not read(image="v2", irreversible=False)
@@ -98,16 +100,16 @@ def test_approval_defaults_to_the_service_setting_and_overrides_are_validated() 
         ({"approval": []}, ()),
         ({"approval": [second, first, second]}, (first, second)),
     ):
-        assert parse_request(given, DEFAULT, approval=(second,)).approval == waits
+        assert parse_request(given, DEFAULT_CONFIG, approval=(second,)).approval == waits
     for wrong in (second, ["before-votes"], [[]], {}, None, 1):
         with pytest.raises(
             InvalidRequest, match=r"approval: .* a list containing before-traffic and/or "
         ):
-            parse_request({"approval": wrong}, DEFAULT)
+            parse_request({"approval": wrong}, DEFAULT_CONFIG)
 
 
 def test_a_request_round_trips_through_json() -> None:
-    request = parse_request({"source": {"repository": "a/b", "commit": "0" * 40}}, DEFAULT)
+    request = parse_request({"source": {"repository": "a/b", "commit": "0" * 40}}, DEFAULT_CONFIG)
     assert from_json(Request, to_json(request)) == request
 
 
@@ -170,7 +172,9 @@ def test_a_request_round_trips_through_json() -> None:
 )
 def test_an_invalid_request_is_rejected_with_the_key_and_the_problem(given: Any, says: str) -> None:
     with pytest.raises(InvalidRequest) as caught:
-        parse_request(given, DEFAULT, check_strategy=registry.engine("codedeploy").check_strategy)
+        parse_request(
+            given, DEFAULT_CONFIG, check_strategy=registry.engine("codedeploy").check_strategy
+        )
     assert says in str(caught.value)
     assert str(caught.value).startswith(tuple(given) if isinstance(given, dict) else "the input")
 
@@ -192,24 +196,28 @@ def test_an_image_reference_is_split_into_registry_name_tag_and_digest(
 
 
 def test_a_request_is_described_by_its_image_or_commit() -> None:
-    assert Request(DEFAULT, image="v2").describe() == "image v2"
-    assert Request(DEFAULT, Source("a/b", "0a1b2c3")).describe() == "commit 0a1b2c3 of a/b"
+    assert Request(DEFAULT_CONFIG, image="v2").describe() == "image v2"
+    assert Request(DEFAULT_CONFIG, Source("a/b", "0a1b2c3")).describe() == "commit 0a1b2c3 of a/b"
 
 
 def test_a_request_is_an_explicit_rollback_only_with_previous_or_ignore_alarms() -> None:
-    assert Request(DEFAULT, task_definition="previous").is_explicit_rollback
-    assert Request(DEFAULT, task_definition="sample:7", ignore_alarms=True).is_explicit_rollback
-    assert not Request(DEFAULT, task_definition="sample:7").is_explicit_rollback
+    assert Request(DEFAULT_CONFIG, task_definition="previous").is_explicit_rollback
+    assert Request(
+        DEFAULT_CONFIG, task_definition="sample:7", ignore_alarms=True
+    ).is_explicit_rollback
+    assert not Request(DEFAULT_CONFIG, task_definition="sample:7").is_explicit_rollback
 
 
 def test_a_requested_ecs_strategy_must_be_supported_and_finish_before_the_deadline() -> None:
     def read(config: str) -> str:
         given = {"deploymentConfig": config}
         return parse_request(
-            given, DEFAULT, check_strategy=parse_strategy, minutes=5
+            given, DEFAULT_CONFIG, check_strategy=parse_strategy, minutes=5
         ).deployment_config
 
-    assert parse_request({}, DEFAULT, check_strategy=parse_strategy, minutes=5) == Request(DEFAULT)
+    assert parse_request({}, DEFAULT_CONFIG, check_strategy=parse_strategy, minutes=5) == Request(
+        DEFAULT_CONFIG
+    )
     assert read("canary:10%/4m") == "canary:10%/4m"
     for config, says in (
         ("canary:10%/5m", "the traffic shift takes 5 minutes"),

@@ -15,13 +15,13 @@ from quorumshift.domain.deployment.progress import (
 from quorumshift.domain.request.preview import Change, diff_revisions
 
 
-def revision(**container: Any) -> dict[str, Any]:
+def build_revision(**container: Any) -> dict[str, Any]:
     app = {"name": "app", "image": "app:1", "environment": [], **container}
     return {"family": "app", "cpu": "256", "containerDefinitions": [app]}
 
 
 def test_identical_revisions_have_no_changes() -> None:
-    assert diff_revisions(revision(), revision()) == ()
+    assert diff_revisions(build_revision(), build_revision()) == ()
 
 
 @pytest.mark.parametrize(
@@ -49,14 +49,16 @@ def test_identical_revisions_have_no_changes() -> None:
 def test_a_changed_container_setting_is_reported_in_both_directions(
     container: dict[str, Any], change: Change
 ) -> None:
-    assert diff_revisions(revision(), revision(**container)) == (change,)
-    (back,) = diff_revisions(revision(**container), revision())
+    assert diff_revisions(build_revision(), build_revision(**container)) == (change,)
+    (back,) = diff_revisions(build_revision(**container), build_revision())
     assert (back.what, back.before, back.after) == (change.what, change.after, change.before)
 
 
 def test_environment_values_are_masked() -> None:
-    one = revision(environment=[{"name": "A", "value": "old"}])
-    other = revision(environment=[{"name": "A", "value": "new"}, {"name": "B", "value": "more"}])
+    one = build_revision(environment=[{"name": "A", "value": "old"}])
+    other = build_revision(
+        environment=[{"name": "A", "value": "new"}, {"name": "B", "value": "more"}]
+    )
     assert diff_revisions(one, other) == (
         Change("app.environment.A", "…", "…"),
         Change("app.environment.B", None, "…"),
@@ -64,21 +66,21 @@ def test_environment_values_are_masked() -> None:
 
 
 def test_an_added_container_is_reported_by_name() -> None:
-    two = revision()
+    two = build_revision()
     two["containerDefinitions"].append({"name": "log", "image": "log:1"})
-    (change,) = diff_revisions(revision(), two)
+    (change,) = diff_revisions(build_revision(), two)
     assert change.what == "log"
     assert change.before is None
 
 
 def test_a_changed_task_level_setting_is_reported() -> None:
-    assert diff_revisions(revision(), {**revision(), "cpu": "512"}) == (
+    assert diff_revisions(build_revision(), {**build_revision(), "cpu": "512"}) == (
         Change("cpu", "256", "512"),
     )
 
 
 def test_an_empty_list_is_treated_as_a_missing_setting() -> None:
-    (change,) = diff_revisions(revision(command=[]), revision(command=["a"]))
+    (change,) = diff_revisions(build_revision(command=[]), build_revision(command=["a"]))
     assert change == Change("app.command", None, '["a"]')
 
 
@@ -103,9 +105,9 @@ def test_traffic_steps_have_the_percentage_and_minute_of_each_strategy() -> None
 
 
 def test_environment_of_an_added_or_removed_container_is_masked() -> None:
-    two = revision()
+    two = build_revision()
     log = {"name": "log", "image": "log:1", "environment": [{"name": "KEY", "value": "secret"}]}
     two["containerDefinitions"].append(log)
     shown = '{"image": "log:1", "environment": "…"}'
-    assert diff_revisions(revision(), two) == (Change("log", None, shown),)
-    assert diff_revisions(two, revision()) == (Change("log", shown, None),)
+    assert diff_revisions(build_revision(), two) == (Change("log", None, shown),)
+    assert diff_revisions(two, build_revision()) == (Change("log", shown, None),)

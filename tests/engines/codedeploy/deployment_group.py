@@ -11,7 +11,7 @@ EXECUTION = "arn:aws:states:eu-west-1:123456789012:execution:sample-deploy:one"
 SINCE = "2026-11-22T10:00:00Z"
 
 
-class Group:
+class FakeDeploymentGroup:
     """Lists and describes the deployments in ``known``. Those in ``late`` can be described, but
     aren't listed yet."""
 

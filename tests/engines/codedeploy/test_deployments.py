@@ -26,18 +26,18 @@ from quorumshift.domain.errors import (
 )
 from quorumshift.engines.codedeploy.deployments import CodeDeployAnswers, CodeDeployDeployments
 from quorumshift.engines.codedeploy.groups import GroupAlarms
-from tests.adapters.aws.api import Api, refusal
-from tests.engines.codedeploy.deployment_group import ARN, EXECUTION, Group
+from tests.adapters.aws.api import Api, make_client_error
+from tests.engines.codedeploy.deployment_group import ARN, EXECUTION, FakeDeploymentGroup
 
 
-def deployments(api: Api) -> CodeDeployDeployments:
+def build_deployments_adapter(api: Api) -> CodeDeployDeployments:
     """Return the adapter for a service whose primary task set belongs to deployment ``d-9``."""
     return CodeDeployDeployments(
         Client(lambda: api), "sample", "sample", "sample-cluster:sample", lambda: "d-9"
     )
 
 
-def succeeded(
+def build_deployment_info(
     number: int, revision: int, previous_revision: int, **overrides: Any
 ) -> dict[str, Any]:
     """Return a successful quorumshift deployment, ``d-NUMBER``. Higher numbers are newer."""
@@ -54,14 +54,21 @@ def succeeded(
 
 def test_our_successful_deployments_are_listed_newest_first() -> None:
     """Failed deployments, rollbacks and deployments without our metadata are left out."""
-    redeployments = [succeeded(number, 9, 9) for number in range(10, 60)]
+    redeployments = [build_deployment_info(number, 9, 9) for number in range(10, 60)]
     undo = {"rollbackInfo": {"rollbackTriggeringDeploymentId": "d-8"}}
-    failed = {**succeeded(8, 8, 7), "status": "Failed"}
-    by_hand = {**succeeded(61, 5, 9), "description": "by hand"}
-    undone = succeeded(6, 7, 8, **undo)
-    unsorted = [succeeded(7, 7, 1), *redeployments, by_hand, failed, succeeded(9, 9, 7), undone]
-    api = Group(*unsorted).api(refusal("Nothing"))
-    history = deployments(api).list_successful()
+    failed = {**build_deployment_info(8, 8, 7), "status": "Failed"}
+    by_hand = {**build_deployment_info(61, 5, 9), "description": "by hand"}
+    undone = build_deployment_info(6, 7, 8, **undo)
+    unsorted = [
+        build_deployment_info(7, 7, 1),
+        *redeployments,
+        by_hand,
+        failed,
+        build_deployment_info(9, 9, 7),
+        undone,
+    ]
+    api = FakeDeploymentGroup(*unsorted).api(make_client_error("Nothing"))
+    history = build_deployments_adapter(api).list_successful()
     assert history == (
         *[SuccessfulDeployment(9, 9)] * 50,
         SuccessfulDeployment(9, 7),
@@ -82,20 +89,22 @@ def test_our_successful_deployments_are_listed_newest_first() -> None:
 def test_stopped_deployment_counts_as_successful_only_if_its_tasks_stay_primary(
     number, rollback, counts
 ):
-    stopped = succeeded(
+    stopped = build_deployment_info(
         number, 9, 7, status="Stopped", rollbackInfo={"rollbackDeploymentId": rollback}
     )
-    history = deployments(Group(stopped).api(refusal("Nothing"))).list_successful()
+    history = build_deployments_adapter(
+        FakeDeploymentGroup(stopped).api(make_client_error("Nothing"))
+    ).list_successful()
     assert (SuccessfulDeployment(9, 7) in history) is counts
 
 
-def looked_at(info: dict[str, Any], target: Any = None) -> Any:
+def describe_deployment(info: dict[str, Any], target: Any = None) -> Any:
     api = Api(
         "codedeploy",
         get_deployment={"deploymentInfo": info},
-        get_deployment_target=target or refusal("DeploymentNotStartedException"),
+        get_deployment_target=target or make_client_error("DeploymentNotStartedException"),
     )
-    return deployments(api).describe("d-1")
+    return build_deployments_adapter(api).describe("d-1")
 
 
 def test_running_deployment_reports_its_stages_traffic_and_revision() -> None:
@@ -120,7 +129,7 @@ def test_running_deployment_reports_its_stages_traffic_and_revision() -> None:
         }
     }
     description = append_metadata("", build_metadata(EXECUTION, ARN))
-    rollout = looked_at({"status": "InProgress", "description": description}, target)
+    rollout = describe_deployment({"status": "InProgress", "description": description}, target)
     assert rollout.progress is DeploymentStatus.RUNNING
     assert rollout.stages == (
         DeploymentStage("BeforeInstall", StageStatus.DONE),
@@ -150,28 +159,32 @@ def test_unsuccessful_deployment_reports_what_ended_it_and_its_rollback_id(
     }
     if code:
         info["errorInformation"] = {"code": code, "message": "so"}
-    rollout = looked_at(info)
+    rollout = describe_deployment(info)
     assert rollout.ended_by is by
     assert rollout.undone_by == "d-2"
     assert rollout.message == (f"so ({code})" if code else "")
 
 
 def test_describing_an_unknown_deployment_raises_missing_resource() -> None:
-    api = Api("codedeploy", get_deployment=refusal("DeploymentDoesNotExistException"))
+    api = Api("codedeploy", get_deployment=make_client_error("DeploymentDoesNotExistException"))
     with pytest.raises(MissingResource, match="d-9"):
-        deployments(api).describe("d-9")
+        build_deployments_adapter(api).describe("d-9")
 
 
 def test_stop_requests_a_rollback_and_tolerates_a_completed_deployment() -> None:
-    api = Api("codedeploy", stop_deployment=refusal("DeploymentAlreadyCompletedException"))
-    deployments(api).stop("d-1")
+    api = Api(
+        "codedeploy", stop_deployment=make_client_error("DeploymentAlreadyCompletedException")
+    )
+    build_deployments_adapter(api).stop("d-1")
     assert api.asked("stop_deployment") == [{"deploymentId": "d-1", "autoRollbackEnabled": True}]
 
 
 @pytest.mark.parametrize("enabled", [None, True, False])
 def test_deployment_ignores_alarms_only_if_its_override_disables_them(enabled: bool | None) -> None:
     override = {} if enabled is None else {"overrideAlarmConfiguration": {"enabled": enabled}}
-    assert looked_at({"status": "InProgress", **override}).ignores_alarms is (enabled is False)
+    assert describe_deployment({"status": "InProgress", **override}).ignores_alarms is (
+        enabled is False
+    )
 
 
 # Hook results, and the deployment group's alarms
@@ -181,8 +194,8 @@ def test_deployment_ignores_alarms_only_if_its_override_disables_them(enabled: b
     "error",
     [
         None,
-        refusal("LifecycleEventAlreadyCompletedException"),
-        refusal("InvalidLifecycleEventHookExecutionIdException"),
+        make_client_error("LifecycleEventAlreadyCompletedException"),
+        make_client_error("InvalidLifecycleEventHookExecutionIdException"),
     ],
 )
 def test_reporting_a_hook_result_too_late_is_not_an_error(error: Exception | None) -> None:
@@ -194,7 +207,7 @@ def test_reporting_a_hook_result_too_late_is_not_an_error(error: Exception | Non
 
 
 def test_reporting_a_hook_result_for_an_unknown_deployment_raises() -> None:
-    error = refusal("DeploymentDoesNotExistException")
+    error = make_client_error("DeploymentDoesNotExistException")
     api = Api("codedeploy", put_lifecycle_event_hook_execution_status=error)
     with pytest.raises(botocore.exceptions.ClientError):
         CodeDeployAnswers(Client(lambda: api)).answer("d-1", "h", True)

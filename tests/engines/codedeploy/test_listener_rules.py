@@ -14,7 +14,7 @@ pytestmark = pytest.mark.extended
 ON_BLUE = {"blue": 100, "green": 0}
 
 
-def build(faults="", rules=2, **request):
+def build_world_and_listener(faults="", rules=2, **request):
     world = Scripted(read(faults), engine="codedeploy", strict=True)
     world.request = {"image": IMAGE, **request}
     return world, SharedListener(world, rules)
@@ -53,7 +53,7 @@ def assert_rolled_back(world, reason):
 )
 def test_green_tasks_become_the_voters_once_every_rule_has_moved(run, steps, monkeypatch):
     monkeypatch.setattr("tests.crash.engine.SHIFT", steps)
-    world, _ = build()
+    world, _ = build_world_and_listener()
     run(world)
     assert world.end == ("Deployed", "")
     assert world.voters == set(GREEN)
@@ -63,7 +63,7 @@ def test_green_tasks_become_the_voters_once_every_rule_has_moved(run, steps, mon
 @pytest.mark.parametrize("options", [{}, {"irreversible": True}, {"allowDegraded": True}], ids=str)
 @pytest.mark.parametrize("rules", [1, 2])
 def test_a_rule_that_stays_on_blue_rolls_the_deployment_back(run, rules, options):
-    world, listener = build(rules=rules, **options)
+    world, listener = build_world_and_listener(rules=rules, **options)
     listener.stuck[rules] = ON_BLUE
     assert run(world) == set(BLUE)
     assert "green" not in world.handovers
@@ -73,7 +73,7 @@ def test_a_rule_that_stays_on_blue_rolls_the_deployment_back(run, rules, options
 
 
 def test_a_test_rule_that_stays_on_blue_rolls_the_deployment_back(run):
-    world, listener = build()
+    world, listener = build_world_and_listener()
     listener.stuck_test_rule = ON_BLUE
     assert run(world) == set(BLUE)
     assert_rolled_back(world, "does not match the green tasks")
@@ -88,7 +88,7 @@ def test_a_test_rule_that_stays_on_blue_rolls_the_deployment_back(run):
     ids=["denied", "unavailable"],
 )
 def test_unreadable_rules_roll_the_deployment_back(run, error, reason):
-    world, listener = build()
+    world, listener = build_world_and_listener()
     listener.error = error
     assert run(world) == set(BLUE)
     assert "green" not in world.handovers
@@ -96,7 +96,7 @@ def test_unreadable_rules_roll_the_deployment_back(run, error, reason):
 
 
 def test_an_approval_cannot_start_the_handover_while_a_rule_is_on_blue(run):
-    world, listener = build("approve@300", approval=["before-handover"])
+    world, listener = build_world_and_listener("approve@300", approval=["before-handover"])
     listener.stuck[1] = ON_BLUE
     assert run(world) == set(BLUE)
     assert "To start the handover" not in str(world.evidence)
@@ -104,7 +104,7 @@ def test_an_approval_cannot_start_the_handover_while_a_rule_is_on_blue(run):
 
 
 def test_a_rule_that_is_reset_while_approval_is_pending_rolls_the_deployment_back(run):
-    world, listener = build("approve@400", approval=["before-handover"])
+    world, listener = build_world_and_listener("approve@400", approval=["before-handover"])
 
     def reset(_):
         if "To start the handover" in str(world.evidence):
@@ -116,7 +116,7 @@ def test_a_rule_that_is_reset_while_approval_is_pending_rolls_the_deployment_bac
 
 
 def test_a_stale_read_of_the_rules_does_not_fail_the_deployment(run):
-    world, listener = build()
+    world, listener = build_world_and_listener()
 
     def lag(function):
         if function == "AfterAllowTraffic":

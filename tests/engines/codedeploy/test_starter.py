@@ -18,12 +18,12 @@ from quorumshift.domain.deployment.metadata import append_metadata, build_metada
 from quorumshift.domain.errors import DeploymentActive, DeploymentRefused, Transient
 from quorumshift.engines.codedeploy.starter import CodeDeployStarter
 from quorumshift.ports.deployments import StartedDeployment
-from tests.adapters.aws.api import Api, refusal
-from tests.adapters.aws.loopback import DROPPED, Reply, client, serving
-from tests.engines.codedeploy.deployment_group import ARN, EXECUTION, SINCE, Group
+from tests.adapters.aws.api import Api, make_client_error
+from tests.adapters.aws.loopback import DROPPED, Reply, make_loopback_client, serve_fake_aws
+from tests.engines.codedeploy.deployment_group import ARN, EXECUTION, SINCE, FakeDeploymentGroup
 
 
-def starter(codedeploy: Client, added_alarms: list[str] | None = None) -> CodeDeployStarter:
+def build_starter(codedeploy: Client, added_alarms: list[str] | None = None) -> CodeDeployStarter:
     return CodeDeployStarter(
         codedeploy,
         "sample",
@@ -34,11 +34,11 @@ def starter(codedeploy: Client, added_alarms: list[str] | None = None) -> CodeDe
     )
 
 
-def start(api: Api, **options: Any) -> StartedDeployment:
-    return begin(starter(Client(lambda: api)), **options)
+def start_with_api(api: Api, **options: Any) -> StartedDeployment:
+    return start_deployment(build_starter(Client(lambda: api)), **options)
 
 
-def begin(
+def start_deployment(
     deployment_starter: CodeDeployStarter, ignore_alarms: bool = False, **metadata_fields: Any
 ) -> StartedDeployment:
     metadata = build_metadata(EXECUTION, ARN, **metadata_fields)
@@ -48,8 +48,8 @@ def begin(
 
 
 def test_deployment_is_created_with_appspec_hooks_and_metadata() -> None:
-    api = Group().api({"deploymentId": "d-NEW"})
-    assert start(api).id == "d-NEW"
+    api = FakeDeploymentGroup().api({"deploymentId": "d-NEW"})
+    assert start_with_api(api).id == "d-NEW"
     (asked,) = api.asked("create_deployment")
     assert asked["description"] == append_metadata("new menu", build_metadata(EXECUTION, ARN))
     spec = json.loads(asked["revision"]["appSpecContent"]["content"])
@@ -59,51 +59,53 @@ def test_deployment_is_created_with_appspec_hooks_and_metadata() -> None:
 @pytest.mark.parametrize("status", ["InProgress", "Failed"])
 def test_retry_adopts_the_deployment_that_its_execution_already_created(status: str) -> None:
     mine = append_metadata("new menu", build_metadata(EXECUTION, ARN))
-    group = Group({"deploymentId": "d-MINE", "status": status, "description": mine})
+    group = FakeDeploymentGroup({"deploymentId": "d-MINE", "status": status, "description": mine})
     api = group.api({"deploymentId": "d-NEW"})
-    started = start(api)
+    started = start_with_api(api)
     assert (started.id, started.adopted) == ("d-MINE", True)
     assert not api.asked("create_deployment")
 
 
 def test_start_is_refused_with_the_id_of_another_active_deployment() -> None:
-    group = Group({"deploymentId": "d-OTHER", "status": "InProgress", "description": "by hand"})
+    group = FakeDeploymentGroup(
+        {"deploymentId": "d-OTHER", "status": "InProgress", "description": "by hand"}
+    )
     api = group.api({"deploymentId": "d-NEW"})
     with pytest.raises(DeploymentActive, match=r"d-OTHER .*by hand"):
-        start(api)
+        start_with_api(api)
     assert not api.asked("create_deployment")
 
 
 def test_the_error_names_a_deployment_that_started_just_before_ours() -> None:
-    group = Group()
+    group = FakeDeploymentGroup()
 
     def create(**_: Any) -> Exception:
         group.known.append({"deploymentId": "d-OTHER", "status": "Created"})
-        return refusal("DeploymentLimitExceededException")
+        return make_client_error("DeploymentLimitExceededException")
 
     with pytest.raises(DeploymentActive, match="d-OTHER"):
-        start(group.api(create))
+        start_with_api(group.api(create))
 
 
 @pytest.mark.parametrize("ignored", [False, True])
 def test_ignore_alarms_disables_codedeploys_alarms_for_the_deployment(ignored: bool) -> None:
-    api = Group().api({"deploymentId": "d-NEW"})
-    start(api, ignore_alarms=ignored)
+    api = FakeDeploymentGroup().api({"deploymentId": "d-NEW"})
+    start_with_api(api, ignore_alarms=ignored)
     (asked,) = api.asked("create_deployment")
     override = {"enabled": False} if ignored else None
     assert asked.get("overrideAlarmConfiguration") == override
 
 
 def test_irreversible_deployment_disables_codedeploys_alarms() -> None:
-    api = Group().api({"deploymentId": "d-NEW"})
-    start(api, irreversible=True)
+    api = FakeDeploymentGroup().api({"deploymentId": "d-NEW"})
+    start_with_api(api, irreversible=True)
     (asked,) = api.asked("create_deployment")
     assert asked["overrideAlarmConfiguration"] == {"enabled": False}
     assert asked["description"].endswith(" one-way]")
 
 
-def adopted(alarms: list[str], enabled: bool = True) -> Api:
-    api = Group().api({"deploymentId": "d-NEW"})
+def build_adopted_group_api(alarms: list[str], enabled: bool = True) -> Api:
+    api = FakeDeploymentGroup().api({"deploymentId": "d-NEW"})
     alarm_configuration = {"enabled": enabled, "alarms": [{"name": name} for name in alarms]}
     api.answers["get_deployment_group"] = {
         "deploymentGroupInfo": {"alarmConfiguration": alarm_configuration}
@@ -118,8 +120,8 @@ def adopted(alarms: list[str], enabled: bool = True) -> Api:
 def test_deployment_in_an_adopted_group_merges_alarms_and_enables_auto_rollback(
     enabled, ignored, watched
 ):
-    api = adopted(["both", "theirs"], enabled)
-    begin(starter(Client(lambda: api), ["ours", "both"]), ignore_alarms=ignored)
+    api = build_adopted_group_api(["both", "theirs"], enabled)
+    start_deployment(build_starter(Client(lambda: api), ["ours", "both"]), ignore_alarms=ignored)
     (asked,) = api.asked("create_deployment")
     override = asked["overrideAlarmConfiguration"]
     assert [one["name"] for one in override.get("alarms", ())] == watched
@@ -128,13 +130,13 @@ def test_deployment_in_an_adopted_group_merges_alarms_and_enables_auto_rollback(
 
 
 def test_deployment_is_refused_if_the_merged_alarms_exceed_the_limit():
-    api = adopted(list("abcde"))
+    api = build_adopted_group_api(list("abcde"))
     with pytest.raises(DeploymentRefused, match=r"11 alarms, .* composite alarm"):
-        begin(starter(Client(lambda: api), list("123456")))
+        start_deployment(build_starter(Client(lambda: api), list("123456")))
     assert not api.asked("create_deployment")
 
 
-def lost_reply(group: Group, *, seen: bool) -> Any:
+def build_create_that_times_out(group: FakeDeploymentGroup, *, seen: bool) -> Any:
     """Return a CreateDeployment that takes effect but times out, and rejects later calls. ``seen``
     is whether the deployment is listed immediately."""
 
@@ -167,67 +169,75 @@ def lost_reply(group: Group, *, seen: bool) -> Any:
 
 @pytest.mark.parametrize("seen", [True, False])
 def test_retry_adopts_the_deployment_after_a_lost_response(seen: bool) -> None:
-    group = Group()
-    api = group.api(lost_reply(group, seen=seen))
+    group = FakeDeploymentGroup()
+    api = group.api(build_create_that_times_out(group, seen=seen))
     with pytest.raises(Transient):
-        start(api)
-    started = start(api)
+        start_with_api(api)
+    started = start_with_api(api)
     assert (started.id, started.adopted) == ("d-MINE00001", True)
 
 
 def test_real_sdk_sends_create_deployment_only_once_after_a_lost_response() -> None:
     """CodeDeploy would reject an automatic retry by botocore, because the first request took
     effect."""
-    group = Group()
+    group = FakeDeploymentGroup()
     operations: list[str] = []
 
     def answer(operation: str, body: bytes) -> Reply:
         operations.append(operation)
         request = json.loads(body)
         if operation == "ListDeployments":
-            return reply(group.names(request.get("includeOnlyStatuses")))
+            return build_json_reply(group.names(request.get("includeOnlyStatuses")))
         if operation == "BatchGetDeployments":
-            return reply(group.get(request["deploymentIds"]))
+            return build_json_reply(group.get(request["deploymentIds"]))
         if group.known:
-            return reply({"__type": "DeploymentLimitExceededException", "message": "one"}, 400)
+            return build_json_reply(
+                {"__type": "DeploymentLimitExceededException", "message": "one"}, 400
+            )
         deployment = {"deploymentId": "d-MINE00001", "status": "Created"}
         group.known.append({**deployment, "description": request["description"]})
         return DROPPED
 
-    with serving(answer) as url:
-        ours = starter(client("codedeploy", url))
+    with serve_fake_aws(answer) as url:
+        ours = build_starter(make_loopback_client("codedeploy", url))
         with pytest.raises(Transient, match="did not respond"):
-            begin(ours)
-        assert begin(ours) == StartedDeployment("d-MINE00001", adopted=True)
+            start_deployment(ours)
+        assert start_deployment(ours) == StartedDeployment("d-MINE00001", adopted=True)
     assert operations.count("CreateDeployment") == 1
 
 
-def reply(document: dict[str, Any], status: int = 200) -> Reply:
+def build_json_reply(document: dict[str, Any], status: int = 200) -> Reply:
     return Reply(json.dumps(document).encode(), status)
 
 
 def test_our_deployment_is_adopted_if_only_the_list_of_active_ones_has_it() -> None:
     """Each ListDeployments call can be stale independently."""
     mine = append_metadata("new menu", build_metadata(EXECUTION, ARN))
-    group = Group({"deploymentId": "d-MINE", "status": "InProgress", "description": mine})
+    group = FakeDeploymentGroup(
+        {"deploymentId": "d-MINE", "status": "InProgress", "description": mine}
+    )
     api = group.api({"deploymentId": "d-NEW"})
     api.answers["list_deployments"] = lambda includeOnlyStatuses=None, **_: {
         "deployments": ["d-MINE"] if includeOnlyStatuses else []
     }
-    assert start(api).id == "d-MINE"
+    assert start_with_api(api).id == "d-MINE"
     assert not api.asked("create_deployment")
 
 
 def test_limit_error_is_transient_if_no_active_deployment_is_listed() -> None:
     with pytest.raises(Transient, match="does not list one"):
-        start(Group().api(refusal("DeploymentLimitExceededException")))
+        start_with_api(
+            FakeDeploymentGroup().api(make_client_error("DeploymentLimitExceededException"))
+        )
 
 
 def test_other_errors_refuse_the_deployment_with_codedeploys_message() -> None:
     with pytest.raises(DeploymentRefused, match="DeploymentConfigDoesNotExistException was said"):
-        start(Group().api(refusal("DeploymentConfigDoesNotExistException")))
+        start_with_api(
+            FakeDeploymentGroup().api(make_client_error("DeploymentConfigDoesNotExistException"))
+        )
 
 
 def test_a_throttle_is_transient() -> None:
     with pytest.raises(Transient, match="create_deployment"):
-        start(Group().api(refusal("ThrottlingException")))
+        start_with_api(FakeDeploymentGroup().api(make_client_error("ThrottlingException")))

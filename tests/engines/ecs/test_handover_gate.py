@@ -23,8 +23,8 @@ from quorumshift.engines.ecs.hook_call import HookCall, HookReply, HookStatus
 from quorumshift.usecases.observer import Observer
 from tests.usecases.service import DEPLOYMENT, MemoryService
 
-LAST = HookCall(DEPLOYMENT, "POST_PRODUCTION_TRAFFIC_SHIFT", waited=300)
-YES, NO = HookReply(HookStatus.SUCCEEDED), HookReply(HookStatus.FAILED)
+CALL_AFTER_WATCH = HookCall(DEPLOYMENT, "POST_PRODUCTION_TRAFFIC_SHIFT", waited=300)
+SUCCEEDED, FAILED = HookReply(HookStatus.SUCCEEDED), HookReply(HookStatus.FAILED)
 
 
 @dataclass
@@ -81,7 +81,7 @@ def votes(service: MemoryService, handovers: MemoryHandovers) -> HandoverGate:
 def test_handover_does_not_start_during_the_watch_period(
     votes: HandoverGate, handovers: MemoryHandovers
 ) -> None:
-    call, pauses = replace(LAST, waited=0), []
+    call, pauses = replace(CALL_AFTER_WATCH, waited=0), []
     while (reply := votes.answer(call)).waited != call.waited:
         pauses.append(reply.retry_seconds)
         call = replace(call, waited=reply.waited)
@@ -97,7 +97,7 @@ def test_handover_starts_on_time_after_a_23_hour_watch_period(
     """ECS leaves the hook only one more hour, so the seconds that each call takes must not add
     up."""
     votes = replace(votes, watch_minutes=1380)
-    call, began = replace(LAST, waited=0), service.clock.now()
+    call, began = replace(CALL_AFTER_WATCH, waited=0), service.clock.now()
     while not handovers.started:
         reply = votes.answer(call)
         call = replace(call, waited=reply.waited, since=reply.since)
@@ -108,30 +108,32 @@ def test_handover_starts_on_time_after_a_23_hour_watch_period(
 def test_hook_status_follows_the_result_of_the_handover(
     votes: HandoverGate, handovers: MemoryHandovers
 ) -> None:
-    reply = votes.answer(LAST)
+    reply = votes.answer(CALL_AFTER_WATCH)
     assert (reply.status, reply.waited) == (HookStatus.IN_PROGRESS, 300)
     handovers.ends = True
-    assert votes.answer(LAST) == YES
+    assert votes.answer(CALL_AFTER_WATCH) == SUCCEEDED
     handovers.ends = False
-    assert votes.answer(LAST) == NO
+    assert votes.answer(CALL_AFTER_WATCH) == FAILED
     assert {*handovers.started} == {"green"}
 
 
-def answer_in_alarm(gate: HandoverGate, service: MemoryService, **overrides: Any) -> HookReply:
+def call_hook_during_alarm(
+    gate: HandoverGate, service: MemoryService, **overrides: Any
+) -> HookReply:
     """Return the hook's reply while an alarm fires. ``overrides`` changes the deployment, and
     ``revision=None`` means that quorumshift didn't start it."""
     service.rollout = replace(service.rollout, **{"revision": 2} | overrides)
-    return replace(gate, alarms=MemoryAlarms(firing=True)).answer(LAST)
+    return replace(gate, alarms=MemoryAlarms(firing=True)).answer(CALL_AFTER_WATCH)
 
 
 @pytest.mark.parametrize("irreversible", [False, True])
 def test_handover_does_not_start_while_an_alarm_fires(
     votes: HandoverGate, service: MemoryService, handovers: MemoryHandovers, irreversible: bool
 ) -> None:
-    reply = answer_in_alarm(votes, service, irreversible=irreversible)
+    reply = call_hook_during_alarm(votes, service, irreversible=irreversible)
     assert (reply.status, reply.waited, reply.retry_seconds) == (HookStatus.IN_PROGRESS, 300, 15)
     assert not handovers.started
-    votes.answer(LAST)
+    votes.answer(CALL_AFTER_WATCH)
     assert handovers.started
 
 
@@ -139,7 +141,7 @@ def test_hook_keeps_waiting_for_a_running_handover_while_an_alarm_fires(
     votes: HandoverGate, service: MemoryService, handovers: MemoryHandovers
 ) -> None:
     handovers.running, began = True, service.clock.now()
-    assert answer_in_alarm(votes, service).retry_seconds == 5
+    assert call_hook_during_alarm(votes, service).retry_seconds == 5
     assert service.clock.now() > began, "it waited for the handover's end"
 
 
@@ -147,16 +149,16 @@ def test_hook_does_not_succeed_while_an_alarm_fires_after_the_handover(
     votes: HandoverGate, service: MemoryService, handovers: MemoryHandovers
 ) -> None:
     handovers.ends = True
-    reply = answer_in_alarm(votes, service)
+    reply = call_hook_during_alarm(votes, service)
     assert (reply.status, reply.waited, reply.retry_seconds) == (HookStatus.IN_PROGRESS, 300, 15)
-    assert votes.answer(LAST) == YES
+    assert votes.answer(CALL_AFTER_WATCH) == SUCCEEDED
 
 
 def test_failed_handover_fails_the_hook_even_while_an_alarm_fires(
     votes: HandoverGate, service: MemoryService, handovers: MemoryHandovers
 ) -> None:
     handovers.ends = False
-    assert answer_in_alarm(votes, service) == NO
+    assert call_hook_during_alarm(votes, service) == FAILED
 
 
 @pytest.mark.parametrize(
@@ -166,14 +168,14 @@ def test_alarm_does_not_delay_a_deployment_that_it_would_not_roll_back(
     votes: HandoverGate, service: MemoryService, handovers: MemoryHandovers, how: dict[str, Any]
 ) -> None:
     handovers.ends = True
-    assert answer_in_alarm(votes, service, **how) == YES
+    assert call_hook_during_alarm(votes, service, **how) == SUCCEEDED
 
 
 def test_hook_succeeds_without_a_handover_for_a_new_service(
     votes: HandoverGate, service: MemoryService, handovers: MemoryHandovers
 ) -> None:
     service.rollout = replace(service.rollout, creates_service=True)
-    assert votes.answer(replace(LAST, waited=0)) == YES
+    assert votes.answer(replace(CALL_AFTER_WATCH, waited=0)) == SUCCEEDED
     assert not handovers.started
 
 
@@ -181,14 +183,14 @@ def test_a_deployment_that_was_stopped_gets_no_handover(
     votes: HandoverGate, service: MemoryService, handovers: MemoryHandovers
 ) -> None:
     service.rollout = replace(service.rollout, progress=DeploymentStatus.STOPPED)
-    assert votes.answer(LAST) == NO
+    assert votes.answer(CALL_AFTER_WATCH) == FAILED
     assert not handovers.started
 
 
 def test_test_traffic_shift_hook_succeeds_immediately_outside_a_rollback(
     votes: HandoverGate,
 ) -> None:
-    assert votes.answer(HookCall(DEPLOYMENT, "TEST_TRAFFIC_SHIFT")) == YES
+    assert votes.answer(HookCall(DEPLOYMENT, "TEST_TRAFFIC_SHIFT")) == SUCCEEDED
 
 
 @pytest.mark.parametrize("stage", ["TEST_TRAFFIC_SHIFT", "RECONCILE_SERVICE"])
@@ -196,7 +198,7 @@ def test_rollback_hook_waits_for_a_reverse_handover_while_green_is_a_member(
     votes: HandoverGate, service: MemoryService, handovers: MemoryHandovers, stage: str
 ) -> None:
     call = HookCall(DEPLOYMENT, stage, is_rollback=True)
-    assert votes.answer(call) == YES
+    assert votes.answer(call) == SUCCEEDED
     service.raft.admit("g1", ["b1"])
     assert votes.answer(call).status is HookStatus.IN_PROGRESS
     assert {*handovers.started} == {"blue"}
@@ -210,7 +212,7 @@ def test_deployment_status_identifies_a_rollback_if_the_hook_call_does_not(
     service.raft.admit("g1", ["b1"])
     service.rollout = replace(service.rollout, progress=progress)
     reply = votes.answer(HookCall(DEPLOYMENT, "TEST_TRAFFIC_SHIFT", is_rollback=None))
-    assert (reply == YES) is (progress is DeploymentStatus.RUNNING)
+    assert (reply == SUCCEEDED) is (progress is DeploymentStatus.RUNNING)
 
 
 def test_rollback_hook_stays_in_progress_without_a_quorum(
@@ -225,7 +227,7 @@ def test_rollback_hook_stays_in_progress_without_a_quorum(
 def test_last_callback_delay_is_the_remainder_of_the_watch_period(
     votes: HandoverGate, handovers: MemoryHandovers
 ) -> None:
-    reply = votes.answer(replace(LAST, waited=299))
+    reply = votes.answer(replace(CALL_AFTER_WATCH, waited=299))
     assert (reply.retry_seconds, reply.waited, handovers.started) == (1, 300, [])
 
 
@@ -239,13 +241,13 @@ def test_hook_gives_the_watchdog_a_grace_period_to_resume_a_stopped_handover(
     """The handover stopped ``ago`` seconds before the call, and the call lasts ``took`` seconds."""
     began = votes.clock.now()
     handovers.succeeded = lambda deployment, by: None if began - ago > by else False
-    assert (votes.answer(LAST).status, votes.clock.now() - began) == (status, took)
+    assert (votes.answer(CALL_AFTER_WATCH).status, votes.clock.now() - began) == (status, took)
 
 
 def test_handover_does_not_start_until_the_metric_checks_pass(
     votes: HandoverGate, handovers: MemoryHandovers
 ) -> None:
-    reply = replace(votes, votes_may_move=lambda _: False).answer(LAST)
+    reply = replace(votes, votes_may_move=lambda _: False).answer(CALL_AFTER_WATCH)
     assert (reply.status, handovers.started) == (HookStatus.IN_PROGRESS, [])
 
 

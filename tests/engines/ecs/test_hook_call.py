@@ -12,7 +12,7 @@ TARGET = "arn:aws:ecs:us-east-1:123456789012:service-revision/c/s/2"
 SOURCE = "arn:aws:ecs:us-east-1:123456789012:service-revision/c/s/1"
 
 
-def event(stage: str, green: int | None = None, **extra_fields: Any) -> dict[str, Any]:
+def build_event(stage: str, green: int | None = None, **extra_fields: Any) -> dict[str, Any]:
     """Return a hook event as the ECS Developer Guide describes it. ``green`` is the new revision's
     traffic weight."""
     weights = {} if green is None else {TARGET: green, SOURCE: 100 - green}
@@ -45,12 +45,12 @@ def event(stage: str, green: int | None = None, **extra_fields: Any) -> dict[str
 def test_rollback_is_detected_from_the_traffic_weights(
     stage: str, green: int | None, back: bool | None
 ) -> None:
-    assert HookCall.read(event(stage, green)) == HookCall("NCWG-aa_1", stage, back)
+    assert HookCall.read(build_event(stage, green)) == HookCall("NCWG-aa_1", stage, back)
 
 
 def test_rollback_is_detected_from_the_production_weights_alone() -> None:
     """The ECS Developer Guide shows these weights as the sign of a rollback."""
-    call = event("TEST_TRAFFIC_SHIFT")
+    call = build_event("TEST_TRAFFIC_SHIFT")
     call["executionDetails"]["productionTrafficWeights"] = {TARGET: 0, SOURCE: 100}
     parsed = HookCall.read(call)
     assert parsed is not None
@@ -62,13 +62,13 @@ def test_hook_details_carry_the_waited_time_and_the_request_to_the_next_call() -
     response = HookReply(HookStatus.IN_PROGRESS, 60, 120).build_response(request)
     assert response["callBackDelay"] == 60
     stage = "POST_PRODUCTION_TRAFFIC_SHIFT"
-    again = HookCall.read(event(stage, hookDetails=response["hookDetails"]))
+    again = HookCall.read(build_event(stage, hookDetails=response["hookDetails"]))
     assert again == HookCall("NCWG-aa_1", stage, waited=120, request_details=request)
 
 
 @pytest.mark.parametrize("details", [None, "text", [], {"waited": "long"}, {"other": 1}])
 def test_unrecognized_hook_details_are_ignored(details: Any) -> None:
-    call = HookCall.read(event("PRE_SCALE_UP", hookDetails=details))
+    call = HookCall.read(build_event("PRE_SCALE_UP", hookDetails=details))
     assert call is not None
     assert call.waited == 0
 
@@ -89,7 +89,7 @@ def test_event_with_only_a_lifecycle_stage_is_parsed() -> None:
 
 @pytest.mark.parametrize("details", [{"waited": 0}, {"waited": 120, "since": 1000.5}])
 def test_retry_response_preserves_the_hook_details(details: dict[str, float]) -> None:
-    call = HookCall.read(event("PRE_SCALE_UP", hookDetails=details))
+    call = HookCall.read(build_event("PRE_SCALE_UP", hookDetails=details))
     assert call is not None
     assert call.retry_after(30).build_response() == {
         "hookStatus": "IN_PROGRESS",
@@ -101,5 +101,5 @@ def test_retry_response_preserves_the_hook_details(details: dict[str, float]) ->
 def test_hook_details_are_request_details_only_with_the_quorumshift_key() -> None:
     ours = {"quorumshift": "release-42"}
     for details, expected in ((ours, ours), ({"at": "noon"}, {})):
-        call = HookCall.read(event("PRE_SCALE_UP", hookDetails=details))
+        call = HookCall.read(build_event("PRE_SCALE_UP", hookDetails=details))
         assert call == HookCall("NCWG-aa_1", "PRE_SCALE_UP", request_details=expected)

@@ -43,8 +43,8 @@ from quorumshift.names import HOOKS, to_kebab_case
 pytestmark = pytest.mark.slow
 
 __all__ = ["hook", "service"]
-NONE = Traffic(0, 0)
-ANSWER = """
+NO_TRAFFIC = Traffic(0, 0)
+HOOK_SOURCE = """
 import os
 
 def answer(event, context):
@@ -53,7 +53,7 @@ def answer(event, context):
 """
 
 
-class Moving:
+class Takeover:
     """An existing service, with stub hook functions and the adapters that take it over. ``moves``
     is whether migration from CodeDeploy is enabled. ``which`` holds the client, the cluster name
     and the service name."""
@@ -64,7 +64,7 @@ class Moving:
         self._lambda = stage.world.client("lambda")
         package = io.BytesIO()
         with zipfile.ZipFile(package, "w") as archive:
-            archive.writestr("hooks.py", ANSWER)
+            archive.writestr("hooks.py", HOOK_SOURCE)
         for name in HOOKS:
             self._lambda.create_function(
                 FunctionName=self.prefix + to_kebab_case(name),
@@ -115,7 +115,7 @@ def moving(
     role: str,
     service: TrafficShiftingService,
     monkeypatch: pytest.MonkeyPatch,
-) -> Iterator[Moving]:
+) -> Iterator[Takeover]:
     """A CodeDeploy service whose listeners forward through their default actions. ECS describes its
     old tasks either as a service revision or as a task set."""
     engine = service.stage.engine
@@ -136,12 +136,12 @@ def moving(
         stage.elb.modify_listener(ListenerArn=listener, DefaultActions=[action])
     stage.create()
     stage.steady()
-    yield Moving(shifting_service)
+    yield Takeover(shifting_service)
     stage.end()
 
 
 def test_first_deployment_migrates_the_hooks_listener_rules_and_controller(
-    moving: Moving,
+    moving: Takeover,
 ) -> None:
     stage, rules = moving.stage.stage, ServiceRules(*moving.which, listener="the production one")
     assert moving.deployments.active() is None
@@ -153,7 +153,7 @@ def test_first_deployment_migrates_the_hooks_listener_rules_and_controller(
     moving.say("AfterAllowTraffic", "IN_PROGRESS")
     deployment = moving.start(live)
 
-    until(lambda: (moving.deployments.describe(deployment).traffic or NONE).green == 100)
+    until(lambda: (moving.deployments.describe(deployment).traffic or NO_TRAFFIC).green == 100)
     found = moving.deployments.describe(deployment)
     assert not found.creates_service, "its hooks would say yes, and the voters would end"
     seen = moving.tasks.roster(deployment).tasks
@@ -177,15 +177,15 @@ def test_first_deployment_migrates_the_hooks_listener_rules_and_controller(
     assert moving.tasks.live() != live
 
 
-def test_migration_is_refused_with_a_new_revision_or_without_opting_in(moving: Moving) -> None:
+def test_migration_is_refused_with_a_new_revision_or_without_opting_in(moving: Takeover) -> None:
     with pytest.raises(DeploymentRefused, match="cannot change the version"):
         moving.start(moving.stage.stage.definition())
     with pytest.raises(DeploymentRefused, match="migrating it to the ecs engine is permanent"):
-        Moving(moving.stage, moves=False).start(moving.tasks.live())
+        Takeover(moving.stage, moves=False).start(moving.tasks.live())
     assert moving.stage.stage.described()["deploymentController"] == {"type": "CODE_DEPLOY"}
 
 
-def test_migration_requires_both_target_groups_on_the_listeners(moving: Moving) -> None:
+def test_migration_requires_both_target_groups_on_the_listeners(moving: Takeover) -> None:
     """Otherwise, ECS would take the service over permanently, and then refuse to deploy it."""
     stage = moving.stage.stage
     only_blue = [{"Type": "forward", "TargetGroupArn": stage.blue}]
@@ -200,7 +200,7 @@ def test_migration_requires_both_target_groups_on_the_listeners(moving: Moving) 
     moving.end(moving.start(moving.tasks.live()))
 
 
-def test_migration_is_refused_while_codedeploy_has_two_task_sets(moving: Moving) -> None:
+def test_migration_is_refused_while_codedeploy_has_two_task_sets(moving: Takeover) -> None:
     live = moving.tasks.live()
     moving.stage.stage.add_task_set()
     with pytest.raises(DeploymentRefused, match="has 2 CodeDeploy task sets"):
@@ -228,7 +228,7 @@ def test_ecs_service_on_shared_listeners_keeps_its_own_hook_and_gains_ours(
         assert seen.groups == (stage.blue, stage.green)
         assert [arn for _, arn in seen.safeguards.hook_roles] == [its_own["roleArn"]]
 
-        ours = Moving(shifting_service, moves=False)
+        ours = Takeover(shifting_service, moves=False)
         live, new = ours.tasks.live(), stage.definition()
         ours.say("AfterAllowTraffic", "FAILED")
         first = ours.start(new)

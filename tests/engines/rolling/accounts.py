@@ -6,15 +6,15 @@ import copy
 import json
 from datetime import UTC, datetime
 
-from tests.adapters.aws.api import refusal
+from tests.adapters.aws.api import make_client_error
 from tests.cli.accounts import ACCOUNT, ECS, REGION, Account
-from tests.cli.running import run
+from tests.cli.running import run_in_account
 
 EFS = {"efsVolumeConfiguration": {"fileSystemId": "fs-1"}}
 VPC = "vpc-" + "a" * 8
 
 
-def mount(definition, volume, **mount_options):
+def mount_volume(definition, volume, **mount_options):
     definition["volumes"] = [{"name": "data", **volume}]
     definition["containerDefinitions"][0]["mountPoints"] = [
         {"sourceVolume": "data", **mount_options}
@@ -42,7 +42,7 @@ class RollingAccount(Account):
                 self.network_of(name)["subnets"] = [subnet]
                 self.services[name] |= {"desiredCount": 1, "runningCount": 1}
                 self.percentages(name, 0, 100)
-                mount(self.definitions[name], EFS)
+                mount_volume(self.definitions[name], EFS)
 
     def add(self, name, **overrides):
         """Add a service and its task definition."""
@@ -74,12 +74,12 @@ class RollingAccount(Account):
     def init(self, file, *services):
         """Run ``init --from-service``, and return its exit code and stderr."""
         words = [word for service in services for word in ("--from-service", service)]
-        code, _, stderr = run(self, file, "init", *words)
+        code, _, stderr = run_in_account(self, file, "init", *words)
         return code, stderr
 
     def doctor(self, file):
         """Run ``doctor``, and return its checks by ``GROUP/NAME``."""
-        groups = json.loads(run(self, file, "doctor", "--output", "json")[1])["groups"]
+        groups = json.loads(run_in_account(self, file, "doctor", "--output", "json")[1])["groups"]
         return {
             f"{group['name']}/{check['name']}": check
             for group in groups
@@ -122,12 +122,12 @@ class RollingAccount(Account):
 
         def definition(taskDefinition, **_):
             if "/" not in taskDefinition:
-                raise refusal("ClientException")
+                raise make_client_error("ClientException")
             return {"taskDefinition": self.definitions[taskDefinition.split("/")[1][:-2]]}
 
         def events(logStreamName, nextToken="", **_):
             if logStreamName not in self.streams:
-                raise refusal("ResourceNotFoundException")
+                raise make_client_error("ResourceNotFoundException")
             lines = [] if nextToken else self.streams[logStreamName]
             return {"events": [{"message": line} for line in lines], "nextBackwardToken": "end"}
 
@@ -144,6 +144,6 @@ class RollingAccount(Account):
             "describe_vpcs": {"Vpcs": [{"VpcId": VPC}]},
             "describe_alarms": {"MetricAlarms": [], "CompositeAlarms": []},
             "list_account_settings": {"settings": [{"value": self.retirement_wait}]},
-            "get_parameter": refusal("ParameterNotFound"),
+            "get_parameter": make_client_error("ParameterNotFound"),
             "get_log_events": events,
         }

@@ -19,19 +19,19 @@ _PARAMETERS = {
 }
 
 
-def inputs(**action_inputs):
+def build_action_environment(**action_inputs):
     action_inputs = {"state_machine": ARNS[DEPLOY], "every_seconds": "30", **action_inputs}
     return {"GITHUB_RUN_ID": "1"} | {
         f"QUORUMSHIFT_{key.upper()}": action_inputs[key] for key in action_inputs
     }
 
 
-class Job:
+class ActionJob:
     """A GitHub Actions job whose AWS CLI calls go to the simulation. ``at`` is the ``Terminal``,
     and ``log`` is the last step's log."""
 
-    def __init__(self, at, monkeypatch):
-        self.at = at
+    def __init__(self, cli, monkeypatch):
+        self.at = cli
         monkeypatch.setattr(aws_cli, "subprocess", SimpleNamespace(run=self._aws, DEVNULL=None))
 
     def _aws(self, words, **_):
@@ -51,7 +51,7 @@ class Job:
         """Run the action, and return its exit code and its ``ending`` output."""
         outputs, log = self.at.folder / "outputs", io.StringIO()
         outputs.write_text("")
-        variables = inputs(**action_inputs) | {
+        variables = build_action_environment(**action_inputs) | {
             "RUNNER_TEMP": self.at.folder,
             "GITHUB_OUTPUT": outputs,
         }

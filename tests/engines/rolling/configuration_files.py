@@ -13,7 +13,7 @@ def file(tmp_path):
     return tmp_path / "quorumshift.toml"
 
 
-def failed(checks):
+def find_failed_checks(checks):
     """Return the finding and the fix of each failed ``doctor`` check, by name."""
     return {
         name: f"{check['seen']} {check['fix']}"

@@ -13,7 +13,7 @@ from tests.engines.rolling.terminal import terminal
 
 
 @contextlib.contextmanager
-def observed(folder, faults=""):
+def open_observe_only_terminal(folder, faults=""):
     """Yield a ``Terminal`` for a static cluster. Afterwards, check that the guard made no call that
     its roles deny."""
     with terminal("static,observes", folder) as cli:
@@ -25,7 +25,7 @@ def observed(folder, faults=""):
         cli.world.watcher.wrong.clear()  # the other invariants assume an active guard
 
 
-def titles(cli):
+def list_observer_subjects(cli):
     """Return each notification's bare subject, and check that it has the "not guarded" warning."""
     assert all(NOT_GUARDED in text for _, _, text in cli.world.aws.messages)
     return [
@@ -33,13 +33,13 @@ def titles(cli):
     ]
 
 
-def mend(cli):
+def recover_all_nodes(cli):
     for task in cli.world.service.tasks:
         cli.world.cluster.at(task.address).up = True
     cli.world.service.touch()
 
 
-def switch(cli, *, observes):
+def switch_guard_mode(cli, *, observes):
     """Change the Lambda functions' environment and roles, as a stack update does."""
     cli.world.settings = replace(cli.world.settings, observe_only=observes)
     os.environ.update(cli.world.settings.environment())

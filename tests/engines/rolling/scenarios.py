@@ -20,7 +20,7 @@ from tests.engines.rolling.terminal import terminal
 DEPLOY = f"deploy --image sha256:{'a' * 64} --yes"
 OLD, NEW = ["11"] * 3, ["12"] * 3
 HOUR = 3600
-BOTH = pytest.mark.parametrize("shape", ["double", "static"])
+BOTH_SHAPES = pytest.mark.parametrize("shape", ["double", "static"])
 """Runs a test with one shared service, and with one service per node."""
 
 
@@ -42,29 +42,31 @@ def assert_quorum(cli):
     assert not cli.world.watcher.is_lost
 
 
-def subjects(cli):
+def list_subjects(cli):
     """Return each notification's subject, without the guard's name."""
     return [subject.partition(": ")[2] for _, subject, _ in cli.world.aws.messages]
 
 
-def voters(cli, revision=""):
+def list_voters(cli, revision=""):
     """Return the working voters' tasks. ``revision`` filters them by a suffix such as ``:11``."""
     return [task for task in cli.world.watcher.voting() if task.set.revision.endswith(revision)]
 
 
-def node(cli, task):
+def get_node(cli, task):
     return cli.world.cluster.at(task.address)
 
 
-def followers(cli):
+def list_old_followers(cli):
     return [
-        task for task in voters(cli, ":11") if node(cli, task).raft_id != cli.world.cluster.leader
+        task
+        for task in list_voters(cli, ":11")
+        if get_node(cli, task).raft_id != cli.world.cluster.leader
     ]
 
 
-def hang(cli, task):
+def hang_task(cli, task):
     """Make the task's node stop responding, while the task keeps running."""
-    node(cli, task).up = False
+    get_node(cli, task).up = False
     cli.world.service.touch()
 
 
@@ -81,35 +83,37 @@ def change_reports(cli, change):
     cli.world._observe = changed
 
 
-def until_it_bakes(cli):
+def deploy_until_baking(cli):
     """Start an external deployment, wait for its bake to start, and return the canary's task."""
     cli.somebody_deploys()
     cli.until(lambda: cli.world.first.state == "Baking")
-    return voters(cli, ":12")[0]
+    return list_voters(cli, ":12")[0]
 
 
 CRASHES = "bad:voter@0+60"
 """A fault: each new node crashes 60 seconds after it becomes a voter."""
 
 
-def digests(cli):
-    return [cli.world.service.digest(task.set) for task in voters(cli)]
+def list_voter_digests(cli):
+    return [cli.world.service.digest(task.set) for task in list_voters(cli)]
 
 
-def deploys(cli, name):
+def push_and_deploy(cli, name):
     """Push an image and deploy it externally. Wait for the outcome, and return the image's
     digest."""
-    earlier_count = len(subjects(cli))
+    earlier_count = len(list_subjects(cli))
     cli.world.update_all(cli.world.register(name))
     final_subjects = ("deployed", "rolled back", "held")
     cli.until(
-        lambda: any(subject.startswith(final_subjects) for subject in subjects(cli)[earlier_count:])
+        lambda: any(
+            subject.startswith(final_subjects) for subject in list_subjects(cli)[earlier_count:]
+        )
     )
     cli.until_ended()
     return cli.world.aws.source.tags[TAG_OF_IMAGE]
 
 
-def executions(cli):
+def list_deploy_executions(cli):
     return [
         execution
         for execution in cli.world.machines.all.values()
@@ -117,14 +121,14 @@ def executions(cli):
     ]
 
 
-def troubles(cli, severity="critical"):
+def list_alerts(cli, severity="critical"):
     """Return the alerts of this severity in order, each as ``EVENT open`` or, for a resolved
     notification, ``EVENT over``."""
     sent = (sent for sent in cli.world.aws.attributes if sent["severity"] == severity)
     return [f"{message['event']} {message['state']}" for message in sent if "state" in message]
 
 
-def applying(cli, monkeypatch, *, deploys=True, lasts=10, code=0):
+def install_apply_tool(cli, monkeypatch, *, deploys=True, lasts=10, code=0):
     """Fake the tool that ``wait apply`` runs. It updates every service if ``deploys`` is true, and
     exits with ``code`` after ``lasts`` seconds."""
 

@@ -32,14 +32,14 @@ from greenlet import getcurrent
 
 from quorumshift.cli.main import main
 from quorumshift.cli.service import Service
-from tests.adapters.aws.api import Api, refusal
+from tests.adapters.aws.api import Api, make_client_error
 from tests.crash.aws import ALARM, when
 from tests.crash.faults import read
 from tests.crash.machines import ARNS, DEPLOY, Execution
 from tests.crash.recording import Invocation
 from tests.crash.rolling.everyday import SETUPS
 from tests.crash.rolling.world import FIRST, KINDS, RollingWorld
-from tests.report.matching import misfits
+from tests.report.schema_validation import list_schema_errors
 from tests.sample import ACCOUNT, REPOSITORY
 
 _CONFIGURATION = """
@@ -77,9 +77,9 @@ class _History(list):
     """The names of the states that an execution has entered. ``events`` has them in
     GetExecutionHistory's format."""
 
-    def __init__(self, one: Execution, now: Callable[[], float]) -> None:
+    def __init__(self, execution: Execution, now: Callable[[], float]) -> None:
         self.events: list[dict[str, Any]] = []
-        self._one, self._now = one, now
+        self._one, self._now = execution, now
 
     def append(self, name: str) -> None:
         if self:
@@ -166,7 +166,9 @@ class Terminal:
     def json(self, code: int, line: str) -> Any:
         """Like ``run``, but return the JSON output, which must match the command's schema."""
         document = json.loads(self._run(code, f"{line} --output json")[0])
-        schema_errors = misfits("actions" if "--actions" in line else line.split()[0], document)
+        schema_errors = list_schema_errors(
+            "actions" if "--actions" in line else line.split()[0], document
+        )
         assert not schema_errors, schema_errors
         return document
 
@@ -246,7 +248,10 @@ class Terminal:
 @contextlib.contextmanager
 def keyboard(world: RollingWorld) -> Iterator[None]:
     """Patch the CLI to use this simulation's AWS account and clock."""
-    hub, stacks = world.hub, Api("cloudformation", get_template=refusal("ValidationError"))
+    hub, stacks = (
+        world.hub,
+        Api("cloudformation", get_template=make_client_error("ValidationError")),
+    )
     account = SimpleNamespace(
         client=lambda name, *_: stacks if name == "cloudformation" else world.calls.client(name),
         arn=lambda _, resource: ARNS[resource.rpartition("-")[2]],

@@ -13,14 +13,14 @@ from quorumshift.domain.errors import Transient
 from quorumshift.domain.logged_action import LoggedAction
 from quorumshift.report.pages import format_actions_page
 from tests.crash.service import LOST
-from tests.engines.rolling.scenarios import cluster, followers
+from tests.engines.rolling.scenarios import cluster, list_old_followers
 
 pytestmark = pytest.mark.extended
 
 __all__ = ["cluster"]
 
 
-def logged(cli, *keys):
+def read_logged_actions(cli, *keys):
     """Return these keys of each logged action, oldest first."""
     cli.wait(5)
     return [tuple(line[key] for key in keys) for line in cli.json(0, "history --actions")[::-1]]
@@ -29,14 +29,14 @@ def logged(cli, *keys):
 def test_member_removal_by_the_reconciler_appears_in_its_log_and_in_history(cluster, capsys):
     cli = cluster("joining")
     assert cli.run(0, "history --actions") == "The guard has not logged any actions yet."
-    task = followers(cli)[0]
+    task = list_old_followers(cli)[0]
     cli.world.service.end(task, LOST)
     cli.wait(60)
     printed = [json.loads(line) for line in capsys.readouterr().out.splitlines()]
     keys = ("action", "detail", "why", "by", "result")
     removal = ("remove", task.address, "The member's task has stopped.", "event", "ok")
     assert removal in [tuple(line[key] for key in keys) for line in printed]
-    assert removal in logged(cli, *keys)
+    assert removal in read_logged_actions(cli, *keys)
 
 
 def test_each_operator_override_is_logged_with_its_initiator_and_reason(cluster):
@@ -48,7 +48,7 @@ def test_each_operator_override_is_logged_with_its_initiator_and_reason(cluster)
     cli.until_ended()
     for line in ("unlock node-1 --yes", "resume"):
         cli.run(0, f"{line} --initiator Kim --reason latency")
-    lines = logged(cli, "action", "by", "why")
+    lines = read_logged_actions(cli, "action", "by", "why")
     kims = [action for action, *who in lines if who == ["Kim", "latency"]]
     assert kims == ["pause", "skip freeze", "resume", "stop", "unlock", "end unlock"]
     assert ("roll back", "Kim", "a stop was requested") in lines
@@ -68,7 +68,7 @@ def test_deployment_succeeds_even_if_the_action_log_cannot_be_written(cluster):
     cli.world.aws.operations["logs"]["create_log_stream"] = refuse
     cli.somebody_deploys()
     cli.until_ended()
-    assert (cli.world.first.ended.at, logged(cli, "action")) == ("Deployed", [])
+    assert (cli.world.first.ended.at, read_logged_actions(cli, "action")) == ("Deployed", [])
 
 
 def test_a_step_that_keeps_failing_is_logged_once_for_each_poll_with_its_error(cluster):
@@ -80,7 +80,7 @@ def test_a_step_that_keeps_failing_is_logged_once_for_each_poll_with_its_error(c
     cli.world.raft.admit = refuse
     cli.somebody_deploys()
     cli.wait(60)
-    assert 1 <= logged(cli, "action", "result").count(("admit", "failed")) <= 3
+    assert 1 <= read_logged_actions(cli, "action", "result").count(("admit", "failed")) <= 3
     assert "FAILED: no room" in cli.run(0, "history --actions")
 
 
@@ -94,7 +94,7 @@ def test_snapshot_is_taken_again_between_the_approval_and_the_first_release(clus
     cli.until_ended()
     order = [
         action
-        for (action,) in logged(cli, "action")
+        for (action,) in read_logged_actions(cli, "action")
         if action in ("snapshot", "approve", "release")
     ]
     assert order == ["snapshot", "approve", "snapshot", "release", "release", "release"]

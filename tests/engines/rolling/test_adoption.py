@@ -13,10 +13,10 @@ import pytest
 
 from quorumshift.config import load
 from quorumshift.config.reading import as_stored
-from tests.cli.accounts import ACCOUNT, BALANCER, BLUE, ECR, NIGHTLY, OTHER, schedule
-from tests.cli.running import run
+from tests.cli.accounts import ACCOUNT, BALANCER, BLUE, ECR, NIGHTLY, OTHER, add_scheduled_scaling
+from tests.cli.running import run_in_account
 from tests.engines.rolling.accounts import RollingAccount
-from tests.engines.rolling.configuration_files import NODES, failed, file
+from tests.engines.rolling.configuration_files import NODES, file, find_failed_checks
 
 __all__ = ["file"]
 
@@ -25,7 +25,7 @@ TARGET = {"targetGroupArn": BLUE, "containerName": "app", "containerPort": 8080}
 SPOT = [{"capacityProvider": "FARGATE_SPOT", "weight": 1}]
 
 
-def behind(kind, *targets):
+def put_behind_load_balancer(kind, *targets):
     def change(account):
         account.balancer = BALANCER.replace("/app/", f"/{kind}/")
         account.services["ledger"]["loadBalancers"] = [*targets]
@@ -40,7 +40,7 @@ def test_init_writes_daily_snapshots_as_a_commented_out_option(file):
     assert load(file).raft.daily_snapshot_days == 30
 
 
-def on_ec2(account):
+def move_to_ec2(account):
     account.services["ledger"]["launchType"] = "EC2"
     account.definitions["ledger"] |= {"cpu": "300", "memory": "700"}
     del account.definitions["ledger"]["executionRoleArn"]
@@ -49,11 +49,16 @@ def on_ec2(account):
 @pytest.mark.parametrize(
     ("change", "port"),
     [
-        (behind("none"), 2379),
-        (behind("app", TARGET), 8080),
-        (behind("net", TARGET | {"containerPort": 2379}), 2379),
-        (behind("net", TARGET | {"containerPort": 2380}, TARGET | {"targetGroupArn": OTHER}), 2379),
-        (on_ec2, 2379),
+        (put_behind_load_balancer("none"), 2379),
+        (put_behind_load_balancer("app", TARGET), 8080),
+        (put_behind_load_balancer("net", TARGET | {"containerPort": 2379}), 2379),
+        (
+            put_behind_load_balancer(
+                "net", TARGET | {"containerPort": 2380}, TARGET | {"targetGroupArn": OTHER}
+            ),
+            2379,
+        ),
+        (move_to_ec2, 2379),
     ],
 )
 def test_single_service_is_adopted_unchanged_and_passes_doctor(file, change, port):
@@ -62,7 +67,7 @@ def test_single_service_is_adopted_unchanged_and_passes_doctor(file, change, por
     drafted, checks = load(file), account.doctor(file)
     assert (drafted.deployment.engine, drafted.adopt.service) == ("rolling", True)
     assert (drafted.ecs_services, drafted.service.port) == (("ledger",), port)
-    assert (failed(checks), checks["deployment/percentages"]["state"]) == ({}, "ok")
+    assert (find_failed_checks(checks), checks["deployment/percentages"]["state"]) == ({}, "ok")
     assert not re.findall(r"(?i)balancer|listener|target group|hook|codedeploy", str(checks))
 
 
@@ -87,7 +92,7 @@ def test_init_adopts_per_node_services_that_are_listed_or_share_an_image(file, w
     drafted, checks = load(file), account.doctor(file)
     assert (drafted.service.name, drafted.ecs_services) == ("db", NODES)
     assert (len(drafted.adopt.private_subnets), drafted.adopt.other_roles) == (3, (role,))
-    assert failed(checks) == {}
+    assert find_failed_checks(checks) == {}
     assert {checks[f"service/service ({one})"]["state"] for one in NODES} == {"ok"}
     assert {checks[one]["state"] for one in ("network/zones", "network/tasks ↔ tasks")} == {"ok"}
 
@@ -98,7 +103,7 @@ def test_init_mentions_an_unlisted_service_with_the_same_image(file):
     assert load(file).ecs_services == NODES
 
 
-def second(**overrides):
+def edit_second_service(**overrides):
     return lambda account: account.services["db-2"].update(overrides)
 
 
@@ -107,14 +112,14 @@ def test_doctor_and_init_handle_a_node_with_its_own_security_group(file):
     account.init(file, "main/db-1,db-2,db-3")
     account.groups[group] = []
     account.network_of("db-2")["securityGroups"] = [group]
-    found = failed(account.doctor(file))
+    found = find_failed_checks(account.doctor(file))
     assert f"2380 blocked inbound on {group}" in found.pop("network/tasks ↔ tasks (db-2)")
     assert (
         f'add "{group}" to adopt.other_security_groups' in found["network/functions → tasks (db-2)"]
     )
     account.groups[group] = [account.inbound]
     assert account.init(other, "main/db-1,db-2,db-3") == (0, "")
-    assert (load(other).adopt.other_security_groups, failed(account.doctor(other))) == (
+    assert (load(other).adopt.other_security_groups, find_failed_checks(account.doctor(other))) == (
         (group,),
         {},
     )
@@ -149,27 +154,27 @@ def test_conditional_service_control_policy_does_not_fail_the_role_check(file, n
 
 
 # fmt: off
-SPOILT = {
+BLOCKING_PROBLEMS = {
     # the change, init's message and exit code, the failing check and its message
-    "two tasks": (second(desiredCount=2), "db-2 cannot be adopted together with other services because its desired count is 2", 2, "deployment/tasks (db-2)", "desired count to 1"),
-    "a daemon": (second(schedulingStrategy="DAEMON"), "db-2 cannot be adopted: it uses the DAEMON scheduling", 2, "deployment/scheduling (db-2)", "daemon"),
+    "two tasks": (edit_second_service(desiredCount=2), "db-2 cannot be adopted together with other services because its desired count is 2", 2, "deployment/tasks (db-2)", "desired count to 1"),
+    "a daemon": (edit_second_service(schedulingStrategy="DAEMON"), "db-2 cannot be adopted: it uses the DAEMON scheduling", 2, "deployment/scheduling (db-2)", "daemon"),
     "no network": (lambda a: a.definitions["db-2"].update(networkMode="none"), "db-2 cannot be adopted: it uses the none network mode", 2, "service/task definition (db-2)", "none"),
-    "CodeDeploy": (second(deploymentController={"type": "CODE_DEPLOY"}), "db-2 cannot be adopted", 2, "service/controller (db-2)", 'engine = "codedeploy"'),
-    "blue/green": (second(deploymentConfiguration={"strategy": "CANARY"}), "db-2 cannot be adopted", 2, "deployment/strategy (db-2)", 'engine = "ecs"'),
+    "CodeDeploy": (edit_second_service(deploymentController={"type": "CODE_DEPLOY"}), "db-2 cannot be adopted", 2, "service/controller (db-2)", 'engine = "codedeploy"'),
+    "blue/green": (edit_second_service(deploymentConfiguration={"strategy": "CANARY"}), "db-2 cannot be adopted", 2, "deployment/strategy (db-2)", 'engine = "ecs"'),
     "in another cluster": (lambda a: a.services.pop("db-2"), "db-2 was not found in ECS cluster main", 2, "service/service (db-2)", "the same ECS cluster"),
-    "the usual percentages": (second(deploymentConfiguration={}), "db-2: minimumHealthyPercent 100 and maximumPercent 200", 0, "deployment/percentages (db-2)", "to 0 and maximumPercent to 100"),
+    "the usual percentages": (edit_second_service(deploymentConfiguration={}), "db-2: minimumHealthyPercent 100 and maximumPercent 200", 0, "deployment/percentages (db-2)", "to 0 and maximumPercent to 100"),
     "no volume": (lambda a: a.definitions["db-2"].pop("volumes"), "", 0, "deployment/disk (db-2)", "can lose committed writes"),
     "another container": (lambda a: a.app_of("db-2").update(name="db"), "", 0, "service/container (db-2)", "cluster.other_containers"),
     "another server": (lambda a: a.app_of("db-2").update(portMappings=[{"containerPort": 2181}]), "", 0, "Raft/server (db-2)", "(2181) don't include etcd port 2379"),
     "two on Spot": (lambda a: [a.services[one].update(capacityProviderStrategy=SPOT) for one in NODES[1:]], "", 0, "voters/Spot", "db-2, db-3"),
-    "scaled to zero": (lambda a: schedule(a, NIGHTLY, MaxCapacity=0), "", 0, "voters/scheduled scaling", "each node's service needs 1 task"),
+    "scaled to zero": (lambda a: add_scheduled_scaling(a, NIGHTLY, MaxCapacity=0), "", 0, "voters/scheduled scaling", "each node's service needs 1 task"),
 }
 # fmt: on
 
 
-@pytest.mark.parametrize("what", SPOILT)
+@pytest.mark.parametrize("what", BLOCKING_PROBLEMS)
 def test_init_and_doctor_report_each_problem_that_blocks_adoption(file, what):
-    change, says, code, check, words = SPOILT[what]
+    change, says, code, check, words = BLOCKING_PROBLEMS[what]
     account, other = RollingAccount(*NODES), file.with_name("other.toml")
     account.cluster["capacityProviders"].append("FARGATE_SPOT")
     account.init(file, "main/db-1,db-2,db-3")
@@ -178,7 +183,7 @@ def test_init_and_doctor_report_each_problem_that_blocks_adoption(file, what):
     assert ended == code, said
     assert other.exists() == (not code), said
     assert says in said, said
-    found = failed(account.doctor(file))
+    found = find_failed_checks(account.doctor(file))
     assert found.keys() == {check}
     assert words in found[check]
 
@@ -203,7 +208,7 @@ def test_doctor_only_warns_about_a_missing_volume_for_an_unknown_server(file):
     del account.definitions["db-3"]["volumes"]
     account.init(file, "main/db-1")
     file.write_text(file.read_text().replace('"etcd"', '"http"'))
-    code, page, _ = run(account, file, "doctor")
+    code, page, _ = run_in_account(account, file, "doctor")
     assert code == 0
     assert "SKIP disk (db-3): WARNING: there is no persistent volume" in page
     assert "db-handover" not in page
@@ -216,7 +221,10 @@ def test_init_collects_the_deployment_alarms_of_every_service(file):
         watching = {"alarmNames": [*alarms], "enable": True, "rollback": True}
         account.services[name]["deploymentConfiguration"]["alarms"] = watching
     assert account.init(file, "main/db-1,db-2,db-3") == (0, "")
-    assert "alarm not found: a, b, c, d, e" in failed(account.doctor(file))["deployment/alarms"]
+    assert (
+        "alarm not found: a, b, c, d, e"
+        in find_failed_checks(account.doctor(file))["deployment/alarms"]
+    )
 
 
 @pytest.mark.parametrize("names", [NODES, ("ledger",)])
@@ -247,14 +255,14 @@ def test_containers_may_be_named_after_their_nodes(file):
     assert account.init(file, "main/db-1,db-2,db-3") == (0, "")
     assert load(file).cluster.other_containers == ("etcd2", "etcd3")
     checks = account.doctor(file)
-    assert (failed(checks), checks["images/image is allowed"]["state"]) == ({}, "ok")
+    assert (find_failed_checks(checks), checks["images/image is allowed"]["state"]) == ({}, "ok")
 
 
-def mutable(account):
+def make_tags_mutable(account):
     account._repository = lambda **_: {"repositories": [{"repositoryUri": f"{ECR}/ledger"}]}
 
 
-def each_app(**overrides):
+def edit_every_container(**overrides):
     return lambda account: [account.app_of(name).update(overrides) for name in NODES]
 
 
@@ -262,11 +270,11 @@ def each_app(**overrides):
 HARMLESS = {
     # change, the check, and whether it warns
     "no capacity provider": (lambda a: a.cluster.update(capacityProviders=[]), "service/capacity providers", False),
-    "an official tag": (each_app(image="bitnami/etcd:3.5"), "images/image is allowed", False),
-    "no tag": (each_app(image="registry.example.com:5000/etcd"), "images/image is allowed", False),
-    "mutable tags": (mutable, "images/tags", True),
-    "a short stop timeout": (each_app(stopTimeout=2), "service/stop timeout", True),
-    "a plain password": (each_app(environment=[{"name": "DB_PASSWORD", "value": "hunter2"}]), "service/secrets", True),
+    "an official tag": (edit_every_container(image="bitnami/etcd:3.5"), "images/image is allowed", False),
+    "no tag": (edit_every_container(image="registry.example.com:5000/etcd"), "images/image is allowed", False),
+    "mutable tags": (make_tags_mutable, "images/tags", True),
+    "a short stop timeout": (edit_every_container(stopTimeout=2), "service/stop timeout", True),
+    "a plain password": (edit_every_container(environment=[{"name": "DB_PASSWORD", "value": "hunter2"}]), "service/secrets", True),
     "an old platform": (lambda a: [one.update(platformVersion="1.3.0") for one in (a.live, *a.services.values())], "service/platform version", True),
 }
 # fmt: on
@@ -278,16 +286,16 @@ def test_settings_that_do_not_risk_the_quorum_do_not_fail_doctor(file, what):
     change(account := RollingAccount(*NODES))
     account.init(file, "main/db-1,db-2,db-3")
     checks = account.doctor(file)
-    assert failed(checks) == {}
+    assert find_failed_checks(checks) == {}
     found = checks[name]
     assert found["seen"].startswith("WARNING") if warns else found["state"] == "ok"
 
 
 def test_doctor_prints_the_security_group_rule_that_opens_a_blocked_peer_port(tmp_path):
     account, file = RollingAccount("db-1", "db-2", "db-3"), tmp_path / "quorumshift.toml"
-    assert run(account, file, "init", "--from-service", "main/db-1")[0] == 0
+    assert run_in_account(account, file, "init", "--from-service", "main/db-1")[0] == 0
     account.groups[group := "sg-" + "a" * 8] = []
-    page = run(account, file, "doctor")[1]
+    page = run_in_account(account, file, "doctor")[1]
     rule = f"--group-id {group} --protocol tcp --port 2380 --source-group {group}\n"
     assert page.count(f"aws ec2 authorize-security-group-ingress {rule}") == 1
     assert f'referenced_security_group_id = "{group}"' in page
@@ -321,7 +329,7 @@ def test_static_member_list_in_a_shared_service_is_flagged_unless_declared_manag
     account = RollingAccount("db")
     account.app_of("db").update(container)
     assert ("suggests static membership" in account.init(file, "main/db")[1]) is is_static
-    assert ("Raft/membership" in failed(account.doctor(file))) is is_static
+    assert ("Raft/membership" in find_failed_checks(account.doctor(file))) is is_static
     file.write_text(f'{file.read_text()}\n[cluster]\nmembership = "managed"\n')
     assert "Raft/membership" not in account.doctor(file)
 

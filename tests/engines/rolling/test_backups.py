@@ -12,16 +12,16 @@ import re
 
 import pytest
 
-from tests.adapters.aws.api import refusal
-from tests.engines.rolling.override_scenarios import hang
-from tests.engines.rolling.saving import DAYS_KEPT, HOUR, saving
+from tests.adapters.aws.api import make_client_error
+from tests.engines.rolling.daily_snapshots import DAYS_KEPT, HOUR, open_terminal_with_snapshots
+from tests.engines.rolling.override_scenarios import hang_services
 
 pytestmark = pytest.mark.slow
 OBSERVED = "static,observes"
 FAILED, OVER = "the daily snapshot has failed", "no daily snapshot is missing"
 
 
-def titles(cli):
+def list_snapshot_subjects(cli):
     subjects = (subject for _, subject, _ in cli.world.aws.messages if "snapshot" in subject)
     return [subject.partition(": ")[2].removesuffix(" [not guarded]") for subject in subjects]
 
@@ -32,16 +32,16 @@ def wait_hours(cli, hours):
 
 
 def test_snapshots_are_saved_daily_and_do_not_expire_while_new_ones_fail(tmp_path):
-    with saving(tmp_path) as (cli, data):
+    with open_terminal_with_snapshots(tmp_path) as (cli, data):
         tasks = [*cli.world.service.staying]
         wait_hours(cli, 27)
         first, second = data.files
         assert "snapshot the latest is 3 h old (saved daily)." in cli.run(0, "status")
-        assert titles(cli) == []
+        assert list_snapshot_subjects(cli) == []
         data.refuses = True
         wait_hours(cli, 24 * DAYS_KEPT)
         assert [*data.files] == [first, second]
-        assert titles(cli) == [FAILED] * 4
+        assert list_snapshot_subjects(cli) == [FAILED] * 4
         data.refuses = False
         wait_hours(cli, 2)
         (third,) = data.files
@@ -51,22 +51,22 @@ def test_snapshots_are_saved_daily_and_do_not_expire_while_new_ones_fail(tmp_pat
 
 @pytest.mark.parametrize("shape", ["static", OBSERVED])
 def test_snapshot_failure_shows_in_status_alerts_after_two_attempts_and_resolves(tmp_path, shape):
-    with saving(tmp_path, shape) as (cli, data):
+    with open_terminal_with_snapshots(tmp_path, shape) as (cli, data):
         data.refuses = True
         cli.wait(HOUR - 60)
         status = cli.json(0, "status")["snapshots"]
-        assert (status["newest"], titles(cli)) == (None, [])
+        assert (status["newest"], list_snapshot_subjects(cli)) == (None, [])
         assert "refused it" in status["failure"]
         cli.wait(HOUR)
         assert "refused it" in cli.message(FAILED)
         data.refuses = False
         cli.wait(HOUR)
-        assert titles(cli) == [FAILED, OVER]
+        assert list_snapshot_subjects(cli) == [FAILED, OVER]
         assert cli.json(0, "status")["snapshots"]["failure"] == ""
 
 
 def test_hung_snapshot_is_reported_and_does_not_delay_the_periodic_reconciler(tmp_path):
-    with saving(tmp_path) as (cli, data):
+    with open_terminal_with_snapshots(tmp_path) as (cli, data):
         data.seconds = 10 * HOUR
         cli.wait(2 * HOUR - 60)
         runs = [run for run in cli.world.functions.invocations if run.state == "Keep"]
@@ -77,15 +77,15 @@ def test_hung_snapshot_is_reported_and_does_not_delay_the_periodic_reconciler(tm
 
 
 def test_snapshot_is_saved_while_one_node_is_down(tmp_path):
-    with saving(tmp_path) as (cli, data):
-        hang(cli, "node-3")
+    with open_terminal_with_snapshots(tmp_path) as (cli, data):
+        hang_services(cli, "node-3")
         cli.wait(60)
         assert len(data.files) == 1
 
 
 @pytest.mark.parametrize("then", ["accepted", "outgrows the old log"])
 def test_last_snapshot_from_before_data_loss_does_not_expire(tmp_path, then):
-    with saving(tmp_path) as (cli, data):
+    with open_terminal_with_snapshots(tmp_path) as (cli, data):
         cli.wait(700)
         (good,) = data.files
         data.upload(good, [b"data"], age=1000 * HOUR)
@@ -113,7 +113,7 @@ def test_last_snapshot_from_before_data_loss_does_not_expire(tmp_path, then):
 def test_observe_only_recover_offers_the_good_snapshot_and_only_allowed_commands(
     tmp_path,
 ):
-    with saving(tmp_path, OBSERVED) as (cli, data):
+    with open_terminal_with_snapshots(tmp_path, OBSERVED) as (cli, data):
         cli.wait(700)
         (good,) = data.files
         data.entries = 0
@@ -126,7 +126,7 @@ def test_observe_only_recover_offers_the_good_snapshot_and_only_allowed_commands
 
 def test_replacing_every_member_does_not_trigger_another_daily_snapshot(tmp_path):
     """The second file is the deployment's own snapshot."""
-    with saving(tmp_path, "joining,outside,unbaked") as (cli, data):
+    with open_terminal_with_snapshots(tmp_path, "joining,outside,unbaked") as (cli, data):
         cli.wait(60)
         cli.somebody_deploys()
         cli.until_ended()
@@ -135,12 +135,12 @@ def test_replacing_every_member_does_not_trigger_another_daily_snapshot(tmp_path
 
 
 def test_recover_has_no_steps_for_a_healthy_cluster_and_rejects_an_unknown_snapshot(tmp_path):
-    with saving(tmp_path) as (cli, _):
+    with open_terminal_with_snapshots(tmp_path) as (cli, _):
         cli.wait(60)
         restore = cli.json(0, "recover")["byHand"]
         assert (restore["steps"], restore["cautions"]) == ([], [])
         assert "was not found among" in cli.run(2, "recover --snapshot s3://snapshots/x")
-        hang(cli, "node-2", "node-3")
+        hang_services(cli, "node-2", "node-3")
         cli.wait(60)
         assert "Restore a snapshot only if the data is lost" in cli.run(4, "recover")
         cli.world.watcher.wrong.clear()
@@ -148,15 +148,15 @@ def test_recover_has_no_steps_for_a_healthy_cluster_and_rejects_an_unknown_snaps
 
 def test_status_works_under_a_policy_that_cannot_list_the_bucket(tmp_path):
     def deny(**_):
-        raise refusal("AccessDenied")
+        raise make_client_error("AccessDenied")
 
-    with saving(tmp_path) as (cli, _):
+    with open_terminal_with_snapshots(tmp_path) as (cli, _):
         cli.world.aws.operations["s3"]["list_objects_v2"] = deny
         assert "you need s3:ListBucket" in cli.run(0, "status")
 
 
 def test_after_a_rollback_recover_offers_the_snapshot_from_before_the_bad_version(tmp_path):
-    with saving(tmp_path, "static,unbaked") as (cli, data):
+    with open_terminal_with_snapshots(tmp_path, "static,unbaked") as (cli, data):
         cli.wait(60)
         cli.somebody_deploys()
         cli.until_ended()
@@ -172,7 +172,7 @@ def test_snapshot_delayed_by_a_paused_deployment_is_reported_with_that_reason(
 ):
     for name in ("backups.DUE_SECONDS", "backups.DAY_SECONDS"):
         monkeypatch.setattr(f"quorumshift.guard.decisions.{name}", 400)
-    with saving(tmp_path, "static,unbaked") as (cli, data):
+    with open_terminal_with_snapshots(tmp_path, "static,unbaked") as (cli, data):
         cli.wait(60)
         cli.somebody_deploys()
         cli.wait(5)

@@ -16,28 +16,28 @@ from dataclasses import replace
 import pytest
 
 from quorumshift.domain.rules import Phase, ReplacementReason, Rule
-from tests.adapters.aws.api import refusal
+from tests.adapters.aws.api import make_client_error
 from tests.crash.faults import Fault
 from tests.crash.rolling.scheduler import JOINING, SHAPES
 from tests.crash.service import LOST
 from tests.docs.blocks import ROOT
 from tests.engines.rolling.scenarios import (
-    BOTH,
+    BOTH_SHAPES,
     DEPLOY,
     HOUR,
     NEW,
     OLD,
     change_reports,
     cluster,
-    followers,
-    hang,
-    node,
-    subjects,
-    until_it_bakes,
-    voters,
+    deploy_until_baking,
+    get_node,
+    hang_task,
+    list_old_followers,
+    list_subjects,
+    list_voters,
 )
-from tests.report.recorded import told
-from tests.report.screens import drawn, seen
+from tests.report.recorded import replay_events
+from tests.report.screens import build_latest_scene, render_screen
 
 __all__ = ["cluster"]
 
@@ -46,12 +46,12 @@ pytestmark = pytest.mark.extended
 
 def test_node_whose_data_cannot_move_is_replaced_last(cluster):
     cli = cluster("joining")
-    first = min(followers(cli), key=lambda task: task.address)
-    stays = node(cli, first).raft_id
+    first = min(list_old_followers(cli), key=lambda task: task.address)
+    stays = get_node(cli, first).raft_id
     change_reports(cli, lambda report: replace(report, cannot_leave=report.raft_id == stays))
     cli.somebody_deploys()
-    cli.until(lambda: len(voters(cli, ":11")) == 1)
-    assert voters(cli, ":11") == [first]
+    cli.until(lambda: len(list_voters(cli, ":11")) == 1)
+    assert list_voters(cli, ":11") == [first]
 
 
 # The bake
@@ -60,7 +60,7 @@ def test_node_whose_data_cannot_move_is_replaced_last(cluster):
 @pytest.mark.parametrize("shape", ["double", "static", "joining"])
 def test_canary_leads_during_the_bake_while_the_old_voters_form_a_quorum(cluster, shape):
     cli = cluster(shape)
-    first, began = until_it_bakes(cli), cli.world.hub.now
+    first, began = deploy_until_baking(cli), cli.world.hub.now
     cli.wait(40)  # a poll has ended since it took the leadership
     progress = cli.json(0, "status")["execution"]["nodeByNode"]
     assert (progress["phase"], progress["rule"]) == ("baking", "baking")
@@ -68,8 +68,8 @@ def test_canary_leads_during_the_bake_while_the_old_voters_form_a_quorum(cluster
     assert "phase baking now baking: " in cli.run(0, "status")
     assert re.search(r"baking: \S+ is baking .* waits \S+ \(baking\)", cli.run(0, "plan"))
     cli.wait(240)
-    assert cli.world.cluster.leader == node(cli, first).raft_id
-    assert 2 * len(voters(cli, ":11")) > len(cli.world.cluster.voters())
+    assert cli.world.cluster.leader == get_node(cli, first).raft_id
+    assert 2 * len(list_voters(cli, ":11")) > len(cli.world.cluster.voters())
     cli.until_ended()
     assert cli.revisions() == NEW
     assert cli.world.hub.now - began > 300
@@ -80,9 +80,9 @@ def test_canary_is_not_made_leader_if_the_dialect_forbids_a_newer_leader(cluster
     cli = cluster("static")
     forbids = replace(cli.world.raft.dialect, newer_may_lead=False)
     monkeypatch.setattr("quorumshift.wiring.Wiring.dialect", forbids)
-    first = until_it_bakes(cli)
+    first = deploy_until_baking(cli)
     cli.wait(200)
-    assert cli.world.cluster.leader != node(cli, first).raft_id
+    assert cli.world.cluster.leader != get_node(cli, first).raft_id
 
 
 @pytest.mark.parametrize(
@@ -103,10 +103,10 @@ def test_bake_time_does_not_count_toward_the_node_or_deployment_timeout(cluster,
     cli.somebody_deploys()
     cli.until_ended()
     monkeypatch.undo()
-    assert (subjects(cli)[-1], cli.revisions()) == ("deployed", NEW)
+    assert (list_subjects(cli)[-1], cli.revisions()) == ("deployed", NEW)
 
 
-def elect(cli):
+def force_election(cli):
     """The leader steps down, and another voter wins at once."""
     raft = cli.world.cluster
     candidates = [
@@ -116,39 +116,39 @@ def elect(cli):
     raft.leader = candidates[raft.term % len(candidates)]
 
 
-@BOTH
+@BOTH_SHAPES
 @pytest.mark.parametrize("seconds", [4, 100])
 def test_a_version_that_causes_elections_is_rolled_back(cluster, shape, seconds):
     """A leader that crashes and restarts within its task has the same effect."""
     cli = cluster(shape)
-    first = until_it_bakes(cli)
+    first = deploy_until_baking(cli)
 
     def disturb():
-        if first in voters(cli):
-            elect(cli)
+        if first in list_voters(cli):
+            force_election(cli)
             cli.world.hub.after(seconds, disturb)
 
     cli.world.hub.after(seconds, disturb)
     cli.until_ended()
-    assert (subjects(cli)[-1].partition(" (")[0], cli.revisions()) == ("rolled back", OLD)
+    assert (list_subjects(cli)[-1].partition(" (")[0], cli.revisions()) == ("rolled back", OLD)
 
 
 def test_single_election_restarts_the_bake_without_a_rollback(cluster):
     cli = cluster("double")
-    until_it_bakes(cli)
+    deploy_until_baking(cli)
     cli.wait(200)
-    elect(cli)
+    force_election(cli)
     cli.wait(250)
-    assert len(voters(cli, ":12")) == 1
+    assert len(list_voters(cli, ":12")) == 1
     cli.until_ended()
     assert cli.revisions() == NEW
 
 
-@BOTH
+@BOTH_SHAPES
 def test_cluster_alarm_causes_a_rollback_unless_it_predates_the_deployment(cluster, shape):
     cli = cluster(shape)
-    first = until_it_bakes(cli)
-    node(cli, first).full = True
+    first = deploy_until_baking(cli)
+    get_node(cli, first).full = True
     cli.until_ended()
     assert "the cluster raised an alarm" in cli.message("rolled back (ClusterInDanger)")
     change_reports(cli, lambda report: replace(report, alarms=("alarm NOSPACE",)))
@@ -161,13 +161,13 @@ def test_cluster_alarm_causes_a_rollback_unless_it_predates_the_deployment(clust
 @pytest.mark.parametrize("shape", ["one-more", "static"])
 def test_a_rollback_replaces_the_new_node_first(cluster, shape):
     cli = cluster(shape)
-    first = until_it_bakes(cli)
+    first = deploy_until_baking(cli)
     cli.wait(20)
-    assert cli.world.cluster.leader == node(cli, first).raft_id
-    old = voters(cli, ":11")
+    assert cli.world.cluster.leader == get_node(cli, first).raft_id
+    old = list_voters(cli, ":11")
     cli.run(0, "stop --no-wait")
-    cli.until(lambda: any(one not in voters(cli) for one in (first, *old)))
-    assert first not in voters(cli)
+    cli.until(lambda: any(one not in list_voters(cli) for one in (first, *old)))
+    assert first not in list_voters(cli)
 
 
 # Holds
@@ -187,7 +187,7 @@ def test_hold_notification_reports_the_current_voter_health(cluster, shape):
 
 def test_live_view_shows_voter_health_for_a_hold_and_restored_after_its_rollback(cluster):
     def picture():
-        return drawn(seen(told(*cli.last_execution())), width=70)
+        return render_screen(build_latest_scene(replay_events(*cli.last_execution())), width=70)
 
     cli = cluster("static,hold", "bad:crashes@0")
     cli.somebody_deploys()
@@ -205,20 +205,20 @@ def test_lost_voter_is_removed_during_a_hold_without_promoting_the_bad_version(c
     cli = cluster(f"{shape},hold", "bad:alarm@0")
     cli.somebody_deploys()
     cli.until_ended()
-    bad = len(voters(cli, ":12"))
-    cli.world.service.end(followers(cli)[0], LOST)
+    bad = len(list_voters(cli, ":12"))
+    cli.world.service.end(list_old_followers(cli)[0], LOST)
     cli.wait(610)
-    assert (len(cli.world.cluster.voters()), len(voters(cli, ":12"))) == (2, bad)
+    assert (len(cli.world.cluster.voters()), len(list_voters(cli, ":12"))) == (2, bad)
     assert "2 of 3 voters healthy" in cli.message("is not healthy")
 
 
 def test_lost_node_of_an_unchanged_service_is_replaced_during_a_hold(cluster):
     cli = cluster("each,hold", "bad:crashes@0")
     cli.world.service.update("node-2", cli.world.register("one"))
-    cli.until(lambda: "held: node-2 failed (DeploymentHeld)" in subjects(cli))
+    cli.until(lambda: "held: node-2 failed (DeploymentHeld)" in list_subjects(cli))
     cli.world.service.end(cli.world.service.of("node-3")[0], LOST)
     cli.wait(60)
-    assert len(cli.world.watcher.locked()) == len(voters(cli, ":11")) == 3
+    assert len(cli.world.watcher.locked()) == len(list_voters(cli, ":11")) == 3
 
 
 @pytest.mark.slow
@@ -255,8 +255,8 @@ def test_held_deployment_is_rolled_back_before_its_locks_expire(cluster, shape):
     assert "was held, and is now rolling back because ECS is not renewing" in cli.message(
         "cleaned up"
     )
-    assert subjects(cli)[-2:] == ["restored", "the guard works again"]
-    assert subjects(cli).count("the hold has ended") == 1
+    assert list_subjects(cli)[-2:] == ["restored", "the guard works again"]
+    assert list_subjects(cli).count("the hold has ended") == 1
     assert cli.revisions() == OLD
 
 
@@ -272,13 +272,13 @@ def test_expiring_locks_cause_hourly_warnings_if_rollback_is_disabled(cluster):
     assert "12" in cli.revisions()
 
 
-def delete(cli, deleted_name):
+def delete_service(cli, deleted_name):
     ecs = cli.world.aws.operations["ecs"]
     describe, listing = ecs["describe_services"], ecs["list_tasks"]
 
     def listed(**request):
         if request["serviceName"] == deleted_name:
-            raise refusal("ServiceNotFoundException")
+            raise make_client_error("ServiceNotFoundException")
         return listing(**request)
 
     ecs["describe_services"] = lambda services, **more: describe(
@@ -288,26 +288,26 @@ def delete(cli, deleted_name):
     cli.world.service.counts[deleted_name] = 0
 
 
-def shortest_lock(cli):
-    return min(task.locked_until for task in voters(cli)) - cli.world.hub.now
+def get_shortest_lock_seconds(cli):
+    return min(task.locked_until for task in list_voters(cli)) - cli.world.hub.now
 
 
 @pytest.mark.parametrize("shape", ["static", "each-stop-first"])
 def test_deleted_service_is_reported_and_the_other_voters_stay_locked(cluster, shape):
     cli = cluster(shape)
-    delete(cli, "node-3")
+    delete_service(cli, "node-3")
     cli.world.service.end(cli.world.service.of("node-3")[0], LOST)
     cli.wait(1200)
     assert "ECS service node-3 no longer exists" in cli.message("not guarded")
     for _ in range(5):
         cli.wait(3 * HOUR)
-    assert shortest_lock(cli) > 35 * HOUR
+    assert get_shortest_lock_seconds(cli) > 35 * HOUR
 
 
 def test_deletion_of_the_only_guarded_service_is_reported(cluster):
     cli = cluster("double")
     cli.wait(610)
-    delete(cli, "sample")
+    delete_service(cli, "sample")
     cli.wait(1200)
     assert "ECS service sample no longer exists" in cli.message("not guarded")
 
@@ -317,27 +317,27 @@ def test_locks_are_renewed_even_if_reading_logs_or_services_is_denied(cluster, b
     cli, (api, operation) = cluster("static"), broken.split()
 
     def denied(**_):
-        raise refusal("AccessDeniedException")
+        raise make_client_error("AccessDeniedException")
 
     cli.world.aws.operations[api][operation] = denied
     for _ in range(5):
         cli.wait(3 * HOUR)
-    assert shortest_lock(cli) > 35 * HOUR
+    assert get_shortest_lock_seconds(cli) > 35 * HOUR
 
 
 @pytest.mark.parametrize("shape", ["static", "stop-first", "each-stop-first", "each-joining"])
 @pytest.mark.parametrize("order", [1, -1])
 def test_a_follower_that_lags_keeps_its_lock_while_the_quorum_needs_it(cluster, shape, order):
     cli = cluster(shape)
-    lagging, hung = followers(cli)[::order]
-    behind = node(cli, lagging).raft_id
-    hang(cli, hung)
+    lagging, hung = list_old_followers(cli)[::order]
+    behind = get_node(cli, lagging).raft_id
+    hang_task(cli, hung)
     change_reports(cli, lambda one: replace(one, last_index=0) if one.raft_id == behind else one)
     cli.somebody_deploys()
     until = cli.world.hub.now + 120
     cli.until(lambda: not lagging.locked(cli.world.hub.now) or cli.world.hub.now > until)
     assert not hung.locked(cli.world.hub.now)
-    assert lagging.locked(cli.world.hub.now) or len(voters(cli)) == 3
+    assert lagging.locked(cli.world.hub.now) or len(list_voters(cli)) == 3
 
 
 # Which cluster is guarded
@@ -348,7 +348,7 @@ def test_deployment_that_starts_twins_is_rolled_back_with_safe_percentages(clust
     cli.world.deeds.do(Fault("twins", 0))
     cli.wait(20)
     cli.until_ended()
-    assert (subjects(cli)[-1].partition(" (")[0], cli.revisions()) == ("rolled back", OLD)
+    assert (list_subjects(cli)[-1].partition(" (")[0], cli.revisions()) == ("rolled back", OLD)
     assert set(cli.world.service.percent.values()) == {(0, 100)}
 
 
@@ -359,8 +359,8 @@ def test_twins_that_already_run_are_rolled_back_at_once(cluster, monkeypatch):
         without_events.setattr(cli.world.functions, "send", lambda *_: None)
         cli.world.deeds.do(Fault("twins", 0))
         cli.wait(120)
-    cli.until(lambda: "rolling back (TwinsStarted)" in subjects(cli))
-    times = dict(zip(subjects(cli), (sent[0] for sent in cli.world.aws.messages), strict=True))
+    cli.until(lambda: "rolling back (TwinsStarted)" in list_subjects(cli))
+    times = dict(zip(list_subjects(cli), (sent[0] for sent in cli.world.aws.messages), strict=True))
     assert times["rolling back (TwinsStarted)"] - times["started"] < 20
     cli.until_ended()
 
@@ -378,19 +378,19 @@ def test_held_twins_cannot_be_resumed_and_stop_sets_the_percentages(cluster, per
     assert (set(cli.world.service.percent.values()), cli.revisions()) == ({(0, 100)}, OLD)
 
 
-OTHERS = {
+SIGNS_OF_ANOTHER_CLUSTER = {
     "the cluster ID is two instead of one": lambda report: replace(report, cluster="two"),
     "its log is shorter": lambda report: replace(report, last_index=5, applied_index=5),
 }
 
 
-@BOTH
-@pytest.mark.parametrize("why", OTHERS)
+@BOTH_SHAPES
+@pytest.mark.parametrize("why", SIGNS_OF_ANOTHER_CLUSTER)
 def test_replaced_raft_cluster_is_rejected_until_the_operator_accepts_it(cluster, shape, why):
     cli = cluster(shape)
     change_reports(cli, lambda report: replace(report, cluster="one"))
     cli.wait(610)
-    change_reports(cli, OTHERS[why])
+    change_reports(cli, SIGNS_OF_ANOTHER_CLUSTER[why])
     cli.wait(640)
     for said in (cli.message("not guarded"), cli.run(4, "verify"), cli.run(4, DEPLOY)):
         assert f"is not the one that the guard was protecting: {why}" in said
@@ -402,8 +402,8 @@ def test_replaced_raft_cluster_is_rejected_until_the_operator_accepts_it(cluster
 def test_no_lock_is_released_if_the_raft_cluster_has_been_replaced(cluster):
     cli = cluster("double")
     cli.wait(610)
-    change_reports(cli, OTHERS["its log is shorter"])
-    old = voters(cli)
+    change_reports(cli, SIGNS_OF_ANOTHER_CLUSTER["its log is shorter"])
+    old = list_voters(cli)
     cli.somebody_deploys()
     cli.wait(120)
     assert "is not the one that the guard was protecting" in cli.message(
@@ -439,31 +439,34 @@ def test_a_new_voter_takes_the_place_of_the_old_one_in_its_zone(cluster, shape, 
         return zones.setdefault(task, min(order, key=taken.__getitem__))
 
     cli.world.aws._task = lambda task: {**describe(task), "availabilityZone": zone(task)}
-    until_it_bakes(cli)
-    assert sorted(map(zone, voters(cli))) == ["a", "b", "c"]
+    deploy_until_baking(cli)
+    assert sorted(map(zone, list_voters(cli))) == ["a", "b", "c"]
 
 
 @pytest.mark.parametrize("shape", ["double", "static", "each"])
 def test_a_voter_that_stays_dead_is_reported_within_twenty_minutes(cluster, shape):
     cli = cluster(shape)
     cli.wait(5)
-    hung = followers(cli)[0]
-    hang(cli, hung)
+    hung = list_old_followers(cli)[0]
+    hang_task(cli, hung)
     cli.wait(1200)
     assert (hung.address if shape == "double" else hung.set.group) in cli.message("is not healthy")
-    node(cli, hung).up = True
+    get_node(cli, hung).up = True
     cli.wait(600)
-    assert subjects(cli) == ["the Raft cluster is not healthy", "the Raft cluster is healthy again"]
+    assert list_subjects(cli) == [
+        "the Raft cluster is not healthy",
+        "the Raft cluster is healthy again",
+    ]
 
 
 @pytest.mark.parametrize("shape", SHAPES | JOINING)
 def test_lost_voter_is_replaced_and_locked_between_deployments(cluster, shape):
     cli = cluster(shape)
-    cli.world.service.end(voters(cli)[0], LOST)
+    cli.world.service.end(list_voters(cli)[0], LOST)
     cli.wait(60)
     assert len(cli.world.watcher.locked()) == len(cli.world.cluster.voters()) == 3
     assert [one.status for one in cli.world.machines.all.values()] == ["SUCCEEDED"]
-    assert subjects(cli) == []
+    assert list_subjects(cli) == []
 
 
 @pytest.mark.parametrize("shape", ["double", "joining"])
@@ -484,7 +487,7 @@ def test_deployment_that_ecs_rolled_back_does_not_become_a_good_version(cluster)
     cli.world.functions.send("Reconcile", {"source": "aws.ecs"})
     cli.wait(5)
     cli.until_ended()
-    assert (subjects(cli)[-1], cli.revisions()) == ("restored", OLD)
+    assert (list_subjects(cli)[-1], cli.revisions()) == ("restored", OLD)
     assert "sample:12" not in cli.run(2, "rollback --dry-run")
 
 

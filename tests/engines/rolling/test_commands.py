@@ -23,16 +23,16 @@ from tests.crash.calls import LATENCY
 from tests.crash.rolling.scheduler import SHAPES
 from tests.engines.rolling.command_scenarios import (
     APPROVALS,
+    BLUE_GREEN_TERMS,
     DEPLOY,
-    OF_BLUE_GREEN,
-    rolled_back_after_a_node,
+    deploy_and_reject_after_first_node,
 )
 from tests.engines.rolling.terminal import terminal
-from tests.report.recorded import told
-from tests.report.screens import drawn, seen
+from tests.report.recorded import replay_events
+from tests.report.screens import build_latest_scene, render_screen
 
 pytestmark = pytest.mark.extended
-BOTH = pytest.mark.parametrize("shape", ["double", "static"])
+BOTH_SHAPES = pytest.mark.parametrize("shape", ["double", "static"])
 OLD, NEW = ["11"] * 3, ["12"] * 3
 
 
@@ -50,7 +50,7 @@ def cluster(tmp_path):
         yield open_
         for cli in opened:
             texts = (cli.printed, *(text for _, _, text in cli.world.aws.messages))
-            assert OF_BLUE_GREEN.findall(APPROVALS.sub("", "\n".join(texts))) == []
+            assert BLUE_GREEN_TERMS.findall(APPROVALS.sub("", "\n".join(texts))) == []
 
 
 @pytest.fixture
@@ -111,7 +111,7 @@ def test_status_and_plan_work_at_every_moment_of_a_deployment(cluster, shape):
     assert "try again" not in " ".join(cli.printed.split())  # a voter is down on purpose
 
 
-@BOTH
+@BOTH_SHAPES
 def test_deploy_and_rollback_replace_every_node_and_appear_in_history(cluster, shape):
     cli = cluster(shape)
     assert "minimum fault tolerance" in cli.run(0, f"{DEPLOY} --dry-run")
@@ -139,7 +139,7 @@ def test_rollback_undoes_a_deployment_that_left_the_first_service_alone(cluster)
     assert cli.revisions() == NEW
 
 
-@BOTH
+@BOTH_SHAPES
 @pytest.mark.parametrize("ours", [True, False])
 def test_stop_rolls_back_both_our_own_and_external_deployments(cluster, shape, ours):
     cli = cluster(shape)
@@ -158,7 +158,7 @@ def test_stop_rolls_back_both_our_own_and_external_deployments(cluster, shape, o
     assert cli.revisions() == OLD
 
 
-@BOTH
+@BOTH_SHAPES
 def test_commands_report_why_a_deployment_is_held_and_how_to_end_the_hold(held, shape):
     cli = held(shape)
     ways = "run `quorumshift stop` to roll back, or run `quorumshift resume` to continue"
@@ -180,7 +180,7 @@ def test_commands_report_why_a_deployment_is_held_and_how_to_end_the_hold(held, 
     assert cli.json(1, "watch")["nodeByNode"]["held"]
 
 
-@BOTH
+@BOTH_SHAPES
 def test_stop_rolls_back_a_held_deployment_even_after_a_later_invalid_request(held, shape):
     cli = held(shape)
     cli.world.begin("typo", {"imag": "v2"})
@@ -191,7 +191,7 @@ def test_stop_rolls_back_a_held_deployment_even_after_a_later_invalid_request(he
     assert "quorumshift rollback" not in cli.message("restored")
 
 
-@BOTH
+@BOTH_SHAPES
 def test_a_second_stop_leaves_the_rollback_alone(held, shape):
     cli = held(shape)
     cli.run(0, "stop --no-wait")
@@ -201,7 +201,7 @@ def test_a_second_stop_leaves_the_rollback_alone(held, shape):
     assert cli.revisions() == OLD
 
 
-@BOTH
+@BOTH_SHAPES
 @pytest.mark.parametrize(
     ("line", "revisions"), [("resume --yes", NEW), ("rollback --yes", OLD), (DEPLOY, ["13"] * 3)]
 )
@@ -214,7 +214,7 @@ def test_resume_rollback_and_deploy_each_end_a_hold(held, shape, line, revisions
     assert "no deployment is held" in cli.run(4, "resume --yes")
 
 
-@BOTH
+@BOTH_SHAPES
 def test_tasks_that_failed_before_do_not_hold_a_resumed_deployment(held, shape):
     cli = held(shape, "bad:crashes@0")
     assert "3 new tasks stopped" in cli.message("held")
@@ -224,7 +224,7 @@ def test_tasks_that_failed_before_do_not_hold_a_resumed_deployment(held, shape):
     assert cli.revisions() == NEW
 
 
-@BOTH
+@BOTH_SHAPES
 def test_deployment_waits_for_approval_before_and_after_the_first_node(cluster, shape):
     cli = cluster(shape)
     both = "--approval-at before-traffic --approval-at before-handover"
@@ -347,16 +347,19 @@ def test_resume_is_only_for_rolling_deployments(capsys):
     assert "applies only to rolling deployments" in capsys.readouterr().err
 
 
-@BOTH
+@BOTH_SHAPES
 def test_live_view_and_markdown_summary_show_the_nodes_and_the_steps(cluster, shape):
-    rolled_back_after_a_node(cli := cluster(shape))
+    deploy_and_reject_after_first_node(cli := cluster(shape))
     described = cli.world.aws.operations["stepfunctions"]["describe_execution"](cli.world.first.arn)
     events, running = cli.history(), {**described, "status": "RUNNING", "stopDate": None}
-    pictures = [drawn(seen(told(running, events[:end]))) for end in range(2, len(events), 4)]
+    pictures = [
+        render_screen(build_latest_scene(replay_events(running, events[:end])))
+        for end in range(2, len(events), 4)
+    ]
     new = "node-2" if shape == "static" else "arn:10.1.0.1"
     for part in (f"✔ {new}", "Waiting for `quorumshift approve`", "to replace", f"lock {new}"):
         assert any(part in picture for picture in pictures), part
-    whole = told(described, events)
+    whole = replay_events(described, events)
     assert "again" not in "".join(one for one in whole.lines if one.startswith("raft"))
     assert "### Checks" in whole.markdown()
     times = [entry.at for entry in whole.timeline.entries]
@@ -364,9 +367,9 @@ def test_live_view_and_markdown_summary_show_the_nodes_and_the_steps(cluster, sh
     cli.printed += "\n".join((*pictures, whole.markdown().split("<details>")[0], *whole.lines))
 
 
-@BOTH
+@BOTH_SHAPES
 def test_shared_report_lists_deployment_and_rollback_steps_with_stable_node_names(cluster, shape):
-    rolled_back_after_a_node(cli := cluster(shape))
+    deploy_and_reject_after_first_node(cli := cluster(shape))
     cli.run(0, f"report --share -o {cli.folder}/page.html")
     html = (cli.folder / "page.html").read_text(encoding="utf-8")
     story = json.loads(re.search(r'id="data">(.*?)</script>', html)[1])
@@ -396,7 +399,7 @@ def test_two_events_that_see_different_services_updated_start_one_execution(clus
     assert [one["ending"] for one in cli.json(0, "history")] == ["deployed"]
 
 
-def configure(cli, monkeypatch, old, new, **settings):
+def edit_configuration(cli, monkeypatch, old, new, **settings):
     """Replace text in ``quorumshift.toml``, and apply ``settings`` to the Lambda functions."""
     file = cli.folder / "quorumshift.toml"
     file.write_text(file.read_text().replace(old, new))
@@ -406,9 +409,11 @@ def configure(cli, monkeypatch, old, new, **settings):
 
 def test_deploy_updates_a_container_that_is_listed_in_other_containers(tmp_path):
     with terminal("static", tmp_path) as cli, pytest.MonkeyPatch.context() as monkeypatch:
-        configure(cli, monkeypatch, "[service]", '[service]\ncontainer = "zk1"')
+        edit_configuration(cli, monkeypatch, "[service]", '[service]\ncontainer = "zk1"')
         names = {"container": "zk1", "other_containers": ("app",)}
-        configure(cli, monkeypatch, "[cluster]", '[cluster]\nother_containers = ["app"]', **names)
+        edit_configuration(
+            cli, monkeypatch, "[cluster]", '[cluster]\nother_containers = ["app"]', **names
+        )
         assert "app.image" in cli.run(0, DEPLOY)
         assert cli.revisions() == NEW
 
@@ -424,7 +429,7 @@ def test_the_preview_refuses_a_downgrade_that_shows_in_the_tag(tmp_path):
             lambda new, old: vault({**new, "command": ["server"]}, old),
         )
         allow = '[images]\nallow = ["docker.io/hashicorp/vault"]\n[raft]'
-        configure(cli, monkeypatch, "[raft]", allow)
+        edit_configuration(cli, monkeypatch, "[raft]", allow)
         cli.run(0, "deploy --dry-run --image hashicorp/vault:2.0.2")
         for digest in ("", f"@sha256:{'a' * 64}"):
             output = cli.run(4, f"deploy --dry-run --image hashicorp/vault:1.21.4{digest}")
@@ -439,7 +444,7 @@ def test_status_reports_unsafe_percentages_until_they_are_fixed(cluster):
     assert cli.json(0, "status")["risk"] == ""
 
 
-@BOTH
+@BOTH_SHAPES
 def test_no_row_is_wider_than_a_terminal_of_80_columns(held, shape, monkeypatch):
     cli = held(shape, "bad:crashes@0")
     monkeypatch.setattr("tests.engines.rolling.terminal._Stream.isatty", lambda _: True)

@@ -11,7 +11,7 @@ from quorumshift import registry
 from quorumshift.config import checked, load
 from quorumshift.config.reading import as_stored, from_stored
 from quorumshift.domain.errors import InvalidConfiguration
-from tests.config.files import refusal
+from tests.config.files import load_expecting_error
 from tests.engines.rolling.configuration_files import ONE_SERVICE
 from tests.servers.http.admin_api import EXAMPLES
 
@@ -80,7 +80,7 @@ def test_rolling_configuration_is_valid_without_load_balancer_settings(file, key
     ],
 )
 def test_invalid_setting_is_rejected_with_its_key_and_the_reason(file, key, value, beside, says):
-    error = refusal(file, {key: value, **beside})
+    error = load_expecting_error(file, {key: value, **beside})
     assert error.startswith(key)
     assert says in error
 
@@ -90,20 +90,22 @@ def test_read_only_admin_api_requires_static_membership(file, name):
     file.write_text(ONE_SERVICE + (EXAMPLES / f"{name}.toml").read_text())
     keys = PER_NODE | {"raft.without": ["transfer"]}
     assert load(file, keys).membership == "static"
-    assert "requires static membership" in refusal(file, keys | {"cluster.membership": "managed"})
-    assert "requires static membership" in refusal(file)
+    assert "requires static membership" in load_expecting_error(
+        file, keys | {"cluster.membership": "managed"}
+    )
+    assert "requires static membership" in load_expecting_error(file)
 
 
 def test_admin_api_without_leadership_transfer_must_list_it_in_raft_without(file):
     file.write_text(ONE_SERVICE + (EXAMPLES / "vault.toml").read_text())
-    assert 'add "transfer" to raft.without' in refusal(file, PER_NODE)
+    assert 'add "transfer" to raft.without' in load_expecting_error(file, PER_NODE)
 
 
 def test_dialect_that_cannot_remove_members_requires_static_membership(file, monkeypatch):
     kind = registry.server_kind("etcd")
     monkeypatch.setattr(kind, "full_capabilities", replace(kind.full_capabilities, removal=False))
     assert load(file, PER_NODE).membership == "static"
-    assert 'raft.dialect "etcd" does not support membership changes' in refusal(file)
+    assert 'raft.dialect "etcd" does not support membership changes' in load_expecting_error(file)
 
 
 @pytest.mark.parametrize(

@@ -13,10 +13,10 @@ from types import SimpleNamespace
 import pytest
 
 from quorumshift.cli.commands import wait
-from tests.adapters.aws.api import refusal
+from tests.adapters.aws.api import make_client_error
 from tests.crash.rolling.invariants import OLD
 from tests.crash.rolling.world import FIRST
-from tests.engines.rolling.notifications import subjects, until_message
+from tests.engines.rolling.notifications import list_subjects, wait_for_notification
 from tests.engines.rolling.terminal import terminal
 
 pytestmark = pytest.mark.extended
@@ -62,7 +62,7 @@ def test_a_pause_does_not_block_a_different_version(tmp_path):
         cli.world.update_all(cli.world.register("fix"))
         cli.wait(250)
         assert cli.revisions() == ["13"] * 3
-        assert sum(subject.startswith("superseded") for subject in subjects(cli)) == 1
+        assert sum(subject.startswith("superseded") for subject in list_subjects(cli)) == 1
 
 
 @pytest.mark.parametrize(("version", "result"), [("revert", "restored"), ("fix", "deployed")])
@@ -73,21 +73,21 @@ def test_a_serial_tool_ends_a_hold_in_one_execution(version, result, tmp_path, m
         revision = OLD if version == "revert" else cli.world.register("fix")
         install_serial_tool(cli, monkeypatch, revision)
         assert result.capitalize() in cli.run(0, "wait apply")
-        assert subjects(cli).count("started") == 2
-        assert result in subjects(cli)
+        assert list_subjects(cli).count("started") == 2
+        assert result in list_subjects(cli)
         assert {task.set.revision for task in cli.world.service.tasks} == {revision}
 
 
 def test_the_guards_own_rollback_needs_no_approval(tmp_path):
     def reject(**_):
-        raise refusal("ClientException")
+        raise make_client_error("ClientException")
 
     with terminal("static,outside,asks", tmp_path, "expire@0") as cli:
         cli.world.aws.operations["ecs"]["stop_service_deployment"] = reject
         cli.world.deploy_as_team()
         cli.wait(3700)  # the first locks have expired by then
-        assert subjects(cli).count("waits for your approval") == 1
-        assert "restored" in subjects(cli)
+        assert list_subjects(cli).count("waits for your approval") == 1
+        assert "restored" in list_subjects(cli)
 
 
 @pytest.mark.parametrize(("ecs", "is_reported"), [("", True), (",anew", False)])
@@ -96,11 +96,11 @@ def test_a_withdrawal_is_only_reported_if_ecs_keeps_the_old_tasks(ecs, is_report
     ``anew``, ECS's own rollback replaces every task."""
     with terminal(f"static,outside,asks{ecs}", tmp_path, "expire@0") as cli:
         cli.world.deploy_as_team()
-        until_message(cli, "held")
+        wait_for_notification(cli, "held")
         assert ("was withdrawn from" in cli.message("held")) is is_reported
         cli.wait(1700)
         assert cli.world.cluster.has_quorum()
-        assert subjects(cli).count("waits for your approval") == 1
+        assert list_subjects(cli).count("waits for your approval") == 1
 
 
 @pytest.mark.parametrize("names_revision", [True, False])
@@ -111,7 +111,7 @@ def test_fix_under_the_same_tag_is_deployed_after_a_rollback_pinned_the_digest(
         world = cli.world
         world.register(FIRST)
         world.service.update("node-1", OLD)
-        until_message(cli, "rolled back")
+        wait_for_notification(cli, "rolled back")
         assert "pins each image" in cli.message("rolled back")
         cli.wait(60)
         world.register("fix")
@@ -127,7 +127,7 @@ def test_fix_under_the_same_tag_is_deployed_after_a_rollback_pinned_the_digest(
 def test_rollback_lists_the_services_that_it_leaves_alone(tmp_path):
     with terminal("static,outside,unbaked", tmp_path, "chain@0+5#1") as cli:
         cli.world.deploy_as_team()
-        until_message(cli, "deployed in part")
+        wait_for_notification(cli, "deployed in part")
         assert "node-2 and node-3 will not be restarted" in cli.run(0, "rollback --yes")
         assert "skipped node-2 and node-3, which the last deployment did not change" in cli.message(
             "deployed"

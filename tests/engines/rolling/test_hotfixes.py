@@ -18,14 +18,14 @@ import pytest
 
 from quorumshift.cli.action.request import BadInput, asked
 from quorumshift.cli.commands import wait
-from tests.adapters.aws.api import refusal
+from tests.adapters.aws.api import make_client_error
 from tests.crash.faults import Fault
 from tests.crash.rolling.invariants import OLD
 from tests.crash.rolling.runs import day
 from tests.crash.rolling.scheduler import FIRST_GROUP, OTHER_GROUP
 from tests.crash.rolling.world import FIRST
-from tests.engines.rolling.action_job import Job, inputs
-from tests.engines.rolling.notifications import subjects, until_message
+from tests.engines.rolling.action_job import ActionJob, build_action_environment
+from tests.engines.rolling.notifications import list_subjects, wait_for_notification
 from tests.engines.rolling.terminal import terminal
 
 pytestmark = pytest.mark.extended
@@ -53,7 +53,7 @@ def test_a_late_rollback_keeps_healthy_nodes_until_the_old_version_has_baked(typ
     faults = f"decayed@0+240#3 values@0#2 {typo} chain@0+20"
     with terminal("static,outside", tmp_path, faults) as cli:
         cli.world.deploy_as_team()
-        until_message(cli, "rolling back")
+        wait_for_notification(cli, "rolling back")
         cli.wait(400)
         assert len(cli.world.watcher.voting()) == 2
         assert cli.revisions().count("11") == 1
@@ -66,7 +66,7 @@ def test_a_rollback_bakes_if_the_cluster_was_down_on_the_old_version(tmp_path):
         cli.world.watcher.wrong.clear()  # the outage came first
         cli.world.deeds.do(Fault("alarm", 0, 60))
         cli.wait(500)
-        assert any(subject.startswith("rolling back") for subject in subjects(cli))
+        assert any(subject.startswith("rolling back") for subject in list_subjects(cli))
         assert cli.revisions().count("12") == 1
         assert cli.world.cluster.has_quorum()
 
@@ -86,17 +86,17 @@ def test_same_environment_value_on_every_node_is_baked_only_once(tmp_path):
     with terminal("static,outside", tmp_path, "values@0#3 chain@0+20") as cli:
         cli.world.deploy_as_team()
         cli.wait(550)
-        assert subjects(cli)[-1] == "deployed"
+        assert list_subjects(cli)[-1] == "deployed"
 
 
 @pytest.mark.parametrize(("value", "result"), [("2g", "deployed in part"), ("8g", "held")])
 def test_rolled_back_environment_value_does_not_block_a_different_value(value, result, tmp_path):
     with terminal("static,outside,unbaked", tmp_path, "values@0 bad:crashes@0") as cli:
         cli.world.service.update("node-1", cli.world.edit("8g"))
-        until_message(cli, "rolled back")
+        wait_for_notification(cli, "rolled back")
         cli.world.service.update("node-2", cli.world.edit(value))
         cli.wait(200)
-        assert subjects(cli)[-1].startswith(result)
+        assert list_subjects(cli)[-1].startswith(result)
 
 
 # Outages
@@ -130,7 +130,7 @@ def test_the_command_in_status_ends_a_bake_while_every_disk_is_full(tmp_path):
         for voter in cli.world.cluster.voters():
             voter.full = True
         cli.somebody_deploys()
-        until_message(cli, "waits")
+        wait_for_notification(cli, "waits")
         cli.wait(10)
         command = cli.json(0, "status")["nextCommand"]
         assert command == "quorumshift resume --skip baking"
@@ -146,7 +146,7 @@ def test_a_declared_cluster_without_a_ready_node_is_reported_promptly(faults, al
     with terminal("static,declared,outside,wide", tmp_path, f"pace@0+120 {faults}") as cli:
         cli.somebody_deploys()
         cli.wait(300)
-        assert subjects(cli).count("nodes are unreachable or not ready") == alerts
+        assert list_subjects(cli).count("nodes are unreachable or not ready") == alerts
         assert cli.json(0, "status")["next"].count("`unlock node-1`") == alerts
 
 
@@ -203,7 +203,7 @@ def test_github_action_skips_the_queue_in_an_outage_or_on_request(
     with terminal("static,outside,unbaked", tmp_path, faults) as cli:
         cli.world.update_all(OLD)
         cli.wait(10)
-        job = Job(cli, monkeypatch)
+        job = ActionJob(cli, monkeypatch)
         assert job.step(wait="before", skip_queue=skip) == (0, None)
         assert cli.world.first.status == "RUNNING"
         cli.world.update_all(cli.world.register("fix"))
@@ -213,7 +213,7 @@ def test_github_action_skips_the_queue_in_an_outage_or_on_request(
 
 def test_skip_queue_is_rejected_on_the_wrong_step():
     with pytest.raises(BadInput, match="wait: before"):
-        asked(inputs(wait="after", outcome="success", skip_queue="true"))
+        asked(build_action_environment(wait="after", outcome="success", skip_queue="true"))
 
 
 # Settings that can't be restored
@@ -229,7 +229,7 @@ def enlarge_volumes_and_deny_their_role(world):
 
     def without_pass_role(**parameters):
         if "volumeConfigurations" in parameters:
-            raise refusal("AccessDeniedException")
+            raise make_client_error("AccessDeniedException")
         return update(**parameters)
 
     world.aws._deployment = with_volume

@@ -25,35 +25,43 @@ DEFINITION = {
 }
 
 
-def task(app, agent):
+def build_task(app, agent):
     digests = {"app": app, "agent": agent}
     return {
         "containers": [{"name": name, "imageDigest": digest} for name, digest in digests.items()]
     }
 
 
-def ran(app=A, agent=A, definition=DEFINITION, revision="etcd:1", deployment="1"):
+def build_running_version(app=A, agent=A, definition=DEFINITION, revision="etcd:1", deployment="1"):
     """Return the version of a task whose containers pulled the digests ``app`` and ``agent``."""
     return with_pulled_digests(
-        parse_version(revision, definition, ["app"]), task(app, agent) | {"startedBy": deployment}
+        parse_version(revision, definition, ["app"]),
+        build_task(app, agent) | {"startedBy": deployment},
     )
 
 
 def test_a_sidecars_digest_belongs_to_the_version():
-    assert ran().is_same(ran(deployment="2"))
-    assert ran().differs(ran(agent=B))
+    assert build_running_version().is_same(build_running_version(deployment="2"))
+    assert build_running_version().differs(build_running_version(agent=B))
 
 
 def test_copied_revision_is_the_same_version_unless_a_setting_differs():
-    assert ran().is_same(
-        ran(revision="etcd:2", definition=DEFINITION | {"volumes": []}, deployment="2")
+    assert build_running_version().is_same(
+        build_running_version(
+            revision="etcd:2", definition=DEFINITION | {"volumes": []}, deployment="2"
+        )
     )
-    assert ran().differs(ran(revision="etcd:2", definition=DEFINITION | {"cpu": "512"}))
+    assert build_running_version().differs(
+        build_running_version(revision="etcd:2", definition=DEFINITION | {"cpu": "512"})
+    )
 
 
 def test_version_with_an_unresolved_tag_is_neither_the_same_nor_different():
     unknown = parse_version("etcd:1", DEFINITION, ["app"])
-    assert (ran().is_same(unknown), ran().differs(unknown)) == (False, False)
+    assert (build_running_version().is_same(unknown), build_running_version().differs(unknown)) == (
+        False,
+        False,
+    )
 
 
 def test_revision_pinned_to_digests_is_the_same_version_and_can_be_unpinned(client):
@@ -65,7 +73,7 @@ def test_revision_pinned_to_digests_is_the_same_version_and_can_be_unpinned(clie
     def described(revision):
         return ecs.describe_task_definition(taskDefinition=revision)["taskDefinition"]
 
-    good = ran(A, B, described(arn), arn)
+    good = build_running_version(A, B, described(arn), arn)
     ecs.deregister_task_definition(taskDefinition=arn)  # as Terraform does
     pinned = pinner.ensure_revision(good)
     images = [one["image"] for one in described(pinned)["containerDefinitions"]]

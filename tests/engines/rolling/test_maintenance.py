@@ -23,18 +23,18 @@ from tests.crash.rolling.world import RollingWorld, retirement
 from tests.crash.service import LOST
 from tests.engines.rolling.accounts import RollingAccount
 from tests.engines.rolling.scenarios import (
-    BOTH,
+    BOTH_SHAPES,
     HOUR,
     NEW,
     OLD,
     cluster,
-    executions,
-    followers,
-    hang,
-    node,
-    subjects,
-    until_it_bakes,
-    voters,
+    deploy_until_baking,
+    get_node,
+    hang_task,
+    list_deploy_executions,
+    list_old_followers,
+    list_subjects,
+    list_voters,
 )
 from tests.sample import ACCOUNT, DIGEST, SETTINGS
 
@@ -43,14 +43,14 @@ pytestmark = pytest.mark.extended
 __all__ = ["cluster"]
 
 
-def until_whole(cli):
+def wait_for_three_locked_voters(cli):
     cli.until(lambda: not cli.world.watcher.astray() and len(cli.world.watcher.locked()) == 3)
 
 
-@BOTH
+@BOTH_SHAPES
 def test_retirement_of_the_canary_does_not_fail_the_deployment(cluster, shape):
     cli = cluster(f"{shape},outside")
-    cli.world.service.interrupt(until_it_bakes(cli), RETIRED, 10)
+    cli.world.service.interrupt(deploy_until_baking(cli), RETIRED, 10)
     cli.until_ended()
     assert (cli.world.first.ended.at, cli.revisions()) == ("Deployed", NEW)
 
@@ -63,67 +63,69 @@ def test_quorum_survives_when_aws_gracefully_stops_two_of_three_voters(
     cli = cluster(shape)
     leader = cli.world.cluster.leader
     tasks = sorted(
-        voters(cli), key=lambda task: (node(cli, task).raft_id == leader) == leader_stays
+        list_voters(cli), key=lambda task: (get_node(cli, task).raft_id == leader) == leader_stays
     )
     for task in tasks[:2]:
         cli.world.service.interrupt(task, LOST, 30)
     cli.wait(31)
-    until_whole(cli)
-    assert tasks[2] in voters(cli)
+    wait_for_three_locked_voters(cli)
+    assert tasks[2] in list_voters(cli)
 
 
 @pytest.mark.parametrize("shape", ["double", "joining"])
 def test_quorum_survives_when_one_voter_is_lost_while_another_is_stopping(cluster, shape):
     """The guard has to remove the lost voter first."""
     cli = cluster(shape)
-    stopping, gone = followers(cli)
+    stopping, gone = list_old_followers(cli)
     cli.world.service.interrupt(stopping, LOST, 30)
     cli.world.service.end(gone, LOST)
     cli.wait(31)
-    until_whole(cli)
+    wait_for_three_locked_voters(cli)
 
 
 @pytest.mark.parametrize("shape", ["double", "each"])
 def test_if_all_voters_are_stopping_a_task_that_is_ready_takes_over(cluster, shape):
     cli = cluster(shape)
-    first = voters(cli)
+    first = list_voters(cli)
     for task in first:
         cli.world.service.interrupt(task, RETIRED, 60)
     cli.wait(61)
-    until_whole(cli)
-    assert not {*first} & {*voters(cli)}
+    wait_for_three_locked_voters(cli)
+    assert not {*first} & {*list_voters(cli)}
 
 
 WEEK = 7 * 24 * HOUR
-WAITS = "voters must be replaced"
+REPLACEMENT_DUE_SUBJECT = "voters must be replaced"
 
 
-def stopped(cli):
+def list_stopped_tasks(cli):
     return [task for _, task, _ in cli.world.service.stopped]
 
 
-def until_replaced(cli, tasks):
-    cli.world.hub.run(lambda: {*tasks} <= {*stopped(cli)}, 9 * 3600)  # with two gaps of four hours
-    assert {*tasks} <= {*stopped(cli)}
+def wait_until_replaced(cli, tasks):
+    cli.world.hub.run(
+        lambda: {*tasks} <= {*list_stopped_tasks(cli)}, 9 * 3600
+    )  # with two gaps of four hours
+    assert {*tasks} <= {*list_stopped_tasks(cli)}
     cli.until_ended()
 
 
-def announce(cli, seconds):
+def announce_retirement(cli, seconds):
     """Send AWS's notice that it will stop all current tasks in this many seconds."""
     cli.world.deeds.do(Fault("retire", 0, seconds))
 
 
-@BOTH
+@BOTH_SHAPES
 def test_a_retirement_replaces_each_node_once_although_its_notice_comes_again(cluster, shape):
     cli = cluster(shape)
-    first, date = voters(cli), cli.world.hub.now + WEEK
-    announce(cli, WEEK)
-    until_replaced(cli, first)
+    first, date = list_voters(cli), cli.world.hub.now + WEEK
+    announce_retirement(cli, WEEK)
+    wait_until_replaced(cli, first)
     again = [f"{SETTINGS.cluster}|{name}" for name in cli.world.service.counts]
     cli.world.functions.send("Reconcile", retirement(again, date))
     cli.wait(HOUR / 2)
-    assert (len(stopped(cli)), cli.revisions()) == (3, OLD)
-    assert {one.ended.at for one in executions(cli)} == {"Deployed"}
+    assert (len(list_stopped_tasks(cli)), cli.revisions()) == (3, OLD)
+    assert {one.ended.at for one in list_deploy_executions(cli)} == {"Deployed"}
     why = "as early as 2027-01-22 08:00 UTC."
     assert why in cli.message("deployed")
     assert why in cli.run(0, "history")
@@ -135,22 +137,22 @@ def test_a_retirement_replaces_each_node_once_although_its_notice_comes_again(cl
 @pytest.mark.parametrize("shape", ["static", "each", "static,deaf"])
 def test_nodes_on_instances_that_drain_together_are_replaced_one_at_a_time(cluster, shape):
     cli = cluster(shape)
-    *drained, stays = voters(cli)
+    *drained, stays = list_voters(cli)
     cli.world.deeds.do(Fault("drain", 0, 48 * HOUR, 2))
-    until_replaced(cli, drained)
+    wait_until_replaced(cli, drained)
     assert cli.world.hub.now - cli.world.began < HOUR / 2
-    assert len(executions(cli)) == 2
-    assert stays in voters(cli)
+    assert len(list_deploy_executions(cli)) == 2
+    assert stays in list_voters(cli)
     assert "AWS is draining the instance that hosts" in cli.message("deployed")
 
 
 def test_drained_node_of_a_shared_service_is_replaced_first_even_if_it_leads(cluster):
     cli = cluster("stop-first")
-    leader = voters(cli)[0]
-    assert node(cli, leader).raft_id == cli.world.cluster.leader
+    leader = list_voters(cli)[0]
+    assert get_node(cli, leader).raft_id == cli.world.cluster.leader
     cli.world.deeds.do(Fault("drain", 0, 48 * HOUR, 1))
-    until_replaced(cli, [leader])
-    assert stopped(cli)[0] is leader
+    wait_until_replaced(cli, [leader])
+    assert list_stopped_tasks(cli)[0] is leader
 
 
 def test_a_notice_for_other_services_changes_nothing(cluster):
@@ -158,32 +160,34 @@ def test_a_notice_for_other_services_changes_nothing(cluster):
     named = [f"{SETTINGS.cluster}|other", f"other|{SETTINGS.service}"]
     cli.world.functions.send("Reconcile", retirement(named, cli.world.hub.now + HOUR))
     cli.wait(700)
-    assert (executions(cli), subjects(cli)) == ([], [])
+    assert (list_deploy_executions(cli), list_subjects(cli)) == ([], [])
 
 
 def test_retirement_notice_that_lists_a_task_applies_only_to_that_task(cluster):
     cli = cluster("double,passive")
-    task = voters(cli)[1]
+    task = list_voters(cli)[1]
     task.arn = f"arn:aws:ecs:us-east-1:{ACCOUNT}:task/{SETTINGS.cluster}/{'0a' * 16}"
     named, entities = [f"{SETTINGS.cluster}|{SETTINGS.service}"], [{"entityValue": task.arn}]
     notice = retirement(named, cli.world.hub.now + WEEK, affectedEntities=entities)
     cli.world.functions.send("Reconcile", notice)
     cli.wait(60)
-    assert "AWS is retiring 0a0a0a, and may stop it" in cli.message(WAITS)
+    assert "AWS is retiring 0a0a0a, and may stop it" in cli.message(REPLACEMENT_DUE_SUBJECT)
 
 
 def test_replacement_waits_for_approval_until_two_days_before_the_retirement(cluster):
     cli = cluster("static,asks")
-    first = voters(cli)
-    announce(cli, 49 * HOUR)
+    first = list_voters(cli)
+    announce_retirement(cli, 49 * HOUR)
     cli.wait(HOUR - 60)
-    assert (executions(cli), subjects(cli)) == ([], [WAITS])
-    assert "replacement starts automatically at 2027-01-15 09:00 UTC" in cli.message(WAITS)
+    assert (list_deploy_executions(cli), list_subjects(cli)) == ([], [REPLACEMENT_DUE_SUBJECT])
+    assert "replacement starts automatically at 2027-01-15 09:00 UTC" in cli.message(
+        REPLACEMENT_DUE_SUBJECT
+    )
     shown = cli.run(0, "status")
     assert "may stop them as early as 2027-01-17 09:00 UTC." in shown
     assert "(rule: approval)" in shown
     assert [one["due"] for one in cli.json(0, "status")["due"]["nodes"]] == ["retiring"] * 3
-    until_replaced(cli, first)
+    wait_until_replaced(cli, first)
 
 
 @pytest.mark.parametrize(("frozen", "begins"), [(HOUR / 2, HOUR / 2), (WEEK, HOUR)])
@@ -200,10 +204,10 @@ def test_freeze_delays_replacement_until_at_most_two_days_before_the_retirement(
 
 def test_retirement_only_notifies_if_replace_due_nodes_is_false(cluster):
     cli = cluster("double,passive")
-    announce(cli, WEEK)
+    announce_retirement(cli, WEEK)
     cli.wait(HOUR / 2)
-    assert (executions(cli), subjects(cli)) == ([], [WAITS])
-    assert "deployment.replace_due_nodes is false" in cli.message(WAITS)
+    assert (list_deploy_executions(cli), list_subjects(cli)) == ([], [REPLACEMENT_DUE_SUBJECT])
+    assert "deployment.replace_due_nodes is false" in cli.message(REPLACEMENT_DUE_SUBJECT)
 
 
 @pytest.mark.parametrize(("how", "revisions"), [("older", OLD), ("hold", ["11", "11", "12"])])
@@ -214,53 +218,53 @@ def test_held_deployment_is_rolled_back_before_a_retirement_unless_that_is_disab
     cli = cluster(f"static,{how}", "bad:alarm@0")
     cli.somebody_deploys()
     cli.until_ended()
-    old = voters(cli, ":11")
-    announce(cli, 6 * HOUR)
+    old = list_voters(cli, ":11")
+    announce_retirement(cli, 6 * HOUR)
     cli.wait(HOUR)
     assert sorted(cli.revisions()) == revisions
-    assert ({*old} <= {*voters(cli)}) == (how == "hold")
+    assert ({*old} <= {*list_voters(cli)}) == (how == "hold")
 
 
 def test_a_node_that_hangs_is_replaced_before_the_drained_ones(cluster):
     cli = cluster("static,unbaked")
-    *drained, down = voters(cli)
-    hang(cli, down)
+    *drained, down = list_voters(cli)
+    hang_task(cli, down)
     cli.world.deeds.do(Fault("drain", 0, 48 * HOUR, 2))
-    until_replaced(cli, drained)
+    wait_until_replaced(cli, drained)
     assert cli.world.service.ended[0][1] == down.address
 
 
 def test_no_node_is_replaced_while_another_is_down_and_there_is_time(cluster):
     cli = cluster("static")
-    *retiring, down = voters(cli)
-    hang(cli, down)
+    *retiring, down = list_voters(cli)
+    hang_task(cli, down)
     cli.world.deeds._retire(retiring, 7 * 24 * HOUR)
     cli.wait(700)
-    assert executions(cli) == []
+    assert list_deploy_executions(cli) == []
 
 
 def test_a_replacement_that_fails_stops_and_is_tried_again_after_an_hour(cluster):
     cli = cluster("double")
-    first, service = voters(cli), cli.world.service
+    first, service = list_voters(cli), cli.world.service
     service.bad[first[0].set.revision] = "bad:crashes"
-    announce(cli, 24 * HOUR)
-    cli.until(lambda: executions(cli))
+    announce_retirement(cli, 24 * HOUR)
+    cli.until(lambda: list_deploy_executions(cli))
     cli.until_ended()
     assert cli.world.first.ended.at == "Held"
     service.bad.clear()
     cli.wait(HOUR - 60)
-    assert len(executions(cli)) == 1
-    assert "The last replacement failed" in cli.message(WAITS)
-    until_replaced(cli, first)
+    assert len(list_deploy_executions(cli)) == 1
+    assert "The last replacement failed" in cli.message(REPLACEMENT_DUE_SUBJECT)
+    wait_until_replaced(cli, first)
 
 
-@BOTH
+@BOTH_SHAPES
 def test_a_retirement_changes_no_version_although_the_tag_has_moved(cluster, shape):
     cli = cluster(f"{shape},tagged")
-    first, service = voters(cli), cli.world.service
+    first, service = list_voters(cli), cli.world.service
     cli.world.register("pushed, and not deployed")
-    announce(cli, WEEK)
-    until_replaced(cli, first)
+    announce_retirement(cli, WEEK)
+    wait_until_replaced(cli, first)
     assert {service.digest(task.set) for task in service.tasks} == {DIGEST}
 
 
@@ -269,8 +273,8 @@ def test_new_version_deployed_during_a_maintenance_replacement_still_bakes(clust
     cli.world.deeds.do(Fault("drain", 0, 48 * HOUR, 1))
     cli.until(lambda: cli.world.service.stopping)
     cli.world.service.update("node-3", cli.world.register("new"))
-    cli.until(lambda: executions(cli)[-1].state == "Baking")
-    assert [one.name.partition("-")[0] for one in executions(cli)] == ["due", "follow"]
+    cli.until(lambda: list_deploy_executions(cli)[-1].state == "Baking")
+    assert [one.name.partition("-")[0] for one in list_deploy_executions(cli)] == ["due", "follow"]
 
 
 @pytest.mark.parametrize(("days", "state"), [("7", "ok"), ("0", "ng")])

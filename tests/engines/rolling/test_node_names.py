@@ -21,8 +21,8 @@ from quorumshift.domain.cluster.observation import (
     RaftRole,
 )
 from quorumshift.report.nodes import NodeNames
-from tests.adapters.aws.api import refusal
-from tests.engines.rolling.override_scenarios import hang
+from tests.adapters.aws.api import make_client_error
+from tests.engines.rolling.override_scenarios import hang_services
 from tests.engines.rolling.terminal import terminal
 
 pytestmark = pytest.mark.extended
@@ -30,7 +30,7 @@ pytestmark = pytest.mark.extended
 ARN = "arn:aws:ecs:us-east-1:123456789012:task/main/"
 
 
-def tasks(cli):
+def read_tasks_by_name(cli):
     """Return each node's task ARN, by the node's name in ``status``."""
     return {row["stableName"]: row["task"] for row in cli.json(0, "status")["nodes"]}
 
@@ -38,10 +38,14 @@ def tasks(cli):
 @pytest.mark.parametrize("shape", ["static", "each"])
 def test_a_node_keeps_the_name_of_its_service_when_a_task_restarts(shape, tmp_path):
     with terminal(shape, tmp_path) as cli:
-        before = tasks(cli)
+        before = read_tasks_by_name(cli)
         assert list(before) == ["node-1", "node-2", "node-3"]
         assert "Replaced." in cli.run(0, "replace node-1 --yes")
-        assert [tasks(cli)[name] == task for name, task in before.items()] == [False, True, True]
+        assert [read_tasks_by_name(cli)[name] == task for name, task in before.items()] == [
+            False,
+            True,
+            True,
+        ]
         assert re.search(r" node-1 10\.1\.0\.1 .* node-2 10\.0\.0\.2 ", cli.run(0, "status"))
         assert [row["name"] for row in cli.json(0, "status")["nodes"]] == ["b1", "b2", "b3"]
 
@@ -49,7 +53,7 @@ def test_a_node_keeps_the_name_of_its_service_when_a_task_restarts(shape, tmp_pa
 @pytest.mark.parametrize("command", ["verify", "deploy --dry-run"])
 def test_failed_health_check_identifies_the_node_by_name_instead_of_address(command, tmp_path):
     with terminal("static", tmp_path) as cli:
-        hang(cli, "node-3")
+        hang_services(cli, "node-3")
         cli.wait(60)
         said = cli.run(4, command)
         assert "node-3" in said
@@ -58,7 +62,7 @@ def test_failed_health_check_identifies_the_node_by_name_instead_of_address(comm
 
 def test_verify_falls_back_to_addresses_if_the_name_lookup_is_denied(tmp_path, monkeypatch):
     def denied(*_):
-        raise refusal("AccessDeniedException")
+        raise make_client_error("AccessDeniedException")
 
     with terminal("static", tmp_path) as cli:
         assert "voters node-1, node-2, node-3; leader node-" in cli.run(0, "verify")
@@ -71,7 +75,7 @@ def test_verify_falls_back_to_addresses_if_the_name_lookup_is_denied(tmp_path, m
 
 def test_in_one_service_status_and_plan_name_a_node_after_its_task(tmp_path):
     with terminal("double", tmp_path) as cli:
-        found = tasks(cli)
+        found = read_tasks_by_name(cli)
         assert len(found) == 3
         for name, task in found.items():
             assert task.rpartition("/")[2].startswith(name)
@@ -133,7 +137,7 @@ def test_an_address_in_a_sentence_becomes_a_name(text, expected):
 @pytest.mark.parametrize("hung", [("node-3",), ("node-2", "node-3")])
 def test_status_shows_a_hung_static_node_in_a_single_row(hung, tmp_path):
     with terminal("static", tmp_path) as cli:
-        hang(cli, *hung)
+        hang_services(cli, *hung)
         shown = cli.run(0, "status")
         assert tuple(re.findall(r"(node-\d) 10\S+ - sample:11 unreachable locked", shown)) == hung
         assert not re.search("sample.local|has stopped", shown)

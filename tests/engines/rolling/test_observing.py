@@ -13,7 +13,7 @@ from quorumshift.config import load
 from quorumshift.config.reading import as_stored
 from quorumshift.domain.errors import InvalidConfiguration
 from quorumshift.domain.observe_only_text import NOT_GUARDED
-from tests.cli.running import run
+from tests.cli.running import run_in_account
 from tests.crash.aws import when
 from tests.crash.faults import read
 from tests.crash.machines import DEPLOY, HANDOVER
@@ -22,8 +22,13 @@ from tests.crash.rolling.observing import ObservedWorld
 from tests.crash.rolling.world import FIRST, KINDS
 from tests.crash.service import STARTS_SECONDS
 from tests.engines.rolling.accounts import RollingAccount
-from tests.engines.rolling.observe_only import mend, observed, switch, titles
-from tests.engines.rolling.override_scenarios import hang
+from tests.engines.rolling.observe_only import (
+    list_observer_subjects,
+    open_observe_only_terminal,
+    recover_all_nodes,
+    switch_guard_mode,
+)
+from tests.engines.rolling.override_scenarios import hang_services
 from tests.engines.rolling.terminal import terminal
 from tests.synthesized import ROLLING
 
@@ -32,7 +37,7 @@ pytestmark = pytest.mark.extended
 WAITS = "for node-1 before replacing node-2; for node-1 and node-2 before replacing node-3"
 
 
-def day(shape, faults=""):
+def simulate_observed_deployment(shape, faults=""):
     """Run an external deployment under an observe-only guard, check the invariants, and return the
     simulation."""
     world = ObservedWorld(read(faults, KINDS), engine=f"rolling:{shape},outside")
@@ -41,7 +46,7 @@ def day(shape, faults=""):
 
 
 def test_report_lists_the_nodes_down_the_outage_and_where_a_guard_would_wait():
-    world = day("static")
+    world = simulate_observed_deployment("static")
     (report,) = world.reports
     assert "3 of 3 nodes were down at the same time" in report
     assert f"{WAITS}; 300 s for the first new node to bake" in report
@@ -50,7 +55,7 @@ def test_report_lists_the_nodes_down_the_outage_and_where_a_guard_would_wait():
 
 
 def test_report_is_inconclusive_if_the_deployment_finished_before_the_first_poll():
-    (report,) = day("static,deaf").reports
+    (report,) = simulate_observed_deployment("static,deaf").reports
     assert "had already finished when the guard first polled" in report
     assert "cannot tell how many nodes were down or whether the quorum was lost" in report
 
@@ -66,7 +71,7 @@ def test_unobserved_outage_is_reconstructed_from_ecs_timestamps(monkeypatch):
         return {**described, **exited, "pullStartedAt": pull}
 
     monkeypatch.setattr(RollingAws, "_task", with_times)
-    world = day("static,deaf")
+    world = simulate_observed_deployment("static,deaf")
     (report,) = world.reports
     assert "3 of 3 nodes were down at the same time" in report
     assert WAITS in report
@@ -75,13 +80,13 @@ def test_unobserved_outage_is_reconstructed_from_ecs_timestamps(monkeypatch):
 
 
 def test_a_tool_that_goes_from_service_to_service_gets_one_report_without_an_outage(tmp_path):
-    with observed(tmp_path) as cli:
+    with open_observe_only_terminal(tmp_path) as cli:
         revision = cli.world.register(FIRST)
         for name in cli.world.service.counts:
             cli.world.service.update(name, revision)
             cli.wait(80)
         cli.wait(120)
-        assert titles(cli) == ["observed a deployment"]
+        assert list_observer_subjects(cli) == ["observed a deployment"]
         report = cli.json(0, "status")["observed"]
         assert report in cli.message("observed")
         assert "At most one node was observed down at a time" in report
@@ -104,23 +109,23 @@ def test_a_tool_that_goes_from_service_to_service_gets_one_report_without_an_out
     ],
 )
 def test_troubled_deployment_gets_one_report_and_the_guard_changes_nothing(shape, faults, said):
-    (report,) = day(shape, faults).reports
+    (report,) = simulate_observed_deployment(shape, faults).reports
     assert said in report
 
 
 def test_unhealthy_node_and_lost_quorum_are_reported_and_then_resolved(tmp_path):
-    with observed(tmp_path) as cli:
-        hang(cli, "node-3")
-        cli.until(lambda: titles(cli))
+    with open_observe_only_terminal(tmp_path) as cli:
+        hang_services(cli, "node-3")
+        cli.until(lambda: list_observer_subjects(cli))
         assert "Unreachable: node-3." in cli.message("not healthy")
-        hang(cli, "node-2")
+        hang_services(cli, "node-2")
         cli.wait(120)
         status = cli.json(0, "status")
         assert (status["quorum"], status["nextCommand"]) == (False, None)
         assert status["next"] in cli.message("lost its quorum")
-        mend(cli)
+        recover_all_nodes(cli)
         cli.wait(120)
-        assert titles(cli) == [
+        assert list_observer_subjects(cli) == [
             "the Raft cluster is not healthy",
             "the Raft cluster has lost its quorum",
             "enough nodes are healthy again",
@@ -129,23 +134,23 @@ def test_unhealthy_node_and_lost_quorum_are_reported_and_then_resolved(tmp_path)
 
 
 def test_nodes_are_reported_as_unreachable_instead_of_down_if_none_responds(tmp_path):
-    with observed(tmp_path) as cli:
-        hang(cli, "node-1", "node-2", "node-3")
-        cli.until(lambda: titles(cli))
-        assert titles(cli) == ["nodes are unreachable or not ready"]
+    with open_observe_only_terminal(tmp_path) as cli:
+        hang_services(cli, "node-1", "node-2", "node-3")
+        cli.until(lambda: list_observer_subjects(cli))
+        assert list_observer_subjects(cli) == ["nodes are unreachable or not ready"]
         assert "Not serving" not in cli.message("unreachable")
         assert cli.json(0, "status")["nextCommand"] == "quorumshift doctor"
 
 
 def test_retirement_is_reported_once_and_resolved_by_an_external_deployment(tmp_path):
-    with observed(tmp_path, "retire@0+604800") as cli:
+    with open_observe_only_terminal(tmp_path, "retire@0+604800") as cli:
         cli.wait(1300)
-        assert len(titles(cli)) == 1
+        assert len(list_observer_subjects(cli)) == 1
         assert "restart these nodes yourself" in cli.message("must be replaced")
         assert not cli.world.machines.all
         cli.world.update_all(cli.world.register(FIRST))
         cli.wait(900)
-        assert titles(cli).count("no voter is due") == 1
+        assert list_observer_subjects(cli).count("no voter is due") == 1
 
 
 def test_mutating_commands_are_refused_and_read_only_commands_work(tmp_path):
@@ -154,7 +159,7 @@ def test_mutating_commands_are_refused_and_read_only_commands_work(tmp_path):
         *("approve", "reject", "replace node-1 --yes", "unlock --all --yes"),
         f"wait touch {tmp_path / 'deployed'}",
     )
-    with observed(tmp_path) as cli:
+    with open_observe_only_terminal(tmp_path) as cli:
         for line in acting:
             assert "guard is in observe-only mode" in cli.run(4, line)
         assert not cli.world.machines.all
@@ -169,7 +174,7 @@ def test_mutating_commands_are_refused_and_read_only_commands_work(tmp_path):
 
 
 def test_directly_started_executions_change_nothing(tmp_path):
-    with observed(tmp_path) as cli:
+    with open_observe_only_terminal(tmp_path) as cli:
         deploy = cli.world.machines.start(DEPLOY, "console", "{}")
         repair = cli.world.machines.start(HANDOVER, "console", "{}")
         cli.wait(120)
@@ -183,14 +188,14 @@ def test_leaving_observe_only_mode_locks_the_current_tasks_without_a_deployment(
         cli.wait(700)
         cli.run(0, "unlock --all --yes")
         cli.wait(30)
-        switch(cli, observes=True)
+        switch_guard_mode(cli, observes=True)
         cli.wait(700)
         assert not any("observed" in subject for _, subject, _ in cli.world.aws.messages)
         cli.world.update_all(cli.world.register(FIRST))
         cli.wait(3600)
         assert "NO QUORUM" in cli.message("observed")
         cli.world.watcher.wrong.clear()
-        switch(cli, observes=False)
+        switch_guard_mode(cli, observes=False)
         cli.wait(700)
         assert all(task.locked(cli.world.hub.now) for task in cli.world.service.tasks)
         assert cli.world.first.status == "NONE"
@@ -201,7 +206,7 @@ def test_running_execution_only_reads_the_nodes_after_a_switch_to_observe_only(t
     with terminal("double", tmp_path) as cli:
         cli.somebody_deploys()
         cli.until(lambda: "NotifyStarted" in cli.world.first.states)
-        switch(cli, observes=True)
+        switch_guard_mode(cli, observes=True)
         before = len(cli.world.calls.made)
         cli.wait(200)
         sent = {call.operation for call in cli.world.calls.made[before:] if call.api == "raft"}
@@ -212,8 +217,10 @@ def test_running_execution_only_reads_the_nodes_after_a_switch_to_observe_only(t
 def test_init_observe_sets_observe_only_which_is_not_stored_by_default(tmp_path):
     file = tmp_path / "quorumshift.toml"
     account = RollingAccount("node-1", "node-2", "node-3")
-    assert run(account, file, "init", "--observe")[0] == 2
-    assert run(account, file, "init", "--observe", "--from-service", "main/node-1")[0] == 0
+    assert run_in_account(account, file, "init", "--observe")[0] == 2
+    assert (
+        run_in_account(account, file, "init", "--observe", "--from-service", "main/node-1")[0] == 0
+    )
     assert load(file).deployment.observe_only
     assert "observe_only" not in as_stored(load(ROLLING))
 

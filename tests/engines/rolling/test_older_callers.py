@@ -16,15 +16,15 @@ from quorumshift.domain.deployment.progress import EndedBy
 from quorumshift.guard.decisions import legacy_records
 from quorumshift.guard.model.journals import Identity
 from quorumshift.guard.model.record import DeploymentRecord, RecordStatus
-from tests.adapters.aws.api import refusal
+from tests.adapters.aws.api import make_client_error
 from tests.engines.rolling.scenarios import (
-    BOTH,
+    BOTH_SHAPES,
     CRASHES,
     change_reports,
     cluster,
-    deploys,
-    digests,
-    subjects,
+    list_subjects,
+    list_voter_digests,
+    push_and_deploy,
 )
 from tests.sample import DIGEST
 
@@ -33,26 +33,26 @@ pytestmark = pytest.mark.extended
 __all__ = ["cluster"]
 
 
-def deny(cli, api, operation, action):
+def deny_to_cli(cli, api, operation, action):
     """Deny the operation to commands, but not to the Lambda functions."""
     original = cli.world.aws.operations[api][operation]
 
     def denied(**request):
         if cli.world.functions.running[id(getcurrent())].state == "command":
-            raise refusal("AccessDeniedException", action)
+            raise make_client_error("AccessDeniedException", action)
         return original(**request)
 
     cli.world.aws.operations[api][operation] = denied
 
 
-def as_old_command(cli, act):
+def run_as_old_cli(cli, act):
     """Call ``act`` inside a command, with the CLI's deployments adapter."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(resume, "_run", lambda service, _: act(service.deployments) or 0)
         cli.run(0, "resume")
 
 
-def old_stop(deployments):
+def stop_like_old_cli(deployments):
     """Do what ``stop`` does in 0.3.0: log the record, and deploy the previous revisions without
     pinning their tags."""
     record = legacy_records.as_logged(deployments.read_newest_record())
@@ -71,13 +71,13 @@ def old_stop(deployments):
             deployments.fleet.abandon(name)
 
 
-def another_cluster(cli, name):
+def change_cluster_id(cli, name):
     """Make the nodes report this cluster ID, and wait for the periodic reconciler."""
     change_reports(cli, lambda report: replace(report, cluster=name))
     cli.wait(610)
 
 
-@BOTH
+@BOTH_SHAPES
 @pytest.mark.parametrize("how", ["tagged", "forced"])
 def test_stop_from_an_old_cli_restores_the_good_image_even_if_its_tag_has_moved(
     cluster, shape, how
@@ -86,12 +86,12 @@ def test_stop_from_an_old_cli_restores_the_good_image_even_if_its_tag_has_moved(
     cli.wait(700)
     cli.somebody_deploys()
     cli.wait(120)
-    assert digests(cli).count(DIGEST) == 2
-    as_old_command(cli, old_stop)
+    assert list_voter_digests(cli).count(DIGEST) == 2
+    run_as_old_cli(cli, stop_like_old_cli)
     cli.wait(1500)
-    assert digests(cli) == [DIGEST] * 3
-    assert subjects(cli)[-1].startswith("rolled back")
-    assert [deploys(cli, "fix")] * 3 == digests(cli)
+    assert list_voter_digests(cli) == [DIGEST] * 3
+    assert list_subjects(cli)[-1].startswith("rolled back")
+    assert [push_and_deploy(cli, "fix")] * 3 == list_voter_digests(cli)
 
 
 def test_stop_from_an_old_cli_rolls_back_a_held_deployment(cluster):
@@ -100,21 +100,21 @@ def test_stop_from_an_old_cli_rolls_back_a_held_deployment(cluster):
     cli.somebody_deploys()
     cli.wait(120)
     cli.until_ended()
-    assert subjects(cli)[-1].startswith("held")
-    as_old_command(cli, old_stop)
+    assert list_subjects(cli)[-1].startswith("held")
+    run_as_old_cli(cli, stop_like_old_cli)
     cli.wait(1500)
-    assert digests(cli) == [DIGEST] * 3
+    assert list_voter_digests(cli) == [DIGEST] * 3
 
 
 def test_accept_cluster_from_an_old_cli_covers_only_the_current_cluster_id(cluster):
     cli = cluster("static")
-    another_cluster(cli, "one")
-    another_cluster(cli, "two")
+    change_cluster_id(cli, "one")
+    change_cluster_id(cli, "two")
     cli.run(4, "verify")
-    as_old_command(cli, lambda one: one.store.stream(Identity, "identity").write(Identity()))
+    run_as_old_cli(cli, lambda one: one.store.stream(Identity, "identity").write(Identity()))
     cli.wait(610)
     cli.run(0, "verify")
-    another_cluster(cli, "three")
+    change_cluster_id(cli, "three")
     cli.run(4, "verify")
 
 
@@ -126,7 +126,7 @@ def test_command_without_dynamodb_access_fails_with_the_missing_iam_action(clust
     cli, action = cluster("static,outside"), f"dynamodb:{call.title().replace('_', '')}"
     cli.somebody_deploys()
     cli.wait(120)
-    deny(cli, "dynamodb", call, action)
+    deny_to_cli(cli, "dynamodb", call, action)
     assert action in cli.run(1, command)
 
 
@@ -134,13 +134,13 @@ def test_stop_works_without_permission_to_read_the_dynamodb_table(cluster):
     cli = cluster("static,outside,tagged")
     cli.somebody_deploys()
     cli.wait(120)
-    deny(cli, "dynamodb", "get_item", "dynamodb:GetItem")
+    deny_to_cli(cli, "dynamodb", "get_item", "dynamodb:GetItem")
     assert "dynamodb:GetItem" in cli.run(0, "stop --no-wait")
     cli.wait(1500)
-    assert digests(cli) == [DIGEST] * 3
+    assert list_voter_digests(cli) == [DIGEST] * 3
 
 
 def test_unlock_fails_without_permission_to_list_tasks(cluster):
     cli = cluster("static")
-    deny(cli, "ecs", "list_tasks", "ecs:ListTasks")
+    deny_to_cli(cli, "ecs", "list_tasks", "ecs:ListTasks")
     assert "ecs:ListTasks" in cli.run(1, "unlock --all --yes")

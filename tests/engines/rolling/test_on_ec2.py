@@ -25,7 +25,7 @@ from quorumshift.guard.service_requirements import check_service_requirements
 from tests.crash.rolling.ecs import RollingAws
 from tests.crash.rolling.world import RollingWorld
 from tests.crash.world import BEGAN
-from tests.engines.rolling.scenarios import HOUR, cluster, executions, voters
+from tests.engines.rolling.scenarios import HOUR, cluster, list_deploy_executions, list_voters
 
 pytestmark = pytest.mark.extended
 
@@ -98,7 +98,7 @@ def test_host_port_settings_that_prevent_node_replacement_are_reported(
     assert bool(text) == bool(said)
 
 
-def placed(monkeypatch, key, places):
+def set_task_placement(monkeypatch, key, places):
     """Set the DescribeTasks field ``key`` from ``places``, which is keyed by address. Every other
     task gets a unique value."""
     describe_task = RollingAws._task
@@ -114,19 +114,19 @@ def placed(monkeypatch, key, places):
 
 def test_new_voter_is_chosen_on_an_instance_without_a_remaining_voter(cluster, monkeypatch):
     shared = {"10.0.0.1": "i/a", "10.0.0.3": "i/b", "10.0.0.2": "i/b", "10.1.0.1": "i/a"}
-    placed(monkeypatch, "containerInstanceArn", shared)
+    set_task_placement(monkeypatch, "containerInstanceArn", shared)
     cli = cluster("double")
     cli.somebody_deploys()
-    cli.until(lambda: voters(cli, ":12"))
+    cli.until(lambda: list_voters(cli, ":12"))
     cli.wait(20)
-    assert {task.address for task in voters(cli)} == {"10.0.0.1", "10.0.0.3", "10.1.0.2"}
+    assert {task.address for task in list_voters(cli)} == {"10.0.0.1", "10.0.0.3", "10.1.0.2"}
 
 
 @pytest.mark.parametrize(("crowded", "count"), [(True, 1), (False, 0)])
 def test_guard_redeploys_once_if_locks_block_rebalancing_two_voters_in_one_zone(
     cluster, monkeypatch, crowded, count
 ):
-    placed(
+    set_task_placement(
         monkeypatch, "availabilityZone", dict.fromkeys(["10.0.0.1", "10.0.0.2"][: 1 + crowded], "a")
     )
     usual = RollingAws._described
@@ -138,7 +138,7 @@ def test_guard_redeploys_once_if_locks_block_rebalancing_two_voters_in_one_zone(
     monkeypatch.setattr(RollingAws, "_described", lambda *of: {**usual(*of), "events": [event]})
     cli = cluster("double")
     cli.wait(2 * HOUR)
-    assert len(executions(cli)) == count
+    assert len(list_deploy_executions(cli)) == count
     if crowded:
         assert (
             "arn:10.0.0.1 and arn:10.0.0.2 are in the same Availability Zone"

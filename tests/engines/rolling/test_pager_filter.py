@@ -18,34 +18,38 @@ from quorumshift.guard.model.alerts import KINDS, OTHER
 from quorumshift.guard.model.notifications import Publish
 from quorumshift.names import Names
 from tests.adapters.aws.conftest import client
-from tests.docs.blocks import ROOT, in_block
+from tests.docs.blocks import ROOT, list_section_commands
 from tests.engines.rolling.store_fixtures import store
 from tests.sample import SETTINGS
 
 pytestmark = pytest.mark.extended
 
 __all__ = ["client", "store"]
-SICK = Notification("node: any wording", "Text.", Event.UNHEALTHY)
-WELL = Notification("node: other wording", "Text.", Event.UNHEALTHY, resolved=True)
+UNHEALTHY_ALERT = Notification("node: any wording", "Text.", Event.UNHEALTHY)
+RESOLVED_ALERT = Notification("node: other wording", "Text.", Event.UNHEALTHY, resolved=True)
 STARTED = Notification("node: the Raft cluster is not healthy", "Text.", Event.STARTED)
 ROLLED_BACK = Notification("node: rolled back", "Text.", Event.ROLLED_BACK)
 PAGE = "docs/reference/monitoring.md"
 
 
-def documented_options(heading):
+def read_documented_options(heading):
     """Return the options of each AWS CLI command under this heading."""
-    return [dict(zip(words[3::2], words[4::2], strict=True)) for words in in_block(PAGE, heading)]
-
-
-def filters():
-    """Return the attributes of the manual's two subscriptions: for notifications, and for
-    alarms."""
     return [
-        json.loads(options["--attributes"]) for options in documented_options("Connect a pager")
+        dict(zip(words[3::2], words[4::2], strict=True))
+        for words in list_section_commands(PAGE, heading)
     ]
 
 
-def subscribed(client, topic, attributes):
+def read_documented_filters():
+    """Return the attributes of the manual's two subscriptions: for notifications, and for
+    alarms."""
+    return [
+        json.loads(options["--attributes"])
+        for options in read_documented_options("Connect a pager")
+    ]
+
+
+def subscribe_queue(client, topic, attributes):
     """Subscribe a queue in place of a pager. Returns a function that lists its subjects."""
     sqs = client("sqs")
     url = sqs.create_queue(QueueName=uuid.uuid4().hex)["QueueUrl"]
@@ -63,23 +67,38 @@ def test_documented_filters_pass_only_urgent_alerts_and_their_resolutions(client
     store.create_table()
     sns = client("sns")
     topic = sns.create_topic(Name=uuid.uuid4().hex)["TopicArn"]
-    pages, alarms = (subscribed(client, topic, attributes) for attributes in filters())
-    mild = [(SICK, True), (WELL, False), (STARTED, False), (ROLLED_BACK, False)]
-    worsening = [(SICK, True), (SICK, False), (SICK, True), (WELL, False)]
+    pages, alarms = (
+        subscribe_queue(client, topic, attributes) for attributes in read_documented_filters()
+    )
+    mild = [
+        (UNHEALTHY_ALERT, True),
+        (RESOLVED_ALERT, False),
+        (STARTED, False),
+        (ROLLED_BACK, False),
+    ]
+    worsening = [
+        (UNHEALTHY_ALERT, True),
+        (UNHEALTHY_ALERT, False),
+        (UNHEALTHY_ALERT, True),
+        (RESOLVED_ALERT, False),
+    ]
     for notification, can_wait in mild + worsening:
         send(Publish(notification, can_wait), "node", SnsNotifier(sns, topic), store())
     for name in (Names("node").unguarded, "node-deploy-failed"):
         for state in ("ALARM", "OK"):
             body = json.dumps({"AlarmName": name, "NewStateValue": state})
             sns.publish(TopicArn=topic, Subject=f"{state}: {name}", Message=body)
-    assert (pages(), read_open_alerts(store())) == ([SICK.subject, WELL.subject], ())
+    assert (pages(), read_open_alerts(store())) == (
+        [UNHEALTHY_ALERT.subject, RESOLVED_ALERT.subject],
+        (),
+    )
     assert alarms() == ["ALARM: node-unguarded", "OK: node-unguarded"]
 
 
 def test_pager_filter_passes_only_urgent_blue_green_notifications(client):
     sns = client("sns")
     topic = sns.create_topic(Name=uuid.uuid4().hex)["TopicArn"]
-    pages = subscribed(client, topic, filters()[0])
+    pages = subscribe_queue(client, topic, read_documented_filters()[0])
     for event in ("", *Event):
         SnsNotifier(sns, topic, "node").notify(Notification(event or "old", "Text.", event))
     assert pages() == ["outage", "unhealthy", "not-guarded", "misrouted", "unfinished"]
@@ -88,8 +107,8 @@ def test_pager_filter_passes_only_urgent_blue_green_notifications(client):
 def test_the_documented_test_page_passes_the_pager_filter(client):
     sns = client("sns")
     topic = sns.create_topic(Name=uuid.uuid4().hex)["TopicArn"]
-    pages = subscribed(client, topic, filters()[0])
-    *messages, alarm = documented_options("Send a test page")
+    pages = subscribe_queue(client, topic, read_documented_filters()[0])
+    *messages, alarm = read_documented_options("Send a test page")
     for options in messages:
         sns.publish(
             TopicArn=topic,

@@ -16,17 +16,17 @@ import shlex
 
 import pytest
 
-from tests.adapters.aws.api import refusal
+from tests.adapters.aws.api import make_client_error
 from tests.engines.rolling.scenarios import (
-    BOTH,
+    BOTH_SHAPES,
     CRASHES,
     DEPLOY,
     HOUR,
-    followers,
-    hang,
-    node,
-    subjects,
-    troubles,
+    get_node,
+    hang_task,
+    list_alerts,
+    list_old_followers,
+    list_subjects,
 )
 from tests.engines.rolling.terminal import terminal
 
@@ -46,18 +46,18 @@ def cluster(tmp_path):
 
         yield open_
         for cli in opened:
-            assert "other" not in {sent["event"] for sent in cli.world.aws.attributes}, subjects(
-                cli
+            assert "other" not in {sent["event"] for sent in cli.world.aws.attributes}, (
+                list_subjects(cli)
             )
 
 
-def wake(cli, *tasks):
+def recover_nodes(cli, *tasks):
     for task in tasks:
-        node(cli, task).up = True
+        get_node(cli, task).up = True
     cli.world.service.touch()
 
 
-def metric(output, name):
+def read_metric_values(output, name):
     lines = (json.loads(line) for line in output.splitlines() if '"_aws"' in line)
     return [line[name] for line in lines if name in line]
 
@@ -69,22 +69,22 @@ def test_a_deployment_pages_nobody_even_if_it_is_rolled_back(cluster, fault):
     cli.wait(HOUR)
     severity, event = ("warning", "rolled-back") if fault else ("info", "deployed")
     assert cli.world.aws.attributes[-1] == {"severity": severity, "event": event, "guard": "shop"}
-    assert troubles(cli) == []
+    assert list_alerts(cli) == []
 
 
-@BOTH
+@BOTH_SHAPES
 def test_each_loss_of_the_quorum_pages_and_is_resolved(cluster, shape):
     cli = cluster(shape)
     cli.wait(700)
-    tasks = followers(cli)
+    tasks = list_old_followers(cli)
     for times in (1, 2):
         for task in tasks:
-            hang(cli, task)
+            hang_task(cli, task)
         cli.wait(900)
         assert cli.json(0, "status")["quorum"] is False
-        wake(cli, *tasks)
+        recover_nodes(cli, *tasks)
         cli.wait(900)
-        assert troubles(cli) == ["outage open", "outage over"] * times
+        assert list_alerts(cli) == ["outage open", "outage over"] * times
         assert "The cluster is available. 3 of 3" in cli.message("")
     cli.world.watcher.wrong.clear()  # the test caused the quorum loss
 
@@ -92,49 +92,49 @@ def test_each_loss_of_the_quorum_pages_and_is_resolved(cluster, shape):
 def test_an_unreachable_node_pages_and_is_never_called_down(cluster):
     cli = cluster("static")
     cli.wait(5)
-    hang(cli, task := followers(cli)[0])
+    hang_task(cli, task := list_old_followers(cli)[0])
     cli.wait(1200)
     for text in (cli.message("is not healthy"), cli.run(0, "status")):
         assert "unreachable" in text
         assert " down" not in text
-    wake(cli, task)
+    recover_nodes(cli, task)
     cli.wait(600)
-    assert troubles(cli) == ["unhealthy open", "unhealthy over"]
+    assert list_alerts(cli) == ["unhealthy open", "unhealthy over"]
 
 
 def test_tolerance_metric_is_published_between_deployments(cluster, capsys):
     cli = cluster("static")
     cli.wait(700)
-    for task in followers(cli):
-        hang(cli, task)
+    for task in list_old_followers(cli):
+        hang_task(cli, task)
         cli.wait(600)
-    assert metric(capsys.readouterr().out, "Tolerance") == [1, 0, -1]
+    assert read_metric_values(capsys.readouterr().out, "Tolerance") == [1, 0, -1]
     cli.world.watcher.wrong.clear()
 
 
 def test_a_hold_only_warns_and_its_end_is_reported(cluster, capsys):
     cli = cluster("double,outside,hold", CRASHES)
     cli.somebody_deploys()
-    cli.until(lambda: "still held" in subjects(cli))
+    cli.until(lambda: "still held" in list_subjects(cli))
     cli.run(0, "stop --no-wait")
     cli.wait(HOUR)
-    assert troubles(cli, "warning") == ["held open", "held open", "held over"]
-    assert "not-guarded open" not in troubles(cli)
-    assert {*metric(capsys.readouterr().out, "GuardGaps")} == {0}
+    assert list_alerts(cli, "warning") == ["held open", "held open", "held over"]
+    assert "not-guarded open" not in list_alerts(cli)
+    assert {*read_metric_values(capsys.readouterr().out, "GuardGaps")} == {0}
 
 
 def test_status_advises_rollback_after_a_post_deployment_failure_until_it_resolves(cluster):
     cli = cluster("static")
     cli.run(0, DEPLOY)
-    hang(cli, task := cli.world.service.tasks[0])
-    cli.until(lambda: troubles(cli))
+    hang_task(cli, task := cli.world.service.tasks[0])
+    cli.until(lambda: list_alerts(cli))
     cli.run(0, f"replace {task.set.group} --yes")
     cli.wait(60)
     status = cli.json(0, "status")
     assert (status["tolerance"], status["nextCommand"]) == (1, "quorumshift rollback")
     assert re.search(rf"Shortly after deployment \S+, {task.set.group} ", status["next"])
-    cli.until(lambda: len(troubles(cli)) > 1)
-    assert troubles(cli) == ["failed-late open", "failed-late over"]
+    cli.until(lambda: len(list_alerts(cli)) > 1)
+    assert list_alerts(cli) == ["failed-late open", "failed-late over"]
     assert cli.json(0, "status")["next"] == "nothing"
 
 
@@ -145,7 +145,7 @@ def test_replacing_a_node_just_after_a_deployment_is_not_reported_as_a_failure(c
     for _ in range(8):
         cli.wait(90)
         assert not re.search("rollback|replace", cli.json(0, "status")["next"])
-    assert troubles(cli) == []
+    assert list_alerts(cli) == []
 
 
 def test_deleted_dynamodb_table_is_reported_with_the_command_to_recreate_it(cluster):
@@ -155,7 +155,7 @@ def test_deleted_dynamodb_table_is_reported_with_the_command_to_recreate_it(clus
     working = dict(aws.operations["dynamodb"])
 
     def gone(**_):
-        raise refusal("ResourceNotFoundException")
+        raise make_client_error("ResourceNotFoundException")
 
     aws.operations["dynamodb"].update(dict.fromkeys(working, gone))
     cli.world.update_all(cli.world.register("first"))
@@ -169,7 +169,7 @@ def test_deleted_dynamodb_table_is_reported_with_the_command_to_recreate_it(clus
     aws.operations["dynamodb"].update(working)
     cli.wait(HOUR)
     assert cli.revisions() == ["12"] * 3
-    assert troubles(cli) == ["not-guarded open", "not-guarded over"]
+    assert list_alerts(cli) == ["not-guarded open", "not-guarded over"]
 
 
 @pytest.mark.parametrize(
@@ -181,5 +181,5 @@ def test_a_canary_that_never_joins_pages_only_if_it_is_held(cluster, shape, endi
     cli.wait(500)  # so that two scheduled health checks see the canary down
     cli.somebody_deploys()
     cli.wait(1400)
-    assert any(subject.startswith(ending) for subject in subjects(cli))
-    assert troubles(cli) == pages
+    assert any(subject.startswith(ending) for subject in list_subjects(cli))
+    assert list_alerts(cli) == pages

@@ -25,7 +25,7 @@ QUOTAS = {
 Reference, "Request throttling")."""
 
 
-def ends(world):
+def run_and_list_outcomes(world):
     result = world.run()
     assert (result.wrong, result.forced) == ((), "")
     return [end for name, end in result.ends.items() if name.startswith("deploy/")]
@@ -34,7 +34,7 @@ def ends(world):
 @pytest.mark.parametrize("shape", ["double", "static"])
 def test_thirty_deployments_stay_within_each_quota(shape):
     world = RollingWorld(engine=f"rolling:{shape},outside")
-    assert ends(world) == ["Deployed"]
+    assert run_and_list_outcomes(world) == ["Deployed"]
     began, ended = world.first.started, world.first.stopped
     made = Counter(one.operation for one in world.calls.made if began <= one.at <= ended)
     rates = {calls: CLUSTERS * sum(made[n] for n in calls) / (ended - began) for calls in QUOTAS}
@@ -44,7 +44,7 @@ def test_thirty_deployments_stay_within_each_quota(shape):
 @pytest.mark.parametrize(("faults", "end"), [("", "Deployed"), ("bad:voter@0+60", "RolledBack")])
 def test_only_the_final_verification_reads_cloudwatch_logs(faults, end):
     world = RollingWorld(read(faults, KINDS), engine="rolling:static,outside")
-    assert ends(world) == [end]
+    assert run_and_list_outcomes(world) == [end]
     read_by = {one.by for one in world.calls.made if one.operation == "get_log_events"}
     assert read_by <= {"VerifyOutcome", "VerifyRollback"}  # they quote an older CLI's approval
 
@@ -53,11 +53,11 @@ def test_only_the_final_verification_reads_cloudwatch_logs(faults, end):
 def test_bad_version_is_rolled_back_even_at_the_ecs_deployment_limit(shape):
     world = RollingWorld(read("bad:voter@0+60", KINDS), engine=f"rolling:{shape},outside")
     world.service.most_deployments = 2
-    assert ends(world) == ["RolledBack"]
+    assert run_and_list_outcomes(world) == ["RolledBack"]
     assert world.service.broken  # by ECS's own rollback
 
 
-def with_sidecars(world):
+def add_sidecars(world):
     """Give each revision two more containers."""
     ecs = world.aws.operations["ecs"]
     describe = ecs["describe_task_definition"]
@@ -74,13 +74,13 @@ def with_sidecars(world):
     ecs["describe_task_definition"] = described
 
 
-def size_on_aws(data):
+def estimate_size_on_aws(data):
     """Return the payload's size, allowing for the longer IDs of real tasks and deployments."""
     text = json.dumps(data, separators=(",", ":"))
     return len(text) + 66 * text.count('"arn:10.') + 17 * text.count('"ecs-svc/')
 
 
-def throttled(calls, rate, burst=100):
+def count_throttled_calls(calls, rate, burst=100):
     """Count the calls for which a token bucket is empty."""
     tokens, last, count = burst, 0.0, 0
     for call in calls:
@@ -97,13 +97,18 @@ def test_thirty_services_are_rolled_back_within_the_data_limit_and_the_quotas(ap
     world = RollingWorld(
         read("bad:voter@0+20", KINDS), 30, engine="rolling:static,declared,outside"
     )
-    with_sidecars(world)
+    add_sidecars(world)
     sizes, call = [], world.functions.call
-    world.functions.call = lambda state, data: sizes.append(size_on_aws(data)) or call(state, data)
-    assert ends(world) == ["RolledBack"]
+    world.functions.call = lambda state, data: (
+        sizes.append(estimate_size_on_aws(data)) or call(state, data)
+    )
+    assert run_and_list_outcomes(world) == ["RolledBack"]
     share_of_limit = max(sizes) / (256 * 1024)
     assert 0.25 < share_of_limit < 0.52  # leave about half for larger task definitions
     for operations, rate in QUOTAS.items():
         assert (
-            throttled((one for one in world.calls.made if one.operation in operations), rate) == 0
+            count_throttled_calls(
+                (one for one in world.calls.made if one.operation in operations), rate
+            )
+            == 0
         )

@@ -12,7 +12,7 @@ from awsstage.cloudformation.provision import ProvisionFailed, provision
 from awsstage.testing.service import engine, prepare_sample_service, until
 from quorumshift.adapters.aws.ecs.protection import EcsTaskProtection
 from quorumshift.adapters.clock import SystemClock
-from quorumshift_rehearsal.synthesis import assembly
+from quorumshift_rehearsal.synthesis import get_assembly
 from tests.synthesized import ROLLING
 
 pytestmark = pytest.mark.slow
@@ -22,7 +22,7 @@ __all__ = ["engine"]
 SERVICES = ("zk-1", "zk-2", "zk-3")
 
 
-class Guarded:
+class GuardedServices:
     """Three services and their guard. The guard has locked two tasks, and someone else has
     protected the third. The tasks run no Raft server, so installing with ``nodes="running"`` fails.
     """
@@ -45,7 +45,7 @@ class Guarded:
         until(lambda: all(self._is_steady(description) for description in self.services()))
         self.tasks = self.ecs.list_tasks(cluster=self.name)["taskArns"]
         aws.schedules.hold(f"{self.name}-keeper")
-        self.assembly = shutil.copytree(assembly(ROLLING, {}, print), folder / "assembly")
+        self.assembly = shutil.copytree(get_assembly(ROLLING, {}, print), folder / "assembly")
         self._adapt(nodes)
         provision(self.world, self.assembly)
         EcsTaskProtection(self.ecs, self.name, SystemClock()).lock(self.tasks[:2], 2880)
@@ -100,7 +100,7 @@ class Guarded:
 
 @pytest.fixture
 def guarded(aws, engine, tmp_path):
-    installation = Guarded(aws, engine, tmp_path)
+    installation = GuardedServices(aws, engine, tmp_path)
     yield installation
     installation.delete_services(
         service["serviceName"]
@@ -125,7 +125,7 @@ def test_deleting_the_stack_releases_our_locks_and_leaves_the_services_as_they_w
 
 def test_a_first_installation_fails_unless_the_nodes_answer(aws, engine, tmp_path):
     with pytest.raises(ProvisionFailed, match=r"no response from 127\..* security group allows"):
-        Guarded(aws, engine, tmp_path, "running")
+        GuardedServices(aws, engine, tmp_path, "running")
 
 
 def test_stack_update_skips_the_reachability_check_even_if_it_adds_the_check(guarded):

@@ -16,19 +16,19 @@ import pytest
 
 from tests.crash.faults import Fault
 from tests.engines.rolling.scenarios import (
-    BOTH,
+    BOTH_SHAPES,
     CRASHES,
     DEPLOY,
     HOUR,
     NEW,
     OLD,
     cluster,
-    deploys,
-    digests,
-    hang,
-    subjects,
-    until_it_bakes,
-    voters,
+    deploy_until_baking,
+    hang_task,
+    list_subjects,
+    list_voter_digests,
+    list_voters,
+    push_and_deploy,
 )
 from tests.sample import DIGEST
 
@@ -37,24 +37,24 @@ pytestmark = pytest.mark.extended
 __all__ = ["cluster"]
 
 
-def nodes_that_ran(cli, digest):
+def track_peak_voters_on_image(cli, digest):
     """Return a function that reports the most voters that have run the image ``digest()`` at once.
     Call this before the deployment."""
     peak, check_invariants = [0], cli.world.hub.looks
 
     def looks():
-        peak[0] = max(peak[0], digests(cli).count(digest()))
+        peak[0] = max(peak[0], list_voter_digests(cli).count(digest()))
         check_invariants()
 
     cli.world.hub.looks = looks
     return lambda: peak[0]
 
 
-def fails_after_deployment(cli, fail):
+def deploy_then_fail_voter(cli, fail):
     """Deploy, and call ``fail`` on a voter five minutes later. Return its task and the time."""
     cli.run(0, DEPLOY)
     cli.wait(300)
-    fail(first := voters(cli)[0])
+    fail(first := list_voters(cli)[0])
     return first, cli.world.hub.now
 
 
@@ -65,90 +65,90 @@ def fails_after_deployment(cli, fail):
 @pytest.mark.parametrize("shape", ["double", "static", "each-joining"])
 def test_bad_image_under_the_same_tag_reaches_one_node_and_its_fix_reaches_all(cluster, shape, how):
     cli = cluster(f"{shape},outside,{how}", CRASHES)
-    most = nodes_that_ran(cli, lambda: cli.world.bad_versions[0])
-    deploys(cli, "one")
-    assert (most(), digests(cli)) == (1, [DIGEST] * 3)
+    most = track_peak_voters_on_image(cli, lambda: cli.world.bad_versions[0])
+    push_and_deploy(cli, "one")
+    assert (most(), list_voter_digests(cli)) == (1, [DIGEST] * 3)
     assert "(3 tasks)" in (said := cli.message("rolled back")) or DIGEST[:19] in said
-    fix = deploys(cli, "fix")
-    assert (digests(cli), subjects(cli)[-1]) == ([fix] * 3, "deployed")
+    fix = push_and_deploy(cli, "fix")
+    assert (list_voter_digests(cli), list_subjects(cli)[-1]) == ([fix] * 3, "deployed")
 
 
 def test_a_fix_under_the_tag_bakes_like_any_new_version(cluster):
     cli = cluster("static,outside,forced", CRASHES)
-    deploys(cli, "one")
+    push_and_deploy(cli, "one")
     began = cli.world.hub.now
-    deploys(cli, "fix")
+    push_and_deploy(cli, "fix")
     assert cli.world.hub.now - began > 300
 
 
-@BOTH
+@BOTH_SHAPES
 def test_the_operators_rollback_gets_the_image_that_ran_before(cluster, shape):
     cli = cluster(f"{shape},outside,forced")
     cli.wait(700)
-    pushed = deploys(cli, "one")
-    assert digests(cli) == [pushed] * 3
+    pushed = push_and_deploy(cli, "one")
+    assert list_voter_digests(cli) == [pushed] * 3
     cli.run(0, "rollback --yes")
-    assert digests(cli) == [DIGEST] * 3
+    assert list_voter_digests(cli) == [DIGEST] * 3
 
 
 def test_replace_keeps_the_running_image_even_if_its_tag_has_moved(cluster):
     cli = cluster("static,outside,tagged")
     cli.world.register("pushed, and not deployed")
     cli.run(0, "replace node-2 --yes")
-    assert digests(cli) == [DIGEST] * 3
+    assert list_voter_digests(cli) == [DIGEST] * 3
 
 
-@BOTH
+@BOTH_SHAPES
 def test_deployment_is_held_while_the_rollback_image_is_missing_from_the_registry(cluster, shape):
     cli = cluster(f"{shape},outside,tagged", "bad:alarm@0")
     cli.world.aws.source.deleted.add(DIGEST)
-    deploys(cli, "one")
+    push_and_deploy(cli, "one")
     assert "is no longer in the registry" in cli.message("held")
-    assert len(voters(cli)) == 3
+    assert len(list_voters(cli)) == 3
     assert re.search(
         r"not stopped because image .+ is no longer in the registry", cli.run(0, "stop")
     )
     cli.world.aws.source.deleted.clear()
     cli.run(0, "stop --no-wait")
-    cli.until(lambda: digests(cli) == [DIGEST] * 3)
+    cli.until(lambda: list_voter_digests(cli) == [DIGEST] * 3)
 
 
 # The rollback itself
 
 
-@BOTH
+@BOTH_SHAPES
 def test_a_rollback_restarts_only_the_node_that_changed(cluster, shape):
     cli = cluster(f"{shape},outside", CRASHES)
-    first = set(voters(cli))
-    deploys(cli, "one")
-    assert (cli.revisions(), len(first & set(voters(cli)))) == (OLD, 2)
+    first = set(list_voters(cli))
+    push_and_deploy(cli, "one")
+    assert (cli.revisions(), len(first & set(list_voters(cli)))) == (OLD, 2)
 
 
 def test_rollback_releases_no_second_node_if_the_first_does_not_rejoin(cluster):
     cli = cluster("static,outside,anew")
-    until_it_bakes(cli)
-    kept = set(voters(cli, ":11"))
+    deploy_until_baking(cli)
+    kept = set(list_voters(cli, ":11"))
     cli.world.service.bad[DIGEST] = "bad:joins"
     cli.run(0, "stop --no-wait")
     cli.until_ended()
-    assert set(voters(cli)) == kept
-    assert not any(one.startswith("rolled back") for one in subjects(cli))
+    assert set(list_voters(cli)) == kept
+    assert not any(one.startswith("rolled back") for one in list_subjects(cli))
 
 
 def test_stopping_a_hold_that_changed_no_node_reports_restored_without_restarts(cluster):
     cli = cluster("static,outside,hold")
-    first = voters(cli)
+    first = list_voters(cli)
     cli.somebody_deploys()
     cli.wait(9)  # all services are updated, and no node is released
     cli.world.deeds.do(Fault("alarm", 0, 60))
     cli.until_ended()
     assert "Restored" in cli.run(3, "stop")
-    assert (subjects(cli)[-1], voters(cli)) == ("restored", first)
+    assert (list_subjects(cli)[-1], list_voters(cli)) == ("restored", first)
 
 
 def test_hold_reports_the_version_that_the_healthy_nodes_run(cluster):
     cli = cluster("static,outside,hold", "bad:joins@0")
-    deploys(cli, "one")
+    push_and_deploy(cli, "one")
     assert cli.json(0, "status")["serving"]["taskDefinition"].endswith(":11")
     assert "Now running: sample:11 (2 tasks)" in cli.message("held")
 
@@ -158,14 +158,14 @@ def test_hold_reports_the_version_that_the_healthy_nodes_run(cluster):
 
 def test_irreversible_upgrade_is_not_rolled_back_once_it_has_opened_a_volume(cluster):
     cli = cluster("static,outside,one-way", "bad:alarm@0")
-    deploys(cli, "one")
+    push_and_deploy(cli, "one")
     said = cli.message("held")
     assert "was not rolled back because the new version has already opened the volume" in said
     assert "was not stopped" in cli.run(0, "stop")
     assert sorted(cli.revisions()) == ["11", "11", "12"]
-    assert len(voters(cli)) == 3
-    fix = deploys(cli, "fix")  # as the message advises
-    assert digests(cli) == [fix] * 3
+    assert len(list_voters(cli)) == 3
+    fix = push_and_deploy(cli, "fix")  # as the message advises
+    assert list_voter_digests(cli) == [fix] * 3
 
 
 def test_irreversible_upgrade_that_never_started_is_rolled_back(cluster):
@@ -175,28 +175,28 @@ def test_irreversible_upgrade_that_never_started_is_rolled_back(cluster):
     )
     cli.world.update_all(new)
     cli.wait(300)
-    assert subjects(cli)[-1].startswith("rolled back")
+    assert list_subjects(cli)[-1].startswith("rolled back")
     assert cli.revisions() == OLD
 
 
 # After "deployed"
 
 
-@BOTH
+@BOTH_SHAPES
 @pytest.mark.parametrize("how", ["crashes", "hangs"])
 def test_voter_that_fails_just_after_a_deployment_is_reported_and_rolled_back_first(
     cluster, shape, how
 ):
     cli = cluster(shape)
-    failures = {"crashes": cli.world.service._crash, "hangs": lambda task: hang(cli, task)}
-    failed, since = fails_after_deployment(cli, failures[how])
-    cli.until(lambda: "a voter of the new version has failed" in subjects(cli))
+    failures = {"crashes": cli.world.service._crash, "hangs": lambda task: hang_task(cli, task)}
+    failed, since = deploy_then_fail_voter(cli, failures[how])
+    cli.until(lambda: "a voter of the new version has failed" in list_subjects(cli))
     assert cli.world.hub.now - since < 120
     assert "`quorumshift rollback`" in cli.message("has failed")
-    healthy = set(voters(cli))
+    healthy = set(list_voters(cli))
     cli.run(0, "rollback --yes --no-wait")
     cli.until(lambda: failed not in cli.world.service.staying)
-    assert healthy <= set(voters(cli))
+    assert healthy <= set(list_voters(cli))
     cli.until_ended()
     assert cli.revisions() == OLD
 
@@ -206,42 +206,42 @@ def test_post_deployment_monitoring_ends_after_half_an_hour(cluster):
     cli.run(0, DEPLOY)
     cli.wait(HOUR / 2 + 120)
     assert all(one.status != "RUNNING" for one in cli.world.machines.all.values())
-    cli.world.service._crash(voters(cli)[0])
+    cli.world.service._crash(list_voters(cli)[0])
     cli.wait(300)
-    assert "a voter of the new version has failed" not in subjects(cli)
+    assert "a voter of the new version has failed" not in list_subjects(cli)
 
 
-@BOTH
+@BOTH_SHAPES
 def test_alarm_during_a_revert_does_not_restore_the_failed_version(cluster, shape):
     cli = cluster(shape)
-    fails_after_deployment(cli, cli.world.service._crash)
+    deploy_then_fail_voter(cli, cli.world.service._crash)
     cli.wait(120)
     cli.world.deeds.do(Fault("revert", 0))
-    cli.until(lambda: voters(cli, ":11"))
+    cli.until(lambda: list_voters(cli, ":11"))
     cli.world.deeds.do(Fault("alarm", 0, 600))
     cli.wait(60)
     cli.until_ended()
     assert {one.revision[-2:] for one in cli.world.service.primaries.values()} == {"11"}
 
 
-@BOTH
+@BOTH_SHAPES
 def test_a_fix_is_not_blamed_for_the_crashes_of_its_predecessor(cluster, shape):
     cli = cluster(shape)
-    fails_after_deployment(cli, cli.world.service._crash)
+    deploy_then_fail_voter(cli, cli.world.service._crash)
     cli.wait(120)
     cli.world.deeds.do(Fault("alarm", 0, 200))
     cli.wait(5)
-    fix = deploys(cli, "fix")
-    assert digests(cli) == [fix] * 3
+    fix = push_and_deploy(cli, "fix")
+    assert list_voter_digests(cli) == [fix] * 3
 
 
 # Without the DynamoDB table
 
 
-@BOTH
+@BOTH_SHAPES
 def test_automatic_rollback_works_while_dynamodb_and_cloudwatch_logs_are_down(cluster, shape):
     cli = cluster(f"{shape},outside", CRASHES)
-    until_it_bakes(cli)
+    deploy_until_baking(cli)
     for api in ("dynamodb", "logs"):
         cli.world.calls.outage(api, HOUR)
     began = cli.world.hub.now
@@ -249,10 +249,10 @@ def test_automatic_rollback_works_while_dynamodb_and_cloudwatch_logs_are_down(cl
     assert cli.world.hub.now - began < 600
 
 
-@BOTH
+@BOTH_SHAPES
 def test_status_and_stop_work_while_dynamodb_and_cloudwatch_logs_are_down(cluster, shape):
     cli = cluster(f"{shape},outside")
-    until_it_bakes(cli)
+    deploy_until_baking(cli)
     for api in ("dynamodb", "logs"):
         cli.world.calls.outage(api, HOUR)
     began = cli.world.hub.now
@@ -276,12 +276,12 @@ def test_voters_are_locked_while_dynamodb_and_cloudwatch_logs_are_down(cluster):
 
 def test_rollback_finds_the_good_version_after_an_idle_year_with_few_log_reads(cluster):
     cli = cluster("static,outside,tagged")
-    deploys(cli, "one")
+    push_and_deploy(cli, "one")
     cli.wait(HOUR)
     cli.world.aws.logs.age(365 * 24 * HOUR)
     before = len(cli.world.calls.made)
     cli.run(0, "rollback --yes")
-    assert digests(cli) == [DIGEST] * 3
+    assert list_voter_digests(cli) == [DIGEST] * 3
     assert [one.operation for one in cli.world.calls.made[before:]].count("get_log_events") < 50
 
 
@@ -290,6 +290,6 @@ def test_deployment_that_starts_in_a_dynamodb_outage_waits_until_the_outage_ends
     cli.world.calls.outage("dynamodb", HOUR)
     cli.world.update_all(cli.world.register("one"))
     cli.wait(HOUR - 60)
-    assert len(voters(cli, ":11")) == 3
+    assert len(list_voters(cli, ":11")) == 3
     assert "DynamoDB table" in cli.message("not guarded")
     cli.until(lambda: cli.revisions() == NEW)

@@ -23,17 +23,17 @@ from quorumshift.guard.decisions import legacy_records
 from quorumshift.guard.model.journals import Identity
 from quorumshift.guard.model.record import DeploymentRecord, RecordStatus
 from quorumshift.guard.model.state import EarlierVersion, GuardState
-from tests.adapters.aws.api import Api, refusal
+from tests.adapters.aws.api import Api, make_client_error
 from tests.adapters.aws.conftest import client
 from tests.engines.rolling.store_fixtures import store
 from tests.guard.situations import version
-from tests.guard.transition_player import play
+from tests.guard.transition_player import play_events
 
 __all__ = ["client", "store"]
 
 
-RUNNING = play().state
-HELD = play("stick mixed").state
+RUNNING = play_events().state
+HELD = play_events("stick mixed").state
 
 
 def test_save_is_rejected_if_the_state_changed_since_it_was_read(store):
@@ -109,7 +109,7 @@ def test_an_old_commands_approval_is_read_from_the_log(store):
     assert store().evidence.read("r-1") == (approval,)
 
 
-def with_newer_keys(stored):
+def add_unknown_keys(stored):
     """Add a key from a future release to the state, its record and some nested values."""
     record, good = stored["record"], stored["good"]["s0"]
     for mapping in (
@@ -127,11 +127,11 @@ def with_newer_keys(stored):
 def test_a_writer_keeps_the_keys_of_a_newer_release(store):
     store.create_table()
     table = store().table
-    table.put("state", json.dumps(with_newer_keys(to_json(RUNNING))), over=0)
+    table.put("state", json.dumps(add_unknown_keys(to_json(RUNNING))), over=0)
     read = store().load()
     assert store().save(read, replace(read, record=replace(read.record, paused="kim")))
     paused = replace(RUNNING, record=replace(RUNNING.record, paused="kim"), serial=1)
-    assert json.loads(table.get("state").text) == with_newer_keys(to_json(paused))
+    assert json.loads(table.get("state").text) == add_unknown_keys(to_json(paused))
 
     read = store().load()
     store().save(read, replace(read, record=replace(RUNNING.record, id="r-later")))
@@ -173,6 +173,8 @@ def test_appending_evidence_preserves_unknown_keys_in_existing_entries(store):
 
 @pytest.mark.parametrize("is_old", [True, False])
 def test_cli_without_table_access_falls_back_to_the_log_only_for_an_old_guard(is_old):
-    table = DynamoTable(Api("dynamodb", get_item=refusal("AccessDeniedException")), "guard")
+    table = DynamoTable(
+        Api("dynamodb", get_item=make_client_error("AccessDeniedException")), "guard"
+    )
     found = with_log_fallback(Store(table, None, "guard", SystemClock()), lambda: is_old)
     assert found.has_table is not is_old

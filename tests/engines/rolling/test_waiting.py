@@ -19,7 +19,7 @@ from quorumshift.cli.commands import wait
 from tests.crash.faults import Fault
 from tests.crash.rolling.invariants import OLD
 from tests.crash.rolling.world import FIRST
-from tests.engines.rolling.scenarios import applying
+from tests.engines.rolling.scenarios import install_apply_tool
 from tests.engines.rolling.terminal import terminal
 
 pytestmark = pytest.mark.extended
@@ -40,7 +40,7 @@ def test_wait_exits_with_the_outcome_of_the_deployment(
 ):
     monkeypatch.setattr("quorumshift.cli.commands.watch.PAUSE_SECONDS", 30)
     with terminal(shape, tmp_path, faults) as cli:
-        applying(cli, monkeypatch, lasts=lasts)
+        install_apply_tool(cli, monkeypatch, lasts=lasts)
         assert re.search(said, cli.run(code, "wait apply"))
         assert set(cli.revisions()) == {"12"} or code
 
@@ -48,7 +48,7 @@ def test_wait_exits_with_the_outcome_of_the_deployment(
 def test_wait_reports_a_circuit_breaker_rollback_even_if_its_events_are_lost(tmp_path, monkeypatch):
     with terminal("double,deaf", tmp_path, "bad:crashes@0") as cli:
         cli.world.deeds.do(Fault("breaker", 0))
-        applying(cli, monkeypatch)
+        install_apply_tool(cli, monkeypatch)
         assert "Deployed" not in cli.run(3, "wait apply")
 
 
@@ -56,9 +56,9 @@ def test_wait_ignores_an_earlier_rollback_if_the_tool_deploys_nothing(tmp_path, 
     with terminal("double", tmp_path, "bad:crashes@0") as cli:
         cli.somebody_deploys()
         cli.until_ended()
-        applying(cli, monkeypatch, deploys=False)
+        install_apply_tool(cli, monkeypatch, deploys=False)
         assert cli.json(0, "wait apply") == {"unchanged": True}
-        applying(cli, monkeypatch, deploys=False, code=7)
+        install_apply_tool(cli, monkeypatch, deploys=False, code=7)
         assert "apply exited with code 7" in cli.run(1, "wait apply")
         assert cli.json(1, "wait apply") == {"unchanged": True, "toolExitCode": 7}
 
@@ -75,7 +75,7 @@ def test_wait_reports_the_deployments_outcome_even_if_the_tool_fails(
 ):
     monkeypatch.setattr("quorumshift.cli.commands.watch.PAUSE_SECONDS", 30)
     with terminal(shape, tmp_path, faults) as cli:
-        applying(cli, monkeypatch, lasts=3, code=255)
+        install_apply_tool(cli, monkeypatch, lasts=3, code=255)
         said = cli.run(code, "wait apply")
     assert re.search(verdict, said)
     assert "quorumshift wait: apply exited with code 255" in said
@@ -86,7 +86,7 @@ def test_wait_fails_promptly_if_the_tool_deploys_nothing_during_a_hold(code, tmp
     with terminal("double,hold", tmp_path, "bad:voter@0+8") as cli:
         cli.somebody_deploys()
         cli.until_ended()
-        applying(cli, monkeypatch, deploys=False, code=code)
+        install_apply_tool(cli, monkeypatch, deploys=False, code=code)
         began = cli.world.hub.now
         assert "is still held" in cli.run(1, "wait apply")
         assert cli.world.hub.now - began < 60
@@ -97,7 +97,7 @@ def test_a_rerun_waits_for_a_deployment_whose_event_was_lost(tmp_path, monkeypat
     with terminal("double,unbaked,deaf", tmp_path) as cli:
         cli.world.update_all(cli.world.register(FIRST))
         cli.wait(20)
-        applying(cli, monkeypatch, deploys=False)
+        install_apply_tool(cli, monkeypatch, deploys=False)
         assert "Deployed" in cli.run(0, "wait apply")
 
 

@@ -14,7 +14,7 @@ import pytest
 from quorumshift.cli.action.request import BadInput, asked
 from tests.crash.faults import Fault
 from tests.crash.rolling.world import FIRST
-from tests.engines.rolling.action_job import Job, inputs
+from tests.engines.rolling.action_job import ActionJob, build_action_environment
 from tests.engines.rolling.terminal import terminal
 
 
@@ -33,7 +33,7 @@ def test_after_step_exits_with_the_outcome_of_the_deployment(
     shape, faults, outcome, ends, tmp_path, monkeypatch
 ):
     with terminal(shape, tmp_path, faults) as cli:
-        job = Job(cli, monkeypatch)
+        job = ActionJob(cli, monkeypatch)
         assert job.step(wait="before") == (0, None)
         cli.world.update_all(cli.world.register(FIRST))
         assert job.step(wait="after", outcome=outcome) == ends
@@ -46,7 +46,7 @@ def test_circuit_breaker_rollback_fails_the_after_step_even_if_events_are_lost(
 ):
     with terminal("double,deaf", tmp_path, "bad:crashes@0") as cli:
         cli.world.deeds.do(Fault("breaker", 0))
-        job = Job(cli, monkeypatch)
+        job = ActionJob(cli, monkeypatch)
         job.step(wait="before")
         cli.world.update_all(cli.world.register(FIRST))
         assert job.step(wait="after", outcome="success") == (3, "rolledBack")
@@ -57,7 +57,7 @@ def test_before_step_waits_for_an_earlier_deployment_which_the_after_step_ignore
 ):
     with terminal("double", tmp_path, "bad:crashes@0") as cli:
         cli.somebody_deploys()
-        job = Job(cli, monkeypatch)
+        job = ActionJob(cli, monkeypatch)
         assert job.step(wait="before") == (0, None)
         assert cli.world.first.status == "FAILED"
         assert job.step(wait="after", outcome="success") == (0, "skipped")
@@ -69,7 +69,7 @@ def test_rerun_during_a_hold_fails_promptly_and_a_fix_succeeds(tmp_path, monkeyp
     with terminal("static,hold,unbaked", tmp_path, "bad:crashes@0") as cli:
         cli.somebody_deploys()
         cli.until_ended()
-        job, began = Job(cli, monkeypatch), cli.world.hub.now
+        job, began = ActionJob(cli, monkeypatch), cli.world.hub.now
         job.step(wait="before")
         assert job.step(wait="after", outcome="success") == (1, "failed")
         assert cli.world.hub.now - began < 60
@@ -84,13 +84,13 @@ def test_before_step_fails_for_an_observe_only_guard(tmp_path, monkeypatch):
         terminal("double,observes", tmp_path) as cli,
         pytest.raises(BadInput, match="observe-only"),
     ):
-        Job(cli, monkeypatch).step(wait="before")
+        ActionJob(cli, monkeypatch).step(wait="before")
 
 
 def test_both_steps_fail_if_the_guard_is_too_old(tmp_path, monkeypatch):
     monkeypatch.setattr("tasks.rolling.observe.ACTIVITY_SINCE", "unknown to it")
     with terminal("double", tmp_path) as cli:
-        job = Job(cli, monkeypatch)
+        job = ActionJob(cli, monkeypatch)
         with pytest.raises(BadInput, match="Upgrade the guard"):
             job.step(wait="before")
         with pytest.raises(BadInput, match="requires a successful 'wait: before' step"):
@@ -109,4 +109,4 @@ def test_both_steps_fail_if_the_guard_is_too_old(tmp_path, monkeypatch):
 )
 def test_invalid_action_inputs_are_rejected(given, why):
     with pytest.raises(BadInput, match=why):
-        asked(inputs(**given))
+        asked(build_action_environment(**given))

@@ -14,15 +14,23 @@ import pytest
 from quorumshift.config import load
 from quorumshift.domain.deployment.strategy import VOTE_RETURN_STAGES, stage_of_hook
 from quorumshift.names import HOOKS, Names
-from tests.infra.deployment.resources import functions
-from tests.infra.service.resources import groups
-from tests.infra.template import Template, merged, metrics_of, stacks
-from tests.synthesized import ADOPT, BY_ECS, ETCD, OWN, SCALING, SLOWLY, synthesized
+from tests.infra.deployment.resources import index_functions_by_name
+from tests.infra.service.resources import index_target_groups
+from tests.infra.template import Template, list_alarm_metrics, merge_stacks, read_stack_templates
+from tests.synthesized import (
+    ADOPT,
+    BY_ECS,
+    CUSTOM_ALARMS_AND_CHECKS,
+    ETCD,
+    SCALING,
+    SLOW_CANARY,
+    synthesized,
+)
 
 NAMES = Names("sample")
 
 
-def hooks(template: Template) -> list[dict[str, Any]]:
+def list_lifecycle_hooks(template: Template) -> list[dict[str, Any]]:
     configuration = template.one("AWS::ECS::Service")["DeploymentConfiguration"]
     return list(configuration["LifecycleHooks"])
 
@@ -47,7 +55,7 @@ def test_each_lifecycle_stage_invokes_its_hook_and_rolls_back_on_timeout(by_ecs:
     """The last hook also handles the stages in which the votes may have to return to blue."""
     asked = {
         stage: by_ecs.text(hook["HookTargetArn"]).rpartition(":")[2]
-        for hook in hooks(by_ecs)
+        for hook in list_lifecycle_hooks(by_ecs)
         for stage in hook["LifecycleStages"]
     }
     last = NAMES.function(HOOKS[-1])
@@ -56,7 +64,7 @@ def test_each_lifecycle_stage_invokes_its_hook_and_rolls_back_on_timeout(by_ecs:
         **dict.fromkeys(VOTE_RETURN_STAGES, last),
     }
     assert "PRODUCTION_TRAFFIC_SHIFT" not in asked, "Lambda's trouble would keep users on green"
-    for hook in hooks(by_ecs):
+    for hook in list_lifecycle_hooks(by_ecs):
         assert hook["TimeoutConfiguration"]["Action"] == "ROLLBACK"
         assert hook["TimeoutConfiguration"]["TimeoutInMinutes"] >= 60
 
@@ -65,7 +73,9 @@ def test_bake_time_and_hook_timeouts_fit_cloudformations_33_hour_limit(by_ecs: T
     """CloudFormation reportedly counts each hook's timeout (docs/reference/troubleshooting.md)."""
     configuration = by_ecs.one("AWS::ECS::Service")["DeploymentConfiguration"]
     assert configuration["Strategy"] == "BLUE_GREEN", "steps of the traffic would count too"
-    timeouts = sum(hook["TimeoutConfiguration"]["TimeoutInMinutes"] for hook in hooks(by_ecs))
+    timeouts = sum(
+        hook["TimeoutConfiguration"]["TimeoutInMinutes"] for hook in list_lifecycle_hooks(by_ecs)
+    )
     assert configuration["BakeTimeInMinutes"] + timeouts <= 33 * 60
 
 
@@ -73,7 +83,7 @@ def test_functions_and_state_machines_are_created_before_the_ecs_service() -> No
     """ECS invokes the hooks when it creates the service, and fails if they don't respond."""
     (stack,) = (
         document
-        for document in stacks(synthesized(ETCD, BY_ECS)).values()
+        for document in read_stack_templates(synthesized(ETCD, BY_ECS)).values()
         if "AWS::ECS::Service" in {each["Type"] for each in document["Resources"].values()}
     )
     resources = stack["Resources"]
@@ -87,7 +97,7 @@ def test_functions_and_state_machines_are_created_before_the_ecs_service() -> No
 
 def test_each_listener_has_a_weighted_rule_for_ecs_that_starts_on_blue(by_ecs: Template) -> None:
     (balancer,) = by_ecs.one("AWS::ECS::Service")["LoadBalancers"]
-    advanced, names = balancer["AdvancedConfiguration"], groups(by_ecs)
+    advanced, names = balancer["AdvancedConfiguration"], index_target_groups(by_ecs)
     rules = by_ecs.of("AWS::ElasticLoadBalancingV2::ListenerRule")
     used = {by_ecs.target(advanced[key]) for key in ("ProductionListenerRule", "TestListenerRule")}
     assert used == set(rules)
@@ -105,7 +115,7 @@ def test_each_listener_has_a_weighted_rule_for_ecs_that_starts_on_blue(by_ecs: T
 @pytest.mark.extended
 def test_rule_on_an_adopted_listener_matches_only_the_services_host() -> None:
     """Other services may use the listener, too."""
-    described, template = load(ADOPT), Template(merged(synthesized(ADOPT, BY_ECS)))
+    described, template = load(ADOPT), Template(merge_stacks(synthesized(ADOPT, BY_ECS)))
     rules = {
         template.text(rule["ListenerArn"]): rule
         for rule in template.of("AWS::ElasticLoadBalancingV2::ListenerRule").values()
@@ -122,7 +132,7 @@ def test_changing_the_traffic_shift_or_bake_time_leaves_the_ecs_service_unchange
 ) -> None:
     """On any update, CloudFormation would resend the task definition and deploy its latest
     revision."""
-    slowly = Template(merged(synthesized(ETCD, {**BY_ECS, **SLOWLY})))
+    slowly = Template(merge_stacks(synthesized(ETCD, {**BY_ECS, **SLOW_CANARY})))
     assert slowly.one("AWS::ECS::Service") == by_ecs.one("AWS::ECS::Service")
 
 
@@ -131,7 +141,9 @@ def test_alarms_and_the_circuit_breaker_are_configured_to_roll_back(by_ecs: Temp
     watched = {by_ecs.target(name) for name in configuration["Alarms"].pop("AlarmNames")}
     alarms = by_ecs.of("AWS::CloudWatch::Alarm")
     assert len(watched) == 6
-    assert {metrics_of(alarms[name])[0]["Namespace"] for name in watched} == {"AWS/ApplicationELB"}
+    assert {list_alarm_metrics(alarms[name])[0]["Namespace"] for name in watched} == {
+        "AWS/ApplicationELB"
+    }
     # quorumshift enables the alarms for each deployment. They mustn't fail the service's creation.
     assert configuration["Alarms"] == {"Enable": False, "Rollback": True}
     assert configuration["DeploymentCircuitBreaker"] == {"Enable": True, "Rollback": True}
@@ -140,7 +152,8 @@ def test_alarms_and_the_circuit_breaker_are_configured_to_roll_back(by_ecs: Temp
 @pytest.mark.extended
 def test_both_engines_monitor_the_custom_alarms_in_the_configuration() -> None:
     by_ecs, by_codedeploy = (
-        Template(merged(synthesized(ETCD, changed))) for changed in ({**BY_ECS, **OWN}, OWN)
+        Template(merge_stacks(synthesized(ETCD, changed)))
+        for changed in ({**BY_ECS, **CUSTOM_ALARMS_AND_CHECKS}, CUSTOM_ALARMS_AND_CHECKS)
     )
     configuration = by_ecs.one("AWS::ECS::Service")["DeploymentConfiguration"]
     assert "orders-errors" in configuration["Alarms"]["AlarmNames"]
@@ -152,7 +165,7 @@ def test_last_hook_runs_in_the_vpc_and_may_list_tasks_and_start_a_handover(
     by_ecs: Template,
 ) -> None:
     """The hook has to find out which nodes are voters."""
-    found = functions(by_ecs)
+    found = index_functions_by_name(by_ecs)
     assert "VpcConfig" in found[NAMES.function("AfterAllowTraffic")]
     role = by_ecs.target(found[NAMES.function("AfterAllowTraffic")]["Role"])
     granted = by_ecs.granted(role)
@@ -160,7 +173,7 @@ def test_last_hook_runs_in_the_vpc_and_may_list_tasks_and_start_a_handover(
     assert "lambda:InvokeFunction" not in granted
 
 
-def passed(template: Template) -> dict[tuple[str, str], Any]:
+def index_pass_role_grants(template: Template) -> dict[tuple[str, str], Any]:
     """Map ``(role, AWS service)`` to the roles that the role may pass to that service."""
     return {
         (name, statement["Condition"]["StringEquals"]["iam:PassedToService"]): statement["Resource"]
@@ -169,13 +182,15 @@ def passed(template: Template) -> dict[tuple[str, str], Any]:
     }
 
 
-def role_of(template: Template, state: str) -> str:
-    return template.target(functions(template)[NAMES.function(state)]["Role"])
+def get_role_id(template: Template, state: str) -> str:
+    return template.target(index_functions_by_name(template)[NAMES.function(state)]["Role"])
 
 
 def test_only_create_deployment_may_pass_roles_to_ecs_itself(by_ecs: Template) -> None:
-    may = {name for name, service in passed(by_ecs) if service == "ecs.amazonaws.com"}
-    assert may == {role_of(by_ecs, "CreateDeployment")}
+    may = {
+        name for name, service in index_pass_role_grants(by_ecs) if service == "ecs.amazonaws.com"
+    }
+    assert may == {get_role_id(by_ecs, "CreateDeployment")}
 
 
 def test_only_functions_that_deploy_or_register_revisions_may_pass_the_task_roles(
@@ -185,9 +200,13 @@ def test_only_functions_that_deploy_or_register_revisions_may_pass_the_task_role
 
     The ``KeepRevision`` custom resource registers a copy of the serving revision.
     """
-    may = {name: roles for (name, to), roles in passed(by_ecs).items() if to != "ecs.amazonaws.com"}
+    may = {
+        name: roles
+        for (name, to), roles in index_pass_role_grants(by_ecs).items()
+        if to != "ecs.amazonaws.com"
+    }
     starts, registers = (
-        role_of(by_ecs, one) for one in ("CreateDeployment", "RegisterTaskDefinition")
+        get_role_id(by_ecs, one) for one in ("CreateDeployment", "RegisterTaskDefinition")
     )
     (copies,) = (name for name in may if "KeepRevision" in name)
     assert may == dict.fromkeys((starts, registers, copies), may[registers])
@@ -197,7 +216,7 @@ def test_only_functions_that_deploy_or_register_revisions_may_pass_the_task_role
 def test_auto_scaling_target_and_policies_are_created_with_the_ecs_engine(
     template: Template,
 ) -> None:
-    document = stacks(synthesized(ETCD, {**BY_ECS, **SCALING}))["sample-deployment"]
+    document = read_stack_templates(synthesized(ETCD, {**BY_ECS, **SCALING}))["sample-deployment"]
     made = Template({**document, "Outputs": {}})
     target = made.one("AWS::ApplicationAutoScaling::ScalableTarget")
     assert target["ResourceId"] == "service/sample-cluster/sample"

@@ -42,22 +42,22 @@ from quorumshift.names import (
     to_snake_case,
 )
 from tests.handlers import HANDLERS
-from tests.infra.deployment.resources import NAMES, functions, role
-from tests.infra.template import Template, as_list, merged
+from tests.infra.deployment.resources import NAMES, get_function_role, index_functions_by_name
+from tests.infra.template import Template, as_list, merge_stacks
 from tests.sample import EVERY_SPEC
 from tests.synthesized import ETCD, ROOT, WITHOUT_TRANSFER, synthesized
-from tests.workflows.interpreter import type_of
+from tests.workflows.interpreter import get_state_type
 
 
 def test_template_contains_exactly_the_declared_functions(template: Template) -> None:
-    assert set(functions(template)) == {NAMES.function(state) for state in FUNCTIONS}
+    assert set(index_functions_by_name(template)) == {NAMES.function(state) for state in FUNCTIONS}
     assert len(FUNCTIONS) == 36
 
 
 def test_recover_has_at_least_the_memory_and_timeout_of_save_snapshot(template: Template) -> None:
     """``Recover`` restores the snapshots that ``SaveSnapshot`` saves."""
     saves, restores = (
-        functions(template)[NAMES.function(one)] for one in ("SaveSnapshot", RECOVER)
+        index_functions_by_name(template)[NAMES.function(one)] for one in ("SaveSnapshot", RECOVER)
     )
     assert restores["MemorySize"] >= saves["MemorySize"]
     assert restores["Timeout"] >= saves["Timeout"]
@@ -79,7 +79,7 @@ def test_function_has_its_handler_runtime_tracing_and_own_log_group(
     template: Template, state: str
 ) -> None:
     name = NAMES.function(state)
-    function = functions(template)[name]
+    function = index_functions_by_name(template)[name]
     folder = "tasks.hooks" if state in HOOKS else "tasks"
     assert function["Handler"] == f"{folder}.{to_snake_case(state)}.handler"
     assert function["Runtime"] == "python3.12"
@@ -95,33 +95,37 @@ def test_function_has_its_handler_runtime_tracing_and_own_log_group(
 def test_a_function_times_out_before_its_state(template: Template, name: str) -> None:
     text = (ROOT / "workflows" / "golden" / f"{name}.asl.json").read_text(encoding="utf-8")
     tasks = {
-        state: body for state, body in json.loads(text)["States"].items() if type_of(body) == "Task"
+        state: body
+        for state, body in json.loads(text)["States"].items()
+        if get_state_type(body) == "Task"
     }
     for state, body in tasks.items():
         function = NAMES.function(body["Resource"].strip("${}"))
-        assert functions(template)[function]["Timeout"] < body["TimeoutSeconds"], state
+        assert index_functions_by_name(template)[function]["Timeout"] < body["TimeoutSeconds"], (
+            state
+        )
 
 
-SAYS_WHY = 10
+ERROR_REPORTING_SECONDS = 10
 """The time that a function needs in addition to an AWS call that times out."""
 
 
 def test_an_aws_call_times_out_before_its_function(template: Template) -> None:
     """The exception is a notification during a deployment, whose function gives up sooner."""
-    times = {function["Timeout"] for function in functions(template).values()}
+    times = {function["Timeout"] for function in index_functions_by_name(template).values()}
     shortest = min(times - {NOTIFY_SECONDS})
-    assert FUNCTION_LIMITS.longest + SAYS_WHY <= shortest
+    assert FUNCTION_LIMITS.longest + ERROR_REPORTING_SECONDS <= shortest
 
 
 def test_no_two_functions_share_a_role(template: Template) -> None:
-    roles = {template.target(each["Role"]) for each in functions(template).values()}
+    roles = {template.target(each["Role"]) for each in index_functions_by_name(template).values()}
     assert len(roles) == len(FUNCTIONS)
 
 
 def test_all_functions_read_the_same_settings(template: Template) -> None:
     environments = {
         json.dumps(each["Environment"]["Variables"], sort_keys=True)
-        for name, each in functions(template).items()
+        for name, each in index_functions_by_name(template).items()
         if name != NAMES.function(WAKE)  # has an extra variable for its queue
     }
     (environment,) = environments
@@ -137,7 +141,7 @@ def test_all_functions_read_the_same_settings(template: Template) -> None:
     assert settings.topic == "arn:aws:sns:us-east-1:123456789012:sample-deployments"
     assert settings.repository == "123456789012.dkr.ecr.us-east-1.amazonaws.com/sample"
     assert settings.test_url.endswith(":9090")
-    assert settings.hook_prefix + "before-install" in functions(template)
+    assert settings.hook_prefix + "before-install" in index_functions_by_name(template)
 
 
 def test_every_log_group_has_a_retention(template: Template) -> None:
@@ -174,7 +178,7 @@ CALLED_ELSEWHERE = {"codedeploy:GetDeploymentConfig", "ecs:UpdateService"}
 the periodic reconciler."""
 
 
-NOT_THE_FUNCTIONS = {"doctor", "executions", "history", "keep_revision", "listener_guard"}
+EXCLUDED_ADAPTERS = {"doctor", "executions", "history", "keep_revision", "listener_guard"}
 """Adapters that only the CLI and the custom resources use."""
 
 
@@ -184,7 +188,7 @@ def test_granted_actions_match_the_aws_calls_in_the_adapters_source() -> None:
     granted.update(set().union(*COMPARE_METRICS.values()) - set(Need))
     assert {
         strip_grant_suffix(each) for each in granted - NOT_CALLED
-    } == called_by_adapters() - CALLED_ELSEWHERE
+    } == scan_adapters_for_actions() - CALLED_ELSEWHERE
 
 
 def test_no_function_in_the_vpc_reads_the_owner_table() -> None:
@@ -195,7 +199,7 @@ def test_no_function_in_the_vpc_reads_the_owner_table() -> None:
     assert [spec.name for spec in users if spec.reaches_nodes] == []
 
 
-def called_by_adapters() -> set[str]:
+def scan_adapters_for_actions() -> set[str]:
     """Return the IAM action of every AWS call in the source of the functions' adapters."""
     services = {"autoscaling": "application-autoscaling", "elbv2": "elasticloadbalancing"}
     services |= {"stepfunctions": "states"}
@@ -211,7 +215,7 @@ def called_by_adapters() -> set[str]:
     actions = set()
     folders = (ROOT / "quorumshift" / name for name in ("adapters", "engines", "guard", "servers"))
     for file in (file for folder in folders for file in folder.rglob("*.py")):
-        if file.stem in NOT_THE_FUNCTIONS:
+        if file.stem in EXCLUDED_ADAPTERS:
             continue
         for client, operation in calls.findall(file.read_text(encoding="utf-8")):
             name = "".join(word.title() for word in operation.split("_"))
@@ -240,7 +244,7 @@ def test_only_functions_that_end_a_deployment_may_stop_one(template: Template) -
     may = {
         state
         for state in FUNCTIONS
-        if "codedeploy:StopDeployment" in template.granted(role(template, state))
+        if "codedeploy:StopDeployment" in template.granted(get_function_role(template, state))
     }
     assert may == {"MakeRoom", "StopDeployment", "NotifyFailed", WATCHDOG, KEEP}
 
@@ -250,7 +254,7 @@ def test_auto_scaling_tag_permissions_are_limited_to_the_suspension_tag(
 ) -> None:
     """A deployment records in this tag that it suspended auto scaling. ``team`` is a user's tag."""
     tagging = {"application-autoscaling:TagResource", "application-autoscaling:UntagResource"}
-    assert tagging <= {*template.granted(role(template, "CreateDeployment"))}
+    assert tagging <= {*template.granted(get_function_role(template, "CreateDeployment"))}
     for name, statement in template.statements():
         if tagging & {*as_list(statement["Action"])}:
             (keys,) = statement["Condition"]["ForAllValues:StringLike"]["aws:TagKeys"]
@@ -284,7 +288,7 @@ def test_roles_that_suspend_scaling_may_change_alarms_only_through_an_aws_servic
         if {"cloudwatch:DeleteAlarms", "cloudwatch:PutMetricAlarm"}
         & {*as_list(statement["Action"])}
     }
-    assert role(template, "CreateDeployment") in scaling
+    assert get_function_role(template, "CreateDeployment") in scaling
     assert set(checked) == scaling
     for statement in checked.values():
         assert "cloudwatch:DescribeAlarms" in statement["Action"]
@@ -298,7 +302,11 @@ def test_functions_may_start_only_handovers_but_the_periodic_reconciler_may_depl
     may = {
         state: resources
         for state in FUNCTIONS
-        if (resources := template.granted(role(template, state)).get("states:StartExecution"))
+        if (
+            resources := template.granted(get_function_role(template, state)).get(
+                "states:StartExecution"
+            )
+        )
     }
     handover = ["arn:aws:states:us-east-1:123456789012:stateMachine:sample-handover"]
     starts = ("MakeRoom", "AfterAllowTraffic", "PollRollback", *EVENT_HANDLERS, RECOVER)
@@ -313,7 +321,11 @@ def test_only_handover_executions_may_be_redriven(template: Template) -> None:
     may = {
         state: resources
         for state in FUNCTIONS
-        if (resources := template.granted(role(template, state)).get("states:RedriveExecution"))
+        if (
+            resources := template.granted(get_function_role(template, state)).get(
+                "states:RedriveExecution"
+            )
+        )
     }
     executions = ["arn:aws:states:us-east-1:123456789012:execution:sample-handover:*"]
     assert may == dict.fromkeys(("MakeRoom", "PollRollback", WATCHDOG, KEEP), executions)
@@ -321,7 +333,9 @@ def test_only_handover_executions_may_be_redriven(template: Template) -> None:
 
 def test_only_functions_that_reach_nodes_are_in_the_vpc(template: Template) -> None:
     inside = {
-        state for state in FUNCTIONS if "VpcConfig" in functions(template)[NAMES.function(state)]
+        state
+        for state in FUNCTIONS
+        if "VpcConfig" in index_functions_by_name(template)[NAMES.function(state)]
     }
     assert inside == {spec.name for spec in SPECS if spec.reaches_nodes}
     assert inside >= {"VerifyRaft", "Observe", "Act", "BeforeInstall", "AfterAllowTestTraffic"}
@@ -329,7 +343,7 @@ def test_only_functions_that_reach_nodes_are_in_the_vpc(template: Template) -> N
     may_join = {
         state
         for state in FUNCTIONS
-        if "ec2:CreateNetworkInterface" in template.granted(role(template, state))
+        if "ec2:CreateNetworkInterface" in template.granted(get_function_role(template, state))
     }
     assert may_join == inside
 
@@ -340,7 +354,7 @@ def test_timeout_includes_the_settle_deadline_if_a_function_waits_for_the_cluste
     policy = load(ETCD).raft.policy
     waits = policy.settle_deadline_seconds + 2 * policy.stabilisation_seconds
     for spec in SPECS:
-        timeout = functions(template)[NAMES.function(spec.name)]["Timeout"]
+        timeout = index_functions_by_name(template)[NAMES.function(spec.name)]["Timeout"]
         assert timeout == spec.timeout_seconds + (waits if spec.settles else 0)
 
 
@@ -365,7 +379,7 @@ def test_hook_invokes_the_watchdog_after_three_failures_and_wake_after_a_success
         assert logical_ids[template.target(destination)]["FunctionName"] == "sample-wake"
     assert watched == {NAMES.function(hook) for hook in HOOKS}
     for hook in HOOKS:
-        granted = template.granted(role(template, hook))
+        granted = template.granted(get_function_role(template, hook))
         assert granted["lambda:InvokeFunction"] == [
             "arn:aws:lambda:us-east-1:123456789012:function:sample-wake",
             "arn:aws:lambda:us-east-1:123456789012:function:sample-watchdog",
@@ -379,8 +393,10 @@ def test_hooks_may_write_the_evidence_log_and_poll_deployment_may_read_it(
     assert evidence_group("sample") in {group["LogGroupName"] for group in groups}
     streams = f"arn:aws:logs:us-east-1:123456789012:log-group:{evidence_group('sample')}:*"
     for hook in HOOKS:
-        assert streams in template.granted(role(template, hook))["logs:PutLogEvents"]
-    assert template.granted(role(template, "PollDeployment"))["logs:GetLogEvents"] == [streams]
+        assert streams in template.granted(get_function_role(template, hook))["logs:PutLogEvents"]
+    assert template.granted(get_function_role(template, "PollDeployment"))["logs:GetLogEvents"] == [
+        streams
+    ]
 
 
 def test_codedeploy_may_invoke_only_the_hook_functions(template: Template) -> None:
@@ -404,6 +420,6 @@ def test_handover_may_stop_tasks_only_if_the_server_cannot_transfer_leadership(
     template: Template,
 ) -> None:
     """``Act`` is the function that performs a handover's steps."""
-    lacking = Template(merged(synthesized(ETCD, WITHOUT_TRANSFER)))
-    assert "ecs:StopTask" in lacking.granted(role(lacking, "Act"))
-    assert "ecs:StopTask" not in template.granted(role(template, "Act"))
+    lacking = Template(merge_stacks(synthesized(ETCD, WITHOUT_TRANSFER)))
+    assert "ecs:StopTask" in lacking.granted(get_function_role(lacking, "Act"))
+    assert "ecs:StopTask" not in template.granted(get_function_role(template, "Act"))

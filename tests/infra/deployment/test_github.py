@@ -8,17 +8,17 @@ import pytest
 
 from quorumshift.config import load
 from quorumshift.domain.errors import InvalidConfiguration
-from tests.infra.template import Template, merged
+from tests.infra.template import Template, merge_stacks
 from tests.synthesized import ETCD, GITHUB_REGISTERS, OPEN_TO_GITHUB, synthesized
 
 
 @pytest.fixture(scope="session")
 def opened() -> Template:
     """The sample service's template, with a GitHub repository that is allowed to deploy."""
-    return Template(merged(synthesized(ETCD, OPEN_TO_GITHUB)))
+    return Template(merge_stacks(synthesized(ETCD, OPEN_TO_GITHUB)))
 
 
-def role(template: Template) -> tuple[str, dict[str, Any]]:
+def get_github_role(template: Template) -> tuple[str, dict[str, Any]]:
     """Return the role's logical ID and properties."""
     (github_role,) = (
         (name, properties)
@@ -37,7 +37,7 @@ def test_without_a_repository_there_is_no_role_for_github(template: Template) ->
 
 @pytest.mark.extended
 def test_only_one_environment_of_one_repository_is_trusted(opened: Template) -> None:
-    _, properties = role(opened)
+    _, properties = get_github_role(opened)
     (statement,) = properties["AssumeRolePolicyDocument"]["Statement"]
     assert statement["Action"] == "sts:AssumeRoleWithWebIdentity"
     assert opened.text(statement["Principal"]["Federated"]) == (
@@ -53,7 +53,7 @@ def test_only_one_environment_of_one_repository_is_trusted(opened: Template) -> 
 
 @pytest.mark.extended
 def test_github_role_may_only_start_deployments_and_read_executions(opened: Template) -> None:
-    name, _ = role(opened)
+    name, _ = get_github_role(opened)
     states = "arn:aws:states:us-east-1:123456789012"
     assert opened.granted(name) == {
         "states:StartExecution": [f"{states}:stateMachine:sample-deploy"],
@@ -70,15 +70,15 @@ def test_github_role_may_only_start_deployments_and_read_executions(opened: Temp
 def test_github_register_setting_lets_the_role_register_revisions_and_pass_roles(
     opened: Template,
 ) -> None:
-    registers = Template(merged(synthesized(ETCD, GITHUB_REGISTERS)))
-    usual, wider = (one.granted(role(one)[0]) for one in (opened, registers))
+    registers = Template(merge_stacks(synthesized(ETCD, GITHUB_REGISTERS)))
+    usual, wider = (one.granted(get_github_role(one)[0]) for one in (opened, registers))
     assert {*wider} - {*usual} == {"ecs:RegisterTaskDefinition", "ecs:TagResource", "iam:PassRole"}
     assert "*" not in str(wider["iam:PassRole"])
 
 
 @pytest.mark.extended
 def test_github_role_session_lasts_the_six_hours_that_a_job_may_run(opened: Template) -> None:
-    assert role(opened)[1]["MaxSessionDuration"] == 6 * 3600
+    assert get_github_role(opened)[1]["MaxSessionDuration"] == 6 * 3600
     assert opened.outputs["GitHubRole"]
 
 

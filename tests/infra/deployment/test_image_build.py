@@ -16,11 +16,11 @@ from infra.deployment.buildspec import make_buildspec
 from quorumshift.config import load
 from quorumshift.config.deployment import Build
 from tests.images.buildspec_runner import run_buildspec
-from tests.infra.template import Template, merged
+from tests.infra.template import Template, merge_stacks
 from tests.synthesized import (
+    ACCOUNT_RESTRICTIONS,
     ETCD,
-    GUARDS_NINE,
-    OF_AN_ACCOUNT,
+    NINE_SERVICE_GUARD,
     OTHER_IMAGES,
     ROLLING,
     ROOT,
@@ -28,16 +28,16 @@ from tests.synthesized import (
 )
 
 COMMIT = "0a1b2c3d" * 5
-FIRST, SECOND = f"sha256:{'1' * 64}", f"sha256:{'2' * 64}"
-CENTRAL = "210987654321.dkr.ecr.eu-west-1.amazonaws.com"
-AWS = """#!/bin/sh
+FIRST_DIGEST, SECOND_DIGEST = f"sha256:{'1' * 64}", f"sha256:{'2' * 64}"
+OTHER_REGISTRY = "210987654321.dkr.ecr.eu-west-1.amazonaws.com"
+FAKE_AWS_SCRIPT = """#!/bin/sh
 case "$1 $2" in
 "ecr get-login-password") test "$4" != "${DENIED-none}" && echo "token-$4" ;;
 "ecr describe-images") cat "$TAGS/${6#imageTag=}" 2>/dev/null || exit 254 ;;
 *) exit 2 ;;
 esac
 """
-DOCKER = """#!/bin/sh
+FAKE_DOCKER_SCRIPT = """#!/bin/sh
 case "$1" in
 login) token=$(cat) && test -n "$token" && echo "$5 $token" >>"$TAGS/../logins" ;;
 build) echo >>"$TAGS/../built"; printf '%s\\0' "$@" >"$TAGS/../arguments" ;;
@@ -52,7 +52,7 @@ esac
 """
 
 
-class Building:
+class FakeCodeBuild:
     """Runs builds in ``folder``. The ``tags`` folder is the repository, with one file per tag."""
 
     def __init__(self, folder: Path, template: Template) -> None:
@@ -60,7 +60,7 @@ class Building:
         self.buildspec = json.loads(template.text(project["Source"]["BuildSpec"]))
         self.folder, self.tags = folder, folder / "tags"
         self.tags.mkdir()
-        for name, text in (("aws", AWS), ("docker", DOCKER)):
+        for name, text in (("aws", FAKE_AWS_SCRIPT), ("docker", FAKE_DOCKER_SCRIPT)):
             (folder / name).write_text(text)
             (folder / name).chmod(0o755)
 
@@ -78,7 +78,7 @@ class Building:
         environment = {
             "PATH": f"{self.folder}:{os.environ['PATH']}",
             "TAGS": str(self.tags),
-            "OURS": FIRST,
+            "OURS": FIRST_DIGEST,
             "REGISTRY": "r.example",
             "REPOSITORY": "sample",
             "CODEBUILD_RESOLVED_SOURCE_VERSION": COMMIT,
@@ -96,39 +96,41 @@ class Building:
 
 
 @pytest.fixture
-def building(tmp_path: Path, template: Template) -> Building:
-    return Building(tmp_path, template)
+def building(tmp_path: Path, template: Template) -> FakeCodeBuild:
+    return FakeCodeBuild(tmp_path, template)
 
 
-def test_the_tag_is_the_commit_that_was_checked_out_and_never_moves(building: Building) -> None:
-    assert building.run() == (0, FIRST)
+def test_the_tag_is_the_commit_that_was_checked_out_and_never_moves(
+    building: FakeCodeBuild,
+) -> None:
+    assert building.run() == (0, FIRST_DIGEST)
     assert [file.name for file in building.tags.iterdir()] == [COMMIT]
     # Somebody builds it once more by hand, and wants another tag.
-    assert building.run(OURS=SECOND, IMAGE="r.example/sample:latest") == (0, FIRST)
+    assert building.run(OURS=SECOND_DIGEST, IMAGE="r.example/sample:latest") == (0, FIRST_DIGEST)
     assert [file.name for file in building.tags.iterdir()] == [COMMIT]
     assert building.built == 1
 
 
 def test_build_reports_the_digest_of_a_concurrent_build_that_pushed_first(
-    building: Building,
+    building: FakeCodeBuild,
 ) -> None:
-    assert building.run(OURS=FIRST, ANOTHER=SECOND) == (0, SECOND)
+    assert building.run(OURS=FIRST_DIGEST, ANOTHER=SECOND_DIGEST) == (0, SECOND_DIGEST)
 
 
-def test_a_push_that_fails_fails_the_build(building: Building) -> None:
+def test_a_push_that_fails_fails_the_build(building: FakeCodeBuild) -> None:
     assert building.run(REFUSED="yes") == (1, "")
     assert building.built == 1
 
 
 def test_losing_the_push_to_a_build_with_other_settings_fails_the_build(building):
-    assert building.run(ANOTHER=SECOND, INSPECTED="arm64:") == (1, "")
+    assert building.run(ANOTHER=SECOND_DIGEST, INSPECTED="arm64:") == (1, "")
 
 
 @pytest.mark.parametrize("inspected", ["arm64:", "amd64:0123456789ab", ""])
 def test_an_image_with_other_or_unreadable_settings_is_not_reused(building, inspected):
-    (building.tags / COMMIT).write_text(SECOND)
-    assert building.run(INSPECTED=inspected) == (0, FIRST)
-    assert building.run(INSPECTED=inspected) == (0, FIRST)
+    (building.tags / COMMIT).write_text(SECOND_DIGEST)
+    assert building.run(INSPECTED=inspected) == (0, FIRST_DIGEST)
+    assert building.run(INSPECTED=inspected) == (0, FIRST_DIGEST)
     assert building.built == 1
 
 
@@ -160,14 +162,16 @@ def test_only_settings_that_affect_the_image_rebuild_it(building, changed, archi
     building.buildspec = make_buildspec(Build(**settings), "x86_64")
     building.run()
     building.buildspec = make_buildspec(Build(**settings | changed), architecture)
-    assert building.run() == (0, FIRST)
+    assert building.run() == (0, FIRST_DIGEST)
     assert building.built == builds
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize(("file", "keys"), [(ETCD, OF_AN_ACCOUNT), (ROLLING, GUARDS_NINE)])
+@pytest.mark.parametrize(
+    ("file", "keys"), [(ETCD, ACCOUNT_RESTRICTIONS), (ROLLING, NINE_SERVICE_GUARD)]
+)
 def test_every_build_setting_reaches_the_codebuild_project_its_role_or_docker(tmp_path, file, keys):
-    template = Template(merged(synthesized(file, keys)))
+    template = Template(merge_stacks(synthesized(file, keys)))
     project, connection = template.one("AWS::CodeBuild::Project"), keys["build.connection"]
     assert project["Source"]["Auth"] == {"Type": "CODECONNECTIONS", "Resource": connection}
     assert project["Source"]["GitSubmodulesConfig"] == {"FetchSubmodules": True}
@@ -182,8 +186,8 @@ def test_every_build_setting_reaches_the_codebuild_project_its_role_or_docker(tm
     readable = template.granted(template.target(poll["Role"]))["logs:GetLogEvents"]
     assert any(arn.endswith(f"/aws/codebuild/{project['Name']}:*") for arn in readable)
 
-    building = Building(tmp_path, template)
-    assert building.run() == (0, FIRST)
+    building = FakeCodeBuild(tmp_path, template)
+    assert building.run() == (0, FIRST_DIGEST)
     assert "hunter2" not in building.result.log
     assert (tmp_path / "arguments").read_text().split("\0")[4:-1] == [
         "--file=./Dockerfile",
@@ -195,22 +199,22 @@ def test_every_build_setting_reaches_the_codebuild_project_its_role_or_docker(tm
 
 
 def test_the_build_logs_in_once_to_each_allowed_ecr_registry_with_its_regions_token(building):
-    allowed = [f"{CENTRAL}/base/*", f"{CENTRAL}/proxy", "docker.io/library/nginx"]
+    allowed = [f"{OTHER_REGISTRY}/base/*", f"{OTHER_REGISTRY}/proxy", "docker.io/library/nginx"]
     building.buildspec = make_buildspec(Build(), "x86_64", allowed)
-    assert building.run() == (0, FIRST)
+    assert building.run() == (0, FIRST_DIGEST)
     logins = (building.folder / "logins").read_text().splitlines()
-    assert logins == ["r.example token-", f"{CENTRAL} token-eu-west-1"]
+    assert logins == ["r.example token-", f"{OTHER_REGISTRY} token-eu-west-1"]
 
 
 def test_a_failed_login_to_an_allowed_registry_does_not_fail_the_build(building):
-    building.buildspec = make_buildspec(Build(), "x86_64", [f"{CENTRAL}/proxy"])
-    assert building.run(DENIED="eu-west-1") == (0, FIRST)
-    assert f"\nCould not log in to {CENTRAL}" in building.result.log
+    building.buildspec = make_buildspec(Build(), "x86_64", [f"{OTHER_REGISTRY}/proxy"])
+    assert building.run(DENIED="eu-west-1") == (0, FIRST_DIGEST)
+    assert f"\nCould not log in to {OTHER_REGISTRY}" in building.result.log
 
 
 @pytest.mark.extended
 def test_the_project_can_pull_from_allowed_repositories_but_not_push_to_them():
-    template = Template(merged(synthesized(ETCD, OTHER_IMAGES)))
+    template = Template(merge_stacks(synthesized(ETCD, OTHER_IMAGES)))
     project = template.one("AWS::CodeBuild::Project")
     granted = template.granted(template.target(project["ServiceRole"]))
     (own,) = granted["ecr:PutImage"]
@@ -219,4 +223,4 @@ def test_the_project_can_pull_from_allowed_repositories_but_not_push_to_them():
             "eu-west-1:210987654321:repository/built",
             "us-east-1:123456789012:repository/team/*",
         }
-    assert f"--password-stdin {CENTRAL}" in template.text(project["Source"]["BuildSpec"])
+    assert f"--password-stdin {OTHER_REGISTRY}" in template.text(project["Source"]["BuildSpec"])

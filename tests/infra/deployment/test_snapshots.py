@@ -9,8 +9,8 @@ import pytest
 from quorumshift.function_specs import FUNCTIONS
 from quorumshift.names import RECOVER, Names
 from quorumshift.states import SAVE_SNAPSHOT
-from tests.infra.deployment.resources import functions, role
-from tests.infra.template import Template, merged
+from tests.infra.deployment.resources import get_function_role, index_functions_by_name
+from tests.infra.template import Template, merge_stacks
 from tests.synthesized import DAILY_SNAPSHOTS, ETCD, SECURED, synthesized
 
 pytestmark = pytest.mark.extended
@@ -22,7 +22,7 @@ VARIABLE = "QUORUMSHIFT_SNAPSHOTS"
 @pytest.fixture(scope="module")
 def saving() -> Template:
     """The sample service's template, with ``raft.snapshot_days = 30``."""
-    return Template(merged(synthesized(ETCD, SECURED)))
+    return Template(merge_stacks(synthesized(ETCD, SECURED)))
 
 
 def test_snapshot_bucket_is_private_encrypted_retained_and_expires_old_snapshots(
@@ -39,7 +39,9 @@ def test_snapshot_bucket_is_private_encrypted_retained_and_expires_old_snapshots
     assert (rule["ExpirationInDays"], rule["Status"]) == (30, "Enabled")
     assert rule["AbortIncompleteMultipartUpload"] == {"DaysAfterInitiation": 1}
     assert saving.resources[name]["DeletionPolicy"] == "RetainExceptOnCreate"
-    variables = functions(saving)[NAMES.function(SAVE_SNAPSHOT)]["Environment"]["Variables"]
+    variables = index_functions_by_name(saving)[NAMES.function(SAVE_SNAPSHOT)]["Environment"][
+        "Variables"
+    ]
     assert saving.target(variables[VARIABLE]) == name
     assert "BucketName" not in bucket, "a stack that is made again needs another one"
 
@@ -50,7 +52,7 @@ def test_only_save_snapshot_may_write_to_the_bucket_and_only_recover_may_read(
     may = {
         state: {one: where for one, where in found.items() if one.startswith("s3:")}
         for state in FUNCTIONS
-        for found in [saving.granted(role(saving, state))]
+        for found in [saving.granted(get_function_role(saving, state))]
     }
     (where,) = {tuple(resources) for resources in may[SAVE_SNAPSHOT].values()}
     where_it_is = list(where)
@@ -65,17 +67,17 @@ def test_only_save_snapshot_may_write_to_the_bucket_and_only_recover_may_read(
 
 def test_without_snapshots_there_is_no_bucket(template: Template) -> None:
     assert not [name for name in template.of("AWS::S3::Bucket") if "SnapshotBucket" in name]
-    for function in functions(template).values():
+    for function in index_functions_by_name(template).values():
         assert VARIABLE not in function["Environment"]["Variables"]
 
 
 def test_daily_snapshots_never_expire_in_s3_and_save_snapshot_may_delete_only_those() -> None:
     """Other snapshots' keys start with a date, so the prefix ``2`` matches them but not
     ``daily/``."""
-    daily = Template(merged(synthesized(ETCD, DAILY_SNAPSHOTS)))
+    daily = Template(merge_stacks(synthesized(ETCD, DAILY_SNAPSHOTS)))
     (bucket,) = (one for name, one in daily.of("AWS::S3::Bucket").items() if "Snapshot" in name)
     rules = bucket["LifecycleConfiguration"]["Rules"]
     assert [rule["Prefix"] for rule in rules if "ExpirationInDays" in rule] == ["2"]
-    (deletable,) = daily.granted(role(daily, SAVE_SNAPSHOT))["s3:DeleteObject"]
+    (deletable,) = daily.granted(get_function_role(daily, SAVE_SNAPSHOT))["s3:DeleteObject"]
     assert deletable.endswith("/daily/*")
     assert NAMES.backup in [one["Name"] for one in daily.of("AWS::Scheduler::Schedule").values()]

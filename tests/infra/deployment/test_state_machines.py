@@ -14,10 +14,10 @@ import pytest
 
 from quorumshift.names import Names
 from quorumshift.states import DEPLOY, HANDOVER, list_function_names
-from tests.infra.deployment.resources import function_of, machine
+from tests.infra.deployment.resources import get_state_machine, resolve_function_name
 from tests.infra.template import Template
 from tests.synthesized import ROOT
-from tests.workflows.interpreter import type_of
+from tests.workflows.interpreter import get_state_type
 
 GOLDEN = ROOT / "workflows" / "golden"
 NAMES = Names("sample")
@@ -30,7 +30,7 @@ MACHINES = {
 @pytest.mark.parametrize("name", MACHINES)
 def test_the_definition_is_the_golden_file(template: Template, name: str) -> None:
     text = (GOLDEN / MACHINES[name][1]).read_text(encoding="utf-8")
-    assert json.loads(machine(template, name)["DefinitionString"]) == json.loads(text)
+    assert json.loads(get_state_machine(template, name)["DefinitionString"]) == json.loads(text)
 
 
 @pytest.mark.parametrize("name", MACHINES)
@@ -39,16 +39,16 @@ def test_each_task_state_invokes_the_function_of_the_same_name(
 ) -> None:
     """Two polling states reuse another state's function. ``Waits`` and ``SendToken`` aren't
     functions."""
-    properties = machine(template, name)
+    properties = get_state_machine(template, name)
     substitutions = {
-        state: function_of(template, value)
+        state: resolve_function_name(template, value)
         for state, value in properties["DefinitionSubstitutions"].items()
         if state not in ("Waits", "SendToken")
     }
     assert substitutions == {state: NAMES.function(state) for state in MACHINES[name][0]}
     states = json.loads(properties["DefinitionString"])["States"]
     resources = {
-        state: body["Resource"] for state, body in states.items() if type_of(body) == "Task"
+        state: body["Resource"] for state, body in states.items() if get_state_type(body) == "Task"
     }
     if name == NAMES.deploy:
         assert resources.pop("PollOtherSteps") == "${ClaimService}"
@@ -62,7 +62,7 @@ def test_each_task_state_invokes_the_function_of_the_same_name(
 def test_state_machine_may_use_only_its_own_functions_and_queue(
     template: Template, name: str
 ) -> None:
-    properties = machine(template, name)
+    properties = get_state_machine(template, name)
     granted = template.granted(template.target(properties["RoleArn"]))
     arns = {
         key: f"<{template.target(value)}.Arn>"
@@ -75,7 +75,7 @@ def test_state_machine_may_use_only_its_own_functions_and_queue(
 
 @pytest.mark.parametrize("name", MACHINES)
 def test_executions_are_traced_and_logged_without_their_data(template: Template, name: str) -> None:
-    properties = machine(template, name)
+    properties = get_state_machine(template, name)
     assert properties["StateMachineType"] == "STANDARD"
     assert properties["TracingConfiguration"] == {"Enabled": True}
     assert properties["LoggingConfiguration"]["Level"] == "ALL"
@@ -96,11 +96,11 @@ def test_the_watchdog_is_called_after_unsuccessful_executions(
         f"arn:aws:states:us-east-1:123456789012:stateMachine:{name}"
     ]
     (target,) = rule["Targets"]
-    assert function_of(template, target["Arn"]) == "sample-watchdog"
+    assert resolve_function_name(template, target["Arn"]) == "sample-watchdog"
     (permission,) = [
         each
         for each in template.of("AWS::Lambda::Permission").values()
         if template.target(each["SourceArn"]) == logical_id
     ]
     assert permission["Principal"] == "events.amazonaws.com"
-    assert function_of(template, permission["FunctionName"]) == "sample-watchdog"
+    assert resolve_function_name(template, permission["FunctionName"]) == "sample-watchdog"

@@ -17,7 +17,7 @@ import pytest
 from awsstage.eventbridge.schedules import parse_schedule_expression
 from quorumshift.domain.request.request import parse_request
 from quorumshift.names import PING
-from tests.infra.deployment.resources import machine
+from tests.infra.deployment.resources import get_state_machine
 from tests.infra.template import Template
 
 
@@ -79,7 +79,7 @@ def test_every_function_is_invoked_at_least_three_times_in_14_days(which, reques
     target = schedule["Target"]
     arn = template.text(target["Arn"])
     assert template.granted(template.target(target["RoleArn"])) == {"states:StartExecution": [arn]}
-    pings = machine(template, arn.rpartition(":")[2])
+    pings = get_state_machine(template, arn.rpartition(":")[2])
     allowed = template.granted(template.target(pings["RoleArn"]))["lambda:InvokeFunction"]
     definition = json.loads(pings["DefinitionString"])
     unpinged = dict(template.deploying_functions())

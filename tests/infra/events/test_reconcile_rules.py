@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.infra.deployment.resources import function_of
+from tests.infra.deployment.resources import resolve_function_name
 from tests.infra.template import Template
 from tests.synthesized import ETCD, WITHOUT_RECONCILE, synthesized
 
@@ -12,7 +12,7 @@ DEPLOY = "arn:aws:states:us-east-1:123456789012:stateMachine:sample-deploy"
 HANDOVER = "arn:aws:states:us-east-1:123456789012:stateMachine:sample-handover"
 
 
-def pattern(template: Template, name: str) -> tuple[list[str], dict[str, list[str]]]:
+def get_event_pattern(template: Template, name: str) -> tuple[list[str], dict[str, list[str]]]:
     """Return a rule's ``source`` and ``detail`` patterns, and check that it targets only
     Reconcile."""
     (rule,) = [
@@ -21,7 +21,7 @@ def pattern(template: Template, name: str) -> tuple[list[str], dict[str, list[st
         if candidate["Name"] == name
     ]
     (target,) = rule["Targets"]
-    assert function_of(template, target["Arn"]) == "sample-reconcile"
+    assert resolve_function_name(template, target["Arn"]) == "sample-reconcile"
     detail = {
         key: [template.text(value) for value in values]
         for key, values in rule["EventPattern"].get("detail", {}).items()
@@ -32,7 +32,7 @@ def pattern(template: Template, name: str) -> tuple[list[str], dict[str, list[st
 def test_reconcile_is_invoked_when_a_task_of_the_service_starts_or_stops(
     template: Template,
 ) -> None:
-    source, detail = pattern(template, "sample-tasks")
+    source, detail = get_event_pattern(template, "sample-tasks")
     assert source == ["aws.ecs"]
     assert detail == {
         "clusterArn": ["arn:aws:ecs:us-east-1:123456789012:cluster/sample-cluster"],
@@ -45,7 +45,7 @@ def test_reconcile_is_invoked_for_ecs_service_actions_of_this_service_only(
     template: Template,
 ) -> None:
     """For example, ECS reports that it can't scale in because every task is protected."""
-    assert pattern(template, "sample-service") == (["aws.ecs"], {})
+    assert get_event_pattern(template, "sample-service") == (["aws.ecs"], {})
     rules = template.of("AWS::Events::Rule").values()
     (rule,) = [each for each in rules if each["Name"] == "sample-service"]
     assert rule["EventPattern"]["detail-type"] == ["ECS Service Action"]
@@ -64,7 +64,7 @@ def test_reconcile_is_invoked_for_ecs_service_actions_of_this_service_only(
 def test_reconcile_is_invoked_when_a_deployment_ends_or_a_handover_succeeds(
     template: Template, rule: str, machine: str, ends: set[str]
 ) -> None:
-    source, detail = pattern(template, rule)
+    source, detail = get_event_pattern(template, rule)
     assert source == ["aws.states"]
     assert detail["stateMachineArn"] == [machine]
     assert set(detail["status"]) == ends

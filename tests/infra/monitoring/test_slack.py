@@ -18,7 +18,7 @@ NAMES = Names("snaketron-prod")
 (SECRET,) = SLACK_SECRET.values()
 
 
-def slack(template: Template) -> tuple[str, dict[str, Any]]:
+def get_slack_function(template: Template) -> tuple[str, dict[str, Any]]:
     """Return the function's logical ID and properties."""
     (function,) = [
         entry
@@ -28,7 +28,7 @@ def slack(template: Template) -> tuple[str, dict[str, Any]]:
     return function
 
 
-def queue(template: Template) -> str:
+def get_dead_letter_queue(template: Template) -> str:
     (queue_id,) = (
         name for name in template.of("AWS::SQS::Queue") if name.startswith("DeadLetters")
     )
@@ -38,20 +38,20 @@ def queue(template: Template) -> str:
 def test_slack_function_subscribes_to_the_topic_with_a_dead_letter_queue(
     snaketron: Template,
 ) -> None:
-    function, _ = slack(snaketron)
+    function, _ = get_slack_function(snaketron)
     (topic,) = snaketron.of("AWS::SNS::Topic")
     (heard,) = snaketron.of("AWS::SNS::Subscription").values()
     assert (heard["Protocol"], snaketron.target(heard["Endpoint"])) == ("lambda", function)
     assert snaketron.target(heard["TopicArn"]) == topic
     kept = heard["RedrivePolicy"]["deadLetterTargetArn"]
-    assert snaketron.target(kept) == queue(snaketron)
+    assert snaketron.target(kept) == get_dead_letter_queue(snaketron)
     (own,) = [
         each
         for each in snaketron.of("AWS::Lambda::EventInvokeConfig").values()
         if snaketron.target(each["FunctionName"]) == function
     ]
     failed = own["DestinationConfig"]["OnFailure"]["Destination"]
-    assert snaketron.target(failed) == queue(snaketron)
+    assert snaketron.target(failed) == get_dead_letter_queue(snaketron)
     assert "MaximumRetryAttempts" not in own, "Lambda's two further tries are wanted here"
     callers = [
         (each["Principal"], snaketron.target(each["SourceArn"]))
@@ -73,7 +73,7 @@ def test_slack_function_subscribes_to_the_topic_with_a_dead_letter_queue(
 def test_slack_function_may_only_read_its_secret_log_trace_and_send_dead_letters(
     snaketron: Template,
 ) -> None:
-    _, function = slack(snaketron)
+    _, function = get_slack_function(snaketron)
     granted = snaketron.granted(snaketron.target(function["Role"]))
     assert granted.pop("secretsmanager:GetSecretValue") == [
         f"arn:aws:secretsmanager:us-east-1:123456789012:secret:{SECRET}-??????"
@@ -96,7 +96,7 @@ def test_only_the_slack_function_may_read_the_webhook_secret(snaketron: Template
         for name, statement in snaketron.statements()
         if SECRET in json.dumps(statement["Resource"])
     }
-    assert readers == {snaketron.target(slack(snaketron)[1]["Role"])}
+    assert readers == {snaketron.target(get_slack_function(snaketron)[1]["Role"])}
 
 
 def test_no_slack_function_is_created_without_a_webhook_secret(template: Template) -> None:

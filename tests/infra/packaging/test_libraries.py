@@ -48,10 +48,10 @@ FILES = {
 @pytest.fixture
 def checkout(tmp_path: Path) -> Path:
     """A folder with a fake uv that succeeds, and records its arguments in the file ``calls``."""
-    return with_uv(tmp_path, 0)
+    return install_fake_uv(tmp_path, 0)
 
 
-def with_uv(folder: Path, status: int) -> Path:
+def install_fake_uv(folder: Path, status: int) -> Path:
     uv = folder / ".tools" / "uv"
     uv.parent.mkdir()
     calls = str(folder / "calls")
@@ -81,20 +81,20 @@ def test_layer_requirements_file_matches_uv_lock() -> None:
 def test_the_listed_libraries_are_installed_for_lambda(checkout: Path, tmp_path: Path) -> None:
     libraries.build_layer(checkout, tmp_path / "layer")
     (install,) = [json.loads(line) for line in (checkout / "calls").read_text().splitlines()]
-    assert option(install, "--requirements") == str(libraries.REQUIREMENTS_FILE)
-    assert option(install, "--python-version") == "3.12"
-    assert option(install, "--python-platform") == "aarch64-manylinux2014"
-    assert option(install, "--only-binary") == ":all:"
+    assert get_option_value(install, "--requirements") == str(libraries.REQUIREMENTS_FILE)
+    assert get_option_value(install, "--python-version") == "3.12"
+    assert get_option_value(install, "--python-platform") == "aarch64-manylinux2014"
+    assert get_option_value(install, "--only-binary") == ":all:"
     assert "--require-hashes" in install
 
 
 def test_x86_64_layer_is_built_from_x86_64_wheels(checkout: Path, tmp_path: Path) -> None:
     libraries.build_layer(checkout, tmp_path / "layer", "x86_64")
     install = json.loads((checkout / "calls").read_text().splitlines()[-1])
-    assert option(install, "--python-platform") == "x86_64-manylinux2014"
+    assert get_option_value(install, "--python-platform") == "x86_64-manylinux2014"
 
 
-def option(command: list[str], name: str) -> str:
+def get_option_value(command: list[str], name: str) -> str:
     return command[command.index(name) + 1]
 
 
@@ -113,7 +113,7 @@ def test_files_that_differ_between_machines_are_left_out(checkout: Path, tmp_pat
 
 def test_uv_failure_is_reported_with_its_exit_status_and_leaves_no_layer(tmp_path: Path) -> None:
     with pytest.raises(libraries.CannotBuild, match=r"uv pip install` exited with status 3"):
-        libraries.build_layer(with_uv(tmp_path, 3), tmp_path / "layer")
+        libraries.build_layer(install_fake_uv(tmp_path, 3), tmp_path / "layer")
     assert not (tmp_path / "layer").exists()
 
 

@@ -28,8 +28,8 @@ from tests.handlers import HANDLERS
 from tests.sample import SETTINGS, SNAKETRON
 from tests.synthesized import ROOT, SHIPPED
 
-MOST_BYTES = 3_450_000
-ISOLATED = """
+MAX_ZIP_BYTES = 3_450_000
+RESTRICTED_IMPORTS_SCRIPT = """
 import sys
 package, allowed, code = sys.argv[1:]
 allowed = {"quorumshift", "tasks", *allowed.split(",")}
@@ -64,10 +64,10 @@ def zipped(tmp_path_factory: pytest.TempPathFactory) -> Path:
     return write_code_zip(ROOT, tmp_path_factory.mktemp("package") / "functions.zip")
 
 
-def run_from(zipped: Path, code: str, allowed=(), settings=SETTINGS) -> None:
+def run_from_zip(zipped: Path, code: str, allowed=(), settings=SETTINGS) -> None:
     """Run ``code`` with the zip, the standard library and the ``allowed`` libraries alone."""
     result = subprocess.run(
-        [sys.executable, "-I", "-c", ISOLATED, zipped, ",".join(allowed), code],
+        [sys.executable, "-I", "-c", RESTRICTED_IMPORTS_SCRIPT, zipped, ",".join(allowed), code],
         capture_output=True,
         text=True,
         cwd=zipped.parent,
@@ -82,7 +82,7 @@ def test_every_handler_imports_from_the_zip_and_loads_no_library(zipped: Path) -
     """An engine's own handlers may load botocore with its adapters; Lambda's runtime has it."""
     usual = {get_handler_module(name) for name in HANDLERS.values()} & HANDLERS.keys()
     for modules, allowed in ((usual, ()), (HANDLERS.keys() - usual, BOTOCORE)):
-        run_from(zipped, "\n".join(f"from {one} import handler" for one in modules), allowed)
+        run_from_zip(zipped, "\n".join(f"from {one} import handler" for one in modules), allowed)
 
 
 @pytest.mark.extended
@@ -93,7 +93,7 @@ import tasks.check_update
 from quorumshift.updates.requests import read_checked_keys
 assert read_checked_keys({as_stored(load(file))!r}).layout
 """
-    run_from(zipped, code, BOTOCORE)
+    run_from_zip(zipped, code, BOTOCORE)
 
 
 @pytest.mark.slow
@@ -114,13 +114,13 @@ for part in {parts}:
     getattr(wiring(), part)
 client("sns").meta
 """
-    run_from(zipped, code, (*BOTOCORE, *layer), settings)
+    run_from_zip(zipped, code, (*BOTOCORE, *layer), settings)
 
 
 def test_zip_is_small_and_import_linter_bars_handlers_from_the_omitted_packages(
     zipped: Path,
 ) -> None:
-    assert zipped.stat().st_size <= MOST_BYTES
+    assert zipped.stat().st_size <= MAX_ZIP_BYTES
     lacking = {f"quorumshift.{name}" for name in NOT_FOR_LAMBDA}
     inside = {".".join(name.split("/")[:2]) for name in zipfile.ZipFile(zipped).namelist()}
     assert not inside & lacking

@@ -63,10 +63,10 @@ _IDLE_RECONCILER = (
     "tests/workflows/test_periodic_cleanup.py shows each action"
 )
 
-EVERYWHERE: Mapping[str, str] = dict.fromkeys(TRACING, _LAMBDA)
+COMMON_REASONS: Mapping[str, str] = dict.fromkeys(TRACING, _LAMBDA)
 """Granted to every function."""
 
-IN_THE_NETWORK: Mapping[str, str] = {
+VPC_REASONS: Mapping[str, str] = {
     **dict.fromkeys(NETWORK_INTERFACES, _LAMBDA),
     "kms:Decrypt": "Secrets Manager itself does this, if the secret has a key of the team's own",
 }
@@ -126,7 +126,7 @@ _SPECS = FUNCTIONS_OF["codedeploy"]
 _MAKE_ROOM_ACTIONS = [strip_grant_suffix(action) for action in _SPECS["MakeRoom"].actions]
 _SNAPSHOT_ACTIONS, _RECOVER_ACTIONS = _SPECS[SAVE_SNAPSHOT].actions, _SPECS[RECOVER].actions
 
-OWN: Mapping[str, Mapping[str, str]] = {
+REASONS_BY_FUNCTION: Mapping[str, Mapping[str, str]] = {
     "RegisterTaskDefinition": {
         "codedeploy:BatchGetDeployments": _PREVIOUS,
         "codedeploy:ListDeployments": _PREVIOUS,
@@ -253,9 +253,9 @@ OWN: Mapping[str, Mapping[str, str]] = {
 """Function → action → reason."""
 
 
-def unused(name: str) -> dict[str, str]:
+def get_unused_grant_reasons(name: str) -> dict[str, str]:
     """Map each of a function's unused actions to the reason why it's granted."""
-    reasons = {**EVERYWHERE, **OWN.get(name, {})}
+    reasons = {**COMMON_REASONS, **REASONS_BY_FUNCTION.get(name, {})}
     if _SPECS[name].reaches_nodes:
-        reasons |= IN_THE_NETWORK
+        reasons |= VPC_REASONS
     return reasons

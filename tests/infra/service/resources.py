@@ -5,13 +5,13 @@ from __future__ import annotations
 from tests.infra.template import Template
 
 
-def groups(template: Template) -> dict[str, str]:
+def index_target_groups(template: Template) -> dict[str, str]:
     """Map each target group's name to its logical ID."""
     target_groups = template.of("AWS::ElasticLoadBalancingV2::TargetGroup")
     return {properties["Name"]: name for name, properties in target_groups.items()}
 
 
-def admitted(template, group):
+def index_ingress_sources(template, group):
     """Map each of a security group's open ports to the CIDR ranges and groups that may connect."""
     (name,) = (
         logical_id for logical_id in template.of("AWS::EC2::SecurityGroup") if group in logical_id

@@ -14,7 +14,7 @@ import pytest
 
 from quorumshift.domain.handover.steps import DEPARTURE_SECONDS
 from quorumshift.domain.request.provenance import RECORD_LABEL
-from tests.infra.template import Template, as_list, merged
+from tests.infra.template import Template, as_list, merge_stacks
 from tests.synthesized import ETCD, OTHER_IMAGES, SECURED, synthesized
 
 
@@ -116,7 +116,7 @@ def test_task_definition_has_the_configured_size_image_ports_and_health_check(
 
 @pytest.mark.extended
 def test_health_path_with_a_query_string_is_quoted_only_in_the_shell_command() -> None:
-    template = Template(merged(synthesized(ETCD, SECURED)))
+    template = Template(merge_stacks(synthesized(ETCD, SECURED)))
     (container,) = template.one("AWS::ECS::TaskDefinition")["ContainerDefinitions"]
     path = "/health?serializable=true&exclude=NOSPACE"
     assert container["HealthCheck"]["Command"][1] == (
@@ -147,7 +147,7 @@ def test_secrets_come_from_secrets_manager_and_never_as_plain_variables(
     "verb", ["BatchCheckLayerAvailability", "BatchGetImage", "GetDownloadUrlForLayer"]
 )
 def test_tasks_may_pull_from_their_own_and_every_allowed_ecr_repository(verb: str) -> None:
-    template = Template(merged(synthesized(ETCD, OTHER_IMAGES)))
+    template = Template(merge_stacks(synthesized(ETCD, OTHER_IMAGES)))
     role = template.target(template.one("AWS::ECS::TaskDefinition")["ExecutionRoleArn"])
     assert {
         template.text(resource)

@@ -14,35 +14,35 @@ from typing import Any
 import pytest
 
 from quorumshift.config import load
-from tests.infra.service.resources import groups
-from tests.infra.template import Template, metrics_of
+from tests.infra.service.resources import index_target_groups
+from tests.infra.template import Template, list_alarm_metrics
 from tests.synthesized import SNAKETRON
 
 
-def listeners(template: Template) -> dict[int, tuple[str, dict[str, Any]]]:
+def index_listeners_by_port(template: Template) -> dict[int, tuple[str, dict[str, Any]]]:
     """Map each listener's port to its logical ID and properties."""
     resources = template.of("AWS::ElasticLoadBalancingV2::Listener")
     return {properties["Port"]: (name, properties) for name, properties in resources.items()}
 
 
-def alarms(template: Template) -> dict[str, dict[str, Any]]:
+def index_target_group_alarms(template: Template) -> dict[str, dict[str, Any]]:
     """Map the logical ID of each target group alarm to its properties."""
     resources = template.of("AWS::CloudWatch::Alarm")
     return {
         name: properties
         for name, properties in resources.items()
-        if metrics_of(properties)[0]["Namespace"] == "AWS/ApplicationELB"
+        if list_alarm_metrics(properties)[0]["Namespace"] == "AWS/ApplicationELB"
     }
 
 
 @pytest.mark.parametrize("port", [8080, 9090])
 def test_each_listener_forwards_to_both_groups_by_weight(template: Template, port: int) -> None:
-    (action,) = listeners(template)[port][1]["DefaultActions"]
+    (action,) = index_listeners_by_port(template)[port][1]["DefaultActions"]
     weights = {
         template.target(each["TargetGroupArn"]): each["Weight"]
         for each in action["ForwardConfig"]["TargetGroups"]
     }
-    names = groups(template)
+    names = index_target_groups(template)
     assert weights == {names["sample-blue"]: 100, names["sample-green"]: 0}
     assert action["ForwardConfig"]["TargetGroupStickinessConfig"] == {
         "Enabled": True,  # AWS requires it, because the groups are sticky themselves
@@ -99,7 +99,7 @@ def test_in_production_each_zone_has_its_own_nat_gateway(snaketron: Template) ->
 def test_a_listener_with_a_certificate_has_the_recommended_tls_policy(
     snaketron: Template, port: int
 ) -> None:
-    _, listener = listeners(snaketron)[port]
+    _, listener = index_listeners_by_port(snaketron)[port]
     assert listener["Protocol"] == "HTTPS"
     assert listener["Certificates"] == [
         {"CertificateArn": load(SNAKETRON).load_balancer.certificate}
@@ -108,7 +108,7 @@ def test_a_listener_with_a_certificate_has_the_recommended_tls_policy(
 
 
 def test_http_is_redirected_to_https(snaketron: Template) -> None:
-    _, listener = listeners(snaketron)[80]
+    _, listener = index_listeners_by_port(snaketron)[80]
     (action,) = listener["DefaultActions"]
     assert (listener["Protocol"], action["Type"]) == ("HTTP", "redirect")
     assert action["RedirectConfig"] == {
@@ -139,7 +139,9 @@ def test_test_and_production_urls_use_https_and_checks_use_the_configured_host(
 
 def test_both_listeners_use_http_when_plain_http_is_set(template: Template) -> None:
     """The sample service sets ``load_balancer.plain_http``."""
-    assert {port: each["Protocol"] for port, (_, each) in listeners(template).items()} == {
+    assert {
+        port: each["Protocol"] for port, (_, each) in index_listeners_by_port(template).items()
+    } == {
         8080: "HTTP",
         9090: "HTTP",
     }
@@ -158,7 +160,7 @@ def test_raft_ports_are_closed_to_the_load_balancer(template: Template) -> None:
 
 def test_both_target_groups_have_alarms_that_ignore_missing_data(template: Template) -> None:
     seen = set()
-    for alarm in alarms(template).values():
+    for alarm in index_target_group_alarms(template).values():
         assert alarm["TreatMissingData"] == "notBreaching"
         assert alarm["EvaluationPeriods"] == 2
         assert alarm["ComparisonOperator"] == "GreaterThanThreshold"
@@ -172,7 +174,7 @@ def test_both_target_groups_have_alarms_that_ignore_missing_data(template: Templ
             seen.add((group, metric["MetricName"], stat["Stat"], alarm["Threshold"]))
     assert seen == {
         (group, *rule)
-        for group in groups(template).values()
+        for group in index_target_groups(template).values()
         for rule in (
             ("TargetResponseTime", "Average", 1),
             ("HTTPCode_Target_5XX_Count", "Sum", 5),
@@ -187,14 +189,14 @@ def test_deployment_group_refers_to_both_listeners_and_both_target_groups(
 ) -> None:
     group = template.one("AWS::CodeDeploy::DeploymentGroup")
     (pair,) = group["LoadBalancerInfo"]["TargetGroupPairInfoList"]
-    found = listeners(template)
+    found = index_listeners_by_port(template)
     assert [template.target(each) for each in pair["ProdTrafficRoute"]["ListenerArns"]] == [
         found[8080][0]
     ]
     assert [template.target(each) for each in pair["TestTrafficRoute"]["ListenerArns"]] == [
         found[9090][0]
     ]
-    assert {each["Name"] for each in pair["TargetGroups"]} == set(groups(template))
+    assert {each["Name"] for each in pair["TargetGroups"]} == set(index_target_groups(template))
 
 
 def test_the_deployment_group_rolls_back_and_watches_every_alarm(template: Template) -> None:
@@ -207,7 +209,7 @@ def test_the_deployment_group_rolls_back_and_watches_every_alarm(template: Templ
     }
     watched = {template.target(each["Name"]) for each in group["AlarmConfiguration"]["Alarms"]}
     assert group["AlarmConfiguration"]["Enabled"] is True
-    assert watched == set(alarms(template))
+    assert watched == set(index_target_group_alarms(template))
 
 
 def test_deployment_group_waits_five_minutes_before_terminating_blue(template: Template) -> None:

@@ -10,8 +10,8 @@ import json
 
 import pytest
 
-from tests.infra.service.resources import admitted
-from tests.infra.template import Template, merged
+from tests.infra.service.resources import index_ingress_sources
+from tests.infra.template import Template, merge_stacks
 from tests.synthesized import SMALLEST, STOCK, STOCK_BY_ECS, synthesized
 
 pytestmark = pytest.mark.extended
@@ -26,7 +26,7 @@ def keys(request):
 
 @pytest.fixture(scope="module")
 def stock(keys):
-    return Template(merged(synthesized(SMALLEST, keys)))
+    return Template(merge_stacks(synthesized(SMALLEST, keys)))
 
 
 def test_the_tasks_register_in_cloud_map(stock, keys):
@@ -81,12 +81,12 @@ def test_only_the_vpc_reaches_an_internal_load_balancer(stock, keys):
     subnets = stock.one("AWS::ECS::Service")["NetworkConfiguration"]["AwsvpcConfiguration"]
     assert (balancer["Scheme"], balancer["Subnets"]) == ("internal", subnets["Subnets"])
     ranges = set(keys.get("adopt.vpc_ranges") or [stock.one("AWS::EC2::VPC")["CidrBlock"]])
-    opened = admitted(stock, "Balancer")
+    opened = index_ingress_sources(stock, "Balancer")
     assert opened.pop(9090) == {"Functions"}
     assert opened.pop(8080) == ranges
     assert opened.pop(80, ranges) == ranges
     assert not opened
-    assert admitted(stock, "Tasks") == {
+    assert index_ingress_sources(stock, "Tasks") == {
         8080: {"Balancer", "Functions", *ranges},
         2379: {"Tasks", "Functions"},
         2380: {"Tasks"},
@@ -101,7 +101,7 @@ def test_rehearsal_command_does_not_appear_in_the_template(stock):
 
 
 def test_grpc_target_groups_accept_any_status_and_the_test_traffic_hook_uses_grpc():
-    grpc = Template(merged(synthesized(SMALLEST, STOCK_BY_ECS)))
+    grpc = Template(merge_stacks(synthesized(SMALLEST, STOCK_BY_ECS)))
     groups = grpc.of("AWS::ElasticLoadBalancingV2::TargetGroup").values()
     assert [(one["ProtocolVersion"], one["HealthCheckPath"], one["Matcher"]) for one in groups] == [
         ("GRPC", "/AWS.ALB/healthcheck", {"GrpcCode": "0-99"})

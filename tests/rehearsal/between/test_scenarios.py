@@ -11,9 +11,17 @@ import re
 import pytest
 
 from quorumshift.config import load
-from quorumshift_rehearsal.between_deployments.course import without_deployment
-from quorumshift_rehearsal.between_deployments.picture import End, Picture, Task
-from quorumshift_rehearsal.between_deployments.scenarios import SCENARIOS, parse_scenario, table
+from quorumshift_rehearsal.between_deployments.scenario_run import build_scenario_mode
+from quorumshift_rehearsal.between_deployments.scenarios import (
+    SCENARIOS,
+    format_scenario_table,
+    parse_scenario,
+)
+from quorumshift_rehearsal.between_deployments.service_state import (
+    ExpectedState,
+    ServiceState,
+    Task,
+)
 from quorumshift_rehearsal.options import Options
 from quorumshift_rehearsal.samples import ETCD, SNAKETRON, Sample
 
@@ -22,61 +30,77 @@ pytestmark = pytest.mark.extended
 ZONES = "abc"
 
 
-def picture(*addresses: str, leader: str | None = "", **changed: object) -> Picture:
+def make_cluster_picture(
+    *addresses: str, leader: str | None = "", **changed: object
+) -> ServiceState:
     """Return a cluster of locked voters, spread over three zones. The first is the leader by
     default."""
     tasks = [Task(address, ZONES[n % 3], locked=True) for n, address in enumerate(addresses)]
     leader = addresses[0] if leader == "" else leader
     values = {"tasks": tuple(tasks), "voters": frozenset(addresses), "leader": leader}
-    return Picture(**(values | changed))
+    return ServiceState(**(values | changed))
 
 
 def test_healthy_cluster_matches_the_expected_end_state() -> None:
-    assert End(3, spread=True).lacks(picture("1", "2", "3")) == ""
+    assert ExpectedState(3, spread=True).explain_mismatch(make_cluster_picture("1", "2", "3")) == ""
 
 
 @pytest.mark.parametrize(
     ("seen", "lacks"),
     [
-        (picture("1", "2"), "2 tasks are running instead of 3"),
-        (picture("1", "2", "3", voters=frozenset("1234")), "4 is a voter but has no task"),
-        (picture("1", "2", "3", voters=frozenset("12")), "3 is running but is not a voter"),
-        (picture("1", "2", "3", silent=frozenset("2")), "2 is not responding"),
+        (make_cluster_picture("1", "2"), "2 tasks are running instead of 3"),
         (
-            picture("1", "2", "3", ending=frozenset("1")),
+            make_cluster_picture("1", "2", "3", voters=frozenset("1234")),
+            "4 is a voter but has no task",
+        ),
+        (
+            make_cluster_picture("1", "2", "3", voters=frozenset("12")),
+            "3 is running but is not a voter",
+        ),
+        (make_cluster_picture("1", "2", "3", silent=frozenset("2")), "2 is not responding"),
+        (
+            make_cluster_picture("1", "2", "3", ending=frozenset("1")),
             "1 should have stopped but is still running",
         ),
-        (picture("1", "2", "3", leader=None), "there is no leader"),
+        (make_cluster_picture("1", "2", "3", leader=None), "there is no leader"),
         (
-            picture("1", "2", "3", tasks=tuple(Task(each, each, each != "2") for each in "123")),
+            make_cluster_picture(
+                "1", "2", "3", tasks=tuple(Task(each, each, each != "2") for each in "123")
+            ),
             "2 is a voter but is not locked",
         ),
     ],
 )
-def test_each_difference_from_the_end_state_is_described(seen: Picture, lacks: str) -> None:
-    assert End(3).lacks(seen) == lacks
+def test_each_difference_from_the_end_state_is_described(seen: ServiceState, lacks: str) -> None:
+    assert ExpectedState(3).explain_mismatch(seen) == lacks
 
 
 def test_end_state_can_require_an_unlocked_non_voting_task() -> None:
-    some = End(4, voters=3)
+    some = ExpectedState(4, voters=3)
     tasks = tuple(Task(address, "a", address != "4") for address in "1234")
-    assert some.lacks(picture(*"1234", tasks=tasks, voters=frozenset("123"))) == ""
-    assert some.lacks(picture(*"1234", tasks=tasks)) == (
+    assert (
+        some.explain_mismatch(make_cluster_picture(*"1234", tasks=tasks, voters=frozenset("123")))
+        == ""
+    )
+    assert some.explain_mismatch(make_cluster_picture(*"1234", tasks=tasks)) == (
         "4 tasks are voters instead of 3; 4 is a voter but is not locked"
     )
-    idle = picture(*"1234", voters=frozenset("123"))
-    assert some.lacks(idle) == "4 is locked but is not a voter"
+    idle = make_cluster_picture(*"1234", voters=frozenset("123"))
+    assert some.explain_mismatch(idle) == "4 is locked but is not a voter"
 
 
 def test_majority_in_one_zone_fails_the_end_state_only_if_spread_is_required() -> None:
     crowded = tuple(Task(address, zone, True) for address, zone in ("1a", "2b", "3b"))
-    seen = picture("1", "2", "3", tasks=crowded)
-    assert End(3, spread=True).lacks(seen) == "the cluster would lose quorum if b failed"
-    assert End(3).lacks(seen) == ""
+    seen = make_cluster_picture("1", "2", "3", tasks=crowded)
+    assert (
+        ExpectedState(3, spread=True).explain_mismatch(seen)
+        == "the cluster would lose quorum if b failed"
+    )
+    assert ExpectedState(3).explain_mismatch(seen) == ""
 
 
 def test_seven_voters_are_spread_over_three_zones() -> None:
-    assert End(7, spread=True).lacks(picture(*"1234567")) == ""
+    assert ExpectedState(7, spread=True).explain_mismatch(make_cluster_picture(*"1234567")) == ""
 
 
 def test_unknown_scenario_is_rejected_with_a_suggestion() -> None:
@@ -85,7 +109,7 @@ def test_unknown_scenario_is_rejected_with_a_suggestion() -> None:
 
 
 def test_help_lists_every_scenario() -> None:
-    text = table()
+    text = format_scenario_table()
     assert all(f"\n  {name} " in text for name in SCENARIOS)
     assert max(map(len, text.splitlines())) < 80
     assert "%" not in text  # argparse would read it as a format
@@ -104,7 +128,7 @@ def test_scenario_overrides_are_valid_for_each_sample_service(name: str, sample:
     """The auto scaling limits must also allow every desired count that the scenario sets."""
     scenario = SCENARIOS[name]
     options = Options(
-        scenario.tasks, 1, 50, 60, None, sample.configuration, without_deployment(scenario)
+        scenario.tasks, 1, 50, 60, None, sample.configuration, build_scenario_mode(scenario)
     )
     described = load(sample.configuration, overrides=options.overrides)
     assert described.service.desired_count == scenario.tasks

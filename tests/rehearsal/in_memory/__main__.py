@@ -36,7 +36,7 @@ class Service:
         stage.ecs.stage_variables = False
         network = create_network(stage.world)
         self.layout = NodeServices(
-            stage.world, network, "main", ["app"], "internal", server=server, each=SIZE
+            stage.world, network, "main", ["app"], "internal", server=server, nodes_per_service=SIZE
         )
 
     def create(self, revision):

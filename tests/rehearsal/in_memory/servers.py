@@ -12,7 +12,7 @@ from pathlib import Path
 from urllib.parse import urlencode
 
 from quorumshift_rehearsal.database.server import Database
-from quorumshift_rehearsal.stock.base import ask_json
+from quorumshift_rehearsal.stock.base import request_json
 from tests.rehearsal.without_http.servers import INSTALLED, PASSWORD
 
 HERE = Path(__file__).parent
@@ -20,7 +20,7 @@ CHEAP_JVM = "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC -XX:-UsePerfData -Djava.io
 MAX_TASKS = 12
 
 
-def send(address, port, path, form=None):
+def send_request(address, port, path, form=None):
     """Send a GET request, or POST a form. Returns the status and the body."""
     headers = {"Content-Type": "application/x-www-form-urlencoded"}
     with contextlib.closing(http.client.HTTPConnection(address, port, timeout=60)) as connection:
@@ -57,17 +57,17 @@ os.execvp("java", [
         return {"PEERS": self._peers}
 
     def count_members(self, address):
-        if send(address, 5701, "/hazelcast/health/ready")[0] != 200:
+        if send_request(address, 5701, "/hazelcast/health/ready")[0] != 200:
             return 0
-        return ask_json(address, 5701, "/hazelcast/health")["clusterSize"]
+        return request_json(address, 5701, "/hazelcast/health")["clusterSize"]
 
     def write(self, address, number):
         path = f"/hazelcast/rest/maps/orders/{number}"
-        assert send(address, 5701, path, {"order": number})[0] == 200
+        assert send_request(address, 5701, path, {"order": number})[0] == 200
 
     def is_intact(self, address, number):
         path = f"/hazelcast/rest/maps/orders/{number}"
-        return send(address, 5701, path) == (200, f"order={number}")
+        return send_request(address, 5701, path) == (200, f"order={number}")
 
 
 class Keycloak:
@@ -113,9 +113,9 @@ os.execv(script, [script, "start", "--optimized"])
         }
 
     def count_members(self, address):
-        if send(address, 9000, "/health/ready")[0] != 200:
+        if send_request(address, 9000, "/health/ready")[0] != 200:
             return 0
-        _, metrics = send(address, 9000, "/metrics")
+        _, metrics = send_request(address, 9000, "/metrics")
         return float(re.search(r"(?m)^vendor_cluster_size\S* (.*)", metrics)[1])
 
     def write(self, address, number):
@@ -130,7 +130,7 @@ os.execv(script, [script, "start", "--optimized"])
 
     def _request_tokens(self, address, number, grant):
         path = "/realms/master/protocol/openid-connect/token"
-        status, body = send(address, 8080, path, {"client_id": "admin-cli", **grant})
+        status, body = send_request(address, 8080, path, {"client_id": "admin-cli", **grant})
         if status == 200:
             self._refresh_tokens[number] = json.loads(body)["refresh_token"]
         return status == 200

@@ -73,10 +73,10 @@ class Team:
             for deployment in service["deployments"]
         } == {"COMPLETED"}
 
-    def wait(self, holds, what):
+    def wait(self, condition, what):
         def answered():
             with contextlib.suppress(self.server.errors):
-                return holds()
+                return condition()
 
         wait_for(self.stage.world, answered, what, SECONDS)
 
@@ -160,7 +160,7 @@ class Writer(threading.Thread):
         self.join()
 
 
-def play(team):
+def run_scenario(team):
     server, file = team.server, team.folder / "quorumshift.toml"
     old, new = server.versions
     (writer := Writer(team)).start()
@@ -193,4 +193,4 @@ if __name__ == "__main__":
     folder = Path(sys.argv[2])
     (folder / "stage").mkdir(parents=True)
     with Stage(folder / "stage", SPEED) as stage:
-        play(Team(stage, folder, SERVERS[sys.argv[1]]()))
+        run_scenario(Team(stage, folder, SERVERS[sys.argv[1]]()))

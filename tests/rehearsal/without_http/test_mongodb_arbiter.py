@@ -14,7 +14,11 @@ import pytest
 from awsstage.core.block import take_block
 from awsstage.testing.service import until
 from tests.rehearsal.without_http.servers import INSTALLED, PASSWORD, MongoDb
-from tests.servers.declared.sample_services import ALL, printed, running
+from tests.servers.declared.sample_services import (
+    ALL_SERVICES,
+    get_suggested_sidecars,
+    make_account_with_image,
+)
 
 PROGRAMS = INSTALLED / "bin"
 TIMEOUT = 120
@@ -88,9 +92,9 @@ def replica_set(tmp_path):
 
 @pytest.mark.slow
 def test_an_arbiter_may_restart_only_while_the_other_members_are_up(replica_set, tmp_path):
-    account, file = running("mongo:8.0", 27017), tmp_path / "quorumshift.toml"
-    account.init(file, ALL)
-    ready, spare, _ = printed(account, file)[0]
+    account, file = make_account_with_image("mongo:8.0", 27017), tmp_path / "quorumshift.toml"
+    account.init(file, ALL_SERVICES)
+    ready, spare, _ = get_suggested_sidecars(account, file)[0]
     arbiter_is_ready = replica_set.attach(ready, replica_set.arbiter)
     may_restart = [
         replica_set.attach(spare, host) for host in (replica_set.primary, replica_set.arbiter)

@@ -13,12 +13,16 @@ import pytest
 from awsstage.core.block import take_block
 from awsstage.testing.service import until
 from tests.rehearsal.without_http.servers import INSTALLED
-from tests.servers.declared.sample_services import ALL, printed, running
+from tests.servers.declared.sample_services import (
+    ALL_SERVICES,
+    get_suggested_sidecars,
+    make_account_with_image,
+)
 
 PROGRAMS = INSTALLED / "redis-server-7.4.7/bin"
 
 
-def passes(command):
+def command_succeeds(command):
     variables = {"PATH": f"{PROGRAMS}:{os.defpath}"}
     return subprocess.run(command, shell=True, env=variables, capture_output=True).returncode == 0
 
@@ -55,23 +59,29 @@ def sentinels(tmp_path):
 def test_replica_is_not_ready_until_synced_and_may_not_stop_while_a_sentinel_is_down(
     sentinels, tmp_path
 ):
-    account, file = running("redis:7.4", 6379), tmp_path / "quorumshift.toml"
-    account.init(file, ALL)
+    account, file = make_account_with_image("redis:7.4", 6379), tmp_path / "quorumshift.toml"
+    account.init(file, ALL_SERVICES)
     checks = {
         container["name"]: container["healthCheck"]["command"][1]
-        for container in printed(account, file)[0]
+        for container in get_suggested_sidecars(account, file)[0]
     }
 
     def healthy(address):
         return {
-            name for name, check in checks.items() if passes(check.replace("localhost", address))
+            name
+            for name, check in checks.items()
+            if command_succeeds(check.replace("localhost", address))
         }
 
     primary, replica, other = sentinels
-    until(lambda: passes(f"redis-cli -h {replica} -p 26379 info | grep slaves=2,sentinels=3"))
-    assert passes(f"redis-cli -h {replica} ping | grep PONG")
+    until(
+        lambda: command_succeeds(
+            f"redis-cli -h {replica} -p 26379 info | grep slaves=2,sentinels=3"
+        )
+    )
+    assert command_succeeds(f"redis-cli -h {replica} ping | grep PONG")
     assert (healthy(primary), healthy(replica)) == ({"leader"}, set())
-    assert passes(f"redis-cli -h {primary} config set repl-diskless-sync-delay 0")
+    assert command_succeeds(f"redis-cli -h {primary} config set repl-diskless-sync-delay 0")
     until(lambda: (healthy(primary), healthy(replica)) == ({*checks}, {"ready", "spare"}))
     sentinels[other].kill()
     until(lambda: healthy(replica) == {"ready"})

@@ -19,12 +19,14 @@ from tests.crash.faults import read
 from tests.crash.recording import Invocation
 from tests.crash.world import World
 
-RESULTS = {"Observe": "observation", "Plan": "plan", "Act": "act"}
+HANDOVER_RESULT_KEYS = {"Observe": "observation", "Plan": "plan", "Act": "act"}
 """The key under which each handover state stores its function's result."""
 
 
 @functools.cache
-def deployment(schedule: str = "") -> tuple[Execution, tuple[Event, ...], tuple[Event, ...]]:
+def simulate_histories(
+    schedule: str = "",
+) -> tuple[Execution, tuple[Event, ...], tuple[Event, ...]]:
     """Return the execution, and the events of the ``deploy`` and ``handover`` state machines."""
     world = World(read(schedule))
     result = world.run()
@@ -52,26 +54,26 @@ def deployment(schedule: str = "") -> tuple[Execution, tuple[Event, ...], tuple[
     )
 
 
-def document(schedule: str = "") -> dict[str, Any]:
+def build_report_data(schedule: str = "") -> dict[str, Any]:
     """Return the page's data for a finished deployment."""
-    execution, deploy, handover = deployment(schedule)
+    execution, deploy, handover = simulate_histories(schedule)
     model = PageModel(Policy())
     model.add_histories(deploy, handover)
     return model.build_full_data(execution, execution.started + 1000)
 
 
-def turned_back() -> dict[str, Any]:
+def build_reversed_handover_data() -> dict[str, Any]:
     """Return the page's data for a deployment that's stopped as soon as the quorum needs green."""
-    data = document()
+    data = build_report_data()
     stop_time = next(
         frame["at"] for frame in data["frames"] if frame.get("votes", {}).get("crossed")
     )
-    return document(f"stop:deployment@{stop_time - data['began']:.1f}")
+    return build_report_data(f"stop:deployment@{stop_time - data['began']:.1f}")
 
 
-def replayed(schedule: str = "") -> Iterator[dict[str, Any]]:
+def iter_live_updates(schedule: str = "") -> Iterator[dict[str, Any]]:
     """Yield the live page's update after each event, and a final update when the execution ends."""
-    execution, deploy, handover = deployment(schedule)
+    execution, deploy, handover = simulate_histories(schedule)
     running, model = replace(execution, status="RUNNING", stopped=None), PageModel(Policy())
     for event in sorted((*deploy, *handover), key=lambda event: event.at):
         if event in handover:
@@ -82,9 +84,9 @@ def replayed(schedule: str = "") -> Iterator[dict[str, Any]]:
     yield model.build_update(execution, execution.started)
 
 
-def long_story(event_count: int) -> dict[str, Any]:
+def build_long_report_data(event_count: int) -> dict[str, Any]:
     """Return page data that repeats one deployment until the log has ``event_count`` events."""
-    data = document()
+    data = build_report_data()
     duration, repetitions = data["ended"] - data["began"], -(-event_count // len(data["news"]))
 
     def repeated(rows: list[dict[str, Any]]) -> list[dict[str, Any]]:
@@ -112,8 +114,8 @@ def _build_handover_events(invocations: list[Invocation]) -> Iterator[Event]:
     for number, invocation in enumerate(
         candidate for candidate in invocations if candidate.state in list_function_names(HANDOVER)
     ):
-        if invocation.error is None and invocation.state in RESULTS:
-            document = {RESULTS[invocation.state]: invocation.value}
+        if invocation.error is None and invocation.state in HANDOVER_RESULT_KEYS:
+            document = {HANDOVER_RESULT_KEYS[invocation.state]: invocation.value}
             yield Event(number, invocation.ended, EventType.LEFT, invocation.state, document)
 
 

@@ -12,7 +12,7 @@ from tests.docs.playground import playground
 HOSTILE = "</script><script>alert(1)</script><img src=x onerror=alert(1)>\u2028\x1b[2J"
 
 
-class Parts(HTMLParser):
+class ParsedPage(HTMLParser):
     """The security-relevant parts of an HTML page.
 
     ``texts``: the kind and content of each script and style element.
@@ -45,11 +45,11 @@ class Parts(HTMLParser):
             self.texts.append((self._inside, data))
 
 
-def report_of_a_crash(folder: Path, options: str = "") -> dict[str, Any]:
+def build_crash_report_data(folder: Path, options: str = "") -> dict[str, Any]:
     """Run ``report`` after a new voter has crashed, and return the data embedded in the page."""
     with playground("static", folder, "bad:voter@0+120") as cli:
         cli.somebody_deploys()
         cli.until_ended()
         cli.run(0, f"report -o {folder}/crash.html {options}")
-    parts = Parts((folder / "crash.html").read_text(encoding="utf-8"))
+    parts = ParsedPage((folder / "crash.html").read_text(encoding="utf-8"))
     return json.loads(dict(parts.texts)["script application/json"])

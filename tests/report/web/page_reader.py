@@ -8,7 +8,7 @@ if TYPE_CHECKING:
     from playwright.sync_api import Page
 
 
-def text(page: Page, element_id: str) -> str:
+def get_visible_text(page: Page, element_id: str) -> str:
     """Return an element's text, or an empty string if the element is hidden."""
     return (
         page.locator(f"#{element_id}").inner_text()
@@ -17,11 +17,11 @@ def text(page: Page, element_id: str) -> str:
     )
 
 
-def shows(page: Page, element_id: str, expected: str) -> None:
+def wait_for_text(page: Page, element_id: str, expected: str) -> None:
     page.locator(f"#{element_id}", has_text=expected).wait_for()
 
 
-WRITE_DOWN = """() => {
+RECORD_CONNECTION_MESSAGES = """() => {
     const link = document.getElementById("link");
     window.told = [];
     new MutationObserver(() => told.push(link.textContent)).observe(link, { childList: true });

@@ -26,21 +26,27 @@ from quorumshift.names import Names
 from quorumshift.report.views import choose_view
 from quorumshift.report.web.page import render_html
 from quorumshift.report.web.snapshots import STAGE_CAPTIONS
-from tests.browser import CHROMIUM, MISSING, chromium
+from tests.browser import CHROMIUM, CHROMIUM_MISSING, chromium
 from tests.engines.rolling.command_scenarios import (
     APPROVALS,
-    OF_BLUE_GREEN,
-    rolled_back_after_a_node,
+    BLUE_GREEN_TERMS,
+    deploy_and_reject_after_first_node,
 )
 from tests.engines.rolling.terminal import terminal
-from tests.report.web.histories import deployment, document, long_story, replayed, turned_back
-from tests.report.web.hostile_report import HOSTILE, report_of_a_crash
-from tests.report.web.page_reader import WRITE_DOWN, shows, text
+from tests.report.web.histories import (
+    build_long_report_data,
+    build_report_data,
+    build_reversed_handover_data,
+    iter_live_updates,
+    simulate_histories,
+)
+from tests.report.web.hostile_report import HOSTILE, build_crash_report_data
+from tests.report.web.page_reader import RECORD_CONNECTION_MESSAGES, get_visible_text, wait_for_text
 
 if TYPE_CHECKING:
     from playwright.sync_api import Browser, Page
 
-pytestmark = [pytest.mark.slow, pytest.mark.skipif(not CHROMIUM, reason=MISSING)]
+pytestmark = [pytest.mark.slow, pytest.mark.skipif(not CHROMIUM, reason=CHROMIUM_MISSING)]
 WIDTHS = (320, 390, 768, 1280, 2560)
 """In CSS pixels: the narrowest that WCAG asks for (1.4.10), a phone, a tablet, a laptop, a wall."""
 ROLLED_BACK = "stop:deployment@66"
@@ -85,24 +91,24 @@ def opened(page: Page, tmp_path: Path) -> Open:
 def test_report_shows_the_selected_moment_and_renders_a_hostile_cause_as_text(
     page: Page, opened: Open
 ) -> None:
-    data = document()
+    data = build_report_data()
     step = next(frame for frame in data["frames"] if "promote g1" in frame.get("says", ""))
     opened({**data, "cause": HOSTILE}, step["at"] - data["began"])
-    assert text(page, "says") == "Moving the votes to green: promote g1"
-    assert text(page, "quorum").startswith(
+    assert get_visible_text(page, "says") == "Moving the votes to green: promote g1"
+    assert get_visible_text(page, "quorum").startswith(
         "3 of 3 voters healthy (2 required), so 1 can fail. Leader: b1"
     )
-    assert "lag 0" in text(page, "nodes")
+    assert "lag 0" in get_visible_text(page, "nodes")
     page.get_by_label("Timeline position").press("End")
-    assert text(page, "says") == "Deployed: task definition current"
-    assert text(page, "cause").startswith("</script><script>alert(1)</script>")
+    assert get_visible_text(page, "says") == "Deployed: task definition current"
+    assert get_visible_text(page, "cause").startswith("</script><script>alert(1)</script>")
 
 
 def test_handover_reversal_is_marked_in_the_step_list_and_on_the_timeline(
     page: Page, opened: Open
 ) -> None:
-    opened(turned_back())
-    before, after = text(page, "path").split("rolled back to blue: ")
+    opened(build_reversed_handover_data())
+    before, after = get_visible_text(page, "path").split("rolled back to blue: ")
     assert "from here the quorum needs green" in before
     assert "remove g" in after
     assert page.locator(".t-turn").get_attribute("d")
@@ -110,7 +116,7 @@ def test_handover_reversal_is_marked_in_the_step_list_and_on_the_timeline(
 
 
 def test_every_stage_has_an_accessible_status_label(page: Page, opened: Open) -> None:
-    opened(document())
+    opened(build_report_data())
     stages = page.locator("#stages").get_by_role("img", name="done").all()
     assert len(stages) == len(STAGE_CAPTIONS)
 
@@ -118,9 +124,9 @@ def test_every_stage_has_an_accessible_status_label(page: Page, opened: Open) ->
 def test_report_of_a_running_deployment_shows_the_elapsed_time_when_written(
     page: Page, opened: Open
 ) -> None:
-    data = document()
+    data = build_report_data()
     opened({**data, "ending": "running", "ended": None, "now": data["began"] + 200})
-    assert text(page, "clock") == "running for 3:20"
+    assert get_visible_text(page, "clock") == "running for 3:20"
 
 
 @pytest.mark.parametrize(
@@ -136,25 +142,25 @@ def test_live_page_updates_automatically_and_logs_every_event(
 ) -> None:
     """The log includes events from before the page was opened. ``seen`` is a headline that must
     appear along the way, and ``ends`` is the start of the final headline."""
-    live, data, heard = LivePage(lambda action: action), document(schedule), False
+    live, data, heard = LivePage(lambda action: action), build_report_data(schedule), False
     with contextlib.closing(live):
-        for number, update in enumerate(replayed(schedule)):
+        for number, update in enumerate(iter_live_updates(schedule)):
             live.tell(update)
             if number == 0:
                 page.goto(live.url)
             if any(seen in frame.get("says", "") for frame in update["frames"]) and not heard:
-                shows(page, "says", seen)
+                wait_for_text(page, "says", seen)
                 heard = True
-        shows(page, "says", data["title"])
+        wait_for_text(page, "says", data["title"])
     assert heard
     assert data["title"].startswith(ends)
-    assert " ".join(text(page, "cause").split()).lower() == data["cause"].lower()
-    assert text(page, "link") == ""
+    assert " ".join(get_visible_text(page, "cause").split()).lower() == data["cause"].lower()
+    assert get_visible_text(page, "link") == ""
     log = page.locator("#log").text_content() or ""
     assert [one["text"] for one in data["news"] if one["text"] not in log] == []
 
 
-class Cut(LivePage):
+class DisconnectingPage(LivePage):
     """A live page that drops its next message and the connection when ``cut`` is set."""
 
     def __init__(self, act: Callable[[str], str]) -> None:
@@ -174,36 +180,36 @@ class Cut(LivePage):
 def test_live_page_reports_a_lost_connection_and_reconnects_without_missing_events(
     page: Page,
 ) -> None:
-    live, (first, *rest) = Cut(lambda action: action), replayed()
+    live, (first, *rest) = DisconnectingPage(lambda action: action), iter_live_updates()
     with contextlib.closing(live):
         live.tell(first)
         page.goto(live.url)
-        page.evaluate(WRITE_DOWN)
+        page.evaluate(RECORD_CONNECTION_MESSAGES)
         until(lambda: live.listeners)
         live.cut.set()
         for update in rest:
             live.tell(update)
-        shows(page, "says", "Deployed")
+        wait_for_text(page, "says", "Deployed")
     messages = page.evaluate("told")
     assert "no longer updating, because the quorumshift command has exited." in messages[0]
-    assert messages[-1] == text(page, "link") == ""
+    assert messages[-1] == get_visible_text(page, "link") == ""
     log = page.locator("#log").text_content() or ""
-    assert [one["text"] for one in document()["news"] if one["text"] not in log] == []
+    assert [one["text"] for one in build_report_data()["news"] if one["text"] not in log] == []
 
 
 def test_live_page_has_a_title_before_the_first_update(page: Page) -> None:
     """Without a title, the tab would show the URL, which acts as the page's password."""
-    first = next(iter(replayed()))
+    first = next(iter(iter_live_updates()))
     with contextlib.closing(LivePage(lambda action: action)) as live:
         page.goto(live.url)
-        assert (page.title(), text(page, "says")) == ("Deployment", "Starting")
+        assert (page.title(), get_visible_text(page, "says")) == ("Deployment", "Starting")
         live.tell(first)
-        shows(page, "about", first["execution"])
+        wait_for_text(page, "about", first["execution"])
         assert first["execution"] in page.title()
 
 
 def test_live_page_replaces_the_stop_button_with_a_command_after_the_cli_exits(page: Page) -> None:
-    live, updates = LivePage(lambda action: action), list(replayed())
+    live, updates = LivePage(lambda action: action), list(iter_live_updates())
     with contextlib.closing(live):
         for update in updates[:9]:
             live.tell(
@@ -211,14 +217,14 @@ def test_live_page_replaces_the_stop_button_with_a_command_after_the_cli_exits(p
             )
         page.goto(live.url)
         page.get_by_role("button", name="Stop").wait_for()
-    shows(page, "link", f"To stop it, run: quorumshift stop {updates[0]['execution']}")
+    wait_for_text(page, "link", f"To stop it, run: quorumshift stop {updates[0]['execution']}")
     assert page.get_by_role("button", name="Stop").count() == 0
 
 
 @pytest.mark.seam("browser")
 def test_deployment_can_be_approved_with_the_keyboard_after_a_confirmation(page: Page) -> None:
     """The dialog focuses Cancel, so pressing Enter twice by mistake approves nothing."""
-    execution, deploy, _ = deployment(APPROVED)
+    execution, deploy, _ = simulate_histories(APPROVED)
     running = replace(execution, status="RUNNING", stopped=None)
     answers: list[tuple[str, bool]] = []
 
@@ -244,40 +250,40 @@ def test_deployment_can_be_approved_with_the_keyboard_after_a_confirmation(page:
                 break
         which.append(str(view.model.document["deployment"]["id"]))
         page.goto(view.url)
-        shows(page, "says", "Waiting for approval")
+        wait_for_text(page, "says", "Waiting for approval")
         assert page.locator("#trial a").get_attribute("href") == "https://lb.example:9090"
         looks = "all => all.map(one => getComputedStyle(one).color)"
         assert len(set(page.locator("#actions button").evaluate_all(looks))) == 3
         page.keyboard.press("Tab")
-        assert focused(page) == "Approve"
+        assert get_focused_label(page) == "Approve"
         page.keyboard.press("Enter")
         assert (
-            text(page, "does")
+            get_visible_text(page, "does")
             == "Shift traffic to the new version. The Raft cluster is checked first."
         )
-        assert focused(page) == "Cancel"
+        assert get_focused_label(page) == "Cancel"
         page.keyboard.press("Enter")
         assert answers == []
         page.keyboard.press("Enter")
         page.keyboard.press("Tab")
         page.keyboard.press("Enter")
-        shows(page, "link", "was approved by")
+        wait_for_text(page, "link", "was approved by")
         assert answers == [(which[0], True)]
 
 
 def test_an_approval_shows_the_time_left_and_links_only_to_http(page: Page, opened: Open) -> None:
-    data = document()
+    data = build_report_data()
     asks = {"testUrl": "javascript:alert(1)", "until": data["began"] + 100}
     data["frames"][0]["approval"] = asks
     opened(data, 10)
-    assert text(page, "left").startswith("About 1:30 left")
-    assert asks["testUrl"] in text(page, "trial")
+    assert get_visible_text(page, "left").startswith("About 1:30 left")
+    assert asks["testUrl"] in get_visible_text(page, "trial")
     assert page.locator("#trial a").count() == 0
     page.get_by_label("Timeline position").press("End")
-    assert text(page, "approval") == ""
+    assert get_visible_text(page, "approval") == ""
 
 
-def focused(page: Page) -> str:
+def get_focused_label(page: Page) -> str:
     label = page.evaluate(
         "document.activeElement.ariaLabel ?? document.activeElement.innerText.split('\\n')[0]"
     )
@@ -285,19 +291,19 @@ def focused(page: Page) -> str:
 
 
 def test_tab_order_runs_from_top_to_bottom(page: Page, opened: Open) -> None:
-    opened(document(ROLLED_BACK))
+    opened(build_report_data(ROLLED_BACK))
     order, tops = [], []
     while True:
         page.keyboard.press("Tab")
         if page.evaluate("document.activeElement === document.body"):
             break
-        order.append(focused(page))
-        tops.append(page.evaluate(TOP_OF_ITS_PART))
+        order.append(get_focused_label(page))
+        tops.append(page.evaluate(FOCUSED_SECTION_TOP))
     assert order[:2] == ["Play", "Timeline position"]
     assert tops == sorted(tops)
 
 
-TOP_OF_ITS_PART = """() => {
+FOCUSED_SECTION_TOP = """() => {
     const part = document.activeElement.closest("header, body > section, main > section");
     return part.getBoundingClientRect().top + scrollY;
 }"""
@@ -306,22 +312,22 @@ TOP_OF_ITS_PART = """() => {
 def test_long_report_lists_only_the_500_events_around_the_selected_moment(
     page: Page, opened: Open
 ) -> None:
-    data = long_story(10_000)
+    data = build_long_report_data(10_000)
     opened(data)
     assert page.locator("body *").count() < 3000
-    assert text(page, "unlisted").startswith("9,500 earlier events are not listed.")
+    assert get_visible_text(page, "unlisted").startswith("9,500 earlier events are not listed.")
     assert page.locator("#log li").last.is_visible()
     halfway = data["news"][5000]["at"] - data["began"]
     page.evaluate(f"location.hash = 'at={halfway}'")
-    shows(page, "unlisted", "4,750 earlier and 4,750 later events are not listed.")
+    wait_for_text(page, "unlisted", "4,750 earlier and 4,750 later events are not listed.")
     assert page.locator("#log li").count() == 500
     here = page.locator("#log li:not(.later)").last
     assert here.locator("a").get_attribute("href") == f"#at={halfway:.2f}"
 
 
-def crowded() -> dict[str, Any]:
+def build_crowded_report_data() -> dict[str, Any]:
     """Return data that fills every section of the page, and contains long unbreakable words."""
-    data, long = document(ROLLED_BACK), "registry.example/a/very/long/name" * 4
+    data, long = build_report_data(ROLLED_BACK), "registry.example/a/very/long/name" * 4
     votes = {"goal": "green", "done": 0, "crossed": True, "refused": long}
     last = {"at": data["ended"], "alarms": [f"alarm-{long}"], "votes": votes}
     last["turns"] = [{"done": 0, "goal": "blue", "why": long}]
@@ -339,13 +345,13 @@ def crowded() -> dict[str, Any]:
 
 
 def test_no_element_overflows_horizontally_at_any_screen_width(page: Page, opened: Open) -> None:
-    opened(crowded())
+    opened(build_crowded_report_data())
     for width in WIDTHS:
         page.set_viewport_size({"width": width, "height": 800})
-        assert page.evaluate(CUT_OFF) == [], f"{width} pixels wide"
+        assert page.evaluate(FIND_OVERFLOWING_ELEMENTS) == [], f"{width} pixels wide"
 
 
-CUT_OFF = """() => [...document.querySelectorAll("body *")].filter((one) => {
+FIND_OVERFLOWING_ELEMENTS = """() => [...document.querySelectorAll("body *")].filter((one) => {
     const box = one.getBoundingClientRect();
     return box.width && (box.left < 0 || box.right > document.documentElement.clientWidth + 0.5);
 }).map((one) => one.outerHTML.slice(0, 200))"""
@@ -355,14 +361,14 @@ CUT_OFF = """() => [...document.querySelectorAll("body *")].filter((one) => {
 def test_all_text_meets_the_wcag_contrast_ratio(page: Page, opened: Open, scheme: Any) -> None:
     """WCAG 1.4.3 requires a ratio of 4.5 to 1."""
     page.emulate_media(color_scheme=scheme)
-    data = crowded()
+    data = build_crowded_report_data()
     halfway = next(frame["at"] for frame in data["frames"] if "votes" in frame) - data["began"]
     for moment in (halfway, None):
         opened(data, moment)
-        assert page.evaluate(HARD_TO_READ) == []
+        assert page.evaluate(FIND_LOW_CONTRAST_TEXT) == []
 
 
-HARD_TO_READ = """() => {
+FIND_LOW_CONTRAST_TEXT = """() => {
     const seen = document.createElement("canvas").getContext("2d", { willReadFrequently: true });
     const brush = (colours) => {
         seen.clearRect(0, 0, 1, 1);
@@ -404,21 +410,21 @@ HARD_TO_READ = """() => {
 def test_a_phone_shows_the_guard_the_verdict_and_the_end_of_the_log_on_its_first_screen(
     page: Page, opened: Open, tmp_path: Path, width: int
 ) -> None:
-    data = report_of_a_crash(tmp_path)
+    data = build_crash_report_data(tmp_path)
     log = f"opening /data/{'x' * 90}\n" * 50 + "panic: no such table"
     page.set_viewport_size({"width": width, "height": 844})
     opened({**data, "tasks": [{**data["tasks"][0], "log": log}] * 3})
-    assert text(page, "where") == "Guard sample · cluster main · us-east-1"
+    assert get_visible_text(page, "where") == "Guard sample · cluster main · us-east-1"
     shown = page.locator("#tasks pre:visible")
     box = shown.bounding_box()
     assert page.locator("#cause").bounding_box()["y"] < box["y"] < 844 - box["height"]
     until(lambda: shown.evaluate("log => log.scrollHeight - log.scrollTop - log.clientHeight < 2"))
-    assert page.evaluate(CUT_OFF) == []
+    assert page.evaluate(FIND_OVERFLOWING_ELEMENTS) == []
     *_, failed, restored = page.locator("#lanes dd:has(.l-new) .task").all()
     assert failed.bounding_box()["y"] < restored.bounding_box()["y"], "the captions overlap"
 
 
-def lanes(page: Page) -> dict[str, str]:
+def read_lane_labels(page: Page) -> dict[str, str]:
     """Return each node's timeline label, by node name. The marker and axis rows have no name."""
     names = filter(None, page.locator("#lanes dt").all_inner_texts())
     labels = [lane.get_attribute("aria-label") for lane in page.locator("#lanes svg").all()]
@@ -434,7 +440,7 @@ def test_every_node_lane_starts_as_old_when_services_are_updated_moments_apart(
         cli.wait(120)
         cli.run(0, f"report -o {tmp_path}/page.html")
     page.goto((tmp_path / "page.html").as_uri())
-    assert [*lanes(page)] == ["node-1", "node-2", "node-3"]
+    assert [*read_lane_labels(page)] == ["node-1", "node-2", "node-3"]
     assert page.locator("#lanes svg:has(.l-old)").count() == 3
     assert page.locator("#lanes svg:has(.l-new)").count() == 1
 
@@ -444,15 +450,15 @@ def test_rolling_report_shows_steps_and_node_lanes_without_blue_green_terms(
 ) -> None:
     """The deployment is rejected after the first node, and rolls back to ``sample:11``."""
     with terminal("static", tmp_path) as cli:
-        rolled_back_after_a_node(cli)
+        deploy_and_reject_after_first_node(cli)
         cli.run(0, f"report -o {tmp_path}/page.html")
     page.goto((tmp_path / "page.html").as_uri())
-    assert "release node-2" in text(page, "path")
-    assert "rolled back: the deployment was rejected" in text(page, "path")
-    assert text(page, "nodes").count("sample:11, old") == 3
-    rows = lanes(page)
+    assert "release node-2" in get_visible_text(page, "path")
+    assert "rolled back: the deployment was rejected" in get_visible_text(page, "path")
+    assert get_visible_text(page, "nodes").count("sample:11, old") == 3
+    rows = read_lane_labels(page)
     assert "leader" in rows["node-1"], rows
     assert "leader" in rows["node-2"], rows
     assert page.locator("#lanes .l-new").count()
     shown = APPROVALS.sub("", page.locator("body").inner_text())
-    assert OF_BLUE_GREEN.findall(shown) == []
+    assert BLUE_GREEN_TERMS.findall(shown) == []

@@ -15,13 +15,13 @@ from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment.stop_records import build_preemption_record
 from quorumshift.report.web.page import PageModel, remove_report_advice, render_html
 from quorumshift.report.web.sharing import shared
-from tests.report.web.histories import deployment, document
-from tests.report.web.hostile_report import HOSTILE, Parts, report_of_a_crash
+from tests.report.web.histories import build_report_data, simulate_histories
+from tests.report.web.hostile_report import HOSTILE, ParsedPage, build_crash_report_data
 
 
 def test_page_opened_late_gets_the_same_frames_as_a_page_that_was_updated_live() -> None:
     """A late page reads the whole ``deploy`` history first, and then the ``handover`` history."""
-    execution, deploy, handover = deployment()
+    execution, deploy, handover = simulate_histories()
     late, live = PageModel(Policy()), PageModel(Policy())
     for event in deploy:
         late.add_event(event)
@@ -40,27 +40,27 @@ def test_page_opened_late_gets_the_same_frames_as_a_page_that_was_updated_live()
 def test_report_identifies_the_guard_and_omits_the_advice_to_run_report(
     tmp_path: Path, options: str
 ) -> None:
-    report = report_of_a_crash(tmp_path, options)
+    report = build_crash_report_data(tmp_path, options)
     assert (report["name"], report["cluster"]) == ("sample", "main")
     assert "Next: Check the task's logs, then fix the image" in report["cause"]
     assert "quorumshift report" not in json.dumps(report)
 
 
 def test_report_keeps_advice_to_run_other_commands() -> None:
-    report = {**document(), "next": "quorumshift rollback"}
+    report = {**build_report_data(), "next": "quorumshift rollback"}
     assert remove_report_advice(report) == report
 
 
 def test_report_is_a_self_contained_file_under_150_kb() -> None:
-    page = render_html(document())
-    parts = Parts(page)
+    page = render_html(build_report_data())
+    parts = ParsedPage(page)
     assert parts.links == []
     assert len(page) < 150_000
     assert [kind for kind, _ in parts.texts] == ["style", "script application/json", "script"]
 
 
 def test_content_security_policy_allows_only_the_embedded_style_and_script() -> None:
-    parts = Parts(render_html(document()))
+    parts = ParsedPage(render_html(build_report_data()))
     for kind in ("style", "script"):
         (text,) = (text for name, text in parts.texts if name == kind)
         digest = base64.b64encode(hashlib.sha256(text.encode()).digest()).decode()
@@ -69,8 +69,8 @@ def test_content_security_policy_allows_only_the_embedded_style_and_script() -> 
 
 
 def test_untrusted_text_cannot_break_out_of_the_embedded_json() -> None:
-    report = {**document(), "cause": HOSTILE}
-    parts = Parts(render_html(report))
+    report = {**build_report_data(), "cause": HOSTILE}
+    parts = ParsedPage(render_html(report))
     (data,) = (text for kind, text in parts.texts if kind.endswith("json"))
     assert json.loads(data)["cause"] == HOSTILE
     assert len(parts.texts) == 3
@@ -102,7 +102,7 @@ def test_untrusted_text_cannot_break_out_of_the_embedded_json() -> None:
 def test_shared_report_redacts_account_ids_addresses_and_user_names(
     text: str, becomes: str
 ) -> None:
-    redacted = shared({**document(), "cause": text})
+    redacted = shared({**build_report_data(), "cause": text})
     assert redacted["cause"].startswith(becomes)
     everything = json.dumps(redacted)
     assert "123456789012" not in everything
@@ -118,7 +118,7 @@ def test_shared_report_redacts_the_initiator_and_the_approver() -> None:
     ]
     check = {"name": "Approval", "passed": True, "reason": "approved by Ada L."}
     checks = [{**check, "evidence": {"by": "Ada L."}}]
-    report = {**document(), "facts": {"started by": who}, "news": news, "checks": checks}
+    report = {**build_report_data(), "facts": {"started by": who}, "news": news, "checks": checks}
     redacted = shared(report)
     assert redacted["facts"] == {"started by": "somebody"}
     assert redacted["news"][0]["text"] == "image v1; initiator somebody; whenBusy fail"
@@ -134,7 +134,7 @@ def test_a_shared_report_does_not_name_who_preempted_the_deployment(who: str) ->
     def preempted_by(name: str) -> dict[str, Any]:
         mark = build_preemption_record("hotfix-7", name, "commit 0123abc of owner/name")
         return {
-            **document(),
+            **build_report_data(),
             "cause": f"The deployment was preempted: {mark.reason}.",
             "checks": [{"name": mark.name, "reason": mark.reason, "evidence": mark.evidence}],
             "news": [{"at": 1.0, "kind": "hook", "text": f"Continue: fail. {mark.reason}"}],

@@ -20,11 +20,15 @@ from quorumshift.domain.serialization import to_json
 from quorumshift.engines.ecs import deployments as reading
 from quorumshift.names import HOOKS
 from quorumshift.report.web.snapshots import STAGE_CAPTIONS, SnapshotSeries
-from tests.report.recorded import NAMES, recording
-from tests.report.web.histories import deployment, document, turned_back
+from tests.report.recorded import RECORDING_NAMES, load_recording
+from tests.report.web.histories import (
+    build_report_data,
+    build_reversed_handover_data,
+    simulate_histories,
+)
 
 
-def whole(series: SnapshotSeries) -> list[dict[str, Any]]:
+def accumulate_frames(series: SnapshotSeries) -> list[dict[str, Any]]:
     """Return the complete state at each frame, by merging the frame into the earlier ones."""
     return list(accumulate(series.frames, lambda before, frame: {**before, **frame}))
 
@@ -32,14 +36,14 @@ def whole(series: SnapshotSeries) -> list[dict[str, Any]]:
 @pytest.fixture(scope="module")
 def frames() -> list[dict[str, Any]]:
     """Return the complete state at each frame of a successful three-node deployment."""
-    _, deploy, handover = deployment()
+    _, deploy, handover = simulate_histories()
     series = SnapshotSeries(Policy())
     for event in sorted((*deploy, *handover), key=lambda event: event.at):
         (series.add_handover_event if event in handover else series.add_event)(event)
-    return whole(series)
+    return accumulate_frames(series)
 
 
-def votes(frame: dict[str, Any]) -> dict[str, int]:
+def count_voters_by_colour(frame: dict[str, Any]) -> dict[str, int]:
     colours = [node["colour"] for node in frame["nodes"] if node["standing"] == "voter"]
     return {colour: colours.count(colour) for colour in ("blue", "green")}
 
@@ -47,7 +51,7 @@ def votes(frame: dict[str, Any]) -> dict[str, int]:
 def test_frames_show_each_voter_change_and_a_tolerance_of_at_least_one(
     frames: list[dict[str, Any]],
 ) -> None:
-    seen = [votes(frame) for frame in frames if "nodes" in frame]
+    seen = [count_voters_by_colour(frame) for frame in frames if "nodes" in frame]
     moved = [one for at, one in enumerate(seen) if at == 0 or one != seen[at - 1]]
     assert (moved[0], moved[-1]) == ({"blue": 3, "green": 0}, {"blue": 0, "green": 3})
     assert len(moved) == 7
@@ -77,7 +81,7 @@ def test_frames_record_the_step_and_reason_of_a_handover_reversal(
     frames: list[dict[str, Any]],
 ) -> None:
     assert frames[-1]["turns"] == []
-    reversal_frames = turned_back()["frames"]
+    reversal_frames = build_reversed_handover_data()["frames"]
     (turn,) = [frame["turns"] for frame in reversal_frames if "turns" in frame][-1]
     steps = [
         one["step"] for one in [frame["steps"] for frame in reversal_frames if "steps" in frame][-1]
@@ -90,7 +94,7 @@ def test_frames_record_the_step_and_reason_of_a_handover_reversal(
 
 
 def test_an_approval_has_the_test_url_and_a_deadline_until_it_is_answered() -> None:
-    told = document("approve@40")
+    told = build_report_data("approve@40")
     asks, answered = (frame for frame in told["frames"] if "approval" in frame)
     assert asks["approval"]["testUrl"] == "https://lb.example:9090"
     assert told["began"] < asks["approval"]["until"] - 3600 < asks["at"]
@@ -98,17 +102,17 @@ def test_an_approval_has_the_test_url_and_a_deadline_until_it_is_answered() -> N
 
 
 def test_a_frame_holds_only_what_has_changed() -> None:
-    _, deploy, _ = deployment()
+    _, deploy, _ = simulate_histories()
     series = SnapshotSeries(Policy())
     for event in (*deploy, *deploy[-1:]):
         series.add_event(event)
-    shown = whole(series)
+    shown = accumulate_frames(series)
     for before, frame in zip(shown, series.frames[1:], strict=False):
         assert all(before.get(key) != new for key, new in frame.items() if key != "at")
 
 
 def test_step_list_is_resent_only_when_the_plan_changes() -> None:
-    _, _, handover = deployment()
+    _, _, handover = simulate_histories()
     series = SnapshotSeries(Policy())
     for event in handover:
         series.add_handover_event(event)
@@ -119,18 +123,21 @@ def test_step_list_is_resent_only_when_the_plan_changes() -> None:
 
 def test_stale_poll_does_not_overwrite_the_voters_after_the_handover() -> None:
     """A poll takes a while, and the handover may finish in the meantime."""
-    series = overtaken("PollDeployment")
-    assert votes(whole(series)[-1]) == {"blue": 0, "green": 3}
+    series = build_series_with_stale_poll("PollDeployment")
+    assert count_voters_by_colour(accumulate_frames(series)[-1]) == {"blue": 0, "green": 3}
 
 
 def test_leaving_a_wait_state_does_not_change_the_headline() -> None:
     """A wait state's output only repeats the previous poll's data."""
-    assert whole(overtaken("WaitForDeployment"))[-1]["says"] == "The green tasks are the voters"
+    assert (
+        accumulate_frames(build_series_with_stale_poll("WaitForDeployment"))[-1]["says"]
+        == "The green tasks are the voters"
+    )
 
 
-def overtaken(state: str) -> SnapshotSeries:
+def build_series_with_stale_poll(state: str) -> SnapshotSeries:
     """Replay a handover, and then let ``state`` output the last poll from before the handover."""
-    _, deploy, handover = deployment()
+    _, deploy, handover = simulate_histories()
     series, handover_start = SnapshotSeries(Policy()), handover[0].at
     early = [event for event in deploy if event.at < handover_start]
     for event in early:
@@ -143,7 +150,7 @@ def overtaken(state: str) -> SnapshotSeries:
 
 
 def test_frames_of_a_rollback_include_the_old_cluster_health_check() -> None:
-    execution, deploy, _ = deployment("stop:deployment@66")
+    execution, deploy, _ = simulate_histories("stop:deployment@66")
     series = SnapshotSeries(Policy())
     for event in deploy:
         series.add_event(event)
@@ -155,7 +162,7 @@ def test_frames_of_a_rollback_include_the_old_cluster_health_check() -> None:
 def test_headline_shows_the_rollback_instead_of_stale_stages_after_a_stop(name: str) -> None:
     """Until the rollback is first polled, the execution's data still has the old stages."""
     series = SnapshotSeries(Policy())
-    for event in filter(None, map(read_event, recording(name)["events"])):
+    for event in filter(None, map(read_event, load_recording(name)["events"])):
         series.add_event(event)
     says = [str(frame["says"]) for frame in series.frames if "says" in frame]
     stopped = next(at for at, text in enumerate(says) if text.startswith("Stops the deployment"))
@@ -163,11 +170,11 @@ def test_headline_shows_the_rollback_instead_of_stale_stages_after_a_stop(name: 
     assert set(says[stopped:]).isdisjoint(STAGE_CAPTIONS.values())
 
 
-@pytest.mark.parametrize("name", NAMES)
+@pytest.mark.parametrize("name", RECORDING_NAMES)
 def test_every_stage_and_hook_has_a_caption(name: str) -> None:
     stages = {
         stage["name"]
-        for event in recording(name)["events"]
+        for event in load_recording(name)["events"]
         for stage in _parse_stages(event.get("stateExitedEventDetails", {}).get("output", "{}"))
     }
     assert stages <= STAGE_CAPTIONS.keys()

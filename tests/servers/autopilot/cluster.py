@@ -25,22 +25,22 @@ from quorumshift.adapters.access import Access, NodeCredentials
 from quorumshift.adapters.connection import CallFailed
 from quorumshift.domain.cluster.observation import MemberListSource
 from quorumshift.servers.autopilot.control import AutopilotRaft
-from tests.servers.bench import leader, until
+from tests.servers.bench import find_agreed_leader, until
 
 ROOT = Path(__file__).parents[3]
-AUTOPILOT = "operator/autopilot/configuration"
-MANAGEMENT = "2b778dd9-f5f1-6f29-b4b4-9a5fa948757a"
+AUTOPILOT_PATH = "operator/autopilot/configuration"
+MANAGEMENT_TOKEN = "2b778dd9-f5f1-6f29-b4b4-9a5fa948757a"
 """The ACL token with all permissions."""
 
 
-def program(name, version=""):
+def find_server_binary(name, version=""):
     """Return the path of the server's binary, or skip the test if it is missing."""
     folder = Path(os.environ.get("QUORUMSHIFT_TEST_SERVERS", ""), f"{name}-{version}", "bin")
     path = shutil.which(name, path=folder if version else None)
     return path or pytest.skip(f"{name} {version} is missing: run scripts/servers.sh")
 
 
-def consul(address, peers, slowness):
+def build_consul_config(address, peers, slowness):
     return {
         "server": True,
         "node_name": address.replace(".", "-"),
@@ -53,7 +53,7 @@ def consul(address, peers, slowness):
     }
 
 
-def nomad(address, peers, slowness):
+def build_nomad_config(address, peers, slowness):
     return {
         "name": address.replace(".", "-"),
         "advertise": dict.fromkeys(("http", "rpc", "serf"), address),
@@ -87,10 +87,10 @@ class AutopilotBench:
         self._slowness = slowness
         self.name, self.kind = name, registry.server_kind(name)
         self.port = self.kind.defaults["raft.port"]
-        self._program, self.directory = program(name, version), directory
+        self._program, self.directory = find_server_binary(name, version), directory
         self._block, self._spawner, self.processes = take_block(), Spawner(), {}
         self._authority = trustme.CA() if secured else None
-        self._access = self.access(MANAGEMENT if secured else "")
+        self._access = self.access(MANAGEMENT_TOKEN if secured else "")
         self.control = self.client(self._access)
         self.voters = tuple(self._block.task(number) for number in range(size))
         for address in self.voters:
@@ -116,7 +116,7 @@ class AutopilotBench:
 
     def wait_ready(self):
         if self._authority and self.name == "nomad":
-            body, first = {"BootstrapSecret": MANAGEMENT}, self.voters[0]
+            body, first = {"BootstrapSecret": MANAGEMENT_TOKEN}, self.voters[0]
 
             def bootstrapped():
                 """Bootstrap succeeds only once and may time out, so test the token instead."""
@@ -126,7 +126,9 @@ class AutopilotBench:
             until(self, "ACLs", bootstrapped)
         self.wait_whole(self.voters)
         # The first leader accepts writes early, but returns 500 until it stores these settings.
-        until(self, "Autopilot's settings", lambda: self.call(self.voters[0], "GET", AUTOPILOT))
+        until(
+            self, "Autopilot's settings", lambda: self.call(self.voters[0], "GET", AUTOPILOT_PATH)
+        )
         if self.name == "nomad":
             until(self, "the keyring", self._has_key)
 
@@ -147,7 +149,11 @@ class AutopilotBench:
                 if report.voters == ids and not report.unhealthy_reason
             ]
             confirmed = view.membership is MemberListSource.CONFIRMED
-            return confirmed and leader(view) and len(healthy) == len(ids) == len(addresses)
+            return (
+                confirmed
+                and find_agreed_leader(view)
+                and len(healthy) == len(ids) == len(addresses)
+            )
 
         until(self, "a whole cluster", whole)
 
@@ -158,14 +164,16 @@ class AutopilotBench:
             "bind_addr": address,
             "disable_update_check": True,
             "autopilot": {"cleanup_dead_servers": False, "server_stabilization_time": "1s"},
-            **{"consul": consul, "nomad": nomad}[self.name](address, list(peers), self._slowness),
+            **{"consul": build_consul_config, "nomad": build_nomad_config}[self.name](
+                address, list(peers), self._slowness
+            ),
             **self.more,
         }
         file = self.directory / f"{address}.json"
         file.write_text(json.dumps(settings | (self._secured(address) if self._authority else {})))
         self.processes[address] = self._spawner.python(
             "tests.servers.etcd.process",
-            program(self.name, version) if version else self._program,
+            find_server_binary(self.name, version) if version else self._program,
             "agent",
             f"-config{'-file' if self.name == 'consul' else ''}={file}",
             env={**os.environ, "CHECKPOINT_DISABLE": "1"},
@@ -182,7 +190,7 @@ class AutopilotBench:
         if self.name == "nomad":
             tls = {"http": True, "verify_https_client": True, **files}
             return {"acl": {"enabled": True}, "tls": tls}
-        tokens = {"master": MANAGEMENT, "agent": MANAGEMENT}
+        tokens = {"master": MANAGEMENT_TOKEN, "agent": MANAGEMENT_TOKEN}
         return {
             "primary_datacenter": "dc1",
             "acl": {"enabled": True, "default_policy": "deny", "tokens": tokens},
@@ -247,4 +255,4 @@ class AutopilotBench:
         self._block.lock.close()
 
 
-LEAST = {"consul": 'operator = "write"\nagent_prefix "" { policy = "write" }'}
+MINIMAL_ACL_RULES = {"consul": 'operator = "write"\nagent_prefix "" { policy = "write" }'}

@@ -20,9 +20,20 @@ from quorumshift.servers.autopilot.control import AutopilotRaft, AutopilotSnapsh
 from quorumshift.servers.autopilot.nodes import NO_VOTE
 from tests.servers import member_ids
 from tests.servers import test_contract as contract
-from tests.servers.autopilot.cluster import AUTOPILOT, LEAST, MANAGEMENT, program
-from tests.servers.bench import ids, leader, persist, standings, until
-from tests.servers.restore_script import script
+from tests.servers.autopilot.cluster import (
+    AUTOPILOT_PATH,
+    MANAGEMENT_TOKEN,
+    MINIMAL_ACL_RULES,
+    find_server_binary,
+)
+from tests.servers.bench import (
+    find_agreed_leader,
+    get_ids_by_address,
+    get_roles_by_address,
+    retry_while_transient,
+    until,
+)
+from tests.servers.restore_script import build_restore_script
 
 
 @pytest.mark.parametrize(
@@ -31,13 +42,13 @@ from tests.servers.restore_script import script
 def test_member_list_is_confirmed_by_a_write_that_changes_no_setting(start, server):
     bench = start(server, size=1)
     (at,) = bench.voters
-    settings, before = bench.call(at, "GET", AUTOPILOT).body, bench.control.observe([at])
+    settings, before = bench.call(at, "GET", AUTOPILOT_PATH).body, bench.control.observe([at])
 
     view = bench.control.observe([at])
 
     assert (view.membership, view.unsupported) == (MemberListSource.CONFIRMED, ())
     assert view.reports[at].last_index > before.reports[at].last_index
-    assert bench.call(at, "GET", AUTOPILOT).body == settings
+    assert bench.call(at, "GET", AUTOPILOT_PATH).body == settings
     assert "bootstrap_expect" in " ".join(view.warnings)
     # A lone server can't confirm the list, because the unreachable task may be the real cluster.
     assert bench.control.observe([at, bench.spare(0)]).membership is MemberListSource.LOCAL
@@ -85,18 +96,20 @@ def test_member_list_with_an_uncommitted_removal_is_not_confirmed(start, name):
     """The leader's lease lasts two seconds, in which it lists the removal and claims to lead."""
     bench = start(name, slowness=4)
     before = bench.control.observe(bench.voters)
-    at, gone = leader(before), member_ids.followers(bench)
+    at, gone = find_agreed_leader(before), member_ids.list_followers(bench)
     for address in gone:
         bench.crash(address)
-    bench.call(at, "DELETE", f"operator/raft/peer?id={ids(before)[gone[0]]}", seconds=0.3)
+    bench.call(
+        at, "DELETE", f"operator/raft/peer?id={get_ids_by_address(before)[gone[0]]}", seconds=0.3
+    )
 
     view = bench.control.observe([at])
 
-    assert view.reports[at].leader == ids(before)[at]
-    assert set(ids(view)) == {at, gone[1]}
+    assert view.reports[at].leader == get_ids_by_address(before)[at]
+    assert set(get_ids_by_address(view)) == {at, gone[1]}
     assert view.membership is MemberListSource.LOCAL
     with pytest.raises(Transient):
-        bench.control.remove(ids(before)[gone[0]], [at])
+        bench.control.remove(get_ids_by_address(before)[gone[0]], [at])
 
 
 READ_ONLY = {
@@ -110,14 +123,16 @@ def test_a_removed_consul_leaves_even_if_connecting_is_slow(start, monkeypatch):
     """TLS from a small Lambda function is slow. A server that doesn't leave is added again."""
     bench, connect = start("consul"), http.connect
     view = bench.control.observe(bench.voters)
-    old = next(one for one in bench.voters if one != leader(view))
+    old = next(one for one in bench.voters if one != find_agreed_leader(view))
 
     def slowly(host, *rest):
         time.sleep(0.5 if host == old else 0)
         return connect(host, *rest)
 
     monkeypatch.setattr(http, "connect", slowly)
-    persist(bench, lambda: bench.control.remove(ids(view)[old], bench.voters))
+    retry_while_transient(
+        bench, lambda: bench.control.remove(get_ids_by_address(view)[old], bench.voters)
+    )
     assert bench.processes[old].wait(30) == 0
 
 
@@ -126,50 +141,56 @@ def test_server_is_replaced_with_tls_and_minimal_acl_permissions(start, name, tm
     bench = start(name, secured=True)
     via, new = bench.voters, bench.spare(0)
     no_changes = READ_ONLY[name].replace('"read"', '"write"', 1)
-    weak = [bench.token(READ_ONLY[name]), bench.token(no_changes), MANAGEMENT[:-1] + "b", ""]
+    weak = [bench.token(READ_ONLY[name]), bench.token(no_changes), MANAGEMENT_TOKEN[:-1] + "b", ""]
     for token in weak:
         (refusal,) = bench.client(bench.access(token)).observe(via).unsupported
         assert bench.kind.rights in refusal
         assert token not in refusal if token else "is missing" in refusal
     assert "TLS is required by" in bench.client(Access()).observe(via).unsupported[0]
     assert "not trusted" in bench.client(Access(tls=True)).observe(via).unsupported[0]
-    leads = leader(bench.control.observe(via))
+    leads = find_agreed_leader(bench.control.observe(via))
     with pytest.raises(SnapshotFailed, match="management token"):
         list(AutopilotSnapshots(bench.kind, bench.port, bench.access(weak[0])).snapshot(leads, 9))
 
-    control = bench.client(bench.access(bench.token(LEAST[name]) if name in LEAST else MANAGEMENT))
+    control = bench.client(
+        bench.access(
+            bench.token(MINIMAL_ACL_RULES[name]) if name in MINIMAL_ACL_RULES else MANAGEMENT_TOKEN
+        )
+    )
     assert bench.write("before", "1", via[0])
     bench.boot(new)
     for _ in ("first", "repeated"):
-        persist(bench, lambda: control.admit(new, via))
+        retry_while_transient(bench, lambda: control.admit(new, via))
     view = control.observe([*via, new])
-    assert standings(view)[new] is RaftRole.VOTER
+    assert get_roles_by_address(view)[new] is RaftRole.VOTER
     bench.wait_whole([*via, new])
-    old = leader(view)
+    old = find_agreed_leader(view)
     if control.dialect.leadership_transfer:
-        persist(bench, lambda: control.transfer(ids(view)[new], via))
-        until(bench, "its lead", lambda: leader(control.observe([*via, new])) == new)
+        retry_while_transient(bench, lambda: control.transfer(get_ids_by_address(view)[new], via))
+        until(bench, "its lead", lambda: find_agreed_leader(control.observe([*via, new])) == new)
     else:
         with pytest.raises(ChangeRefused, match=r"raft\.without"):
-            persist(bench, lambda: control.transfer(ids(view)[new], via))
+            retry_while_transient(
+                bench, lambda: control.transfer(get_ids_by_address(view)[new], via)
+            )
         old = next(one for one in via if one != old)
-    persist(bench, lambda: control.remove(ids(view)[old], via))
+    retry_while_transient(bench, lambda: control.remove(get_ids_by_address(view)[old], via))
     if not bench.kind.leave:
         bench.crash(old)  # as ECS does next; else it forces an election, and is added again
     left = [one for one in (*via, new) if one != old]
-    persist(bench, lambda: control.remove(ids(view)[old], left))
-    assert set(ids(control.observe(left))) == set(left)
+    retry_while_transient(bench, lambda: control.remove(get_ids_by_address(view)[old], left))
+    assert set(get_ids_by_address(control.observe(left))) == set(left)
     assert bench.read("before", new) == "1"
     if bench.kind.leave:
         assert bench.processes[old].wait(30) == 0
 
     saved = tmp_path / "saved"
-    source = AutopilotSnapshots(bench.kind, bench.port, bench.access(MANAGEMENT))
-    leads = leader(control.observe(left))
+    source = AutopilotSnapshots(bench.kind, bench.port, bench.access(MANAGEMENT_TOKEN))
+    leads = find_agreed_leader(control.observe(left))
     saved.write_bytes(b"".join(source.snapshot(leads, 9)))
     assert b"before" in gzip.decompress(saved.read_bytes())
     inspect = ["operator"] * (name == "nomad") + ["snapshot", "inspect", saved]
-    subprocess.run([program(name), *inspect], check=True, capture_output=True)
+    subprocess.run([find_server_binary(name), *inspect], check=True, capture_output=True)
 
 
 @pytest.mark.slow
@@ -181,9 +202,9 @@ def test_the_command_that_recover_prints_restores_a_snapshot(start, name, tmp_pa
     (tmp_path / "snapshot.db").write_bytes(b"".join(source.snapshot(at, 9)))
     assert bench.write("key", "damaged", at)
     variables = dict.fromkeys(("CONSUL_HTTP_ADDR", "NOMAD_ADDR"), f"http://{at}:{bench.port}")
-    tool, *words = script(name).split()
+    tool, *words = build_restore_script(name).split()
     variables["CHECKPOINT_DISABLE"] = "1"
-    subprocess.run([program(tool), *words], cwd=tmp_path, env=variables, check=True)
+    subprocess.run([find_server_binary(tool), *words], cwd=tmp_path, env=variables, check=True)
     until(bench, "the saved value", lambda: bench.read("key", at) == "saved")
 
 
@@ -191,22 +212,24 @@ def test_the_command_that_recover_prints_restores_a_snapshot(start, name, tmp_pa
 def test_non_voter_is_an_unhealthy_member_and_a_separate_cluster_is_excluded(start, name):
     bench = start(name)
     via, new, lone = bench.voters, bench.spare(0), bench.spare(1)
-    settings = {**bench.call(via[0], "GET", AUTOPILOT).body, "LastContactThreshold": "1ns"}
-    assert bench.call(via[0], "PUT", AUTOPILOT, settings)  # no server is healthy enough for a vote
+    settings = {**bench.call(via[0], "GET", AUTOPILOT_PATH).body, "LastContactThreshold": "1ns"}
+    assert bench.call(
+        via[0], "PUT", AUTOPILOT_PATH, settings
+    )  # no server is healthy enough for a vote
     bench.boot(new)
     bench.boot(lone, [lone])
-    persist(bench, lambda: bench.control.admit(new, via))
+    retry_while_transient(bench, lambda: bench.control.admit(new, via))
     until(bench, "its own cluster", lambda: bench.control.observe([*via, lone]).other_cluster)
 
     view = bench.control.observe([*via, new, lone])
 
     assert view.membership is MemberListSource.CONFIRMED
-    assert standings(view) == dict.fromkeys([*via, new], RaftRole.VOTER)
+    assert get_roles_by_address(view) == dict.fromkeys([*via, new], RaftRole.VOTER)
     assert {at: one.complaint for at, one in view.reports.items() if one.complaint} == {
         new: NO_VOTE
     }
     with pytest.raises(Transient, match="not a voter yet"):
-        bench.control.transfer(ids(view)[new], via)
+        bench.control.transfer(get_ids_by_address(view)[new], via)
     with pytest.raises(ChangeRefused, match="separate cluster"):
         bench.control.admit(lone, via)
     assert "different Raft clusters" in bench.control.observe([via[0], lone]).unknown[0]
@@ -234,10 +257,10 @@ def test_nomad_server_more_than_two_releases_ahead_is_unhealthy(start):
     bench = start("nomad", version="1.7.7")
     near, far = bench.spare(0), bench.spare(1)
     bench.boot(near, version="1.9.7")
-    persist(bench, lambda: bench.control.admit(near, bench.voters))
+    retry_while_transient(bench, lambda: bench.control.admit(near, bench.voters))
     bench.wait_whole([*bench.voters, near])
     bench.boot(far, version="1.11.3")
-    persist(bench, lambda: bench.control.admit(far, bench.voters))
+    retry_while_transient(bench, lambda: bench.control.admit(far, bench.voters))
 
     view = bench.control.observe([*bench.voters, near, far])
 
@@ -246,4 +269,6 @@ def test_nomad_server_more_than_two_releases_ahead_is_unhealthy(start):
     }
     gap = "more than two releases away from the other servers (1.7.7)"
     assert complaints == {far: f"runs Nomad 1.11.3, which is {gap}"}
-    persist(bench, lambda: bench.control.transfer(ids(view)[near], bench.voters))
+    retry_while_transient(
+        bench, lambda: bench.control.transfer(get_ids_by_address(view)[near], bench.voters)
+    )

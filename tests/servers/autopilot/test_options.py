@@ -11,8 +11,8 @@ import pytest
 from quorumshift.adapters.access import Access
 from quorumshift.domain.errors import SnapshotFailed
 from quorumshift.servers.autopilot.control import AutopilotSnapshots
-from tests.servers.autopilot.cluster import AUTOPILOT, AutopilotBench
-from tests.servers.bench import ids, leader, persist, until
+from tests.servers.autopilot.cluster import AUTOPILOT_PATH, AutopilotBench
+from tests.servers.bench import find_agreed_leader, get_ids_by_address, retry_while_transient, until
 
 pytestmark = pytest.mark.slow
 
@@ -82,8 +82,10 @@ def test_nomad_connection_limit_is_reported_as_a_temporary_problem(start):
 def test_removed_nomad_server_that_is_still_running_causes_a_warning(start):
     bench = start("nomad", slowness=4)
     view = bench.control.observe(bench.voters)
-    gone = next(one for one in bench.voters if one != leader(view))
-    persist(bench, lambda: bench.control.remove(ids(view)[gone], bench.voters))
+    gone = next(one for one in bench.voters if one != find_agreed_leader(view))
+    retry_while_transient(
+        bench, lambda: bench.control.remove(get_ids_by_address(view)[gone], bench.voters)
+    )
     warnings = bench.control.observe(bench.voters).warnings
     assert f"{gone} was removed from the cluster but is still running" in warnings
 
@@ -91,9 +93,9 @@ def test_removed_nomad_server_that_is_still_running_causes_a_warning(start):
 def test_server_configured_as_non_voting_is_reported_as_unhealthy(start):
     bench = start("consul")
     via, new = bench.voters, bench.spare(0)
-    settings = {**bench.call(via[0], "GET", AUTOPILOT).body, "LastContactThreshold": "1ns"}
-    assert bench.call(via[0], "PUT", AUTOPILOT, settings)  # this edition would give it a vote
+    settings = {**bench.call(via[0], "GET", AUTOPILOT_PATH).body, "LastContactThreshold": "1ns"}
+    assert bench.call(via[0], "PUT", AUTOPILOT_PATH, settings)  # this edition would give it a vote
     bench.more["non_voting_server"] = True
     bench.boot(new)
-    persist(bench, lambda: bench.control.admit(new, via))
+    retry_while_transient(bench, lambda: bench.control.admit(new, via))
     assert "non_voting_server" in bench.control.observe([*via, new]).reports[new].unhealthy_reason

@@ -9,7 +9,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 JSON, HTML = "application/json", "text/html"
 STATE = {"status": "green", "term": 1, "ok": True, "ip": "127.0.0.1", "list": [{"a/b": 2}]}
-ANSWERS = {
+RESPONSES_BY_PATH = {
     "/ready": (200, JSON, "{}"),
     "/empty": (204, JSON, ""),
     "/busy": (503, JSON, '{"status": "green"}'),
@@ -31,7 +31,9 @@ class Node(BaseHTTPRequestHandler):
         self.server.key = self.headers["X-Key"]
         if self.path == "/dropped":
             return
-        status, content_type, text = ANSWERS.get(self.path.partition("?")[0], self.server.otherwise)
+        status, content_type, text = RESPONSES_BY_PATH.get(
+            self.path.partition("?")[0], self.server.otherwise
+        )
         self.send_response(status)
         self.send_header("Content-Type", content_type)
         self.end_headers()
@@ -44,7 +46,7 @@ class Node(BaseHTTPRequestHandler):
 
 
 @contextlib.contextmanager
-def serving():
+def serve_fake_node():
     """Run the server and yield it, with these extra attributes:
 
     ``address``: its host and port.

@@ -44,7 +44,7 @@ const connect = () => ({ runCommand(command) {
 
 
 @functools.cache
-def situations_of(preset):
+def load_situations(preset):
     """Return situation → request → response. OpenSearch stands in for Elasticsearch."""
     if preset == "elasticsearch":
         recorded = (RESPONSES / "opensearch.toml").read_text()
@@ -52,8 +52,8 @@ def situations_of(preset):
     return tomllib.loads((RESPONSES / f"{preset}.toml").read_text())
 
 
-def responses_in(preset, situation):
-    situations = situations_of(preset)
+def load_responses(preset, situation):
+    situations = load_situations(preset)
     return situations["healthy"] | situations[situation]
 
 
@@ -67,7 +67,7 @@ class ReplayedNodes(DeclaredNodes):
     def _send_http(self, method, address, path, body=None):
         responses = self._responses
         if address != NODE:
-            responses = responses_in(self.table.server, "healthy")
+            responses = load_responses(self.table.server, "healthy")
         status, text = responses[path]
         return (
             CallResult(False, f"{path} returned {status}", has_error_status=status >= 300),
@@ -94,13 +94,13 @@ class Check:
 
     def ask(self, responses):
         """Return the result of an HTTP check."""
-        table = replace(declaration_of(self.preset), **{self.key: self.text})
+        table = replace(load_declaration(self.preset), **{self.key: self.text})
         nodes = ReplayedNodes(table, responses)
         return (nodes.run_query if self.key in QUERY_KEYS else nodes.run_checks)(self.key, NODE)
 
     def passes(self, responses, folder):
         if self.is_sidecar:
-            return run_sidecar(sidecar_of(self.preset, self.text), responses, folder)
+            return run_sidecar(build_sidecar(self.preset, self.text), responses, folder)
         if self.key == "members":
             nodes = ReplayedNodes(Declaration(server=self.preset, members=self.text), responses)
             return not nodes.observe([NODE, *PEERS]).reports[NODE].unhealthy_reason
@@ -108,7 +108,7 @@ class Check:
 
 
 @functools.cache
-def declaration_of(preset, *, empty_disks=False):
+def load_declaration(preset, *, empty_disks=False):
     keys = tomllib.loads(presets.render_tables(preset, "db", empty_disks=empty_disks))["raft"][
         "declared"
     ]
@@ -121,16 +121,16 @@ def list_checks():
     checks = []
     for preset in presets.list_names():
         for empty_disks in (False, True):
-            table = declaration_of(preset, empty_disks=empty_disks)
+            table = load_declaration(preset, empty_disks=empty_disks)
             sidecars = (f"{question}_container" for question in table.containers)
             for key in (*CHECK_KEYS, *QUERY_KEYS, *sidecars):
                 checks += [Check(preset, key, line) for line in getattr(table, key).splitlines()]
     return [*dict.fromkeys(checks)]
 
 
-def sidecar_of(preset, name):
+def build_sidecar(preset, name):
     """Return the container definition that ``doctor`` prints for a cluster of three nodes."""
-    raft = SimpleNamespace(port=1, peer_port=2, options=declaration_of(preset))
+    raft = SimpleNamespace(port=1, peer_port=2, options=load_declaration(preset))
     server = SimpleNamespace(name="app", environment={}, secrets={})
     described = {"containerDefinitions": [{"name": "app"}]}
     definition = SimpleNamespace(described=described, network_mode="awsvpc")

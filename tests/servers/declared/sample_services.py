@@ -3,23 +3,23 @@
 import json
 import re
 
-from tests.cli.running import run
+from tests.cli.running import run_in_account
 from tests.engines.rolling.accounts import RollingAccount
 from tests.engines.rolling.configuration_files import NODES
 
 
-def printed(account, file):
+def get_suggested_sidecars(account, file):
     """Run ``doctor``, and return the container definitions that it prints and its whole output."""
-    output = run(account, file, "doctor")[1]
+    output = run_in_account(account, file, "doctor")[1]
     (lines,) = re.findall(r"in containerDefinitions:\n((?: +\{.*\n)+)", output)
     assert not re.search(r"[$%]\{", lines), "Terraform would fill that in"
     return json.loads(f"[{lines}]"), " ".join(output.split())
 
 
-ALL = f"main/{','.join(NODES)}"
+ALL_SERVICES = f"main/{','.join(NODES)}"
 
 
-def running(image, port):
+def make_account_with_image(image, port):
     """Return an account with one service per node, each of which runs ``image``."""
     account = RollingAccount(*NODES)
     for name in NODES:
@@ -27,7 +27,9 @@ def running(image, port):
     return account
 
 
-def one_service(count=3, image="acme/own:1", ports=(), least=66, most=100, **container):
+def make_single_service_account(
+    count=3, image="acme/own:1", ports=(), least=66, most=100, **container
+):
     """Return an account whose service ``db`` runs ``count`` nodes.
 
     ``least`` and ``most`` are its ``minimumHealthyPercent`` and ``maximumPercent``.

@@ -19,45 +19,69 @@ from quorumshift.servers.declared import KIND
 from quorumshift.servers.declared.config import Declaration
 from quorumshift.servers.declared.control import DeclaredNodes
 from quorumshift.servers.declared.upgrades import IRREVERSIBLE_UPGRADES
-from tests.engines.rolling.configuration_files import NODES, failed, file
-from tests.servers.declared.sample_services import ALL, one_service, printed, running
+from tests.engines.rolling.configuration_files import NODES, file, find_failed_checks
+from tests.servers.declared.sample_services import (
+    ALL_SERVICES,
+    get_suggested_sidecars,
+    make_account_with_image,
+    make_single_service_account,
+)
 
 pytestmark = pytest.mark.extended
 
 __all__ = ["file"]
-TABLE = Declaration(ready_container="ready", spare_container="spare", leader_container="leader")
+DECLARATION = Declaration(
+    ready_container="ready", spare_container="spare", leader_container="leader"
+)
 PING = {"command": ["CMD-SHELL", "redis-cli ping"]}
 
 
-def reports(*tasks):
-    nodes = DeclaredNodes(TABLE, 0, Access(), KIND.full_capabilities)
+def observe_reports(*tasks):
+    nodes = DeclaredNodes(DECLARATION, 0, Access(), KIND.full_capabilities)
     return nodes.observe_tasks(tasks).reports
 
 
-def old(*, healthy=True):
+def make_task_without_sidecars(*, healthy=True):
     return Task("", "old", Colour.BLUE, healthy, containers=("app",))
 
 
-def new(*healthy):
+def make_task_with_sidecars(*healthy):
     """Return a task at address "new" in which only the named sidecars are healthy."""
-    return Task("", "new", Colour.GREEN, True, healthy=healthy, containers=(*TABLE.containers,))
+    return Task(
+        "", "new", Colour.GREEN, True, healthy=healthy, containers=(*DECLARATION.containers,)
+    )
 
 
 @pytest.mark.parametrize("healthy", [True, False])
 def test_task_without_sidecars_falls_back_to_its_ecs_health_status(healthy):
-    found = reports(old(healthy=healthy), new())
+    found = observe_reports(make_task_without_sidecars(healthy=healthy), make_task_with_sidecars())
     assert bool(found["old"].unhealthy_reason) == (not healthy)
     assert found["new"].unhealthy_reason
 
 
 def test_task_without_sidecars_may_stop_unless_another_tasks_spare_sidecar_fails():
-    assert reports(old())["old"].needed == reports(old(), new("ready", "spare"))["old"].needed == ""
-    assert "spare container as healthy on new" in reports(old(), new("ready"))["old"].needed
+    assert (
+        observe_reports(make_task_without_sidecars())["old"].needed
+        == observe_reports(make_task_without_sidecars(), make_task_with_sidecars("ready", "spare"))[
+            "old"
+        ].needed
+        == ""
+    )
+    assert (
+        "spare container as healthy on new"
+        in observe_reports(make_task_without_sidecars(), make_task_with_sidecars("ready"))[
+            "old"
+        ].needed
+    )
 
 
 def test_node_is_the_leader_only_if_its_leader_sidecar_is_healthy():
-    tasks = (old(), new("ready"), new("ready", "leader"))
-    assert [reports(task)[task.address].leader for task in tasks] == [None, None, "new"]
+    tasks = (
+        make_task_without_sidecars(),
+        make_task_with_sidecars("ready"),
+        make_task_with_sidecars("ready", "leader"),
+    )
+    assert [observe_reports(task)[task.address].leader for task in tasks] == [None, None, "new"]
 
 
 @pytest.mark.parametrize(
@@ -65,9 +89,9 @@ def test_node_is_the_leader_only_if_its_leader_sidecar_is_healthy():
     [("redis:7.4", 6379), ("valkey/valkey:9.0", 6379), ("mongo:8.0", 27017), ("kafka:4.1", 9092)],
 )
 def test_doctor_passes_once_its_suggested_sidecars_are_added(file, image, port):
-    account = running(image, port)
-    account.init(file, ALL)
-    containers, _ = printed(account, file)
+    account = make_account_with_image(image, port)
+    account.init(file, ALL_SERVICES)
+    containers, _ = get_suggested_sidecars(account, file)
     assert {(each["image"], each["essential"]) for each in containers} == {(image, False)}
     for container in containers:
         command = ["/bin/sh", "-c", container["healthCheck"]["command"][1]]
@@ -76,29 +100,29 @@ def test_doctor_passes_once_its_suggested_sidecars_are_added(file, image, port):
     for definition in account.definitions.values():
         definition["containerDefinitions"] += containers
     checks = account.doctor(file)
-    assert failed(checks) == {}
+    assert find_failed_checks(checks) == {}
     assert "deployment/containers" not in checks
 
 
 def test_suggested_sidecars_do_not_include_plaintext_secrets(file):
-    account = running("redis:7.4", 6379)
+    account = make_account_with_image("redis:7.4", 6379)
     for name in NODES:
         account.app_of(name).update(
             environment=[{"name": "REDISCLI_AUTH", "value": "hunter2"}],
             logConfiguration={"logDriver": "splunk", "options": {"splunk-token": "hunter2"}},
         )
-    account.init(file, ALL)
-    _, page = printed(account, file)
+    account.init(file, ALL_SERVICES)
+    _, page = get_suggested_sidecars(account, file)
     assert "hunter2" not in page
     assert "password to each container as REDISCLI_AUTH" in page
 
 
 def test_suggested_sidecar_gets_a_link_and_a_memory_reservation_in_bridge_mode(file):
-    account = running("redis:7.4", 6379)
-    account.init(file, ALL)
+    account = make_account_with_image("redis:7.4", 6379)
+    account.init(file, ALL_SERVICES)
     for definition in account.definitions.values():
         definition.update(networkMode="bridge", memory="")
-    ready = printed(account, file)[0][0]
+    ready = get_suggested_sidecars(account, file)[0][0]
     assert (ready["links"], ready["memoryReservation"]) == (["app"], 16)
     assert "redis://app:6379" in ready["healthCheck"]["command"][1]
 
@@ -129,18 +153,18 @@ def test_liveness_commands_are_distinguished_from_readiness_checks(command, only
 
 
 def test_init_and_doctor_do_not_accept_a_ping_as_the_readiness_check(file):
-    account = one_service(ports=(7000,), healthCheck=PING)
+    account = make_single_service_account(ports=(7000,), healthCheck=PING)
     agent = {"name": "datadog", "image": "agent:7", "healthCheck": {"command": ["CMD", "health"]}}
     account.definitions["db"]["containerDefinitions"].append(agent)
     assert "only checks that the process is running" in account.init(file, "main/db")[1]
     assert load(file).raft.options.ready_container == "ready"
-    page = printed(account, file)[1]
+    page = get_suggested_sidecars(account, file)[1]
     assert "Replace YOUR_COMMAND" in page
     assert "raft check" not in page
     file.write_text(file.read_text().replace('container = "ready"', 'container = "app"'))
     assert (
         "only checks that the process is running"
-        in failed(account.doctor(file))["deployment/readiness"]
+        in find_failed_checks(account.doctor(file))["deployment/readiness"]
     )
     file.write_text(file.read_text().replace('ready_container = "app"', 'ready = "/ping"'))
     assert "WARNING: /ping" in account.doctor(file)["deployment/readiness"]["seen"]
@@ -148,7 +172,7 @@ def test_init_and_doctor_do_not_accept_a_ping_as_the_readiness_check(file):
 
 @pytest.mark.parametrize(("image", "is_stored"), [("kafka:4.1", False), ("mongo:8.0", True)])
 def test_leader_container_key_is_stored_only_if_the_preset_uses_it(file, image, is_stored):
-    running(image, 1).init(file, ALL)
+    make_account_with_image(image, 1).init(file, ALL_SERVICES)
     stored = as_stored(load(file))
     assert ("leader_container" in stored) is is_stored
     assert from_stored(stored, "stack").raft == load(file).raft
@@ -175,7 +199,7 @@ def test_init_uses_the_selftest_health_check_which_fails_only_for_the_bad_versio
     node, _ = program.Program("shell", 0).build_task_definition("db", version)[
         "containerDefinitions"
     ]
-    one_service(healthCheck=node["healthCheck"]).init(file, "main/db")
+    make_single_service_account(healthCheck=node["healthCheck"]).init(file, "main/db")
     assert load(file).raft.options.ready_container == "app"
     command = ["/bin/sh", "-c", node["healthCheck"]["command"][1]]
     ran = subprocess.run(command, env={program.VERSION_VARIABLE: version.value})

@@ -6,7 +6,7 @@ import pytest
 from quorumshift.domain.cluster.observation import Colour, Task
 from quorumshift.domain.cluster.storage import Storage, StorageChange
 from quorumshift.servers.declared.shards import HAS_NO_ONLY_COPY, keeps_shards_in_place
-from tests.servers.declared.replay import NODE, ReplayedNodes, declaration_of, responses_in
+from tests.servers.declared.replay import NODE, ReplayedNodes, load_declaration, load_responses
 
 pytestmark = pytest.mark.parametrize("preset", ["opensearch", "elasticsearch"])
 
@@ -26,13 +26,13 @@ def test_node_must_stay_only_if_it_has_unreplicated_data_and_the_directory_chang
 ):
     change = StorageChange(OLD, OLD._replace(directories=(directory,)))
     task = Task("", NODE, Colour.BLUE, True, 1.0, storage_change=change)
-    nodes = ReplayedNodes(declaration_of(preset), responses_in(preset, situation))
+    nodes = ReplayedNodes(load_declaration(preset), load_responses(preset, situation))
     report = nodes.observe_tasks([task]).reports[NODE]
     assert bool(report.needed) == report.loses_data == must_stay
 
 
 def test_preset_for_empty_disks_checks_for_unreplicated_shards_after_draining(preset):
-    draining = declaration_of(preset, empty_disks=True)
+    draining = load_declaration(preset, empty_disks=True)
     assert HAS_NO_ONLY_COPY in draining.drained.splitlines()
     assert not keeps_shards_in_place(draining)
-    assert keeps_shards_in_place(declaration_of(preset))
+    assert keeps_shards_in_place(load_declaration(preset))

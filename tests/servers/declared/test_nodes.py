@@ -25,7 +25,7 @@ from quorumshift.servers.declared import KIND
 from quorumshift.servers.declared.config import Declaration
 from quorumshift.servers.declared.control import DeclaredNodes
 from quorumshift.servers.declared.members import find_stray_nodes
-from tests.servers.declared.fake_node import ANSWERS, HTML, JSON, STATE, serving
+from tests.servers.declared.fake_node import HTML, JSON, RESPONSES_BY_PATH, STATE, serve_fake_node
 
 pytestmark = pytest.mark.extended
 STATE["role"] = "leader"
@@ -33,11 +33,11 @@ STATE["role"] = "leader"
 
 @pytest.fixture
 def node():
-    with serving() as server:
+    with serve_fake_node() as server:
         yield server
 
 
-def client(node, credentials=NodeCredentials, **keys):
+def make_client(node, credentials=NodeCredentials, **keys):
     port, capabilities = node.server_port, KIND.full_capabilities
     return DeclaredNodes(Declaration(**keys), port, Access(credentials), capabilities)
 
@@ -76,19 +76,24 @@ def client(node, credentials=NodeCredentials, **keys):
     ],
 )
 def test_node_is_healthy_only_if_the_response_matches_the_ready_check(node, ready, complaint):
-    said = client(node, ready=ready).observe([node.address]).reports[node.address].unhealthy_reason
+    said = (
+        make_client(node, ready=ready)
+        .observe([node.address])
+        .reports[node.address]
+        .unhealthy_reason
+    )
     assert bool(said) == bool(complaint), said
     assert complaint in said, said
 
 
 @pytest.mark.parametrize(("spare", "needed"), [("/ready", False), ("/busy", True), ("/x", True)])
 def test_node_may_stop_only_if_its_spare_check_passes(node, spare, needed):
-    view = client(node, ready="/ready", spare=spare).observe([node.address])
+    view = make_client(node, ready="/ready", spare=spare).observe([node.address])
     assert bool(view.reports[node.address].needed) == needed
 
 
 def test_a_node_that_does_not_answer_is_a_member_without_a_report(node):
-    nodes, silent = client(node, ready="/ready"), f"127.0.0.2:{node.server_port}"
+    nodes, silent = make_client(node, ready="/ready"), f"127.0.0.2:{node.server_port}"
     view = nodes.observe([node.address, silent])
     assert (len(view.members), [*view.reports]) == (2, [node.address])
     alone = nodes.observe([silent])
@@ -104,7 +109,7 @@ def test_container_health_needs_no_request_and_no_secret(node):
         Task("a", "10.0.0.1", Colour.BLUE, True, healthy=("app", "probe")),
         Task("b", "10.0.0.2", Colour.BLUE, True, healthy=("app",)),
     ]
-    view = client(node, unreadable, ready_container="probe").observe_tasks(tasks)
+    view = make_client(node, unreadable, ready_container="probe").observe_tasks(tasks)
     assert [bool(one.unhealthy_reason) for one in view.reports.values()] == [False, True]
     assert node.asked == []
 
@@ -114,21 +119,21 @@ def test_container_health_needs_no_request_and_no_secret(node):
     [({"username": "a", "password": "b"}, "Basic YTpi"), ({"token": "t"}, "Bearer t")],
 )
 def test_credentials_are_sent_in_the_authorization_header(node, known, header):
-    client(node, lambda: NodeCredentials(**known), ready="/ready").observe([node.address])
+    make_client(node, lambda: NodeCredentials(**known), ready="/ready").observe([node.address])
     assert node.asked[0][3] == header
 
 
 @pytest.mark.parametrize(("path", "sent"), [("/ready", 1), ("/secret", 2)])
 def test_previous_credentials_are_tried_only_after_a_401(node, path, sent):
     known = NodeCredentials("", "", "", "a", "b", previous=NodeCredentials("", "", "", "a", "c"))
-    client(node, lambda: known, ready=path).observe([node.address])
+    make_client(node, lambda: known, ready=path).observe([node.address])
     assert [one[3] for one in node.asked] == ["Basic YTpi", "Basic YTpj"][:sent]
 
 
 @pytest.mark.seam("declared")
 def test_drain_is_sent_to_the_node_and_done_to_the_first_reachable_node(node):
     keys = {"drain": 'PUT /ready {"at": "{address}"}', "done": "POST /empty"}
-    nodes = client(node, ready="/ready", **keys)
+    nodes = make_client(node, ready="/ready", **keys)
     nodes.drain(node.address, [])
     nodes.done([f"127.0.0.2:{node.server_port}", node.address, node.address])
     sent = [one[:3] for one in node.asked]
@@ -138,11 +143,11 @@ def test_drain_is_sent_to_the_node_and_done_to_the_first_reachable_node(node):
 @pytest.mark.parametrize(("path", "error"), [("/busy", Transient), ("/wrong", ChangeRefused)])
 def test_failed_done_request_error_includes_the_key_and_the_request(node, path, error):
     with pytest.raises(error, match=f"raft.declared.done: POST {path} returned"):
-        client(node, ready="/ready", done=f"POST {path}").done([node.address])
+        make_client(node, ready="/ready", done=f"POST {path}").done([node.address])
 
 
 def test_failed_spare_check_quotes_the_servers_reason(node):
-    nodes = client(node, ready="/ready", spare="/critical unless queues[].name")
+    nodes = make_client(node, ready="/ready", spare="/critical unless queues[].name")
     assert '["jobs"]' in nodes.observe([node.address]).reports[node.address].needed
 
 
@@ -154,7 +159,7 @@ def test_unhealthy_spare_container_blocks_a_stop_only_if_the_task_has_that_conta
     node, healthy, containers, needed
 ):
     task = Task("a", node.address, Colour.BLUE, True, healthy=healthy, containers=containers)
-    view = client(node, ready="/ready", spare_container="spare").observe_tasks([task])
+    view = make_client(node, ready="/ready", spare_container="spare").observe_tasks([task])
     assert bool(view.reports[node.address].needed) == needed
 
 
@@ -180,7 +185,9 @@ def test_find_stray_nodes_returns_nodes_that_are_alone_or_in_another_cluster(
 
 
 def test_token_header_replaces_the_authorization_header(node):
-    nodes = client(node, lambda: NodeCredentials(token="t"), ready="/ready", token_header="X-Key")
+    nodes = make_client(
+        node, lambda: NodeCredentials(token="t"), ready="/ready", token_header="X-Key"
+    )
     nodes.observe([node.address])
     assert (node.key, node.asked[0][3]) == ("t", None)
 
@@ -188,12 +195,14 @@ def test_token_header_replaces_the_authorization_header(node):
 @pytest.mark.parametrize(("ours", "sent"), [("true", ["/empty?id=leader"]), ("false", [])])
 def test_done_is_sent_only_if_done_if_passes(node, ours, sent):
     keys = {"id": "/state#/role", "done": "POST /empty?id={id}"}
-    client(node, ready="/ready", done_if=f"/state#/ok = {ours}", **keys).done([node.address])
+    make_client(node, ready="/ready", done_if=f"/state#/ok = {ours}", **keys).done([node.address])
     assert [path for method, path, *_ in node.asked if method == "POST"] == sent
 
 
 def test_leader_counts_as_undrained_and_drain_sends_the_handover_request(node):
-    nodes = client(node, ready="/ready", leader="/state#/role = leader", handover="POST /empty")
+    nodes = make_client(
+        node, ready="/ready", leader="/state#/role = leader", handover="POST /empty"
+    )
     assert nodes.observe([node.address]).reports[node.address].undrained == "is still the leader"
     nodes.drain(node.address, [])
     assert node.asked[-1][:2] == ("POST", "/empty")
@@ -225,7 +234,7 @@ def test_tls_name_matches_certificates_by_wildcard_or_list(node, name, trusted):
         asyncio.run(connect())
 
 
-def check(node, tmp_path, capsys, table, *arguments):
+def run_raft_check(node, tmp_path, capsys, table, *arguments):
     """Return the exit code and output of ``raft check`` for a ``[raft.declared]`` table."""
     file = tmp_path / "api.toml"
     file.write_text(f'[raft]\ndialect = "declared"\n[raft.declared]\n{table}')
@@ -263,26 +272,31 @@ def check(node, tmp_path, capsys, table, *arguments):
 def test_raft_check_prints_each_result_and_explains_configuration_errors(
     node, tmp_path, capsys, table, code, said
 ):
-    ended, printed = check(node, tmp_path, capsys, table)
+    ended, printed = run_raft_check(node, tmp_path, capsys, table)
     assert ended == code, printed
     assert said in printed, printed
     assert "WARNING" not in printed, printed
 
 
 def test_raft_check_warns_if_the_ready_check_passes_for_any_path(node, tmp_path, capsys):
-    node.otherwise = ANSWERS["/ready"]
-    assert "WARNING: GET /typo returned 200" in check(node, tmp_path, capsys, 'ready = "/typo"')[1]
+    node.otherwise = RESPONSES_BY_PATH["/ready"]
+    assert (
+        "WARNING: GET /typo returned 200"
+        in run_raft_check(node, tmp_path, capsys, 'ready = "/typo"')[1]
+    )
 
 
 @pytest.mark.parametrize(("more", "sent"), [((), []), (["--change"], ["/empty", "/ready"])])
 def test_raft_check_drains_only_with_the_change_option(node, tmp_path, capsys, more, sent):
     table = 'ready = "/ready"\ndrain = "POST /empty"\ndone = "POST /ready"'
-    assert check(node, tmp_path, capsys, table, *more)[0] == 0
+    assert run_raft_check(node, tmp_path, capsys, table, *more)[0] == 0
     assert [path for method, path, *_ in node.asked if method == "POST"] == sent
 
 
 def test_raft_check_warns_that_container_checks_were_not_tested(node, tmp_path, capsys):
-    code, said = check(node, tmp_path, capsys, 'ready = "/ready"\nspare_container = "spare"')
+    code, said = run_raft_check(
+        node, tmp_path, capsys, 'ready = "/ready"\nspare_container = "spare"'
+    )
     assert code == 0
     assert "WARNING: not tested" in said
 
@@ -305,7 +319,7 @@ def test_patroni_spare_check_fails_while_paused_or_while_a_failover_candidate_la
     answer = {"patroni": {"name": "pg1"}, "members": members} | cluster
     node.otherwise = (200, JSON, json.dumps(answer))
     preset = tomllib.loads(presets.render_tables("patroni", "db"))["raft"]["declared"]
-    nodes = client(node, id=preset["id"], spare="\n".join(preset["spare"]))
+    nodes = make_client(node, id=preset["id"], spare="\n".join(preset["spare"]))
     said = nodes.run_checks("spare", node.address)
     assert said.passed == (not reason)
     assert said.usable is True
@@ -313,7 +327,7 @@ def test_patroni_spare_check_fails_while_paused_or_while_a_failover_candidate_la
 
 
 def test_node_must_stay_if_its_leader_check_gets_no_response(node):
-    nodes = client(node, ready="/ready", leader="/dropped", handover="POST /empty")
+    nodes = make_client(node, ready="/ready", leader="/dropped", handover="POST /empty")
     report = nodes.observe([node.address]).reports[node.address]
     assert report.needed.startswith("may be the leader: GET /dropped")
     assert not report.unhealthy_reason
@@ -322,4 +336,4 @@ def test_node_must_stay_if_its_leader_check_gets_no_response(node):
 def test_rejected_handover_error_quotes_the_servers_reason(node):
     node.otherwise = (412, HTML, "no good candidates")
     with pytest.raises(Transient, match="412 with 'no good candidates'"):
-        client(node, leader="/ready", handover="POST /switchover").drain(node.address, [])
+        make_client(node, leader="/ready", handover="POST /switchover").drain(node.address, [])

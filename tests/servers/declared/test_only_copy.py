@@ -15,13 +15,13 @@ from quorumshift.servers.declared.control import CallResult, DeclaredNodes
 from tests.cli.accounts import REGION
 from tests.docs.blocks import ROOT
 from tests.install.account import GuardedAccount
-from tests.servers.declared.replay import NODE, ReplayedNodes, declaration_of, responses_in
+from tests.servers.declared.replay import NODE, ReplayedNodes, load_declaration, load_responses
 
 pytestmark = pytest.mark.extended
 
 RELEASED = (ROOT / "tests/releases/0.4.0/declared.toml").read_text()
 FAILURE = "FAIL only copy of a shard"
-KEY = r"(?ms)^ *{} = \[$.*?^ *\]$"
+LIST_KEY_PATTERN = r"(?ms)^ *{} = \[$.*?^ *\]$"
 
 
 @pytest.fixture
@@ -45,9 +45,9 @@ def output_of(file, monkeypatch, capsys):
     return run
 
 
-def paste(output, file):
+def paste_suggested_checks(output, file):
     """Copy the ``spare`` and ``drained`` checks from a command's output into the configuration."""
-    for pattern in map(KEY.format, ("spare", "drained")):
+    for pattern in map(LIST_KEY_PATTERN.format, ("spare", "drained")):
         text = file.read_text()
         file.write_text(text.replace(re.search(pattern, text)[0], re.search(pattern, output)[0]))
 
@@ -57,11 +57,11 @@ def test_suggested_checks_detect_the_only_copy_of_a_shard(file, output_of, comma
     output = output_of(command)
     assert FAILURE in output
 
-    paste(output, file)
+    paste_suggested_checks(output, file)
 
     assert FAILURE not in output_of("doctor")
     for situation, is_safe in (("healthy", True), ("only-copy", False)):
-        nodes = ReplayedNodes(load(file).raft.options, responses_in("opensearch", situation))
+        nodes = ReplayedNodes(load(file).raft.options, load_responses("opensearch", situation))
         assert nodes.run_checks("spare", NODE).passed is is_safe
         assert nodes.run_checks("drained", NODE).passed is is_safe
 
@@ -72,9 +72,9 @@ def test_broken_check_is_found_in_an_edited_preset_and_the_fix_keeps_custom_chec
     file.write_text(edited.replace("spare = [", f"spare = [\n'{own_check}',"))
     before = load(file).raft.options
 
-    paste(output_of("doctor"), file)
+    paste_suggested_checks(output_of("doctor"), file)
 
-    current = declaration_of("opensearch", empty_disks=True)
+    current = load_declaration("opensearch", empty_disks=True)
     expected = replace(before, spare=f"{own_check}\n{current.spare}", drained=current.drained)
     assert load(file).raft.options == expected
 
@@ -82,11 +82,11 @@ def test_broken_check_is_found_in_an_edited_preset_and_the_fix_keeps_custom_chec
 def test_raft_check_fails_although_every_node_passes_the_broken_check(file, monkeypatch, capsys):
     def respond(self, method, address, path, body=None):
         recorded = path.replace("filter_path=**", "filter_path=cluster_uuid,**")
-        status, text = responses_in("opensearch", "healthy").get(recorded, (404, ""))
+        status, text = load_responses("opensearch", "healthy").get(recorded, (404, ""))
         return CallResult(False, path), status, text.encode()
 
     monkeypatch.setattr(DeclaredNodes, "_send_http", respond)
     command = ["raft", "check", "--dialect", "declared", "--api", str(file), "127.0.0.1:9200"]
     assert main(command) == 4
-    paste(capsys.readouterr().out, file)
+    paste_suggested_checks(capsys.readouterr().out, file)
     assert main(command) == 0

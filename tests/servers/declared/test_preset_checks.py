@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 import pytest
 
-from tests.servers.declared.replay import list_checks, responses_in
+from tests.servers.declared.replay import list_checks, load_responses
 
 
 class Row(NamedTuple):
@@ -144,17 +144,17 @@ UNEXPECTED_BODIES = ("", "OK", "null", "true", "{}", "[]", '{"error": "busy", "c
 CHECKS = list_checks()
 
 
-def matches(row, check):
+def row_matches_check(row, check):
     return row.key == check.key and row.fragment in check.text
 
 
-def row_of(check):
-    rows = [row for row in TABLE.get(check.preset, ()) if matches(row, check)]
+def find_row(check):
+    rows = [row for row in TABLE.get(check.preset, ()) if row_matches_check(row, check)]
     assert len(rows) == 1, f"add one row to TABLE for {check}"
     return rows[0]
 
 
-def for_each(checks):
+def parametrize_checks(checks):
     """Parametrize a test. Sidecars start processes, so they belong to the extended suite."""
     cases = [
         pytest.param(
@@ -172,26 +172,28 @@ def folder(tmp_path_factory):
     return tmp_path_factory.mktemp("sidecar")
 
 
-@for_each(CHECKS)
+@parametrize_checks(CHECKS)
 def test_a_check_passes_on_one_response_and_fails_on_another(check, folder):
-    row = row_of(check)
+    row = find_row(check)
     expected = dict.fromkeys(row.passes_on.split(), True)
     expected |= dict.fromkeys(row.fails_on.split(), False)
     assert {*expected.values()} == {True, False}
-    results = {name: check.passes(responses_in(check.preset, name), folder) for name in expected}
+    results = {name: check.passes(load_responses(check.preset, name), folder) for name in expected}
     assert results == expected
 
 
 @pytest.mark.parametrize("preset", TABLE)
 def test_each_row_belongs_to_exactly_one_check(preset):
     for row in TABLE[preset]:
-        checks = [check for check in CHECKS if check.preset == preset and matches(row, check)]
+        checks = [
+            check for check in CHECKS if check.preset == preset and row_matches_check(row, check)
+        ]
         assert len(checks) == 1, row
 
 
-@for_each(check for check in CHECKS if not check.is_sidecar)
+@parametrize_checks(check for check in CHECKS if not check.is_sidecar)
 def test_an_http_check_fails_on_an_unexpected_response(check, folder):
-    responses = responses_in(check.preset, row_of(check).passes_on.split()[0])
+    responses = load_responses(check.preset, find_row(check).passes_on.split()[0])
     path = check.question.path
     unexpected = [(500, responses[path][1])]
     if check.question.reads_json:
@@ -199,16 +201,16 @@ def test_an_http_check_fails_on_an_unexpected_response(check, folder):
     assert [each for each in unexpected if check.passes(responses | {path: each}, folder)] == []
 
 
-@for_each(check for check in CHECKS if check.key.endswith("_if"))
+@parametrize_checks(check for check in CHECKS if check.key.endswith("_if"))
 def test_unexpected_response_to_drain_if_or_done_if_is_an_error(check):
     """The response must not be treated as a false condition, which would skip the request."""
     for body in UNEXPECTED_BODIES:
         assert not check.ask({check.question.path: (200, body)}).usable, body
 
 
-@for_each(check for check in CHECKS if check.is_sidecar)
+@parametrize_checks(check for check in CHECKS if check.is_sidecar)
 def test_a_sidecar_fails_on_unexpected_output(check, folder):
-    healthy = responses_in(check.preset, "healthy")
+    healthy = load_responses(check.preset, "healthy")
     needed = [each for each in healthy if not check.passes(healthy | {each: (1, "")}, folder)]
     assert needed
     for output in ("", "{}", "NOAUTH Authentication required.\n"):
@@ -217,10 +219,10 @@ def test_a_sidecar_fails_on_unexpected_output(check, folder):
                 assert not check.passes(healthy | {command: (0, output)}, folder), (command, output)
 
 
-@for_each(check for check in CHECKS if not check.is_sidecar or check.preset == "mongodb")
+@parametrize_checks(check for check in CHECKS if not check.is_sidecar or check.preset == "mongodb")
 def test_a_missing_or_null_field_never_turns_a_failure_into_a_pass(check, folder):
-    for situation in row_of(check).fails_on.split():
-        responses = responses_in(check.preset, situation)
+    for situation in find_row(check).fails_on.split():
+        responses = load_responses(check.preset, situation)
         requests = responses if check.is_sidecar else [check.question.path]
         for request in requests:
             status, body = responses[request]

@@ -15,8 +15,12 @@ from quorumshift.config import load
 from quorumshift.config.reading import as_stored
 from quorumshift.servers.declared.control import CallResult, DeclaredNodes
 from quorumshift.servers.declared.members import find_rival_leaders
-from tests.engines.rolling.configuration_files import NODES, failed, file
-from tests.servers.declared.sample_services import ALL, printed, running
+from tests.engines.rolling.configuration_files import NODES, file, find_failed_checks
+from tests.servers.declared.sample_services import (
+    ALL_SERVICES,
+    get_suggested_sidecars,
+    make_account_with_image,
+)
 
 pytestmark = pytest.mark.extended
 
@@ -24,21 +28,21 @@ __all__ = ["file"]
 TESTED = ("hazelcast", "keycloak", "mongodb", "opensearch", "rabbitmq", "redis", "valkey")
 
 
-def configured(image, port, command="", **variables):
-    account = running(image, port)
+def make_account(image, port, command="", **variables):
+    account = make_account_with_image(image, port)
     environment = [{"name": name, "value": value} for name, value in variables.items()]
     for name in NODES:
         account.app_of(name).update(command=command.split(), environment=environment)
     return account
 
 
-def init_and_doctor(account, file):
-    code, output = account.init(file, ALL)
+def run_init_and_doctor(account, file):
+    code, output = account.init(file, ALL_SERVICES)
     assert code == 0
-    return " ".join(output.split()), doctor(account, file)
+    return " ".join(output.split()), run_doctor(account, file)
 
 
-def doctor(account, file):
+def run_doctor(account, file):
     return " ".join(check["seen"] for check in account.doctor(file).values())
 
 
@@ -46,8 +50,8 @@ def doctor(account, file):
 def test_init_and_doctor_report_each_presets_limits_and_experimental_status(name, file, capsys):
     main(["init", "--server", name, "--config", str(file.with_name("new.toml"))])
     from_scratch = capsys.readouterr().err
-    account = running(f"{presets.read_signs(name)[0][0]}:1", 1)
-    outputs = [*init_and_doctor(account, file)]
+    account = make_account_with_image(f"{presets.read_signs(name)[0][0]}:1", 1)
+    outputs = [*run_init_and_doctor(account, file)]
     if name != "kafka":  # `init --server kafka` chooses the built-in adapter
         outputs.append(from_scratch)
     for output in outputs:
@@ -66,12 +70,12 @@ def test_init_and_doctor_report_each_presets_limits_and_experimental_status(name
     ],
 )
 def test_preset_copy_that_lacks_a_newer_key_gets_a_warning_but_no_failure(name, key, file):
-    account = running(f"{name}:1", 1)
-    account.init(file, ALL)
-    failures = failed(account.doctor(file))
+    account = make_account_with_image(f"{name}:1", 1)
+    account.init(file, ALL_SERVICES)
+    failures = find_failed_checks(account.doctor(file))
     file.write_text(re.sub(rf"(?m)^{key} = .*", "", file.read_text()))
-    assert "WARNING: your copy of the preset is outdated" in doctor(account, file)
-    assert failed(account.doctor(file)) == failures
+    assert "WARNING: your copy of the preset is outdated" in run_doctor(account, file)
+    assert find_failed_checks(account.doctor(file)) == failures
     assert "caught_up" not in as_stored(load(file)), "0.4.0 rejects unknown keys"
 
 
@@ -110,16 +114,16 @@ def test_raft_check_finds_a_second_typesense_leader(
     ],
 )
 def test_cluster_mode_does_not_get_the_sentinel_preset(image, settings, file):
-    account = configured(image, 6379, **settings)
-    assert "runs in cluster mode" in init_and_doctor(account, file)[0]
+    account = make_account(image, 6379, **settings)
+    assert "runs in cluster mode" in run_init_and_doctor(account, file)[0]
     assert (load(file).raft.options.server, load(file).raft.guessed) == ("", True)
-    assert "Replace YOUR_COMMAND" in printed(account, file)[1]
+    assert "Replace YOUR_COMMAND" in get_suggested_sidecars(account, file)[1]
 
 
 def test_doctor_notices_cluster_mode_under_an_existing_sentinel_preset(file):
-    running("redis:7.4", 6379).init(file, ALL)
-    account = configured("redis:7.4", 6379, "--cluster-enabled yes")
-    assert "WARNING: the server runs in cluster mode" in doctor(account, file)
+    make_account_with_image("redis:7.4", 6379).init(file, ALL_SERVICES)
+    account = make_account("redis:7.4", 6379, "--cluster-enabled yes")
+    assert "WARNING: the server runs in cluster mode" in run_doctor(account, file)
 
 
 PATH, TLS = {"KC_HTTP_RELATIVE_PATH": "/auth"}, {"KC_HTTPS_CERTIFICATE_FILE": "/tls.pem"}
@@ -150,17 +154,17 @@ LISTENERS = {
 def test_server_setting_that_conflicts_with_the_preset_gets_a_warning_until_fixed(
     image, settings, fix, warning, file
 ):
-    for output in init_and_doctor(configured(image, 1, **settings), file):
+    for output in run_init_and_doctor(make_account(image, 1, **settings), file):
         assert warning in output
-    assert warning not in doctor(configured(image, 1, **settings | fix), file)
+    assert warning not in run_doctor(make_account(image, 1, **settings | fix), file)
 
 
 def test_following_the_advice_for_keycloak_clears_the_warnings(file):
-    account = configured("keycloak:26.1", 9000, **PATH, **TLS, KC_METRICS_ENABLED="true")
-    account.init(file, ALL)
+    account = make_account("keycloak:26.1", 9000, **PATH, **TLS, KC_METRICS_ENABLED="true")
+    account.init(file, ALL_SERVICES)
     text = re.sub(r'= "/(health|metrics)', r'= "/auth/\1', file.read_text())
     file.write_text(text.replace("# tls", "tls"))
-    assert "WARNING: Keycloak" not in doctor(account, file)
+    assert "WARNING: Keycloak" not in run_doctor(account, file)
 
 
 @pytest.mark.parametrize(
@@ -171,25 +175,27 @@ def test_following_the_advice_for_keycloak_clears_the_warnings(file):
     ],
 )
 def test_doctor_prints_a_replacement_for_an_outdated_spare_container(image, script, file):
-    account = running(image, 1)
-    account.init(file, ALL)
-    ready, spare, *others = printed(account, file)[0]
+    account = make_account_with_image(image, 1)
+    account.init(file, ALL_SERVICES)
+    ready, spare, *others = get_suggested_sidecars(account, file)[0]
     outdated = spare | {"healthCheck": {"command": ["CMD-SHELL", script]}}
     if "mongo" in image:
         outdated = spare | {"entryPoint": ["mongosh", "--eval", script]}
     for definition in account.definitions.values():
         definition["containerDefinitions"] += [ready, outdated, *others]
-    containers, page = printed(account, file)
+    containers, page = get_suggested_sidecars(account, file)
     assert containers == [spare]
     assert "spare container is outdated" in page
 
 
-def spare_check(image, file):
+def make_spare_check_runner(image, file):
     """Return a function that runs the printed check against stand-ins for the server's tools."""
-    account, folder = running(image, 1), file.parent
-    account.init(file, ALL)
+    account, folder = make_account_with_image(image, 1), file.parent
+    account.init(file, ALL_SERVICES)
     spare = next(
-        container for container in printed(account, file)[0] if container["name"] == "spare"
+        container
+        for container in get_suggested_sidecars(account, file)[0]
+        if container["name"] == "spare"
     )
 
     def passes(tools, **variables):
@@ -213,7 +219,7 @@ def test_kafka_spare_check_requires_replicated_partitions_and_caught_up_voters(f
         )
         return {"kafka-topics.sh": topics, "kafka-metadata-quorum.sh": f"echo '{table}'"}
 
-    passes = spare_check("kafka:4.1", file)
+    passes = make_spare_check_runner("kafka:4.1", file)
     assert passes(tools())
     assert not passes(tools(caught_up=80_000))
     assert not passes(tools(caught_up=-1))
@@ -229,7 +235,7 @@ def test_cockroachdb_spare_check_requires_zero_under_replicated_ranges(file):
         lines = (f'ranges_underreplicated{{store="{n}"}} {count}' for n, count in enumerate(counts))
         return {"curl": "echo '# TYPE ranges_underreplicated gauge\n" + "\n".join(lines) + "'"}
 
-    passes = spare_check("cockroachdb/cockroach:v25.2.0", file)
+    passes = make_spare_check_runner("cockroachdb/cockroach:v25.2.0", file)
     assert passes(metrics(0, 0))
     assert not passes(metrics(0, 10))
     assert not passes(metrics())

@@ -12,12 +12,16 @@ from quorumshift.config.settings import Settings
 from quorumshift.servers.declared.config import Declaration
 from quorumshift.servers.declared.upgrades import why_outdated
 from quorumshift_rehearsal.stock import NAMES
-from tests.cli.running import run
+from tests.cli.running import run_in_account
 from tests.docs.blocks import ROOT
-from tests.engines.rolling.configuration_files import failed, file
-from tests.infra.guard_template import functions, guard
+from tests.engines.rolling.configuration_files import file, find_failed_checks
+from tests.infra.guard_template import index_guard_functions, load_guard_template
 from tests.rehearsal.without_http.servers import SERVERS
-from tests.servers.declared.sample_services import ALL, one_service, running
+from tests.servers.declared.sample_services import (
+    ALL_SERVICES,
+    make_account_with_image,
+    make_single_service_account,
+)
 from tests.synthesized import READY_BY_ECS, READY_BY_HTTP
 
 pytestmark = pytest.mark.extended
@@ -42,15 +46,15 @@ def test_preset_loads_and_is_labelled_as_untested_if_no_real_server_test_covers_
 
 
 def test_the_image_selects_the_preset(file):
-    account = running("docker.io/opensearchproject/opensearch:3.5.0", 9200)
-    code, said = account.init(file, ALL)
+    account = make_account_with_image("docker.io/opensearchproject/opensearch:3.5.0", 9200)
+    code, said = account.init(file, ALL_SERVICES)
     assert code == 0
     assert "to do" not in said
     assert (load(file).raft.options.server, load(file).service.port) == ("opensearch", 9200)
-    assert failed(account.doctor(file)) == {}
+    assert find_failed_checks(account.doctor(file)) == {}
 
 
-def variable(name):
+def make_environment(name):
     return {"environment": [{"name": name, "value": "1"}]}
 
 
@@ -58,29 +62,33 @@ def variable(name):
     ("signs", "server", "guessed"),
     [
         ({"image": "rabbitmq:4.1-management"}, "rabbitmq", False),
-        ({"ports": (9200, 9300), **variable("xpack.security.enabled")}, "elasticsearch", False),
+        (
+            {"ports": (9200, 9300), **make_environment("xpack.security.enabled")},
+            "elasticsearch",
+            False,
+        ),
         ({"ports": (8080, 26257)}, "cockroachdb", False),
         ({"command": ["sh", "-c", "sleep 1 && exec /bin/rqlited -node-id 1"]}, "rqlite", False),
-        (variable("ZEEBE_BROKER_CLUSTER_NODEID"), "zeebe", False),
+        (make_environment("ZEEBE_BROKER_CLUSTER_NODEID"), "zeebe", False),
         ({"image": "acme/our-qdrant:1", "ports": (6333,)}, "qdrant", False),
         ({"ports": (8108,)}, "typesense", True),
-        ({"image": "acme/kafka-reader:1", **variable("KAFKA_BOOTSTRAP_SERVERS")}, "", True),
+        ({"image": "acme/kafka-reader:1", **make_environment("KAFKA_BOOTSTRAP_SERVERS")}, "", True),
         ({"ports": (8080,), "command": ["serve", "--store", "etcd"]}, "", True),
     ],
 )
 def test_init_detects_the_server_from_its_container_and_doctor_fails_on_a_guess(
     file, signs, server, guessed
 ):
-    account = one_service(**signs)
+    account = make_single_service_account(**signs)
     assert account.init(file, "main/db")[0] == 0
     raft = load(file).raft
     assert (raft.dialect, raft.options.server, raft.guessed) == ("declared", server, guessed)
-    assert ("Raft/guess" in failed(account.doctor(file))) == guessed
+    assert ("Raft/guess" in find_failed_checks(account.doctor(file))) == guessed
 
 
 @pytest.mark.parametrize("container", [{}, {"healthCheck": {"command": ["CMD", "check"]}}])
 def test_init_mentions_nat_only_if_the_lambda_functions_call_the_nodes(file, container):
-    account = one_service(ports=(7000, 7001), **container)
+    account = make_single_service_account(ports=(7000, 7001), **container)
     account.services["db"]["networkConfiguration"]["awsvpcConfiguration"]["assignPublicIp"] = (
         "ENABLED"
     )
@@ -90,16 +98,20 @@ def test_init_mentions_nat_only_if_the_lambda_functions_call_the_nodes(file, con
 
 @pytest.mark.parametrize("server", ["valkey", "redis", "mongodb", "kafka"])
 def test_init_does_not_mention_nat_for_a_preset_without_http_checks(file, server):
-    account = one_service(ports=(7000, 7001))
+    account = make_single_service_account(ports=(7000, 7001))
     network = account.services["db"]["networkConfiguration"]["awsvpcConfiguration"]
     network["assignPublicIp"] = "ENABLED"
-    *_, said = run(account, file, "init", "--from-service", "main/db", "--server", server)
+    *_, said = run_in_account(
+        account, file, "init", "--from-service", "main/db", "--server", server
+    )
     assert not load(file).reaches_nodes
     assert "NAT" not in said + file.read_text()
 
 
 def test_init_uses_an_unknown_servers_container_health_check_for_readiness(file):
-    account = one_service(ports=(7000, 7001), healthCheck={"command": ["CMD", "check"]})
+    account = make_single_service_account(
+        ports=(7000, 7001), healthCheck={"command": ["CMD", "check"]}
+    )
     account.init(file, "main/db")
     drafted = load(file)
     assert (drafted.raft.port, drafted.raft.peer_port) == (7000, 7001)
@@ -114,14 +126,14 @@ def test_doctor_accepts_a_shared_service_only_if_it_surges_by_at_most_one_task(
     file, count, least, most, fits
 ):
     """``least`` and ``most`` are ``minimumHealthyPercent`` and ``maximumPercent``."""
-    account = one_service(count, "rqlite/rqlite:8.30.0", (4001,), least, most)
+    account = make_single_service_account(count, "rqlite/rqlite:8.30.0", (4001,), least, most)
     account.init(file, "main/db")
     assert (load(file).service.desired_count, load(file).pooled) == (count, True)
-    assert ("deployment/percentages" not in failed(account.doctor(file))) == fits
+    assert ("deployment/percentages" not in find_failed_checks(account.doctor(file))) == fits
 
 
 def test_init_refuses_more_than_thirty_nodes(file):
-    code, said = one_service(31, "rqlite/rqlite:8.30.0").init(file, "main/db")
+    code, said = make_single_service_account(31, "rqlite/rqlite:8.30.0").init(file, "main/db")
     assert code == 2
     assert "db: found 31 nodes" in said
     assert not file.exists()
@@ -129,7 +141,7 @@ def test_init_refuses_more_than_thirty_nodes(file):
 
 @pytest.mark.parametrize("volume", [True, False])
 def test_opensearch_preset_drains_shards_only_if_there_is_no_volume(file, volume):
-    account = one_service(image="opensearchproject/opensearch:3.5.0", ports=(9200,))
+    account = make_single_service_account(image="opensearchproject/opensearch:3.5.0", ports=(9200,))
     if volume:
         account.definitions["db"]["volumes"] = [{"name": "data", "efsVolumeConfiguration": {}}]
         account.app_of("db")["mountPoints"] = [{"sourceVolume": "data", "containerPath": "/data"}]
@@ -157,37 +169,50 @@ def test_a_patroni_preset_that_ignores_an_unknown_lag_is_outdated():
 
 def test_doctor_fails_if_the_peer_port_is_mapped_but_the_check_port_is_not(file):
     """The Keycloak preset checks port 9000. Its peers use 7800."""
-    account = one_service(image="quay.io/keycloak/keycloak:22.0", ports=(8080, 7800))
+    account = make_single_service_account(
+        image="quay.io/keycloak/keycloak:22.0", ports=(8080, 7800)
+    )
     account.init(file, "main/db")
-    assert "9000" in failed(account.doctor(file))["Raft/server"]
+    assert "9000" in find_failed_checks(account.doctor(file))["Raft/server"]
     file.write_text(file.read_text().replace("port = 9000", "port = 8080"))
-    assert failed(account.doctor(file)) == {}
+    assert find_failed_checks(account.doctor(file)) == {}
     account.app_of("db")["portMappings"] = []
     assert "WARNING: no container maps port 8080" in account.doctor(file)["Raft/server"]["seen"]
 
 
 def test_doctor_requires_a_volume_unless_empty_disk_is_set(file):
-    account = running("acme/ledger:1", 8080)
-    assert run(account, file, "init", "--from-service", ALL, "--server", "other")[0] == 0
+    account = make_account_with_image("acme/ledger:1", 8080)
+    assert (
+        run_in_account(account, file, "init", "--from-service", ALL_SERVICES, "--server", "other")[
+            0
+        ]
+        == 0
+    )
     account.definitions["db-2"].pop("volumes")
-    assert "raft.declared.empty_disk" in failed(account.doctor(file))["deployment/disk (db-2)"]
+    assert (
+        "raft.declared.empty_disk"
+        in find_failed_checks(account.doctor(file))["deployment/disk (db-2)"]
+    )
     file.write_text(file.read_text().replace("[raft.declared]", "[raft.declared]\nempty_disk=true"))
-    assert failed(account.doctor(file)) == {}
+    assert find_failed_checks(account.doctor(file)) == {}
 
 
 def test_doctor_requires_the_ready_container_but_no_vpc_access_for_container_checks(file):
-    account = running("apache/kafka:4.1.0", 9092)
-    account.init(file, ALL)
-    assert [*failed(account.doctor(file))] == ["deployment/ready"]
+    account = make_account_with_image("apache/kafka:4.1.0", 9092)
+    account.init(file, ALL_SERVICES)
+    assert [*find_failed_checks(account.doctor(file))] == ["deployment/ready"]
     probe = {"name": "ready", "image": "apache/kafka:4.1.0", "essential": False}
     for one in account.definitions.values():
         one["containerDefinitions"].append(probe | {"healthCheck": {"command": ["CMD", "check"]}})
     checks = account.doctor(file)
-    assert (failed(checks), [name for name in checks if "of functions" in name]) == ({}, [])
+    assert (find_failed_checks(checks), [name for name in checks if "of functions" in name]) == (
+        {},
+        [],
+    )
 
 
 @pytest.mark.parametrize(("keys", "inside"), [(READY_BY_HTTP, True), (READY_BY_ECS, False)])
 def test_lambda_functions_are_in_the_vpc_only_if_they_call_the_nodes(keys, inside):
-    template = guard(keys)
-    assert any("VpcConfig" in one for one in functions(template).values()) == inside
+    template = load_guard_template(keys)
+    assert any("VpcConfig" in one for one in index_guard_functions(template).values()) == inside
     assert bool(template.of("AWS::EC2::SecurityGroup")) == inside

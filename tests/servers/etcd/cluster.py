@@ -24,8 +24,12 @@ from quorumshift.servers.etcd.client import EtcdClient
 from quorumshift.servers.etcd.control import EtcdRaft
 from quorumshift_rehearsal.faults.damage import claim_applied
 from quorumshift_rehearsal.programs.etcd import BUNDLED
-from tests.servers.bench import leader, until
-from tests.servers.etcd.strangers import listening, losing_grpc_replies, losing_replies
+from tests.servers.bench import find_agreed_leader, until
+from tests.servers.etcd.fake_servers import (
+    build_lossy_grpc_proxy,
+    build_lossy_http_proxy,
+    run_fake_server,
+)
 
 CLIENT, PEER = 2379, 2380
 ROOT = Path(__file__).parents[3]
@@ -40,7 +44,7 @@ def server_version() -> str:
     return subprocess.check_output([ETCD, "--version"], text=True).split()[2]
 
 
-class Authority:
+class ClusterCA:
     """Signs the certificates of one cluster and of its clients."""
 
     def __init__(self, directory: Path) -> None:
@@ -110,7 +114,7 @@ class EtcdBench:
         self._aliases = 0
         self._grpc = False
         self._has_users = False
-        self.authority = Authority(directory) if secured else None
+        self.authority = ClusterCA(directory) if secured else None
         self._scheme = "https" if secured else "http"
         self.client = EtcdClient(CLIENT)
         if self.authority:
@@ -129,7 +133,11 @@ class EtcdBench:
     def wait_ready(self) -> None:
         """Wait until the voters agree on a leader. Then enable authentication if the cluster is
         secured."""
-        until(self, "a leader", lambda: leader(self.control.observe(self.voters)) is not None)
+        until(
+            self,
+            "a leader",
+            lambda: find_agreed_leader(self.control.observe(self.voters)) is not None,
+        )
         if self.authority and not self._has_users:
             self._has_users = True
             self.require_user()
@@ -227,9 +235,11 @@ class EtcdBench:
         alias = f"{self._block.prefix}.{250 + self._aliases}"
         tls = self.authority.server(alias) if self.authority else None
         handler = (
-            losing_grpc_replies(address) if self._grpc else losing_replies(address, self.client)
+            build_lossy_grpc_proxy(address)
+            if self._grpc
+            else build_lossy_http_proxy(address, self.client)
         )
-        self._exits.enter_context(listening(alias, handler, tls))
+        self._exits.enter_context(run_fake_server(alias, handler, tls))
         return alias
 
     def write(self, key: str, value: str, via: str) -> bool:

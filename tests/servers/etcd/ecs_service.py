@@ -21,10 +21,10 @@ from quorumshift.usecases.vote_locks import VoteLocks
 from tests.servers.etcd.cluster import EtcdBench
 
 POLICY = Policy(stabilisation_seconds=1, settle_deadline_seconds=3)
-LONGEST_SECONDS = 60.0
+HANDOVER_TIMEOUT_SECONDS = 60.0
 
 
-class Service:
+class FakeEcsService:
     """Fake ECS tasks, locks and deployment status for an etcd cluster. A task's ID is its address.
 
     ``founder``: the address of a node that starts a separate cluster after it's added as a learner.
@@ -101,7 +101,9 @@ class Service:
             IterationDecision.DONE,
             IterationDecision.BLOCKED,
         ):
-            assert time.monotonic() - began < LONGEST_SECONDS, iteration and iteration.reason
+            assert time.monotonic() - began < HANDOVER_TIMEOUT_SECONDS, (
+                iteration and iteration.reason
+            )
             state = self.handover.observe("d-1")
             iteration = next_iteration(
                 state, goal, iteration, step_result, self.etcd.control.dialect, POLICY

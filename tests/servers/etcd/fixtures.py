@@ -15,17 +15,19 @@ from tests.servers.etcd.cluster import CLIENT, EtcdBench
 
 
 @contextlib.contextmanager
-def one_etcd(folder: Path, **options: Any) -> Iterator[EtcdBench]:
+def start_single_etcd(folder: Path, **options: Any) -> Iterator[EtcdBench]:
     with contextlib.closing(EtcdBench(folder, size=1, **options)) as bench:
         yield bench
 
 
-def credentials(bench: EtcdBench, **fields: str) -> NodeCredentials:
+def issue_credentials(bench: EtcdBench, **fields: str) -> NodeCredentials:
     assert bench.authority is not None
     return bench.authority.credentials(**fields)
 
 
-def seen_by(bench: EtcdBench, node_credentials: NodeCredentials, name: str = "") -> RaftView:
+def observe_with_credentials(
+    bench: EtcdBench, node_credentials: NodeCredentials, name: str = ""
+) -> RaftView:
     """Observe the cluster over TLS. ``name`` is the server name to verify, as in
     ``raft.tls_name``."""
     client = EtcdClient(CLIENT, Access(lambda: node_credentials, tls=True, name=name))

@@ -23,15 +23,15 @@ from quorumshift.ports.tasks import Roster
 from quorumshift.servers.etcd.client import EtcdClient
 from quorumshift.servers.etcd.control import EtcdRaft
 from quorumshift.usecases.observer import Observer
-from tests.sample import SETTINGS, wired
-from tests.servers.bench import persist, until
+from tests.sample import SETTINGS, build_raft_client
+from tests.servers.bench import retry_while_transient, until
 from tests.servers.etcd.cluster import CLIENT, EtcdBench, server_version
-from tests.servers.etcd.ecs_service import Service
+from tests.servers.etcd.ecs_service import FakeEcsService
 
 pytestmark = pytest.mark.slow
 
 
-class Tasks:
+class FakeTaskList:
     """Lists a ready blue task for each address."""
 
     def __init__(self, addresses: tuple[str, ...]) -> None:
@@ -46,7 +46,7 @@ class Tasks:
 def test_external_voter_or_learner_at_the_learner_limit_is_reported_as_a_problem(
     etcd: EtcdBench,
 ) -> None:
-    observer = Observer(Tasks(etcd.voters), etcd.control, SystemClock(), Policy())
+    observer = Observer(FakeTaskList(etcd.voters), etcd.control, SystemClock(), Policy())
     other = etcd.spare(0)
 
     def tries(change: Callable[[str, Sequence[str]], None], which: str) -> bool:
@@ -66,8 +66,8 @@ def test_external_voter_or_learner_at_the_learner_limit_is_reported_as_a_problem
     assert told.startswith(
         f"{other} is a learner outside this service, and the server's learner limit is 1"
     )
-    roomy = wired(replace(SETTINGS, raft_max_learners=2))
-    look = Observer(Tasks(etcd.voters), roomy, SystemClock(), Policy()).observe
+    roomy = build_raft_client(replace(SETTINGS, raft_max_learners=2))
+    look = Observer(FakeTaskList(etcd.voters), roomy, SystemClock(), Policy()).observe
     until(
         etcd, "no doubt", lambda: ((now := look(None)).read_replicas, now.unknown) == ((other,), ())
     )
@@ -91,10 +91,10 @@ def test_read_replica_survives_a_completed_or_reversed_handover(
         etcd.wait_ready()
         raft = etcd.control = EtcdRaft(etcd.client, max_learners=2)
         replica, *green = (etcd.spare(number) for number in range(4))
-        persist(etcd, lambda: raft.admit(replica, etcd.voters))
+        retry_while_transient(etcd, lambda: raft.admit(replica, etcd.voters))
         etcd.boot(replica)
         until(etcd, "its answer", lambda: replica in raft.observe(etcd.addresses()).reports)
-        service = Service(etcd, etcd.voters, green, DeploymentStatus.RUNNING)
+        service = FakeEcsService(etcd, etcd.voters, green, DeploymentStatus.RUNNING)
         planned = service.run(Colour.GREEN)
 
         assert (planned.decision, planned.goal) == (IterationDecision.DONE, end)
@@ -118,12 +118,12 @@ def test_learner_with_a_read_replica_name_still_counts_as_a_replica_while_down(
     with contextlib.closing(EtcdBench(tmp_path, size=1, name="read-replica-{at}")) as etcd:
         etcd.wait_ready()
         replica = etcd.spare(0)
-        persist(etcd, lambda: etcd.control.admit(replica, etcd.voters))
+        retry_while_transient(etcd, lambda: etcd.control.admit(replica, etcd.voters))
         etcd.boot(replica)
         until(etcd, "its answer", lambda: replica in etcd.control.observe([replica]).reports)
         etcd.crash(replica)
         for grpc in (False, True):
             raft = EtcdRaft(EtcdClient(CLIENT, grpc=grpc), 30.0, max_learners=2)
-            seen = Observer(Tasks(etcd.voters), raft, SystemClock(), Policy()).observe(None)
+            seen = Observer(FakeTaskList(etcd.voters), raft, SystemClock(), Policy()).observe(None)
             assert tuple(node.address for node in seen.nodes) == etcd.voters
             assert (seen.read_replicas, seen.unknown) == ((replica,), ())

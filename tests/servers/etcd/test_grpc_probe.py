@@ -14,8 +14,8 @@ from awsstage.core.block import take_block
 from quorumshift.adapters.grpc import GrpcProbe
 from quorumshift.config.load_balancer import GRPC_HEALTH_METHOD
 from quorumshift.config.settings import GRPC_TRIAL_METHOD
-from tests.servers.etcd.cluster import CLIENT, Authority, EtcdBench
-from tests.servers.etcd.strangers import listening
+from tests.servers.etcd.cluster import CLIENT, ClusterCA, EtcdBench
+from tests.servers.etcd.fake_servers import run_fake_server
 
 HOST = "orders.example.com"
 GRPC = {":status": "200", "content-type": "application/grpc"}
@@ -73,12 +73,12 @@ def test_grpc_probe_classifies_health_responses_from_a_tls_listener(
                         h2.send_headers(1, [("grpc-status", "0")], end_stream=True)
             connection.sendall(h2.data_to_send())
 
-    authority, block = Authority(tmp_path), take_block()
+    authority, block = ClusterCA(tmp_path), take_block()
     monkeypatch.setenv("SSL_CERT_FILE", str(authority.file))
     tls = authority.server(HOST)
     tls.set_alpn_protocols(["h2", "http/1.1"])
     url = f"https://{block.balancer}:{CLIENT}"
-    with contextlib.closing(block.lock), listening(block.balancer, talk, tls):
+    with contextlib.closing(block.lock), run_fake_server(block.balancer, talk, tls):
         reply = GrpcProbe(url, timeout=30, host=HOST).get(url + GRPC_TRIAL_METHOD)
     assert (reply.ok, seen) == (ok, [("h2", HOST)])
     assert said in reply.text

@@ -13,7 +13,7 @@ from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.handover.iteration import next_iteration
 from tests.servers.bench import until
 from tests.servers.etcd.cluster import EtcdBench
-from tests.servers.handover import Handover, Writer
+from tests.servers.handover import HandoverDriver, Writer
 
 pytestmark = pytest.mark.slow
 
@@ -22,7 +22,7 @@ pytestmark = pytest.mark.slow
 def test_handover_changes_one_voter_at_a_time_and_loses_no_acknowledged_write(
     etcd: EtcdBench,
 ) -> None:
-    handover, writer = Handover(etcd), Writer(etcd, etcd.addresses)
+    handover, writer = HandoverDriver(etcd), Writer(etcd, etcd.addresses)
     with writer.writing():
         began = time.monotonic()
         handover.run()
@@ -54,7 +54,7 @@ def test_handover_changes_one_voter_at_a_time_and_loses_no_acknowledged_write(
 def test_quorum_survives_a_rollback_while_a_green_voter_is_frozen(etcd: EtcdBench) -> None:
     """The rollback starts when one blue and three green nodes vote, and all three available locks
     are in use."""
-    handover = Handover(etcd)
+    handover = HandoverDriver(etcd)
 
     def one_blue_is_left() -> bool:
         voters = {node.address for node in handover.observe().voters}

@@ -19,13 +19,13 @@ from quorumshift.adapters import http as json_http
 from quorumshift.adapters.access import Access, NodeCredentials
 from quorumshift.adapters.connection import NoReply
 from quorumshift.servers.etcd.client import EtcdClient
-from tests.servers.http.cluster import PATIENCE, PORT, Answer, serve
+from tests.servers.http.cluster import PORT, REQUEST_TIMEOUT, Answer, start_json_server
 
 _STATUS, _SIGN_IN = "/v3/maintenance/status", "/v3/auth/authenticate"
 ROOT = NodeCredentials(username="root", password="not-a-secret")  # not a real password
 
 
-class Cluster:
+class FakeCluster:
     """A voter and a learner. ``tokens`` lists the tokens that the voter has issued, and
     ``known_to_learner`` those that the learner accepts."""
 
@@ -54,37 +54,39 @@ class Cluster:
 
 
 @pytest.fixture
-def cluster() -> Iterator[Cluster]:
+def cluster() -> Iterator[FakeCluster]:
     block = take_block()
-    fake_cluster = Cluster(block.task(0), block.task(1))
+    fake_cluster = FakeCluster(block.task(0), block.task(1))
     with contextlib.ExitStack() as servers:
         servers.enter_context(contextlib.closing(block.lock))
         for address in (fake_cluster.voter, fake_cluster.learner):
-            server = serve(address, fake_cluster.respond_at(address), with_token=True)
+            server = start_json_server(address, fake_cluster.respond_at(address), with_token=True)
             servers.callback(server.server_close)
             servers.callback(server.shutdown)
         yield fake_cluster
 
 
 def test_client_gets_a_new_token_from_a_voter_when_a_learner_rejects_its_token(
-    cluster: Cluster,
+    cluster: FakeCluster,
 ) -> None:
     client = EtcdClient(PORT, Access(lambda: ROOT))
-    assert client.post(cluster.voter, _STATUS, {}, PATIENCE).ok
+    assert client.post(cluster.voter, _STATUS, {}, REQUEST_TIMEOUT).ok
     cluster.known_to_learner.clear()  # the learner joins now, from a snapshot
-    said = client.post(cluster.learner, _STATUS, {}, PATIENCE)
+    said = client.post(cluster.learner, _STATUS, {}, REQUEST_TIMEOUT)
     assert (said.ok, said.body.get("isLearner")) == (True, True)
-    assert client.post(cluster.voter, _STATUS, {}, PATIENCE).ok
+    assert client.post(cluster.voter, _STATUS, {}, REQUEST_TIMEOUT).ok
     assert len(cluster.tokens) == 2
 
 
-def test_authentication_fails_when_the_client_knows_only_a_learner(cluster: Cluster) -> None:
-    said = EtcdClient(PORT, Access(lambda: ROOT)).post(cluster.learner, _STATUS, {}, PATIENCE)
+def test_authentication_fails_when_the_client_knows_only_a_learner(cluster: FakeCluster) -> None:
+    said = EtcdClient(PORT, Access(lambda: ROOT)).post(
+        cluster.learner, _STATUS, {}, REQUEST_TIMEOUT
+    )
     assert "not supported for learner" in said.message
 
 
 def test_client_stops_asking_voters_for_a_learners_token_after_the_timeout(
-    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
+    cluster: FakeCluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Without a quorum, each voter would use up the whole timeout."""
     client, post = EtcdClient(PORT, Access(lambda: ROOT)), json_http.post
@@ -99,10 +101,10 @@ def test_client_stops_asking_voters_for_a_learners_token_after_the_timeout(
         now[0] += seconds
         raise NoReply("timed out")
 
-    assert client.post(cluster.voter, _STATUS, {}, PATIENCE).ok
+    assert client.post(cluster.voter, _STATUS, {}, REQUEST_TIMEOUT).ok
     monkeypatch.setattr(json_http, "post", no_quorum)
     monkeypatch.setattr(f"{EtcdClient.__module__}.time", SimpleNamespace(monotonic=lambda: now[0]))
-    assert all(client.post(one, _STATUS, {}, PATIENCE).ok for one in voters)
+    assert all(client.post(one, _STATUS, {}, REQUEST_TIMEOUT).ok for one in voters)
     cluster.known_to_learner.clear()
-    assert not client.post(cluster.learner, _STATUS, {}, PATIENCE).ok
+    assert not client.post(cluster.learner, _STATUS, {}, REQUEST_TIMEOUT).ok
     assert asked == [cluster.voter]

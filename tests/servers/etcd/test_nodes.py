@@ -32,17 +32,22 @@ from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.errors import ChangeRefused, InvalidConfiguration, Transient
 from quorumshift.servers.etcd.client import EtcdClient
 from quorumshift.servers.etcd.control import EtcdRaft
-from tests.sample import SETTINGS, wired
-from tests.servers.bench import ids, leader, persist, until
+from tests.sample import SETTINGS, build_raft_client
+from tests.servers.bench import find_agreed_leader, get_ids_by_address, retry_while_transient, until
 from tests.servers.etcd.cluster import EtcdBench
-from tests.servers.etcd.strangers import PORT, answer, listening, request
+from tests.servers.etcd.fake_servers import (
+    PORT,
+    build_http_response,
+    read_http_request,
+    run_fake_server,
+)
 
 pytestmark = pytest.mark.extended
 
 TIMEOUT = 0.25
-PATIENT = 10.0
+LONG_TIMEOUT = 10.0
 """For nodes that are expected to respond, so that a busy machine doesn't cause a timeout."""
-Talk = Callable[[socket.socket], None]
+ConnectionHandler = Callable[[socket.socket], None]
 
 
 @pytest.fixture
@@ -74,52 +79,54 @@ def waits(monkeypatch: pytest.MonkeyPatch) -> dict[str, float]:
     return seconds
 
 
-def says(data: bytes) -> Talk:
+def respond_with(data: bytes) -> ConnectionHandler:
     def talk(connection: socket.socket) -> None:
-        request(connection)
+        read_http_request(connection)
         connection.sendall(data)
 
     return talk
 
 
-def silent(connection: socket.socket) -> None:
+def never_respond(connection: socket.socket) -> None:
     while connection.recv(4096):
         pass
 
 
-def drips(connection: socket.socket) -> None:
+def respond_byte_by_byte(connection: socket.socket) -> None:
     connection.sendall(b"HTTP/1.1 200 OK\r\nContent-Length: 100000\r\n\r\n")
     while True:
         connection.sendall(b" ")
         time.sleep(0.05)
 
 
-def closes(connection: socket.socket) -> None:
+def close_without_response(connection: socket.socket) -> None:
     connection.recv(1)
 
 
-NOT_ETCD: dict[str, Talk] = {
-    "closes": closes,
-    "silent": silent,
-    "drips": drips,
-    "ssh": says(b"SSH-2.0-OpenSSH_9.2\r\n"),
-    "binary": says(bytes(range(256)) * 40),
-    "page": says(answer(200, b"<html>hello</html>")),
-    "half": says(b'HTTP/1.1 200 OK\r\nContent-Length: 900\r\n\r\n{"header"'),
-    "list": says(answer(200, b"[1, 2]")),
-    "deep": says(answer(200, b"[" * 200_000)),
-    "no-etcd": says(answer(200, b'{"status": "ok"}')),
-    "odd-ids": says(answer(200, b'{"header": {"member_id": "x"}, "members": [{"ID": []}]}')),
-    "not-found": says(answer(404, b'{"message": "member not found"}')),
+NOT_ETCD: dict[str, ConnectionHandler] = {
+    "closes": close_without_response,
+    "silent": never_respond,
+    "drips": respond_byte_by_byte,
+    "ssh": respond_with(b"SSH-2.0-OpenSSH_9.2\r\n"),
+    "binary": respond_with(bytes(range(256)) * 40),
+    "page": respond_with(build_http_response(200, b"<html>hello</html>")),
+    "half": respond_with(b'HTTP/1.1 200 OK\r\nContent-Length: 900\r\n\r\n{"header"'),
+    "list": respond_with(build_http_response(200, b"[1, 2]")),
+    "deep": respond_with(build_http_response(200, b"[" * 200_000)),
+    "no-etcd": respond_with(build_http_response(200, b'{"status": "ok"}')),
+    "odd-ids": respond_with(
+        build_http_response(200, b'{"header": {"member_id": "x"}, "members": [{"ID": []}]}')
+    ),
+    "not-found": respond_with(build_http_response(404, b'{"message": "member not found"}')),
 }
 
 
 @pytest.mark.parametrize("talk", NOT_ETCD.values(), ids=NOT_ETCD.keys())
 def test_non_etcd_server_counts_as_unreachable_and_changes_raise_transient(
-    block: Block, talk: Talk, waits: dict[str, float]
+    block: Block, talk: ConnectionHandler, waits: dict[str, float]
 ) -> None:
     raft, address = EtcdRaft(timeout=TIMEOUT), block.task(0)
-    with listening(address, talk):
+    with run_fake_server(address, talk):
         view = raft.observe([address])
 
         assert (view.members, view.membership, view.reports) == ((), MemberListSource.UNKNOWN, {})
@@ -131,9 +138,9 @@ def test_non_etcd_server_counts_as_unreachable_and_changes_raise_transient(
                 change("127.0.0.9" if change == raft.admit else "77", [address])
 
 
-def etcd_error(status: int, code: int, message: str) -> Talk:
+def respond_with_etcd_error(status: int, code: int, message: str) -> ConnectionHandler:
     body = {"error": message, "code": code, "message": message}
-    return says(answer(status, json.dumps(body).encode()))
+    return respond_with(build_http_response(status, json.dumps(body).encode()))
 
 
 @pytest.mark.parametrize(
@@ -158,10 +165,10 @@ def test_etcd_errors_are_classified_as_transient_or_permanent_with_advice(
 ) -> None:
     address = block.task(0)
     with (
-        listening(address, etcd_error(status, 14, message)),
+        run_fake_server(address, respond_with_etcd_error(status, 14, message)),
         pytest.raises(error, match=advice) as raised,
     ):
-        EtcdRaft(timeout=PATIENT).admit("10.1.2.3", [address])
+        EtcdRaft(timeout=LONG_TIMEOUT).admit("10.1.2.3", [address])
     assert f"Cannot add 10.1.2.3 as a learner: {address}" in str(raised.value)
     assert message in str(raised.value)
 
@@ -170,15 +177,15 @@ def test_unhealthy_cluster_refusal_is_not_retried_on_another_node(block: Block) 
     asked = []
 
     def other(connection: socket.socket) -> None:
-        asked.append(request(connection)[0])
+        asked.append(read_http_request(connection)[0])
 
-    unhealthy = etcd_error(503, 14, "etcdserver: unhealthy cluster")
+    unhealthy = respond_with_etcd_error(503, 14, "etcdserver: unhealthy cluster")
     with (
-        listening(block.task(0), unhealthy),
-        listening(block.task(1), other),
+        run_fake_server(block.task(0), unhealthy),
+        run_fake_server(block.task(1), other),
         pytest.raises(Transient),
     ):
-        EtcdRaft(timeout=PATIENT).admit("10.1.2.3", [block.task(0), block.task(1)])
+        EtcdRaft(timeout=LONG_TIMEOUT).admit("10.1.2.3", [block.task(0), block.task(1)])
     assert [path for path in asked if path.endswith("/add")] == []
 
 
@@ -193,13 +200,13 @@ def test_unresponsive_nodes_are_queried_in_parallel_within_a_single_timeout(
     def asked(client: EtcdClient, address: str, path: str, body: Any, seconds: float) -> Any:
         if address in frozen:
             together.wait()
-        return send(client, address, path, body, seconds if address in frozen else PATIENT)
+        return send(client, address, path, body, seconds if address in frozen else LONG_TIMEOUT)
 
     monkeypatch.setattr(EtcdClient, "post", asked)
     raft = EtcdRaft(timeout=1.0)
     with contextlib.ExitStack() as stack:
         for address in frozen:
-            stack.enter_context(listening(address, silent))
+            stack.enter_context(run_fake_server(address, never_respond))
         began = time.monotonic()
         view = raft.observe([*frozen, *etcd.voters])
         took = time.monotonic() - began
@@ -213,13 +220,13 @@ def test_unresponsive_nodes_are_queried_in_parallel_within_a_single_timeout(
 @pytest.mark.slow
 def test_frozen_voter_does_not_block_requests_to_the_other_voters(etcd: EtcdBench) -> None:
     frozen, *rest = etcd.voters
-    members = ids(etcd.control.observe(etcd.voters))
+    members = get_ids_by_address(etcd.control.observe(etcd.voters))
     etcd.freeze(frozen)
     deadline = time.monotonic() + 60
     while (view := etcd.control.observe(etcd.voters)).membership is not MemberListSource.CONFIRMED:
         assert time.monotonic() < deadline, view.unknown  # an election may be needed first
     assert set(view.reports) == set(rest)
-    assert ids(view) == members
+    assert get_ids_by_address(view) == members
     with pytest.raises(ChangeRefused, match="not found"):
         etcd.control.promote("77", etcd.voters)  # the frozen one is asked first
 
@@ -229,11 +236,13 @@ def test_etcd_allows_removing_a_healthy_voter_while_another_is_frozen(etcd: Etcd
     """The removal loses the quorum, so the planner must count healthy voters itself instead of
     relying on etcd's check."""
     raft = EtcdRaft(timeout=30)
-    persist(etcd, lambda: raft.admit(etcd.spare(0), etcd.voters))  # wait until etcd allows changes
+    retry_while_transient(
+        etcd, lambda: raft.admit(etcd.spare(0), etcd.voters)
+    )  # wait until etcd allows changes
     view = raft.observe(etcd.voters)
-    frozen, living, last = sorted(etcd.voters, key=lambda one: one == leader(view))
+    frozen, living, last = sorted(etcd.voters, key=lambda one: one == find_agreed_leader(view))
     etcd.freeze(frozen)
-    persist(etcd, lambda: raft.remove(ids(view)[living], [last]))
+    retry_while_transient(etcd, lambda: raft.remove(get_ids_by_address(view)[living], [last]))
     assert not etcd.write("key", "value", last)
 
 
@@ -246,7 +255,7 @@ def test_member_list_is_unknown_when_nodes_belong_to_different_clusters(tmp_path
             stack.callback(bench.close)
             bench.wait_ready()
             ones.append(bench.voters[0])
-        view = EtcdRaft(timeout=PATIENT).observe(ones)
+        view = EtcdRaft(timeout=LONG_TIMEOUT).observe(ones)
 
     assert view.membership is MemberListSource.UNKNOWN
     assert view.members == ()
@@ -268,12 +277,12 @@ def test_node_at_a_voters_address_with_a_different_id_is_a_non_member(block: Blo
     listed = {"members": [{"ID": "2", "peerURLs": [f"http://{address}:2380"]}]}
 
     def talk(connection: socket.socket) -> None:
-        path, _ = request(connection)
+        path, _ = read_http_request(connection)
         body = status if path.endswith("/status") else listed
-        connection.sendall(answer(200, json.dumps(body).encode()))
+        connection.sendall(build_http_response(200, json.dumps(body).encode()))
 
-    with listening(address, talk):
-        view = EtcdRaft(timeout=PATIENT).observe([address])
+    with run_fake_server(address, talk):
+        view = EtcdRaft(timeout=LONG_TIMEOUT).observe([address])
 
     assert view.reports[address].raft_id == "1"
     task = Task("task/1", address, Colour.BLUE, ready=True)
@@ -313,7 +322,7 @@ def test_two_members_on_one_address_are_counted_twice(etcd: EtcdBench) -> None:
     assert "1 of 4 voters did not respond" in verdict.sentence
 
 
-def settings(dialect: str) -> Settings:
+def build_settings(dialect: str) -> Settings:
     return replace(SETTINGS, dialect=dialect, raft_peer_port=12380)
 
 
@@ -323,12 +332,12 @@ def test_wiring_builds_the_etcd_adapter_with_its_peer_port_and_rejects_unknown_d
     told = []
 
     def talk(connection: socket.socket) -> None:
-        told.append(json.loads(request(connection)[1]))
+        told.append(json.loads(read_http_request(connection)[1]))
 
-    raft = wired(settings("etcd"))
+    raft = build_raft_client(build_settings("etcd"))
     assert raft.dialect.name == "etcd"
-    with listening(block.task(0), talk), pytest.raises(Transient):
+    with run_fake_server(block.task(0), talk), pytest.raises(Transient):
         raft.admit("10.1.2.3", [block.task(0)])
     assert {"peerURLs": ["http://10.1.2.3:12380"], "isLearner": True} in told
     with pytest.raises(InvalidConfiguration, match=r"unknown .*'zab' \(valid values: etcd"):
-        wired(settings("zab"))
+        build_raft_client(build_settings("zab"))

@@ -14,11 +14,11 @@ from quorumshift.cli.main import main
 from quorumshift.probe.raft_check import NOBODY
 from quorumshift.servers.etcd.client import EtcdClient
 from quorumshift.servers.etcd.control import EtcdRaft
-from tests.servers.bench import leader
+from tests.servers.bench import find_agreed_leader
 from tests.servers.etcd.cluster import ETCD, ROOT
 
 
-def free_ports(count):
+def find_free_ports(count):
     with contextlib.ExitStack() as stack:
         servers = [
             stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(count)
@@ -26,12 +26,12 @@ def free_ports(count):
         return [server.getsockname()[1] for server in servers]
 
 
-class Laptop:
+class SingleHostCluster:
     """Three etcd nodes (0 to 2) and a spare (3) on ``host``. ``clients`` and ``peers`` hold their
     ports."""
 
     def __init__(self, directory, host):
-        ports = free_ports(8)
+        ports = find_free_ports(8)
         self.clients, self.peers = ports[:4], ports[4:]
         self.urls = [f"{host}:{port}" for port in self.clients]
         self._directory, self._host = directory, host
@@ -70,10 +70,10 @@ def laptop(request, tmp_path, monkeypatch):
     """A running three-node cluster on one host. The adapter's default timeout is raised to 30
     seconds."""
     monkeypatch.setattr(EtcdRaft.__init__, "__defaults__", (None, 30.0))
-    with contextlib.closing(Laptop(tmp_path, request.param)) as cluster:
+    with contextlib.closing(SingleHostCluster(tmp_path, request.param)) as cluster:
         for number in range(3):
             cluster.start(number)
-        while len((view := cluster.view()).reports) < 3 or leader(view) is None:
+        while len((view := cluster.view()).reports) < 3 or find_agreed_leader(view) is None:
             assert all(process.poll() is None for process in cluster._processes)
             time.sleep(0.1)
         yield cluster

@@ -11,14 +11,19 @@ from quorumshift.servers.etcd.control import EtcdRaft
 from quorumshift.servers.etcd.view import parse_version
 from tests.servers.bench import until
 from tests.servers.etcd.cluster import CLIENT, EtcdBench, server_version
-from tests.servers.etcd.strangers import listening
+from tests.servers.etcd.fake_servers import run_fake_server
 
-SETTINGS = b"\0\0\0\x04\0\0\0\0\0"
+HTTP2_SETTINGS_FRAME = b"\0\0\0\x04\0\0\0\0\0"
 
 
 @pytest.mark.parametrize(
     ("to_http", "to_preface", "named"),
-    [(b"", SETTINGS, True), (SETTINGS, SETTINGS, True), (b"", b"", False), (b"?\n", b"?\n", False)],
+    [
+        (b"", HTTP2_SETTINGS_FRAME, True),
+        (HTTP2_SETTINGS_FRAME, HTTP2_SETTINGS_FRAME, True),
+        (b"", b"", False),
+        (b"?\n", b"?\n", False),
+    ],
 )
 def test_grpc_is_suggested_for_a_grpc_only_port_but_not_for_a_broken_port(
     tmp_path, to_http, to_preface, named
@@ -31,7 +36,10 @@ def test_grpc_is_suggested_for_a_grpc_only_port_but_not_for_a_broken_port(
         connection.shutdown(socket.SHUT_WR)
         connection.recv(4096)
 
-    with contextlib.closing(EtcdBench(tmp_path, size=0)) as bench, listening(bench.spare(0), talk):
+    with (
+        contextlib.closing(EtcdBench(tmp_path, size=0)) as bench,
+        run_fake_server(bench.spare(0), talk),
+    ):
         view = bench.control.observe([bench.spare(0)])
     assert (
         "--listen-client-http-urls is set. Set raft.grpc" in " ".join(view.unsupported)

@@ -16,7 +16,7 @@ import pytest
 from quorumshift.adapters.access import NodeCredentials
 from quorumshift.cli.main import main
 from quorumshift.servers.etcd.control import EtcdRaft
-from tests.servers.bench import persist, until
+from tests.servers.bench import retry_while_transient, until
 from tests.servers.etcd.cluster import CLIENT, ROOT_USER, EtcdBench
 
 
@@ -79,7 +79,7 @@ def test_raft_check_fails_when_a_read_replica_uses_up_the_learner_limit(
     with contextlib.closing(EtcdBench(tmp_path, name="read-replica-{at}")) as bench:
         bench.wait_ready()
         replica = bench.spare(0)
-        persist(bench, lambda: bench.control.admit(replica, bench.voters))
+        retry_while_transient(bench, lambda: bench.control.admit(replica, bench.voters))
         bench.boot(replica)
         until(bench, "its answer", lambda: replica in bench.control.observe([replica]).reports)
         look = bench.control.observe

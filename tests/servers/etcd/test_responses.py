@@ -10,10 +10,10 @@ from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.servers.etcd.control import is_change_confirmed
 from quorumshift.servers.etcd.view import parse_status
 
-VOTES = "can only promote a learner member"
-BEHIND = f"{VOTES} which is in sync with leader"
+ALREADY_A_VOTER = "can only promote a learner member"
+BEHIND = f"{ALREADY_A_VOTER} which is in sync with leader"
 UNSTARTED = "re-configuration failed due to not enough started members"
-LEARNS = "etcdserver: rpc not supported for learner"
+UNSUPPORTED_ON_LEARNER = "etcdserver: rpc not supported for learner"
 
 
 @pytest.mark.parametrize(
@@ -35,15 +35,18 @@ def test_error_message_decides_whether_a_rejection_is_transient_or_permanent(
 ) -> None:
     with pytest.raises(error, match=advice):
         is_change_confirmed(
-            "change", (VOTES,), "a", JsonResponse(status, {"message": f"etcdserver: {text}"})
+            "change",
+            (ALREADY_A_VOTER,),
+            "a",
+            JsonResponse(status, {"message": f"etcdserver: {text}"}),
         )
 
 
 @pytest.mark.parametrize(
     ("status", "text"),
     [
-        pytest.param(503, LEARNS, id="seen: 3.5.1, 3.5.30"),
-        pytest.param(400, LEARNS, id="seen: 3.6.14, 3.7.1"),
+        pytest.param(503, UNSUPPORTED_ON_LEARNER, id="seen: 3.5.1, 3.5.30"),
+        pytest.param(400, UNSUPPORTED_ON_LEARNER, id="seen: 3.6.14, 3.7.1"),
         pytest.param(500, "context deadline exceeded", id="seen: 3.5.1, a write without a quorum"),
     ],
 )

@@ -26,11 +26,11 @@ from quorumshift.domain.errors import ChangeRefused, MissingResource, Transient
 from quorumshift.servers.etcd.client import EtcdClient, EtcdSnapshots
 from quorumshift.servers.etcd.control import EtcdRaft
 from quorumshift.wiring import Wiring
-from tests.adapters.aws.api import Api, refusal
+from tests.adapters.aws.api import Api, make_client_error
 from tests.sample import SETTINGS
-from tests.servers.bench import persist, standings, until
+from tests.servers.bench import get_roles_by_address, retry_while_transient, until
 from tests.servers.etcd.cluster import CLIENT, ROOT_USER, EtcdBench
-from tests.servers.etcd.fixtures import credentials, seen_by
+from tests.servers.etcd.fixtures import issue_credentials, observe_with_credentials
 
 
 @pytest.mark.slow
@@ -39,9 +39,9 @@ def test_a_token_that_etcd_has_forgotten_is_replaced(secured_etcd: EtcdBench) ->
     bench.control.observe(bench.voters)  # signs in
     assert bench.client.post(bench.voters[0], "/v3/auth/disable", {}, 5.0).ok
     assert bench.client.post(bench.voters[0], "/v3/auth/enable", {}, 5.0).ok
-    persist(bench, lambda: bench.control.admit(bench.spare(0), bench.voters))
+    retry_while_transient(bench, lambda: bench.control.admit(bench.spare(0), bench.voters))
     view = bench.control.observe(bench.voters)
-    assert standings(view)[bench.spare(0)] is RaftRole.LEARNER
+    assert get_roles_by_address(view)[bench.spare(0)] is RaftRole.LEARNER
     assert view.unsupported == ()
 
 
@@ -50,10 +50,10 @@ def test_new_client_without_a_token_can_observe_a_learner(secured_etcd: EtcdBenc
     """The failure is intermittent (8 of 20 observations with etcd 3.5.30), so the test tries ten
     clients."""
     bench, learner = secured_etcd, secured_etcd.spare(0)
-    persist(bench, lambda: bench.control.admit(learner, bench.voters))
+    retry_while_transient(bench, lambda: bench.control.admit(learner, bench.voters))
     bench.boot(learner)
     until(bench, "it", lambda: learner in bench.control.observe(bench.addresses()).reports)
-    known = credentials(bench, **ROOT_USER)
+    known = issue_credentials(bench, **ROOT_USER)
     for _ in range(10):
         raft = EtcdRaft(EtcdClient(CLIENT, Access(lambda: known, tls=True)), timeout=30)
         assert learner in raft.observe((learner, *bench.voters)).reports
@@ -62,7 +62,7 @@ def test_new_client_without_a_token_can_observe_a_learner(secured_etcd: EtcdBenc
 @pytest.mark.slow
 def test_snapshot_download_authenticates_with_a_secured_cluster(secured_etcd: EtcdBench) -> None:
     bench = secured_etcd
-    client = EtcdClient(CLIENT, Access(lambda: credentials(bench, **ROOT_USER), tls=True))
+    client = EtcdClient(CLIENT, Access(lambda: issue_credentials(bench, **ROOT_USER), tls=True))
     pieces = list(EtcdSnapshots(client).snapshot(bench.voters[0], 60))
     assert sum(map(len, pieces)) > 10_000
 
@@ -74,24 +74,24 @@ def test_missing_user_wrong_password_and_certificate_errors_are_each_explained(
     bench = secured_etcd
     first = bench.voters[0]
 
-    nobody = seen_by(bench, credentials(bench))
+    nobody = observe_with_credentials(bench, issue_credentials(bench))
     (problem,) = nobody.unsupported
     assert f"{first}, " in problem
     assert "etcd authentication is enabled on" in problem
 
     wrong = {**ROOT_USER, "password": "hunter2"}
-    (problem,) = seen_by(bench, credentials(bench, **wrong)).unsupported
+    (problem,) = observe_with_credentials(bench, issue_credentials(bench, **wrong)).unsupported
     assert "rejected the credentials in raft.secret: 'etcdserver: auth" in problem
     assert "hunter2" not in problem
-    client = EtcdClient(CLIENT, Access(lambda: credentials(bench, **wrong), tls=True))
+    client = EtcdClient(CLIENT, Access(lambda: issue_credentials(bench, **wrong), tls=True))
     with pytest.raises(ChangeRefused, match="authentication failed"):
         EtcdRaft(client).admit(bench.spare(0), bench.voters)
 
-    known = credentials(bench, **ROOT_USER)
-    (problem,) = seen_by(bench, replace(known, ca="")).unsupported
+    known = issue_credentials(bench, **ROOT_USER)
+    (problem,) = observe_with_credentials(bench, replace(known, ca="")).unsupported
     assert problem.startswith(f"{first}: its certificate is not trusted: ")
     assert 'The "ca" key in raft.secret' in problem
-    (problem,) = seen_by(bench, known, name="etcd.example").unsupported
+    (problem,) = observe_with_credentials(bench, known, name="etcd.example").unsupported
     assert "etcd.example" in problem
     assert "raft.tls_name" in problem
 
@@ -110,7 +110,9 @@ def test_wrong_password_is_reported_even_if_a_nodes_credential_check_times_out(
         return post(address, port, path, *rest, **more)
 
     monkeypatch.setattr(json_http, "post", slow)
-    (problem,) = seen_by(bench, credentials(bench, username="root", password="other")).unsupported
+    (problem,) = observe_with_credentials(
+        bench, issue_credentials(bench, username="root", password="other")
+    ).unsupported
     assert "Check the secret's username and password" in problem
 
 
@@ -133,7 +135,7 @@ def test_client_authenticates_with_nodes_in_parallel_when_there_is_no_quorum(
         for address in bench.voters[:2]:
             bench.crash(address)
         monkeypatch.setattr(json_http, "post", together)
-        known = credentials(bench, **ROOT_USER)
+        known = issue_credentials(bench, **ROOT_USER)
         client = EtcdClient(CLIENT, Access(lambda: known, tls=True))
         view = EtcdRaft(client, timeout=5).observe(bench.voters)
     assert view.membership is not MemberListSource.CONFIRMED
@@ -152,7 +154,7 @@ def test_adapter_loads_certificates_and_password_from_the_secret_and_caches_them
     secured_etcd: EtcdBench,
 ) -> None:
     bench = secured_etcd
-    known = credentials(bench, **ROOT_USER)
+    known = issue_credentials(bench, **ROOT_USER)
     secret = {
         name: getattr(known, name) for name in ("ca", "certificate", "key", "username", "password")
     }
@@ -160,8 +162,8 @@ def test_adapter_loads_certificates_and_password_from_the_secret_and_caches_them
     settings = replace(SETTINGS, raft_tls="verify-full", raft_secret="etcd")
     raft = Wiring(settings, lambda _: Client(lambda: api)).raft
     assert raft.observe(bench.voters).membership is MemberListSource.CONFIRMED
-    persist(bench, lambda: raft.admit(bench.spare(0), bench.voters))
-    assert standings(raft.observe(bench.voters))[bench.spare(0)] is RaftRole.LEARNER
+    retry_while_transient(bench, lambda: raft.admit(bench.spare(0), bench.voters))
+    assert get_roles_by_address(raft.observe(bench.voters))[bench.spare(0)] is RaftRole.LEARNER
     stages = [one.get("VersionStage") for one in api.asked("get_secret_value")]
     assert stages == [None, "AWSPREVIOUS"]  # each version is read once, then cached
 
@@ -176,7 +178,7 @@ def test_adapter_loads_certificates_and_password_from_the_secret_and_caches_them
 def test_unreadable_secret_is_reported_and_only_a_missing_secret_is_permanent(
     code: str, status: int, unknown: str, limits: int
 ) -> None:
-    api = Api("secretsmanager", get_secret_value=refusal(code, status=status))
+    api = Api("secretsmanager", get_secret_value=make_client_error(code, status=status))
     settings = replace(SETTINGS, raft_secret="etcd")
     raft = Wiring(settings, lambda _: Client(lambda: api)).raft
     view = raft.observe(["127.0.0.1"])
@@ -224,9 +226,9 @@ def test_invalid_ca_certificate_is_reported_without_revealing_its_content() -> N
 
 @pytest.mark.slow
 def test_the_secrets_previous_version_works_until_the_nodes_are_rotated(secured_etcd):
-    old = credentials(secured_etcd, **ROOT_USER)
+    old = issue_credentials(secured_etcd, **ROOT_USER)
     new = replace(old, ca=trustme.CA().cert_pem.bytes().decode(), password="hunter2")
-    assert seen_by(secured_etcd, new).unsupported
-    view = seen_by(secured_etcd, replace(new, previous=old))
+    assert observe_with_credentials(secured_etcd, new).unsupported
+    view = observe_with_credentials(secured_etcd, replace(new, previous=old))
     assert (view.membership, view.unsupported) == (MemberListSource.CONFIRMED, ())
     assert len(view.reports) == len(secured_etcd.voters)

@@ -43,7 +43,7 @@ ADDRESSES = tuple(f"10.0.0.{number}" for number in range(1, 7))
 
 
 @dataclass(frozen=True)
-class Etcd:
+class FakeNode:
     """A node of the cluster with ID ``cluster``. Each cluster's first responding voter is its
     leader.
 
@@ -64,7 +64,7 @@ class Told(EtcdNodes):
     """``EtcdNodes`` with responses computed from fake nodes. ``listed`` is an extra address that
     cluster ``1`` lists as a learner."""
 
-    def __init__(self, nodes: Sequence[Etcd], listed: str = "") -> None:
+    def __init__(self, nodes: Sequence[FakeNode], listed: str = "") -> None:
         super().__init__(EtcdClient(2379), 1.0)
         self.nodes = {node.address: node for node in nodes}
         self.listed = listed
@@ -108,13 +108,13 @@ class Told(EtcdNodes):
         return self.members_of(status.cluster)
 
 
-def look(fake_etcd: Told) -> ClusterObservation:
+def observe_cluster(fake_etcd: Told) -> ClusterObservation:
     tasks = [Task(f"arn:{n.address}", n.address, n.colour, True) for n in fake_etcd.nodes.values()]
     view = fake_etcd.observe(list(fake_etcd.nodes))
     return build_cluster_observation(at=1.0, tasks=tasks, desired=3, view=view)
 
 
-def service_of(fake_etcd: Told) -> set[str]:
+def find_possible_service_clusters(fake_etcd: Told) -> set[str]:
     """Return the IDs of the clusters that could be the service's. Every responding node outside
     such a cluster is green, and lists only itself as a member."""
     answering = [node for node in fake_etcd.nodes.values() if node.answers]
@@ -132,10 +132,10 @@ def service_of(fake_etcd: Told) -> set[str]:
 
 
 @st.composite
-def stories(draw: st.DrawFn) -> Told:
+def draw_clusters(draw: st.DrawFn) -> Told:
     """Draw blue and green nodes of up to four clusters, with cluster ``1`` the most likely."""
     nodes = [
-        Etcd(
+        FakeNode(
             address,
             draw(st.sampled_from(["1", "1", "1", "2", "3", "4"])),
             draw(st.sampled_from([Colour.BLUE, Colour.GREEN, Colour.GREEN])),
@@ -148,11 +148,11 @@ def stories(draw: st.DrawFn) -> Told:
 
 
 @settings(max_examples=300, deadline=None)
-@given(stories())
+@given(draw_clusters())
 def test_nodes_are_excluded_only_when_the_services_cluster_is_unambiguous(told: Told) -> None:
     answering = {node.cluster for node in told.nodes.values() if node.answers}
-    seen = look(told)
-    possible = service_of(told)
+    seen = observe_cluster(told)
+    possible = find_possible_service_clusters(told)
     if len(answering) > 1 and len(possible) != 1:
         assert seen.unknown, "on a doubt nothing is changed"
         found = plan_handover(seen, goal_for(seen, Colour.GREEN), KIND.capabilities(), Policy())
@@ -178,11 +178,13 @@ def test_nodes_are_excluded_only_when_the_services_cluster_is_unambiguous(told: 
         assert {node.raft_id for node in seen.voters} == voters
 
 
-BLUE = [Etcd(at, "1", Colour.BLUE) for at in ADDRESSES[:3]]
+BLUE = [FakeNode(at, "1", Colour.BLUE) for at in ADDRESSES[:3]]
 
 
 def test_green_single_node_cluster_is_excluded_and_the_blue_cluster_is_confirmed() -> None:
-    seen = look(Told([*BLUE, Etcd("10.0.0.4", "2", Colour.GREEN)], listed="10.0.0.4"))
+    seen = observe_cluster(
+        Told([*BLUE, FakeNode("10.0.0.4", "2", Colour.GREEN)], listed="10.0.0.4")
+    )
     assert (seen.unknown, seen.membership) == ((), MemberListSource.CONFIRMED)
     (alone,) = (node for node in seen.nodes if node.other_cluster)
     assert (alone.address, alone.role, alone.report) == ("10.0.0.4", RaftRole.LEARNER, None)
@@ -191,15 +193,15 @@ def test_green_single_node_cluster_is_excluded_and_the_blue_cluster_is_confirmed
 
 def test_lone_blue_node_and_a_separate_green_cluster_are_reported_as_ambiguous() -> None:
     """A single-node service looks like this when the green nodes have formed their own cluster."""
-    green = [Etcd(at, "2", Colour.GREEN) for at in ADDRESSES[3:]]
-    (doubt,) = look(Told([BLUE[0], *green])).unknown
+    green = [FakeNode(at, "2", Colour.GREEN) for at in ADDRESSES[3:]]
+    (doubt,) = observe_cluster(Told([BLUE[0], *green])).unknown
     assert doubt.startswith("10.0.0.1 formed a separate cluster")
     assert "Cannot determine which cluster belongs to this service" in doubt
 
 
 def test_learner_is_not_mistaken_for_a_separate_cluster() -> None:
-    learner = Etcd("10.0.0.4", "1", Colour.GREEN, learns=True)
-    seen = look(Told([*BLUE, learner, Etcd("10.0.0.5", "2", Colour.GREEN)]))
+    learner = FakeNode("10.0.0.4", "1", Colour.GREEN, learns=True)
+    seen = observe_cluster(Told([*BLUE, learner, FakeNode("10.0.0.5", "2", Colour.GREEN)]))
     assert [node.address for node in seen.nodes if node.other_cluster] == ["10.0.0.5"]
     assert seen.unknown == ()
 
@@ -207,7 +209,7 @@ def test_learner_is_not_mistaken_for_a_separate_cluster() -> None:
 def test_single_voter_that_rejects_the_token_counts_as_unreachable() -> None:
     """etcd 3.5.0 to 3.5.4 reject tokens after receiving a snapshot. The other voters remain
     usable."""
-    *others, last = (Etcd(at, "1", Colour.BLUE) for at in ADDRESSES[:3])
+    *others, last = (FakeNode(at, "1", Colour.BLUE) for at in ADDRESSES[:3])
     view = Told([*others, replace(last, refuses=True)]).observe(ADDRESSES[:3])
     assert (view.membership, view.unsupported) == (MemberListSource.CONFIRMED, ())
     assert set(view.reports) == set(ADDRESSES[:2])

@@ -30,10 +30,10 @@ from quorumshift.servers.etcd.client import EtcdClient, EtcdSnapshots
 from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.recovering import SnapshotSaver
 from tasks import save_snapshot
-from tests.adapters.aws.loopback import session
+from tests.adapters.aws.loopback import get_shared_session
 from tests.servers.bench import until
 from tests.servers.etcd.cluster import CLIENT, EtcdBench
-from tests.servers.etcd.strangers import answer, listening, request
+from tests.servers.etcd.fake_servers import build_http_response, read_http_request, run_fake_server
 
 pytestmark = pytest.mark.slow
 
@@ -55,7 +55,7 @@ def etcd(tmp_path_factory: pytest.TempPathFactory) -> Iterator[EtcdBench]:
 @pytest.fixture
 def s3() -> Iterator[Any]:
     with mock_aws():
-        client = Client(lambda: session().create_client("s3", region_name="us-east-1"))
+        client = Client(lambda: get_shared_session().create_client("s3", region_name="us-east-1"))
         client.create_bucket(Bucket=BUCKET)
         yield client
 
@@ -68,11 +68,11 @@ def address() -> Iterator[str]:
     block.lock.close()
 
 
-def objects(s3: Any) -> list[str]:
+def list_object_keys(s3: Any) -> list[str]:
     return [item["Key"] for item in s3.list_objects_v2(Bucket=BUCKET).get("Contents", ())]
 
 
-def uploads(s3: Any) -> list[Any]:
+def list_unfinished_uploads(s3: Any) -> list[Any]:
     return list(s3.list_multipart_uploads(Bucket=BUCKET).get("Uploads", ()))
 
 
@@ -136,7 +136,7 @@ def test_read_error_includes_the_missing_bucket_or_key(s3: Any) -> None:
         list(SnapshotBucket(s3, BUCKET).read(gone))
 
 
-def cut(pieces: Iterable[bytes]) -> Iterator[bytes]:
+def interrupt_download(pieces: Iterable[bytes]) -> Iterator[bytes]:
     yield from list(pieces)[:300]
     raise Transient("the connection broke")
 
@@ -146,8 +146,8 @@ def test_interrupted_download_leaves_no_object_or_multipart_upload(
 ) -> None:
     pieces = SOURCE.snapshot(etcd.voters[0], 60)
     with pytest.raises(Transient, match="the connection broke"):
-        SnapshotBucket(s3, BUCKET).save("one.db", cut(pieces))
-    assert objects(s3) == uploads(s3) == []
+        SnapshotBucket(s3, BUCKET).save("one.db", interrupt_download(pieces))
+    assert list_object_keys(s3) == list_unfinished_uploads(s3) == []
 
 
 def test_saving_to_a_missing_bucket_fails_permanently_with_the_location(s3: Any) -> None:
@@ -170,7 +170,7 @@ def test_lambda_function_saves_a_snapshot_from_the_leader_or_a_given_voter(
     context = SimpleNamespace(get_remaining_time_in_millis=lambda: 90_000)
     saved = save_snapshot.handler(event, context)
     assert saved["location"] == f"s3://{BUCKET}/2026-12-21/release-42.db"
-    assert objects(s3) == ["2026-12-21/release-42.db"]
+    assert list_object_keys(s3) == ["2026-12-21/release-42.db"]
     s3.delete_object(Bucket=BUCKET, Key="2026-12-21/release-42.db")
     assert save_snapshot.handler({**event, "address": address}, context) == saved
     with pytest.raises(Transient, match=r"10\.9\.9\.9 is not a voter in the Raft cluster"):
@@ -178,10 +178,10 @@ def test_lambda_function_saves_a_snapshot_from_the_leader_or_a_given_voter(
 
 
 DATA = b"d" * 1000
-WHOLE = DATA + hashlib.sha256(DATA).digest()
+DATA_WITH_CHECKSUM = DATA + hashlib.sha256(DATA).digest()
 
 
-def message(blob: bytes, remaining_bytes: int = 0) -> bytes:
+def build_snapshot_chunk(blob: bytes, remaining_bytes: int = 0) -> bytes:
     result = {"remaining_bytes": str(remaining_bytes), "blob": base64.b64encode(blob).decode()}
     return json.dumps({"result": result}).encode() + b"\n"
 
@@ -189,9 +189,12 @@ def message(blob: bytes, remaining_bytes: int = 0) -> bytes:
 @pytest.mark.parametrize(
     ("body", "says"),
     [
-        (message(DATA[:600], 400), "600 of 1,032 bytes"),
-        (message(DATA[:600], 400) + message(DATA[600:]), "1,000 of 1,032 bytes"),
-        (message(DATA) + message(b"x" * 32), "checksum does not match"),
+        (build_snapshot_chunk(DATA[:600], 400), "600 of 1,032 bytes"),
+        (
+            build_snapshot_chunk(DATA[:600], 400) + build_snapshot_chunk(DATA[600:]),
+            "1,000 of 1,032 bytes",
+        ),
+        (build_snapshot_chunk(DATA) + build_snapshot_chunk(b"x" * 32), "checksum does not match"),
         (b'{"error": {"message": "no space"}}\n', "no space"),
         (b"", "0 of 0 bytes"),
         (b"<html>", "no valid response"),
@@ -200,30 +203,36 @@ def message(blob: bytes, remaining_bytes: int = 0) -> bytes:
 def test_truncated_or_invalid_snapshot_stream_raises_transient(
     address: str, body: bytes, says: str
 ) -> None:
-    with listening(address, saying(body)), pytest.raises(Transient, match=says):
+    with run_fake_server(address, respond_with(body)), pytest.raises(Transient, match=says):
         list(SOURCE.snapshot(address, 5))
 
 
 def test_complete_snapshot_stream_with_a_valid_checksum_is_accepted(address: str) -> None:
-    body = message(DATA[:600], 400) + message(DATA[600:]) + message(WHOLE[1000:])
-    with listening(address, saying(body)):
-        assert b"".join(SOURCE.snapshot(address, 5)) == WHOLE
+    body = (
+        build_snapshot_chunk(DATA[:600], 400)
+        + build_snapshot_chunk(DATA[600:])
+        + build_snapshot_chunk(DATA_WITH_CHECKSUM[1000:])
+    )
+    with run_fake_server(address, respond_with(body)):
+        assert b"".join(SOURCE.snapshot(address, 5)) == DATA_WITH_CHECKSUM
 
 
 def test_snapshot_download_timeout_is_a_permanent_failure(address: str) -> None:
     def slowly(connection: socket.socket) -> None:
-        request(connection)
-        connection.sendall(b"HTTP/1.1 200 X\r\nContent-Length: 9999\r\n\r\n" + message(DATA, 5))
+        read_http_request(connection)
+        connection.sendall(
+            b"HTTP/1.1 200 X\r\nContent-Length: 9999\r\n\r\n" + build_snapshot_chunk(DATA, 5)
+        )
         connection.recv(1)  # wait until the client disconnects
 
     too_slow = pytest.raises(SnapshotFailed, match=r"download from .* timed out after 1 s")
-    with listening(address, slowly), too_slow:
+    with run_fake_server(address, slowly), too_slow:
         list(SOURCE.snapshot(address, 1))
 
 
-def saying(body: bytes) -> Callable[[socket.socket], None]:
+def respond_with(body: bytes) -> Callable[[socket.socket], None]:
     def talk(connection: socket.socket) -> None:
-        request(connection)
-        connection.sendall(answer(200, body))
+        read_http_request(connection)
+        connection.sendall(build_http_response(200, body))
 
     return talk

@@ -19,12 +19,12 @@ from quorumshift.adapters.http import JsonResponse, post
 from quorumshift.domain.cluster.observation import MemberListSource
 from quorumshift.servers.http.control import STATUS, HttpRaft
 from quorumshift_rehearsal.samples import ROOT
-from tests.servers.bench import leader, until
+from tests.servers.bench import find_agreed_leader, until
 from tests.servers.examples.programs import build_hashicorp, build_openraft
-from tests.servers.http.cluster import PATIENCE, PORT, Answer, serve
+from tests.servers.http.cluster import PORT, REQUEST_TIMEOUT, Answer, start_json_server
 
-USERS = 8080
-BOOTSTRAP = 2381
+KV_PORT = 8080
+BOOTSTRAP_PORT = 2381
 SIZE = 3
 
 
@@ -41,7 +41,7 @@ class ExampleBench(abc.ABC):
         self._spawner = Spawner()
         self._processes: dict[str, subprocess.Popen[bytes]] = {}
         self._exits = contextlib.ExitStack()
-        self.control = HttpRaft(PORT, timeout=PATIENCE)
+        self.control = HttpRaft(PORT, timeout=REQUEST_TIMEOUT)
         self.voters: tuple[str, ...] = tuple(self._block.task(number) for number in range(SIZE))
 
     def found(self) -> None:
@@ -56,7 +56,7 @@ class ExampleBench(abc.ABC):
             return (
                 in_sync
                 and view.membership is MemberListSource.CONFIRMED
-                and leader(view) is not None
+                and find_agreed_leader(view) is not None
             )
 
         until(self, "a leader", voters_agree)
@@ -104,13 +104,13 @@ class ExampleBench(abc.ABC):
 
     def leader(self) -> str:
         """Return the address of the leader that the initial voters follow."""
-        address = leader(self.control.observe(self.voters))
+        address = find_agreed_leader(self.control.observe(self.voters))
         assert address is not None
         return address
 
     def ask(self, address: str, method: str, path: str, /, **body: str) -> JsonResponse:
         """Send a request to the node's admin API directly, without the adapter."""
-        return post(address, PORT, path, body, PATIENCE, method=method, strict=False)
+        return post(address, PORT, path, body, REQUEST_TIMEOUT, method=method, strict=False)
 
     def losing_replies(self, address: str) -> str:
         """Start a proxy to ``address`` that drops the responses to changes, and return its
@@ -121,7 +121,7 @@ class ExampleBench(abc.ABC):
             return (response.status, response.body) if method == "GET" else None
 
         alias = f"{self._block.prefix}.251"
-        self._exits.callback(self._exits.enter_context(serve(alias, respond)).shutdown)
+        self._exits.callback(self._exits.enter_context(start_json_server(alias, respond)).shutdown)
         return alias
 
     def write(self, key: str, value: str, via: str) -> bool:
@@ -156,7 +156,7 @@ class ExampleBench(abc.ABC):
         success. The Go example doesn't forward requests to the leader."""
         addresses = dict.fromkeys([via, *self.running()])
         responses = (
-            self._call(address, method, f"/kv/{key}", USERS, **body) for address in addresses
+            self._call(address, method, f"/kv/{key}", KV_PORT, **body) for address in addresses
         )
         return next((response for response in responses if response and response.ok), None)
 
@@ -164,7 +164,7 @@ class ExampleBench(abc.ABC):
         self, address: str, method: str, path: str, port: int = PORT, **body: str
     ) -> JsonResponse | None:
         try:
-            return post(address, port, path, body, PATIENCE, method=method, strict=False)
+            return post(address, port, path, body, REQUEST_TIMEOUT, method=method, strict=False)
         except (NotSent, NoReply):
             return None
 
@@ -173,7 +173,7 @@ class HashicorpBench(ExampleBench):
     def compact_log(self) -> None:
         for number in range(20):
             assert self.write(f"key-{number}", "1", self.voters[0])
-        assert post(self.leader(), USERS, "/snapshot", {}, PATIENCE).ok
+        assert post(self.leader(), KV_PORT, "/snapshot", {}, REQUEST_TIMEOUT).ok
 
     def _build_command(self, address: str, founders: tuple[str, ...]) -> list[str]:
         return [build_hashicorp(), address, *founders]
@@ -193,15 +193,19 @@ class OpenraftBench(ExampleBench):
     def describe(self, address: str):
         """Return the node's ``/member`` response, which has its ID (``node``) and whether it has
         ``data``."""
-        until(self, "its bootstrap port", lambda: self._call(address, "POST", "/member", BOOTSTRAP))
-        return post(address, BOOTSTRAP, "/member", {}, PATIENCE).body
+        until(
+            self,
+            "its bootstrap port",
+            lambda: self._call(address, "POST", "/member", BOOTSTRAP_PORT),
+        )
+        return post(address, BOOTSTRAP_PORT, "/member", {}, REQUEST_TIMEOUT).body
 
     def bootstrap(self, address: str, cluster: str, tasks: Mapping[str, str]) -> int:
         """Ask a node to found a cluster of ``tasks`` (node IDs by address), and return the HTTP
         status."""
         nodes = [{"address": founder, "node": node} for founder, node in tasks.items()]
         body = {"cluster": cluster, "nodes": nodes}
-        return post(address, BOOTSTRAP, "/bootstrap", body, PATIENCE).status
+        return post(address, BOOTSTRAP_PORT, "/bootstrap", body, REQUEST_TIMEOUT).status
 
     def compact_log(self) -> None:
         leader_address = self.leader()

@@ -13,11 +13,16 @@ from quorumshift.cli.main import main
 from quorumshift.domain.cluster.observation import MemberListSource, RaftRole
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.servers.http.control import LEADER, MEMBERS, STATUS
-from tests.servers.bench import ids, persist, standings, until
+from tests.servers.bench import (
+    get_ids_by_address,
+    get_roles_by_address,
+    retry_while_transient,
+    until,
+)
 from tests.servers.examples.cluster import ExampleBench, HashicorpBench
 from tests.servers.http.cluster import PORT
-from tests.servers.http.contract import expect_answer
-from tests.servers.member_ids import NOBODY, followers
+from tests.servers.http.contract import validate_response
+from tests.servers.member_ids import UNKNOWN_MEMBER_ID, list_followers
 
 pytestmark = pytest.mark.slow
 
@@ -36,10 +41,10 @@ def test_node_that_joins_from_a_snapshot_has_the_data_and_reports_the_same_clust
 ) -> None:
     control, via, new = bench.control, bench.voters, bench.spare(0)
     bench.compact_log()
-    persist(bench, lambda: control.admit(new, via))
-    learner = ids(control.observe(via))[new]
-    persist(bench, lambda: control.promote(learner, via))
-    persist(bench, lambda: control.transfer(learner, via))
+    retry_while_transient(bench, lambda: control.admit(new, via))
+    learner = get_ids_by_address(control.observe(via))[new]
+    retry_while_transient(bench, lambda: control.promote(learner, via))
+    retry_while_transient(bench, lambda: control.transfer(learner, via))
 
     until(bench, "its lead", lambda: bench.ask(new, "GET", STATUS).body["leader"] == learner)
     assert bench.read("key-0", new) == "1"
@@ -49,11 +54,11 @@ def test_node_that_joins_from_a_snapshot_has_the_data_and_reports_the_same_clust
 
 def test_statuses_and_response_bodies_match_the_openapi_contract(bench: ExampleBench) -> None:
     at = bench.leader()
-    leader_id = ids(bench.control.observe(bench.voters))[at]
+    leader_id = get_ids_by_address(bench.control.observe(bench.voters))[at]
     for address, method, path, body, status in (
         (at, "GET", STATUS, None, 200),
         (bench.spare(0), "GET", STATUS, None, 503),
-        (followers(bench)[0], "DELETE", f"{MEMBERS}/{NOBODY}", None, 421),
+        (list_followers(bench)[0], "DELETE", f"{MEMBERS}/{UNKNOWN_MEMBER_ID}", None, 421),
         (at, "DELETE", f"{MEMBERS}/{leader_id}", None, 409),
         (at, "POST", MEMBERS, {"address": bench.spare(5)}, 503),
         (at, "POST", LEADER, {"id": leader_id}, 204),
@@ -64,7 +69,7 @@ def test_statuses_and_response_bodies_match_the_openapi_contract(bench: ExampleB
             connection.request(method, path, chunks, {"Content-Type": "application/json"})
             answer = connection.getresponse()
             assert answer.status == status, (method, path)
-            expect_answer(method, path, status, json.loads(answer.read() or "null"))
+            validate_response(method, path, status, json.loads(answer.read() or "null"))
 
 
 def test_hashicorp_node_reports_its_cluster_id_before_applying_any_entry(tmp_path: Path) -> None:
@@ -83,7 +88,7 @@ def test_hashicorp_node_reports_its_cluster_id_before_applying_any_entry(tmp_pat
 def test_slow_leadership_transfer_returns_503_while_still_in_progress(bench: ExampleBench) -> None:
     """The example responds after 0.9 s. The library abandons a transfer only after its election
     timeout, which is longer."""
-    at, (silent, _) = bench.leader(), followers(bench)
+    at, (silent, _) = bench.leader(), list_followers(bench)
     bench.freeze(silent)
     said = bench.ask(at, "POST", LEADER, id=f"{silent}-0")
     assert (said.status, said.message) == (503, "the change goes on")
@@ -95,21 +100,21 @@ def test_dead_follower_can_be_removed_but_blocks_removing_a_healthy_follower(
     """Left to itself, the Raft library would start removing the healthy follower, and lose the
     quorum permanently."""
     control, via = bench.control, bench.voters
-    dead, healthy = followers(bench)
-    members = ids(control.observe(via))
+    dead, healthy = list_followers(bench)
+    members = get_ids_by_address(control.observe(via))
     bench.crash(dead)
     with pytest.raises(Transient):
         control.remove(members[healthy], via)
     assert bench.write("still", "1", healthy)
-    persist(bench, lambda: control.remove(members[dead], via))
-    assert set(ids(control.observe(via))) == set(via) - {dead}
+    retry_while_transient(bench, lambda: control.remove(members[dead], via))
+    assert set(get_ids_by_address(control.observe(via))) == set(via) - {dead}
 
 
 def test_new_node_at_a_dead_voters_address_does_not_count_toward_the_quorum(
     bench: ExampleBench,
 ) -> None:
     """The Raft library sends messages to an address without checking the ID of the node there."""
-    at, (lost, other) = bench.leader(), followers(bench)
+    at, (lost, other) = bench.leader(), list_followers(bench)
     bench.crash(lost)
     bench.boot(lost)
     bench.crash(other)
@@ -125,14 +130,14 @@ def test_new_node_at_a_dead_voters_address_does_not_count_toward_the_quorum(
 def test_new_node_at_a_dead_voters_address_can_join_only_after_that_voter_is_removed(
     bench: ExampleBench,
 ) -> None:
-    control, via, (lost, _) = bench.control, bench.voters, followers(bench)
-    old = ids(control.observe(via))[lost]
+    control, via, (lost, _) = bench.control, bench.voters, list_followers(bench)
+    old = get_ids_by_address(control.observe(via))[lost]
     bench.crash(lost)
     bench.boot(lost)
     with pytest.raises(ChangeRefused, match=old):
         control.admit(lost, via)
-    persist(bench, lambda: control.remove(old, via))
-    persist(bench, lambda: control.admit(lost, via))
+    retry_while_transient(bench, lambda: control.remove(old, via))
+    retry_while_transient(bench, lambda: control.admit(lost, via))
     view = control.observe(via)
-    assert standings(view)[lost] is RaftRole.LEARNER
-    assert ids(view)[lost] != old
+    assert get_roles_by_address(view)[lost] is RaftRole.LEARNER
+    assert get_ids_by_address(view)[lost] != old

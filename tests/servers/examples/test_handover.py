@@ -12,12 +12,12 @@ from quorumshift.domain.cluster.observation import ClusterObservation, Colour
 from quorumshift.domain.handover.steps import Step, StepKind
 from tests.servers.bench import until
 from tests.servers.examples.cluster import ExampleBench
-from tests.servers.handover import SIZE, Handover, Writer
+from tests.servers.handover import SIZE, HandoverDriver, Writer
 
 pytestmark = pytest.mark.slow
 
 
-class Killing(Handover):
+class LeaderKillingHandover(HandoverDriver):
     """A handover that kills the leader between planning a step and running it.
 
     ``before`` selects the step: ``(PROMOTE, 2)`` is the second promotion. It's reset to ``None``
@@ -29,12 +29,12 @@ class Killing(Handover):
         self.before = before
         self._steps: list[StepKind] = []
 
-    def act(self, step: Step, seen: ClusterObservation) -> None:
+    def act(self, step: Step, observation: ClusterObservation) -> None:
         if self.before == (step.kind, self._steps.count(step.kind) + 1):
             self.before = None
             (dead,) = (
                 node.address
-                for node in seen.voters
+                for node in observation.voters
                 if node.report and node.report.leader == node.raft_id
             )
             self.bench.crash(dead)
@@ -43,7 +43,7 @@ class Killing(Handover):
             if self.colours.pop(dead) is Colour.GREEN:
                 self.bench.boot(self.bench.spare(SIZE))
                 self.colours[self.bench.spare(SIZE)] = Colour.GREEN
-        super().act(step, seen)
+        super().act(step, observation)
         self._steps.append(step.kind)
 
 
@@ -55,7 +55,7 @@ class Killing(Handover):
 def test_handover_loses_no_acknowledged_write_even_if_the_leader_dies(
     bench: ExampleBench, before: tuple[StepKind, int] | None
 ) -> None:
-    handover, writer = Killing(bench, before), Writer(bench, bench.running)
+    handover, writer = LeaderKillingHandover(bench, before), Writer(bench, bench.running)
     with writer.writing():
         handover.run()
         seen = handover.observe()

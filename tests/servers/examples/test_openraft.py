@@ -8,10 +8,10 @@ import pytest
 
 from quorumshift.adapters.http import post
 from quorumshift.servers.http.control import LEADER, MEMBERS, STATUS
-from tests.servers.bench import ids, persist, until
-from tests.servers.examples.cluster import USERS, OpenraftBench
+from tests.servers.bench import get_ids_by_address, retry_while_transient, until
+from tests.servers.examples.cluster import KV_PORT, OpenraftBench
 from tests.servers.examples.programs import run_cargo
-from tests.servers.http.cluster import PATIENCE
+from tests.servers.http.cluster import REQUEST_TIMEOUT
 
 pytestmark = pytest.mark.slow
 PEER_PORT = 7000
@@ -22,15 +22,15 @@ def list_followers(bench):
     return sorted(set(bench.voters) - {bench.leader()})
 
 
-def admit(bench, address):
+def add_learner(bench, address):
     """Add the node as a learner, and return its ID."""
-    persist(bench, lambda: bench.control.admit(address, bench.voters))
+    retry_while_transient(bench, lambda: bench.control.admit(address, bench.voters))
     return bench.describe(address)["node"]
 
 
 def add_voter(bench, address):
-    node = admit(bench, address)
-    persist(bench, lambda: bench.control.promote(node, bench.voters))
+    node = add_learner(bench, address)
+    retry_while_transient(bench, lambda: bench.control.promote(node, bench.voters))
     return node
 
 
@@ -42,10 +42,10 @@ def test_the_example_passes_clippy_and_rustfmt():
 @on_openraft
 def test_changing_one_voter_needs_no_joint_configuration(bench):
     """A joint configuration takes a second log entry, and the example has no code to finish one."""
-    leader, node = bench.leader(), admit(bench, bench.spare(0))
+    leader, node = bench.leader(), add_learner(bench, bench.spare(0))
     before = bench.ask(leader, "GET", STATUS).body["lastIndex"]
-    persist(bench, lambda: bench.control.promote(node, bench.voters))
-    persist(bench, lambda: bench.control.remove(node, bench.voters))
+    retry_while_transient(bench, lambda: bench.control.promote(node, bench.voters))
+    retry_while_transient(bench, lambda: bench.control.remove(node, bench.voters))
     assert bench.ask(leader, "GET", STATUS).body["lastIndex"] == before + 2
 
 
@@ -64,7 +64,7 @@ def test_an_applied_member_list_counts_as_committed_unless_it_is_joint(bench, co
         "leader_commit": last,
     }
     path = f"/nodes/{bench.describe(address)['node']}"
-    assert post(address, PEER_PORT, path, {"Append": append}, PATIENCE).ok
+    assert post(address, PEER_PORT, path, {"Append": append}, REQUEST_TIMEOUT).ok
     until(bench, "both entries", lambda: bench.ask(address, "GET", STATUS).body.get("appliedIndex"))
     assert bench.ask(address, "GET", STATUS).body["membersCommitted"] is committed
 
@@ -79,13 +79,15 @@ def test_a_change_is_not_reported_as_done_until_a_quorum_has_it(bench):
     assert not bench.ask(leader, "GET", STATUS).body["membersCommitted"]
     for follower in followers:
         bench.thaw(follower)
-    assert admit(bench, new) in ids(bench.control.observe(bench.voters)).values()
+    assert (
+        add_learner(bench, new) in get_ids_by_address(bench.control.observe(bench.voters)).values()
+    )
 
 
 @on_openraft
 def test_a_learner_that_is_down_or_behind_is_not_promoted(bench):
     leader, learner = bench.leader(), bench.spare(0)
-    path = f"{MEMBERS}/{admit(bench, learner)}/promote"
+    path = f"{MEMBERS}/{add_learner(bench, learner)}/promote"
     bench.crash(learner)
     assert bench.ask(leader, "POST", path).status == 503
     for number in range(101):
@@ -105,10 +107,10 @@ def test_leadership_is_not_transferred_to_a_voter_that_is_down(bench):
 def test_a_removed_voter_rejoins_from_a_snapshot(bench, tmp_path):
     address = bench.spare(0)
     node = add_voter(bench, address)
-    persist(bench, lambda: bench.control.remove(node, bench.voters))
+    retry_while_transient(bench, lambda: bench.control.remove(node, bench.voters))
     bench.compact_log()
     add_voter(bench, address)
-    persist(bench, lambda: bench.control.transfer(node, bench.voters))
+    retry_while_transient(bench, lambda: bench.control.transfer(node, bench.voters))
     assert bench.read("key-0", address) == "1"
     assert "Installed a snapshot" in (tmp_path / f"{address}.log").read_text()
 
@@ -149,7 +151,7 @@ def test_a_bootstrapped_node_keeps_its_member_list_through_the_first_election(tm
 def test_a_follower_forwards_writes_even_after_sigterm(bench):
     follower, _ = list_followers(bench)
     bench.terminate(follower)
-    assert post(follower, USERS, "/kv/key", {"value": "1"}, PATIENCE, method="PUT").ok
+    assert post(follower, KV_PORT, "/kv/key", {"value": "1"}, REQUEST_TIMEOUT, method="PUT").ok
     assert bench.read("key", bench.leader()) == "1"
 
 
@@ -159,5 +161,5 @@ def test_a_new_task_finds_the_leader_when_dns_lists_only_a_follower(bench, monke
     monkeypatch.setenv("QUORUMSHIFT_PEERS", follower)
     task = bench.spare(3)
     bench.boot(task)
-    assert post(task, USERS, "/kv/key", {"value": "1"}, PATIENCE, method="PUT").ok
-    assert post(task, USERS, "/kv/key", {}, PATIENCE, method="GET").body == {"value": "1"}
+    assert post(task, KV_PORT, "/kv/key", {"value": "1"}, REQUEST_TIMEOUT, method="PUT").ok
+    assert post(task, KV_PORT, "/kv/key", {}, REQUEST_TIMEOUT, method="GET").body == {"value": "1"}

@@ -17,8 +17,8 @@ import pytest
 from awsstage.testing.service import until
 from quorumshift.adapters.connection import NoReply, NotSent
 from quorumshift.adapters.http import post
-from tests.rehearsal.quick import calm
-from tests.servers.examples.cluster import USERS
+from tests.rehearsal.quick_config import relax_alarms
+from tests.servers.examples.cluster import KV_PORT
 from tests.servers.examples.programs import OPENRAFT, build_openraft
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
@@ -30,7 +30,7 @@ def write_until(is_over, balancer):
     while not is_over():
         key = f"key-{time.monotonic_ns()}"
         with contextlib.suppress(NoReply, NotSent):
-            if post(balancer, USERS, f"/kv/{key}", {"value": key}, 10, method="PUT").ok:
+            if post(balancer, KV_PORT, f"/kv/{key}", {"value": key}, 10, method="PUT").ok:
                 acknowledged.append(key)
         time.sleep(0.1)
     return acknowledged
@@ -38,7 +38,7 @@ def write_until(is_over, balancer):
 
 def read_values(keys, balancer):
     def read(key):
-        return post(balancer, USERS, f"/kv/{key}", {}, 10, method="GET").body["value"]
+        return post(balancer, KV_PORT, f"/kv/{key}", {}, 10, method="GET").body["value"]
 
     with ThreadPoolExecutor(8) as pool:
         return list(pool.map(read, keys))
@@ -54,7 +54,7 @@ def read_values(keys, balancer):
 )
 def test_no_acknowledged_write_is_lost(options, outcome, version, leader_changes, tmp_path):
     config, log, output = (tmp_path / name for name in ("app.toml", "rehearsal.log", "result.json"))
-    config.write_text(calm((OPENRAFT / "quorumshift.toml").read_text()))
+    config.write_text(relax_alarms((OPENRAFT / "quorumshift.toml").read_text()))
     command = [sys.executable, "-m", "quorumshift.cli.main", "rehearse", *options.split()]
     command += ["--config", str(config), "--command", build_openraft()]
     command += ["--keep", "--rate", "2", "--output", "json"]

@@ -10,7 +10,7 @@ from quorumshift.servers.http.config import AdminApi
 from quorumshift.servers.http.control import LEADER, MEMBERS, STATUS
 from quorumshift.servers.http.mapped import MappedRaft
 from tests.config.files import ROOT
-from tests.servers.http.cluster import PATIENCE, PORT, Answer, HttpBench
+from tests.servers.http.cluster import PORT, REQUEST_TIMEOUT, Answer, HttpBench
 
 EXAMPLES = ROOT / "examples" / "admin-apis"
 COMPLETE = dict(load_raft(EXAMPLES / "complete.toml").http)
@@ -22,7 +22,7 @@ class MappedBench(HttpBench):
 
     def __init__(self) -> None:
         super().__init__()
-        self.control = MappedRaft(AdminApi(COMPLETE), PORT, timeout=PATIENCE)
+        self.control = MappedRaft(AdminApi(COMPLETE), PORT, timeout=REQUEST_TIMEOUT)
         self._made: set[str] = set()
 
     def _respond(self, address: str, method: str, path: str, body: Any) -> Answer:
@@ -39,7 +39,7 @@ class MappedBench(HttpBench):
         with self._lock:
             status, response = self._answer(address, method, *call)
         if status == 200:
-            return status, _state(response)
+            return status, _convert_to_admin_state(response)
         if status != 204:
             return 400 if status == 409 else 500, response
         if str(call) in self._made:
@@ -48,7 +48,7 @@ class MappedBench(HttpBench):
         return 200, "fine"
 
 
-def _state(status: dict[str, Any]) -> dict[str, Any]:
+def _convert_to_admin_state(status: dict[str, Any]) -> dict[str, Any]:
     urls = {member["id"]: f"tcp://{member['address']}:7000" for member in status["members"]}
     peers = [
         {"node": member["id"], "url": urls[member["id"]], "voter": member["role"] == "voter"}

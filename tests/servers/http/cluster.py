@@ -13,11 +13,11 @@ from urllib.parse import unquote
 from awsstage.core.block import take_block
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.servers.http.control import LEADER, MEMBERS, STATUS, HttpRaft
-from tests.servers.http.contract import expect_answer, expect_request
+from tests.servers.http.contract import validate_request, validate_response
 from tests.servers.memory_raft import MemoryBench
 
 PORT = 8081
-PATIENCE = 10.0
+REQUEST_TIMEOUT = 10.0
 """The timeout in seconds. On a busy machine, these servers may need more than the one second that a
 real node gets. A server that's down refuses the connection immediately."""
 Answer = tuple[int, Any] | None
@@ -43,7 +43,7 @@ class HttpBench:
         self.voters = self._memory.voters
         for address in self.voters:
             self._serve(address)
-        self.control = HttpRaft(PORT, timeout=PATIENCE)
+        self.control = HttpRaft(PORT, timeout=REQUEST_TIMEOUT)
 
     def spare(self, number: int) -> str:
         return self._memory.spare(number)
@@ -88,7 +88,7 @@ class HttpBench:
 
     def serve(self, address: str, respond: Respond) -> None:
         """Start a server at ``address`` that runs until the bench is closed."""
-        self._servers[address] = serve(address, respond)
+        self._servers[address] = start_json_server(address, respond)
 
     def _serve(self, address: str) -> None:
         self.serve(address, lambda method, path, body: self._respond(address, method, path, body))
@@ -101,9 +101,9 @@ class HttpBench:
     def _respond(self, address: str, method: str, path: str, body: Any) -> Answer:
         with self._lock:
             try:
-                expect_request(method, path, body)
+                validate_request(method, path, body)
                 answer = self._answer(address, method, path, body)
-                expect_answer(method, path, *answer)
+                validate_response(method, path, *answer)
             except Exception as error:  # noqa: BLE001 # the test's own thread raises it
                 self.wrong.append(error)
                 return None
@@ -156,7 +156,7 @@ class HttpBench:
             memory.promote(member_id, via)
 
 
-def serve(
+def start_json_server(
     address: str, respond: Callable[..., Answer], *, with_token: bool = False, port: int = PORT
 ) -> ThreadingHTTPServer:
     """Start a background server that calls ``respond(method, path, body)`` for each request.

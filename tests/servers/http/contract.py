@@ -12,18 +12,18 @@ from jsonschema import Draft202012Validator
 
 from quorumshift_rehearsal.samples import ROOT
 
-PAGE = ROOT / "docs" / "raft-over-http.yaml"
+CONTRACT_FILE = ROOT / "docs" / "raft-over-http.yaml"
 
 
 @functools.cache
-def document() -> dict[str, Any]:
-    contract: dict[str, Any] = yaml.safe_load(PAGE.read_text(encoding="utf-8"))
+def load_contract() -> dict[str, Any]:
+    contract: dict[str, Any] = yaml.safe_load(CONTRACT_FILE.read_text(encoding="utf-8"))
     return contract
 
 
-def operation(method: str, path: str) -> dict[str, Any]:
+def find_operation(method: str, path: str) -> dict[str, Any]:
     """Return the OpenAPI operation for a request, or raise ``LookupError``."""
-    for template, item in document()["paths"].items():
+    for template, item in load_contract()["paths"].items():
         pattern = re.sub(r"\{\w+\}", "[^/]+", template)
         if re.fullmatch(pattern, path) and method.lower() in item:
             definition: dict[str, Any] = item[method.lower()]
@@ -31,20 +31,20 @@ def operation(method: str, path: str) -> dict[str, Any]:
     raise LookupError(f"{method} {path} is no call of the contract")
 
 
-def expect_request(method: str, path: str, body: Any) -> None:
+def validate_request(method: str, path: str, body: Any) -> None:
     """Raise an exception unless the contract allows this request."""
-    request_body = operation(method, path).get("requestBody")
+    request_body = find_operation(method, path).get("requestBody")
     if request_body is None:
         assert not body, (method, path, body)
     else:
         _validate(request_body["content"]["application/json"]["schema"], body)
 
 
-def expect_answer(method: str, path: str, status: int, body: Any) -> None:
+def validate_response(method: str, path: str, status: int, body: Any) -> None:
     """Raise an exception unless the contract allows this response."""
-    response = operation(method, path)["responses"][str(status)]
+    response = find_operation(method, path)["responses"][str(status)]
     if "$ref" in response:
-        response = document()["components"]["responses"][response["$ref"].rpartition("/")[2]]
+        response = load_contract()["components"]["responses"][response["$ref"].rpartition("/")[2]]
     if "content" in response:
         _validate(response["content"]["application/json"]["schema"], body)
     else:
@@ -52,5 +52,5 @@ def expect_answer(method: str, path: str, status: int, body: Any) -> None:
 
 
 def _validate(schema: dict[str, Any], value: Any) -> None:
-    full_schema = {**schema, "components": document()["components"]}
+    full_schema = {**schema, "components": load_contract()["components"]}
     Draft202012Validator(full_schema).validate(json.loads(json.dumps(value)))

@@ -19,12 +19,12 @@ from tests.servers.http.histories import History, Member
 pytestmark = pytest.mark.extended
 
 RUNS = 150
-WHERE = {name: f"10.0.0.{number}" for number, name in enumerate("abcde", 1)}
-NAMES = {address: name for name, address in WHERE.items()}
-SILENT = 0.3
+ADDRESS_BY_NAME = {name: f"10.0.0.{number}" for number, name in enumerate("abcde", 1)}
+NAME_BY_ADDRESS = {address: name for name, address in ADDRESS_BY_NAME.items()}
+LOST_RESPONSE_RATE = 0.3
 
 
-class Told(HttpRaft):
+class SimulatedHttpRaft(HttpRaft):
     """An adapter that reads statuses from a ``History``. If ``passes`` is true, the history
     advances between responses, and some responses are lost."""
 
@@ -47,9 +47,9 @@ class Told(HttpRaft):
         if self.passes:
             for _ in range(self.history.chance.randrange(12)):
                 self.history.step()
-            if self.history.chance.random() < SILENT:
+            if self.history.chance.random() < LOST_RESPONSE_RATE:
                 return UnreachableReason(f"{address}: no answer")
-        name = NAMES[address]
+        name = NAME_BY_ADDRESS[address]
         member = self.history.members[name]
         config = member.config()
         if member.leads:
@@ -64,7 +64,7 @@ class Told(HttpRaft):
                 "lastIndex": len(member.log),
                 "appliedIndex": member.committed,
                 "members": [
-                    {"id": voter, "address": WHERE[voter], "role": "voter"}
+                    {"id": voter, "address": ADDRESS_BY_NAME[voter], "role": "voter"}
                     for voter in sorted(config)
                 ],
                 "membersCommitted": self.is_committed(member),
@@ -74,21 +74,27 @@ class Told(HttpRaft):
 
 @pytest.mark.parametrize(("said", "kept"), [("ours", "ours"), (NOT_TOLD, "")])
 def test_status_keeps_the_cluster_id_and_leaves_an_unreported_id_empty(said, kept):
-    member = {"id": "a", "address": WHERE["a"], "role": "voter"}
+    member = {"id": "a", "address": ADDRESS_BY_NAME["a"], "role": "voter"}
     log = {"term": 1, "lastIndex": 1, "appliedIndex": 1, "membersCommitted": True}
-    status = read_status(WHERE["a"], {"id": "a", "cluster": said, "members": [member], **log})
+    status = read_status(
+        ADDRESS_BY_NAME["a"], {"id": "a", "cluster": said, "members": [member], **log}
+    )
     assert status.report.cluster == kept
 
 
-def confirmed(seed: int) -> int:
+def count_verified_confirmations(seed: int) -> int:
     """Observe a history 40 times, assert that each confirmed member list was the committed one, and
     return how many were confirmed."""
     history, count = History(seed), 0
     for _ in range(40):
         for _ in range(history.chance.randrange(30)):
             history.step()
-        raft = Told(history)
-        view = raft.observe(history.chance.sample([*NAMES], history.chance.randint(1, len(NAMES))))
+        raft = SimulatedHttpRaft(history)
+        view = raft.observe(
+            history.chance.sample(
+                [*NAME_BY_ADDRESS], history.chance.randint(1, len(NAME_BY_ADDRESS))
+            )
+        )
         if view.membership is MemberListSource.CONFIRMED:
             count += 1
             members = frozenset(member.raft_id for member in view.members)
@@ -97,7 +103,7 @@ def confirmed(seed: int) -> int:
 
 
 def test_confirmed_member_list_is_the_committed_list_in_random_histories() -> None:
-    assert sum(map(confirmed, range(RUNS))) > RUNS / 2
+    assert sum(map(count_verified_confirmations, range(RUNS))) > RUNS / 2
 
 
 @pytest.mark.parametrize("term", [2, 1])
@@ -112,9 +118,9 @@ def test_deposed_leaders_stale_member_list_is_not_confirmed(term: int) -> None:
         member.term, member.follows = term, "b"
         member.log, member.committed = [*old.log, (term, None), (term, left)], 4
     history.members["b"].leads, history.alone = True, "a"
-    raft = Told(history, passes=False)
-    assert raft.observe([WHERE["a"]]).membership is MemberListSource.LOCAL
-    view = raft.observe([WHERE[one] for one in "abc"])
+    raft = SimulatedHttpRaft(history, passes=False)
+    assert raft.observe([ADDRESS_BY_NAME["a"]]).membership is MemberListSource.LOCAL
+    view = raft.observe([ADDRESS_BY_NAME[one] for one in "abc"])
     assert view.membership is MemberListSource.CONFIRMED
     assert {one.raft_id for one in view.members} == left
 
@@ -124,9 +130,9 @@ def test_wrong_list_is_confirmed_if_nodes_report_uncommitted_lists_as_committed(
 ) -> None:
     """Shows that ``membersCommitted`` is necessary, and that the random histories can detect a
     wrong list."""
-    monkeypatch.setattr(Told, "is_committed", lambda self, member: True)
+    monkeypatch.setattr(SimulatedHttpRaft, "is_committed", lambda self, member: True)
     with pytest.raises(AssertionError):
-        sum(map(confirmed, range(RUNS)))
+        sum(map(count_verified_confirmations, range(RUNS)))
 
 
 @pytest.mark.parametrize(("ahead", "heard"), [("c", "ab"), ("bc", "abc")])
@@ -141,5 +147,5 @@ def test_voter_in_a_higher_term_is_ignored_unless_a_quorum_is_also_ahead(
         member.term, member.follows = (9, None) if name in ahead else (1, "a")
     leader = history.members["a"]
     leader.leads, leader.log, leader.committed = True, [*leader.log, (1, None)], 2
-    view = Told(history, passes=False).observe([WHERE[one] for one in "abc"])
+    view = SimulatedHttpRaft(history, passes=False).observe([ADDRESS_BY_NAME[one] for one in "abc"])
     assert {one.raft_id for one in view.reports.values()} == set(heard)

@@ -68,10 +68,12 @@ class RealCluster:
         assert [process.wait() for process in self.processes.values()] == [0] * len(ROLES)
         for node in ROLES:
             self.start_node(node)
-        self.wait_for(is_whole, KafkaNodes(self._superuser(), KIND.full_capabilities))
+        self.wait_for(
+            are_all_nodes_releasable, KafkaNodes(self._superuser(), KIND.full_capabilities)
+        )
         self._create_topics({"orders": ([2, 3, 4], 2), "scratch": ([2], 1)})
         self._grant_permissions()
-        self.wait_for(is_whole)
+        self.wait_for(are_all_nodes_releasable)
 
     def start_node(self, node):
         self._run(node, "kafka.Kafka", f"{node}.properties")
@@ -90,7 +92,7 @@ class RealCluster:
         finally:
             for node in nodes:
                 self.start_node(node)
-            self.wait_for(is_whole)
+            self.wait_for(are_all_nodes_releasable)
 
     def connect(self, username="guard", mechanism="PLAIN", *, tls=True, **secret):
         credentials = NodeCredentials(
@@ -222,5 +224,5 @@ def list_releasable(view):
     ]
 
 
-def is_whole(view):
+def are_all_nodes_releasable(view):
     return len(list_releasable(view)) == len(ROLES)

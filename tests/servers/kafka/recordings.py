@@ -82,7 +82,7 @@ class _Player:
         return len(response).to_bytes(4) + response
 
 
-def load(name):
+def load_recording(name):
     return json.loads((FOLDER / f"{name}.json").read_text())
 
 
@@ -97,7 +97,7 @@ def replay(responses):
     return patch.object(client, "connect", open_player)
 
 
-def decode(kind, body, version):
+def decode_response(kind, body, version):
     """Return a response that can be edited and encoded again."""
     response = kind.decode(body, version=version)
     response._header = None  # kafka-python needs this attribute to encode, but decode omits it

@@ -22,7 +22,7 @@ pytestmark = pytest.mark.extended
 ALL = (1, 2, 3)
 
 
-class World(RollingWorld):
+class KafkaSimulation(RollingWorld):
     """A simulation in which another tool deploys to three services, with one broker each.
 
     ``replicates(node, is_old)``: whether a broker is in sync on the old or new revision.
@@ -112,7 +112,7 @@ ONLY_ON_2 = [Partition("scratch", 0, (2,), (2,), 1, leader=2)]
 
 
 def test_a_broker_that_cannot_replicate_does_not_block_its_own_rollback():
-    world = World(lambda node, is_old: is_old)
+    world = KafkaSimulation(lambda node, is_old: is_old)
     assert world.play() == "RolledBack"
     assert len(world.untouched) == 2
     assert "out of sync for partition orders-0" in world.notifications
@@ -120,12 +120,12 @@ def test_a_broker_that_cannot_replicate_does_not_block_its_own_rollback():
 
 
 def test_deployment_replaces_an_out_of_sync_broker_whose_only_copy_is_on_a_volume():
-    world = World(old_broker_2_is_out_of_sync, partitions=ONLY_ON_2)
+    world = KafkaSimulation(old_broker_2_is_out_of_sync, partitions=ONLY_ON_2)
     assert world.play() == "Deployed"
 
 
 def test_an_out_of_sync_broker_keeps_its_lock_if_stopping_it_would_delete_the_only_copy():
-    world = World(old_broker_2_is_out_of_sync, partitions=ONLY_ON_2, log_dir="/ephemeral")
+    world = KafkaSimulation(old_broker_2_is_out_of_sync, partitions=ONLY_ON_2, log_dir="/ephemeral")
     world.play(minutes=25)
     assert world.untouched == [1, 2, 3]
     assert "only current copy of partition scratch-0" in world.notifications
@@ -167,7 +167,7 @@ def test_unlock_is_recommended_and_works_if_a_spare_check_blocks_the_rollback(tm
 def test_replace_is_recommended_for_a_stuck_broker_only_if_its_data_survives(
     log_dir, is_recommended
 ):
-    world = World(old_broker_2_is_out_of_sync, partitions=ONLY_ON_2, log_dir=log_dir)
+    world = KafkaSimulation(old_broker_2_is_out_of_sync, partitions=ONLY_ON_2, log_dir=log_dir)
     with world._wired():
         world.hub.after(600, world._keep)
         world.hub.run(lambda: False, 2400)
@@ -181,7 +181,9 @@ def test_in_an_outage_unlock_is_recommended_only_for_a_broker_without_the_only_c
     monkeypatch, has_volume
 ):
     monkeypatch.setattr("quorumshift.guard.aws.images.keeps_data", lambda definition: has_volume)
-    world = World(lambda node, is_old: node == 1, partitions=ONLY_ON_2, log_dir="/ephemeral")
+    world = KafkaSimulation(
+        lambda node, is_old: node == 1, partitions=ONLY_ON_2, log_dir="/ephemeral"
+    )
     world.play(minutes=10)
     assert "quorumshift unlock node-3" in world.notifications
     assert "unlock node-2" not in world.notifications
@@ -194,7 +196,7 @@ def test_unlock_is_not_recommended_when_a_rollback_waits_for_the_only_copy():
             world.hub.after(120, lambda: world.aws.alarms.add(ALARM))
         return True
 
-    world = World(create_topic_on_first_new_broker, log_dir="/ephemeral")
+    world = KafkaSimulation(create_topic_on_first_new_broker, log_dir="/ephemeral")
     world.play()
     assert "only current copy of partition scratch-0" in world.notifications
     assert "quorumshift unlock" not in world.notifications
@@ -210,7 +212,7 @@ class MovingAws(RollingAws):
         return response
 
 
-class MovingWorld(World):
+class MovingWorld(KafkaSimulation):
     """The new revision sets another directory on the same volume."""
 
     aws_kind = MovingAws
@@ -232,7 +234,7 @@ def test_data_directory_change_waits_at_the_broker_with_a_partitions_only_copy()
 
 
 def test_replacement_that_stores_data_outside_the_volume_is_rolled_back():
-    world = World(lambda *_: True, new_log_dir="/ephemeral")
+    world = KafkaSimulation(lambda *_: True, new_log_dir="/ephemeral")
     assert world.play() == "RolledBack"
     assert world.untouched == [1, 3]
     assert "stores its data in /ephemeral" in world.notifications
@@ -241,7 +243,7 @@ def test_replacement_that_stores_data_outside_the_volume_is_rolled_back():
 @pytest.mark.parametrize("directory", ["/data/new", "/ephemeral"])
 def test_undeclared_directory_change_of_the_only_copy_is_rolled_back_immediately(directory):
     """The task definition doesn't show the change. Only the running broker reports it."""
-    world = World(lambda *_: True, ONLY_ON_2, new_log_dir=directory)
+    world = KafkaSimulation(lambda *_: True, ONLY_ON_2, new_log_dir=directory)
     assert world.play(minutes=5) == "RolledBack"
     assert "node-2 uses another data directory" in world.notifications
 

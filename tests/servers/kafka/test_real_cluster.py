@@ -16,7 +16,13 @@ from quorumshift.servers.kafka import KIND
 from quorumshift.servers.kafka.client import KafkaClient
 from quorumshift.servers.kafka.config import KafkaOptions
 from quorumshift.servers.kafka.control import KafkaNodes
-from tests.servers.kafka.cluster import PASSWORD, PORTS, RealCluster, is_whole, list_releasable
+from tests.servers.kafka.cluster import (
+    PASSWORD,
+    PORTS,
+    RealCluster,
+    are_all_nodes_releasable,
+    list_releasable,
+)
 from tests.servers.kafka.recordings import record
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
@@ -38,19 +44,21 @@ def cluster(tmp_path_factory):
 def test_every_role_is_read_with_tls_and_only_the_documented_permissions(cluster, mechanism):
     with record("healthy", cluster.addresses):
         view = cluster.observe(cluster.connect(mechanism=mechanism))
-    assert is_whole(view), str(view)
+    assert are_all_nodes_releasable(view), str(view)
 
 
 def test_the_controller_listener_can_be_plaintext_while_the_brokers_use_sasl_ssl(cluster):
     credentials = NodeCredentials(ca=cluster.ca, username="guard", password=PASSWORD)
     options = KafkaOptions(controller_sasl_mechanism="none", controller_plaintext=True)
     client = KafkaClient(9092, PORTS["CONTROLLER"], options, Access(lambda: credentials, tls=True))
-    assert is_whole(cluster.observe(KafkaNodes(client, KIND.full_capabilities)))
+    assert are_all_nodes_releasable(cluster.observe(KafkaNodes(client, KIND.full_capabilities)))
 
 
 def test_the_previous_password_is_used_during_a_rotation(cluster):
     previous = NodeCredentials(username="guard", password=PASSWORD)
-    assert is_whole(cluster.observe(cluster.connect(password="next", previous=previous)))
+    assert are_all_nodes_releasable(
+        cluster.observe(cluster.connect(password="next", previous=previous))
+    )
 
 
 @pytest.mark.parametrize(

@@ -18,25 +18,25 @@ from quorumshift.servers.kafka import KIND
 from quorumshift.servers.kafka.client import KafkaClient
 from quorumshift.servers.kafka.config import KafkaOptions
 from quorumshift.servers.kafka.control import KafkaNodes
-from tests.servers.kafka.recordings import decode, load, replay
+from tests.servers.kafka.recordings import decode_response, load_recording, replay
 
 ONE, TWO, THREE, FOUR = ADDRESSES = [f"127.0.0.{node}" for node in (1, 2, 3, 4)]
 
 
-def connect():
+def make_adapter():
     return KafkaNodes(KafkaClient(9092, 9093, KafkaOptions(), Access()), KIND.full_capabilities)
 
 
-def observe(responses, volumes=("/proc/self/cwd",), new=()):
+def observe_recording(responses, volumes=("/proc/self/cwd",), new=()):
     tasks = [
         Task(address, address, Colour.BLUE, True, 1.0, volumes=volumes, unproven=address in new)
         for address in ADDRESSES
     ]
     with replay(responses):
-        return connect().observe_tasks(tasks)
+        return make_adapter().observe_tasks(tasks)
 
 
-def releasable(view):
+def list_releasable(view):
     return [
         address
         for address, report in view.reports.items()
@@ -44,55 +44,55 @@ def releasable(view):
     ]
 
 
-def edit(responses, address, kind, change):
+def edit_responses(responses, address, kind, change):
     """Apply ``change`` to each of a broker's responses of one kind."""
     broker_responses = responses[f"{address}:9092"]
     for request, body in broker_responses.items():
         api, version, _ = request.split(" ")
         if kind.name == f"{api}Response":
-            response = decode(kind, bytes.fromhex(body), version=int(version[1:]))
+            response = decode_response(kind, bytes.fromhex(body), version=int(version[1:]))
             change(response)
             broker_responses[request] = response.encode(version=int(version[1:])).hex()
 
 
 def test_any_node_of_a_healthy_cluster_may_stop_and_the_active_controller_goes_last():
-    view = observe(load("healthy"))
-    assert releasable(view) == ADDRESSES
+    view = observe_recording(load_recording("healthy"))
+    assert list_releasable(view) == ADDRESSES
     (leader,) = (at for at, report in view.reports.items() if report.leader)
     assert [at for at, report in view.reports.items() if report.cannot_leave] == [leader]
 
 
 def test_warning_lists_topics_with_a_single_replica():
-    (warning,) = observe(load("healthy")).warnings
+    (warning,) = observe_recording(load_recording("healthy")).warnings
     assert warning.endswith(": scratch")
 
 
 def test_the_broker_with_the_only_copy_stays_if_it_has_no_volume():
-    view = observe(load("healthy"), volumes=())
-    assert releasable(view) == [ONE, THREE, FOUR]
+    view = observe_recording(load_recording("healthy"), volumes=())
+    assert list_releasable(view) == [ONE, THREE, FOUR]
     assert "only current copy of partition scratch-0" in view.reports[TWO].needed
 
 
 def test_broker_must_stay_if_a_partition_would_fall_below_min_insync_replicas():
-    view = observe(load("broker_down"))
-    assert releasable(view) == [ONE]
+    view = observe_recording(load_recording("broker_down"))
+    assert list_releasable(view) == [ONE]
     assert "partition orders-0 would be below min.insync.replicas" in view.reports[TWO].needed
 
 
 def test_a_replica_that_a_reassignment_is_adding_is_not_counted():
-    with replay(load("broker_down")):
-        partitions = connect().read_cluster(ADDRESSES).metadata.partitions
+    with replay(load_recording("broker_down")):
+        partitions = make_adapter().read_cluster(ADDRESSES).metadata.partitions
     replicas = {partition.topic: partition.replicas for partition in partitions}
     assert replicas == {"orders": (2, 3, 4), "scratch": (2,)}
 
 
 def test_no_controller_may_stop_while_another_is_down():
-    assert releasable(observe(load("controller_down"))) == [FOUR]
+    assert list_releasable(observe_recording(load_recording("controller_down"))) == [FOUR]
 
 
 def test_no_node_is_ready_without_a_quorum():
-    view = observe(load("no_quorum"))
-    assert releasable(view) == []
+    view = observe_recording(load_recording("no_quorum"))
+    assert list_releasable(view) == []
     assert "no active controller" in view.reports[TWO].unhealthy_reason
 
 
@@ -100,35 +100,35 @@ def test_no_node_is_ready_without_a_quorum():
     "user", ["no_cluster", "no_cluster_configs", "no_topics", "no_topic_configs"]
 )
 def test_a_missing_permission_makes_the_cluster_unknown(user):
-    view = observe(load(user))
+    view = observe_recording(load_recording(user))
     assert view.membership is MemberListSource.UNKNOWN
     assert "lacks the Describe" in view.unknown[0]
 
 
 @pytest.mark.parametrize("stale", [TWO, THREE])
 def test_one_broker_with_stale_metadata_does_not_hide_a_missing_replica(stale):
-    responses = load("broker_down")
-    before = load("healthy")[f"{stale}:9092"]
+    responses = load_recording("broker_down")
+    before = load_recording("healthy")[f"{stale}:9092"]
     responses[f"{stale}:9092"] |= {
         request: body
         for request, body in before.items()
         if not request.startswith("DescribeQuorum")
     }
-    view = observe(responses)
+    view = observe_recording(responses)
     assert "orders-0" in view.reports[TWO].needed
     assert "orders-0" in view.reports[THREE].needed
 
 
 def test_a_fenced_broker_is_not_ready_although_its_own_metadata_looks_healthy():
-    responses = load("broker_down")
-    before = load("healthy")[f"{FOUR}:9092"]
+    responses = load_recording("broker_down")
+    before = load_recording("healthy")[f"{FOUR}:9092"]
     responses[f"{FOUR}:9092"] = {
         request: body
         for request, body in before.items()
         if not request.startswith("DescribeQuorum")
     }
-    view = observe(responses)
-    assert releasable(view) == [ONE]
+    view = observe_recording(responses)
+    assert list_releasable(view) == [ONE]
     assert view.reports[FOUR].needed == ""
 
 
@@ -137,42 +137,46 @@ def test_an_unreadable_min_insync_replicas_is_not_replaced_by_a_default():
         for result in response.results:
             result.configs = [each for each in result.configs if each.name != "min.insync.replicas"]
 
-    responses = load("healthy")
+    responses = load_recording("healthy")
     responses[f"{FOUR}:9092"] = responses[f"{TWO}:9092"] | responses[f"{FOUR}:9092"]
     for address in (TWO, THREE, FOUR):
-        edit(responses, address, DescribeConfigsResponse, hide_minimum)
-    view = observe(responses)
+        edit_responses(responses, address, DescribeConfigsResponse, hide_minimum)
+    view = observe_recording(responses)
     for address in (TWO, THREE, FOUR):
         assert "didn't return min.insync.replicas" in view.reports[address].unhealthy_reason
 
 
 def test_controller_that_leads_a_separate_quorum_is_ignored():
-    responses = load("healthy")
+    responses = load_recording("healthy")
     (request,) = (name for name in responses[f"{TWO}:9092"] if name.startswith("DescribeQuorum"))
     body = bytes.fromhex(responses[f"{TWO}:9092"][request])
-    response = decode(DescribeQuorumResponse, body[1:], version=1)  # the first byte is the header's
+    response = decode_response(
+        DescribeQuorumResponse, body[1:], version=1
+    )  # the first byte is the header's
     log = response.topics[0].partitions[0]
     log.leader_id, log.leader_epoch = 1, 99
     log.current_voters = [voter for voter in log.current_voters if voter.replica_id == 1]
     responses[f"{ONE}:9093"][request] = (body[:1] + response.encode(version=1)).hex()
     with replay(responses):
-        assert connect().read_cluster(ADDRESSES).quorum.voters == {1, 2, 3}
+        assert make_adapter().read_cluster(ADDRESSES).quorum.voters == {1, 2, 3}
 
 
 def test_a_broker_of_another_cluster_is_not_ready():
-    responses = load("healthy")
-    edit(responses, FOUR, MetadataResponse, lambda found: setattr(found, "cluster_id", "other"))
-    assert "its cluster ID is other" in observe(responses).reports[FOUR].unhealthy_reason
+    responses = load_recording("healthy")
+    edit_responses(
+        responses, FOUR, MetadataResponse, lambda found: setattr(found, "cluster_id", "other")
+    )
+    assert "its cluster ID is other" in observe_recording(responses).reports[FOUR].unhealthy_reason
 
 
 @pytest.mark.parametrize(
-    "request_name", sorted(load("healthy")[f"{TWO}:9092"]), ids=lambda name: name[:30]
+    "request_name", sorted(load_recording("healthy")[f"{TWO}:9092"]), ids=lambda name: name[:30]
 )
 def test_a_truncated_response_never_makes_a_node_ready(request_name):
-    responses = load("healthy")
+    responses = load_recording("healthy")
     own = responses[f"{TWO}:9092"]
     own[request_name] = own[request_name][:20]
-    assert TWO not in releasable(observe(responses))
+    assert TWO not in list_releasable(observe_recording(responses))
 
 
 @pytest.mark.extended
@@ -182,7 +186,7 @@ def test_a_truncated_response_never_makes_a_node_ready(request_name):
 )
 def test_raft_check_reports_each_node(recording, code, text, capsys):
     urls = [f"{address}:9092" for address in ADDRESSES]
-    with replay(load(recording)):
+    with replay(load_recording(recording)):
         assert main(["raft", "check", "--dialect", "kafka", *urls]) == code
     assert text in " ".join(capsys.readouterr().out.split())
 
@@ -203,9 +207,9 @@ def test_a_replacement_must_accept_connections_at_its_advertised_address(closed,
             broker.host = f"127.0.0.{broker.node_id}"
             broker.port = 29092 if broker.node_id in closed else 9092
 
-    responses = load("healthy")
+    responses = load_recording("healthy")
     for address in (TWO, THREE):
-        edit(responses, address, MetadataResponse, advertise)
-    view = observe(responses, new=new)
-    assert releasable(view) == ([ONE, TWO, THREE] if fails else ADDRESSES)
+        edit_responses(responses, address, MetadataResponse, advertise)
+    view = observe_recording(responses, new=new)
+    assert list_releasable(view) == ([ONE, TWO, THREE] if fails else ADDRESSES)
     assert ("advertises 127.0.0.4:29092" in view.reports[FOUR].unhealthy_reason) == fails

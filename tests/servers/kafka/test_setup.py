@@ -16,9 +16,9 @@ from quorumshift.report import guard_plan
 from quorumshift.servers.kafka import KIND
 from quorumshift.servers.kafka.model import Cluster, Metadata, Partition, Quorum, Server
 from quorumshift.servers.kafka.view import build_view
-from quorumshift_rehearsal.synthesis import assemblies
+from quorumshift_rehearsal.synthesis import get_assemblies
 from tests.engines.rolling.accounts import RollingAccount
-from tests.infra.template import merged
+from tests.infra.template import merge_stacks
 
 pytestmark = pytest.mark.extended
 
@@ -30,7 +30,7 @@ def file(tmp_path):
     return tmp_path / "quorumshift.toml"
 
 
-def adopt(file, *, volume=True, **variables):
+def init_from_services(file, *, volume=True, **variables):
     """Run ``init`` on six Kafka services, and return the fake account and the output."""
     account = RollingAccount(*NAMES)
     variables = {"LOG_DIRS": "/data/kafka"} | variables
@@ -58,7 +58,7 @@ def list_failures(account, file):
 
 
 def test_init_chooses_the_built_in_adapter_for_any_number_of_services(file):
-    account, output = adopt(file)
+    account, output = init_from_services(file)
     assert load(file).raft.dialect == "kafka"
     assert load(file).deployment.node_bake_seconds == 420
     assert "to do" not in output
@@ -67,7 +67,7 @@ def test_init_chooses_the_built_in_adapter_for_any_number_of_services(file):
 
 @pytest.mark.parametrize("port", [9092, 29092])
 def test_separate_controllers_need_to_map_only_their_own_port(file, port):
-    account, _ = adopt(file.with_name("combined.toml"))
+    account, _ = init_from_services(file.with_name("combined.toml"))
     for name, role in zip(NAMES, ["controller"] * 3 + ["broker"] * 3, strict=True):
         own_port = port if role == "broker" else port + 1
         app = account.app_of(name)
@@ -85,7 +85,7 @@ def test_separate_controllers_need_to_map_only_their_own_port(file, port):
 
 
 def test_init_keeps_the_preset_for_brokers_that_use_zookeeper(file):
-    _, output = adopt(file, ZOOKEEPER_CONNECT="zookeeper:2181")
+    _, output = init_from_services(file, ZOOKEEPER_CONNECT="zookeeper:2181")
     assert load(file).raft.dialect == "declared"
     assert "experimental" in output
 
@@ -99,20 +99,20 @@ def test_init_server_kafka_uses_the_built_in_adapter_and_its_options_reach_lambd
 
 
 def test_several_nodes_in_one_service_are_rejected(file):
-    adopt(file)
+    init_from_services(file)
     with pytest.raises(InvalidConfiguration, match="one ECS service for each Kafka node"):
         load(file, {"service.desired_count": 7})
 
 
 @pytest.mark.parametrize("variable", ["LOG_DIRS", "METADATA_LOG_DIR"])
 def test_doctor_fails_if_the_data_directory_is_outside_the_volume(file, variable):
-    account, _ = adopt(file, **{variable: "/data/../var/kafka"})
+    account, _ = init_from_services(file, **{variable: "/data/../var/kafka"})
     assert "is not on a persistent volume" in list_failures(account, file)[0]
 
 
 @pytest.mark.parametrize(("roles", "fails"), [("broker", False), ("broker,controller", True)])
 def test_empty_disk_exempts_only_brokers_from_needing_a_volume(file, roles, fails):
-    account, _ = adopt(file, volume=False, PROCESS_ROLES=roles)
+    account, _ = init_from_services(file, volume=False, PROCESS_ROLES=roles)
     assert "no persistent volume" in list_failures(account, file)[0]
     assert ("raft.kafka.empty_disk" in str(account.doctor(file))) != fails
     file.write_text(f"{file.read_text()}\n[raft.kafka]\nempty_disk = true\n")
@@ -120,12 +120,14 @@ def test_empty_disk_exempts_only_brokers_from_needing_a_volume(file, roles, fail
 
 
 def test_doctor_asks_for_the_credentials_that_the_listener_needs(file):
-    account, _ = adopt(file, LISTENERS="IN://:9092", LISTENER_SECURITY_PROTOCOL_MAP="IN:SASL_SSL")
+    account, _ = init_from_services(
+        file, LISTENERS="IN://:9092", LISTENER_SECURITY_PROTOCOL_MAP="IN:SASL_SSL"
+    )
     assert "set raft.tls and raft.secret" in str(account.doctor(file))
 
 
 def test_kafka_python_is_packaged_only_for_kafka(file, tmp_path):
-    adopt(file)
+    init_from_services(file)
     assert libraries.find_unused(load(file)) == ()
     three = {"cluster.services": NAMES[:3], "service.desired_count": 3}
     unused = libraries.find_unused(load(file, three | {"raft.dialect": "zookeeper"}))
@@ -164,7 +166,7 @@ def test_plan_lists_unreplicated_topics_and_puts_the_active_controller_last():
 @pytest.mark.slow
 def test_the_stack_opens_the_broker_and_controller_ports_to_the_lambda_functions(file):
     assert main(["init", "--server", "kafka", "--name", "sample", "--config", str(file)]) == 0
-    (folder,) = assemblies([(file, {})], print)
-    resources = merged(folder)["Resources"].values()
+    (folder,) = get_assemblies([(file, {})], print)
+    resources = merge_stacks(folder)["Resources"].values()
     rules = [each for each in resources if each["Type"] == "AWS::EC2::SecurityGroupIngress"]
     assert {rule["Properties"]["FromPort"] for rule in rules} == {9092, 9093}

@@ -21,12 +21,12 @@ from quorumshift.adapters.access import Access, NodeCredentials, build_tls_conte
 from quorumshift.domain.cluster.observation import MemberListSource
 from quorumshift.servers.nats.client import MOVE, REMOVE, STEP_DOWN, NatsClient
 from quorumshift.servers.nats.control import NatsRaft
-from tests.servers.bench import ids, leader, persist, until
-from tests.servers.etcd.cluster import ROOT, Authority
+from tests.servers.bench import find_agreed_leader, get_ids_by_address, retry_while_transient, until
+from tests.servers.etcd.cluster import ROOT, ClusterCA
 
 PORT = 4222
 PASSWORD = "not-a-secret"
-RIGHTS = [
+REQUIRED_SUBJECTS = [
     *(f"$SYS.REQ.SERVER.*.{query}" for query in ("JSZ", "HEALTHZ", "ROUTEZ", "RAFTZ")),
     STEP_DOWN,
     f"{MOVE}.*.*",
@@ -37,7 +37,7 @@ STREAMS = {"three": 3, "one": 1}
 """The name and replica count of each stream that ``create_streams`` creates."""
 
 
-def binary(release=""):
+def find_nats_binary(release=""):
     """Return this Debian release's nats-server, or by default the one on the PATH. Skip if
     missing."""
     folder = Path(os.environ.get("QUORUMSHIFT_TEST_SERVERS", ""), f"nats-server-{release}", "bin")
@@ -45,18 +45,23 @@ def binary(release=""):
     return path or pytest.skip(f"nats-server {release} is missing: run scripts/servers.sh")
 
 
-async def ignore(_error):
+async def ignore_error(_error):
     pass
 
 
-def user(name, publish=None):
+def make_user(name, publish=None):
     permissions = {"permissions": {"publish": publish, "subscribe": "_INBOX.>"}} if publish else {}
     return {"user": name, "password": PASSWORD, **permissions}
 
 
 ACCOUNTS = {
-    "SYS": {"users": [user("guard", RIGHTS), user("reader", RIGHTS[:-1])]},
-    "APP": {"jetstream": "enabled", "users": [user("app")]},
+    "SYS": {
+        "users": [
+            make_user("guard", REQUIRED_SUBJECTS),
+            make_user("reader", REQUIRED_SUBJECTS[:-1]),
+        ]
+    },
+    "APP": {"jetstream": "enabled", "users": [make_user("app")]},
 }
 
 
@@ -70,7 +75,7 @@ class NatsBench:
     def __init__(self, directory, program, *, secured=False, options=lambda _number: {}):
         self.directory, self.program, self.options = directory, program, options
         self._block, self._spawner, self.processes = take_block(), Spawner(), {}
-        self.authority = Authority(directory) if secured else None
+        self.authority = ClusterCA(directory) if secured else None
         credentials = self.credentials("guard")
         self.client = NatsClient(PORT, Access(lambda: credentials, tls=secured))
         self.control = NatsRaft(self.client, 250, managed=True)
@@ -138,7 +143,7 @@ class NatsBench:
                 view.membership is MemberListSource.CONFIRMED
                 and counts
                 and healthy
-                and leader(view)
+                and find_agreed_leader(view)
             )
 
         try:
@@ -214,20 +219,22 @@ class NatsBench:
     def depose(self, address):
         """Move leadership away from this server, as the planner does before a removal."""
         view = self.view()
-        if leader(view) == address:
+        if find_agreed_leader(view) == address:
             other = next(
                 raft_id
-                for candidate, raft_id in ids(view).items()
+                for candidate, raft_id in get_ids_by_address(view).items()
                 if candidate != address and candidate in view.reports
             )
-            persist(self, lambda: self.control.transfer(other, self.running()))
-        until(self, "another leader", lambda: leader(self.view()) not in (None, address))
+            retry_while_transient(self, lambda: self.control.transfer(other, self.running()))
+        until(
+            self, "another leader", lambda: find_agreed_leader(self.view()) not in (None, address)
+        )
 
     def remove(self, address):
         """Remove this server as a deployment does. Raises ``ChangeRefused``."""
         self.depose(address)
-        raft_id = ids(self.view())[address]
-        persist(self, lambda: self.control.remove(raft_id, self.running()))
+        raft_id = get_ids_by_address(self.view())[address]
+        retry_while_transient(self, lambda: self.control.remove(raft_id, self.running()))
         self.crash(address)
 
     def holder(self):
@@ -249,7 +256,7 @@ class NatsBench:
                     user="app",
                     password=PASSWORD,
                     tls=tls,
-                    error_cb=ignore,
+                    error_cb=ignore_error,
                     max_reconnect_attempts=1,
                     reconnect_time_wait=0.05,
                 )

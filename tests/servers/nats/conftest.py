@@ -4,7 +4,7 @@ import contextlib
 
 import pytest
 
-from tests.servers.nats.cluster import NatsBench, binary
+from tests.servers.nats.cluster import NatsBench, find_nats_binary
 
 
 @pytest.fixture
@@ -12,7 +12,7 @@ def start(tmp_path):
     """Yield a function that starts a cluster for the duration of one test."""
     with contextlib.ExitStack() as benches:
         yield lambda release="", **options: benches.enter_context(
-            contextlib.closing(NatsBench(tmp_path, binary(release), **options))
+            contextlib.closing(NatsBench(tmp_path, find_nats_binary(release), **options))
         )
 
 

@@ -9,11 +9,11 @@ from quorumshift.servers.nats.replies import (
 )
 
 
-def peer(name, **changes):
+def make_peer(name, **changes):
     """Return a healthy, caught-up follower, with ``changes`` applied."""
     return replace(Peer(derive_raft_id(name), name, True, False, 0.5, 0), **changes)
 
 
-B, C = peer("b"), peer("c")
+B, C = make_peer("b"), make_peer("c")
 ORDERS = Replica("APP", "orders", "", 3, "a", (B, C), False)
 LOG = Replica("APP", "log", "", 1, "a", (), False)

@@ -17,8 +17,8 @@ from quorumshift.domain.cluster.observation import MemberListSource
 from quorumshift.domain.errors import ChangeRefused
 from quorumshift.servers.nats.client import NatsClient
 from quorumshift.servers.nats.control import NatsRaft
-from tests.servers.bench import ids, leader
-from tests.servers.etcd import strangers
+from tests.servers.bench import find_agreed_leader, get_ids_by_address
+from tests.servers.etcd import fake_servers
 from tests.servers.nats.cluster import PASSWORD, PORT
 
 
@@ -46,14 +46,17 @@ def test_wrong_credentials_or_tls_settings_are_explained_without_leaking_passwor
         assert "hunter2" not in limit
         assert PASSWORD not in limit
         with pytest.raises(ChangeRefused):
-            raft.remove(ids(before)[bench.voters[0]], bench.voters)
+            raft.remove(get_ids_by_address(before)[bench.voters[0]], bench.voters)
 
     for known in (replace(good, password="hunter2", previous=good), replace(good, previous=good)):
         rotating = adapter(known).observe(bench.voters)
         assert (rotating.unsupported, len(rotating.reports)) == ((), len(bench.voters))
     after = adapter(replace(good, username="reader"), managed=False).observe(bench.voters)
     assert after.membership is MemberListSource.CONFIRMED
-    assert (leader(after), ids(after)) == (leader(before), ids(before))  # the probes did nothing
+    assert (find_agreed_leader(after), get_ids_by_address(after)) == (
+        find_agreed_leader(before),
+        get_ids_by_address(before),
+    )  # the probes did nothing
 
 
 @pytest.mark.slow
@@ -94,8 +97,8 @@ def test_server_with_an_invalid_nats_greeting_is_unreachable(greeting):
             pass
 
     block = take_block()
-    raft = NatsRaft(NatsClient(strangers.PORT, Access(), 0.3, 0.3), 250, managed=True)
-    with block.lock, strangers.listening(block.task(0), talk):
+    raft = NatsRaft(NatsClient(fake_servers.PORT, Access(), 0.3, 0.3), 250, managed=True)
+    with block.lock, fake_servers.run_fake_server(block.task(0), talk):
         view = raft.observe([block.task(0)])
     assert (view.membership, view.reports) == (MemberListSource.UNKNOWN, {})
     assert block.task(0) in view.unknown[0]
@@ -112,6 +115,6 @@ def test_status_request_has_a_separate_timeout_from_the_login():
             pass
 
     block = take_block()
-    with block.lock, strangers.listening(block.task(0), talk):
-        (found,) = NatsClient(strangers.PORT, Access(), 20, 0.1).servers([block.task(0)], {})
+    with block.lock, fake_servers.run_fake_server(block.task(0), talk):
+        (found,) = NatsClient(fake_servers.PORT, Access(), 20, 0.1).servers([block.task(0)], {})
     assert found.why.endswith("request timed out after 0.1 s")

@@ -16,27 +16,33 @@ from quorumshift.domain.cluster.replica_consistency import Agreement
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.servers.nats.client import REMOVE, NoAnswerError
 from tests.servers import test_contract as contract
-from tests.servers.bench import ids, leader, persist, standings, until
-from tests.servers.member_ids import NOBODY, followers
-from tests.servers.nats.cluster import binary
+from tests.servers.bench import (
+    find_agreed_leader,
+    get_ids_by_address,
+    get_roles_by_address,
+    retry_while_transient,
+    until,
+)
+from tests.servers.member_ids import UNKNOWN_MEMBER_ID, list_followers
+from tests.servers.nats.cluster import find_nats_binary
 
 
 @pytest.mark.seam("nats")
 def test_healthy_cluster_reports_consistent_members_and_rejects_invalid_changes(start):
     bench = start()
     view = bench.wait_whole()
-    assert standings(view) == dict.fromkeys(bench.voters, RaftRole.VOTER)
-    assert {at: report.raft_id for at, report in view.reports.items()} == ids(view)
+    assert get_roles_by_address(view) == dict.fromkeys(bench.voters, RaftRole.VOTER)
+    assert {at: report.raft_id for at, report in view.reports.items()} == get_ids_by_address(view)
     assert view.unknown == view.unsupported == ()
 
     control, via = bench.control, bench.voters
-    control.remove(NOBODY, [bench.spare(0), *via])  # an unknown member counts as removed
-    with pytest.raises(ChangeRefused, match=NOBODY):
-        control.transfer(NOBODY, via)
+    control.remove(UNKNOWN_MEMBER_ID, [bench.spare(0), *via])  # an unknown member counts as removed
+    with pytest.raises(ChangeRefused, match=UNKNOWN_MEMBER_ID):
+        control.transfer(UNKNOWN_MEMBER_ID, via)
     for nobody in ([bench.spare(0)], []):
         for change in (control.transfer, control.drain, control.remove):
-            with pytest.raises(Transient, match=NOBODY):
-                change(NOBODY, nobody)
+            with pytest.raises(Transient, match=UNKNOWN_MEMBER_ID):
+                change(UNKNOWN_MEMBER_ID, nobody)
     assert control.compare(via).agreement is Agreement.AGREE
     assert control.compare([bench.spare(0), *via]).agreement is Agreement.UNKNOWN
     contract.test_the_leader_is_not_removed(bench)
@@ -45,24 +51,28 @@ def test_healthy_cluster_reports_consistent_members_and_rejects_invalid_changes(
 @pytest.mark.slow
 def test_transfer_moves_leadership_to_the_requested_member(start):
     bench = start()
-    members = ids(bench.wait_whole())
+    members = get_ids_by_address(bench.wait_whole())
     for at in (*bench.voters, *reversed(bench.voters)):
-        persist(bench, lambda at=at: bench.control.transfer(members[at], bench.voters))
-        until(bench, f"the lead of {at}", lambda at=at: leader(bench.wait_whole()) == at)
+        retry_while_transient(
+            bench, lambda at=at: bench.control.transfer(members[at], bench.voters)
+        )
+        until(
+            bench, f"the lead of {at}", lambda at=at: find_agreed_leader(bench.wait_whole()) == at
+        )
 
 
 @pytest.mark.slow
 def test_a_restart_and_a_removal_keep_the_stream_with_one_replica(bench):
     control, restarted = bench.control, bench.holder()
-    members = ids(bench.view())
+    members = get_ids_by_address(bench.view())
     assert bench.view().reports[restarted].sole_copies == ("stream APP/one",)
     with bench.writing() as acknowledged:
-        persist(bench, lambda: control.drain(members[restarted], bench.voters))
+        retry_while_transient(bench, lambda: control.drain(members[restarted], bench.voters))
         until(bench, "the move", lambda: not bench.view().reports[restarted].sole_copies)
         bench.depose(restarted)
         bench.crash(restarted, signal.SIGTERM)
         view = control.observe(bench.voters)
-        assert ids(view) == members
+        assert get_ids_by_address(view) == members
         assert any("stream APP/three" in text for text in view.incomplete)
         bench.boot(restarted)
         bench.boot(bench.spare(0))
@@ -70,8 +80,8 @@ def test_a_restart_and_a_removal_keep_the_stream_with_one_replica(bench):
 
         removed = bench.holder()
         bench.depose(removed)
-        persist(bench, lambda: control.remove(members[removed], bench.running()))
-        assert set(ids(bench.wait_whole())) == {*members, bench.spare(0)} - {removed}
+        retry_while_transient(bench, lambda: control.remove(members[removed], bench.running()))
+        assert set(get_ids_by_address(bench.wait_whole())) == {*members, bench.spare(0)} - {removed}
     for stream, keys in acknowledged.items():
         assert keys
         assert keys - bench.keys(stream) == set()
@@ -85,7 +95,7 @@ def test_unresponsive_server_is_removed_only_after_its_process_exits(bench):
     """While the server is frozen, no server reports its single-replica stream."""
     gone, control = bench.holder(), bench.control
     bench.depose(gone)
-    members = ids(bench.wait_whole())
+    members = get_ids_by_address(bench.wait_whole())
     rest = [at for at in bench.voters if at != gone]
     bench.freeze(gone)
     assert control.observe(rest).incomplete[-1].endswith("did not report their streams.")
@@ -93,15 +103,15 @@ def test_unresponsive_server_is_removed_only_after_its_process_exits(bench):
         control.remove(members[gone], rest)
     with pytest.raises(Transient, match="the member did not respond"):
         control.transfer(members[gone], rest)
-    (healthy,) = set(rest) - {leader(control.observe(rest))}
+    (healthy,) = set(rest) - {find_agreed_leader(control.observe(rest))}
     with pytest.raises(Transient, match="too few"):
         control.remove(members[healthy], rest)
 
     bench.crash(gone)
-    persist(bench, lambda: control.remove(members[gone], rest))
+    retry_while_transient(bench, lambda: control.remove(members[gone], rest))
     until(bench, "the short stream", lambda: "2 replicas instead of 3" in str(bench.view()))
     bench.boot(bench.spare(0))
-    assert set(ids(bench.wait_whole())) == {*rest, bench.spare(0)}
+    assert set(get_ids_by_address(bench.wait_whole())) == {*rest, bench.spare(0)}
 
 
 @pytest.mark.slow
@@ -109,15 +119,15 @@ def test_unresponsive_server_is_removed_only_after_its_process_exits(bench):
 def test_uncommitted_member_list_is_not_confirmed(start, release):
     bench = start(release)
     view = bench.wait_whole()
-    at, (one, two) = leader(view), followers(bench)
+    at, (one, two) = find_agreed_leader(view), list_followers(bench)
     bench.freeze(one)
     bench.freeze(two)
     with contextlib.suppress(NoAnswerError):  # newer servers answer when it is committed
-        bench.client.request(at, {REMOVE: {"peer_id": ids(view)[one]}})
+        bench.client.request(at, {REMOVE: {"peer_id": get_ids_by_address(view)[one]}})
     seen = bench.control.observe([at])
-    assert (set(ids(seen)), seen.membership) == ({at, two}, MemberListSource.LOCAL)
+    assert (set(get_ids_by_address(seen)), seen.membership) == ({at, two}, MemberListSource.LOCAL)
     with pytest.raises(Transient, match="a quorum did not confirm"):
-        bench.control.remove(ids(view)[two], [at])
+        bench.control.remove(get_ids_by_address(view)[two], [at])
 
 
 @pytest.mark.slow
@@ -125,7 +135,7 @@ def test_new_server_is_unhealthy_if_its_version_skips_a_required_upgrade(start):
     """Streams can't move from the old servers to that version."""
     bench = start("trixie")
     bench.wait_whole()
-    bench.boot(new := bench.spare(0), binary("sid"))
+    bench.boot(new := bench.spare(0), find_nats_binary("sid"))
     until(bench, "its report", lambda: new in bench.view().reports)
     assert (
         "Deploy 2.14.7 or a later patch release first" in bench.view().reports[new].unhealthy_reason

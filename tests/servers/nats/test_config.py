@@ -14,7 +14,7 @@ from quorumshift.domain.errors import InvalidConfiguration
 from quorumshift.servers.nats.doctor import check_containers
 from tests.config.files import ROOT
 from tests.doctor.accounts import EXPECTED
-from tests.servers.nats.cluster import RIGHTS
+from tests.servers.nats.cluster import REQUIRED_SUBJECTS
 
 FILES = starter.build_files("nats", "orders")
 
@@ -27,7 +27,7 @@ def file(tmp_path):
 
 def test_starter_and_manual_list_the_same_permissions_that_the_tests_use():
     for text in (FILES["nats.conf"].decode(), (ROOT / "docs/servers/nats.md").read_text()):
-        assert re.findall(r"\$(?:SYS|JS)\.[A-Z.*]+", text) == RIGHTS
+        assert re.findall(r"\$(?:SYS|JS)\.[A-Z.*]+", text) == REQUIRED_SUBJECTS
 
 
 @pytest.mark.parametrize(

@@ -14,28 +14,28 @@ from quorumshift.domain.cluster.replica_consistency import Agreement
 from quorumshift.servers.nats.client import NatsClient
 from quorumshift.servers.nats.control import NatsRaft
 from tests.servers.bench import until
-from tests.servers.nats.cluster import ACCOUNTS, PASSWORD, PORT, user
+from tests.servers.nats.cluster import ACCOUNTS, PASSWORD, PORT, make_user
 
 pytestmark = pytest.mark.slow
 
 
-def nkey(prefix):
+def make_nkey(prefix):
     """Return an all-zero public NKey."""
     body = bytes([prefix]) + bytes(32)
     return base64.b32encode(body + binascii.crc_hqx(body, 0).to_bytes(2, "little")).decode()
 
 
-def callout(*exempt, **more):
+def make_callout_options(*exempt, **more):
     """Configure an auth callout that never responds, so that only ``exempt`` users can log in."""
-    block = {"issuer": nkey(0), "account": "APP", "auth_users": list(exempt)}
+    block = {"issuer": make_nkey(0), "account": "APP", "auth_users": list(exempt)}
     return {"authorization": {"auth_callout": block, **more}}
 
 
-def system_user(entry, **more):
+def make_system_user_options(entry, **more):
     return {"accounts": {**ACCOUNTS, "SYS": {"users": [entry], **more}}}
 
 
-def said(bench, raft, words):
+def wait_for_error(bench, raft, words):
     """Wait until an observation reports an error that contains ``words``, and return it."""
     last_view = []
 
@@ -53,13 +53,19 @@ def said(bench, raft, words):
 @pytest.mark.parametrize(
     ("options", "name"),
     [
-        (callout("app", timeout=0.2), "auth_users"),
-        (callout("app"), "auth_users"),  # its timeout is as long as ours
-        (callout("app", timeout=30), "auth_users"),
-        (system_user({"nkey": nkey(20 << 3)}), "NKeys"),
-        (system_user(user("guard") | {"allowed_connection_types": ["MQTT"]}), "allowed_connection"),
-        (system_user(user("guard") | {"permissions": {"subscribe": "other"}}), "_inbox"),
-        (system_user(user("guard") | {"proxy_required": True}), "proxy_required"),
+        (make_callout_options("app", timeout=0.2), "auth_users"),
+        (make_callout_options("app"), "auth_users"),  # its timeout is as long as ours
+        (make_callout_options("app", timeout=30), "auth_users"),
+        (make_system_user_options({"nkey": make_nkey(20 << 3)}), "NKeys"),
+        (
+            make_system_user_options(make_user("guard") | {"allowed_connection_types": ["MQTT"]}),
+            "allowed_connection",
+        ),
+        (
+            make_system_user_options(make_user("guard") | {"permissions": {"subscribe": "other"}}),
+            "_inbox",
+        ),
+        (make_system_user_options(make_user("guard") | {"proxy_required": True}), "proxy_required"),
         ({"tls": {"verify_and_map": True}}, "verify_and_map"),
         ({"max_control_line": 100}, "max_control_line"),
         ({"max_payload": 16}, "max_payload"),
@@ -68,7 +74,7 @@ def said(bench, raft, words):
 )
 def test_error_mentions_the_server_option_that_blocks_access(start, options, name):
     bench = start(options=lambda _: options, secured="tls" in options)
-    assert said(bench, bench.control, name).membership is MemberListSource.UNKNOWN
+    assert wait_for_error(bench, bench.control, name).membership is MemberListSource.UNKNOWN
 
 
 def test_error_mentions_max_connections_when_the_server_is_full(start):
@@ -98,7 +104,7 @@ def test_server_is_replaced_with_supported_non_default_options(start, secured):
         shared = {"jetstream": {"domain": "hub", "key": "made-up"}, "max_payload": 1024}
         if secured:
             return {**shared, "tls": {"handshake_first": number > 0}}
-        return {**shared, **callout("app", "guard"), "proxy_protocol": True}
+        return {**shared, **make_callout_options("app", "guard"), "proxy_protocol": True}
 
     bench = start(secured=secured, options=options)
     bench.fill("orders", 3, consumer={})

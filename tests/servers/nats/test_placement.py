@@ -20,24 +20,27 @@ from quorumshift.servers.nats.replies import (
     Server,
     StorageUsage,
 )
-from tests.servers.bench import ids, persist, until
+from tests.servers.bench import get_ids_by_address, retry_while_transient, until
 from tests.servers.nats.cluster import ACCOUNTS
-from tests.servers.nats.sample_streams import LOG, ORDERS, peer
+from tests.servers.nats.sample_streams import LOG, ORDERS, make_peer
 
-ROOMY = {False: StorageUsage(1000, 0), True: StorageUsage(1000, 0)}
+FREE_STORAGE = {False: StorageUsage(1000, 0), True: StorageUsage(1000, 0)}
 """Usage of the file store (key ``False``) and the memory store (key ``True``)."""
 BIG = replace(ORDERS, messages=Messages(count=1, size=600))
 BILLING = Replica("APP", "orders", "billing", 1, "a", (), False, progress=ConsumerProgress(30, 30))
 ZONES = {name: {"tags": {f"az:{name}"}, "unique_tag": "az"} for name in "abc"}
-OLD = {"version": (2, 10, 27)}
+OLD_VERSION = {"version": (2, 10, 27)}
 
 
-def cluster(replicas, **changes):
+def make_servers(replicas, **changes):
     """Return servers a, b and c, with ``replicas`` on a. ``changes`` edits or adds servers by
     name."""
     template = Server("", "", "", frozenset(), (2, 15, 1), "", True, "a", 3, (), (), "", None)
     servers = [
-        replace(template, **{"address": name, "name": name, "room": ROOMY, **changes.get(name, {})})
+        replace(
+            template,
+            **{"address": name, "name": name, "room": FREE_STORAGE, **changes.get(name, {})},
+        )
         for name in dict.fromkeys((*"abc", *changes))
     ]
     return [replace(servers[0], replicas=tuple(replicas)), *servers[1:]]
@@ -49,7 +52,7 @@ def cluster(replicas, **changes):
         ([ORDERS], {"d": {}}, ""),
         ([ORDERS], {}, "every server already has a replica"),
         ([ORDERS, BILLING], {}, "give that consumer 3 replicas"),
-        ([replace(ORDERS, peers=tuple(map(peer, "bcd")))], {"d": {}}, ""),
+        ([replace(ORDERS, peers=tuple(map(make_peer, "bcd")))], {"d": {}}, ""),
         ([ORDERS], {"d": {"tags": {"!jetstream"}}}, "!jetstream"),
         ([replace(LOG, tags=("ssd",))], {"c": {"tags": {"ssd"}}}, ""),
         ([replace(LOG, tags=("ssd",))], {}, "placement tags ssd"),
@@ -69,16 +72,20 @@ def cluster(replicas, **changes):
         ([replace(LOG, messages=BIG.messages)], {"b": {"room": {False: StorageUsage(9, 0)}}}, ""),
         ([replace(BIG, quota=StorageUsage(2000, 1800))], {"d": {}}, "account's max_file"),
         ([replace(BIG, sealed=True)], {"d": {}}, ""),
-        ([replace(BIG, sealed=True)], {"d": OLD}, "sealed"),
+        ([replace(BIG, sealed=True)], {"d": OLD_VERSION}, "sealed"),
         ([ORDERS, BILLING], {"d": {}}, ""),
-        ([ORDERS, BILLING], {"b": OLD, "d": {}}, "may lose the consumer's acknowledgements"),
-        ([ORDERS, replace(BILLING, progress=ConsumerProgress())], {"d": OLD}, ""),
-        ([ORDERS, replace(BILLING, progress=None)], {"d": OLD}, ""),
+        (
+            [ORDERS, BILLING],
+            {"b": OLD_VERSION, "d": {}},
+            "may lose the consumer's acknowledgements",
+        ),
+        ([ORDERS, replace(BILLING, progress=ConsumerProgress())], {"d": OLD_VERSION}, ""),
+        ([ORDERS, replace(BILLING, progress=None)], {"d": OLD_VERSION}, ""),
         ([replace(LOG, account="a.b")], {}, "a dot"),
     ],
 )
 def test_find_obstacles_explains_why_a_stream_cannot_move_safely(held, changes, says):
-    members = cluster(held, **changes)
+    members = make_servers(held, **changes)
     streams = [one for one in held if not one.consumer]
     found = [" ".join(one) for one in find_obstacles(members[0], streams, members)]
     assert says in found[0] if says else found == []
@@ -86,13 +93,13 @@ def test_find_obstacles_explains_why_a_stream_cannot_move_safely(held, changes, 
 
 @pytest.mark.parametrize(("zone", "stays"), [("a", False), ("b", True)])
 def test_streams_are_pinned_unless_the_new_server_is_in_the_same_zone(zone, stays):
-    members = cluster([ORDERS], **ZONES, d=ZONES[zone])
+    members = make_servers([ORDERS], **ZONES, d=ZONES[zone])
     assert has_pinned_streams(members[0], members) is stays
 
 
 def test_moves_in_progress_count_against_the_batch_size_and_the_account_quota():
     """A batch has ten moves. A stream with an extra replica is already moving."""
-    moving = replace(BIG, peers=tuple(map(peer, "bcd")))
+    moving = replace(BIG, peers=tuple(map(make_peer, "bcd")))
     assert choose_next_moves([moving] * 4 + [LOG] * 20) == [LOG] * 6
     limited = replace(BIG, quota=StorageUsage(9000, 7500))
     assert choose_next_moves([limited] * 3) == [limited] * 2
@@ -105,9 +112,9 @@ def test_static_membership_drains_only_in_memory_data_before_a_restart(start):
     bench.fill("pinned", 1, consumer={}, placement={"tags": ["disk:big"]})
     bench.fill("cache", 1, consumer={}, storage="memory")
     bench.fill("log", 1, consumer={"mem_storage": True})
-    static, members = NatsRaft(bench.client, 250, managed=False), ids(bench.view())
+    static, members = NatsRaft(bench.client, 250, managed=False), get_ids_by_address(bench.view())
     for at in bench.voters:
-        persist(bench, lambda at=at: static.drain(members[at], bench.voters))
+        retry_while_transient(bench, lambda at=at: static.drain(members[at], bench.voters))
         until(
             bench, "moves", lambda at=at: not static.observe(bench.voters).reports[at].sole_copies
         )
@@ -130,7 +137,7 @@ def test_single_replica_consumer_blocks_a_drain_until_a_new_server_joins(start):
         assert view.reports[at].sole_copies == ("consumer billing of stream APP/orders",)
         assert "consumer billing" in " ".join(view.warnings)
         with pytest.raises(ChangeRefused, match="give that consumer 3 replicas"):
-            raft.drain(ids(view)[at], bench.voters)
+            raft.drain(get_ids_by_address(view)[at], bench.voters)
     bench.join()
     bench.remove(at)
     assert bench.acknowledged("orders") == 30

@@ -16,9 +16,9 @@ from awsstage.core.block import take_block
 from quorumshift import starter
 from quorumshift_rehearsal.stock.nats import monitor
 from tests.servers.bench import until
-from tests.servers.nats.cluster import PASSWORD, binary
+from tests.servers.nats.cluster import PASSWORD, find_nats_binary
 
-NAME = "orders.orders.internal"
+PEERS_DNS_NAME = "orders.orders.internal"
 CLOCK = SimpleNamespace(pause=lambda: time.sleep(0.1))
 
 
@@ -41,12 +41,12 @@ class Task:
             "ECS_CONTAINER_METADATA_URI_V4": "metadata",
             "NATS_CONFIG": "nats.conf",
             "SYSTEM_PASSWORD": PASSWORD,
-            "QUORUMSHIFT_PEERS": NAME,
+            "QUORUMSHIFT_PEERS": PEERS_DNS_NAME,
         }
 
     def resolves(self, *tasks):
         """Make the peers' DNS name resolve to ``tasks`` for this task."""
-        write_etc(self.folder / "etc", {NAME: [task.address for task in tasks]})
+        write_etc(self.folder / "etc", {PEERS_DNS_NAME: [task.address for task in tasks]})
 
     @contextlib.contextmanager
     def running(self):
@@ -80,7 +80,9 @@ def test_tasks_are_healthy_before_dns_lists_their_peers_and_then_form_one_cluste
     with contextlib.ExitStack() as stack:
         block = take_block()
         stack.callback(block.lock.close)
-        tasks = [Task(tmp_path / str(n), block.task(n), binary(release)) for n in range(3)]
+        tasks = [
+            Task(tmp_path / str(n), block.task(n), find_nats_binary(release)) for n in range(3)
+        ]
         for task in tasks:
             task.resolves(task)
             stack.enter_context(task.running())

@@ -18,12 +18,12 @@ from quorumshift.servers.nats.replies import (
 )
 from quorumshift.servers.nats.view import build_view
 from quorumshift.servers.statuses import UnreachableReason
-from tests.servers.nats.sample_streams import LOG, ORDERS, B, C, peer
+from tests.servers.nats.sample_streams import LOG, ORDERS, B, C, make_peer
 
 SILENT = UnreachableReason("no answer")
 
 
-def view(*, managed=True, **changes):
+def make_view(*, managed=True, **changes):
     """Return the view of servers a, b and c (10.0.0.1 to 10.0.0.3), led by a.
 
     ``changes`` maps a server's name to field overrides, to ``SILENT`` if it doesn't respond, or to
@@ -44,7 +44,7 @@ def view(*, managed=True, **changes):
     return build_view(answers, 250, managed=managed)
 
 
-def led(*peers, **changes):
+def report_followers(*peers, **changes):
     """Return the overrides for a server that reports ``peers`` as the followers of ``ORDERS``."""
     return {"replicas": (replace(ORDERS, peers=peers, **changes),)}
 
@@ -57,42 +57,42 @@ def led(*peers, **changes):
         ({"a": SILENT}, MemberListSource.UNKNOWN),
         ({"b": SILENT, "c": {"leader": ""}}, MemberListSource.LOCAL),
         ({"a": {"peers": (B,), "size": 2}}, MemberListSource.LOCAL),
-        ({"a": {"peers": (B, C, peer("d"))}}, MemberListSource.LOCAL),
+        ({"a": {"peers": (B, C, make_peer("d"))}}, MemberListSource.LOCAL),
     ],
 )
 def test_member_list_is_confirmed_only_if_a_majority_agrees_on_leader_and_size(changes, membership):
-    assert view(**changes).membership is membership
+    assert make_view(**changes).membership is membership
 
 
 @pytest.mark.parametrize(
     ("changes", "says"),
     [
         ({}, ""),
-        ({"a": led(B, peer("c", current=False, lag=2))}, ""),
-        ({"a": led(B, peer("c", current=False, lag=251))}, "251 entries behind"),
-        ({"a": led(B, peer("c", silent=4))}, "lost contact"),
-        ({"a": led(B)}, "2 replicas instead of 3"),
-        ({"a": led(B, C, peer("d"))}, "4 replicas instead of 3"),
-        ({"a": led(B, C, leader="")}, "APP/orders has no leader"),
-        ({"b": led(leader="b")}, "more than one leader (a and b)"),
+        ({"a": report_followers(B, make_peer("c", current=False, lag=2))}, ""),
+        ({"a": report_followers(B, make_peer("c", current=False, lag=251))}, "251 entries behind"),
+        ({"a": report_followers(B, make_peer("c", silent=4))}, "lost contact"),
+        ({"a": report_followers(B)}, "2 replicas instead of 3"),
+        ({"a": report_followers(B, C, make_peer("d"))}, "4 replicas instead of 3"),
+        ({"a": report_followers(B, C, leader="")}, "APP/orders has no leader"),
+        ({"b": report_followers(leader="b")}, "more than one leader (a and b)"),
         ({"c": {"replicas": ()}}, "on c that is not following"),
         ({"c": {"unready": "stream 'APP > log' is not current"}}, "APP > log"),
         ({"a": {"replicas": ()}, "b": {"replicas": ()}, "c": SILENT}, "1 of the members"),
     ],
 )
 def test_view_reports_streams_that_are_not_fully_replicated(changes, says):
-    found = view(**changes).incomplete
+    found = make_view(**changes).incomplete
     assert says in found[0] if says else found == ()
 
 
 @pytest.mark.parametrize(
     ("third", "answer", "address", "says"),
     [
-        (peer("n-10-0-0-3-t1"), SILENT, "10.0.0.3", ""),
-        (peer("ip-10-0-0-3.ec2.internal"), SILENT, "10.0.0.3", ""),
-        (peer("c", silent=9), SILENT, "c", "whether its task has stopped"),
-        (peer("c", silent=9), None, "c", ""),
-        (peer("c"), None, "c", "not one of the service's tasks"),
+        (make_peer("n-10-0-0-3-t1"), SILENT, "10.0.0.3", ""),
+        (make_peer("ip-10-0-0-3.ec2.internal"), SILENT, "10.0.0.3", ""),
+        (make_peer("c", silent=9), SILENT, "c", "whether its task has stopped"),
+        (make_peer("c", silent=9), None, "c", ""),
+        (make_peer("c"), None, "c", "not one of the service's tasks"),
     ],
 )
 def test_unresponsive_member_is_located_by_the_ip_in_its_name_or_reported_if_ambiguous(
@@ -102,7 +102,7 @@ def test_unresponsive_member_is_located_by_the_ip_in_its_name_or_reported_if_amb
 
     ``third`` is the leader's entry for the third server, and ``answer`` is that server's response.
     """
-    seen = view(a={"peers": (B, third)}, c=answer)
+    seen = make_view(a={"peers": (B, third)}, c=answer)
     assert seen.members[2].address == address
     assert says in seen.unknown[0] if says else seen.unknown == ()
 
@@ -127,13 +127,13 @@ BILLING = replace(ORDERS, consumer="billing", wanted=1, peers=(), progress=Consu
 def test_sole_copies_lists_the_streams_and_consumers_that_a_restart_would_lose(
     managed, held, temporary, lost
 ):
-    seen = view(managed=managed, a={"replicas": (ORDERS, *held), "temporary": temporary})
+    seen = make_view(managed=managed, a={"replicas": (ORDERS, *held), "temporary": temporary})
     assert seen.reports["10.0.0.1"].sole_copies == ((lost,) if lost else ())
 
 
 @pytest.mark.parametrize(("full", "named"), [("c", ["10.0.0.3"]), ("bc", [])])
 def test_full_server_is_reported_as_out_of_space_unless_most_servers_are_full(full, named):
-    seen = view(**{name: {"room": {False: StorageUsage(100, 101)}} for name in full})
+    seen = make_view(**{name: {"room": {False: StorageUsage(100, 101)}} for name in full})
     assert [
         at for at, one in seen.reports.items() if "max_file_store" in one.no_space_reason
     ] == named
@@ -148,7 +148,7 @@ def test_full_server_is_reported_as_out_of_space_unless_most_servers_are_full(fu
     ],
 )
 def test_old_version_mixed_clusters_or_unclustered_jetstream_is_unsupported(changes, says):
-    (limit,) = view(**changes).unsupported
+    (limit,) = make_view(**changes).unsupported
     assert says in limit
 
 
@@ -176,10 +176,10 @@ def test_image_version_change_is_accepted_warned_about_or_refused(old, new, volu
     assert (said or ["unknown"]) == [verdict]
 
 
-def protect(first_server, **task_fields):
+def apply_data_protection(first_server, **task_fields):
     """Return the first server's report. The others store their files on a volume."""
     on_volume = {"store_dir": "/data/old"}
-    cluster_view = view(managed=False, a=on_volume | first_server, b=on_volume, c=on_volume)
+    cluster_view = make_view(managed=False, a=on_volume | first_server, b=on_volume, c=on_volume)
     tasks = [
         Task("", address, Colour.BLUE, True, volumes=("/data",), **task_fields)
         for address in cluster_view.reports
@@ -201,12 +201,15 @@ def test_server_with_the_only_copy_must_stay_if_the_next_revision_moves_the_stor
 ):
     old = Storage({"/data": "volume"}, (), "nats")
     change = StorageChange(old, old._replace(directories=(directory,)))
-    assert bool(protect({"replicas": (stream,)}, storage_change=change).needed) == must_stay
+    assert (
+        bool(apply_data_protection({"replicas": (stream,)}, storage_change=change).needed)
+        == must_stay
+    )
 
 
 def test_replacement_with_data_outside_its_volume_is_unhealthy_and_is_not_drained():
     misplaced = {"store_dir": "/ephemeral", "temporary": True, "replicas": (LOG,)}
-    report = protect(misplaced, unproven=True)
+    report = apply_data_protection(misplaced, unproven=True)
     assert "stores its data in /ephemeral" in report.unhealthy_reason
     assert report.sole_copies == ()
-    assert protect(misplaced).sole_copies
+    assert apply_data_protection(misplaced).sole_copies

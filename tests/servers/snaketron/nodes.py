@@ -20,14 +20,14 @@ T = TypeVar("T")
 Answer = Callable[[str, Any], Awaitable[Message | None]]
 """Takes an RPC's name and request, and returns the response, or ``None`` to reset the stream."""
 
-FIRST: Mapping[str, tuple[type[Message], type[Message]]] = {
+ORIGINAL_RPCS: Mapping[str, tuple[type[Message], type[Message]]] = {
     "GetRaftStatus": (pb.Empty, pb.RaftStatusResponse),
     "RequestJoinAsLearner": (pb.JoinAsLearnerRequest, pb.JoinAsLearnerResponse),
     "RequestPromotion": (pb.PromotionRequest, pb.PromotionResponse),
 }
 """The request and response types of SnakeTron's original API."""
-ALL: Mapping[str, tuple[type[Message], type[Message]]] = {
-    **FIRST,
+EXTENDED_RPCS: Mapping[str, tuple[type[Message], type[Message]]] = {
+    **ORIGINAL_RPCS,
     "RequestRemoval": (pb.RemovalRequest, pb.RemovalResponse),
     "RequestLeadershipTransfer": (
         pb.LeadershipTransferRequest,
@@ -84,7 +84,7 @@ class RelayNodes:
         address: str,
         answer: Answer,
         *,
-        calls: Mapping[str, tuple[type[Message], type[Message]]] = ALL,
+        calls: Mapping[str, tuple[type[Message], type[Message]]] = EXTENDED_RPCS,
         service: str = "game_relay.GameRelay",
     ) -> None:
         """Start a server at ``address``."""
@@ -121,7 +121,7 @@ class RelayNodes:
         await server.wait_closed()
 
 
-class Script:
+class ScriptedNode:
     """An :data:`Answer` that returns fixed responses after a delay of ``seconds``.
 
     ``status``: the response to ``GetRaftStatus``.
@@ -155,7 +155,7 @@ def _return_or_raise(reply: Message | GRPCError | None) -> Message | None:
     return reply
 
 
-def member(node_id: str, address: str, *, learner: bool = False) -> pb.RaftMember:
+def build_member(node_id: str, address: str, *, learner: bool = False) -> pb.RaftMember:
     return pb.RaftMember(node_id=node_id, grpc_addr=f"{address}:50051", is_learner=learner)
 
 

@@ -21,8 +21,15 @@ from grpclib.exceptions import GRPCError
 from quorumshift.domain.errors import ChangeRefused, QuorumshiftError, Transient
 from quorumshift.servers.snaketron import game_relay_pb2 as pb
 from quorumshift.servers.snaketron.control import NOT_THE_LEADER
-from tests.servers.snaketron.nodes import FIRST, Script, blackhole
-from tests.servers.snaketron.world import NOT_UP, SILENT, TIMEOUT, World, new, old
+from tests.servers.snaketron.nodes import ORIGINAL_RPCS, ScriptedNode, blackhole
+from tests.servers.snaketron.world import (
+    NOT_UP,
+    SHORT_TIMEOUT,
+    TIMEOUT,
+    World,
+    build_extended_status,
+    build_original_status,
+)
 
 pytestmark = pytest.mark.extended
 
@@ -42,29 +49,31 @@ def world() -> Iterator[World]:
         yield world
 
 
-def yes() -> dict[str, Message]:
+def accept_all_changes() -> dict[str, Message]:
     return {
         call: reply(**{success_field: True}) for call, (reply, success_field) in REPLIES.items()
     }
 
 
-def no(reason: str) -> dict[str, Message]:
+def reject_all_changes(reason: str) -> dict[str, Message]:
     return {
         call: reply(**{success_field: False, "reason": reason})
         for call, (reply, success_field) in REPLIES.items()
     }
 
 
-def cluster(world: World, replies: dict[str, Message]) -> Script:
+def start_cluster(world: World, replies: dict[str, Message]) -> ScriptedNode:
     """Start leader 1 with these replies, and return it. Followers 2 and 3 reply "Not the
     leader"."""
     for number in (2, 3):
-        status = new(str(number), "1", world.members(1, 2, 3))
-        world.serve(number, Script(status, no(NOT_THE_LEADER)))
-    return world.serve(1, Script(new("1", "1", world.members(1, 2, 3)), replies))
+        status = build_extended_status(str(number), "1", world.members(1, 2, 3))
+        world.serve(number, ScriptedNode(status, reject_all_changes(NOT_THE_LEADER)))
+    return world.serve(
+        1, ScriptedNode(build_extended_status("1", "1", world.members(1, 2, 3)), replies)
+    )
 
 
-def change(
+def request_change(
     world: World, call: str, via: list[str], *rows: tuple[str, int], timeout: float = TIMEOUT
 ) -> None:
     """Add or promote node 4, or remove or transfer leadership to node 3, depending on ``call``.
@@ -79,7 +88,7 @@ def change(
 
 
 def test_admit_promote_and_remove_send_the_matching_rpc_to_the_leader(world: World) -> None:
-    leader = cluster(world, yes())
+    leader = start_cluster(world, accept_all_changes())
     via = [world.at(n) for n in (1, 2, 3)]
     raft = world.raft(("4", 4))
     raft.admit(world.at(4), via)
@@ -97,8 +106,8 @@ def test_admit_promote_and_remove_send_the_matching_rpc_to_the_leader(world: Wor
 
 
 def test_admit_prefers_the_id_that_the_node_reports_to_the_servers_table(world: World) -> None:
-    leader = cluster(world, yes())
-    world.serve(4, Script(new("44", "", [])))
+    leader = start_cluster(world, accept_all_changes())
+    world.serve(4, ScriptedNode(build_extended_status("44", "", [])))
     world.raft().admit(world.at(4), [world.at(1)])
     assert leader.asked[0][1].node_id == "44"
     world.raft(("4", 4)).admit(world.at(4), [world.at(1)])
@@ -109,10 +118,10 @@ def test_admit_prefers_the_id_that_the_node_reports_to_the_servers_table(world: 
 def test_node_with_an_unknown_or_ambiguous_id_is_not_admitted(
     world: World, rows: tuple[tuple[str, int], ...]
 ) -> None:
-    leader = cluster(world, yes())
-    world.serve(4, Script(NOT_UP))
+    leader = start_cluster(world, accept_all_changes())
+    world.serve(4, ScriptedNode(NOT_UP))
     with pytest.raises(Transient) as raised:
-        change(world, JOIN, [world.at(1)], *rows)
+        request_change(world, JOIN, [world.at(1)], *rows)
     text = str(raised.value)
     assert text.startswith(f"Cannot add {world.at(4)} as a learner: the node's Raft ID is unknown")
     assert "raft is not initialized" in text
@@ -123,9 +132,9 @@ def test_node_with_an_unknown_or_ambiguous_id_is_not_admitted(
 def test_change_reaches_the_leader_after_followers_reject_it(world: World) -> None:
     """Addresses are tried in order. If the leader's address isn't among them, it's looked up by the
     leader's ID."""
-    leader = cluster(world, yes())
-    change(world, PROMOTE, [world.at(n) for n in (2, 9, 1)])
-    change(world, PROMOTE, [world.at(3), world.at(2)])
+    leader = start_cluster(world, accept_all_changes())
+    request_change(world, PROMOTE, [world.at(n) for n in (2, 9, 1)])
+    request_change(world, PROMOTE, [world.at(3), world.at(2)])
     assert [call for call, _ in leader.asked] == [PROMOTE, PROMOTE]
 
 
@@ -134,10 +143,10 @@ def test_change_without_a_leader_raises_transient_with_each_nodes_response(
     world: World, call: str
 ) -> None:
     for number in (1, 2):
-        status = new(str(number), "", world.members(1, 2, 3))
-        world.serve(number, Script(status, no(NOT_THE_LEADER)))
+        status = build_extended_status(str(number), "", world.members(1, 2, 3))
+        world.serve(number, ScriptedNode(status, reject_all_changes(NOT_THE_LEADER)))
     with pytest.raises(Transient) as raised:
-        change(world, call, [world.at(1), world.at(2), world.at(9)], ("4", 4))
+        request_change(world, call, [world.at(1), world.at(2), world.at(9)], ("4", 4))
     text = str(raised.value)
     assert text.startswith("Cannot ")
     for number in (1, 2):
@@ -146,7 +155,7 @@ def test_change_without_a_leader_raises_transient_with_each_nodes_response(
     assert text.endswith("Check the cluster's status and retry")
 
 
-SAYS: dict[str, dict[str, tuple[type[QuorumshiftError] | None, str]]] = {
+EXPECTED_ERRORS: dict[str, dict[str, tuple[type[QuorumshiftError] | None, str]]] = {
     "Not yet: it is not in sync": {
         JOIN: (Transient, "and retry"),
         PROMOTE: (Transient, "and retry"),
@@ -174,7 +183,11 @@ success."""
 
 @pytest.mark.parametrize(
     ("reason", "call", "error", "advice"),
-    [(reason, call, *means) for reason, calls in SAYS.items() for call, means in calls.items()],
+    [
+        (reason, call, *means)
+        for reason, calls in EXPECTED_ERRORS.items()
+        for call, means in calls.items()
+    ],
 )
 def test_rejection_reasons_are_classified_as_transient_or_permanent_with_advice(
     world: World,
@@ -183,22 +196,22 @@ def test_rejection_reasons_are_classified_as_transient_or_permanent_with_advice(
     error: type[QuorumshiftError] | None,
     advice: str,
 ) -> None:
-    cluster(world, no(reason))
+    start_cluster(world, reject_all_changes(reason))
     via = [world.at(n) for n in (1, 2, 3)]
     if error is None:
-        change(world, call, via)
+        request_change(world, call, via)
         return
     with pytest.raises(error, match=advice) as raised:
-        change(world, call, via, ("4", 4))
+        request_change(world, call, via, ("4", 4))
     assert f": {world.at(1)} returned " in str(raised.value)
     assert (repr(reason) if reason else "with no reason") in str(raised.value)
 
 
 def test_leaders_transient_rejection_is_not_retried_on_another_node(world: World) -> None:
-    cluster(world, no("Not yet: a voter is not connected"))
-    other = world.serve(5, Script(new("5", "1", []), yes()))
+    start_cluster(world, reject_all_changes("Not yet: a voter is not connected"))
+    other = world.serve(5, ScriptedNode(build_extended_status("5", "1", []), accept_all_changes()))
     with pytest.raises(Transient):
-        change(world, REMOVE, [world.at(1), world.at(5)])
+        request_change(world, REMOVE, [world.at(1), world.at(5)])
     assert other.asked == []
 
 
@@ -211,11 +224,11 @@ def test_member_list_decides_whether_a_change_succeeded_after_an_unclear_respons
     if reply == "boom":
         answers = dict.fromkeys(REPLIES, GRPCError(Status.INTERNAL, reply))
     elif reply is not None:
-        answers = dict(no(reply))
-    leader = cluster(world, answers)
-    leader.status = new("1", "1", world.members(1, 2, 3, learners=(4,)))
+        answers = dict(reject_all_changes(reply))
+    leader = start_cluster(world, answers)
+    leader.status = build_extended_status("1", "1", world.members(1, 2, 3, learners=(4,)))
     via = [world.at(1)]
-    change(world, JOIN, via, ("4", 4))
+    request_change(world, JOIN, via, ("4", 4))
     world.raft().promote("3", via)
     world.raft().remove("5", via)
     assert [call for call, _ in leader.asked] == [JOIN, PROMOTE, REMOVE]
@@ -226,54 +239,62 @@ def test_member_list_decides_whether_a_change_succeeded_after_an_unclear_respons
 
 
 def test_only_a_confirmed_list_shows_that_a_change_was_made(world: World) -> None:
-    leader = cluster(world, dict.fromkeys(REPLIES, None))
-    leader.status = new("1", "1", world.members(1, 2, 3, 4), confirmed=False)
+    leader = start_cluster(world, dict.fromkeys(REPLIES, None))
+    leader.status = build_extended_status("1", "1", world.members(1, 2, 3, 4), confirmed=False)
     with pytest.raises(Transient):
-        change(world, PROMOTE, [world.at(1)])
+        request_change(world, PROMOTE, [world.at(1)])
 
 
 def test_change_skips_an_unreachable_address_and_fails_if_no_address_is_left(
     world: World, answering: Callable[..., None]
 ) -> None:
-    leader = cluster(world, yes())
+    leader = start_cluster(world, accept_all_changes())
     answering(world.at(1))
     with blackhole(world.at(8), world.nodes.port):
-        change(world, PROMOTE, [world.at(8), world.at(1)], timeout=SILENT)
+        request_change(world, PROMOTE, [world.at(8), world.at(1)], timeout=SHORT_TIMEOUT)
         assert len(leader.asked) == 1
         with pytest.raises(
             Transient, match=r"cannot connect to port \d+ \(timed out after 0.5 s\)"
         ):
-            change(world, PROMOTE, [world.at(8)], timeout=SILENT)
+            request_change(world, PROMOTE, [world.at(8)], timeout=SHORT_TIMEOUT)
     with pytest.raises(Transient, match="no node addresses are known"):
-        change(world, PROMOTE, [])
+        request_change(world, PROMOTE, [])
 
 
 @pytest.mark.parametrize("call", [REMOVE, TRANSFER])
 def test_unimplemented_rpc_is_refused_with_the_nodes_address_and_the_rpc_name(
     world: World, call: str
 ) -> None:
-    world.serve(1, Script(old("1", leads=True), no("")), first=True)
-    status = new("2", "1", world.members(1, 2, 3))
-    world.serve(2, Script(status, no(NOT_THE_LEADER)))
-    world.serve(3, Script(old("1"), no("")), first=True)
+    world.serve(
+        1, ScriptedNode(build_original_status("1", leads=True), reject_all_changes("")), first=True
+    )
+    status = build_extended_status("2", "1", world.members(1, 2, 3))
+    world.serve(2, ScriptedNode(status, reject_all_changes(NOT_THE_LEADER)))
+    world.serve(3, ScriptedNode(build_original_status("1"), reject_all_changes("")), first=True)
     with pytest.raises(ChangeRefused) as raised:
-        change(world, call, [world.at(n) for n in (1, 2, 3)])
+        request_change(world, call, [world.at(n) for n in (1, 2, 3)])
     at = world.at(1) if call == REMOVE else world.at(3)
     assert f"{at} does not implement {call}" in str(raised.value)
     assert "docs/servers/snaketron.md" in str(raised.value)
 
 
 def test_follower_without_the_removal_rpc_does_not_cause_a_permanent_refusal(world: World) -> None:
-    world.serve(1, Script(new("1", "1", world.members(1, 2, 3)), no("Not yet: busy")))
-    world.serve(2, Script(old("1")), first=True)
+    world.serve(
+        1,
+        ScriptedNode(
+            build_extended_status("1", "1", world.members(1, 2, 3)),
+            reject_all_changes("Not yet: busy"),
+        ),
+    )
+    world.serve(2, ScriptedNode(build_original_status("1")), first=True)
     with pytest.raises(Transient):
-        change(world, REMOVE, [world.at(2), world.at(1)])
+        request_change(world, REMOVE, [world.at(2), world.at(1)])
     world.nodes.stop(world.at(1))
     with pytest.raises(Transient, match="cannot connect"):
-        change(world, REMOVE, [world.at(1), world.at(2)])
+        request_change(world, REMOVE, [world.at(1), world.at(2)])
 
 
-class Moving:
+class TransferringCluster:
     """Nodes that report node 3 as the leader instead of node 1, from 0.15 s after a transfer
     request.
 
@@ -304,7 +325,7 @@ class Moving:
 
         address = self._world.at(number)
         if first:
-            self._world.nodes.serve(address, answer, calls=FIRST)
+            self._world.nodes.serve(address, answer, calls=ORIGINAL_RPCS)
         else:
             self._world.nodes.serve(address, answer)
 
@@ -314,16 +335,18 @@ class Moving:
 
     def _status(self, number: int, first: bool) -> pb.RaftStatusResponse:
         if first:
-            return old(self._leader, leads=str(number) == self._leader, term=self._term)
+            return build_original_status(
+                self._leader, leads=str(number) == self._leader, term=self._term
+            )
         members = self._world.members(1, 2, 3)
-        return new(str(number), self._leader, members, term=self._term)
+        return build_extended_status(str(number), self._leader, members, term=self._term)
 
 
 @pytest.mark.parametrize("lost", [False, True])
 def test_leadership_transfer_is_sent_to_the_leader_once_even_if_the_response_is_lost(
     world: World, lost: bool
 ) -> None:
-    moving = Moving(world, reply=None if lost else yes()[TRANSFER])
+    moving = TransferringCluster(world, reply=None if lost else accept_all_changes()[TRANSFER])
     for number in (1, 2, 3):
         moving.serve(number)
     raft = world.raft()
@@ -341,7 +364,7 @@ def test_leadership_transfer_is_sent_to_the_leader_once_even_if_the_response_is_
 def test_transfer_is_sent_to_the_target_when_the_leader_has_only_the_original_api(
     world: World,
 ) -> None:
-    moving = Moving(world, reply=yes()[TRANSFER])
+    moving = TransferringCluster(world, reply=accept_all_changes()[TRANSFER])
     for number in (1, 2, 3):
         moving.serve(number, first=number < 3)
     raft = world.raft(("1", 1), ("2", 2))
@@ -352,32 +375,39 @@ def test_transfer_is_sent_to_the_target_when_the_leader_has_only_the_original_ap
 def test_acknowledged_transfer_raises_transient_if_the_leader_does_not_change(
     world: World, answering: Callable[..., None]
 ) -> None:
-    moving = Moving(world, reply=yes()[TRANSFER], moves=False)
+    moving = TransferringCluster(world, reply=accept_all_changes()[TRANSFER], moves=False)
     for number in (1, 2, 3):
         moving.serve(number)
         answering(world.at(number))
     with pytest.raises(Transient, match=f"{world.at(1)} reported success, but"):
-        change(world, TRANSFER, [world.at(n) for n in (1, 2, 3)], timeout=SILENT)
+        request_change(world, TRANSFER, [world.at(n) for n in (1, 2, 3)], timeout=SHORT_TIMEOUT)
 
 
 def test_leadership_does_not_go_to_a_node_that_does_not_answer(world: World) -> None:
-    leader = cluster(world, yes())
+    leader = start_cluster(world, accept_all_changes())
     world.nodes.stop(world.at(3))
     with pytest.raises(Transient, match=f"{world.at(3)}: cannot connect"):
-        change(world, TRANSFER, [world.at(1), world.at(2)])
+        request_change(world, TRANSFER, [world.at(1), world.at(2)])
     assert leader.asked == []
 
 
 def test_leadership_transfer_raises_transient_when_no_leader_responds(world: World) -> None:
-    world.serve(2, Script(new("2", "1", world.members(1, 2, 3)), yes()))
+    world.serve(
+        2,
+        ScriptedNode(build_extended_status("2", "1", world.members(1, 2, 3)), accept_all_changes()),
+    )
     with pytest.raises(Transient, match="Cannot transfer leadership to node 3: "):
-        change(world, TRANSFER, [world.at(2)])
+        request_change(world, TRANSFER, [world.at(2)])
 
 
 def test_transfer_is_not_sent_to_a_non_member_that_leads_in_a_higher_term(world: World) -> None:
     """Node 5 has formed its own cluster, so the adapter uses the leader that the members report."""
-    leader = cluster(world, no("Not yet: busy"))
-    stranger = world.serve(5, Script(old("5", leads=True, term=9), yes()), first=True)
+    leader = start_cluster(world, reject_all_changes("Not yet: busy"))
+    stranger = world.serve(
+        5,
+        ScriptedNode(build_original_status("5", leads=True, term=9), accept_all_changes()),
+        first=True,
+    )
     with pytest.raises(Transient, match=f"{world.at(1)} returned 'Not yet: busy'"):
-        change(world, TRANSFER, [world.at(n) for n in (5, 1, 2, 3)])
+        request_change(world, TRANSFER, [world.at(n) for n in (5, 1, 2, 3)])
     assert (len(leader.asked), stranger.asked) == (1, [])

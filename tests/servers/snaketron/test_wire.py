@@ -33,21 +33,21 @@ from quorumshift.domain.cluster.observation import (
 )
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.servers.snaketron import game_relay_pb2 as pb
-from tests.sample import SETTINGS, wired
-from tests.servers.snaketron.nodes import Script
-from tests.servers.snaketron.world import World, new
+from tests.sample import SETTINGS, build_raft_client
+from tests.servers.snaketron.nodes import ScriptedNode
+from tests.servers.snaketron.world import World, build_extended_status
 
 ROOT = Path(__file__).parents[3]
 RELAY = ROOT / "quorumshift" / "servers" / "snaketron"
 SERVICE = "game_relay.GameRelay"
 
 
-def text(number: int, value: str) -> bytes:
+def encode_string_field(number: int, value: str) -> bytes:
     """Encode a protobuf string field of less than 128 bytes."""
     return bytes([number << 3 | 2, len(value)]) + value.encode()
 
 
-FIRST_STATUS = (
+ORIGINAL_STATUS = (
     b"\x08\x01"  # 1 is_leader: true
     b"\x12\x012"  # 2 leader_id: "2"
     b"\x1a\x0e10.0.0.2:50051"  # 3 leader_addr
@@ -62,7 +62,7 @@ LEARNER = (
 )
 VOTER = b"\x0a\x012\x12\x0e10.0.0.2:50051"
 STATUS = (
-    FIRST_STATUS + b"\x3a\x012"  # 7 node_id: "2"
+    ORIGINAL_STATUS + b"\x3a\x012"  # 7 node_id: "2"
     b"\x42"
     + bytes([len(VOTER)])
     + VOTER  # 8 members, one by one
@@ -76,7 +76,7 @@ MEMBERS = [
     pb.RaftMember(node_id="2", grpc_addr="10.0.0.2:50051"),
     pb.RaftMember(node_id="17", grpc_addr="10.0.0.3:50051", is_learner=True),
 ]
-FIRST_FIELDS: dict[str, Any] = {
+ORIGINAL_FIELDS: dict[str, Any] = {
     "is_leader": True,
     "leader_id": "2",
     "leader_addr": "10.0.0.2:50051",
@@ -87,10 +87,10 @@ FIRST_FIELDS: dict[str, Any] = {
 GOLDEN: list[tuple[Message, bytes]] = [
     (pb.Empty(), b""),
     (pb.RaftStatusResponse(), b""),
-    (pb.RaftStatusResponse(**FIRST_FIELDS), FIRST_STATUS),
+    (pb.RaftStatusResponse(**ORIGINAL_FIELDS), ORIGINAL_STATUS),
     (
         pb.RaftStatusResponse(
-            **FIRST_FIELDS,
+            **ORIGINAL_FIELDS,
             node_id="2",
             members=MEMBERS,
             members_confirmed=True,
@@ -145,7 +145,7 @@ def world() -> Iterator[World]:
         yield world
 
 
-class Bytes:
+class RawGrpcioServer:
     """A grpcio server that exchanges raw bytes, without using the generated messages.
 
     ``replies``: the response for each RPC. Other RPCs are unimplemented.
@@ -178,11 +178,11 @@ class Bytes:
 def test_adapter_works_with_a_grpcio_server_that_has_the_original_api(world: World) -> None:
     address = world.at(2)
     replies = {
-        "GetRaftStatus": FIRST_STATUS,
+        "GetRaftStatus": ORIGINAL_STATUS,
         "RequestJoinAsLearner": b"\x08\x01",
         "RequestPromotion": b"\x12\x0eNot the leader",
     }
-    with contextlib.closing(Bytes(f"{address}:{world.nodes.port}", replies)) as node:
+    with contextlib.closing(RawGrpcioServer(f"{address}:{world.nodes.port}", replies)) as node:
         raft = world.raft(("2", 2), ("17", 3))
         view = raft.observe([address])
         assert view.membership is MemberListSource.INFERRED
@@ -192,7 +192,7 @@ def test_adapter_works_with_a_grpcio_server_that_has_the_original_api(world: Wor
         node.asked.clear()
         raft.admit(world.at(3), [address])
         at = f"{world.at(3)}:{world.nodes.port}"
-        assert node.asked == [("RequestJoinAsLearner", b"\x0a\x0217" + text(2, at))]
+        assert node.asked == [("RequestJoinAsLearner", b"\x0a\x0217" + encode_string_field(2, at))]
         with pytest.raises(Transient, match="Not the leader"):
             raft.promote("17", [address])
         assert node.asked[1] == ("RequestPromotion", b"\x0a\x0217")
@@ -210,7 +210,7 @@ def test_adapter_works_with_a_grpcio_server_that_has_the_extended_api(world: Wor
         "RequestRemoval": b"\x08\x01",
         "RequestLeadershipTransfer": b"\x12\x15Only a voter can lead",
     }
-    with contextlib.closing(Bytes(f"{address}:{world.nodes.port}", replies)) as node:
+    with contextlib.closing(RawGrpcioServer(f"{address}:{world.nodes.port}", replies)) as node:
         raft = world.raft()
         view = raft.observe([address])
         assert view.membership is MemberListSource.CONFIRMED
@@ -230,7 +230,7 @@ def test_adapter_works_with_a_grpcio_server_that_has_the_extended_api(world: Wor
         ]
 
 
-FIRST_CONTRACT = """
+ORIGINAL_PROTO = """
 syntax = "proto3";
 package game_relay;
 message Empty {}
@@ -253,7 +253,7 @@ message PromotionResponse { bool promoted = 1; string reason = 2; }
 def first_contract(tmp_path: Path) -> Callable[[str], type[Message]]:
     """A function that returns the original API's message classes by name, from a separate
     descriptor pool."""
-    (tmp_path / "first.proto").write_text(FIRST_CONTRACT)
+    (tmp_path / "first.proto").write_text(ORIGINAL_PROTO)
     out = tmp_path / "first.bin"
     options = ["protoc", f"-I{tmp_path}", f"--descriptor_set_out={out}", "first.proto"]
     assert protoc.main(options) == 0
@@ -272,10 +272,10 @@ def first_contract(tmp_path: Path) -> Callable[[str], type[Message]]:
 def test_grpcio_client_of_the_original_api_works_with_an_extended_api_node(
     world: World, first_contract: Callable[[str], type[Message]]
 ) -> None:
-    status = new("2", "2", MEMBERS, connections=9)
+    status = build_extended_status("2", "2", MEMBERS, connections=9)
     script = world.serve(
         2,
-        Script(
+        ScriptedNode(
             status,
             {
                 "RequestJoinAsLearner": pb.JoinAsLearnerResponse(accepted=True),
@@ -328,4 +328,6 @@ def test_generated_protobuf_modules_match_the_output_of_make_proto(
 def test_adapter_connects_to_the_configured_raft_port(world: World) -> None:
     """No server is running, so the port appears in the connection error."""
     chosen = replace(SETTINGS, dialect="snaketron")
-    assert f"port {chosen.raft_port} " in wired(chosen).observe([world.at(1)]).unknown[0]
+    assert (
+        f"port {chosen.raft_port} " in build_raft_client(chosen).observe([world.at(1)]).unknown[0]
+    )

@@ -18,17 +18,17 @@ from awsstage.core.block import take_block
 from quorumshift.servers.snaketron import game_relay_pb2 as pb
 from quorumshift.servers.snaketron.control import SnaketronRaft
 from quorumshift.servers.snaketron.view import RegisteredServers, Server
-from tests.servers.snaketron.nodes import FIRST, RelayNodes, Script, member
+from tests.servers.snaketron.nodes import ORIGINAL_RPCS, RelayNodes, ScriptedNode, build_member
 
 TIMEOUT = 10.0
 """For nodes that are expected to respond, so that a busy machine doesn't cause a timeout."""
-SILENT = 0.5
+SHORT_TIMEOUT = 0.5
 """For nodes that never respond."""
 NOT_UP = GRPCError(Status.UNAVAILABLE, "raft is not initialized")
 
 
 @dataclass
-class Rows:
+class FakeServersTable:
     """A ``servers`` table with fixed rows. If ``error`` is set, reading the table raises it."""
 
     servers_: tuple[Server, ...] = ()
@@ -60,16 +60,16 @@ class World:
         table = self.table(*rows) if rows else None
         return SnaketronRaft(self.nodes.port, timeout, table)
 
-    def table(self, *rows: tuple[str, int]) -> Rows:
+    def table(self, *rows: tuple[str, int]) -> FakeServersTable:
         """Return a ``servers`` table. The row ``("7", 2)`` registers Raft ID 7 at node 2's
         address."""
-        return Rows(tuple(Server(raft_id, self.at(n), "active") for raft_id, n in rows))
+        return FakeServersTable(tuple(Server(raft_id, self.at(n), "active") for raft_id, n in rows))
 
-    def serve(self, number: int, script: Script, *, first: bool = False) -> Script:
+    def serve(self, number: int, script: ScriptedNode, *, first: bool = False) -> ScriptedNode:
         """Start node ``number``, and return its script. With ``first``, the node has only the
         original API."""
         if first:
-            self.nodes.serve(self.at(number), script, calls=FIRST)
+            self.nodes.serve(self.at(number), script, calls=ORIGINAL_RPCS)
         else:
             self.nodes.serve(self.at(number), script)
         return script
@@ -78,7 +78,7 @@ class World:
         """Return a member list of these voters and learners. Each member's ID is its node
         number."""
         return [
-            member(str(number), self.at(number), learner=number in learners)
+            build_member(str(number), self.at(number), learner=number in learners)
             for number in (*numbers, *learners)
         ]
 
@@ -88,7 +88,7 @@ class World:
             self.nodes.close()
 
 
-def old(
+def build_original_status(
     leader: str = "", *, leads: bool = False, term: int = 3, last: int = 20, applied: int = 20
 ) -> pb.RaftStatusResponse:
     """Return a status of the original API. ``leads`` is whether the node itself is the leader."""
@@ -102,7 +102,7 @@ def old(
     )
 
 
-def new(
+def build_extended_status(
     node_id: str,
     leader: str,
     members: list[pb.RaftMember],
@@ -114,7 +114,7 @@ def new(
 ) -> pb.RaftStatusResponse:
     """Return a status of the extended API. The node leads if ``node_id`` equals ``leader``, and by
     default only a leader's list is confirmed."""
-    status = old(leader, leads=node_id == leader, term=term, applied=applied)
+    status = build_original_status(leader, leads=node_id == leader, term=term, applied=applied)
     status.node_id = node_id
     status.members.extend(members)
     status.members_confirmed = (node_id == leader) if confirmed is None else confirmed

@@ -23,14 +23,14 @@ from quorumshift.domain.cluster.observation import MemberListSource
 from quorumshift.servers.vault import KIND
 from quorumshift.servers.vault.client import RAFT, VaultClient
 from quorumshift.servers.vault.control import VaultRaft
-from tests.servers.bench import leader, persist, until
+from tests.servers.bench import find_agreed_leader, retry_while_transient, until
 
 OLD, NEW = "1.21.4", "2.0.1"
 TLS_NAME = "vault.example"
 POLICY = starter.build_files("vault", "vault")["policy.hcl"].decode()
 
 
-def program(version=""):
+def find_vault_binary(version=""):
     """Return the path of Vault's binary, or skip the test if it is missing."""
     folder = Path(os.environ.get("QUORUMSHIFT_TEST_SERVERS", ""), f"vault-{version}", "bin")
     path = shutil.which("vault", path=folder if version else None)
@@ -48,7 +48,7 @@ class VaultBench:
         ``secured``: enable TLS with client certificates.
         ``header``: make the nodes report their IDs in a response header.
         """
-        program(version)
+        find_vault_binary(version)
         self._endpoint, self._directory, self._version = world.endpoint, directory, version
         self.key = world.client("kms").create_key()["KeyMetadata"]["KeyId"]
         self._block, self._spawner, self._processes = take_block(), Spawner(), {}
@@ -74,7 +74,9 @@ class VaultBench:
 
     def join(self, *addresses):
         for address in addresses:
-            persist(self, lambda address=address: self.control.admit(address, self.voters))
+            retry_while_transient(
+                self, lambda address=address: self.control.admit(address, self.voters)
+            )
         self.wait_healthy(*self.voters, *addresses)
 
     def wait_healthy(self, *addresses):
@@ -89,7 +91,7 @@ class VaultBench:
                 len(healthy_nodes) == len(addresses)
                 and view.membership is MemberListSource.CONFIRMED
             )
-            return all_healthy and leader(view) is not None
+            return all_healthy and find_agreed_leader(view) is not None
 
         until(self, "healthy voters", healthy)
 
@@ -162,7 +164,7 @@ class VaultBench:
             disk.mkdir(parents=True, exist_ok=True)
             (disk / "vault.hcl").write_text(self._configuration(address, disk, seal))
             self._processes[address] = self._spawner.program(
-                [program(version or self._version), "server", "-config=vault.hcl"],
+                [find_vault_binary(version or self._version), "server", "-config=vault.hcl"],
                 {**NO_ACCOUNT, **CREDENTIALS, "AWS_REGION": REGION, "HOME": str(disk), **variables},
                 self._directory / f"{address}.log",
                 disk,

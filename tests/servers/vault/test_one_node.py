@@ -15,9 +15,9 @@ from quorumshift.domain.cluster.observation import MemberListSource
 from quorumshift.domain.errors import ChangeRefused, SnapshotFailed
 from quorumshift.servers.vault.client import RAFT, VaultClient
 from quorumshift.servers.vault.config import Login
-from tests.servers.bench import ids, leader, until
-from tests.servers.restore_script import script
-from tests.servers.vault.cluster import POLICY, TLS_NAME, VaultBench, program
+from tests.servers.bench import find_agreed_leader, get_ids_by_address, until
+from tests.servers.restore_script import build_restore_script
+from tests.servers.vault.cluster import POLICY, TLS_NAME, VaultBench, find_vault_binary
 
 slow = pytest.mark.slow
 
@@ -37,7 +37,7 @@ def fresh(world, tmp_path):
         yield bench
 
 
-def without(text):
+def make_policy_without(text):
     return "\n".join(line for line in POLICY.splitlines() if text not in line)
 
 
@@ -46,7 +46,7 @@ def without(text):
 def test_minimal_policy_is_enough_to_confirm_the_member_list_over_tls(bench):
     view = bench.control.observe([*bench.voters, bench.spare(9)])
     assert (view.membership, view.unknown, view.unsupported) == (MemberListSource.CONFIRMED, (), ())
-    assert leader(view) == bench.voters[0]
+    assert find_agreed_leader(view) == bench.voters[0]
 
 
 @slow
@@ -54,7 +54,10 @@ def test_missing_invalid_or_underprivileged_token_is_refused_with_the_reason(ben
     for token, refusal in (
         ("", "requires a token"),
         ("not-a-token", "rejected the token .*invalid token"),
-        (bench.token_with(without("remove-peer")), f"missing .*: update on {RAFT}/remove-peer\\."),
+        (
+            bench.token_with(make_policy_without("remove-peer")),
+            f"missing .*: update on {RAFT}/remove-peer\\.",
+        ),
         (bench.token_with(POLICY.replace(', "sudo"', "")), "missing .*: sudo on sys/step-down\\."),
         (bench.token_with(POLICY, no_default_policy=True), "has the default policy"),
     ):
@@ -64,7 +67,7 @@ def test_missing_invalid_or_underprivileged_token_is_refused_with_the_reason(ben
         assert not token or token not in repr(view)
         with pytest.raises(ChangeRefused, match=refusal):
             control.remove("anybody", bench.voters)
-    reader = bench.client(bench.token_with(without("remove-peer")))
+    reader = bench.client(bench.token_with(make_policy_without("remove-peer")))
     assert bench.raft(reader, managed=False).observe(bench.voters).unsupported == ()
 
 
@@ -118,7 +121,7 @@ def test_missing_tls_or_untrusted_certificate_is_reported(bench):
 @slow
 def test_duplicate_node_id_different_seal_and_separate_cluster_are_detected(bench):
     twin, shamir, foreign = map(bench.spare, range(3))
-    members = ids(bench.control.observe(bench.voters))
+    members = get_ids_by_address(bench.control.observe(bench.voters))
     bench.boot(twin, VAULT_RAFT_NODE_ID=members[bench.voters[0]])
     bench.boot(shamir, seal="shamir")
     bench.boot(foreign)
@@ -130,7 +133,7 @@ def test_duplicate_node_id_different_seal_and_separate_cluster_are_detected(benc
         with pytest.raises(ChangeRefused, match=why):
             bench.control.admit(address, bench.voters)
     bench.crash(twin, shamir)
-    assert ids(bench.control.observe(bench.voters)) == members
+    assert get_ids_by_address(bench.control.observe(bench.voters)) == members
 
 
 @slow
@@ -145,7 +148,7 @@ def test_raft_check_joins_and_removes_a_spare_over_tls(bench, tmp_path, capsys):
     words = ["raft", "check", *(f"https://{one}:8200" for one in bench.voters), "--dialect=vault"]
     words += [f"--secret-file={tmp_path}/secret.json", f"--tls-name={TLS_NAME}"]
     assert main([*words, "--change", f"--spare={spare}"]) == 0, capsys.readouterr().out
-    assert set(ids(bench.control.observe(bench.voters))) == set(bench.voters)
+    assert set(get_ids_by_address(bench.control.observe(bench.voters))) == set(bench.voters)
 
 
 @slow
@@ -159,14 +162,14 @@ def test_a_snapshot_restores_into_a_new_cluster_and_a_sealed_vault_is_refused(
     saved = tmp_path / "snapshot.db"
     saved.write_bytes(b"".join(fresh.client(fresh.token).snapshot(at, 30)))
     with pytest.raises(SnapshotFailed, match=f"rejected the token for {RAFT}/snapshot"):
-        list(fresh.client(fresh.token_with(without("raft/snapshot"))).snapshot(at, 30))
+        list(fresh.client(fresh.token_with(make_policy_without("raft/snapshot"))).snapshot(at, 30))
     with contextlib.closing(VaultBench(world, tmp_path / "new", header=False)) as new:
         new.key = fresh.key
         new.found(1)
         (target,) = new.voters
         variables = {"VAULT_ADDR": f"http://{target}:8200", "HOME": str(tmp_path)}
         variables["VAULT_TOKEN"] = new.root.access.known.token
-        command = [program(), *script("vault").split()[1:]]
+        command = [find_vault_binary(), *build_restore_script("vault").split()[1:]]
         subprocess.run(command, cwd=tmp_path, env=variables, check=True, capture_output=True)
         new.root, new.control = fresh.root, fresh.control  # the old cluster's tokens count now
         until(new, "the saved value", lambda: new.read("key", target) == "saved")

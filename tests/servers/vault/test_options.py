@@ -10,7 +10,7 @@ import pytest
 
 from quorumshift.domain.cluster.observation import MemberListSource
 from quorumshift.servers.vault.client import RAFT
-from tests.servers.bench import ids, leader, until
+from tests.servers.bench import find_agreed_leader, get_ids_by_address, until
 from tests.servers.vault.cluster import VaultBench
 
 pytestmark = pytest.mark.slow
@@ -26,7 +26,7 @@ def test_disconnected_standby_is_detected_even_with_redacted_addresses(bench):
     bench.listener_options = "redact_addresses = true\nredact_cluster_name = true"
     bench.found()
     view = bench.control.observe(bench.voters)
-    active = leader(view)
+    active = find_agreed_leader(view)
     standby, cut_off = (one for one in bench.voters if one != active)
     bench.crash(cut_off)
     bench.listener_options += (
@@ -37,10 +37,10 @@ def test_disconnected_standby_is_detected_even_with_redacted_addresses(bench):
 
     reports = bench.control.observe(bench.voters).reports
 
-    follows = {at: one.leader == ids(view)[active] for at, one in reports.items()}
+    follows = {at: one.leader == get_ids_by_address(view)[active] for at, one in reports.items()}
     assert follows == {active: True, standby: True, cut_off: False}
 
-    bench.admin(f"{RAFT}/remove-peer", {"server_id": ids(view)[cut_off]})
+    bench.admin(f"{RAFT}/remove-peer", {"server_id": get_ids_by_address(view)[cut_off]})
     (seen,) = bench.control.observe(bench.voters).warnings
     assert seen == f"{cut_off} was removed from the cluster but is still running"
 

@@ -24,23 +24,23 @@ from quorumshift.adapters.connection import CallFailed, Deadline
 from quorumshift.domain.cluster.observation import RaftRole
 from quorumshift.servers.zookeeper.client import ZooKeeperClient
 from quorumshift.servers.zookeeper.control import ZooKeeperRaft
-from tests.servers.bench import ids, leader, persist, until
-from tests.servers.etcd.strangers import listening
+from tests.servers.bench import find_agreed_leader, get_ids_by_address, retry_while_transient, until
+from tests.servers.etcd.fake_servers import run_fake_server
 
 PORT = 2181
 ROOT = Path(__file__).parents[3]
 PATH = f"{os.environ['PATH']}:/usr/share/zookeeper/bin"
 SERVER = shutil.which("zkServer.sh", path=PATH) or ""
-CHEAP = {
+SMALL_JVM_ENVIRONMENT = {
     "JVMFLAGS": "-Xmx64m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -XX:-UsePerfData "
     "-Djdk.net.hosts.file=/etc/hosts",  # avoids DNS lookups
     "JMXDISABLE": "true",
 }
-DYNAMIC = ("reconfigEnabled=true", "skipACL=yes")
+RECONFIG_OPTIONS = ("reconfigEnabled=true", "skipACL=yes")
 needs_zookeeper = pytest.mark.skipif(not SERVER, reason="zkServer.sh is not installed")
 
 
-def whole_class_path(release=""):
+def build_class_path_environment(release=""):
     """Return the variables that add the jars that Debian's script lacks for TLS and the
     AdminServer.
 
@@ -93,7 +93,7 @@ class Ensemble:
     def wait_whole(self):
         def whole():
             view = self.control.observe(self.voters)
-            return set(view.reports) >= set(self.voters) and leader(view) is not None
+            return set(view.reports) >= set(self.voters) and find_agreed_leader(view) is not None
 
         until(self, "all voters under one leader", whole)
 
@@ -112,7 +112,7 @@ class Ensemble:
         self._processes[address] = self._spawner.python(
             "tests.servers.etcd.process",
             *(SERVER, "start-foreground", str(self.directory / address / "zoo.cfg")),
-            env={**os.environ, **CHEAP},
+            env={**os.environ, **SMALL_JVM_ENVIRONMENT},
             log=self.directory / f"{address}.log",
             cwd=ROOT,
         )
@@ -125,14 +125,18 @@ class Ensemble:
             elif address in self.voters:
                 self.start(address)
         running = [host for host, process in self._processes.items() if process.poll() is None]
-        until(self, "a leader", lambda: leader(self.control.observe(running)) is not None)
+        until(
+            self, "a leader", lambda: find_agreed_leader(self.control.observe(running)) is not None
+        )
         view = self.control.observe(running)
         voters = [member.address for member in view.members if member.role is RaftRole.VOTER]
-        self.voters = tuple(sorted(voters, key=lambda host: host != leader(view))[:3])
+        self.voters = tuple(sorted(voters, key=lambda host: host != find_agreed_leader(view))[:3])
         self.wait_whole()
-        for address, raft_id in ids(view).items():
+        for address, raft_id in get_ids_by_address(view).items():
             if address not in self.voters:
-                persist(self, lambda member_id=raft_id: self.control.remove(member_id, self.voters))
+                retry_while_transient(
+                    self, lambda member_id=raft_id: self.control.remove(member_id, self.voters)
+                )
         for address in set(running) - set(self.voters):
             self.crash(address)
         self._used += 6
@@ -202,7 +206,7 @@ class Ensemble:
 
     def answer_at(self, address, talk):
         """Run a fake server at ``address``, which passes each connection to ``talk``."""
-        self._exits.enter_context(listening(address, talk, port=PORT))
+        self._exits.enter_context(run_fake_server(address, talk, port=PORT))
 
     def write(self, key, value, via):
         try:

@@ -1,13 +1,13 @@
 """Runs real ZooKeeper servers through the launcher, as ECS tasks would."""
 
 from quorumshift import starter
-from tests.launcher.tasks import PYTHON, Launchers
+from tests.launcher.tasks import PYTHON, LauncherFleet
 from tests.rehearsal.fleet import until
-from tests.servers.bench import leader
-from tests.servers.zookeeper.cluster import CHEAP, PATH, PORT
+from tests.servers.bench import find_agreed_leader
+from tests.servers.zookeeper.cluster import PATH, PORT, SMALL_JVM_ENVIRONMENT
 
 
-class Tasks(Launchers):
+class ZooKeeperTasks(LauncherFleet):
     def __init__(self, directory):
         super().__init__(directory)
         self.launcher.write_bytes(starter.build_launcher("zookeeper"))
@@ -16,7 +16,7 @@ class Tasks(Launchers):
         ports = {"QUORUMSHIFT_RAFT_PORT": str(PORT), "QUORUMSHIFT_PEER_PORT": "2888"}
         environment = {
             **variables,
-            **CHEAP,
+            **SMALL_JVM_ENVIRONMENT,
             **ports,
             "PATH": PATH,
             "FLEET": str(self.world.directory),
@@ -29,5 +29,7 @@ class Tasks(Launchers):
         """Bootstrap a three-node ensemble, and return its addresses once it has a leader."""
         addresses = [self.start(**environment) for _ in range(3)]
         self.bootstrap()
-        until(lambda: len((view := raft.observe(addresses)).reports) == 3 and leader(view))
+        until(
+            lambda: len((view := raft.observe(addresses)).reports) == 3 and find_agreed_leader(view)
+        )
         return addresses

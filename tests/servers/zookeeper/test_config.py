@@ -11,7 +11,7 @@ from tests.engines.rolling.accounts import RollingAccount
 SERVERS = "server.1=a:2888:3888;2181 server.2=b:2888:3888;2181 server.3=c:2888:3888;2181"
 
 
-def container(image="zookeeper:3.8.4", health=(), **variables):
+def make_container(image="zookeeper:3.8.4", health=(), **variables):
     merged = {"ZOO_MY_ID": "2", "ZOO_SERVERS": SERVERS} | variables
     environment = [{"name": name, "value": value} for name, value in merged.items() if value]
     return {"image": image, "environment": environment, "healthCheck": {"command": health}}
@@ -20,22 +20,23 @@ def container(image="zookeeper:3.8.4", health=(), **variables):
 @pytest.mark.parametrize(
     ("new", "seen", "refuses"),
     [
-        (container("docker.io/library/zookeeper:3.9.4-jre-17"), "", False),
-        (container("ours/zookeeper:v7"), "", False),
-        (container(ZOO_SERVERS=f"{SERVERS} server.4=d:2888:3888:observer"), "", False),
-        (container("zookeeper:3.4.14"), "ZooKeeper 3.4", True),
-        (container("zookeeper:3.10"), "skips a version", False),
-        (container("zookeeper:3.7"), "downgrade", False),
-        (container(ZOO_MY_ID=""), "ZOO_MY_ID was 2 and is now not set", True),
-        (container(ZOO_SERVERS=""), "to an empty list", True),
-        (container(health=["CMD", "zkServer.sh", "status"]), "ECS stops all", False),
+        (make_container("docker.io/library/zookeeper:3.9.4-jre-17"), "", False),
+        (make_container("ours/zookeeper:v7"), "", False),
+        (make_container(ZOO_SERVERS=f"{SERVERS} server.4=d:2888:3888:observer"), "", False),
+        (make_container("zookeeper:3.4.14"), "ZooKeeper 3.4", True),
+        (make_container("zookeeper:3.10"), "skips a version", False),
+        (make_container("zookeeper:3.7"), "downgrade", False),
+        (make_container(ZOO_MY_ID=""), "ZOO_MY_ID was 2 and is now not set", True),
+        (make_container(ZOO_SERVERS=""), "to an empty list", True),
+        (make_container(health=["CMD", "zkServer.sh", "status"]), "ECS stops all", False),
     ],
 )
 def test_container_check_reports_risky_versions_ids_server_lists_and_health_checks(
     new, seen, refuses
 ):
     found = [
-        (seen in one.seen, one.blocks_deployment) for one in KIND.check_container(new, container())
+        (seen in one.seen, one.blocks_deployment)
+        for one in KIND.check_container(new, make_container())
     ]
     assert found == [(True, refuses)] * bool(seen)
 

@@ -17,24 +17,24 @@ from quorumshift.launcher.task import CA, CA_KEY, LaunchError
 from quorumshift.servers.zookeeper.client import ZooKeeperClient
 from quorumshift.servers.zookeeper.control import ZooKeeperRaft
 from quorumshift.servers.zookeeper.launcher.member import MemberList, read_options
-from tests.rehearsal.fleet import control, until
-from tests.servers.bench import ids
-from tests.servers.zookeeper.cluster import PORT, needs_zookeeper, whole_class_path
-from tests.servers.zookeeper.launched_tasks import Tasks
+from tests.rehearsal.fleet import post_to_control_port, until
+from tests.servers.bench import get_ids_by_address
+from tests.servers.zookeeper.cluster import PORT, build_class_path_environment, needs_zookeeper
+from tests.servers.zookeeper.launched_tasks import ZooKeeperTasks
 
 pytestmark = pytest.mark.extended
 
 
 @pytest.fixture
 def tasks(tmp_path):
-    with contextlib.closing(Tasks(tmp_path)) as launchers:
+    with contextlib.closing(ZooKeeperTasks(tmp_path)) as launchers:
         yield launchers
 
 
-def join(raft, address, via):
+def join_as_voter(raft, address, via):
     """Add and promote a node, and return its ID once it is a voter."""
     raft.admit(address, via)
-    raft_id = ids(raft.observe(via))[address]
+    raft_id = get_ids_by_address(raft.observe(via))[address]
 
     def votes():
         with contextlib.suppress(Transient):
@@ -52,13 +52,13 @@ def test_task_waits_to_be_added_and_rejoins_with_a_new_id_after_removal(tasks):
     raft = ZooKeeperRaft(ZooKeeperClient(PORT))
     via = tasks.found(raft, ZOO_CFG_EXTRA="skipACL=yes")
     new = tasks.start(ZOO_CFG_EXTRA="skipACL=yes")
-    until(lambda: control(new, "/member")[1].get("fresh") is False)
-    assert not control(new, "/member")[1]["data"]
+    until(lambda: post_to_control_port(new, "/member")[1].get("fresh") is False)
+    assert not post_to_control_port(new, "/member")[1]["data"]
 
-    first = join(raft, new, via)
+    first = join_as_voter(raft, new, via)
     raft.remove(first, via)
     tasks.says(new, "its local data has been deleted")
-    assert join(raft, new, via) != first
+    assert join_as_voter(raft, new, via) != first
     written = [one.read_text() for one in tasks.world.directory.glob("task-*/zookeeper/zoo.cfg")]
     assert ["forceSnapshotSync=true" in one for one in written] == [True] * 4
 
@@ -85,7 +85,7 @@ def test_membership_changes_over_tls_need_only_write_access_to_the_config_znode(
     secrets["ZOO_SUPER_DIGEST"] = f"super:{digest}"
     # On one machine every connection comes from 127.0.0.1, which no task's certificate names.
     secrets["ZOO_CFG_EXTRA"] = "ssl.quorum.hostnameVerification=false"
-    secrets |= whole_class_path()
+    secrets |= build_class_path_environment()
     root, ours = client("super", password), ZooKeeperRaft(client("quorumshift", password))
     via = tasks.found(ZooKeeperRaft(root), **secrets)
     new = tasks.start(**secrets)
@@ -105,7 +105,7 @@ def test_membership_changes_over_tls_need_only_write_access_to_the_config_znode(
         session.call(SetACL("/zookeeper/config", acl, -1))
     previous = NodeCredentials(username="quorumshift", password=password)
     rotating = ZooKeeperRaft(client("quorumshift", "not known there yet", "", previous))
-    rotating.remove(join(ours, new, via), via)
+    rotating.remove(join_as_voter(ours, new, via), via)
     assert not any(password in tasks.log(at).read_text() for at in tasks.tasks)
 
 

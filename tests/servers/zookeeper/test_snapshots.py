@@ -19,10 +19,15 @@ from quorumshift.servers.zookeeper.client import ZooKeeperClient
 from quorumshift.servers.zookeeper.control import ZooKeeperRaft
 from quorumshift.servers.zookeeper.snapshots import AdminServer
 from tests.rehearsal.fleet import until
-from tests.servers.bench import leader
-from tests.servers.restore_script import script
-from tests.servers.zookeeper.cluster import PORT, Ensemble, needs_zookeeper, whole_class_path
-from tests.servers.zookeeper.launched_tasks import Tasks
+from tests.servers.bench import find_agreed_leader
+from tests.servers.restore_script import build_restore_script
+from tests.servers.zookeeper.cluster import (
+    PORT,
+    Ensemble,
+    build_class_path_environment,
+    needs_zookeeper,
+)
+from tests.servers.zookeeper.launched_tasks import ZooKeeperTasks
 
 pytestmark = [needs_zookeeper, pytest.mark.slow]
 ADMIN_PORT, USER = 8080, NodeCredentials(username="quorumshift", password="not-a-secret")
@@ -31,32 +36,32 @@ ENABLED = {"ZOO_ADMINSERVER_ENABLED": "true", "ZOO_CFG_EXTRA": "skipACL=yes"}
 
 @pytest.fixture
 def tasks(tmp_path):
-    with contextlib.closing(Tasks(tmp_path)) as launchers:
+    with contextlib.closing(ZooKeeperTasks(tmp_path)) as launchers:
         yield launchers
 
 
-def found(tasks, access, **variables):
+def start_ensemble(tasks, access, **variables):
     """Start an ensemble with the znode ``/saved``, and return its addresses, leader first."""
     client = ZooKeeperClient(PORT, access)
     raft = ZooKeeperRaft(client, managed=False)
     addresses = tasks.found(raft, **variables)
-    leader_address = until(lambda: leader(raft.observe(addresses)))
+    leader_address = until(lambda: find_agreed_leader(raft.observe(addresses)))
     with client.session(leader_address, Deadline(30)) as session:
         session.call(Create("/saved", b"the value", OPEN_ACL_UNSAFE, 0))
     return sorted(addresses, key=lambda address: address != leader_address)
 
 
-def snapshot(access, address):
+def download_snapshot(access, address):
     return b"".join(AdminServer(ADMIN_PORT, access).snapshot(address, 60))
 
 
 def test_snapshot_restores_data_but_its_stale_member_list_is_not_trusted(tasks, tmp_path):
-    access, variables = Access(lambda: USER), ENABLED | whole_class_path("trixie")
-    saved = snapshot(access, found(tasks, access, **variables)[0])
+    access, variables = Access(lambda: USER), ENABLED | build_class_path_environment("trixie")
+    saved = download_snapshot(access, start_ensemble(tasks, access, **variables)[0])
     (tmp_path / "new").mkdir()
     client = ZooKeeperClient(PORT, access)
     raft = ZooKeeperRaft(client)
-    with contextlib.closing(Tasks(tmp_path / "new")) as new:
+    with contextlib.closing(ZooKeeperTasks(tmp_path / "new")) as new:
         via = new.found(raft, **variables)
         security = replace(access.security, token=f"digest {USER.username}:{USER.password}")
         for address in via:
@@ -71,8 +76,8 @@ def test_snapshot_restores_data_but_its_stale_member_list_is_not_trusted(tasks, 
 
 
 def test_a_snapshot_restores_into_a_standalone_server(tasks, tmp_path, monkeypatch):
-    access, jars = Access(lambda: USER), whole_class_path("trixie")
-    saved = snapshot(access, found(tasks, access, **ENABLED, **jars)[0])
+    access, jars = Access(lambda: USER), build_class_path_environment("trixie")
+    saved = download_snapshot(access, start_ensemble(tasks, access, **ENABLED, **jars)[0])
     for name, value in jars.items():
         monkeypatch.setenv(name, value)
     with contextlib.closing(Ensemble(tmp_path / "alone", "skipACL=yes", size=1)) as alone:
@@ -86,7 +91,9 @@ def test_a_snapshot_restores_into_a_standalone_server(tasks, tmp_path, monkeypat
             "LOGIN": f"{USER.username}:{USER.password}",
             "ADMIN_URL": f"http://{at}:{ADMIN_PORT}",
         }
-        subprocess.run(["sh", "-c", script("zookeeper")], cwd=tmp_path, env=variables, check=True)
+        subprocess.run(
+            ["sh", "-c", build_restore_script("zookeeper")], cwd=tmp_path, env=variables, check=True
+        )
         assert alone.read("saved", at) == "the value"
 
 
@@ -97,22 +104,26 @@ def test_snapshot_over_tls_requires_a_user_with_all_permissions_on_the_root(task
     known = NodeCredentials(pem, *pair, USER.username, USER.password)
     access = Access(lambda: known, tls=True)
     variables = {CA: pem, CA_KEY: authority.private_key_pem.bytes().decode()}
-    variables |= ENABLED | whole_class_path("trixie")
+    variables |= ENABLED | build_class_path_environment("trixie")
     variables["ZOO_CFG_EXTRA"] = "ssl.quorum.hostnameVerification=false"
-    first = found(tasks, access, **variables)[0]
+    first = start_ensemble(tasks, access, **variables)[0]
     with ZooKeeperClient(PORT, access).session(first, Deadline(30)) as session:
         session.call(SetACL("/", [make_digest_acl(USER.username, USER.password, all=True)], -1))
 
-    assert b"the value" in snapshot(access, first)
+    assert b"the value" in download_snapshot(access, first)
     for password, why in (("wrong", "all permissions on /"), ("with space", "without spaces")):
         with pytest.raises(SnapshotFailed, match=why) as refused:
-            snapshot(Access(lambda one=password: replace(known, password=one), tls=True), first)
+            download_snapshot(
+                Access(lambda one=password: replace(known, password=one), tls=True), first
+            )
         assert password not in str(refused.value)
     with pytest.raises(Transient, match="no snapshot was saved"):
-        snapshot(Access(lambda: USER), first)
+        download_snapshot(Access(lambda: USER), first)
 
 
 def test_snapshot_from_an_older_server_reports_that_3_9_is_required(tasks):
     access = Access(lambda: USER)
     with pytest.raises(SnapshotFailed, match=r"ZooKeeper 3\.9 or later"):
-        snapshot(access, found(tasks, access, **ENABLED, **whole_class_path())[0])
+        download_snapshot(
+            access, start_ensemble(tasks, access, **ENABLED, **build_class_path_environment())[0]
+        )

@@ -8,7 +8,7 @@ from quorumshift.cli.main import main
 from quorumshift.domain.cluster.observation import MemberListSource
 from quorumshift.domain.errors import ChangeRefused
 from quorumshift.servers.zookeeper.control import ZooKeeperRaft
-from tests.servers.bench import ids, leader, until
+from tests.servers.bench import find_agreed_leader, get_ids_by_address, until
 from tests.servers.zookeeper.cluster import Ensemble, needs_zookeeper
 
 pytestmark = [needs_zookeeper, pytest.mark.slow]
@@ -28,8 +28,10 @@ def bench(tmp_path_factory):
 def test_static_ensemble_is_observed_with_confirmed_members_and_ids(bench):
     view = bench.control.observe(bench.voters)
     assert (view.membership, view.unknown, view.unsupported) == (MemberListSource.CONFIRMED, (), ())
-    assert ids(view) == dict(zip(bench.voters, ("1001", "1002", "1003"), strict=True))
-    assert {at: report.raft_id for at, report in view.reports.items()} == ids(view)
+    assert get_ids_by_address(view) == dict(
+        zip(bench.voters, ("1001", "1002", "1003"), strict=True)
+    )
+    assert {at: report.raft_id for at, report in view.reports.items()} == get_ids_by_address(view)
 
 
 def test_managed_membership_is_refused_if_reconfig_is_disabled(bench):
@@ -48,16 +50,16 @@ def test_raft_check_passes(bench, capsys):
 def test_node_listing_only_itself_is_a_separate_cluster_and_rejoins_with_the_full_list(bench):
     assert bench.write("kept", "1", bench.voters[0])
     before = bench.control.observe(bench.voters)
-    node = next(at for at in bench.voters if at != leader(before))
-    myid = ids(before)[node]
+    node = next(at for at in bench.voters if at != find_agreed_leader(before))
+    myid = get_ids_by_address(before)[node]
     for alone in ("standaloneEnabled=true", "standaloneEnabled=false"):
         bench.crash(node)
         bench.configure(node, myid, {myid: bench.lines[myid]}, alone)
         bench.start(node)
         until(bench, alone, lambda: node in bench.control.observe(bench.voters).other_cluster)
         view = bench.control.observe(bench.voters)
-        assert ids(view) == ids(before)
-        assert leader(view) == leader(before)
+        assert get_ids_by_address(view) == get_ids_by_address(before)
+        assert find_agreed_leader(view) == find_agreed_leader(before)
         assert node not in view.reports
 
     bench.crash(node)
@@ -68,7 +70,7 @@ def test_node_listing_only_itself_is_a_separate_cluster_and_rejoins_with_the_ful
 
 
 def test_a_local_session_does_not_confirm_a_leader_without_followers(bench):
-    at = leader(bench.control.observe(bench.voters))
+    at = find_agreed_leader(bench.control.observe(bench.voters))
     for other in set(bench.voters) - {at}:
         bench.freeze(other)
     assert bench.control.observe([at]).membership is MemberListSource.UNKNOWN

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import TYPE_CHECKING, Any
 
-from quorumshift_rehearsal.between_deployments.picture import End
+from quorumshift_rehearsal.between_deployments.service_state import ExpectedState
 from quorumshift_rehearsal.samples import ON_SPOT, SHORT_LOCKS
 
 if TYPE_CHECKING:  # the command shows its help without reading any configuration
@@ -62,7 +62,7 @@ class Scenario:
     about: str
     trigger: Trigger
     tasks: int
-    end: End
+    end: ExpectedState
     wanted: tuple[int, ...] = ()
     minutes: int = 60
     speed: float = 60.0
@@ -75,23 +75,30 @@ class Scenario:
         """Whether AWS is going to stop all tasks, and the guard must deploy before that."""
         return self.trigger in (Trigger.RETIRE_ALL, Trigger.DRAIN)
 
-    def overrides(self, plain: Configuration) -> dict[str, Any]:
+    def overrides(self, configuration: Configuration) -> dict[str, Any]:
         """Return the scenario's configuration overrides. They widen the auto scaling limits to
         cover every desired count, because auto scaling would otherwise undo the operator's change.
         """
         overrides = dict(self.changes)
-        if plain.scaling.enabled:
+        if configuration.scaling.enabled:
             counts = (self.tasks, *self.wanted)
-            if min(counts) < plain.scaling.minimum:
+            if min(counts) < configuration.scaling.minimum:
                 overrides["scaling.minimum"] = min(counts)
-            if max(counts) > plain.scaling.maximum:
+            if max(counts) > configuration.scaling.maximum:
                 overrides["scaling.maximum"] = max(counts)
         return overrides
 
 
 def _build_spot_scenario(name: str, description: str, trigger: Trigger) -> Scenario:
     return Scenario(
-        name, description, trigger, 3, End(3), minutes=10, speed=SPOT_SPEED, changes=ON_SPOT
+        name,
+        description,
+        trigger,
+        3,
+        ExpectedState(3),
+        minutes=10,
+        speed=SPOT_SPEED,
+        changes=ON_SPOT,
     )
 
 
@@ -99,17 +106,27 @@ SCENARIOS = {
     scenario.name: scenario
     for scenario in (
         Scenario(
-            "scale-in", "an operator scales in from 7 tasks to 3", Trigger.SCALE, 7, End(3), (3,)
+            "scale-in",
+            "an operator scales in from 7 tasks to 3",
+            Trigger.SCALE,
+            7,
+            ExpectedState(3),
+            (3,),
         ),
         Scenario(
-            "scale-out", "an operator scales out from 3 tasks to 7", Trigger.SCALE, 3, End(7), (7,)
+            "scale-out",
+            "an operator scales out from 3 tasks to 7",
+            Trigger.SCALE,
+            3,
+            ExpectedState(7),
+            (7,),
         ),
         Scenario(
             "saw-tooth",
             "an operator scales from 3 to 7 and back, twice",
             Trigger.SCALE,
             3,
-            End(3),
+            ExpectedState(3),
             (7, 3, 7, 3),
         ),
         _build_spot_scenario(
@@ -121,13 +138,15 @@ SCENARIOS = {
         _build_spot_scenario(
             "spot-two-at-once", "Spot interruption of two of three tasks", Trigger.INTERRUPT_BOTH
         ),
-        Scenario("retirement", "AWS retires the leader's task", Trigger.RETIRE, 3, End(3)),
+        Scenario(
+            "retirement", "AWS retires the leader's task", Trigger.RETIRE, 3, ExpectedState(3)
+        ),
         Scenario(
             "retirement-of-all",
             "AWS schedules every task for retirement",
             Trigger.RETIRE_ALL,
             3,
-            End(3),
+            ExpectedState(3),
             minutes=480,
         ),
         Scenario(
@@ -135,17 +154,25 @@ SCENARIOS = {
             "all EC2 instances are drained (rolling only)",
             Trigger.DRAIN,
             3,
-            End(3),
+            ExpectedState(3),
             minutes=480,
         ),
-        Scenario("replace", "an operator replaces the leader", Trigger.REPLACE, 3, End(3)),
-        Scenario("zone-lost", "the leader's Availability Zone fails", Trigger.LOSE_ZONE, 5, End(5)),
+        Scenario(
+            "replace", "an operator replaces the leader", Trigger.REPLACE, 3, ExpectedState(3)
+        ),
+        Scenario(
+            "zone-lost",
+            "the leader's Availability Zone fails",
+            Trigger.LOSE_ZONE,
+            5,
+            ExpectedState(5),
+        ),
         Scenario(
             "rebalance",
             "a failed Availability Zone recovers",
             Trigger.REBALANCE,
             5,
-            End(5, voters=3, spread=True),
+            ExpectedState(5, voters=3, spread=True),
             changes={"raft.voters": "3"},
         ),
         Scenario(
@@ -153,7 +180,7 @@ SCENARIOS = {
             "scale-in from 7 tasks to 3 while Lambda is down",
             Trigger.SCALE_UNGUARDED,
             7,
-            End(3),
+            ExpectedState(3),
             (3,),
             changes=SHORT_LOCKS,
         ),
@@ -162,7 +189,7 @@ SCENARIOS = {
             "two of three voters are lost at once",
             Trigger.LOSE_QUORUM,
             3,
-            End(3),
+            ExpectedState(3),
             speed=SPOT_SPEED,
             loses_quorum=True,
         ),
@@ -171,7 +198,7 @@ SCENARIOS = {
             "every task is lost at once",
             Trigger.LOSE_ALL,
             3,
-            End(3),
+            ExpectedState(3),
             speed=SPOT_SPEED,
             changes={"raft.snapshot_days": 1},
             loses_quorum=True,
@@ -182,7 +209,7 @@ SCENARIOS = {
             "scale-in from 7 to 3 with no EventBridge events",
             Trigger.SCALE_UNHEARD,
             7,
-            End(3),
+            ExpectedState(3),
             (3,),
         ),
     )
@@ -198,7 +225,7 @@ def parse_scenario(text: str) -> Scenario:
     raise ValueError(f"unknown scenario {text!r}; {suggestion}choose one of {', '.join(SCENARIOS)}")
 
 
-def table() -> str:
+def format_scenario_table() -> str:
     """List the scenarios for ``--help``, one per line, within 80 columns."""
     lines = ["scenarios for --between:"]
     lines += [f"  {name:<29}{scenario.about}" for name, scenario in SCENARIOS.items()]

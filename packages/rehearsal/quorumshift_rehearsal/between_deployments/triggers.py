@@ -16,12 +16,12 @@ from quorumshift.domain.cluster.observation import Replacement
 from quorumshift.domain.recovery.quorum_recovery import RecoveryDecision
 from quorumshift.states import SAVE_SNAPSHOT
 from quorumshift.usecases.reconciling import NodeReplacer
-from quorumshift_rehearsal.between_deployments.picture import Picture, Task
 from quorumshift_rehearsal.between_deployments.scenarios import Scenario, Trigger
-from quorumshift_rehearsal.function_outage import without_functions
+from quorumshift_rehearsal.between_deployments.service_state import ServiceState, Task
+from quorumshift_rehearsal.function_outage import lambda_outage
 from quorumshift_rehearsal.recovering import recover
 from quorumshift_rehearsal.running import RunningService
-from quorumshift_rehearsal.scaling import scale
+from quorumshift_rehearsal.scaling import set_desired_count
 from quorumshift_rehearsal.waiting import wait_for
 
 PAUSE_SECONDS = 600.0
@@ -33,7 +33,7 @@ WEEK_SECONDS = 7 * 86_400
 SHORT_NOTICE_SECONDS = 6 * 3600
 """The notice with one service per node. Given more, the guard would wait for hours between
 restarts, and a rehearsal can't speed up the guard's clock."""
-LEADER_SECONDS = 10.0
+LEADER_TIMEOUT_SECONDS = 10.0
 
 
 class Triggers:
@@ -43,20 +43,20 @@ class Triggers:
     ``ending``: the addresses of the tasks that the event is expected to stop.
     """
 
-    def __init__(self, now: RunningService, seen: Callable[[], Picture]) -> None:
+    def __init__(self, service: RunningService, read_state: Callable[[], ServiceState]) -> None:
         self.at = 0.0
         self.ending: frozenset[str] = frozenset()
-        self._world = now.world
-        self._configuration = now.configuration
-        self._aws = now.aws
-        self._ecs = now.ecs
-        self._read_state = seen
+        self._world = service.world
+        self._configuration = service.configuration
+        self._aws = service.aws
+        self._ecs = service.ecs
+        self._read_state = read_state
 
-    def observe(self) -> Picture:
+    def observe(self) -> ServiceState:
         """Return the service's current state, including which tasks are expected to stop."""
         return dataclasses.replace(self._read_state(), ending=self.ending)
 
-    def happen(self, scenario: Scenario, *, guarded: bool = True) -> None:
+    def fire(self, scenario: Scenario, *, guarded: bool = True) -> None:
         """Perform every step of the scenario's event. Raises ``NotSeen`` if a step times out.
 
         Without a guard, nothing would react to a notice that all tasks are retiring, so they retire
@@ -77,9 +77,7 @@ class Triggers:
                 self._scale(scenario)
             case Trigger.SCALE_UNGUARDED:
                 minutes = self._configuration.raft.lock_minutes
-                with without_functions(
-                    self._world, self._aws.lambdas, minutes, self._announce_step
-                ):
+                with lambda_outage(self._world, self._aws.lambdas, minutes, self._announce_step):
                     self._scale(scenario)
             case Trigger.INTERRUPT_FOLLOWER:
                 self._interrupt(self._voters_leader_first()[1:2])
@@ -106,7 +104,7 @@ class Triggers:
             if index:
                 self._world.sleep(PAUSE_SECONDS)
             self.at = time.time()
-            scale(self._world, self._configuration.names, count)
+            set_desired_count(self._world, self._configuration.names, count)
 
     def _interrupt(self, tasks: list[Task]) -> None:
         """Simulate a Spot interruption of each task."""
@@ -177,7 +175,7 @@ class Triggers:
         settled = dataclasses.replace(scenario.end, spread=False)
 
         def explain_wait() -> str:
-            return settled.lacks(self.observe())
+            return settled.explain_mismatch(self.observe())
 
         description = f"the voters in {zone} to be replaced in other zones"
         wait_for(self._world, lambda: not explain_wait(), description, seconds, explain_wait)
@@ -214,7 +212,12 @@ class Triggers:
     def _voters_leader_first(self) -> list[Task]:
         """Return the voters' tasks, starting with the leader's. Raises ``NotSeen`` if no leader
         is elected."""
-        wait_for(self._world, lambda: self.observe().leader is not None, "a leader", LEADER_SECONDS)
+        wait_for(
+            self._world,
+            lambda: self.observe().leader is not None,
+            "a leader",
+            LEADER_TIMEOUT_SECONDS,
+        )
         state = self.observe()
         voters = [task for task in state.tasks if task.address in state.voters]
         return sorted(voters, key=lambda task: (task.address != state.leader, task.address))

@@ -18,10 +18,10 @@ from quorumshift_rehearsal.rolling.shapes import AWSVPC, DEPLOYERS, NETWORK_MODE
 from quorumshift_rehearsal.samples import CONTRACTS, SAMPLES, SNAKETRON, Contract, Sample, sample_of
 from quorumshift_rehearsal.service.node import EXTENDED
 
-NODES = (3, 5, 7, 9)
-RATE = (1, 500)
-SPEED = (1.0, 120.0)
-PLAYERS = (0, 1000)
+NODE_COUNTS = (3, 5, 7, 9)
+RATE_RANGE = (1, 500)
+SPEED_RANGE = (1.0, 120.0)
+PLAYERS_RANGE = (0, 1000)
 CODEDEPLOY_TO_ECS = "codedeploy-to-ecs"
 DEFAULT_NODES = 3
 DEFAULT_RATE = 25
@@ -30,33 +30,35 @@ in each simulated minute for the alarms to evaluate."""
 DEFAULT_SPEED = 60.0
 
 
-def add_scale_to(parser: Any) -> None:
+def add_common_options(parser: Any) -> None:
     """Add the options that apply to every rehearsal, such as the service, its size and the load."""
     parser.add_argument(
         "--nodes",
-        type=nodes,
+        type=parse_nodes,
         metavar="N",
         help="the number of tasks: 3, 5, 7 or 9 (default: 3, or 5 if you use --service pysyncobj "
         "or a fault that needs five nodes, such as scale-in)",
     )
     parser.add_argument(
         "--rate",
-        type=rate,
+        type=parse_rate,
         metavar="N",
-        help=f"requests per second, from {RATE[0]} to {RATE[1]} (default: {DEFAULT_RATE})",
+        help=f"requests per second, from {RATE_RANGE[0]} to {RATE_RANGE[1]} (default: "
+        f"{DEFAULT_RATE})",
     )
     parser.add_argument(
         "--writes",
-        type=writes,
+        type=parse_writes,
         default=50,
         metavar="N",
         help="the percentage of requests that are writes, from 1 to 100 (default: 50)",
     )
     parser.add_argument(
         "--speed",
-        type=speed,
+        type=parse_speed,
         metavar="N",
-        help=f"simulated AWS seconds per real second, from {SPEED[0]:.0f} to {SPEED[1]:.0f}; Raft "
+        help="simulated AWS seconds per real second, "
+        f"from {SPEED_RANGE[0]:.0f} to {SPEED_RANGE[1]:.0f}; Raft "
         f"always runs in real time (default: {DEFAULT_SPEED:.0f}, or less for some samples, faults "
         "and scenarios)",
     )
@@ -79,7 +81,7 @@ def add_scale_to(parser: Any) -> None:
     parser.add_argument(
         "--command",
         dest="own_command",
-        type=command,
+        type=parse_command,
         default=(),
         metavar="'PROGRAM ARG…'",
         help="run this program in each task instead of a sample server, as both the old and the "
@@ -87,7 +89,7 @@ def add_scale_to(parser: Any) -> None:
     )
     parser.add_argument(
         "--contract",
-        type=contract,
+        type=parse_contract,
         default=CONTRACTS[EXTENDED],
         metavar="NAME",
         help="the membership API that the snaketron sample's nodes implement: "
@@ -97,7 +99,7 @@ def add_scale_to(parser: Any) -> None:
     _add_engine_options(parser)
     parser.add_argument(
         "--function",
-        type=function,
+        type=parse_function,
         action="append",
         default=[],
         metavar="NAME=FILE",
@@ -118,10 +120,11 @@ def add_scale_to(parser: Any) -> None:
     )
     parser.add_argument(
         "--players",
-        type=players,
+        type=parse_players,
         metavar="N",
         help="the number of simulated SnakeTron players, each with an open WebSocket, from "
-        f"{PLAYERS[0]} to {PLAYERS[1]:,}; other samples have no players (default: 1.5 times "
+        f"{PLAYERS_RANGE[0]} to {PLAYERS_RANGE[1]:,}; "
+        "other samples have no players (default: 1.5 times "
         f"--rate, up to {SNAKETRON.players})",
     )
 
@@ -156,7 +159,7 @@ def _add_engine_options(parser: Any) -> None:
     )
     parser.add_argument(
         "--strategy",
-        type=strategy,
+        type=parse_strategy,
         metavar="NAME",
         help="how to shift traffic: blue-green, linear[:10%%/1m] or canary[:10%%/5m] for ECS, or "
         "the name of a deployment configuration for CodeDeploy (default: from the configuration "
@@ -164,7 +167,7 @@ def _add_engine_options(parser: Any) -> None:
     )
     parser.add_argument(
         "--uncertain",
-        type=uncertain,
+        type=parse_uncertain,
         action="append",
         default=[],
         metavar="NAME=VALUE",
@@ -173,10 +176,10 @@ def _add_engine_options(parser: Any) -> None:
     )
 
 
-def nodes(text: str) -> int:
+def parse_nodes(text: str) -> int:
     """Parse ``--nodes``, and explain why an unsupported count is rejected."""
     number = _parse_number(text, int)
-    if number not in NODES:
+    if number not in NODE_COUNTS:
         if number % 2 == 0 and number > 3:
             reason = "an even number of nodes adds no fault tolerance"
         elif number < 3:
@@ -187,25 +190,25 @@ def nodes(text: str) -> int:
     return int(number)
 
 
-def rate(text: str) -> int:
-    return int(_require_in_range(_parse_number(text, int), RATE, "requests per second"))
+def parse_rate(text: str) -> int:
+    return int(_require_in_range(_parse_number(text, int), RATE_RANGE, "requests per second"))
 
 
-def writes(text: str) -> int:
+def parse_writes(text: str) -> int:
     """Parse the percentage of requests that are writes. It can't be 0, because reads need data."""
     return int(_require_in_range(_parse_number(text, int), (1, 100), "percent"))
 
 
-def speed(text: str) -> float:
+def parse_speed(text: str) -> float:
     """Parse ``--speed``, the number of simulated seconds per real second."""
-    return float(_require_in_range(_parse_number(text, float), SPEED, "times real time"))
+    return float(_require_in_range(_parse_number(text, float), SPEED_RANGE, "times real time"))
 
 
-def players(text: str) -> int:
-    return int(_require_in_range(_parse_number(text, int), PLAYERS, "players"))
+def parse_players(text: str) -> int:
+    return int(_require_in_range(_parse_number(text, int), PLAYERS_RANGE, "players"))
 
 
-def contract(text: str) -> Contract:
+def parse_contract(text: str) -> Contract:
     """Parse ``--contract``, the membership API that the SnakeTron sample's nodes implement."""
     if text not in CONTRACTS:
         raise argparse.ArgumentTypeError(
@@ -214,7 +217,7 @@ def contract(text: str) -> Contract:
     return CONTRACTS[text]
 
 
-def command(text: str) -> tuple[str, ...]:
+def parse_command(text: str) -> tuple[str, ...]:
     """Split ``--command`` into a program and its arguments, as a shell would."""
     try:
         words = tuple(shlex.split(text))
@@ -227,7 +230,7 @@ def command(text: str) -> tuple[str, ...]:
     return words
 
 
-def function(text: str) -> tuple[str, Path]:
+def parse_function(text: str) -> tuple[str, Path]:
     """Parse ``NAME=FILE`` into a Lambda function's name and the absolute path of its code."""
     name, _, file = text.partition("=")
     if not name or not file:
@@ -235,7 +238,7 @@ def function(text: str) -> tuple[str, Path]:
     return name, Path(file).absolute()
 
 
-def uncertain(text: str) -> tuple[str, str | bool]:
+def parse_uncertain(text: str) -> tuple[str, str | bool]:
     """Parse ``NAME=VALUE`` into a field of ``Uncertain`` and its value. That class holds the
     simulator's assumptions about undocumented ECS behaviour, and its type hints give the allowed
     values."""
@@ -257,7 +260,7 @@ def uncertain(text: str) -> tuple[str, str | bool]:
     return name, value == "true" if field_types[name] is bool else value
 
 
-def scale_of(
+def resolve_common_options(
     options: argparse.Namespace, nodes: int = DEFAULT_NODES, speed: float = DEFAULT_SPEED
 ) -> dict[str, Any]:
     """Convert the options of :func:`add_common_options` to keyword arguments for ``Options``.
@@ -273,7 +276,7 @@ def scale_of(
         "rate": options.rate or DEFAULT_RATE,
         "writes": options.writes,
         "speed": options.speed or min(speed, sample.speed),
-        "configuration": configuration_of(options),
+        "configuration": find_configuration_file(options),
         "contract": options.contract,
         "players": options.players,
         "engine": CODEDEPLOY if options.engine == CODEDEPLOY_TO_ECS else options.engine,
@@ -289,11 +292,11 @@ def scale_of(
 
 def _find_stock_sample(options: argparse.Namespace) -> Sample | None:
     """Return the configuration's sample if it's an unmodified server from the ``stock`` package."""
-    sample = sample_of(load(configuration_of(options)))
+    sample = sample_of(load(find_configuration_file(options)))
     return sample if sample.stock else None
 
 
-def configuration_of(options: argparse.Namespace) -> Path:
+def find_configuration_file(options: argparse.Namespace) -> Path:
     """Return the configuration file that ``--config`` or ``--service`` selects. Otherwise, use the
     same file as the other commands, or the SnakeTron sample if there is none."""
     if options.config or options.service:
@@ -303,7 +306,7 @@ def configuration_of(options: argparse.Namespace) -> Path:
     return default_file if explicit_path or default_file.exists() else SNAKETRON.configuration
 
 
-def fault(text: str) -> Fault:
+def parse_fault_option(text: str) -> Fault:
     """Parse ``--fault NAME[@MOMENT]``, and report a mistake as a usage error."""
     try:
         return parse_fault(text)
@@ -311,7 +314,7 @@ def fault(text: str) -> Fault:
         raise argparse.ArgumentTypeError(str(error)) from None
 
 
-def scenario(text: str) -> Scenario:
+def parse_scenario_option(text: str) -> Scenario:
     """Parse ``--between``, and report an unknown scenario as a usage error."""
     try:
         return parse_scenario(text)
@@ -336,6 +339,6 @@ def _require_in_range(number: float, allowed: tuple[float, float], unit: str) ->
     return number
 
 
-def strategy(text: str) -> str:
+def parse_strategy(text: str) -> str:
     """Add the default step size and interval to a bare ``linear`` or ``canary``."""
     return {"linear": "linear:10%/1m", "canary": "canary:10%/5m"}.get(text, text)

@@ -24,17 +24,17 @@ from quorumshift.cli.signals import enable_interrupts
 from quorumshift.domain.text import escape_control_characters, one_line
 from quorumshift_rehearsal import ROLLING
 from quorumshift_rehearsal.command import arguments
-from quorumshift_rehearsal.command.endings import exit_code, explained
+from quorumshift_rehearsal.command.exit_codes import choose_exit_code, run_reporting_errors
 from quorumshift_rehearsal.rolling.shapes import OUTSIDE
 
 if TYPE_CHECKING:
-    from quorumshift_rehearsal.deploying.modes import Way
+    from quorumshift_rehearsal.deploying.modes import RehearsalMode
     from quorumshift_rehearsal.result import Result
 
 _STOP_TIMEOUT_SECONDS = 20.0
 
 
-def compare(options: argparse.Namespace) -> int:
+def compare_with_baseline(options: argparse.Namespace) -> int:
     """Run both arms and print their results side by side. Return the exit code of the quorumshift
     arm, or of the first arm that produces no result."""
     from quorumshift_rehearsal.views.side_by_side import as_json, as_text
@@ -45,7 +45,7 @@ def compare(options: argparse.Namespace) -> int:
     for number, mode in enumerate(modes.values(), 1):
         heading = f"run {number} of {len(modes)} ({mode.name}): {mode.about}"
         print(one_line(heading), file=sys.stderr, flush=True)
-        code, result = _run(mode, options)
+        code, result = _run_arm_in_child(mode, options)
         if result is None:
             return code
         results[mode.name] = result
@@ -53,11 +53,14 @@ def compare(options: argparse.Namespace) -> int:
     return code
 
 
-def _choose_modes(options: argparse.Namespace) -> dict[str, Way]:
+def _choose_modes(options: argparse.Namespace) -> dict[str, RehearsalMode]:
     """Return the modes of the two arms by name, with the baseline first. Raises ``CannotStart`` if
     the sample or the engine doesn't support the options."""
-    from quorumshift_rehearsal.between_deployments.course import without_deployment, without_guard
-    from quorumshift_rehearsal.deploying.modes import WAYS
+    from quorumshift_rehearsal.between_deployments.scenario_run import (
+        build_scenario_mode,
+        build_unguarded_scenario_mode,
+    )
+    from quorumshift_rehearsal.deploying.modes import COMPARED_MODES
     from quorumshift_rehearsal.options import Options
     from quorumshift_rehearsal.rolling import deploying
 
@@ -65,25 +68,29 @@ def _choose_modes(options: argparse.Namespace) -> dict[str, Way]:
     arms = None
     if options.between:
         arms = (
-            without_guard(options.between),
-            replace(without_deployment(options.between), name=guarded.name),
+            build_unguarded_scenario_mode(options.between),
+            replace(build_scenario_mode(options.between), name=guarded.name),
         )
     rehearsal_options = Options(
-        **arguments.scale_of(options), fault=options.fault, way=arms[0] if arms else guarded
+        **arguments.resolve_common_options(options),
+        fault=options.fault,
+        way=arms[0] if arms else guarded,
     )
     rehearsal_options.check(rehearsal_options.program.sample)
     if not rehearsal_options.rolls:
-        return WAYS
+        return COMPARED_MODES
     arms = arms or (
-        deploying.baseline(
-            per_node=rehearsal_options.per_node, declared=rehearsal_options.teams_own
+        deploying.build_baseline_mode(
+            per_node=rehearsal_options.per_node, declared=rehearsal_options.uses_existing_services
         ),
         guarded,
     )
     return {mode.name: mode for mode in arms}
 
 
-def _run(mode: Way, options: argparse.Namespace) -> tuple[int, Result | None]:
+def _run_arm_in_child(
+    mode: RehearsalMode, options: argparse.Namespace
+) -> tuple[int, Result | None]:
     """Run an arm in a child process. Return its exit code, and its result if it printed one."""
     from quorumshift.domain.serialization import from_json
     from quorumshift_rehearsal.result import Result
@@ -91,7 +98,7 @@ def _run(mode: Way, options: argparse.Namespace) -> tuple[int, Result | None]:
     child_options = {
         name: getattr(options, name) for name in ("nodes", "rate", "writes", "speed", "players")
     }
-    child_options["config"] = arguments.configuration_of(options)
+    child_options["config"] = arguments.find_configuration_file(options)
     child_options["contract"] = options.contract.name
     child_options |= {
         "shape": options.shape,
@@ -135,14 +142,14 @@ def main() -> int:
     signal.signal(signal.SIGINT, signal.SIG_IGN)  # on Ctrl-C, the parent stops this process
     enable_interrupts()
     install_traceback_escaping()
-    from quorumshift_rehearsal.deploying.modes import WAYS
+    from quorumshift_rehearsal.deploying.modes import COMPARED_MODES
     from quorumshift_rehearsal.run import Interrupted
 
     parser = argparse.ArgumentParser(prog="quorumshift rehearse --baseline")
-    parser.add_argument("way", choices=WAYS)
-    arguments.add_scale_to(parser)
-    parser.add_argument("--between", type=arguments.scenario)
-    parser.add_argument("--fault", type=arguments.fault)
+    parser.add_argument("way", choices=COMPARED_MODES)
+    arguments.add_common_options(parser)
+    parser.add_argument("--between", type=arguments.parse_scenario_option)
+    parser.add_argument("--fault", type=arguments.parse_fault_option)
     add_debug(parser)
     options = parser.parse_args()
 
@@ -152,21 +159,23 @@ def main() -> int:
         except (KeyboardInterrupt, Interrupted):
             return ExitCode.INTERRUPTED  # the parent prints the message
 
-    return explained(run_arm, options.debug)
+    return run_reporting_errors(run_arm, options.debug)
 
 
-def _run_arm_here(mode: Way, options: argparse.Namespace) -> int:
+def _run_arm_here(mode: RehearsalMode, options: argparse.Namespace) -> int:
     """Run the rehearsal in this process, print its result as JSON, and return the exit code."""
     from quorumshift_rehearsal.options import Options
     from quorumshift_rehearsal.run import Rehearsal
     from quorumshift_rehearsal.views.live import live_view
     from quorumshift_rehearsal.views.outcome import as_json
 
-    rehearsal_options = Options(**arguments.scale_of(options), fault=options.fault, way=mode)
+    rehearsal_options = Options(
+        **arguments.resolve_common_options(options), fault=options.fault, way=mode
+    )
     with Rehearsal(rehearsal_options) as rehearsal, live_view(rehearsal, sys.stderr):
         result = rehearsal.run()
     print(escape_control_characters(as_json(result)), flush=True)
-    return exit_code(result)
+    return choose_exit_code(result)
 
 
 if __name__ == "__main__":

@@ -8,12 +8,12 @@ from typing import Any
 
 KV, ETCD_JSON, GET = "kv", "etcd", "get"
 """The protocols: the sample services' ``/kv`` API, etcd's JSON gateway, and GETs of one path."""
-PAGE = 500
+PAGE_SIZE = 500
 Request = tuple[str, str, bytes | None]
 """Method, path and body."""
 
 
-class KeyValues:
+class KeyValueProtocol:
     """The ``/kv`` API of the sample services.
 
     ``write``, ``read`` and ``page`` build requests. ``value`` and ``items`` parse JSON responses,
@@ -26,20 +26,20 @@ class KeyValues:
     def read(self, key: str) -> Request:
         return "GET", f"/kv/{key}", None
 
-    def value(self, answer: Any) -> str:
-        return str(answer["value"])
+    def value(self, response: Any) -> str:
+        return str(response["value"])
 
     def page(self, prefix: str, after: str) -> Request:
         """Build a request for the next page of keys with ``prefix``, following the key
         ``after``."""
-        return "GET", f"/kv?prefix={prefix}&after={after}&limit={PAGE}", None
+        return "GET", f"/kv?prefix={prefix}&after={after}&limit={PAGE_SIZE}", None
 
-    def items(self, answer: Any) -> tuple[dict[str, str], bool]:
+    def items(self, response: Any) -> tuple[dict[str, str], bool]:
         """Return a page's keys and values, and whether more pages follow."""
-        return answer["items"], answer["more"]
+        return response["items"], response["more"]
 
 
-class EtcdJson(KeyValues):
+class EtcdJsonProtocol(KeyValueProtocol):
     """The key-value API of etcd's JSON gateway, which encodes keys and values in base64."""
 
     def write(self, key: str, value: str) -> Request:
@@ -48,21 +48,24 @@ class EtcdJson(KeyValues):
     def read(self, key: str) -> Request:
         return _build_post("range", key=_to_base64(key))
 
-    def value(self, answer: Any) -> str:
-        return next(iter(self.items(answer)[0].values()), "")
+    def value(self, response: Any) -> str:
+        return next(iter(self.items(response)[0].values()), "")
 
     def page(self, prefix: str, after: str) -> Request:
         """Build a range request for the next page. Appending NUL gives the first key after
         ``after``, and appending DEL gives an upper bound for the keys with ``prefix``."""
         first_key = f"{after}\0" if after else prefix
         return _build_post(
-            "range", key=_to_base64(first_key), range_end=_to_base64(f"{prefix}\x7f"), limit=PAGE
+            "range",
+            key=_to_base64(first_key),
+            range_end=_to_base64(f"{prefix}\x7f"),
+            limit=PAGE_SIZE,
         )
 
-    def items(self, answer: Any) -> tuple[dict[str, str], bool]:
-        pairs = ((entry["key"], entry.get("value", "")) for entry in answer.get("kvs", ()))
+    def items(self, response: Any) -> tuple[dict[str, str], bool]:
+        pairs = ((entry["key"], entry.get("value", "")) for entry in response.get("kvs", ()))
         items = {base64.b64decode(k).decode(): base64.b64decode(v).decode() for k, v in pairs}
-        return items, answer.get("more", False)
+        return items, response.get("more", False)
 
 
 def _build_post(operation: str, **body: object) -> Request:

@@ -13,11 +13,11 @@ from typing import Any, Protocol, TypeVar
 import aiohttp
 
 from awsstage.core.limits import within_limit
-from quorumshift_rehearsal.counting.protocols import KeyValues
+from quorumshift_rehearsal.counting.protocols import KeyValueProtocol
 from quorumshift_rehearsal.reporting import Reporter, ReporterFailed
 
 
-def value_of(key: str) -> str:
+def value_for_key(key: str) -> str:
     """Return the value to write to ``key``. It's a hash of the key, so any reader can verify it."""
     return hashlib.blake2b(key.encode(), digest_size=16).hexdigest()
 
@@ -30,12 +30,12 @@ class ReadBack:
         session: aiohttp.ClientSession,
         url: str,
         prefix: str,
-        protocol: KeyValues | None = None,
+        protocol: KeyValueProtocol | None = None,
     ) -> None:
         self._session = session
         self._url = url
         self._prefix = prefix
-        self._protocol = protocol or KeyValues()
+        self._protocol = protocol or KeyValueProtocol()
 
     async def compare(self, acknowledged: Iterable[str], seconds: float) -> tuple[int, int]:
         """Read the acknowledged keys back, and return how many are lost and how many are
@@ -51,7 +51,7 @@ class ReadBack:
             async with within_limit(seconds):
                 while more:
                     items, more = self._protocol.items(await self._fetch_page_with_retries(after))
-                    missing -= {key for key, value in items.items() if value == value_of(key)}
+                    missing -= {key for key, value in items.items() if value == value_for_key(key)}
                     after = max(items, default=after)
         unreadable = sum(key > after for key in missing) if more else 0
         return len(missing) - unreadable, unreadable
@@ -87,11 +87,11 @@ class ReadBack:
 FINISH_SECONDS = 330.0
 READ_BACK_SECONDS = 300.0
 """Some servers are read key by key. On a busy machine 4,000 keys took over a minute."""
-HOPELESS_SECONDS = 2.0
+NO_QUORUM_READ_BACK_SECONDS = 2.0
 """The timeout without a quorum, which is just long enough to confirm that no node responds."""
 
 
-class Counted(Protocol):
+class ReadBackCounts(Protocol):
     """The counts that the load generator's and the players' results have in common."""
 
     @property
@@ -104,17 +104,19 @@ class Counted(Protocol):
 
 
 S = TypeVar("S")
-C = TypeVar("C", bound=Counted)
+C = TypeVar("C", bound=ReadBackCounts)
 
 
-def final_count(child: Reporter[S, C], url: str, noun: str, log_owner: str, *, quorum: bool) -> C:
+def collect_final_result(
+    child: Reporter[S, C], url: str, noun: str, log_owner: str, *, quorum: bool
+) -> C:
     """Ask the child process to stop and read its writes back, and return its result.
 
     Raises ``ReporterFailed`` if the child died, or if writes are unreadable even though the cluster
     has a ``quorum``. ``noun`` (such as "writes") and ``log_owner`` are used in that error's
     message.
     """
-    seconds = READ_BACK_SECONDS if quorum else HOPELESS_SECONDS
+    seconds = READ_BACK_SECONDS if quorum else NO_QUORUM_READ_BACK_SECONDS
     result = child.finish(FINISH_SECONDS, str(seconds))
     if quorum and result.unreadable:
         raise ReporterFailed(

@@ -22,7 +22,7 @@ def ca_file() -> Path:
     return _ensure_ca_folder() / _CERTIFICATE
 
 
-def certificate(address: str) -> bytes:
+def issue_certificate(address: str) -> bytes:
     """Return a new private key and certificate for the server at this IP address, as PEM."""
     folder = _ensure_ca_folder()
     pem, key = (folder / name for name in (_CERTIFICATE, _KEY))

@@ -56,7 +56,7 @@ class Folder:
     lock: IO[str]
 
 
-def owner_of_server() -> Owner:
+def choose_server_owner() -> Owner:
     """Return ``nobody`` if we are root and may switch users, or else the current user."""
     if os.geteuid() != 0:
         return Owner()
@@ -72,14 +72,14 @@ def owner_of_server() -> Owner:
     return nobody
 
 
-def new_folder(owner: Owner, installation: Path) -> Folder:
+def create_folder(owner: Owner, installation: Path) -> Folder:
     """Create and lock a folder for the server, after removing any abandoned ones.
 
     Raises ``QuorumshiftError`` if ``owner`` can't use any temporary directory.
     """
     base = _choose_temp_dir(owner)
     with _hold_cleanup_lock():
-        sweep(base)
+        remove_abandoned_folders(base)
         path = Path(tempfile.mkdtemp(prefix=PREFIX, dir=base))
         lock = (path / "lock").open("w")
         fcntl.flock(lock, fcntl.LOCK_EX)
@@ -98,7 +98,7 @@ def remove_folder(folder: Folder) -> None:
     folder.lock.close()
 
 
-def sweep(base: Path) -> None:
+def remove_abandoned_folders(base: Path) -> None:
     """Delete the current user's database folders that no running rehearsal has locked."""
     for folder in base.glob(f"{PREFIX}*"):
         try:

@@ -18,7 +18,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from awsstage.core.processes import die_with_parent
-from quorumshift_rehearsal.database.front import Front
+from quorumshift_rehearsal.database.tls_proxy import TlsProxy
 
 PORT = 5432
 DATABASE = "snaketron"
@@ -26,7 +26,7 @@ USER = "snaketron"
 READER = "quorumshift"
 """The user that can only read the ``servers`` table."""
 SUPERUSER = "postgres"
-READY = "ready"
+READY_FILE = "ready"
 """The file that is created in the data folder once clients can connect."""
 
 _ENVIRONMENT = {"PATH": "/usr/bin:/bin", "LC_ALL": "C", "TZ": "UTC"}
@@ -80,7 +80,7 @@ _POLL_SECONDS = 0.005
 
 
 @dataclass(frozen=True, slots=True)
-class Order:
+class ServerSpec:
     """How to run the server.
 
     ``installation``, ``data``: PostgreSQL's installation folder, and an empty data folder.
@@ -104,7 +104,7 @@ class Order:
 def main() -> None:
     """Switch to the server's user, create the database, and serve it behind the TLS proxy."""
     die_with_parent()
-    spec = Order(**json.load(sys.stdin))
+    spec = ServerSpec(**json.load(sys.stdin))
     os.setsid()  # leave it to the rehearsal to handle Ctrl-C
     if spec.uid is not None and spec.gid is not None:
         os.setgroups([])
@@ -119,7 +119,7 @@ def main() -> None:
     asyncio.run(_serve(spec))
 
 
-async def _serve(spec: Order) -> None:
+async def _serve(spec: ServerSpec) -> None:
     """Run PostgreSQL and its proxy until the server exits or SIGTERM arrives, then exit."""
     stop = asyncio.Event()
     asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, stop.set)
@@ -142,7 +142,7 @@ async def _serve(spec: Order) -> None:
     sys.exit(0 if stop.is_set() else f"PostgreSQL exited with code {server.returncode}")
 
 
-async def _start_proxy(spec: Order, server_exit: asyncio.Future[int]) -> None:
+async def _start_proxy(spec: ServerSpec, server_exit: asyncio.Future[int]) -> None:
     """Once PostgreSQL is ready, start the TLS proxy and create the ready file. Give up if
     PostgreSQL exits first."""
     data = Path(spec.data)
@@ -152,12 +152,12 @@ async def _start_proxy(spec: Order, server_exit: asyncio.Future[int]) -> None:
         if server_exit.done():
             return
         await asyncio.sleep(_POLL_SECONDS)
-    proxy = Front(data / f".s.PGSQL.{PORT}", certificate, tls_only=spec.tls_only)
+    proxy = TlsProxy(data / f".s.PGSQL.{PORT}", certificate, tls_only=spec.tls_only)
     try:
         await proxy.listen(spec.address, PORT)
     except OSError as error:
         sys.exit(f"cannot listen on {spec.address}:{PORT}: {error.strerror}")
-    (data / READY).touch()
+    (data / READY_FILE).touch()
 
 
 def _build_preexec_fn(parent_pid: int) -> Callable[[], None]:
@@ -187,9 +187,9 @@ def _is_ready(data: Path) -> bool:
     return len(lines) >= 8 and lines[7].strip() == "ready"
 
 
-def _initialize_database(spec: Order) -> None:
+def _initialize_database(spec: ServerSpec) -> None:
     """Run ``initdb``, and create the users, the database and the ``servers`` table."""
-    _run(
+    _run_or_exit(
         [
             _program_path(spec, "initdb"),
             f"--pgdata={spec.data}",
@@ -218,7 +218,7 @@ def _initialize_database(spec: Order) -> None:
     (Path(spec.data) / "pg_hba.conf").write_text("local all all scram-sha-256\n")
 
 
-def _execute_sql(spec: Order, database: str, *statements: str) -> None:
+def _execute_sql(spec: ServerSpec, database: str, *statements: str) -> None:
     """Run SQL in single-user mode, before the server starts, so that no client can interfere."""
     settings = {
         **{name: _SETTINGS[name] for name in ("fsync", "log_checkpoints", "shared_buffers")},
@@ -226,7 +226,7 @@ def _execute_sql(spec: Order, database: str, *statements: str) -> None:
         "log_min_error_statement": "panic",  # the statements contain passwords
     }
     command = [_program_path(spec, "postgres"), "--single", "-j", "-D", spec.data]
-    _run(
+    _run_or_exit(
         [*command, *_format_options(settings), database],
         "".join(f"{sql};\n\n" for sql in statements),
     )
@@ -236,11 +236,11 @@ def _format_options(settings: dict[str, str]) -> list[str]:
     return [part for name, value in settings.items() for part in ("-c", f"{name}={value}")]
 
 
-def _program_path(spec: Order, name: str) -> str:
+def _program_path(spec: ServerSpec, name: str) -> str:
     return str(Path(spec.installation) / "bin" / name)
 
 
-def _run(command: list[str], stdin: str) -> None:
+def _run_or_exit(command: list[str], stdin: str) -> None:
     result = subprocess.run(
         command,
         input=stdin.encode(),

@@ -20,22 +20,22 @@ from pathlib import Path
 from awsstage.core.limits import LoadAwareTimeout
 from awsstage.core.world import World
 from quorumshift.domain.errors import QuorumshiftError
-from quorumshift_rehearsal.database.authority import certificate
+from quorumshift_rehearsal.database.authority import issue_certificate
 from quorumshift_rehearsal.database.fake_user import build_library
 from quorumshift_rehearsal.database.folder import (
     Folder,
-    new_folder,
-    owner_of_server,
+    choose_server_owner,
+    create_folder,
     remove_folder,
 )
 from quorumshift_rehearsal.database.process import (
     DATABASE,
     PORT,
     READER,
-    READY,
+    READY_FILE,
     SUPERUSER,
     USER,
-    Order,
+    ServerSpec,
 )
 
 LOG = "postgres.log"
@@ -79,19 +79,19 @@ class Database:
 
     def begin(self) -> None:
         """Start the server without waiting. It needs a second or two to accept connections."""
-        owner = owner_of_server()
+        owner = choose_server_owner()
         stays_root = os.geteuid() == 0 and owner.uid is None
         preload = str(build_library(self._world.directory)) if stays_root else ""
-        self._folder = new_folder(owner, installation())
+        self._folder = create_folder(owner, find_installation())
         self._process = self._world.processes.python(
             _PROCESS, log=self.log, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL
         )
-        spec = Order(
+        spec = ServerSpec(
             installation=str(self._folder.installation),
             data=str(self._folder.data),
             address=self.address,
             tls_only=self._tls_only,
-            certificate=certificate(self.address).decode(),
+            certificate=issue_certificate(self.address).decode(),
             passwords=self._passwords,
             uid=owner.uid,
             gid=owner.gid,
@@ -141,7 +141,7 @@ class Database:
         assert self._process is not None
         assert self._folder is not None
         timeout = LoadAwareTimeout(_DEADLINE_SECONDS)
-        while not (self._folder.data / READY).exists():
+        while not (self._folder.data / READY_FILE).exists():
             if (status := self._process.poll()) is not None:
                 reason = f"it exited with code {status}"
             elif timeout.is_over():
@@ -157,7 +157,7 @@ class Database:
             )
 
 
-def installation() -> Path:
+def find_installation() -> Path:
     """Return the wheel's PostgreSQL folder, which contains ``bin``, ``lib`` and ``share``.
 
     The package is never imported, because that would create folders and install handlers.

@@ -36,7 +36,7 @@ class Execution:
         self.arn = ""
         self._statuses: dict[tuple[str, str], str] = {}
         self._final_timeline: Timeline | None = None
-        world.events.listen(self._hear)
+        world.events.listen(self._on_event)
 
     def start(self) -> None:
         self.arn = self._client.start_execution(
@@ -60,7 +60,7 @@ class Execution:
         description = self._describe()
         if description["status"] == "ABORTED":
             return Outcome.FAILED, f"the execution was stopped: {description.get('cause', '')}"
-        position = self._chronicle().position
+        position = self._get_timeline().position
         outcome = _OUTCOMES.get(classify_execution(description["status"], position))
         if outcome is None or STATES[position.state].type not in (
             StateType.SUCCEED,
@@ -78,13 +78,13 @@ class Execution:
 
     def states(self) -> tuple[str, ...]:
         """Return the distinct states that the execution entered, in order of first entry."""
-        return tuple(dict.fromkeys(visit.state for visit in self._chronicle().visits))
+        return tuple(dict.fromkeys(visit.state for visit in self._get_timeline().visits))
 
     def hooks(self) -> tuple[Hook, ...]:
         """Return the lifecycle hooks' results, from the latest state that reports them."""
         return tuple(
             Hook(check["name"], "proceed" if check["passed"] else "abort", check["reason"])
-            for check in list_check_results(self._chronicle().document)
+            for check in list_check_results(self._get_timeline().document)
         )
 
     def initiator(self) -> str:
@@ -94,22 +94,22 @@ class Execution:
     def _describe(self) -> dict[str, Any]:
         return dict(self._client.describe_execution(executionArn=self.arn))
 
-    def _hear(self, event: Event) -> None:
+    def _on_event(self, event: Event) -> None:
         """Record any execution's new status, and invalidate the cached timeline."""
         if event.kind == "execution":
             self._statuses[event.data["machine"], event.data["execution"]] = event.data["status"]
             self._final_timeline = None
 
-    def _chronicle(self) -> Timeline:
+    def _get_timeline(self) -> Timeline:
         """Return the execution's timeline. It has hundreds of events, so it's cached once the
         execution has ended."""
         ended = self.ended()
-        timeline = self._final_timeline or self._read()
+        timeline = self._final_timeline or self._fetch_timeline()
         if ended:
             self._final_timeline = timeline
         return timeline
 
-    def _read(self) -> Timeline:
+    def _fetch_timeline(self) -> Timeline:
         timeline = Timeline()
         pages = self._client.get_paginator("get_execution_history").paginate(executionArn=self.arn)
         for page in pages:
@@ -118,7 +118,7 @@ class Execution:
         return timeline
 
 
-def running(world: World, machine: str) -> list[str]:
+def list_active_executions(world: World, machine: str) -> list[str]:
     """Return the ARNs of a state machine's running executions, except those that only watch the
     cluster."""
     response = world.client("stepfunctions").list_executions(

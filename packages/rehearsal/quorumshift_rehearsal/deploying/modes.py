@@ -21,7 +21,7 @@ from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
 from quorumshift.config import Configuration
 from quorumshift.domain.deployment.appspec import build_app_spec
 from quorumshift_rehearsal.deploying.execution import Execution
-from quorumshift_rehearsal.deploying.scheduled import Scheduled
+from quorumshift_rehearsal.deploying.scheduled import ScheduledExecution
 from quorumshift_rehearsal.deploying.starts import Start
 from quorumshift_rehearsal.programs.images import NEW_TAG
 from quorumshift_rehearsal.result import Hook, Outcome
@@ -68,20 +68,20 @@ class PlainDeployment:
 
     def ended(self) -> bool:
         """Return whether the deployment and its rollback, if any, have ended."""
-        info = self._observe(self._id)
+        info = self._fetch_deployment(self._id)
         rollback_id = _get_rollback_id(info)
         return info["status"] in _FINAL_STATUSES and (
-            not rollback_id or self._observe(rollback_id)["status"] in _FINAL_STATUSES
+            not rollback_id or self._fetch_deployment(rollback_id)["status"] in _FINAL_STATUSES
         )
 
     def outcome(self) -> tuple[Outcome, str]:
         """Return the outcome and cause that CodeDeploy reports. CodeDeploy considers only tasks and
         traffic, so it can report success without a quorum."""
-        info = self._observe(self._id)
+        info = self._fetch_deployment(self._id)
         if info["status"] == "Succeeded":
             return Outcome.DEPLOYED, ""
         rollback_id = _get_rollback_id(info)
-        rolled_back = rollback_id and self._observe(rollback_id)["status"] == "Succeeded"
+        rolled_back = rollback_id and self._fetch_deployment(rollback_id)["status"] == "Succeeded"
         cause = str((info.get("errorInformation") or {}).get("message") or info["status"])
         return (Outcome.ROLLED_BACK if rolled_back else Outcome.FAILED), cause
 
@@ -97,8 +97,8 @@ class PlainDeployment:
         """Return an empty string, because CodeDeploy doesn't record an initiator."""
         return ""
 
-    def _observe(self, deployment: str) -> Mapping[str, Any]:
-        response = self._codedeploy.get_deployment(deploymentId=deployment)
+    def _fetch_deployment(self, deployment_id: str) -> Mapping[str, Any]:
+        response = self._codedeploy.get_deployment(deploymentId=deployment_id)
         return dict(response["deploymentInfo"])
 
 
@@ -106,17 +106,17 @@ def _get_rollback_id(info: Mapping[str, Any]) -> str:
     return str((info.get("rollbackInfo") or {}).get(_ROLLBACK_ID_KEY) or "")
 
 
-MOVED = {"deployment.engine": "ecs", "deployment.moved_from_codedeploy": True}
+MIGRATION_OVERRIDES = {"deployment.engine": "ecs", "deployment.moved_from_codedeploy": True}
 """The configuration changes that migrate a service from CodeDeploy to the ``ecs`` engine."""
 
 
-class Move(Execution):
+class EngineMigration(Execution):
     """Migrates a service from CodeDeploy to the ``ecs`` engine under continuous load
     (docs/blue-green/engines.md). The results are those of the last execution."""
 
-    def __init__(self, now: RunningService) -> None:
-        super().__init__(now.world, now.configuration.names, now.request)
-        self._service = now
+    def __init__(self, service: RunningService) -> None:
+        super().__init__(service.world, service.configuration.names, service.request)
+        self._service = service
 
     def start(self) -> None:
         """Deploy version 2 with CodeDeploy and wait for the outcome. If it succeeds, update the
@@ -128,7 +128,7 @@ class Move(Execution):
         self._service.world.events.say(
             "stage", "redeploying the stacks to migrate the service to the ecs engine"
         )
-        provision(self._service.world, self._service.assembly(MOVED))
+        provision(self._service.world, self._service.assembly(MIGRATION_OVERRIDES))
         self._request = {}
         super().start()
 
@@ -161,7 +161,7 @@ VERSION_2 = "version 2"
 
 
 @dataclass(frozen=True, slots=True)
-class Way:
+class RehearsalMode:
     """What a rehearsal does once the service is running: a kind of deployment, or a scenario.
 
     ``about``: the description that the user sees.
@@ -188,38 +188,38 @@ class Way:
         return f"{self.name if self.scenario else f'deploying {self.deploys}'}: {self.about}"
 
 
-QUORUMSHIFT = Way(
+QUORUMSHIFT = RehearsalMode(
     "quorumshift",
     "votes move to the green tasks before the blue ones stop",
     self_joining=False,
     seconds_after=1.0,
     begin=lambda service: Execution(service.world, service.configuration.names, service.request),
 )
-SCHEDULED = Way(
+SCHEDULED = RehearsalMode(
     "schedule",
     "triggered by the service's schedule",
     self_joining=False,
     seconds_after=1.0,
-    begin=lambda service: Scheduled(
+    begin=lambda service: ScheduledExecution(
         service.world, service.configuration.names, service.aws.schedules
     ),
     deploys="the current revision again",
 )
-MOVE = Way(
+ENGINE_MIGRATION = RehearsalMode(
     "codedeploy-to-ecs",
     "first with CodeDeploy, then again after migrating to the ecs engine",
     self_joining=False,
     seconds_after=1.0,
-    begin=Move,
-    leaves=MOVED,
+    begin=EngineMigration,
+    leaves=MIGRATION_OVERRIDES,
 )
-BASELINE = Way(
+BASELINE = RehearsalMode(
     "baseline",
     "green tasks join as voters, and CodeDeploy stops blue immediately",
     self_joining=True,
     seconds_after=10.0,
     begin=lambda service: PlainDeployment(service.world, service.configuration),
 )
-WAYS = {way.name: way for way in (BASELINE, QUORUMSHIFT)}
+COMPARED_MODES = {way.name: way for way in (BASELINE, QUORUMSHIFT)}
 """The blue/green modes that ``--baseline`` compares, in the order in which they run."""
-STARTED_BY = {Start.COMMAND: QUORUMSHIFT, Start.SCHEDULE: SCHEDULED}
+MODE_BY_START = {Start.COMMAND: QUORUMSHIFT, Start.SCHEDULE: SCHEDULED}

@@ -23,7 +23,7 @@ class NotSkipped(RuntimeError):
     """A scheduled deployment wasn't skipped, although another deployment was in progress."""
 
 
-class Scheduled(Execution):
+class ScheduledExecution(Execution):
     """Follows the execution that the service's schedule starts."""
 
     def __init__(self, world: World, names: Names, schedules: SchedulesEngine) -> None:
@@ -33,14 +33,19 @@ class Scheduled(Execution):
 
     def start(self) -> None:
         """Advance the scheduler's clock, and wait until the schedule has started an execution."""
-        earlier_arns = self._known()
+        earlier_arns = self._list_execution_arns()
         self._schedules.approach(self._names.canary, AHEAD_SECONDS)
         seconds = self._world.real(AHEAD_SECONDS) + TIMEOUT_SECONDS
         description = f"the {self._names.canary} schedule to start an execution"
-        wait_for(self._world, lambda: bool(self._known() - earlier_arns), description, seconds)
-        (self.arn,) = self._known() - earlier_arns
+        wait_for(
+            self._world,
+            lambda: bool(self._list_execution_arns() - earlier_arns),
+            description,
+            seconds,
+        )
+        (self.arn,) = self._list_execution_arns() - earlier_arns
 
-    def skipped(self) -> None:
+    def wait_until_skipped(self) -> None:
         """Wait for the execution to end, and raise :class:`NotSkipped` unless its last state is
         ``Skipped``."""
         wait_for(self._world, self.ended, "the scheduled execution to finish", TIMEOUT_SECONDS)
@@ -49,7 +54,7 @@ class Scheduled(Execution):
                 f"{self.arn} ended in the {last} state while another deployment was in progress"
             )
 
-    def _known(self) -> set[str]:
+    def _list_execution_arns(self) -> set[str]:
         pages = self._client.get_paginator("list_executions").paginate(
             stateMachineArn=machine_arn(self._names.deploy)
         )

@@ -7,17 +7,17 @@ from awsstage.ecs.engine import EcsEngine
 from awsstage.ecs.tasks.record import TaskRecord
 from quorumshift.domain.cluster.observation import RaftRole
 from quorumshift.names import Names
-from quorumshift_rehearsal.deploying.execution import running
+from quorumshift_rehearsal.deploying.execution import list_active_executions
 from quorumshift_rehearsal.faults.engines import Engine
 from quorumshift_rehearsal.observer import Observer
 from quorumshift_rehearsal.waiting import wait_for
 
-LONGEST_SECONDS = 50.0
-LONGEST_AWS_SECONDS = 600.0
+SETTLE_REAL_SECONDS = 50.0
+SETTLE_SIMULATED_SECONDS = 600.0
 """The timeout is the sum of these two: Raft runs in real time, and retries in simulated time."""
 DEPLOYMENT_SECONDS = 180.0
 """Extra real time to allow if someone else's deployment also has to finish."""
-IN_ORDER_SECONDS = 1.0
+RECHECK_SECONDS = 1.0
 """Real time between the two checks that must both find the service settled."""
 
 
@@ -40,9 +40,9 @@ class Aftermath:
         self._engine = engine
 
     @property
-    def longest(self) -> float:
+    def timeout_seconds(self) -> float:
         """How long the service may take to settle, in real time."""
-        return LONGEST_SECONDS + self._world.real(LONGEST_AWS_SECONDS)
+        return SETTLE_REAL_SECONDS + self._world.real(SETTLE_SIMULATED_SECONDS)
 
     def wait(self, extra_seconds: float = 0.0) -> None:
         """Wait until the service has settled, allowing ``extra_seconds`` of additional real time.
@@ -50,7 +50,7 @@ class Aftermath:
         On a timeout, raises ``NotSeen`` with a list of what's unfinished.
         """
         description = "the rollback to finish and all non-voters to be unlocked"
-        timeout = self.longest + extra_seconds
+        timeout = self.timeout_seconds + extra_seconds
         for _ in range(2):  # check twice, since one activity may end just before another starts
             wait_for(
                 self._world,
@@ -59,7 +59,7 @@ class Aftermath:
                 timeout,
                 self._describe_unfinished,
             )
-            self._world.stopping.wait(IN_ORDER_SECONDS)
+            self._world.stopping.wait(RECHECK_SECONDS)
 
     def locked(self) -> list[TaskRecord]:
         """Return the protected tasks that ECS isn't stopping."""
@@ -67,13 +67,13 @@ class Aftermath:
 
     def _describe_unfinished(self) -> str:
         """Describe what hasn't settled yet, or return an empty string if everything has."""
-        handovers = running(self._world, self._names.handover)
+        handovers = list_active_executions(self._world, self._names.handover)
         return "; ".join(
             [
                 *(
                     f"{deployment} is still running"
-                    for deployment in self._engine.known()
-                    if self._engine.runs(deployment)
+                    for deployment in self._engine.list_deployments()
+                    if self._engine.is_running(deployment)
                 ),
                 *(
                     f"the task at {address} is locked but is not a voter"

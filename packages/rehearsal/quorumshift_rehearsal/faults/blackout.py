@@ -16,7 +16,7 @@ from quorumshift_rehearsal.faults.interruptions import Interruptions
 from quorumshift_rehearsal.observer import Observer
 from quorumshift_rehearsal.waiting import wait_for
 
-STILL_SECONDS = 300.0
+EXTRA_OUTAGE_SECONDS = 300.0
 """Simulated time for which the functions stay down after the rollback has ended or stalled."""
 
 
@@ -58,9 +58,9 @@ class Blackout:
             self._world,
             self._is_idle,
             "the service to settle while Lambda is down",
-            self._aftermath.longest,
+            self._aftermath.timeout_seconds,
         )
-        self._world.sleep(STILL_SECONDS)
+        self._world.sleep(EXTRA_OUTAGE_SECONDS)
         verb = "has" if self._observer.snapshot().has_quorum else "has LOST"
         locked = ", ".join(sorted(task.address for task in self._aftermath.locked())) or "none"
         text = f"restoring Lambda; the cluster {verb} quorum after the outage (locked: {locked})"
@@ -72,7 +72,7 @@ class Blackout:
         """Return whether the rollback has ended, or has only locked tasks left to stop."""
         if not self._engine.is_stopped(self._deployment):
             return False
-        green_task_set = self._engine.ending(self._deployment)
+        green_task_set = self._engine.find_rolled_back_task_set(self._deployment)
         green_tasks = [
             task for task in self._ecs.tasks() if green_task_set and task.task_set == green_task_set
         ]

@@ -33,7 +33,7 @@ def lose_writes(world: World, container_pid: int, follower: str, leader: str) ->
     Freezes the follower's etcd while the leader commits writes, marks those as applied, and kills
     etcd. The task's main process, ``container_pid``, then restarts it.
     """
-    pid, data_dir = next(_etcds_under(container_pid), (0, Path()))
+    pid, data_dir = next(find_etcd_processes(container_pid), (0, Path()))
     if not pid:
         raise RuntimeError(f"the task at {follower} is not running etcd")
     os.kill(pid, signal.SIGSTOP)
@@ -74,7 +74,7 @@ def _fetch_position(address: str) -> _Position:
     return _Position(0, 0)
 
 
-def _etcds_under(pid: int) -> Iterator[tuple[int, Path]]:
+def find_etcd_processes(pid: int) -> Iterator[tuple[int, Path]]:
     """Yield the PID and data directory of each descendant process that has ``--data-dir``.
 
     The path goes through ``/proc``, because the task may have its own mounts.
@@ -84,7 +84,7 @@ def _etcds_under(pid: int) -> Iterator[tuple[int, Path]]:
             command_line = Path(f"/proc/{child}/cmdline").read_text()
             if match := re.search(r"--data-dir[=\0]([^\0]+)", command_line):
                 yield child, Path(f"/proc/{child}/root{match[1]}")
-            yield from _etcds_under(child)
+            yield from find_etcd_processes(child)
 
 
 def claim_applied(data_dir: Path, index: int) -> None:

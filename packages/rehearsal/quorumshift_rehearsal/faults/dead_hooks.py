@@ -24,7 +24,7 @@ _ALWAYS_IN_PROGRESS_CODE = """
 def handler(event, context):
     return {"hookStatus": "IN_PROGRESS", "callBackDelay": 30}
 """
-HOOK_AT = {Phase.BEFORE: "BeforeAllowTraffic", Phase.AFTER: "AfterAllowTraffic"}
+HOOK_BY_PHASE = {Phase.BEFORE: "BeforeAllowTraffic", Phase.AFTER: "AfterAllowTraffic"}
 BEGIN_SECONDS = 20.0
 """Real time to wait for the hook to start."""
 _POLL_SECONDS = 0.002
@@ -48,7 +48,7 @@ def kill_hook(
     With ``tried_again``, also kill Lambda's two retries. Raises :class:`NotSeen` if the hook
     doesn't start, or finishes before it can be killed.
     """
-    function = names.function(HOOK_AT[phase])
+    function = names.function(HOOK_BY_PHASE[phase])
     timeout = LoadAwareTimeout(BEGIN_SECONDS)
     earlier_calls = len(aws.calls.all())  # ECS also invoked the hook at service creation
     while not any(call.caller == function for call in aws.calls.all()[earlier_calls:]):

@@ -18,10 +18,10 @@ class Engine(Protocol):
     def newest(self) -> str:
         """Return the ID of the latest deployment that isn't a rollback."""
 
-    def known(self) -> list[str]:
+    def list_deployments(self) -> list[str]:
         """Return the IDs of all deployments, including rollbacks, newest first."""
 
-    def runs(self, deployment: str) -> bool:
+    def is_running(self, deployment: str) -> bool:
         """Return whether the deployment has yet to reach a final status."""
 
     def is_stopped(self, deployment: str) -> bool:
@@ -33,7 +33,7 @@ class Engine(Protocol):
     def alarm(self) -> str:
         """Return the name of the first alarm that's configured to stop deployments."""
 
-    def ending(self, deployment: str) -> str | None:
+    def find_rolled_back_task_set(self, deployment: str) -> str | None:
         """Return the ID of the green task set that this stopped deployment's rollback is removing,
         or ``None`` if no rollback is running."""
 
@@ -52,18 +52,18 @@ class CodeDeployEngine:
     def newest(self) -> str:
         return next(
             deployment
-            for deployment in self.known()
-            if self._observe(deployment)["creator"] != "codeDeployRollback"
+            for deployment in self.list_deployments()
+            if self._fetch_deployment(deployment)["creator"] != "codeDeployRollback"
         )
 
-    def known(self) -> list[str]:
+    def list_deployments(self) -> list[str]:
         return list(self._client.list_deployments(**self._group)["deployments"])
 
-    def runs(self, deployment: str) -> bool:
-        return self._observe(deployment)["status"] in RUNS_IN_CODEDEPLOY
+    def is_running(self, deployment: str) -> bool:
+        return self._fetch_deployment(deployment)["status"] in RUNS_IN_CODEDEPLOY
 
     def is_stopped(self, deployment: str) -> bool:
-        return not self.runs(deployment)
+        return not self.is_running(deployment)
 
     def stop(self, deployment: str) -> None:
         self._client.stop_deployment(deploymentId=deployment, autoRollbackEnabled=True)
@@ -72,9 +72,11 @@ class CodeDeployEngine:
         group = self._client.get_deployment_group(**self._group)["deploymentGroupInfo"]
         return str(group["alarmConfiguration"]["alarms"][0]["name"])
 
-    def ending(self, deployment: str) -> str | None:
-        rollback = self._observe(deployment).get("rollbackInfo", {}).get("rollbackDeploymentId")
-        if rollback is None or not self.runs(rollback):
+    def find_rolled_back_task_set(self, deployment: str) -> str | None:
+        rollback = (
+            self._fetch_deployment(deployment).get("rollbackInfo", {}).get("rollbackDeploymentId")
+        )
+        if rollback is None or not self.is_running(rollback):
             return None
         target = self._client.get_deployment_target(deploymentId=rollback, targetId=self._target)
         task_sets = target["deploymentTarget"]["ecsTarget"]["taskSetsInfo"]
@@ -84,7 +86,7 @@ class CodeDeployEngine:
             if task_set["taskSetLabel"] == "Green"
         )
 
-    def _observe(self, deployment: str) -> dict[str, Any]:
+    def _fetch_deployment(self, deployment: str) -> dict[str, Any]:
         return dict(self._client.get_deployment(deploymentId=deployment)["deploymentInfo"])
 
 
@@ -97,19 +99,19 @@ class EcsEngine:
         self._service_arguments = {"cluster": names.cluster, "service": names.service}
 
     def newest(self) -> str:
-        return self.known()[0]
+        return self.list_deployments()[0]
 
-    def known(self) -> list[str]:
+    def list_deployments(self) -> list[str]:
         deployments = self._client.list_service_deployments(**self._service_arguments)[
             "serviceDeployments"
         ]
         return [str(deployment["serviceDeploymentArn"]) for deployment in deployments]
 
-    def runs(self, deployment: str) -> bool:
-        return self._observe(deployment)["status"] not in ENDED
+    def is_running(self, deployment: str) -> bool:
+        return self._fetch_deployment(deployment)["status"] not in ENDED
 
     def is_stopped(self, deployment: str) -> bool:
-        return self._observe(deployment)["status"] not in (PENDING, IN_PROGRESS)
+        return self._fetch_deployment(deployment)["status"] not in (PENDING, IN_PROGRESS)
 
     def stop(self, deployment: str) -> None:
         self._client.stop_service_deployment(serviceDeploymentArn=deployment, stopType="ROLLBACK")
@@ -119,14 +121,14 @@ class EcsEngine:
         service = self._client.describe_services(cluster=cluster, services=[name])["services"][0]
         return str(service["deploymentConfiguration"]["alarms"]["alarmNames"][0])
 
-    def ending(self, deployment: str) -> str | None:
+    def find_rolled_back_task_set(self, deployment: str) -> str | None:
         """Derive the green task set's ID from the ARN of the target service revision."""
-        details = self._observe(deployment)
+        details = self._fetch_deployment(deployment)
         if details["status"] in ENDED:
             return None
         return "ecs-svc/" + str(details["targetServiceRevision"]["arn"]).rpartition("/")[2]
 
-    def _observe(self, deployment: str) -> dict[str, Any]:
+    def _fetch_deployment(self, deployment: str) -> dict[str, Any]:
         response = self._client.describe_service_deployments(serviceDeploymentArns=[deployment])
         return dict(response["serviceDeployments"][0])
 
@@ -139,6 +141,6 @@ def preempt(world: World, names: Names) -> None:
     )
 
 
-def engine_of(world: World, configuration: Configuration) -> Engine:
+def create_engine(world: World, configuration: Configuration) -> Engine:
     engine_class = EcsEngine if configuration.deployment.engine == ECS else CodeDeployEngine
     return engine_class(world, configuration.names)

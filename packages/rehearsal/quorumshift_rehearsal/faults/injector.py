@@ -32,29 +32,29 @@ from quorumshift.servers.etcd.control import EtcdRaft
 from quorumshift.states import ACT
 from quorumshift_rehearsal import ECS
 from quorumshift_rehearsal.deploying.execution import Execution
-from quorumshift_rehearsal.deploying.scheduled import Scheduled
+from quorumshift_rehearsal.deploying.scheduled import ScheduledExecution
 from quorumshift_rehearsal.faults.aftermath import DEPLOYMENT_SECONDS, Aftermath
 from quorumshift_rehearsal.faults.blackout import Blackout
 from quorumshift_rehearsal.faults.dead_hooks import kill_hook, silence_hook
-from quorumshift_rehearsal.faults.engines import engine_of, preempt
+from quorumshift_rehearsal.faults.engines import create_engine, preempt
 from quorumshift_rehearsal.faults.interruptions import Interruptions
 from quorumshift_rehearsal.faults.long_faults import LongFaults
 from quorumshift_rehearsal.faults.moments import Moment, Phase
 from quorumshift_rehearsal.faults.peer_cuts import PeerCuts
-from quorumshift_rehearsal.faults.steps_done import StepsDone
+from quorumshift_rehearsal.faults.step_interceptor import StepInterceptor
 from quorumshift_rehearsal.faults.table import Action, Fault
 from quorumshift_rehearsal.faults.victims import Victims
 from quorumshift_rehearsal.observer import Observer
 from quorumshift_rehearsal.result import Outcome
-from quorumshift_rehearsal.scaling import scale
+from quorumshift_rehearsal.scaling import set_desired_count
 from quorumshift_rehearsal.service.node import CLIENT_PORT
 from quorumshift_rehearsal.waiting import wait_for
 
 CRASHING_HOOK = "BeforeAllowTraffic"
 DEADLINE_SECONDS = 20.0
-TASKS = 2
+SCALE_BY_TASKS = 2
 """How many tasks the scaling faults add or remove."""
-NOTICE_SECONDS = 60.0
+RETIREMENT_NOTICE_SECONDS = 60.0
 """Simulated time from a retirement notice to the task's retirement. On AWS, this takes days."""
 
 
@@ -73,7 +73,7 @@ class FaultInjector:
         ecs: EcsEngine,
         observer: Observer,
         aws: EmbeddedAws,
-        described: Callable[[], Path],
+        write_config: Callable[[], Path],
     ) -> None:
         """``write_config`` writes a configuration file for CLI commands, and returns its path."""
         self._world = world
@@ -86,9 +86,9 @@ class FaultInjector:
         self._observer = observer
         self._victims = Victims(world, ecs, observer)
         self._long_faults = LongFaults(
-            world, configuration, ecs, aws.lambdas, self._victims, described
+            world, configuration, ecs, aws.lambdas, self._victims, write_config
         )
-        engine = engine_of(world, configuration)
+        engine = create_engine(world, configuration)
         self._interruptions = Interruptions(world, self._names, engine)
         self._aftermath = Aftermath(world, self._names, ecs, observer, engine)
         self._blackout = Blackout(
@@ -114,7 +114,7 @@ class FaultInjector:
         """Inject the fault if it's one that precedes the deployment, and wait until it takes
         effect."""
         if fault.action is Action.CUT_FOLLOWER_BEFORE:
-            self._cut_off(self._victims.follower(), "a follower")
+            self._partition(self._victims.follower(), "a follower")
         elif fault.action is Action.LOSE_TASK_BEFORE:
             self._victims.kill(self._victims.follower(), "a follower")
             self._victims.wait_for_its_successor()
@@ -156,7 +156,7 @@ class FaultInjector:
                 self._action_started.set()
             return proceed()
 
-        steps = StepsDone(moment, inject)
+        steps = StepInterceptor(moment, inject)
         steps.watch(self._aws.lambdas, self._names.function(ACT))
         self._reached_moments = steps.labels
 
@@ -247,15 +247,15 @@ class FaultInjector:
             case Action.KILL_GREEN:
                 victims.kill(victims.green(step), "green")
             case Action.SCALE_IN:
-                scale(self._world, self._names, self._desired_count - TASKS)
+                set_desired_count(self._world, self._names, self._desired_count - SCALE_BY_TASKS)
             case Action.SCALE_OUT:
-                scale(self._world, self._names, self._desired_count + TASKS)
+                set_desired_count(self._world, self._names, self._desired_count + SCALE_BY_TASKS)
             case Action.SAW_TOOTH:
-                self._start_long_fault(self._long_faults.saw_tooth(TASKS))
+                self._start_long_fault(self._long_faults.saw_tooth(SCALE_BY_TASKS))
             case Action.REPLACE:
                 self._long_faults.replace()
             case Action.RETIRE:
-                victims.retire(victims.blue_leader(), NOTICE_SECONDS)
+                victims.retire(victims.blue_leader(), RETIREMENT_NOTICE_SECONDS)
             case Action.INTERRUPT:
                 victims.interrupt(victims.blue_leader())
             case Action.INTERRUPT_FOLLOWER:
@@ -271,7 +271,7 @@ class FaultInjector:
             case Action.WITHOUT_FUNCTIONS:
                 self._start_long_fault(self._long_faults.without_functions())
             case Action.CUT_LEADER:
-                self._cut_leader()
+                self._partition_leader()
             case Action.FIRE_ALARM:
                 self._interruptions.fire_alarm()
             case Action.STOP:
@@ -281,7 +281,7 @@ class FaultInjector:
                 self._run_in_thread(self._blackout.end)
             case Action.API_OUTAGE:
                 self._aws.outage.begin(self._outage_seconds)
-                self._run_in_thread(self._outlast)
+                self._run_in_thread(self._wait_for_outage_end)
             case Action.KILL_HANDOVER:
                 self._interruptions.kill_handover()
             case Action.KILL_DEPLOY:
@@ -308,7 +308,7 @@ class FaultInjector:
             case _:
                 raise ValueError(f"{action.name} can't be injected during a deployment")
 
-    def _outlast(self) -> None:
+    def _wait_for_outage_end(self) -> None:
         if not self._aws.outage.end():
             raise RuntimeError(
                 "no AWS API calls were made during the outage, so the fault had no effect"
@@ -322,10 +322,10 @@ class FaultInjector:
         self._world.events.say("fault", message, node=step.address)
         return build_service_failure("Lambda.SdkClientException", "The connection was reset")
 
-    def _cut_leader(self) -> None:
-        self._cut_off(self._victims.leader(), "the leader")
+    def _partition_leader(self) -> None:
+        self._partition(self._victims.leader(), "the leader")
 
-    def _cut_off(self, address: str, description: str) -> None:
+    def _partition(self, address: str, description: str) -> None:
         message = f"partitioning {address} ({description}) from its peers"
         self._world.events.say("fault", message, node=address)
         PeerCuts(self._world).cut(address)
@@ -333,9 +333,9 @@ class FaultInjector:
     def _fire_schedule(self) -> None:
         """Trigger the scheduled deployment, and check that it's skipped because another is
         running."""
-        scheduled = Scheduled(self._world, self._names, self._aws.schedules)
+        scheduled = ScheduledExecution(self._world, self._names, self._aws.schedules)
         scheduled.start()
-        scheduled.skipped()
+        scheduled.wait_until_skipped()
         self._world.events.say(
             "fault", "the scheduled deployment was skipped because another is in progress"
         )
@@ -387,14 +387,14 @@ class FaultInjector:
 # (docs/blue-green/getting-started.md, "Change the stacks").
 
 
-MORE_GRACE_SECONDS = 30
-OWNED = "Unable to update"
+EXTRA_GRACE_SECONDS = 30
+OWNED_BY_CODEDEPLOY_ERROR = "Unable to update"
 """Part of ECS's error message for an update to a property that CodeDeploy controls."""
 
 Template = dict[str, Any]
 
 
-def changed(template: Template) -> Template:
+def change_service_settings(template: Template) -> Template:
     """Return a copy of the template with twice the task memory and a longer health check grace
     period."""
     updated = copy.deepcopy(template)
@@ -403,7 +403,7 @@ def changed(template: Template) -> Template:
         if resource["Type"] == "AWS::ECS::TaskDefinition" and "Memory" in properties:
             properties["Memory"] = str(2 * int(properties["Memory"]))
         if resource["Type"] == "AWS::ECS::Service":
-            properties["HealthCheckGracePeriodSeconds"] += MORE_GRACE_SECONDS
+            properties["HealthCheckGracePeriodSeconds"] += EXTRA_GRACE_SECONDS
     return updated
 
 
@@ -420,14 +420,14 @@ def update_stacks(world: World) -> bool:
     for stack in sorted(client.describe_stacks()["Stacks"], key=itemgetter("CreationTime")):
         name = stack["StackName"]
         template = client.get_template(StackName=name)["TemplateBody"]
-        updated = changed(template)
+        updated = change_service_settings(template)
         if updated == template:
             continue
         try:
             client.update_stack(StackName=name, TemplateBody=json.dumps(updated))
         except ClientError as error:
             message = error.response["Error"]["Message"]
-            if OWNED not in message:
+            if OWNED_BY_CODEDEPLOY_ERROR not in message:
                 raise
             world.events.say("fault", f"the stack {name} was not updated: {message}")
             return False

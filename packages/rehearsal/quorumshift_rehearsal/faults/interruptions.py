@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from awsstage.core.world import World
 from quorumshift.names import Names
-from quorumshift_rehearsal.deploying.execution import running
+from quorumshift_rehearsal.deploying.execution import list_active_executions
 from quorumshift_rehearsal.faults.engines import Engine
 from quorumshift_rehearsal.waiting import wait_for
 
-HEARD_SECONDS = 20.0
+ALARM_REACTION_SECONDS = 20.0
 """Real time within which the engine must react to an alarm. It polls three times a second."""
 
 
@@ -36,7 +36,9 @@ class Interruptions:
             )
             return False
 
-        wait_for(self._world, interrupted, "the deployment to react to the alarm", HEARD_SECONDS)
+        wait_for(
+            self._world, interrupted, "the deployment to react to the alarm", ALARM_REACTION_SECONDS
+        )
 
     def stop(self) -> None:
         """Stop the deployment and roll it back."""
@@ -62,4 +64,4 @@ class Interruptions:
 
     def running(self, machine: str) -> list[str]:
         """Return the ARNs of the state machine's running executions."""
-        return running(self._world, machine)
+        return list_active_executions(self._world, machine)

@@ -20,9 +20,9 @@ from quorumshift.cli.errors import ExitCode
 from quorumshift.config import Configuration
 from quorumshift.domain.recovery.quorum_recovery import RecoveryDecision
 from quorumshift_rehearsal.faults.victims import Victims
-from quorumshift_rehearsal.function_outage import without_functions
+from quorumshift_rehearsal.function_outage import lambda_outage
 from quorumshift_rehearsal.recovering import recover
-from quorumshift_rehearsal.scaling import scale
+from quorumshift_rehearsal.scaling import set_desired_count
 
 PAUSE_SECONDS = 120.0
 """Simulated time between two changes of the desired count."""
@@ -42,14 +42,14 @@ class LongFaults:
         ecs: EcsEngine,
         lambdas: LambdaEngine,
         victims: Victims,
-        described: Callable[[], Path],
+        write_config: Callable[[], Path],
     ) -> None:
         self._world = world
         self._configuration = configuration
         self._ecs = ecs
         self._lambdas = lambdas
         self._victims = victims
-        self._write_config = described
+        self._write_config = write_config
 
     def saw_tooth(self, decrease: int) -> Iterator[None]:
         """Lower the desired count by ``decrease`` and restore it, twice."""
@@ -57,7 +57,7 @@ class LongFaults:
         for index, count in enumerate((desired_count - decrease, desired_count) * 2):
             if index:
                 self._world.sleep(PAUSE_SECONDS)
-            scale(self._world, self._configuration.names, count)
+            set_desired_count(self._world, self._configuration.names, count)
             yield
 
     def lose_zone_for_a_while(self) -> Iterator[None]:
@@ -70,7 +70,7 @@ class LongFaults:
     def without_functions(self) -> Iterator[None]:
         """Take all Lambda functions down for more than half of a lock's lifetime."""
         minutes = self._configuration.raft.lock_minutes
-        with without_functions(self._world, self._lambdas, minutes, self._log_fault):
+        with lambda_outage(self._world, self._lambdas, minutes, self._log_fault):
             yield
 
     def lose_quorum(self) -> Iterator[None]:

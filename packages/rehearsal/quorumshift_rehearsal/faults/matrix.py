@@ -44,7 +44,7 @@ _LOCK_SECONDS = 7200.0
 def handover_steps(nodes: int) -> list[Moment]:
     """Return a moment for each step that the planner chooses in a fault-free handover from
     ``nodes`` blue tasks to as many green ones, in order."""
-    observation = before_the_handover(nodes)
+    observation = build_pre_handover_observation(nodes)
     path = plan_handover(
         observation,
         goal_for(observation, Colour.GREEN),
@@ -60,7 +60,7 @@ def handover_steps(nodes: int) -> list[Moment]:
     return moments
 
 
-def before_the_handover(nodes: int) -> ClusterObservation:
+def build_pre_handover_observation(nodes: int) -> ClusterObservation:
     """Build a cluster as BeforeInstall and Install leave it: a quorum of the blue voters is locked,
     and the green tasks are running but haven't joined."""
     ids = [f"{number:x}" for number in range(1, nodes + 1)]
@@ -223,7 +223,7 @@ _MAX_REQUESTS_BEFORE_ALARM = 40
 """How many requests may reach a bad version, at 50 a second, before an alarm rolls it back."""
 
 
-def expected(name: str, engine: str = CODEDEPLOY) -> tuple[Outcome, ...]:
+def expected_outcomes(name: str, engine: str = CODEDEPLOY) -> tuple[Outcome, ...]:
     """Return the acceptable outcomes of a fault. Raises ``KeyError`` if none are listed.
 
     Once the handover has started, it continues without a dead node. If a blue voter dies earlier,
@@ -246,7 +246,7 @@ def expected(name: str, engine: str = CODEDEPLOY) -> tuple[Outcome, ...]:
     return (Outcome.DEPLOYED if phase is Phase.STEP else Outcome.ROLLED_BACK,)
 
 
-def cause_of(name: str, engine: str = CODEDEPLOY) -> str:
+def get_expected_cause(name: str, engine: str = CODEDEPLOY) -> str:
     """Return text that the cause must contain if the deployment fails, or "" if any cause will
     do."""
     return (_ECS_CAUSES if engine == ECS else _CAUSES).get(_strip_moment(name), "")
@@ -257,7 +257,7 @@ def loses_quorum(name: str) -> bool:
     return parse_fault(name).action in (Action.LOSE_QUORUM, Action.HANG_MAJORITY)
 
 
-def may_fail(name: str) -> int:
+def max_failed_requests(name: str) -> int:
     """Return how many requests may fail: those that a task was serving when it died, or that
     reached a bad version before an alarm fired."""
     if _strip_moment(name) == "failing-green":

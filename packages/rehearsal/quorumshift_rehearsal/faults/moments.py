@@ -25,7 +25,7 @@ STEP_KINDS = (
     StepKind.RELEASE,
 )
 """The kinds of step in an etcd handover."""
-MIDDLE = 50
+MIDPOINT_PERCENT = 50
 """The share of traffic on green at which the ``during`` moment is reached."""
 _PERCENT_PATTERN = re.compile(r"([1-9]\d?|100)%")
 _STEP_PATTERN = re.compile(rf"({'|'.join(StepKind)})-([1-9]\d?)")
@@ -81,7 +81,7 @@ class Moment:
         if self.phase is Phase.TRAFFIC:
             return event.kind == "traffic" and data.get("green") == self.number
         if self.phase is Phase.DURING:
-            return event.kind == "traffic" and data.get("green", 0) >= MIDDLE
+            return event.kind == "traffic" and data.get("green", 0) >= MIDPOINT_PERCENT
         if self.phase not in _CODEDEPLOY_EVENTS:
             return False
         if event.kind == "deployment" and "stage" in data:  # ECS itself
@@ -103,7 +103,7 @@ _ECS_STAGES = {
 """The ECS lifecycle stage whose start marks each phase."""
 
 
-def read_moment(text: str) -> Moment | None:
+def parse_moment(text: str) -> Moment | None:
     """Parse text such as ``before``, ``30%`` or ``promote-2``. Return ``None`` if it's invalid."""
     if text in _UNNUMBERED_PHASES:
         return Moment(Phase(text))
@@ -114,7 +114,7 @@ def read_moment(text: str) -> Moment | None:
     return None
 
 
-def examples(phases: tuple[Phase, ...]) -> str:
+def describe_moment_choices(phases: tuple[Phase, ...]) -> str:
     """List the valid ``@MOMENT`` values for these phases, for an error message."""
     steps = f"{', '.join(f'{kind}-1' for kind in STEP_KINDS)} and so on"
     descriptions = {Phase.TRAFFIC: "a traffic percentage such as 30%", Phase.STEP: steps}

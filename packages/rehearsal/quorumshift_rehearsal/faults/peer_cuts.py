@@ -43,14 +43,14 @@ class PeerCuts:
                     f"can't partition {address}, which has no relay; use an image with the "
                     "'relayed' behaviour"
                 )
-            self._change(self._files.cuts().addresses | {address})
+            self._apply_cuts(self._files.cuts().addresses | {address})
 
     def mend(self, address: str) -> None:
         """Heal the node's partition, if any, and wait for the relays. Raises :class:`CannotCut`."""
         with self._lock:
-            self._change(self._files.cuts().addresses - {address})
+            self._apply_cuts(self._files.cuts().addresses - {address})
 
-    def _change(self, addresses: frozenset[str]) -> None:
+    def _apply_cuts(self, addresses: frozenset[str]) -> None:
         """Publish the partitioned addresses, and wait until every relay has applied them."""
         revision = self._files.cuts().revision + 1
         self._files.write_cuts(Cuts(revision, addresses))

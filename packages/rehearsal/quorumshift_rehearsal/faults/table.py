@@ -14,9 +14,14 @@ from enum import StrEnum
 from quorumshift.domain.deployment.approval import BEFORE_HANDOVER, BEFORE_TRAFFIC
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift_rehearsal import ECS, ROLLING
-from quorumshift_rehearsal.faults.moments import Moment, Phase, examples, read_moment
+from quorumshift_rehearsal.faults.moments import (
+    Moment,
+    Phase,
+    describe_moment_choices,
+    parse_moment,
+)
 
-ALL = (
+ALL_PHASES = (
     Phase.BEFORE,
     Phase.TRAFFIC,
     Phase.DURING,
@@ -24,9 +29,9 @@ ALL = (
     Phase.STEP,
     Phase.HANDED_OVER,
 )
-WHILE_BLUE_VOTES = ALL[:-1]
+WHILE_BLUE_VOTES = ALL_PHASES[:-1]
 STEPS = (Phase.STEP,)
-LONGEST_OUTAGE = 10_800
+MAX_OUTAGE_SECONDS = 10_800
 _RENAMED = {"hand-over-killed": "handover-killed"}
 """Maps fault names from earlier releases to their current names."""
 _DURING = Moment(Phase.DURING)
@@ -78,7 +83,7 @@ class Action(StrEnum):
     TWINS = "deploy with another tool that resets ECS's deployment percentages"
 
 
-INTERRUPTS = (Action.INTERRUPT, Action.INTERRUPT_FOLLOWER, Action.INTERRUPT_TWO)
+SPOT_INTERRUPTIONS = (Action.INTERRUPT, Action.INTERRUPT_FOLLOWER, Action.INTERRUPT_TWO)
 """The actions that need tasks on Spot capacity."""
 
 
@@ -113,7 +118,7 @@ class Fault:
     approval: str = ""
 
 
-def _step(kind: StepKind, number: int) -> Moment:
+def _at_step(kind: StepKind, number: int) -> Moment:
     return Moment(Phase.STEP, number, kind)
 
 
@@ -210,21 +215,27 @@ FAULTS = {
             WHILE_BLUE_VOTES,
             _DURING,
         ),
-        Fault("kill-green", "a green task dies", Action.KILL_GREEN, ALL, _DURING),
+        Fault("kill-green", "a green task dies", Action.KILL_GREEN, ALL_PHASES, _DURING),
         Fault(
             "scale-in",
             "an operator scales in by two tasks",
             Action.SCALE_IN,
-            ALL,
+            ALL_PHASES,
             _DURING,
             nodes=5,
         ),
-        Fault("scale-out", "an operator scales out by two tasks", Action.SCALE_OUT, ALL, _DURING),
+        Fault(
+            "scale-out",
+            "an operator scales out by two tasks",
+            Action.SCALE_OUT,
+            ALL_PHASES,
+            _DURING,
+        ),
         Fault(
             "saw-tooth",
             "an operator scales in and back out, twice",
             Action.SAW_TOOTH,
-            ALL,
+            ALL_PHASES,
             _DURING,
             nodes=5,
         ),
@@ -289,35 +300,41 @@ FAULTS = {
             behaviour="relayed",
             blue_behaviour="relayed",
         ),
-        Fault("alarm", "the deployment's CloudWatch alarm fires", Action.FIRE_ALARM, ALL, _DURING),
-        Fault("stop", "an operator stops the deployment", Action.STOP, ALL, _DURING),
+        Fault(
+            "alarm",
+            "the deployment's CloudWatch alarm fires",
+            Action.FIRE_ALARM,
+            ALL_PHASES,
+            _DURING,
+        ),
+        Fault("stop", "an operator stops the deployment", Action.STOP, ALL_PHASES, _DURING),
         Fault(
             "stop-without-functions",
             "an operator rolls back while Lambda is down",
             Action.STOP_WITHOUT_FUNCTIONS,
-            ALL,
-            _step(StepKind.TRANSFER, 1),
+            ALL_PHASES,
+            _at_step(StepKind.TRANSFER, 1),
         ),
         Fault(
             "functions-down",
             "Lambda is down for half of lock_minutes",
             Action.WITHOUT_FUNCTIONS,
             STEPS,
-            _step(StepKind.PROMOTE, 2),
+            _at_step(StepKind.PROMOTE, 2),
         ),
         Fault(
             "lost-quorum",
             "most voters crash; an operator runs recover",
             Action.LOSE_QUORUM,
             (Phase.BEFORE, Phase.DURING, Phase.AFTER, Phase.STEP),
-            _step(StepKind.PROMOTE, 2),
+            _at_step(StepKind.PROMOTE, 2),
             speed=12.0,  # tasks that cannot join must live long enough to be asked twice
         ),
         Fault(
             "deploy-killed",
             "the deploy execution is aborted",
             Action.KILL_DEPLOY,
-            ALL,
+            ALL_PHASES,
             _DURING,
         ),
         Fault(
@@ -331,15 +348,15 @@ FAULTS = {
             "preempt",
             "ecs: another deployment supersedes this one",
             Action.PREEMPT,
-            ALL[:-1],
-            _step(StepKind.PROMOTE, 2),
+            ALL_PHASES[:-1],
+            _at_step(StepKind.PROMOTE, 2),
             engine=ECS,
         ),
         Fault(
             "stack-update",
             "someone updates the CloudFormation stacks",
             Action.UPDATE_STACKS,
-            ALL[:-1],
+            ALL_PHASES[:-1],
             _DURING,
         ),
         Fault(
@@ -347,14 +364,14 @@ FAULTS = {
             "the handover execution is aborted",
             Action.KILL_HANDOVER,
             STEPS,
-            _step(StepKind.PROMOTE, 2),
+            _at_step(StepKind.PROMOTE, 2),
         ),
         Fault(
             "api-outage",
             "AWS API calls from Lambda fail temporarily",
             Action.API_OUTAGE,
-            ALL,
-            _step(StepKind.PROMOTE, 2),
+            ALL_PHASES,
+            _at_step(StepKind.PROMOTE, 2),
             seconds=600,
         ),
         Fault(
@@ -362,7 +379,7 @@ FAULTS = {
             "a step succeeds but its response is lost",
             Action.LOSE_REPLY,
             STEPS,
-            _step(StepKind.PROMOTE, 2),
+            _at_step(StepKind.PROMOTE, 2),
         ),
     )
 }
@@ -386,22 +403,24 @@ def parse_fault(text: str) -> Fault:
     seconds = fault.seconds
     if seconds and ":" in timing:
         timing, _, duration = timing.partition(":")
-        if not re.fullmatch(r"[1-9]\d{0,4}", duration) or int(duration) > LONGEST_OUTAGE:
+        if not re.fullmatch(r"[1-9]\d{0,4}", duration) or int(duration) > MAX_OUTAGE_SECONDS:
             raise ValueError(
-                f"the duration of {name} must be 1 to {LONGEST_OUTAGE} seconds, not {duration!r}; "
+                f"the duration of {name} must be 1 to {MAX_OUTAGE_SECONDS} seconds, "
+                f"not {duration!r}; "
                 f"for example, {name}@{fault.moment}:{seconds}"
             )
         seconds = int(duration)
-    moment = read_moment(timing)
+    moment = parse_moment(timing)
     if moment is None or moment.phase not in fault.moments:
         raise ValueError(
-            f"{name} can't be injected at {timing!r}; choose from {examples(fault.moments)}"
+            f"{name} can't be injected at {timing!r}; "
+            f"choose from {describe_moment_choices(fault.moments)}"
         )
     full_name = f"{name}@{moment}" + (f":{seconds}" if seconds != fault.seconds else "")
     return replace(fault, name=full_name, moment=moment, seconds=seconds)
 
 
-def table() -> str:
+def format_fault_table() -> str:
     """Format all faults for the help text, one per line, within 80 columns."""
     lines = [
         "faults and their default timing, which --fault NAME@MOMENT overrides",

@@ -13,9 +13,9 @@ from quorumshift_rehearsal.faults.damage import lose_writes
 from quorumshift_rehearsal.observer import Observer, ObserverSnapshot
 from quorumshift_rehearsal.waiting import NotSeen, wait_for
 
-DEAD_SECONDS = 20.0
+TASK_STOP_SECONDS = 20.0
 ELECTION_SECONDS = 10.0
-SUCCESSION_SECONDS = 60.0
+REPLACEMENT_SECONDS = 60.0
 
 
 class Victims:
@@ -40,7 +40,7 @@ class Victims:
     def blue_leader(self) -> str:
         """Return the leader's address. Raises :class:`NotSeen` if the leader is already green."""
         leader = self.leader()
-        if leader not in self._running(blue=True):
+        if leader not in self._running_addresses(blue=True):
             raise NotSeen(
                 f"the leader ({leader}) is already a green node; inject the fault earlier"
             )
@@ -48,7 +48,7 @@ class Victims:
 
     def blue_follower(self) -> str:
         """Return the address of a blue voter other than the leader, or raise :class:`NotSeen`."""
-        leader, blue = self.leader(), self._running(blue=True)
+        leader, blue = self.leader(), self._running_addresses(blue=True)
         followers = [address for address in self.voters() if address in blue and address != leader]
         if not followers:
             raise NotSeen("no blue follower is still a voter; inject the fault earlier")
@@ -60,7 +60,7 @@ class Victims:
 
         Raises :class:`NotSeen` if no green task is running.
         """
-        green = self._running(blue=False)
+        green = self._running_addresses(blue=False)
         if step is not None and step.address in green:
             return step.address
         roles = {member.address: member.standing for member in self._observe().members}
@@ -87,9 +87,9 @@ class Victims:
         self._ecs.kill(task.arn, signal.SIGKILL)
         wait_for(
             self._world,
-            lambda: task.pid is None and not self._answers(address),
+            lambda: task.pid is None and not self._is_responsive(address),
             f"the task at {address} to stop",
-            DEAD_SECONDS,
+            TASK_STOP_SECONDS,
         )
 
     def damage_follower(self) -> str:
@@ -133,19 +133,19 @@ class Victims:
 
         Raises :class:`NotSeen` on a timeout.
         """
-        original_count = len(self._running(blue=True)) + 1
+        original_count = len(self._running_addresses(blue=True)) + 1
 
         def is_replaced() -> bool:
-            voters, tasks = set(self.voters()), self._running(blue=True)
+            voters, tasks = set(self.voters()), self._running_addresses(blue=True)
             return voters == tasks and len(voters) == original_count
 
-        wait_for(self._world, is_replaced, "the new task to become a voter", SUCCESSION_SECONDS)
+        wait_for(self._world, is_replaced, "the new task to become a voter", REPLACEMENT_SECONDS)
 
     def _task_at(self, address: str) -> TaskRecord:
         arn = self._ecs.task_at(address)
         return next(task for task in self._ecs.tasks() if task.arn == arn)
 
-    def _running(self, *, blue: bool) -> set[str]:
+    def _running_addresses(self, *, blue: bool) -> set[str]:
         """Return the addresses of the blue or green tasks that are running and not being
         stopped."""
         return {
@@ -164,7 +164,7 @@ class Victims:
             if member.standing is RaftRole.VOTER and member.answering
         ]
 
-    def _answers(self, address: str) -> bool:
+    def _is_responsive(self, address: str) -> bool:
         return any(m.answering for m in self._observe().members if m.address == address)
 
     def _observe(self) -> ObserverSnapshot:

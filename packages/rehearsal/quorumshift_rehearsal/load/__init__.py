@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from awsstage.core.limits import LoadAwareTimeout
 from quorumshift_rehearsal.counting.failures import Failure
-from quorumshift_rehearsal.counting.read_back import final_count
+from quorumshift_rehearsal.counting.read_back import collect_final_result
 from quorumshift_rehearsal.load.tally import LoadResult, LoadSnapshot, Second
 from quorumshift_rehearsal.reporting import Reporter, ReporterFailed
 
@@ -81,4 +81,6 @@ class Load:
         Raises ``ReporterFailed`` if the process died, or if writes are unreadable even though the
         cluster has a ``quorum``.
         """
-        return final_count(self._child, self._url, "writes", "the load generator's", quorum=quorum)
+        return collect_final_result(
+            self._child, self._url, "writes", "the load generator's", quorum=quorum
+        )

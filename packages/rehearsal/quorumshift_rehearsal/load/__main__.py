@@ -35,10 +35,10 @@ def main() -> int:
     )
     parser.add_argument("--names", default="", help="the nodes' DNS names, comma-separated")
     options = parser.parse_args()
-    from quorumshift_rehearsal.load.generator import Service, run
+    from quorumshift_rehearsal.load.generator import ServiceOptions, run
     from quorumshift_rehearsal.load.stock import StockGenerator
 
-    service = Service(
+    service = ServiceOptions(
         options.protocol,
         options.path,
         options.instances,

@@ -14,7 +14,7 @@ from aiohttp.connector import Connection
 from awsstage.cloudmap.hosts import read_hosts
 
 
-class Endpoints(AbstractResolver):
+class CloudMapResolver(AbstractResolver):
     """Resolves any host to the addresses of all ``names`` in the simulator's DNS, in random order.
 
     aiohttp uses the first address that accepts a connection, like a client with a list of
@@ -42,7 +42,7 @@ class Endpoints(AbstractResolver):
         """Do nothing, because this resolver holds no resources."""
 
 
-class Response(aiohttp.ClientResponse):
+class ResponseWithPeer(aiohttp.ClientResponse):
     """A response that records the server's IP address in ``peer``."""
 
     peer: str | None = None

@@ -26,15 +26,15 @@ from quorumshift_rehearsal.counting.protocols import (
     ETCD_JSON,
     GET,
     KV,
-    EtcdJson,
-    KeyValues,
+    EtcdJsonProtocol,
+    KeyValueProtocol,
     Request,
 )
-from quorumshift_rehearsal.counting.read_back import ReadBack, value_of
+from quorumshift_rehearsal.counting.read_back import ReadBack, value_for_key
 from quorumshift_rehearsal.instances import read_instances
-from quorumshift_rehearsal.load.discovery import Endpoints, Response
+from quorumshift_rehearsal.load.discovery import CloudMapResolver, ResponseWithPeer
 from quorumshift_rehearsal.load.tally import Tally
-from quorumshift_rehearsal.reporting import standard_input, write_report
+from quorumshift_rehearsal.reporting import open_standard_input, write_report
 
 TIMEOUT_SECONDS = 10.0
 CONNECTIONS = 256
@@ -49,7 +49,7 @@ _TARGET_HEADER = "X-Awsstage-Target"
 
 
 @dataclass(frozen=True, slots=True)
-class Service:
+class ServiceOptions:
     """Describes how to send requests to the service.
 
     ``path``: the path that the ``get`` protocol requests.
@@ -69,14 +69,14 @@ class Service:
     names: tuple[str, ...] = ()
 
 
-SAMPLE = Service()
+SAMPLE = ServiceOptions()
 
 
 def run(
     url: str,
     rate: int,
     writes: int,
-    service: Service,
+    service: ServiceOptions,
     generator_class: type[Generator] | None = None,
 ) -> int:
     """Send load to ``url`` until asked to finish, and return the exit code. ``writes`` is a
@@ -85,11 +85,15 @@ def run(
 
 
 async def _run(
-    url: str, rate: int, writes: int, service: Service, generator_class: type[Generator] | None
+    url: str,
+    rate: int,
+    writes: int,
+    service: ServiceOptions,
+    generator_class: type[Generator] | None,
 ) -> int:
     """Send load until ``finish SECONDS`` arrives on standard input, then read the writes back for
     at most that long, and report the result."""
-    commands = await standard_input()
+    commands = await open_standard_input()
     async with _create_session(service) as session:
         generator = (generator_class or Generator)(session, url, rate, writes, service)
         await generator.connect()
@@ -121,15 +125,15 @@ async def _run(
     return 0
 
 
-def _create_session(service: Service = SAMPLE) -> aiohttp.ClientSession:
+def _create_session(service: ServiceOptions = SAMPLE) -> aiohttp.ClientSession:
     session = aiohttp.ClientSession(
         connector=aiohttp.TCPConnector(
             limit=CONNECTIONS,
             keepalive_timeout=KEEP_ALIVE_SECONDS,
-            resolver=Endpoints(service.hosts, service.names) if service.hosts else None,
+            resolver=CloudMapResolver(service.hosts, service.names) if service.hosts else None,
             use_dns_cache=False,
         ),
-        response_class=Response,
+        response_class=ResponseWithPeer,
         timeout=aiohttp.ClientTimeout(total=TIMEOUT_SECONDS),
         cookie_jar=aiohttp.DummyCookieJar(),
         headers={_TARGET_HEADER: "?"},
@@ -149,7 +153,7 @@ class Generator:
         url: str,
         rate: int,
         writes: int,
-        service: Service = SAMPLE,
+        service: ServiceOptions = SAMPLE,
     ) -> None:
         self.tally = Tally()
         self.acknowledged: list[str] = []
@@ -158,7 +162,7 @@ class Generator:
         self._rate = rate
         self._write_percent = writes
         self._service = service
-        self.protocol = EtcdJson() if service.protocol == ETCD_JSON else KeyValues()
+        self.protocol = EtcdJsonProtocol() if service.protocol == ETCD_JSON else KeyValueProtocol()
         self._digests: dict[str, str] = {}
         self._run_id = secrets.token_hex(4)
         self._clock = asyncio.get_running_loop().time
@@ -178,7 +182,7 @@ class Generator:
             delay = due - self.elapsed()
             if delay > 0:
                 await asyncio.sleep(delay)
-            self._start(number, due)
+            self._start_request(number, due)
             number += 1
 
     def elapsed(self) -> float:
@@ -190,7 +194,7 @@ class Generator:
         while self._in_flight:
             await asyncio.wait(self._in_flight)
 
-    def _start(self, number: int, due: float) -> None:
+    def _start_request(self, number: int, due: float) -> None:
         """Start a write of a new key, or a read of an acknowledged key, in the background."""
         # This is true for the requested percentage of request numbers, evenly spaced.
         write_is_due = number * self._write_percent % 100 < self._write_percent
@@ -221,7 +225,7 @@ class Generator:
         if not key:
             method, path, body = "GET", self._service.path, None
         elif write:
-            method, path, body = self.protocol.write(key, value_of(key))
+            method, path, body = self.protocol.write(key, value_for_key(key))
         else:
             method, path, body = self.protocol.read(key)
         url = URL(self._url + path, encoded=True)
@@ -231,7 +235,7 @@ class Generator:
                     response.headers.get(_TARGET_HEADER) or getattr(response, "peer", None)
                 )
                 content = await response.read()
-                expected = value_of(key) if key and not write else None
+                expected = value_for_key(key) if key and not write else None
                 error = _explain_bad_response(response.status, content, expected, self.protocol)
         except TimeoutError:
             error = f"no response within {TIMEOUT_SECONDS:.0f} s"
@@ -261,7 +265,7 @@ class Generator:
 
 
 def _explain_bad_response(
-    status: int, body: bytes, expected: str | None, protocol: KeyValues
+    status: int, body: bytes, expected: str | None, protocol: KeyValueProtocol
 ) -> str | None:
     """Return what's wrong with a response, or ``None``. ``expected`` is the value for a read."""
     if not 200 <= status < 300:
@@ -296,18 +300,20 @@ async def _report_progress(generator: Generator) -> None:
 # number, or the number of a failed write, which may take effect at any time.
 
 
-KEYS = ("hot-1", "hot-2", "hot-3")
+HOT_KEYS = ("hot-1", "hot-2", "hot-3")
 PAUSE_SECONDS = 0.08
 """The pause between a read and the next write. Several of each must fit into 0.3 s."""
 _MAX_EXAMPLES = 3
-_FAILED = (aiohttp.ClientError, OSError, ValueError, LookupError)
+_REQUEST_ERRORS = (aiohttp.ClientError, OSError, ValueError, LookupError)
 
 
 class HotKeys:
     """Detects stale reads and lost updates by overwriting and reading :data:`HOT_KEYS` at
     ``url``."""
 
-    def __init__(self, session: aiohttp.ClientSession, url: str, protocol: KeyValues) -> None:
+    def __init__(
+        self, session: aiohttp.ClientSession, url: str, protocol: KeyValueProtocol
+    ) -> None:
         self._session = session
         self._url = url
         self._protocol = protocol
@@ -319,12 +325,12 @@ class HotKeys:
     async def overwrite(self) -> None:
         """Overwrite each key in turn and check that a read returns the new value, until
         cancelled."""
-        for number, key in enumerate(itertools.cycle(KEYS)):
+        for number, key in enumerate(itertools.cycle(HOT_KEYS)):
             value = str(number)
             write = (key, value)
             self._unconfirmed_writes.add(write)
-            with contextlib.suppress(*_FAILED):
-                await self._ask(self._protocol.write(*write))
+            with contextlib.suppress(*_REQUEST_ERRORS):
+                await self._fetch_json(self._protocol.write(*write))
                 self._unconfirmed_writes.remove(write)
                 self._acknowledged[key] = value
                 if problem := await self._check_key(key):
@@ -338,7 +344,7 @@ class HotKeys:
         with contextlib.suppress(TimeoutError):
             async with within_limit(seconds):
                 while unchecked:
-                    with contextlib.suppress(*_FAILED):
+                    with contextlib.suppress(*_REQUEST_ERRORS):
                         if problem := await self._check_key(unchecked[-1]):
                             lost.append(f"lost update: {problem}")
                         unchecked.pop()
@@ -348,14 +354,14 @@ class HotKeys:
 
     async def _check_key(self, key: str) -> str:
         """Read a key, and describe the problem if its value is stale. Otherwise, return ""."""
-        response = await self._ask(self._protocol.read(key), missing=404)
+        response = await self._fetch_json(self._protocol.read(key), missing=404)
         value = "" if response is None else self._protocol.value(response)
         self._reads += 1
         if value == self._acknowledged[key] or (key, value) in self._unconfirmed_writes:
             return ""
         return f"{key} was {value[:20]!r} after {self._acknowledged[key]!r} was acknowledged"
 
-    async def _ask(self, request: Request, missing: int = 0) -> object:
+    async def _fetch_json(self, request: Request, missing: int = 0) -> object:
         """Send a request, and return its JSON response, or ``None`` if the status is
         ``missing``."""
         method, path, body = request

@@ -11,7 +11,7 @@ from typing import Any
 
 from awsstage.cloudmap.hosts import read_hosts
 from awsstage.core.limits import within_limit
-from quorumshift_rehearsal.counting.read_back import value_of
+from quorumshift_rehearsal.counting.read_back import value_for_key
 from quorumshift_rehearsal.instances import read_instances
 from quorumshift_rehearsal.load.generator import TIMEOUT_SECONDS, Generator
 from quorumshift_rehearsal.stock import stock_server
@@ -45,21 +45,21 @@ class StockGenerator(Generator):
         try:
             async with asyncio.timeout(TIMEOUT_SECONDS):
                 if write:
-                    address = await self._store.put(key, value_of(key))
-                    return self._version(address) or self._only_version(), None
+                    address = await self._store.put(key, value_for_key(key))
+                    return self._version(address) or self._common_version(), None
                 value = await self._store.get(key)
         except TimeoutError:
             problem = f"no response within {TIMEOUT_SECONDS:.0f} s"
         except Exception as error:  # noqa: BLE001 # each client has errors of its own
             problem = f"{type(error).__name__}: {error}"
         else:
-            if value == value_of(key):
-                return self._only_version(), None
+            if value == value_for_key(key):
+                return self._common_version(), None
             self._mismatched_keys.add(key)
             problem = f"the value is wrong: {value!r}"
         return None, f"{'write' if write else 'read'}: {problem}"
 
-    def _only_version(self) -> str | None:
+    def _common_version(self) -> str | None:
         """Return the version that all tasks run, or ``None`` if they differ."""
         instances = self._service.instances
         digests = set(read_instances(instances).values()) if instances else set()
@@ -96,6 +96,6 @@ class StockGenerator(Generator):
                 await asyncio.gather(*(read(keys) for _ in range(_READERS)))
                 await self._store.close()
         lost = self._mismatched_keys | {
-            key for key, value in values.items() if value != value_of(key)
+            key for key, value in values.items() if value != value_for_key(key)
         }
         return len(lost), len(set(self.acknowledged) - values.keys() - lost)

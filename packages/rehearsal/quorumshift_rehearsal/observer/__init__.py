@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from quorumshift_rehearsal.observer.record import (
     LeaderAt,
-    MemberSeen,
+    ObservedMember,
     ObserverResult,
     ObserverSnapshot,
     VotersAt,
@@ -20,7 +20,7 @@ if TYPE_CHECKING:  # the child process imports this package too, and needs no AW
 
 __all__ = [
     "LeaderAt",
-    "MemberSeen",
+    "ObservedMember",
     "Observer",
     "ObserverResult",
     "ObserverSnapshot",

@@ -99,7 +99,7 @@ class Sample:
 
 
 @dataclass(frozen=True, slots=True)
-class MemberSeen:
+class ObservedMember:
     """One node, as the observer sees it. ``standing`` is its role, and ``answering`` is whether its
     server responds."""
 
@@ -115,7 +115,7 @@ class ObserverSnapshot:
     run so far."""
 
     at: float
-    members: tuple[MemberSeen, ...]
+    members: tuple[ObservedMember, ...]
     term: int
     leader: str | None
     has_quorum: bool
@@ -196,17 +196,17 @@ class Outages:
 
     def total(self, now: float) -> float:
         """Return the total seconds of all outages, including one in progress."""
-        return self._total + self._running(now)
+        return self._total + self._current_outage_seconds(now)
 
     def longest(self, now: float) -> float:
         """Return the seconds of the longest outage, including one in progress."""
-        return max(self._longest, self._running(now))
+        return max(self._longest, self._current_outage_seconds(now))
 
-    def _running(self, now: float) -> float:
+    def _current_outage_seconds(self, now: float) -> float:
         return 0.0 if self._began is None else max(0.0, now - self._began)
 
 
-class Record:
+class SampleTotals:
     """Running totals over the samples so far. ``troubled`` is true if the latest sample had no
     leader."""
 

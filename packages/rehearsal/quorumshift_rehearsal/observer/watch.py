@@ -22,20 +22,20 @@ from quorumshift_rehearsal.observer.record import (
     SILENT_SECONDS,
     LeaderAt,
     LeaderView,
-    MemberSeen,
+    ObservedMember,
     ObserverResult,
     ObserverSnapshot,
-    Record,
     Sample,
+    SampleTotals,
     VotersAt,
 )
 from quorumshift_rehearsal.observer.stock import StockGateway
-from quorumshift_rehearsal.reporting import standard_input, write_report
+from quorumshift_rehearsal.reporting import open_standard_input, write_report
 from quorumshift_rehearsal.stock import stock_server
 from quorumshift_rehearsal.syncobj.client import ContractGateway
 
 INTERVAL_SECONDS = 0.1
-TROUBLED_INTERVAL_SECONDS = 0.02
+LEADERLESS_INTERVAL_SECONDS = 0.02
 """The shorter poll interval while there's no leader, which measures the gap more precisely."""
 _MEMBER_LIST_INTERVAL_SECONDS = 0.25
 _REPORT_INTERVAL_SECONDS = 0.5
@@ -50,17 +50,26 @@ def run(instances: Path, port: int, *, etcd: bool, stock: str = "") -> int:
     if stock:
         server = stock_server(stock)
         folder = instances if instances.is_dir() else instances.parent
-        return asyncio.run(_run(instances, StockGateway(server, folder), server.asks_every))
-    return asyncio.run(_run(instances, Gateway(port) if etcd else ContractGateway(port)))
+        return asyncio.run(
+            _observe_until_finished(instances, StockGateway(server, folder), server.asks_every)
+        )
+    return asyncio.run(
+        _observe_until_finished(instances, Gateway(port) if etcd else ContractGateway(port))
+    )
 
 
-async def _run(instances: Path, gateway: Gateway, interval: float | None = None) -> int:
+async def _observe_until_finished(
+    instances: Path, gateway: Gateway, interval: float | None = None
+) -> int:
     """Observe until standard input has a line or closes. Report the result if the line is
     ``finish``."""
-    commands = await standard_input()
+    commands = await open_standard_input()
     watch = Watch(gateway, instances)
     next_command = asyncio.create_task(commands.readline())
-    loops = [asyncio.create_task(watch.beat()), asyncio.create_task(watch.follow(interval))]
+    loops = [
+        asyncio.create_task(watch.measure_stalls()),
+        asyncio.create_task(watch.follow(interval)),
+    ]
     ended, _ = await asyncio.wait([next_command, *loops], return_when=asyncio.FIRST_COMPLETED)
     for task in ended:
         task.result()  # raises the exception of a loop that crashed
@@ -94,10 +103,10 @@ class MemberPoller:
     def ask(self) -> asyncio.Task[None]:
         """Return the status request that is in flight, or start a new one."""
         if self._request is None or self._request.done():
-            self._request = asyncio.create_task(self._ask())
+            self._request = asyncio.create_task(self._fetch_status())
         return self._request
 
-    async def _ask(self) -> None:
+    async def _fetch_status(self) -> None:
         try:
             self.status = await self._gateway.status(self._address, SILENT_SECONDS)
         except Silent:
@@ -121,7 +130,7 @@ class Watch:
 
     def __init__(self, gateway: Gateway, instances: Path) -> None:
         self.members: tuple[Member, ...] = ()
-        self.record = Record()
+        self.record = SampleTotals()
         self._gateway = gateway
         self._instances = instances
         self._pollers: dict[str, MemberPoller] = {}
@@ -134,7 +143,7 @@ class Watch:
         self._leaders: list[LeaderAt] = []
         self._reported: tuple[float, object] = (0.0, None)
 
-    async def beat(self) -> None:
+    async def measure_stalls(self) -> None:
         """Add up the time in which this process got no CPU, by checking how late a short sleep
         ends."""
         while True:
@@ -150,9 +159,9 @@ class Watch:
         self._report()
         while True:
             before = self._clock()
-            pause = TROUBLED_INTERVAL_SECONDS if self.record.troubled else INTERVAL_SECONDS
+            pause = LEADERLESS_INTERVAL_SECONDS if self.record.troubled else INTERVAL_SECONDS
             pause = interval or pause
-            await self._sample(pause)
+            await self._take_sample(pause)
             self._report()
             await asyncio.sleep(max(0.0, before + pause - self._clock()))
 
@@ -161,7 +170,7 @@ class Watch:
         for poller in self._pollers.values():
             await poller.close()
 
-    async def _sample(self, timeout: float) -> None:
+    async def _take_sample(self, timeout: float) -> None:
         """Poll the nodes for up to ``timeout`` seconds, refresh the member list if needed, and
         record the sample."""
         old_addresses = {member.address for member in self.members}
@@ -169,11 +178,11 @@ class Watch:
         if requests:
             await asyncio.wait(requests, timeout=timeout)
         if self._clock() - self._listed_at > _MEMBER_LIST_INTERVAL_SECONDS:
-            await self._list()
+            await self._refresh_members()
         sample = self._build_sample()
         if sample.leader is None or sample.leader != self.record.leader:
             # The leader is missing or has changed, so the member list may be stale too.
-            await self._list()
+            await self._refresh_members()
             sample = self._build_sample()
         joined = {member.address for member in self.members} - old_addresses
         if joined and not sample.has_quorum:  # the new members may just not have been polled yet
@@ -199,7 +208,7 @@ class Watch:
     def _elapsed(self) -> float:
         return self._clock() - self._began
 
-    async def _list(self) -> None:
+    async def _refresh_members(self) -> None:
         """Fetch the member list from the most up-to-date node. If that fails, keep the previous
         list."""
         self._listed_at = self._clock()
@@ -325,7 +334,7 @@ class Watch:
         return ObserverSnapshot(
             at=round(self._elapsed(), 3),
             members=tuple(
-                MemberSeen(
+                ObservedMember(
                     address=address,
                     standing=_get_role(members.get(address)),
                     is_leader=address == leader,

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 from awsstage.core.limits import LoadAwareTimeout
 from quorumshift_rehearsal.counting.failures import Failure
-from quorumshift_rehearsal.counting.read_back import final_count
+from quorumshift_rehearsal.counting.read_back import collect_final_result
 from quorumshift_rehearsal.players.tally import PlayersResult, PlayersSnapshot, Presence
 from quorumshift_rehearsal.reporting import Reporter, ReporterFailed
 
@@ -16,9 +16,9 @@ if TYPE_CHECKING:  # this package is also the child, which needs no AWS client
 
 __all__ = ["Failure", "Players", "PlayersResult", "PlayersSnapshot", "Presence"]
 
-PACE = 50.0
+COMMANDS_PER_SECOND = 50.0
 SESSION_SECONDS = (10.0, 40.0)
-ANSWER_SECONDS = 10.0
+RESPONSE_TIMEOUT_SECONDS = 10.0
 """A player drops a connection if a command's response or the Welcome message takes longer."""
 
 _START_SECONDS = 20.0
@@ -37,9 +37,9 @@ class Players:
         world: World,
         url: str,
         count: int,
-        pace: float = PACE,
+        pace: float = COMMANDS_PER_SECOND,
         session: tuple[float, float] = SESSION_SECONDS,
-        timeout: float = ANSWER_SECONDS,
+        timeout: float = RESPONSE_TIMEOUT_SECONDS,
     ) -> None:
         self._url = url
         self._count = count
@@ -87,4 +87,6 @@ class Players:
         Raises ``ReporterFailed`` if the process died, or if commands are unreadable even though the
         cluster has a ``quorum``.
         """
-        return final_count(self._child, self._url, "commands", "the players'", quorum=quorum)
+        return collect_final_result(
+            self._child, self._url, "commands", "the players'", quorum=quorum
+        )

@@ -7,7 +7,11 @@ import signal
 import sys
 
 from awsstage.core.processes import die_with_parent
-from quorumshift_rehearsal.players import ANSWER_SECONDS, PACE, SESSION_SECONDS
+from quorumshift_rehearsal.players import (
+    COMMANDS_PER_SECOND,
+    RESPONSE_TIMEOUT_SECONDS,
+    SESSION_SECONDS,
+)
 
 
 def main() -> int:
@@ -19,13 +23,18 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="quorumshift_rehearsal.players")
     parser.add_argument("--url", required=True, help="the service's URL, as http://host:port")
     parser.add_argument("--count", type=int, default=300, help="concurrent players (default 300)")
-    parser.add_argument("--pace", type=float, default=PACE, help="total commands per second")
+    parser.add_argument(
+        "--pace", type=float, default=COMMANDS_PER_SECOND, help="total commands per second"
+    )
     parser.add_argument(
         "--shortest", type=float, default=shortest, help="session length in seconds"
     )
     parser.add_argument("--longest", type=float, default=longest, help="session length in seconds")
     parser.add_argument(
-        "--timeout", type=float, default=ANSWER_SECONDS, help="response timeout in seconds"
+        "--timeout",
+        type=float,
+        default=RESPONSE_TIMEOUT_SECONDS,
+        help="response timeout in seconds",
     )
     options = parser.parse_args()
     from quorumshift_rehearsal.players.crowd import run

@@ -16,9 +16,9 @@ import aiohttp
 from quorumshift_rehearsal.counting.read_back import ReadBack
 from quorumshift_rehearsal.players.player import Arena, Player
 from quorumshift_rehearsal.players.tally import PlayersResult, PlayersSnapshot, Tally
-from quorumshift_rehearsal.reporting import standard_input, write_report
+from quorumshift_rehearsal.reporting import open_standard_input, write_report
 
-ARRIVALS_A_SECOND = 300
+ARRIVALS_PER_SECOND = 300
 """The rate at which the initial players connect."""
 _REPORT_SECONDS = 0.5
 _SETTLE_SECONDS = 5.0
@@ -34,7 +34,7 @@ async def _run(
     url: str, count: int, pace: float, session: tuple[float, float], timeout: float
 ) -> int:
     """Run the players until ``finish SECONDS`` arrives on standard input, and report the result."""
-    stdin = await standard_input()
+    stdin = await open_standard_input()
     async with aiohttp.TCPConnector(limit=0) as connector:
         crowd = Crowd(connector, url, count, pace, session, timeout)
         next_line = asyncio.create_task(stdin.readline())
@@ -138,7 +138,7 @@ class Crowd:
 
     async def _keep_seat_occupied(self, seat: int) -> None:
         """Run one player after another in this seat. The initial delay staggers the arrivals."""
-        await asyncio.sleep(seat / ARRIVALS_A_SECOND)
+        await asyncio.sleep(seat / ARRIVALS_PER_SECOND)
         while True:
             player = Player(
                 self.arena, next(self._player_numbers), random.uniform(*self._session_seconds)

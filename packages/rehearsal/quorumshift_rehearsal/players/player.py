@@ -17,10 +17,10 @@ from typing import Any
 
 import aiohttp
 
-from quorumshift_rehearsal.counting.read_back import value_of
-from quorumshift_rehearsal.players.tally import Cause, Tally
+from quorumshift_rehearsal.counting.read_back import value_for_key
+from quorumshift_rehearsal.players.tally import ReconnectCause, Tally
 
-SETTLED_SECONDS = 1.0
+MIN_STABLE_SECONDS = 1.0
 """A connection that ends sooner counts as a failure, and makes the player back off."""
 BACK_OFF_SECONDS = (0.05, 1.0)
 """The initial and maximum delay. It doubles after each failure, with 50% jitter."""
@@ -90,17 +90,17 @@ class Player:
         """Stay connected until the session has expired and every command is answered, then
         leave."""
         async with self._session:
-            cause: Cause | None = None
+            cause: ReconnectCause | None = None
             while (link := await self._connect(cause)) is not None:
                 old_link, self._link = self._link, link
                 if old_link is not None:
                     self._drain(old_link)
                 await self._send_pending()
                 await self._wait_while_usable(link)
-                cause = Cause.TOLD if link.told else Cause.BROKEN
+                cause = ReconnectCause.TOLD if link.told else ReconnectCause.BROKEN
                 lifetime = self._arena.elapsed() - link.since
                 self._failure_streak = (
-                    0 if lifetime >= SETTLED_SECONDS else self._failure_streak + 1
+                    0 if lifetime >= MIN_STABLE_SECONDS else self._failure_streak + 1
                 )
             self._has_left = True
             self._tally.gone(self._number)
@@ -134,7 +134,7 @@ class Player:
     def _can_leave(self) -> bool:
         return self._is_session_expired() and not self._pending and not self._arena.finishing
 
-    async def _connect(self, cause: Cause | None) -> Link | None:
+    async def _connect(self, cause: ReconnectCause | None) -> Link | None:
         """Open a link, retrying with backoff. Return ``None`` if the player can leave instead.
 
         ``cause`` is the reason for reconnecting, or ``None`` for the first connection.
@@ -156,7 +156,7 @@ class Player:
                     self._tally.entered(self._arena.elapsed() - self._arrived_at)
             self._tally.opened(self._number, link.version, link.node, link.since, cause)
             self._links.add(link)
-            self._start(self._receive_messages(link))
+            self._run_in_background(self._receive_messages(link))
             return link
         return None
 
@@ -171,7 +171,7 @@ class Player:
 
     async def _receive_messages(self, link: Link) -> None:
         try:
-            async for payload in link.words():
+            async for payload in link.receive_payloads():
                 self._handle_message(link, payload)
         finally:
             self._handle_disconnect(link)
@@ -214,7 +214,7 @@ class Player:
             if command.link is link:
                 command.link = None
         if not self._arena.over:
-            self._start(self._send_pending())
+            self._run_in_background(self._send_pending())
         self._state_changed.set()
 
     async def _send_pending(self) -> None:
@@ -228,7 +228,7 @@ class Player:
             if command.times > 1:
                 self._tally.resent += 1
             link.owes += 1
-            payload = {"type": "Command", "id": command.key, "value": value_of(command.key)}
+            payload = {"type": "Command", "id": command.key, "value": value_for_key(command.key)}
             with contextlib.suppress(aiohttp.ClientError, ConnectionError):
                 await link.socket.send_str(json.dumps(payload))  # the reader handles a disconnect
 
@@ -239,9 +239,9 @@ class Player:
             self._close(link)
 
     def _close(self, link: Link) -> None:
-        self._start(link.close())
+        self._run_in_background(link.close())
 
-    def _start(self, action: Coroutine[Any, Any, None]) -> None:
+    def _run_in_background(self, action: Coroutine[Any, Any, None]) -> None:
         task = asyncio.create_task(action)
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
@@ -284,7 +284,7 @@ class Link:
     owes: int = 0
     fault: str = ""
 
-    async def words(self) -> AsyncIterator[dict[str, Any]]:
+    async def receive_payloads(self) -> AsyncIterator[dict[str, Any]]:
         """Yield the node's JSON messages until the connection closes, then record why it closed."""
         while (message := await self.socket.receive()).type not in _CLOSING_TYPES:
             yield _parse_message(message)

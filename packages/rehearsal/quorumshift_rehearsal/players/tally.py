@@ -12,11 +12,11 @@ from enum import StrEnum
 
 from quorumshift_rehearsal.counting.failures import Failure, Failures
 
-LONG_SECONDS = 1.0
+LONG_GAP_SECONDS = 1.0
 """A player notices a gap that is longer than this."""
 
 
-class Cause(StrEnum):
+class ReconnectCause(StrEnum):
     """Why a player reconnected: its node sent ``Shutdown`` (``TOLD``), or the connection broke."""
 
     TOLD = "told"
@@ -120,7 +120,7 @@ class Tally:
         self.nacked = 0
         self.acknowledged: list[str] = []
         self.failures = Failures()
-        self._reconnects: Counter[Cause] = Counter()
+        self._reconnects: Counter[ReconnectCause] = Counter()
         self._versions: Counter[str] = Counter()
         self._nodes: Counter[str] = Counter()
         self._connections: Counter[int] = Counter()
@@ -130,7 +130,9 @@ class Tally:
         self._longest_entry = 0.0
         self._timeline: list[Presence] = []
 
-    def opened(self, player: int, version: str, node: str, at: float, cause: Cause | None) -> None:
+    def opened(
+        self, player: int, version: str, node: str, at: float, cause: ReconnectCause | None
+    ) -> None:
         """Record a new connection. ``cause`` is ``None`` for a player's first connection."""
         self._versions[version] += 1
         self._nodes[node] += 1
@@ -175,8 +177,8 @@ class Tally:
             connected=len(self._connections),
             versions=_drop_zero_counts(self._versions),
             nodes=_drop_zero_counts(self._nodes),
-            told=self._reconnects[Cause.TOLD],
-            broken=self._reconnects[Cause.BROKEN],
+            told=self._reconnects[ReconnectCause.TOLD],
+            broken=self._reconnects[ReconnectCause.BROKEN],
             left=self.left,
             longest_gap_seconds=self._longest_gap_seconds(at),
             long_gaps=self._count_long_gaps(at),
@@ -197,8 +199,8 @@ class Tally:
             count=self.count,
             connected=at_end.connected,
             versions=at_end.versions,
-            told=self._reconnects[Cause.TOLD],
-            broken=self._reconnects[Cause.BROKEN],
+            told=self._reconnects[ReconnectCause.TOLD],
+            broken=self._reconnects[ReconnectCause.BROKEN],
             left=self.left,
             longest_gap_seconds=self._longest_gap_seconds(at),
             long_gaps=self._count_long_gaps(at),
@@ -218,7 +220,7 @@ class Tally:
         since = self._gap_starts.pop(player, None)
         if since is not None:
             self._longest_gap = max(self._longest_gap, at - since)
-            if at - since > LONG_SECONDS:
+            if at - since > LONG_GAP_SECONDS:
                 self._long_gaps += 1
 
     def _longest_gap_seconds(self, at: float) -> float:
@@ -228,7 +230,7 @@ class Tally:
 
     def _count_long_gaps(self, at: float) -> int:
         return self._long_gaps + sum(
-            at - since > LONG_SECONDS for since in self._gap_starts.values()
+            at - since > LONG_GAP_SECONDS for since in self._gap_starts.values()
         )
 
 

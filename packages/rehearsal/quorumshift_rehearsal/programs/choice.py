@@ -98,16 +98,16 @@ class Program:
         sample = f"the {self.sample.name} sample, not your own code."
         return f"{sample}{etcd_note} {self.why}".strip()
 
-    def overrides(self, plain: Configuration) -> dict[str, Any]:
+    def overrides(self, configuration: Configuration) -> dict[str, Any]:
         """Return the configuration overrides that this program needs.
 
         The user's image isn't available, so commands that depend on it are removed. A Python sample
         also needs ports that fit the etcd that it runs internally.
         """
-        service, raft = plain.service, plain.raft
+        service, raft = configuration.service, configuration.raft
         overrides: dict[str, Any] = {}
         # A sample finds its peers as the launcher does. An adopted service has its own Cloud Map.
-        if not plain.discovery.cloud_map and (raft.launcher or not self.command):
+        if not configuration.discovery.cloud_map and (raft.launcher or not self.command):
             overrides["discovery.cloud_map"] = f"{service.name}.internal"
         if self.launcher or self.server:
             return overrides
@@ -157,7 +157,7 @@ class Program:
         return images.push_launcher(world, repository, tag, version, self.dockerfile)
 
 
-def choose(
+def choose_program(
     file: Path,
     configuration: Configuration,
     command: Sequence[str],

@@ -42,7 +42,7 @@ class Layout:
                 shutil.copyfile(source, target)
                 target.chmod(mode)
 
-    def below(self, root: Path, word: str) -> str:
+    def relocate_argument(self, root: Path, word: str) -> str:
         """Prefix a word of the command line with ``root`` if it's the path of one of the image's
         files."""
         return f"{root}{word}" if PurePosixPath(word) in self.files else word

@@ -20,8 +20,8 @@ from quorumshift_rehearsal.service.node import (
     CLIENT_PORT,
     CONTRACTS,
     EXTENDED,
-    LAST_SECONDS,
-    NETWORK,
+    LAST_SECONDS_VARIABLE,
+    NETWORK_VARIABLE,
     PEER_PORT,
 )
 from quorumshift_rehearsal.service.peer_files import FOLDER
@@ -73,14 +73,14 @@ def push(
         VERSION: version,
         "QUORUMSHIFT_IMAGE_BEHAVIOUR": behaviour,
         "QUORUMSHIFT_IMAGE_CONTRACT": contract,
-        LAST_SECONDS: str(last_seconds),
-        NETWORK: str(world.directory / FOLDER),
-        **with_etcd(world.directory),
+        LAST_SECONDS_VARIABLE: str(last_seconds),
+        NETWORK_VARIABLE: str(world.directory / FOLDER),
+        **prepare_etcd_environment(world.directory),
     }
     return images.push(world, repository, tag, module, environment)
 
 
-def with_etcd(directory: Path) -> dict[str, str]:
+def prepare_etcd_environment(directory: Path) -> dict[str, str]:
     """Link the etcd binaries under ``directory``, and return environment variables that put them on
     a task's PATH."""
     folder = directory / "etcd-bin"
@@ -106,14 +106,16 @@ def push_launcher(
     _ensure_symlink(root / "usr/local/bin/python3", Path(sys.executable).resolve())
     path = os.pathsep.join(str(root / folder) for folder in _PATH_FOLDERS)
     environment = {**_ONE_PROCESSOR, **layout.environment, "PATH": path, VERSION: version}
-    entrypoint = [layout.below(root, word) for word in (*layout.entrypoint, *layout.command)]
+    entrypoint = [
+        layout.relocate_argument(root, word) for word in (*layout.entrypoint, *layout.command)
+    ]
     return images.push_program(world, repository, tag, entrypoint, environment)
 
 
 def push_stock_etcd(world: World, repository: str, tag: str, version: str) -> str:
     """Push an image of unmodified etcd, which is configured by the task's ``ETCD_…`` variables.
     Without user namespaces, it runs a copy that is patched to resolve Cloud Map names."""
-    environment = {**with_etcd(world.directory), VERSION: version}
+    environment = {**prepare_etcd_environment(world.directory), VERSION: version}
     if not relocation.can_mount():
         copy = world.directory / RELOCATED / "etcd"
         if not copy.exists():
@@ -137,7 +139,7 @@ def push_command(
     world: World, repository: str, tag: str, version: str, command: Sequence[str]
 ) -> str:
     """Push an image that runs ``command``, with this machine's PATH."""
-    environment = {"PATH": with_etcd(world.directory)["PATH"], VERSION: version}
+    environment = {"PATH": prepare_etcd_environment(world.directory)["PATH"], VERSION: version}
     return images.push_program(world, repository, tag, command, environment)
 
 

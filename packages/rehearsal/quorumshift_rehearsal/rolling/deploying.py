@@ -15,8 +15,8 @@ from awsstage.core.world import World
 from awsstage.ecr.images import registry
 from quorumshift.config import Configuration
 from quorumshift.domain.errors import DeploymentHeld
-from quorumshift_rehearsal.deploying.execution import Execution, machine_arn, running
-from quorumshift_rehearsal.deploying.modes import Way
+from quorumshift_rehearsal.deploying.execution import Execution, list_active_executions, machine_arn
+from quorumshift_rehearsal.deploying.modes import RehearsalMode
 from quorumshift_rehearsal.faults.table import Action
 from quorumshift_rehearsal.programs.images import NEW_TAG
 from quorumshift_rehearsal.result import Hook, Outcome
@@ -50,13 +50,15 @@ def update_service(
     ecs.update_service(cluster=names.cluster, service=service, taskDefinition=revision, **changes)
 
 
-class Guarded(Execution):
+class GuardedDeployment(Execution):
     """Deploys by starting an execution. If another deployment supersedes it, tracks that
     instead."""
 
-    def __init__(self, now: RunningService) -> None:
-        super().__init__(now.world, now.configuration.names, now.request)
-        self._now = now
+    def __init__(self, running_service: RunningService) -> None:
+        super().__init__(
+            running_service.world, running_service.configuration.names, running_service.request
+        )
+        self._now = running_service
 
     def ended(self) -> bool:
         """Return whether the last execution has ended, and the ECS deployment is finished or held.
@@ -72,7 +74,7 @@ class Guarded(Execution):
         service_count = len(self._now.configuration.ecs_services)
 
         def is_settled_or_tracked() -> bool:
-            self.arn = next(iter(running(world, self._names.deploy)), self.arn)
+            self.arn = next(iter(list_active_executions(world, self._names.deploy)), self.arn)
             with_tasks = [
                 deployment
                 for deployment in _fetch_ecs_deployments(self._now)
@@ -80,31 +82,31 @@ class Guarded(Execution):
             ]
             return not Execution.ended(self) or len(with_tasks) <= service_count
 
-        self._wait(is_settled_or_tracked)
+        self._wait_for_guard(is_settled_or_tracked)
         return super().ended()
 
-    def _wait(self, is_tracked: Callable[[], bool]) -> None:
+    def _wait_for_guard(self, is_tracked: Callable[[], bool]) -> None:
         seconds = _EXECUTION_START_SECONDS + self._now.world.real(_RECONCILER_SECONDS)
         wait_for(
             self._now.world, is_tracked, "the guard to start tracking the ECS deployment", seconds
         )
 
 
-class Outside(Guarded):
+class ExternalDeployment(GuardedDeployment):
     """Updates the services as another tool would, and tracks the execution that the guard
     starts."""
 
-    def __init__(self, now: RunningService, tag: str = NEW_TAG, **changes: Any) -> None:
+    def __init__(self, running_service: RunningService, tag: str = NEW_TAG, **changes: Any) -> None:
         """``changes`` are extra arguments for UpdateService."""
-        super().__init__(now)
+        super().__init__(running_service)
         self._tag, self._changes = tag, changes
 
     def start(self) -> None:
         """Update the services, and wait until the guard has started an execution."""
-        previous_arn = self._newest()
+        previous_arn = self._fetch_latest_execution_arn()
         self.update()
-        self._wait(lambda: self._newest() != previous_arn)
-        self.arn = self._newest()
+        self._wait_for_guard(lambda: self._fetch_latest_execution_arn() != previous_arn)
+        self.arn = self._fetch_latest_execution_arn()
 
     def update(self) -> None:
         """Update all services at once."""
@@ -118,7 +120,7 @@ class Outside(Guarded):
                 **self._changes,
             )
 
-    def _newest(self) -> str:
+    def _fetch_latest_execution_arn(self) -> str:
         machine = machine_arn(self._names.deploy)
         executions = self._client.list_executions(stateMachineArn=machine, maxResults=1)[
             "executions"
@@ -126,7 +128,7 @@ class Outside(Guarded):
         return str(executions[0]["executionArn"]) if executions else ""
 
 
-class ByTag(Outside):
+class MovedTagDeployment(ExternalDeployment):
     """Moves the running tag to another image, and forces a new deployment of each service."""
 
     def update(self) -> None:
@@ -147,11 +149,11 @@ class ByTag(Outside):
             )
 
 
-class Unguarded:
+class UnguardedDeployment:
     """Deploys without a guard, so no task is locked."""
 
-    def __init__(self, now: RunningService) -> None:
-        self._now = now
+    def __init__(self, running_service: RunningService) -> None:
+        self._now = running_service
 
     def start(self) -> None:
         """Update the services. A single service that runs all nodes gets ECS's default
@@ -196,21 +198,31 @@ def _fetch_ecs_deployments(running_service: RunningService) -> list[dict[str, An
     return [deployment for service in response["services"] for deployment in service["deployments"]]
 
 
-GUARDED = Way("quorumshift", "the guard unlocks one node at a time", False, 1.0, Guarded)
-OUTSIDE = Way("quorumshift", "another tool updates every service at once", False, 1.0, Outside)
+GUARDED = RehearsalMode(
+    "quorumshift", "the guard unlocks one node at a time", False, 1.0, GuardedDeployment
+)
+OUTSIDE = RehearsalMode(
+    "quorumshift", "another tool updates every service at once", False, 1.0, ExternalDeployment
+)
 WITH_TWINS = replace(
     OUTSIDE,
     about="another tool updates every service at once, with ECS's default percentages",
-    begin=functools.partial(Outside, deploymentConfiguration=_ECS_DEFAULTS),
+    begin=functools.partial(ExternalDeployment, deploymentConfiguration=_ECS_DEFAULTS),
 )
 BY_TAG = replace(
-    OUTSIDE, about="another tool moves the image tag and force-deploys every service", begin=ByTag
+    OUTSIDE,
+    about="another tool moves the image tag and force-deploys every service",
+    begin=MovedTagDeployment,
 )
-WAY_OF_FAULT = {Action.TWINS: WITH_TWINS, Action.MOVE_TAG: BY_TAG, Action.HANG_MAJORITY: OUTSIDE}
+MODE_BY_FAULT_ACTION = {
+    Action.TWINS: WITH_TWINS,
+    Action.MOVE_TAG: BY_TAG,
+    Action.HANG_MAJORITY: OUTSIDE,
+}
 """The faults that require a particular way of deploying."""
 
 
-def baseline(*, per_node: bool, declared: bool = False) -> Way:
+def build_baseline_mode(*, per_node: bool, declared: bool = False) -> RehearsalMode:
     """Return the deployment mode for ``--baseline``, which runs without a guard.
 
     In a single service, the new tasks must then join as voters on their own, unless the server is a
@@ -223,6 +235,11 @@ def baseline(*, per_node: bool, declared: bool = False) -> Way:
     else:
         description = "new tasks join as voters"
     self_joining = not (per_node or declared)
-    return Way(
-        "baseline", f"{description}, with no locks", self_joining, 10.0, Unguarded, guarded=False
+    return RehearsalMode(
+        "baseline",
+        f"{description}, with no locks",
+        self_joining,
+        10.0,
+        UnguardedDeployment,
+        guarded=False,
     )

@@ -17,9 +17,9 @@ from quorumshift.states import POLL_DEPLOYMENT
 from quorumshift_rehearsal.faults.injector import FaultInjector, NeverCame
 from quorumshift_rehearsal.faults.moments import Moment, Phase
 from quorumshift_rehearsal.faults.table import Action, Fault
-from quorumshift_rehearsal.rolling.hung_majority import freeze_majority, operator
+from quorumshift_rehearsal.rolling.hung_majority import freeze_majority, simulate_operator
 from quorumshift_rehearsal.rolling.late_failure import CRASH, HANG, LateFailure
-from quorumshift_rehearsal.rolling.shapes import alarm_of
+from quorumshift_rehearsal.rolling.shapes import get_alarm_name
 from quorumshift_rehearsal.waiting import wait_for
 
 IN_BOTH_SHAPES = (
@@ -102,7 +102,7 @@ class RollingInjector(FaultInjector):
         with contextlib.ExitStack() as stack:
             if is_guarded:
                 stack.enter_context(
-                    operator(self._world, self._long_faults.command, self._run_in_thread)
+                    simulate_operator(self._world, self._long_faults.command, self._run_in_thread)
                 )
             self._action_started.set()
             yield
@@ -137,7 +137,7 @@ class RollingInjector(FaultInjector):
             self._reached_moments.append(str(reached))
             if reached == target and self._claim_injection():
                 needs_vote = per_node and moment == _DURING and fault.action in _KILLS
-                if needs_vote and not self._votes(data["task"]):
+                if needs_vote and not self._is_voter(data["task"]):
                     self._run_in_thread(lambda: inject_once_voter(data["task"]))
                 else:
                     self._run_recording_error(lambda: self._do(fault.action, moment, None))
@@ -146,7 +146,7 @@ class RollingInjector(FaultInjector):
         def inject_once_voter(task: str) -> None:
             wait_for(
                 self._world,
-                lambda: self._votes(task),
+                lambda: self._is_voter(task),
                 "the new node to become a voter",
                 _VOTE_SECONDS,
             )
@@ -154,7 +154,7 @@ class RollingInjector(FaultInjector):
 
         return listen
 
-    def _votes(self, task_arn: str) -> bool:
+    def _is_voter(self, task_arn: str) -> bool:
         voters = self._victims.voters()
         return any(
             record.arn == task_arn and record.address in voters for record in self._ecs.tasks()
@@ -163,7 +163,7 @@ class RollingInjector(FaultInjector):
     def _do(self, action: Action, moment: Moment, step: Step | None) -> None:
         """Perform a fault's action. Alarms, preemption and stops differ from blue/green."""
         if action is Action.FIRE_ALARM:
-            alarm = alarm_of(self._configuration)
+            alarm = get_alarm_name(self._configuration)
             self._world.events.say("fault", f"the alarm {alarm} fires", alarm=alarm)
             self._world.client("cloudwatch").set_alarm_state(
                 AlarmName=alarm, StateValue="ALARM", StateReason="Fault injected by the rehearsal."

@@ -42,7 +42,7 @@ def freeze_majority(world: World, ecs: EcsEngine, observer: Observer, victims: V
 
 
 @contextlib.contextmanager
-def operator(
+def simulate_operator(
     world: World,
     run_cli: Callable[..., subprocess.CompletedProcess[str]],
     run_in_thread: Callable[[Callable[[], None]], None],

@@ -16,7 +16,7 @@ from quorumshift.domain.cluster.observation import RaftRole
 from quorumshift_rehearsal.observer import Observer
 from quorumshift_rehearsal.waiting import POLL_SECONDS
 
-SECONDS = 60.0
+HEALTHY_SECONDS = 60.0
 """Simulated time for which a bad task works as a voter before it fails."""
 _MIN_HEALTHY_REAL_SECONDS = 3.0
 """Like the bake, this period needs a minimum, because the Lambda functions and the servers don't
@@ -33,12 +33,12 @@ class LateFailure:
     """
 
     def __init__(
-        self, world: World, ecs: EcsEngine, observer: Observer, how: signal.Signals
+        self, world: World, ecs: EcsEngine, observer: Observer, failure_signal: signal.Signals
     ) -> None:
         self._world = world
         self._ecs = ecs
         self._observer = observer
-        self._signal = how
+        self._signal = failure_signal
         self._good_digests = {task.image_digest for task in ecs.tasks() if task.wanted}
         self._fails_at: dict[TaskRecord, float] = {}
         """When each bad voter fails next."""
@@ -80,15 +80,15 @@ class LateFailure:
                 continue
             if task.address in voters:
                 self._fails_at.setdefault(
-                    task, now + max(self._world.real(SECONDS), _MIN_HEALTHY_REAL_SECONDS)
+                    task, now + max(self._world.real(HEALTHY_SECONDS), _MIN_HEALTHY_REAL_SECONDS)
                 )
             # Reset the timer now: a launcher may restart its server before the observer notices.
             if now >= self._fails_at.get(task, math.inf):
                 del self._fails_at[task]
                 if task.address in voters:
-                    self._strike(task)
+                    self._fail_server(task)
 
-    def _strike(self, task: TaskRecord) -> None:
+    def _fail_server(self, task: TaskRecord) -> None:
         with contextlib.suppress(LookupError):  # the task has just ended
             self._ecs.signal_server(task.arn, self._signal)
             self.count += 1

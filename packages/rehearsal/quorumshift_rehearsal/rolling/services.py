@@ -96,7 +96,7 @@ class NodeServices:
     """The network mode on EC2 instances, or ``None`` for Fargate."""
     sidecar: str = ""
     """The name of an optional container whose health check is the server's ``ready_command``."""
-    each: int = 1
+    nodes_per_service: int = 1
 
     @property
     def hosts(self) -> list[str]:
@@ -111,11 +111,11 @@ class NodeServices:
         volume = self.create_volume()
         registries = self.create_registries()
         if self.ec2:
-            count = len(self.names) * self.each
-            if self.each > 1:
+            count = len(self.names) * self.nodes_per_service
+            if self.nodes_per_service > 1:
                 count += 1  # for the extra task during a deployment
             add_instances(engine, self.cluster, network.subnets, network.security_group, count)
-        if not self._has_interfaces:
+        if not self._uses_awsvpc:
             point_names_at_instances(self.world, engine, registries)
         for name in self.names:
             self.world.client("logs").create_log_group(logGroupName=self._log_group(name))
@@ -129,9 +129,9 @@ class NodeServices:
     def service(self, name: str, registry: str) -> dict[str, Any]:
         """Return a service's CreateService arguments, except for the task definition."""
         subnets = self.network.subnets
-        if self.each > 1:  # allow one extra task during a deployment
+        if self.nodes_per_service > 1:  # allow one extra task during a deployment
             service_subnets = [*subnets]
-            min_percent, max_percent = 100, math.ceil(100 + 100 / self.each)
+            min_percent, max_percent = 100, math.ceil(100 + 100 / self.nodes_per_service)
         else:
             service_subnets = [subnets[self.names.index(name) % len(subnets)]]
             min_percent, max_percent = 0, 100
@@ -146,17 +146,17 @@ class NodeServices:
         return {
             "cluster": self.cluster,
             "serviceName": name,
-            "desiredCount": self.each,
+            "desiredCount": self.nodes_per_service,
             "launchType": "EC2" if self.ec2 else "FARGATE",
             "deploymentConfiguration": {
                 "minimumHealthyPercent": min_percent,
                 "maximumPercent": max_percent,
             },
-            **(awsvpc if self._has_interfaces else {}),
+            **(awsvpc if self._uses_awsvpc else {}),
         }
 
     @property
-    def _has_interfaces(self) -> bool:
+    def _uses_awsvpc(self) -> bool:
         return self.ec2 in (None, AWSVPC)
 
     def create_volume(self) -> str:
@@ -183,8 +183,8 @@ class NodeServices:
         ID."""
         hosts = dict(zip(self.names, self.hosts, strict=True))
         volumes = [{"name": "data", "efsVolumeConfiguration": {"fileSystemId": volume}}]
-        if self.server and self.each > 1:
-            variables = self.server.pool(hosts[name], self.each)
+        if self.server and self.nodes_per_service > 1:
+            variables = self.server.pool(hosts[name], self.nodes_per_service)
             volumes = []
         else:
             variables = (self.server.node if self.server else _build_etcd_environment)(

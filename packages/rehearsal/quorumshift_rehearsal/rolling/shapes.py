@@ -58,12 +58,12 @@ class Network:
     execution_role: str = "arn:aws:iam::000000000000:role/none"
 
 
-def alarm_of(configuration: Configuration) -> str:
+def get_alarm_name(configuration: Configuration) -> str:
     """Return the name of the team's own alarm, which the rehearsal creates."""
     return f"{configuration.service.name}-errors"
 
 
-def for_blue_green(original: Configuration) -> dict[str, Any]:
+def build_blue_green_overrides(original: Configuration) -> dict[str, Any]:
     """Return overrides that reset the ``rolling`` engine's settings, which other engines reject."""
     overrides = _reset_to_defaults(original, "deployment.node_minutes deployment.node_bake_seconds")
     if original.deployment.roll_back_others:
@@ -73,7 +73,9 @@ def for_blue_green(original: Configuration) -> dict[str, Any]:
     return overrides
 
 
-def for_rolling(original: Configuration, speed: float, *, bakes: bool) -> dict[str, Any]:
+def build_rolling_overrides(
+    original: Configuration, speed: float, *, bakes: bool
+) -> dict[str, Any]:
     """Return overrides that switch to the ``rolling`` engine with a single service.
 
     The node timeout and bake time are divided by ``speed``. Without ``bakes``, there's no bake.
@@ -87,14 +89,16 @@ def for_rolling(original: Configuration, speed: float, *, bakes: bool) -> dict[s
             _MIN_NODE_MINUTES, math.ceil(original.deployment.node_minutes / speed)
         ),
         "deployment.node_bake_seconds": min(bake, max(_MIN_BAKE_SECONDS, math.ceil(bake / speed))),
-        "alarms.own": [alarm_of(original)],
+        "alarms.own": [get_alarm_name(original)],
     }
     if not original.discovery.cloud_map:
         overrides["discovery.cloud_map"] = f"{original.service.name}.internal"
     return overrides
 
 
-def for_node_services(original: Configuration, count: int, network: Network) -> dict[str, Any]:
+def build_adoption_overrides(
+    original: Configuration, count: int, network: Network
+) -> dict[str, Any]:
     """Return the extra overrides that adopt ``count`` existing services of an unmodified server."""
     services = original.cluster.services
     if len(services) != count:

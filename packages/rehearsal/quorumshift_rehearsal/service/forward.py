@@ -46,12 +46,14 @@ class Store:
 
     async def put(self, key: str, value: str) -> int:
         """Write, and return the cluster's revision. The write is then on a majority's disks."""
-        response = await self._ask("/v3/kv/put", {"key": _encode(key), "value": _encode(value)})
+        response = await self._post_to_leader(
+            "/v3/kv/put", {"key": _encode(key), "value": _encode(value)}
+        )
         return int(response["header"]["revision"])
 
     async def get(self, key: str) -> str | None:
         """Return the key's value from a linearizable read, or ``None`` if it doesn't exist."""
-        entries = (await self._ask("/v3/kv/range", {"key": _encode(key)})).get("kvs")
+        entries = (await self._post_to_leader("/v3/kv/range", {"key": _encode(key)})).get("kvs")
         return _decode(entries[0].get("value", "")) if entries else None
 
     async def page(self, prefix: str, after: str, limit: int) -> Page:
@@ -59,7 +61,7 @@ class Store:
         first = max(prefix, after + "\0") if after else prefix
         # The first key after the prefix: its last byte plus one (etcd's own clients do the same).
         end = prefix.encode()[:-1] + bytes([prefix.encode()[-1] + 1]) if prefix else b"\0"
-        response = await self._ask(
+        response = await self._post_to_leader(
             "/v3/kv/range",
             {
                 "key": _encode(first or "\0"),
@@ -70,7 +72,7 @@ class Store:
         items = {_decode(kv["key"]): _decode(kv.get("value", "")) for kv in response.get("kvs", ())}
         return Page(items, bool(response.get("more", False)))
 
-    async def _ask(self, path: str, request: dict[str, str]) -> Any:
+    async def _post_to_leader(self, path: str, request: dict[str, str]) -> Any:
         """Send a request to the leader, and return its response. Retry after an error, a timeout or
         a leader change.
 

@@ -51,7 +51,7 @@ class Front:
         app.router.add_get("/health", self._handle_health)
         app.router.add_get("/kv", self._wrap_handler(self._handle_page))
         app.router.add_get("/kv/{key}", self._wrap_handler(self._handle_get))
-        app.router.add_put("/kv/{key}", self._wrap_handler(self._put))
+        app.router.add_put("/kv/{key}", self._wrap_handler(self._handle_put))
         app.router.add_get("/ws", self._sockets.serve)
         self._runner = web.AppRunner(
             app, access_log=None, handle_signals=False, shutdown_timeout=_FINISH_SECONDS
@@ -106,7 +106,7 @@ class Front:
             self._respond(200) if fault is None else self._respond(fault.status, error=fault.reason)
         )
 
-    async def _put(self, request: web.Request) -> web.Response:
+    async def _handle_put(self, request: web.Request) -> web.Response:
         key = request.match_info["key"]
         revision = await self._store.put(key, await request.text())
         return self._respond(200, key=key, revision=revision)

@@ -96,10 +96,10 @@ class MembersApi:
         if members is not None and address in {member.address for member in members}:
             return web.Response(status=204)
         peer = f"http://{address}:{PEER_PORT}"
-        return await self._change("/v3/cluster/member/add", peerURLs=[peer], isLearner=True)
+        return await self._apply_change("/v3/cluster/member/add", peerURLs=[peer], isLearner=True)
 
     async def _promote(self, request: web.Request) -> web.Response:
-        return await self._change("/v3/cluster/member/promote", ID=request.match_info["id"])
+        return await self._apply_change("/v3/cluster/member/promote", ID=request.match_info["id"])
 
     async def _remove(self, request: web.Request) -> web.Response:
         """Remove the requested member, unless it's the leader or has already been removed."""
@@ -113,13 +113,13 @@ class MembersApi:
         members = await self._fetch_confirmed_members()
         if members is not None and raft_id not in {member.raft_id for member in members}:
             return web.Response(status=204)
-        return await self._change("/v3/cluster/member/remove", ID=raft_id)
+        return await self._apply_change("/v3/cluster/member/remove", ID=raft_id)
 
     async def _transfer(self, request: web.Request) -> web.Response:
         target_id = (await request.json())["id"]
-        return await self._change("/v3/maintenance/transfer-leadership", targetID=target_id)
+        return await self._apply_change("/v3/maintenance/transfer-leadership", targetID=target_id)
 
-    async def _change(self, path: str, **body: Any) -> web.Response:
+    async def _apply_change(self, path: str, **body: Any) -> web.Response:
         """Send a change to the local etcd, and translate the result into the API's status code."""
         payload = json.dumps(body).encode()
         try:

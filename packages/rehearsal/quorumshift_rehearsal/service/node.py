@@ -18,9 +18,9 @@ RECOVERY_PORT = 2381
 """The default port for bootstrap and recovery requests."""
 RELAYED_PEER_PORT = 2390
 """etcd's peer port when a relay, which simulates network faults, listens on ``PEER_PORT``."""
-NETWORK = "QUORUMSHIFT_IMAGE_NETWORK"
+NETWORK_VARIABLE = "QUORUMSHIFT_IMAGE_NETWORK"
 """Names the folder from which a relay reads the network faults to simulate (``peer_files.py``)."""
-LAST_SECONDS = "QUORUMSHIFT_IMAGE_LAST_SECONDS"
+LAST_SECONDS_VARIABLE = "QUORUMSHIFT_IMAGE_LAST_SECONDS"
 """Sets how long a voter keeps running after SIGTERM, in real seconds."""
 BEHAVIOURS = (
     "normal",
@@ -80,16 +80,16 @@ def read_node(environment: Mapping[str, str] = os.environ) -> Node:
         raise InvalidNode(
             f"QUORUMSHIFT_IMAGE_BEHAVIOUR is {behaviour!r}; allowed: {', '.join(BEHAVIOURS)}"
         )
-    version = required(environment, "QUORUMSHIFT_IMAGE_VERSION")
+    version = require_variable(environment, "QUORUMSHIFT_IMAGE_VERSION")
     last_seconds = _read_last_seconds(environment)
-    network = Path(environment.get(NETWORK, ""))
+    network = Path(environment.get(NETWORK_VARIABLE, ""))
     try:
         return Node(read_task(environment), version, behaviour, last_seconds, network)
     except LaunchError as error:
         raise InvalidNode(str(error)) from None
 
 
-def required(environment: Mapping[str, str], name: str) -> str:
+def require_variable(environment: Mapping[str, str], name: str) -> str:
     """Return an environment variable. Raises :class:`InvalidNode` if it's missing or empty."""
     if not environment.get(name):
         raise InvalidNode(f"environment variable {name} is missing: the task cannot start")
@@ -97,8 +97,10 @@ def required(environment: Mapping[str, str], name: str) -> str:
 
 
 def _read_last_seconds(environment: Mapping[str, str]) -> float:
-    text = environment.get(LAST_SECONDS) or "0"
+    text = environment.get(LAST_SECONDS_VARIABLE) or "0"
     try:
         return float(text)
     except ValueError:
-        raise InvalidNode(f"{LAST_SECONDS} is {text!r}; set it to a number of seconds") from None
+        raise InvalidNode(
+            f"{LAST_SECONDS_VARIABLE} is {text!r}; set it to a number of seconds"
+        ) from None

@@ -46,18 +46,18 @@ class PeerFiles:
         """Replace the current cuts atomically."""
         self._write_atomically(_CUTS, {"revision": cuts.revision, "cut": sorted(cuts.addresses)})
 
-    def tell(self, address: str, revision: int, *, slow: bool) -> None:
+    def write_relay_status(self, address: str, revision: int, *, slow: bool) -> None:
         """Record that the relay at ``address`` has applied this revision of the cuts."""
         self._write_atomically(f"{address}.json", {"revision": revision, "slow": slow})
 
     def revision_of(self, address: str) -> int | None:
         """Return the revision that this node's relay has applied, or ``None`` if none reported."""
-        status = self._told(address)
+        status = self._read_relay_status(address)
         return None if status is None else int(status["revision"])
 
     def is_slow(self, address: str) -> bool:
         """Whether traffic to the node at ``address`` should be throttled."""
-        status = self._told(address)
+        status = self._read_relay_status(address)
         return status is not None and bool(status["slow"])
 
     def etcd_file(self, address: str) -> Path:
@@ -72,7 +72,7 @@ class PeerFiles:
             if (text := path.read_text())
         }
 
-    def _told(self, address: str) -> dict[str, int | bool] | None:
+    def _read_relay_status(self, address: str) -> dict[str, int | bool] | None:
         try:
             status: dict[str, int | bool] = json.loads(
                 (self._folder / f"{address}.json").read_bytes()

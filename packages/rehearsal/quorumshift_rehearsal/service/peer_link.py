@@ -23,7 +23,7 @@ from enum import Enum, auto
 SLOW_BYTES_PER_SECOND = 1000
 """The rate of each throttled connection. A leader's heartbeats need about half of this, and
 replicating 25 writes a second needs four times as much."""
-FREE_BYTES = 2000
+UNTHROTTLED_BYTES = 2000
 """How much a connection sends before throttling starts. etcd can't start without the member
 list."""
 _SLICE_SECONDS = 0.05
@@ -40,13 +40,13 @@ class _PauseReason(Enum):
     SLOW = auto()
 
 
-class End(asyncio.Protocol):
+class LinkEnd(asyncio.Protocol):
     """One of a link's two sockets. Writes what it reads to ``other``, throttled if ``slow`` is set.
 
     ``ready`` is called when the socket has connected, and ``lost`` when it has closed.
     """
 
-    other: End
+    other: LinkEnd
 
     def __init__(self, ready: Callable[[], None], lost: Callable[[], None]) -> None:
         self.transport: asyncio.Transport | None = None
@@ -54,7 +54,7 @@ class End(asyncio.Protocol):
         self._ready = ready
         self._lost = lost
         self._pause_reasons = {_PauseReason.OPENING}
-        self._unthrottled_bytes = FREE_BYTES
+        self._unthrottled_bytes = UNTHROTTLED_BYTES
         self._pending = b""
 
     def hold(self, reason: _PauseReason) -> None:
@@ -78,9 +78,9 @@ class End(asyncio.Protocol):
         assert isinstance(transport, asyncio.Transport)
         self.transport = transport
         # Before Python 3.11.4, asyncio begins to read right after this, paused or not (gh-103607).
-        asyncio.get_running_loop().call_soon(self._begin)
+        asyncio.get_running_loop().call_soon(self._pause_and_report_ready)
 
-    def _begin(self) -> None:
+    def _pause_and_report_ready(self) -> None:
         assert self.transport is not None
         self.transport.pause_reading()
         self._ready()
@@ -129,8 +129,8 @@ class Link:
 
     def __init__(self, accepted: Callable[[Link], None], ended: Callable[[Link], None]) -> None:
         self.caller: str | None = None
-        self.peer = End(lambda: accepted(self), self._close_both_ends)
-        self._etcd = End(self._start_forwarding, self._close_both_ends)
+        self.peer = LinkEnd(lambda: accepted(self), self._close_both_ends)
+        self._etcd = LinkEnd(self._start_forwarding, self._close_both_ends)
         self.peer.other, self._etcd.other = self._etcd, self.peer
         self._ended = ended
         self._opening: asyncio.Task[None] | None = None

@@ -60,7 +60,9 @@ class PeerRelay:
                 link.cut()
             elif self._is_cut(link, previous_cuts):
                 link.mend()
-        self._files.tell(self._node.address, cuts.revision, slow=self._node.slow_learner)
+        self._files.write_relay_status(
+            self._node.address, cuts.revision, slow=self._node.slow_learner
+        )
 
     def _accept(self, link: Link) -> None:
         """Forward a new connection to etcd, unless its caller has gone or either node is cut
@@ -82,11 +84,11 @@ class PeerRelay:
         """Set ``link.caller`` to the connecting node. Return false if it has disconnected."""
         assert link.peer.transport is not None
         remote: Endpoint = link.peer.transport.get_extra_info("peername")
-        name = far_socket((self._node.address, PEER_PORT), remote)
+        name = find_remote_socket((self._node.address, PEER_PORT), remote)
         if name is None:
             return False
         etcds = self._files.etcds().items()
-        link.caller = next((address for address, pid in etcds if holds(pid, name)), None)
+        link.caller = next((address for address, pid in etcds if has_socket_open(pid, name)), None)
         return True
 
     def _is_cut(self, link: Link, cuts: Cuts) -> bool:
@@ -106,7 +108,7 @@ Endpoint = tuple[str, int]
 _TRIES = 3
 
 
-def far_socket(local: Endpoint, remote: Endpoint) -> str | None:
+def find_remote_socket(local: Endpoint, remote: Endpoint) -> str | None:
     """Return the name, ``socket:[inode]``, of the socket at ``remote`` that is connected to
     ``local``, or ``None`` if no process has it open any more."""
     endpoints = f" {_format_endpoint(remote)} {_format_endpoint(local)} ".encode()
@@ -119,16 +121,16 @@ def far_socket(local: Endpoint, remote: Endpoint) -> str | None:
     return None
 
 
-def holds(pid: int, name: str) -> bool:
+def has_socket_open(pid: int, name: str) -> bool:
     """Whether the process exists and has this socket open."""
     folder = f"/proc/{pid}/fd"
     try:
-        return any(_target(f"{folder}/{fd}") == name for fd in os.listdir(folder))
+        return any(_read_symlink(f"{folder}/{fd}") == name for fd in os.listdir(folder))
     except (FileNotFoundError, ProcessLookupError, PermissionError):
         return False
 
 
-def _target(link: str) -> str:
+def _read_symlink(link: str) -> str:
     try:
         return os.readlink(link)
     except FileNotFoundError:

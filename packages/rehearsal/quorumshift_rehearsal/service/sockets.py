@@ -53,9 +53,11 @@ class Sockets(ABC):
 
     async def close(self) -> None:
         """Close all sockets gracefully."""
-        await asyncio.gather(*(self._say_goodbye(socket) for socket in tuple(self._open_sockets)))
+        await asyncio.gather(
+            *(self._close_gracefully(socket) for socket in tuple(self._open_sockets))
+        )
 
-    async def _say_goodbye(self, socket: web.WebSocketResponse) -> None:
+    async def _close_gracefully(self, socket: web.WebSocketResponse) -> None:
         if not socket.closed:
             with contextlib.suppress(ConnectionResetError):
                 await self._before_close(socket)
@@ -82,7 +84,7 @@ class Echo(Sockets):
 
     async def _on_open(self, socket: web.WebSocketResponse) -> None:
         if self.draining:
-            await self._say_goodbye(socket)
+            await self._close_gracefully(socket)
 
     async def _on_text(self, socket: web.WebSocketResponse, text: str) -> None:
         await socket.send_json({"echo": text, **self._identity})

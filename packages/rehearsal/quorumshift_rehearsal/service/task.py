@@ -63,7 +63,7 @@ class Change:
     body: dict[str, object]
 
 
-def next_change(address: str, members: Iterable[Member]) -> Change | None:
+def choose_join_change(address: str, members: Iterable[Member]) -> Change | None:
     """Return the next change that this node needs to become a voter, or ``None`` if it is one."""
     own_member = next((member for member in members if member.address == address), None)
     if own_member is None:
@@ -78,20 +78,20 @@ async def join_by_itself(node: Node, gateway: Gateway, view: View) -> None:
     """
     last_outcome = ""
     while True:
-        outcome = await _ask(node, gateway, view)
+        outcome = await _request_next_change(node, gateway, view)
         if outcome not in ("", last_outcome):
             last_outcome = outcome
             print(last_outcome, flush=True)
         await asyncio.sleep(_PAUSE_SECONDS)
 
 
-async def _ask(node: Node, gateway: Gateway, view: View) -> str:
+async def _request_next_change(node: Node, gateway: Gateway, view: View) -> str:
     """Send the next join request, and describe the result. Return an empty string if the cluster
     isn't known yet or the node already votes."""
     leader = view.leader
     if leader is None or not view.members:
         return ""
-    change = next_change(node.address, view.members)
+    change = choose_join_change(node.address, view.members)
     if change is None:
         return ""
     path, body = f"/v3/cluster/member/{change.verb}", json.dumps(change.body).encode()

@@ -12,7 +12,7 @@ from typing import TypeVar
 T = TypeVar("T")
 
 
-async def aside(call: Callable[[], T]) -> T:
+async def run_in_daemon_thread(call: Callable[[], T]) -> T:
     """Run ``call`` in a new daemon thread, and return its result.
 
     Python waits for the event loop's thread pool at exit, so using the pool would let an

@@ -16,14 +16,14 @@ from quorumshift_rehearsal.service.core import Core
 from quorumshift_rehearsal.service.node import PEER_PORT
 from quorumshift_rehearsal.snaketron.directory import Directory
 from quorumshift_rehearsal.snaketron.raft import Raft
-from quorumshift_rehearsal.snaketron.refusals import NOT_THE_LEADER, NOT_YET, in_words
+from quorumshift_rehearsal.snaketron.refusals import NOT_THE_LEADER, NOT_YET, format_refusal
 from quorumshift_rehearsal.snaketron.table import Unreachable
 
 _TIMEOUT_SECONDS = 3.0
 _LEADER_SECONDS = 1.0
 _RETRY_PAUSE_SECONDS = 0.05
-_MEMBER = "/v3/cluster/member/"
-TRANSFER = "/v3/maintenance/transfer-leadership"
+_MEMBER_PATH = "/v3/cluster/member/"
+TRANSFER_PATH = "/v3/maintenance/transfer-leadership"
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,7 +49,7 @@ class Changes:
         self._core = core
         self._directory = directory
         self._raft = raft
-        self._format_error = in_words if extended else str
+        self._format_error = format_refusal if extended else str
         self._own_address = core.node.address
 
     async def join(self, raft_id: str, grpc_address: str) -> Outcome:
@@ -90,7 +90,7 @@ class Changes:
             return Outcome(False, f"server {raft_id} is registered {location}, not at {requested}")
         if address not in members:
             peers = [f"http://{address}:{PEER_PORT}"]
-            await self._ask(_MEMBER + "add", peerURLs=peers, isLearner=True)
+            await self._call_etcd(_MEMBER_PATH + "add", peerURLs=peers, isLearner=True)
         return Outcome(True)
 
     async def _promote(self, raft_id: str, members: Members) -> Outcome:
@@ -98,7 +98,7 @@ class Changes:
         if isinstance(member, str):
             return Outcome(False, f"No such member: {member}; add it as a learner first")
         if member.learner:
-            await self._ask(_MEMBER + "promote", ID=member.raft_id)
+            await self._call_etcd(_MEMBER_PATH + "promote", ID=member.raft_id)
         return Outcome(True)
 
     async def _remove(self, raft_id: str, members: Members) -> Outcome:
@@ -107,14 +107,14 @@ class Changes:
         if isinstance(member, str):
             is_registered = await self._directory.sure_row(raft_id) is not None
             return Outcome(is_registered, "" if is_registered else member)
-        await self._ask(_MEMBER + "remove", ID=member.raft_id)
+        await self._call_etcd(_MEMBER_PATH + "remove", ID=member.raft_id)
         return Outcome(True)
 
     async def _transfer(self, raft_id: str, members: Members) -> Outcome:
         member = await self._find_member(raft_id, members)
         if isinstance(member, str):
             return Outcome(False, f"Only a voter can lead: {member}")
-        await self._ask(TRANSFER, targetID=member.raft_id)
+        await self._call_etcd(TRANSFER_PATH, targetID=member.raft_id)
         return Outcome(True)
 
     async def _take_leadership(self) -> Outcome:
@@ -130,7 +130,7 @@ class Changes:
             if leader is None:
                 continue
             try:
-                await self._ask(TRANSFER, leader.address, targetID=status.raft_id)
+                await self._call_etcd(TRANSFER_PATH, leader.address, targetID=status.raft_id)
             except (NoAnswer, Invalid) as error:
                 reason = self._format_error(error)
                 self._core.view.doubt(leader)  # our view of the leader may be out of date
@@ -148,7 +148,7 @@ class Changes:
             return f"server {raft_id} was replaced by a newer server at {row.address}"
         return members.get(row.address, f"server {raft_id} at {row.address} is not a member")
 
-    async def _ask(self, path: str, address: str = "", **body: object) -> None:
+    async def _call_etcd(self, path: str, address: str = "", **body: object) -> None:
         """Call the etcd at ``address``, or the local one. Raises ``NoAnswer`` or ``Invalid``."""
         payload = json.dumps(body).encode()
         await self._core.gateway.call(address or self._own_address, path, payload, _TIMEOUT_SECONDS)

@@ -21,8 +21,8 @@ from quorumshift_rehearsal.snaketron.refusals import NOT_THE_LEADER
 from quorumshift_rehearsal.snaketron.settings import Settings
 from quorumshift_rehearsal.snaketron.table import Row
 
-AGAIN_SECONDS = 0.2
-CAUGHT_UP = 10
+RETRY_PAUSE_SECONDS = 0.2
+CAUGHT_UP_ENTRIES = 10
 """A learner that has fewer entries than this to apply asks for its vote."""
 
 
@@ -55,11 +55,11 @@ class Joining:
         self._stopped.set()
         await self._finished.wait()
 
-    async def _retry(self, done: Callable[[], Awaitable[bool]]) -> None:
+    async def _retry(self, attempt: Callable[[], Awaitable[bool]]) -> None:
         """Repeat ``attempt`` until it returns true or :meth:`stop` is called."""
-        while not self._stopped.is_set() and not await done():
+        while not self._stopped.is_set() and not await attempt():
             with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(AGAIN_SECONDS):
+                async with asyncio.timeout(RETRY_PAUSE_SECONDS):
                     await self._stopped.wait()
 
     async def _try_to_join(self) -> bool:
@@ -75,7 +75,9 @@ class Joining:
             )
         except RaftDown:
             return False
-        response = await self._ask("RequestJoinAsLearner", request, pb.JoinAsLearnerResponse)
+        response = await self._call_leader(
+            "RequestJoinAsLearner", request, pb.JoinAsLearnerResponse
+        )
         return response is not None and self._record_response(
             "join", response.accepted, response.reason
         )
@@ -90,15 +92,15 @@ class Joining:
             return False
         if not status.learner:
             return True
-        if status.index - status.applied >= CAUGHT_UP:
+        if status.index - status.applied >= CAUGHT_UP_ENTRIES:
             return False
         request = pb.PromotionRequest(node_id=raft_id)
-        response = await self._ask("RequestPromotion", request, pb.PromotionResponse)
+        response = await self._call_leader("RequestPromotion", request, pb.PromotionResponse)
         return response is not None and self._record_response(
             "promotion", response.promoted, response.reason
         )
 
-    async def _ask(self, method: str, request: Message, reply: type[Reply]) -> Reply | None:
+    async def _call_leader(self, method: str, request: Message, reply: type[Reply]) -> Reply | None:
         """Call the leader over gRPC. Return ``None`` if there's none, or it doesn't respond."""
         if self._leader is None:
             self._leader = await self._peers.find_leader(self._raft.raft_id)

@@ -66,7 +66,7 @@ class Peers:
             return None
 
     async def _call(
-        self, row: Row, method: str, request: Message, reply: type[Reply], seconds: float
+        self, row: Row, method: str, request: Message, reply: type[Reply], timeout: float
     ) -> Reply:
         """Call a gRPC method on the node in ``row``. Raises :class:`NoPeer` if the call fails."""
         try:
@@ -74,7 +74,7 @@ class Peers:
             call = UnaryUnaryMethod(channel, f"/{SERVICE}/{method}", type(request), reply)
             # grpclib ends a late call by cancelling its task, and never takes that back. On Python
             # 3.11.2, the task's next timeout then ends it. So each call has a task of its own.
-            return await asyncio.create_task(call(request, timeout=seconds))
+            return await asyncio.create_task(call(request, timeout=timeout))
         except (GRPCError, ProtocolError, StreamTerminatedError, OSError, ValueError) as error:
             reason = error.message if isinstance(error, GRPCError) else error
             raise NoPeer(

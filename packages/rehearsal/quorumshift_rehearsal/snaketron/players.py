@@ -75,18 +75,18 @@ class Players(Sockets):
     async def _on_text(self, socket: Socket, text: str) -> None:
         """Start the player's command in the background, and wait if too many are running."""
         try:
-            key, value = read_command(text)
+            key, value = parse_command(text)
         except NotACommand as error:
             await socket.send_json({"type": "Error", "reason": str(error)})
             return
         in_flight = self._commands[socket]
-        command = asyncio.create_task(self._do(socket, key, value))
+        command = asyncio.create_task(self._execute_command(socket, key, value))
         in_flight[command] = key
         command.add_done_callback(lambda done: in_flight.pop(done, None))
         if len(in_flight) >= _MAX_IN_FLIGHT:
             await asyncio.wait(in_flight, return_when=asyncio.FIRST_COMPLETED)
 
-    async def _do(self, socket: Socket, key: str, value: str) -> None:
+    async def _execute_command(self, socket: Socket, key: str, value: str) -> None:
         if self._slow:
             await asyncio.sleep(SLOW_SECONDS)
         try:
@@ -115,7 +115,7 @@ class Players(Sockets):
         await _send(socket, {"type": "Shutdown", **self._identity})
 
 
-def read_command(text: str) -> tuple[str, str]:
+def parse_command(text: str) -> tuple[str, str]:
     """Return a command's key and value. Raises :class:`NotACommand`."""
     try:
         message = json.loads(text)

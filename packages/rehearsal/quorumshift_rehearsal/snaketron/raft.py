@@ -65,7 +65,7 @@ class Raft:
         reply = await self._core.gateway.members(self._own_address, seconds, confirmed=True)
         return reply.members
 
-    async def tell(self, seconds: float | None) -> pb.RaftStatusResponse:
+    async def build_status_response(self, seconds: float | None) -> pb.RaftStatusResponse:
         """Answer GetRaftStatus. The extended API adds the node's ID, connections and member list.
 
         ``seconds`` is the time until the caller's deadline, if any. Raises :class:`RaftDown`.

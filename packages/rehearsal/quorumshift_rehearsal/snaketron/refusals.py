@@ -16,7 +16,7 @@ _PERMANENT_REASONS = {
 """The API's reason for each etcd error (api/v3rpc/rpctypes/error.go) that waiting won't fix."""
 
 
-def in_words(error: Exception) -> str:
+def format_refusal(error: Exception) -> str:
     """Prefix etcd's error with the API's reason, which is ``NOT_YET`` unless it's permanent."""
     message = str(error)
     reason = next(

@@ -9,7 +9,7 @@ import asyncio
 import contextlib
 from functools import partial
 
-from quorumshift_rehearsal.snaketron.blocking_calls import aside
+from quorumshift_rehearsal.snaketron.blocking_calls import run_in_daemon_thread
 from quorumshift_rehearsal.snaketron.directory import Directory
 from quorumshift_rehearsal.snaketron.table import Table, Unreachable
 
@@ -74,10 +74,12 @@ class Registration:
         """Register if necessary. Then write the offline status, or send a heartbeat and cache the
         rows that it returns."""
         if self.raft_id is None:
-            self.raft_id = await aside(self._table.register)
+            self.raft_id = await run_in_daemon_thread(self._table.register)
             print(f"registered as server {self.raft_id}", flush=True)
         if self._status == OFFLINE:
-            await aside(partial(self._table.mark, self.raft_id, OFFLINE))
+            await run_in_daemon_thread(partial(self._table.mark, self.raft_id, OFFLINE))
             self._offline_written.set()
             return
-        self._directory.take(await aside(partial(self._table.beat, self.raft_id, self._status)))
+        self._directory.take(
+            await run_in_daemon_thread(partial(self._table.beat, self.raft_id, self._status))
+        )

@@ -51,7 +51,7 @@ class GameRelay:
         return {f"/{SERVICE}/{name}": handler for name, handler in methods.items()}
 
     async def _status(self, _: pb.Empty, seconds: float | None) -> pb.RaftStatusResponse:
-        return await self._raft.tell(seconds)
+        return await self._raft.build_status_response(seconds)
 
     async def _join(self, request: pb.JoinAsLearnerRequest, _: Any) -> pb.JoinAsLearnerResponse:
         outcome = await self._changes.join(request.node_id, request.grpc_addr)

@@ -14,7 +14,7 @@ from quorumshift_rehearsal.service.node import (
     InvalidNode,
     Node,
     read_node,
-    required,
+    require_variable,
 )
 
 SELF, ORCHESTRATED = PROMOTIONS = ("self", "orchestrated")
@@ -64,14 +64,14 @@ def read_settings(environment: Mapping[str, str] = os.environ) -> Settings:
     promotion = SELF
     if environment.get("SNAKETRON_RAFT_PROMOTION"):
         promotion = _read_choice(environment, "SNAKETRON_RAFT_PROMOTION", PROMOTIONS)
-    required(environment, "SNAKETRON_JWT_SECRET")  # only the real game uses it
+    require_variable(environment, "SNAKETRON_JWT_SECRET")  # only the real game uses it
     return Settings(
         node=node,
         database=_read_database(environment),
         ws_port=_read_port(environment, "SNAKETRON_WS_PORT", 8080),
         grpc_port=_read_port(environment, "SNAKETRON_GRPC_PORT", 50051),
         api_port=_read_port(environment, "SNAKETRON_API_PORT", 3001),
-        region=required(environment, "SNAKETRON_REGION"),
+        region=require_variable(environment, "SNAKETRON_REGION"),
         extended=extended,
         # A legacy node ignores SNAKETRON_RAFT_PROMOTION.
         votes_by_itself=not extended or promotion == SELF or node.behaviour == "self-join",
@@ -89,17 +89,17 @@ def _read_database(environment: Mapping[str, str]) -> Database:
             "database's CA certificate file"
         ) from None
     return Database(
-        host=required(environment, "SNAKETRON_DB_HOST"),
+        host=require_variable(environment, "SNAKETRON_DB_HOST"),
         port=_read_port(environment, "SNAKETRON_DB_PORT", 5432),
-        user=required(environment, "SNAKETRON_DB_USER"),
-        password=required(environment, "SNAKETRON_DB_PASS"),
-        name=required(environment, "SNAKETRON_DB_NAME"),
+        user=require_variable(environment, "SNAKETRON_DB_USER"),
+        password=require_variable(environment, "SNAKETRON_DB_PASS"),
+        name=require_variable(environment, "SNAKETRON_DB_NAME"),
         ca=Path(ca) if ca else None,
     )
 
 
 def _read_choice(environment: Mapping[str, str], name: str, allowed: Sequence[str]) -> str:
-    value = required(environment, name)
+    value = require_variable(environment, name)
     if value not in allowed:
         raise InvalidNode(f"{name} is {value!r}; allowed: {', '.join(allowed)}")
     return value

@@ -14,8 +14,8 @@ from quorumshift.servers.snaketron import game_relay_pb2 as pb
 from quorumshift_rehearsal.service.core import Core
 from quorumshift_rehearsal.service.front import Front
 from quorumshift_rehearsal.service.health import Health
-from quorumshift_rehearsal.snaketron.blocking_calls import aside
-from quorumshift_rehearsal.snaketron.changes import TRANSFER, Changes
+from quorumshift_rehearsal.snaketron.blocking_calls import run_in_daemon_thread
+from quorumshift_rehearsal.snaketron.changes import TRANSFER_PATH, Changes
 from quorumshift_rehearsal.snaketron.directory import Directory
 from quorumshift_rehearsal.snaketron.joining import Joining
 from quorumshift_rehearsal.snaketron.peers import NoPeer, Peers
@@ -29,7 +29,7 @@ from quorumshift_rehearsal.snaketron.table import Table
 SHUTDOWN_SECONDS = 1.0
 """How long players have to reconnect between the shutdown notice and the close of their WebSockets.
 The rest of the shutdown is kept short, because a sped-up rehearsal allows only two real seconds."""
-SEND_ON_SECONDS = 3.0
+PLAYER_MOVE_SECONDS = 3.0
 _DEREGISTER_SECONDS = 0.4
 
 
@@ -53,7 +53,7 @@ class _Task:
         table = Table(settings)
         self._settings = settings
         self._core = Core(node)
-        self._directory = Directory(lambda: aside(table.rows))
+        self._directory = Directory(lambda: run_in_daemon_thread(table.rows))
         self._registration = Registration(table, self._directory)
         self._players = Players(node, self._core.store)
         self._raft = Raft(settings, self._core, self._registration, self._directory, self._players)
@@ -89,7 +89,7 @@ class _Task:
         SIGTERM arrives. Like every background job, this must not return.
         """
         await self._core.membership.taken_out.wait()
-        await self._players.send_on(SEND_ON_SECONDS)
+        await self._players.send_on(PLAYER_MOVE_SECONDS)
         await asyncio.Event().wait()
 
     async def _drain(self) -> None:
@@ -112,7 +112,7 @@ class _Task:
         try:
             async with asyncio.timeout(SHUTDOWN_SECONDS):
                 await self._joining.stop()
-                outcome = await leave(self._core, self._raft, self._peers)
+                outcome = await leave_cluster(self._core, self._raft, self._peers)
         except TimeoutError:
             outcome = f"leaving: timed out after {SHUTDOWN_SECONDS:.1f} s"
         print(outcome, flush=True)
@@ -158,7 +158,7 @@ _CHANGE_SECONDS = 1.0
 _RETRY_PAUSE_SECONDS = 0.1
 
 
-async def leave(core: Core, raft: Raft, peers: Peers) -> str:
+async def leave_cluster(core: Core, raft: Raft, peers: Peers) -> str:
     """Transfer leadership if this node leads, or request its removal if it's a learner.
 
     A voter stays a member, because a node that is shutting down can't remove a voter safely.
@@ -195,7 +195,7 @@ async def _transfer_leadership(core: Core, members: tuple[Member, ...]) -> str:
     for candidate in candidates:
         body = json.dumps({"targetID": candidate.raft_id}).encode()
         try:
-            await core.gateway.call(core.node.address, TRANSFER, body, _CHANGE_SECONDS)
+            await core.gateway.call(core.node.address, TRANSFER_PATH, body, _CHANGE_SECONDS)
         except NoAnswer as error:
             print(f"leaving: could not transfer leadership: {error}", flush=True)
             continue

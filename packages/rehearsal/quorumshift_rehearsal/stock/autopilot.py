@@ -18,7 +18,7 @@ from quorumshift_rehearsal.stock.base import (
     NodeView,
     StockServer,
     Store,
-    ask_json,
+    request_json,
 )
 
 if TYPE_CHECKING:
@@ -76,7 +76,7 @@ class AutopilotServer(StockServer):
         }
 
     def look(self, folder: Path, address: str, seconds: float) -> NodeView:
-        answer = ask_json(address, self.ports[0], "/v1/agent/self", seconds=seconds)
+        answer = request_json(address, self.ports[0], "/v1/agent/self", seconds=seconds)
         said = {key.lower(): one for key, one in answer.items()}
         raft, leads_at = said["stats"]["raft"], said["stats"][self.name]["leader_addr"]
         members = [

@@ -33,7 +33,7 @@ address = _task["Networks"][0]["IPv4Addresses"][0]
 tasks share one machine, so a server can't listen on all addresses as it would on AWS."""
 
 
-def ask_json(
+def request_json(
     address: str,
     port: int,
     path: str,

@@ -170,7 +170,7 @@ class Kafka(StockServer):
         request = MetadataRequest(version=7, topics=topics, allow_auto_topic_creation=True)
         for address in addresses:
             with contextlib.suppress(ConnectionRefusedError):  # it may be only a controller
-                (topic,) = _call(address, BROKER_PORT, request, 5).topics
+                (topic,) = _send_request(address, BROKER_PORT, request, 5).topics
                 in_sync = sum(len(partition.isr_nodes) for partition in topic.partitions)
                 return in_sync == _PARTITIONS * _REPLICAS
         return False
@@ -207,7 +207,7 @@ class Kafka(StockServer):
         first = data.PartitionData(partition_index=0)
         topics = [data(topic_name="__cluster_metadata", partitions=[first])]
         request = DescribeQuorumRequest(version=2, topics=topics)
-        response = _call(address, CONTROLLER_PORT, request, seconds)
+        response = _send_request(address, CONTROLLER_PORT, request, seconds)
         if response.error_code:
             return None
         log = response.topics[0].partitions[0]
@@ -224,7 +224,7 @@ class Kafka(StockServer):
         return await asyncio.to_thread(_TopicStore, addresses, asyncio.get_running_loop())
 
 
-def _call(address: str, port: int, request: Any, seconds: float) -> Any:
+def _send_request(address: str, port: int, request: Any, seconds: float) -> Any:
     """Send one Kafka protocol request over a new connection, and return the response."""
     from kafka.protocol.parser import KafkaProtocol
 
@@ -259,13 +259,15 @@ class _TopicStore(Store):
         logging.getLogger("kafka").setLevel(logging.CRITICAL)
         self._addresses = addresses
         self._loop = loop
-        self._producer = KafkaProducer(acks="all", **self._settings())
+        self._producer = KafkaProducer(acks="all", **self._fetch_client_settings())
         self._values: dict[str, str] = {}
         self._arrived: defaultdict[str, asyncio.Event] = defaultdict(asyncio.Event)
         self._final: dict[str, str] | None = None
-        threading.Thread(target=self._follow, args=(self._open_consumer(),), daemon=True).start()
+        threading.Thread(
+            target=self._consume_live, args=(self._open_consumer(),), daemon=True
+        ).start()
 
-    def _settings(self) -> dict[str, Any]:
+    def _fetch_client_settings(self) -> dict[str, Any]:
         """Return client settings that bootstrap from the brokers' names, which outlive their
         tasks."""
         from kafka.protocol.metadata import MetadataRequest
@@ -273,7 +275,7 @@ class _TopicStore(Store):
         request = MetadataRequest(version=7, topics=[])
         for address in self._addresses():
             with contextlib.suppress(OSError):
-                brokers = _call(address, BROKER_PORT, request, 5).brokers
+                brokers = _send_request(address, BROKER_PORT, request, 5).brokers
                 return {
                     "bootstrap_servers": [f"{broker.host}:{broker.port}" for broker in brokers],
                     "reconnect_backoff_max_ms": 1000,  # the Java client's default
@@ -283,11 +285,11 @@ class _TopicStore(Store):
     def _open_consumer(self) -> Any:
         from kafka import KafkaConsumer, TopicPartition
 
-        consumer = KafkaConsumer(auto_offset_reset="earliest", **self._settings())
+        consumer = KafkaConsumer(auto_offset_reset="earliest", **self._fetch_client_settings())
         consumer.assign([TopicPartition(TOPIC, number) for number in range(_PARTITIONS)])
         return consumer
 
-    def _follow(self, consumer: Any) -> None:
+    def _consume_live(self, consumer: Any) -> None:
         """Pass new records to the event loop, until ``rewind`` has read the whole topic."""
         with contextlib.closing(consumer):
             while self._final is None:

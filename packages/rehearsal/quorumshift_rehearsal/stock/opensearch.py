@@ -26,7 +26,7 @@ from quorumshift_rehearsal.stock.base import (
     NodeView,
     StockServer,
     Store,
-    ask_json,
+    request_json,
 )
 
 if TYPE_CHECKING:
@@ -134,17 +134,19 @@ class OpenSearch(StockServer):
 
     def set_up(self, world: World, configuration: Configuration, addresses: Sequence[str]) -> bool:
         """Create an index with a shard for each node, and one replica, as by default."""
-        if ask_json(addresses[0], _PORT, "/_cluster/health")["number_of_nodes"] < len(addresses):
+        if request_json(addresses[0], _PORT, "/_cluster/health")["number_of_nodes"] < len(
+            addresses
+        ):
             return False
-        if not ask_json(addresses[0], _PORT, f"/{_INDEX}*"):
+        if not request_json(addresses[0], _PORT, f"/{_INDEX}*"):
             copies = {"settings": {"number_of_shards": len(addresses)}}
-            ask_json(addresses[0], _PORT, f"/{_INDEX}", "PUT", copies)
-        return ask_json(addresses[0], _PORT, "/_cluster/health")["status"] == "green"
+            request_json(addresses[0], _PORT, f"/{_INDEX}", "PUT", copies)
+        return request_json(addresses[0], _PORT, "/_cluster/health")["status"] == "green"
 
     def look(self, folder: Path, address: str, seconds: float) -> NodeView:
         """See ``StockServer``. A voter that has left the cluster has no address."""
         path = "/_cluster/state/cluster_manager_node,nodes,metadata/none?local=true"
-        said = ask_json(address, _PORT, path, seconds=seconds)
+        said = request_json(address, _PORT, path, seconds=seconds)
         voting, nodes = said["metadata"]["cluster_coordination"], said["nodes"]
         names = {one: nodes[one]["transport_address"].rpartition(":")[0] for one in nodes}
         own = next((one for one in names if names[one] == address), "")

@@ -26,7 +26,7 @@ from quorumshift_rehearsal.stock.base import (
     NodeView,
     StockServer,
     Store,
-    ask_json,
+    request_json,
 )
 
 if TYPE_CHECKING:
@@ -141,7 +141,7 @@ class Patroni(StockServer):
 
     def set_up(self, world: World, configuration: Configuration, addresses: Sequence[str]) -> bool:
         """Create the load's table if all replicas are streaming, and return whether they were."""
-        members = _api(addresses[0], "/cluster")["members"]
+        members = _call_api(addresses[0], "/cluster")["members"]
         if sum(member["state"] == "streaming" for member in members) < len(addresses) - 1:
             return False
         with _connect_to_primary(addresses) as connection:
@@ -151,10 +151,10 @@ class Patroni(StockServer):
     def look(self, folder: Path, address: str, seconds: float) -> NodeView:
         """Fetch a node's view of the cluster. Patroni doesn't list stopped nodes, but they still
         count as members, so this remembers every member that it has seen."""
-        status = _api(address, "/patroni", seconds)
+        status = _call_api(address, "/patroni", seconds)
         if status["state"] != "running":
             raise OSError("PostgreSQL is not running")
-        listed = _api(address, "/cluster", seconds)["members"]
+        listed = _call_api(address, "/cluster", seconds)["members"]
         self._member_hosts |= {
             member["name"]: member["host"] for member in listed if "host" in member
         }
@@ -171,10 +171,10 @@ def _find_package_file(package: str, path: str) -> str:
     return str(resources.files(package).joinpath(path))
 
 
-def _api(address: str, path: str, seconds: float = 10) -> Any:
+def _call_api(address: str, path: str, seconds: float = 10) -> Any:
     unverified = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)  # it only reads, and sends no password
     unverified.check_hostname, unverified.verify_mode = False, ssl.CERT_NONE
-    return ask_json(address, _API_PORT, path, seconds=seconds, tls=unverified)
+    return request_json(address, _API_PORT, path, seconds=seconds, tls=unverified)
 
 
 def _connect_to_primary(addresses: Sequence[str]) -> Any:
@@ -198,7 +198,7 @@ class _TableStore(Store):
         self._addresses = addresses
         self._idle: queue.SimpleQueue[Any] = queue.SimpleQueue()
 
-    def _run(self, sql: str, **values: str) -> Any:
+    def _run_query(self, sql: str, **values: str) -> Any:
         try:
             connection = self._idle.get_nowait()
         except queue.Empty:
@@ -208,10 +208,12 @@ class _TableStore(Store):
         return rows
 
     async def put(self, key: str, value: str) -> None:
-        await asyncio.to_thread(self._run, "INSERT INTO keys VALUES (:k, :v)", k=key, v=value)
+        await asyncio.to_thread(self._run_query, "INSERT INTO keys VALUES (:k, :v)", k=key, v=value)
 
     async def get(self, key: str) -> str | None:
-        rows = await asyncio.to_thread(self._run, "SELECT value FROM keys WHERE key = :k", k=key)
+        rows = await asyncio.to_thread(
+            self._run_query, "SELECT value FROM keys WHERE key = :k", k=key
+        )
         return rows[0][0] if rows else None
 
 

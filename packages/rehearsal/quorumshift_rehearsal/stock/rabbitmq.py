@@ -26,7 +26,7 @@ from quorumshift_rehearsal.stock.base import (
     NodeView,
     StockServer,
     Store,
-    ask_json,
+    request_json,
 )
 
 if TYPE_CHECKING:
@@ -132,21 +132,23 @@ class RabbitMq(StockServer):
         had."""
         first_node, size = addresses[0], len(addresses)
         for address in addresses:
-            _api(address, "health/checks/is-in-service")
-        if sum(node["running"] for node in _api(first_node, "nodes")) < size:
+            _call_api(address, "health/checks/is-in-service")
+        if sum(node["running"] for node in _call_api(first_node, "nodes")) < size:
             return False
-        _api(first_node, f"users/{_GUARD}", "PUT", {"password": _GUARD, "tags": "monitoring"})
+        _call_api(first_node, f"users/{_GUARD}", "PUT", {"password": _GUARD, "tags": "monitoring"})
         arguments = {"x-queue-type": "quorum", "x-quorum-initial-group-size": size}
         for queue in (_LIVE, _KEPT):
-            _api(
+            _call_api(
                 first_node, f"queues/%2F/{queue}", "PUT", {"durable": True, "arguments": arguments}
             )
-            _api(first_node, f"bindings/%2F/e/{_EXCHANGE}/q/{queue}", "POST", {"routing_key": ""})
+            _call_api(
+                first_node, f"bindings/%2F/e/{_EXCHANGE}/q/{queue}", "POST", {"routing_key": ""}
+            )
         return True
 
     def look(self, folder: Path, address: str, seconds: float) -> NodeView:
         """Fetch a node's view of the ``kept`` queue's Raft group, which stands for the cluster."""
-        queue = _api(address, f"queues/%2F/{_KEPT}?disable_stats=true", seconds=seconds)
+        queue = _call_api(address, f"queues/%2F/{_KEPT}?disable_stats=true", seconds=seconds)
         members = [ListedMember(name, name.partition("@")[2]) for name in queue.get("members", ())]
         hosts = folder / cloud_map.HOSTS_FILE
         for member in members:
@@ -165,11 +167,11 @@ class RabbitMq(StockServer):
         return _QueueStore(addresses)
 
 
-def _api(
+def _call_api(
     address: str, path: str, method: str = "GET", body: Any = None, seconds: float = 10
 ) -> Any:
     headers = {"Authorization": f"Basic {base64.b64encode(f'{_USER}:{_USER}'.encode()).decode()}"}
-    return ask_json(address, _HTTP, f"/api/{path}", method, body, seconds, headers)
+    return request_json(address, _HTTP, f"/api/{path}", method, body, seconds, headers)
 
 
 class _QueueStore(Store):
@@ -188,7 +190,7 @@ class _QueueStore(Store):
         self._values: dict[str, str] = {}
         self._arrived: defaultdict[str, asyncio.Event] = defaultdict(asyncio.Event)
 
-    async def _open(self) -> Any:
+    async def _ensure_channel(self) -> Any:
         """Return an open channel. If necessary, reconnect and resume consuming the ``live``
         queue."""
         import aio_pika
@@ -199,11 +201,11 @@ class _QueueStore(Store):
                 self._channel, self._address = None, self._addresses()[0]
                 self._connection = await aio_pika.connect(f"amqp://{_USER}:{_USER}@{self._address}")
                 channel = await self._connection.channel(on_return_raises=True)
-                await (await channel.get_queue(_LIVE)).consume(self._take)
+                await (await channel.get_queue(_LIVE)).consume(self._handle_live_message)
                 self._channel = channel
         return self._channel
 
-    async def _take(self, message: Any) -> None:
+    async def _handle_live_message(self, message: Any) -> None:
         if not self._rewound:
             self._values[message.message_id] = message.body.decode()
             self._arrived[message.message_id].set()
@@ -213,7 +215,7 @@ class _QueueStore(Store):
         """Publish a persistent message to both queues, and return the connected node's address."""
         import aio_pika
 
-        exchange = await (await self._open()).get_exchange(_EXCHANGE, ensure=False)
+        exchange = await (await self._ensure_channel()).get_exchange(_EXCHANGE, ensure=False)
         await exchange.publish(
             aio_pika.Message(value.encode(), message_id=key, delivery_mode=2), ""
         )
@@ -223,13 +225,13 @@ class _QueueStore(Store):
         """Wait until the key's message is consumed, or after ``rewind``, look it up without
         waiting."""
         if not self._rewound:
-            await self._open()
+            await self._ensure_channel()
             await self._arrived[key].wait()
         return self._values.get(key)
 
     async def rewind(self) -> None:
         """Drain the ``kept`` queue, so that later reads show what survived the restarts."""
-        queue = await (await self._open()).get_queue(_KEPT)
+        queue = await (await self._ensure_channel()).get_queue(_KEPT)
         if not self._rewound:  # a retry must keep the messages that were already consumed
             self._rewound = True
             self._values = {}

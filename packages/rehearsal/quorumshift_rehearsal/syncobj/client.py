@@ -51,14 +51,14 @@ class ForwardingStore(Store):
 
     async def put(self, key: str, value: str) -> int:
         """Write, and return the index of the log. A majority then has the write in its memory."""
-        return int(await self._ask("/data/put", {"key": key, "value": value}))
+        return int(await self._post_to_leader("/data/put", {"key": key, "value": value}))
 
     async def get(self, key: str) -> str | None:
         """Read what was last acknowledged; ``None``: no such key."""
-        return await self._ask("/data/get", {"key": key})
+        return await self._post_to_leader("/data/get", {"key": key})
 
     async def page(self, prefix: str, after: str, limit: int) -> Page:
         """Up to ``limit`` keys that begin with ``prefix`` and come behind ``after``, in order."""
         question = {"prefix": prefix, "after": after, "limit": str(limit + 1)}
-        items = await self._ask("/data/page", question)
+        items = await self._post_to_leader("/data/page", question)
         return Page(dict(items[:limit]), more=len(items) > limit)

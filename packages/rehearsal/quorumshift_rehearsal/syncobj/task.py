@@ -70,13 +70,13 @@ class Membership:
     async def live(self) -> None:
         """Follow the member list and drive the Raft member's clock, until cancelled."""
         while True:
-            self._follow([member.address for member in self._view.members])
+            self._apply_member_list([member.address for member in self._view.members])
             self._view.watchful = self.member is None
             if self.member:
                 self.member.tick()
             await asyncio.sleep(TICK_SECONDS if self.member else _IDLE_SECONDS)
 
-    def _follow(self, addresses: list[str]) -> None:
+    def _apply_member_list(self, addresses: list[str]) -> None:
         """Stop the member if the list excludes this node, or start it if the node was bootstrapped
         or admitted. An empty list means that the members aren't known."""
         node = self._node
@@ -115,7 +115,7 @@ async def _serve(node: Node) -> None:
     view = View(gateway, node.task.peers, _SEARCH_SECONDS)
     membership = Membership(node, view)
     front = Front(node, ForwardingStore(gateway, view), Health(node), Echo(node))
-    api = web.AppRunner(application(lambda: membership.member), access_log=None)
+    api = web.AppRunner(build_application(lambda: membership.member), access_log=None)
     await api.setup()
     await web.TCPSite(api, node.address, node.task.raft_port).start()
     await front.start()
@@ -147,7 +147,7 @@ ANSWER_SECONDS = 0.8
 Call = Callable[[RaftMember, web.Request], Awaitable[web.Response]]
 
 
-def application(get_member: Callable[[], RaftMember | None]) -> web.Application:
+def build_application(get_member: Callable[[], RaftMember | None]) -> web.Application:
     """Build the Raft and data API. ``get_member`` returns the node's member, if it has one."""
 
     def wrap_handler(call: Call, seconds: float = ANSWER_SECONDS) -> Handler:

@@ -11,7 +11,7 @@ if TYPE_CHECKING:
     from quorumshift_rehearsal.load import LoadSnapshot
     from quorumshift_rehearsal.players import PlayersSnapshot
 
-SHOWN = {
+EVENT_LABELS = {
     "stage": "rehearsal",
     "state": "state",
     "deployment": "deployment",
@@ -28,7 +28,7 @@ SHOWN = {
 }
 """The label of each kind of event that is shown."""
 
-CHATTER = (
+HIDDEN_TASK_STATUSES = (
     "PROVISIONING",
     "PENDING",
     "RUNNING, UNKNOWN",
@@ -39,18 +39,18 @@ CHATTER = (
 """Intermediate task statuses that don't help someone who is watching a deployment."""
 
 
-def line(event: Event) -> str | None:
+def format_event_line(event: Event) -> str | None:
     """Format an event as one line, or return ``None`` if it isn't shown."""
-    if event.kind not in SHOWN or not _should_show(event):
+    if event.kind not in EVENT_LABELS or not _should_show(event):
         return None
-    return f"{SHOWN[event.kind]:<11} {event.text}"
+    return f"{EVENT_LABELS[event.kind]:<11} {event.text}"
 
 
-def load_figures(snapshot: LoadSnapshot) -> str:
+def format_load_stats(snapshot: LoadSnapshot) -> str:
     return f"{snapshot.total:,} requests, {snapshot.failed:,} failed, p99 {snapshot.p99_ms:.1f} ms"
 
 
-def player_figures(snapshot: PlayersSnapshot) -> str:
+def format_player_stats(snapshot: PlayersSnapshot) -> str:
     """Summarize the players' connections and reconnects. Blue is version 1, and green is version
     2."""
     blue, green = snapshot.versions.get("1", 0), snapshot.versions.get("2", 0)
@@ -76,5 +76,5 @@ def _should_show(event: Event) -> bool:
     if event.kind == "alarm":
         return (event.data.get("before"), event.data.get("state")) != ("INSUFFICIENT_DATA", "OK")
     if event.kind == "task":
-        return not event.text.endswith(CHATTER)
+        return not event.text.endswith(HIDDEN_TASK_STATUSES)
     return True

@@ -10,7 +10,11 @@ from typing import TYPE_CHECKING, TextIO
 from quorumshift.cli.output import supports_live_display
 from quorumshift.domain.text import escape_control_characters
 from quorumshift.report.wrapping import format_log_line
-from quorumshift_rehearsal.views.lines import line, load_figures, player_figures
+from quorumshift_rehearsal.views.lines import (
+    format_event_line,
+    format_load_stats,
+    format_player_stats,
+)
 from quorumshift_rehearsal.views.view import View
 
 if TYPE_CHECKING:
@@ -24,21 +28,21 @@ def live_view(rehearsal: Rehearsal, stream: TextIO, web: bool = False) -> Iterat
     a live page, which stays up until then even if the view is closed earlier."""
     with contextlib.ExitStack() as stack:
         if web:
-            from quorumshift_rehearsal.views.web import Page
+            from quorumshift_rehearsal.views.web import WebView
 
-            stack.enter_context(contextlib.closing(Page(rehearsal, stream)))
+            stack.enter_context(contextlib.closing(WebView(rehearsal, stream)))
         view: View
         if supports_live_display(stream):
             from quorumshift_rehearsal.views.terminal import Terminal
 
             view = Terminal(rehearsal, stream)
         else:
-            view = Log(rehearsal, stream)
+            view = LogView(rehearsal, stream)
         stack.callback(view.close)
         yield view
 
 
-class Log(View):
+class LogView(View):
     """Prints a plain line for each event, and the load's and players' statistics every five
     seconds."""
 
@@ -53,7 +57,7 @@ class Log(View):
         threading.Thread(target=self._figures, name="figures", daemon=True).start()
 
     def _show(self, event: Event) -> None:
-        text = line(event)
+        text = format_event_line(event)
         if text is not None and not self._closed.is_set():
             self._write(event.at, text)
 
@@ -62,11 +66,11 @@ class Log(View):
         while not self._closed.wait(self.EVERY_SECONDS):
             load, players = self._rehearsal.load, self._rehearsal.players
             if load and (requests := load.latest()):
-                self._report("load", load_figures(requests))
+                self._write_stats("load", format_load_stats(requests))
             if players and (connections := players.latest()):
-                self._report("players", player_figures(connections))
+                self._write_stats("players", format_player_stats(connections))
 
-    def _report(self, label: str, stats: str) -> None:
+    def _write_stats(self, label: str, stats: str) -> None:
         self._write(self._rehearsal.world.events.now(), f"{label:<11} {stats}")
 
     def _write(self, at: float, text: str) -> None:
@@ -80,7 +84,7 @@ class Log(View):
         self._closed.set()
 
 
-class Kept(View):
+class KeepRunningView(View):
     """Prints events while ``--keep`` leaves the rehearsal running. Notifications are printed in
     full, because they aren't sent anywhere."""
 
@@ -90,7 +94,7 @@ class Kept(View):
         rehearsal.world.events.listen(self._show)
 
     def _show(self, event: Event) -> None:
-        text = line(event)
+        text = format_event_line(event)
         if text is None or self._closed.is_set():
             return
         body = str(event.data.get("message", "")) if event.kind == "notification" else ""

@@ -21,7 +21,7 @@ from quorumshift_rehearsal.result import (
     Writes,
 )
 
-KINDLY = {
+OUTCOME_LABELS = {
     Outcome.DEPLOYED: "Deployed",
     Outcome.ROLLED_BACK: "Rolled back",
     Outcome.FAILED: "Failed",
@@ -76,7 +76,7 @@ def _build_rows(result: Result) -> list[tuple[str, str]]:
         ("writes", _format_writes(result.writes)),
         ("hot keys", _format_overwrites(result.overwrites) if result.overwrites else ""),
         ("etcdctl", _format_grpc(result.grpc) if result.grpc else ""),
-        ("players", players(result.players) if result.players else ""),
+        ("players", format_players(result.players) if result.players else ""),
         ("quorum", _format_quorum(result.quorum)),
         ("leader", _format_leader(result.leader)),
         *(_build_scenario_rows(result.between) if result.between else ()),
@@ -85,7 +85,7 @@ def _build_rows(result: Result) -> list[tuple[str, str]]:
         ("machine", _explain_overload(result)),
         ("cause", result.cause),
         ("LOST", "; ".join(result.losses)),
-        ("outcome", KINDLY[result.outcome] + (", with LOSSES" if result.losses else "")),
+        ("outcome", OUTCOME_LABELS[result.outcome] + (", with LOSSES" if result.losses else "")),
     ]
 
 
@@ -107,7 +107,8 @@ def _format_writes(writes: Writes) -> str:
     if not writes.measured:
         return "not measured (the load generator only requests service.trial_path)"
     return (
-        f"{writes.acknowledged:,} acknowledged, {writes.failed:,} failed, {lost(writes)} lost; "
+        f"{writes.acknowledged:,} acknowledged, {writes.failed:,} failed, "
+        f"{format_lost_writes(writes)} lost; "
         f"longest stall {writes.longest_stall_ms:.0f} ms"
     )
 
@@ -131,7 +132,7 @@ def _format_quorum(quorum: Quorum) -> str:
     if not quorum.measured:
         return _NOT_OBSERVED
     was_lost = quorum.lost_seconds or quorum.lost_at_end
-    return f"lost for {without_quorum(quorum)}" if was_lost else "never lost"
+    return f"lost for {format_quorum_outage(quorum)}" if was_lost else "never lost"
 
 
 def _format_leader(leader: Leader) -> str:
@@ -171,12 +172,12 @@ def _build_scenario_rows(between: Between) -> list[tuple[str, str]]:
     ]
 
 
-def lost(writes: Writes) -> str:
+def format_lost_writes(writes: Writes) -> str:
     """Format the number of lost writes, which is unknown if some couldn't be read back."""
     return _format_loss_count(writes.lost, writes.unreadable)
 
 
-def players(result: PlayersFound) -> str:
+def format_players(result: PlayersFound) -> str:
     """Summarize the players' connections and commands."""
     graceful = result.reconnects - result.broken
     missing = _format_loss_count(result.commands_lost, result.commands_unreadable)
@@ -189,7 +190,7 @@ def players(result: PlayersFound) -> str:
     )
 
 
-def without_quorum(quorum: Quorum) -> str:
+def format_quorum_outage(quorum: Quorum) -> str:
     """Format the time without a quorum, and note if the quorum never returned."""
     return f"{quorum.lost_seconds:.1f} s{', not regained' if quorum.lost_at_end else ''}"
 

@@ -9,10 +9,15 @@ from quorumshift.domain.serialization import to_json
 from quorumshift.report.wrapping import wrap_with_prefix
 from quorumshift_rehearsal.deploying.modes import BASELINE
 from quorumshift_rehearsal.result import PlayersFound, Result
-from quorumshift_rehearsal.views.outcome import COLUMNS, KINDLY, lost, without_quorum
+from quorumshift_rehearsal.views.outcome import (
+    COLUMNS,
+    OUTCOME_LABELS,
+    format_lost_writes,
+    format_quorum_outage,
+)
 
-HEAD = 26
-COLUMN = 24
+LABEL_WIDTH = 26
+CELL_WIDTH = 24
 ROWS: tuple[tuple[str, Callable[[Result], str]], ...] = (
     ("serving", lambda result: f"version {result.version_served}"),
     ("requests sent", lambda result: f"{result.requests.total:,}"),
@@ -20,14 +25,14 @@ ROWS: tuple[tuple[str, Callable[[Result], str]], ...] = (
     ("p99 latency", lambda result: f"{result.requests.p99_ms:,.1f} ms"),
     ("writes acknowledged", lambda result: f"{result.writes.acknowledged:,}"),
     ("writes failed", lambda result: f"{result.writes.failed:,}"),
-    ("acknowledged, then lost", lambda result: lost(result.writes)),
+    ("acknowledged, then lost", lambda result: format_lost_writes(result.writes)),
     ("acknowledged, unreadable", lambda result: f"{result.writes.unreadable:,}"),
     ("longest write stall", lambda result: f"{result.writes.longest_stall_ms:,.0f} ms"),
-    ("time without quorum", lambda result: without_quorum(result.quorum)),
+    ("time without quorum", lambda result: format_quorum_outage(result.quorum)),
     ("time without a leader", lambda result: f"{result.leader.lost_seconds:.1f} s"),
 )
 """Each row's label, and the function that formats its cells."""
-OF_PLAYERS: tuple[tuple[str, Callable[[PlayersFound], str]], ...] = (
+PLAYER_ROWS: tuple[tuple[str, Callable[[PlayersFound], str]], ...] = (
     ("players connected", lambda players: f"{players.connected:,}"),
     ("connections dropped", lambda players: f"{players.broken:,}"),
     ("longest disconnection", lambda players: f"{players.longest_gap_seconds:.2f} s"),
@@ -58,9 +63,11 @@ def as_text(results: Mapping[str, Result]) -> str:
     if len(players) == len(results):
         lines += [
             _format_row(name, [show(player_result) for player_result in players])
-            for name, show in OF_PLAYERS
+            for name, show in PLAYER_ROWS
         ]
-    lines.append(_format_row("outcome", [KINDLY[result.outcome] for result in results.values()]))
+    lines.append(
+        _format_row("outcome", [OUTCOME_LABELS[result.outcome] for result in results.values()])
+    )
     for name, result in results.items():
         lines += wrap_with_prefix(f"{name}: ", result.cause, COLUMNS)
         if result.quorum.lost_at_end:
@@ -78,4 +85,4 @@ def as_text(results: Mapping[str, Result]) -> str:
 
 def _format_row(name: str, cells: Mapping[str, Result] | list[str]) -> str:
     """Format a table row. For the header, pass the results: their names become the cells."""
-    return f"{name:<{HEAD}}{''.join(f'{cell:<{COLUMN}}' for cell in cells)}".rstrip()
+    return f"{name:<{LABEL_WIDTH}}{''.join(f'{cell:<{CELL_WIDTH}}' for cell in cells)}".rstrip()

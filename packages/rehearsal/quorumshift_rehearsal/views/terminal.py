@@ -14,7 +14,7 @@ from rich.text import Text
 from quorumshift.domain.cluster.observation import RaftRole
 from quorumshift.report.terminal import draw_traffic_bar, live_display
 from quorumshift.report.wrapping import get_page_width, truncate_words
-from quorumshift_rehearsal.views.lines import line, player_figures
+from quorumshift_rehearsal.views.lines import format_event_line, format_player_stats
 from quorumshift_rehearsal.views.view import View
 
 if TYPE_CHECKING:
@@ -35,15 +35,15 @@ class Terminal(View):
         self._state = ""
         self._stage = ""
         self._green_percent = 0
-        rehearsal.world.events.listen(self._take)
+        rehearsal.world.events.listen(self._on_event)
         self._drawing = contextlib.ExitStack()
-        self._drawing.enter_context(live_display(stream, self._picture))
+        self._drawing.enter_context(live_display(stream, self._render))
 
     def close(self) -> None:
         """Draw the dashboard a last time, and leave it on the screen."""
         self._drawing.close()
 
-    def _take(self, event: Event) -> None:
+    def _on_event(self, event: Event) -> None:
         """Update the current state, progress message, green's share of the traffic and recent
         events."""
         if event.kind == "state" and event.data.get("verb") == "entered":
@@ -52,17 +52,17 @@ class Terminal(View):
             self._stage = event.text
         if event.kind == "traffic" and {"green", "deployment"} <= event.data.keys():
             self._green_percent = int(event.data["green"])
-        text = line(event)
+        text = format_event_line(event)
         if text is not None:
             self._events.append(truncate_words(f"{event.at:6.1f} s  {text}", get_page_width()))
 
-    def _picture(self) -> RenderableType:
+    def _render(self) -> RenderableType:
         layout = self._rehearsal.configuration.layout
         parts: list[RenderableType] = [
-            *([self._traffic()] if layout.has_load_balancer else []),
-            self._nodes(),
-            self._figures(),
-            *self._players(),
+            *([self._render_traffic()] if layout.has_load_balancer else []),
+            self._render_nodes(),
+            self._render_load(),
+            *self._render_players(),
         ]
         title = f"quorumshift rehearsal · {self._rehearsal.world.events.now():.0f} s"
         subtitle = self._state or self._stage
@@ -72,10 +72,10 @@ class Terminal(View):
             recent_events,
         )
 
-    def _traffic(self) -> Text:
+    def _render_traffic(self) -> Text:
         return Text.assemble(("traffic   ", "bold"), draw_traffic_bar(self._green_percent))
 
-    def _nodes(self) -> RenderableType:
+    def _render_nodes(self) -> RenderableType:
         table = Table.grid(padding=(0, 2))
         observer = self._rehearsal.observer
         snapshot = observer.latest() if observer else None
@@ -96,7 +96,7 @@ class Terminal(View):
             )
         return table
 
-    def _figures(self) -> Text:
+    def _render_load(self) -> Text:
         load = self._rehearsal.load
         if load is None or (snapshot := load.latest()) is None:
             return Text("")
@@ -107,8 +107,8 @@ class Terminal(View):
             f", median {snapshot.p50_ms:.1f} ms, p99 {snapshot.p99_ms:.1f} ms",
         )
 
-    def _players(self) -> list[RenderableType]:
+    def _render_players(self) -> list[RenderableType]:
         players = self._rehearsal.players
         if players is None or (snapshot := players.latest()) is None:
             return []
-        return [Text.assemble(("players   ", "bold"), player_figures(snapshot))]
+        return [Text.assemble(("players   ", "bold"), format_player_stats(snapshot))]

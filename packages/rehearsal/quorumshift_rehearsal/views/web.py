@@ -14,19 +14,19 @@ from quorumshift.adapters.aws.stepfunctions.executions import (
 from quorumshift.cli.live_page import LivePage
 from quorumshift.report.web.page import PageModel, add_handovers
 from quorumshift_rehearsal.deploying.execution import machine_arn
-from quorumshift_rehearsal.page import seconds
+from quorumshift_rehearsal.page import build_load_series
 from quorumshift_rehearsal.views.view import View
 
 if TYPE_CHECKING:
     from awsstage.core.world import Event
     from quorumshift_rehearsal.run import Rehearsal
 
-EVERY_SECONDS = 1.0
+MAX_UPDATE_INTERVAL_SECONDS = 1.0
 SETTLED_SECONDS = 2
 """How long to hold back a second's statistics, so that nearly all of its requests have finished."""
 
 
-class Page(View):
+class WebView(View):
     """Shows the setup's progress on a live page, and then the first ``deploy`` execution."""
 
     def __init__(self, rehearsal: Rehearsal, stream: TextIO) -> None:
@@ -46,8 +46,8 @@ class Page(View):
         self._closed = False
         print(f"live page (local access only): {self._page.url}", file=stream, flush=True)
         self._page.tell({"began": time.time(), "title": "Rehearsal"})
-        world.events.listen(self._hear)
-        self._thread = threading.Thread(target=self._follow, name="page", daemon=True)
+        world.events.listen(self._on_event)
+        self._thread = threading.Thread(target=self._send_updates, name="page", daemon=True)
         self._thread.start()
 
     def close(self) -> None:
@@ -58,7 +58,7 @@ class Page(View):
             self._thread.join()
             self._page.close()
 
-    def _hear(self, event: Event) -> None:
+    def _on_event(self, event: Event) -> None:
         """Record the first deployment's ARN, and forward progress messages to the page until then.
         Wake the update thread whenever an execution advances."""
         if event.kind == "execution" and event.data["machine"] == self._machine and not self._arn:
@@ -70,21 +70,27 @@ class Page(View):
         elif event.kind in ("execution", "state"):
             self._changed.set()
 
-    def _follow(self) -> None:
+    def _send_updates(self) -> None:
         """Update the page after each change and at least once a second, and once more after
         closing."""
         while True:
-            self._changed.wait(EVERY_SECONDS)
+            self._changed.wait(MAX_UPDATE_INTERVAL_SECONDS)
             self._changed.clear()
             is_last_update = self._closed
             try:
-                self._page.tell({**self._deployment(), "load": self._load(), "note": ""})
+                self._page.tell(
+                    {
+                        **self._fetch_deployment_update(),
+                        "load": self._take_new_load_points(),
+                        "note": "",
+                    }
+                )
             except Exception as error:  # noqa: BLE001 # a view must never break a rehearsal
                 self._page.tell({"note": f"{type(error).__name__}: {error}"})
             if is_last_update:
                 return
 
-    def _deployment(self) -> dict[str, Any]:
+    def _fetch_deployment_update(self) -> dict[str, Any]:
         """Read the execution's new history events, and return the resulting update for the page."""
         if not self._arn:
             return {}
@@ -96,7 +102,7 @@ class Page(View):
         add_handovers(self._model, self._handovers)
         return self._model.build_update(execution, time.time())
 
-    def _load(self) -> list[dict[str, Any]]:
+    def _take_new_load_points(self) -> list[dict[str, Any]]:
         """Return the load statistics for the completed seconds that haven't been sent yet."""
         load = self._rehearsal.load
         if load is None or (snapshot := load.latest()) is None:
@@ -108,4 +114,4 @@ class Page(View):
         ]
         if new_seconds:
             self._next_second = new_seconds[-1].at + 1
-        return seconds(snapshot.began, new_seconds)
+        return build_load_series(snapshot.began, new_seconds)

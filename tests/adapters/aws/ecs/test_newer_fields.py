@@ -9,7 +9,7 @@ import pytest
 
 from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
 from quorumshift.domain.errors import InvalidRequest
-from tests.adapters.aws.loopback import Reply, client, serving
+from tests.adapters.aws.loopback import Reply, make_loopback_client, serve_fake_aws
 
 LIVE = "arn:aws:ecs:us-east-1:123456789012:task-definition/app:1"
 REVISION: dict[str, Any] = {
@@ -30,14 +30,14 @@ REVISION: dict[str, Any] = {
         }
     ],
 }
-NEWER = (
+UNKNOWN_FIELDS = (
     "taskTimeout",
     "containerDefinitions[0].patience",
     "containerDefinitions[0].healthCheck.grace",
 )
 
 
-class Ecs:
+class FakeEcs:
     """An ECS API that is newer than the SDK.
 
     ``keeps`` maps a RegisterTaskDefinition request to the stored revision, or to an error reply.
@@ -50,29 +50,33 @@ class Ecs:
     def __call__(self, operation: str, body: bytes) -> Reply:
         request = json.loads(body)
         if operation == "DescribeTaskDefinition":
-            return reply({"taskDefinition": REVISION, "tags": [{"key": "team", "value": "snake"}]})
+            return make_json_reply(
+                {"taskDefinition": REVISION, "tags": [{"key": "team", "value": "snake"}]}
+            )
         if operation == "ListTaskDefinitions":
-            return reply({"taskDefinitionArns": [LIVE]})
+            return make_json_reply({"taskDefinitionArns": [LIVE]})
         self.sent.append(request)
         stored = self._keeps(request)
         if isinstance(stored, Reply):
             return stored
-        return reply({"taskDefinition": {**stored, "taskDefinitionArn": LIVE + "2"}})
+        return make_json_reply({"taskDefinition": {**stored, "taskDefinitionArn": LIVE + "2"}})
 
 
-def reply(document: dict[str, Any], status: int = 200) -> Reply:
+def make_json_reply(document: dict[str, Any], status: int = 200) -> Reply:
     return Reply(json.dumps(document).encode(), status)
 
 
-def registered(ecs: Ecs) -> str:
-    with serving(ecs) as url:
-        definitions = EcsTaskDefinitions(client("ecs", url), "app", "app", lambda: LIVE, tuple)
+def register_new_image(ecs: FakeEcs) -> str:
+    with serve_fake_aws(ecs) as url:
+        definitions = EcsTaskDefinitions(
+            make_loopback_client("ecs", url), "app", "app", lambda: LIVE, tuple
+        )
         return definitions.with_image("new@sha256:" + "1" * 64)[0]
 
 
 def test_fields_unknown_to_the_sdk_are_copied_at_every_depth() -> None:
-    ecs = Ecs(lambda asked: asked)
-    assert registered(ecs) == LIVE + "2"
+    ecs = FakeEcs(lambda asked: asked)
+    assert register_new_image(ecs) == LIVE + "2"
     (sent,) = ecs.sent
     container = {**REVISION["containerDefinitions"][0], "image": "new@sha256:" + "1" * 64}
     assert sent == {
@@ -89,14 +93,14 @@ def without(asked: dict[str, Any]) -> dict[str, Any]:
     return {"family": asked["family"], "containerDefinitions": [container]}
 
 
-REFUSED = reply({"__type": "ClientException", "message": "Unknown parameter"}, 400)
+REFUSED = make_json_reply({"__type": "ClientException", "message": "Unknown parameter"}, 400)
 
 
 @pytest.mark.parametrize("keeps", [without, lambda _: REFUSED])
 def test_error_lists_the_unknown_fields_if_ecs_drops_or_rejects_them(keeps: Any) -> None:
     with pytest.raises(InvalidRequest) as raised:
-        registered(Ecs(keeps))
-    for name in NEWER:
+        register_new_image(FakeEcs(keeps))
+    for name in UNKNOWN_FIELDS:
         assert name in str(raised.value)
     assert "deploy it with taskDefinition" in str(raised.value)
     assert "registeredBy" not in str(raised.value)

@@ -21,23 +21,23 @@ from quorumshift.adapters.aws.ecs.protection import EcsTaskProtection
 from quorumshift.adapters.aws.ecs.service import TaskLocks
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.domain.handover.lock_record import TAG
-from tests.adapters.aws.api import Api, refusal
+from tests.adapters.aws.api import Api, make_client_error
 
 TASKS = [f"arn:aws:ecs:eu-west-1:123456789012:task/c/{number}" for number in range(12)]
 NOW = 1_790_000_000.0
-HOURS = 7200.0
+LOCK_SECONDS = 7200.0
 
 
-def without_cluster(task: str) -> str:
+def strip_cluster(task: str) -> str:
     """Return the task's ARN in the form that ECS's task protection API reports."""
     return task.replace("task/c/", "task/")
 
 
-def refused(task: str, reason: str) -> dict[str, str]:
-    return {"arn": without_cluster(task), "reason": reason}
+def make_failure(task: str, reason: str) -> dict[str, str]:
+    return {"arn": strip_cluster(task), "reason": reason}
 
 
-class Tasks:
+class FakeEcs:
     """A fake ECS that runs ``TASKS``. Pass ``t1=TIME`` to start with task 1 protected until then.
 
     ``until``: when each task's protection expires, or ``None``.
@@ -77,7 +77,7 @@ class Tasks:
         return {
             "protectedTasks": [
                 {
-                    "taskArn": without_cluster(task),
+                    "taskArn": strip_cluster(task),
                     "protectionEnabled": True,
                     "expirationDate": datetime.fromtimestamp(until, UTC),
                 }
@@ -93,7 +93,7 @@ class Tasks:
         missing = [task for task in tasks if task not in self.until]
         until = self.now + expiresInMinutes * 60 if protectionEnabled else None
         self.until |= {task: until for task in tasks if task in self.until}
-        return {"failures": [refused(task, "MISSING") for task in missing]}
+        return {"failures": [make_failure(task, "MISSING") for task in missing]}
 
     def _tag(self, resourceArn: str, tags: list[dict[str, str]]) -> dict[str, Any]:
         self.tags[resourceArn] |= {tag["key"]: tag["value"] for tag in tags}
@@ -106,7 +106,7 @@ class Tasks:
 
 
 def test_tasks_are_locked_in_batches_of_ten_and_release_removes_protection_and_tags() -> None:
-    ecs = Tasks()
+    ecs = FakeEcs()
     ecs.ours.lock(TASKS, 120)
     asked = ecs.api.asked("update_task_protection")
     assert [len(one["tasks"]) for one in asked] == [10, 2]
@@ -118,7 +118,7 @@ def test_tasks_are_locked_in_batches_of_ten_and_release_removes_protection_and_t
 
 
 def test_release_leaves_tasks_that_were_never_locked_unchanged() -> None:
-    ecs = Tasks(t0=NOW + 60, t1=NOW + 2 * HOURS)
+    ecs = FakeEcs(t0=NOW + 60, t1=NOW + 2 * LOCK_SECONDS)
     before = dict(ecs.until)
     ecs.ours.release(TASKS)
     assert ecs.until == before
@@ -127,25 +127,27 @@ def test_release_leaves_tasks_that_were_never_locked_unchanged() -> None:
 
 
 def test_release_restores_each_tasks_previous_protection() -> None:
-    ecs = Tasks(t1=NOW + 1800, t2=NOW + 2 * HOURS, t3=NOW + 30)
+    ecs = FakeEcs(t1=NOW + 1800, t2=NOW + 2 * LOCK_SECONDS, t3=NOW + 30)
     ecs.ours.lock(TASKS[:4], 120)
-    assert ecs.until[TASKS[1]] == ecs.until[TASKS[0]] == NOW + 1 + HOURS
-    assert ecs.until[TASKS[2]] == NOW + 2 * HOURS, "it lasts longer than ours, and is not shortened"
+    assert ecs.until[TASKS[1]] == ecs.until[TASKS[0]] == NOW + 1 + LOCK_SECONDS
+    assert ecs.until[TASKS[2]] == NOW + 2 * LOCK_SECONDS, (
+        "it lasts longer than ours, and is not shortened"
+    )
     ecs.now = NOW + 900
     ecs.ours.lock(TASKS[:4], 120)  # a renewal
     ecs.ours.release(TASKS[:4])
     assert ecs.until[TASKS[0]] is None
     assert NOW + 1800 <= (ecs.until[TASKS[1]] or 0) <= NOW + 1870
-    assert ecs.until[TASKS[2]] == NOW + 2 * HOURS
+    assert ecs.until[TASKS[2]] == NOW + 2 * LOCK_SECONDS
     assert ecs.until[TASKS[3]] is None, "which had ended meanwhile"
     assert not any(ecs.tags.values())
 
 
 def test_release_keeps_protection_that_the_task_set_while_locked() -> None:
-    ecs = Tasks()
+    ecs = FakeEcs()
     ecs.ours.lock(TASKS[:1], 120)
     ecs.now = NOW + 600
-    theirs = ecs.until[TASKS[0]] = ecs.now + HOURS
+    theirs = ecs.until[TASKS[0]] = ecs.now + LOCK_SECONDS
     ecs.ours.release(TASKS[:1])
     assert ecs.until[TASKS[0]] == theirs
     assert not ecs.tags[TASKS[0]]
@@ -153,7 +155,7 @@ def test_release_keeps_protection_that_the_task_set_while_locked() -> None:
     assert ecs.until[TASKS[0]] == theirs
 
 
-@pytest.mark.parametrize("before", [None, NOW + 1800, NOW + 2 * HOURS])
+@pytest.mark.parametrize("before", [None, NOW + 1800, NOW + 2 * LOCK_SECONDS])
 @pytest.mark.parametrize("deed", ["lock", "renew", "release"])
 def test_previous_protection_is_restored_after_a_crash_between_any_two_calls(
     before: float | None, deed: str
@@ -161,13 +163,13 @@ def test_previous_protection_is_restored_after_a_crash_between_any_two_calls(
     """``deed`` is the action that crashes. A release follows, with or without another lock
     first."""
     for dies_at, next_deed in itertools.product(range(1, 8), ["lock", "release"]):
-        ecs = Tasks()
+        ecs = FakeEcs()
         ecs.until[TASKS[0]] = before
         if deed != "lock":
             ecs.ours.lock(TASKS[:1], 120)
             ecs.now += 400
         answers = ecs.api.answers
-        ecs.api.answers = dying(answers, dies_at)
+        ecs.api.answers = crash_before_call(answers, dies_at)
         with contextlib.suppress(MemoryError):
             if deed == "release":
                 ecs.ours.release(TASKS[:1])
@@ -186,7 +188,7 @@ def test_previous_protection_is_restored_after_a_crash_between_any_two_calls(
             assert before <= after <= before + 130
 
 
-def dying(answers: dict[str, Any], call_number: int) -> dict[str, Any]:
+def crash_before_call(answers: dict[str, Any], call_number: int) -> dict[str, Any]:
     """Wrap the responses so that the given call (from 1) raises ``MemoryError``, as a crash."""
     calls = itertools.count(1)
 
@@ -202,8 +204,8 @@ def dying(answers: dict[str, Any], call_number: int) -> dict[str, Any]:
 
 
 def test_deployment_blocked_fails_the_lock_and_release_still_removes_its_tag() -> None:
-    ecs = Tasks()
-    blocked = {"failures": [refused(TASKS[3], "DEPLOYMENT_BLOCKED")]}
+    ecs = FakeEcs()
+    blocked = {"failures": [make_failure(TASKS[3], "DEPLOYMENT_BLOCKED")]}
     ecs.api.answers["update_task_protection"] = blocked
     with pytest.raises(ChangeRefused, match="task 3: DEPLOYMENT_BLOCKED"):
         ecs.ours.lock(TASKS[3:4], 120)
@@ -214,9 +216,9 @@ def test_deployment_blocked_fails_the_lock_and_release_still_removes_its_tag() -
 
 @pytest.mark.parametrize("reason", ["MISSING", "TASK_NOT_VALID"])
 def test_missing_task_is_ignored_by_release_but_fails_a_lock(reason: str) -> None:
-    ecs = Tasks()
+    ecs = FakeEcs()
     ecs.ours.lock(TASKS[:1], 120)
-    answer = {"failures": [refused(TASKS[0], reason)]}
+    answer = {"failures": [make_failure(TASKS[0], reason)]}
     ecs.api.answers["update_task_protection"] = answer
     ecs.ours.release(TASKS[:1])
     del ecs.until[TASKS[1]]
@@ -227,19 +229,19 @@ def test_missing_task_is_ignored_by_release_but_fails_a_lock(reason: str) -> Non
 
 
 def test_stopping_task_is_ignored_without_hiding_another_tasks_failure() -> None:
-    ecs = Tasks()
+    ecs = FakeEcs()
     ecs.ours.lock(TASKS[:2], 120)
-    failures = [refused(TASKS[0], "TASK_STOPPING_OR_STOPPED")]
+    failures = [make_failure(TASKS[0], "TASK_STOPPING_OR_STOPPED")]
     ecs.api.answers["update_task_protection"] = {"failures": failures}
     ecs.ours.lock(TASKS[:2], 120)
     ecs.ours.release(TASKS[:2])
-    failures.append(refused(TASKS[1], "DEPLOYMENT_BLOCKED"))
+    failures.append(make_failure(TASKS[1], "DEPLOYMENT_BLOCKED"))
     with pytest.raises(ChangeRefused, match="task 1: DEPLOYMENT_BLOCKED"):
         ecs.ours.lock(TASKS[:2], 120)
 
 
 def test_stopped_task_that_cannot_be_tagged_does_not_block_other_tasks() -> None:
-    ecs = Tasks()
+    ecs = FakeEcs()
     ecs.ours.lock(TASKS[:1], 120)
     said = "The specified task is stopped. Specify a running task and try again."
 
@@ -256,7 +258,7 @@ def test_stopped_task_that_cannot_be_tagged_does_not_block_other_tasks() -> None
         ecs.api.answers[operation] = unless_stopped(ecs.api.answers[operation])
     ecs.now += 600
     ecs.ours.lock(TASKS[:2], 120)
-    assert ecs.until[TASKS[1]] == ecs.now + HOURS
+    assert ecs.until[TASKS[1]] == ecs.now + LOCK_SECONDS
     ecs.until[TASKS[0]] = None
     ecs.ours.release(TASKS[:2])
     assert not ecs.tags[TASKS[1]]
@@ -264,25 +266,25 @@ def test_stopped_task_that_cannot_be_tagged_does_not_block_other_tasks() -> None
 
 @pytest.mark.parametrize("operation", ["update_task_protection", "tag_resource"])
 def test_client_error_refuses_the_lock_and_server_error_is_transient(operation: str) -> None:
-    ecs = Tasks()
-    ecs.api.answers[operation] = refusal("ClientException")
+    ecs = FakeEcs()
+    ecs.api.answers[operation] = make_client_error("ClientException")
     with pytest.raises(ChangeRefused, match="ClientException was said"):
         ecs.ours.lock(TASKS[:1], 120)
-    ecs.api.answers[operation] = refusal("ServerException", status=500)
+    ecs.api.answers[operation] = make_client_error("ServerException", status=500)
     with pytest.raises(Transient):
         ecs.ours.lock(TASKS[:1], 120)
 
 
 def test_task_is_not_locked_if_the_lock_tag_cannot_be_written() -> None:
     """Without the tag, the lock would be indistinguishable from the task's own protection."""
-    ecs = Tasks()
-    ecs.api.answers["tag_resource"] = refusal("AccessDeniedException")
+    ecs = FakeEcs()
+    ecs.api.answers["tag_resource"] = make_client_error("AccessDeniedException")
     with pytest.raises(ChangeRefused, match=f"cannot add the {TAG} tag to task 0"):
         ecs.ours.lock(TASKS[:1], 120)
     assert ecs.until[TASKS[0]] is None
 
 
-def held_back(ecs: Tasks, operation: str, meanwhile: Callable[[], None]) -> None:
+def delay_next_call(ecs: FakeEcs, operation: str, meanwhile: Callable[[], None]) -> None:
     """Run ``meanwhile`` just before the next call to ``operation`` takes effect."""
     answer = ecs.api.answers[operation]
 
@@ -295,9 +297,9 @@ def held_back(ecs: Tasks, operation: str, meanwhile: Callable[[], None]) -> None
 
 
 def test_delayed_untag_keeps_the_tag_of_a_newer_lock() -> None:
-    ecs = Tasks()
+    ecs = FakeEcs()
     ecs.ours.lock(TASKS[:1], 120)
-    held_back(ecs, "untag_resource", lambda: ecs.ours.lock(TASKS[:1], 120))
+    delay_next_call(ecs, "untag_resource", lambda: ecs.ours.lock(TASKS[:1], 120))
     ecs.ours.release(TASKS[:1])
     assert ecs.until[TASKS[0]]
     ecs.ours.release(TASKS[:1])
@@ -305,9 +307,9 @@ def test_delayed_untag_keeps_the_tag_of_a_newer_lock() -> None:
 
 
 def test_renewal_that_lands_after_a_concurrent_release_can_still_be_released() -> None:
-    ecs = Tasks()
+    ecs = FakeEcs()
     ecs.ours.lock(TASKS[:1], 120)
-    held_back(ecs, "update_task_protection", lambda: ecs.ours.release(TASKS[:1]))
+    delay_next_call(ecs, "update_task_protection", lambda: ecs.ours.release(TASKS[:1]))
     ecs.ours.lock(TASKS[:1], 120)
     assert ecs.until[TASKS[0]]
     ecs.ours.release(TASKS[:1])
@@ -317,9 +319,9 @@ def test_renewal_that_lands_after_a_concurrent_release_can_still_be_released() -
 @pytest.mark.parametrize("refuses", [False, True])
 def test_repeated_locking_does_not_accumulate_tags(refuses: bool) -> None:
     """ECS allows 50 tags per task."""
-    ecs = Tasks()
+    ecs = FakeEcs()
     if refuses:
-        ecs.api.answers["update_task_protection"] = refusal("ClientException")
+        ecs.api.answers["update_task_protection"] = make_client_error("ClientException")
     for _ in range(5):
         ecs.now += 600
         with contextlib.suppress(ChangeRefused):
@@ -329,8 +331,8 @@ def test_repeated_locking_does_not_accumulate_tags(refuses: bool) -> None:
 
 @pytest.mark.parametrize("renewed", [False, True])
 def test_lock_tag_without_a_timestamp_in_its_key_is_read_and_removed(renewed: bool) -> None:
-    ecs = Tasks(t0=NOW + HOURS)
-    record = f"until:{NOW + HOURS:.0f} before:{NOW + 600:.0f}"
+    ecs = FakeEcs(t0=NOW + LOCK_SECONDS)
+    record = f"until:{NOW + LOCK_SECONDS:.0f} before:{NOW + 600:.0f}"
     ecs.tags[TASKS[0]] = {"quorumshift:lock": record, "quorumshift:locker": "theirs"}
     if renewed:
         ecs.ours.lock(TASKS[:1], 360)
@@ -340,10 +342,10 @@ def test_lock_tag_without_a_timestamp_in_its_key_is_read_and_removed(renewed: bo
 
 
 def test_lock_released_between_two_reads_is_not_listed_as_foreign_protection():
-    ecs = Tasks(t1=NOW + HOURS)
+    ecs = FakeEcs(t1=NOW + LOCK_SECONDS)
     ecs.ours.lock(TASKS[:1], 60)
     reader = TaskLocks(Client(lambda: ecs.api), "c")
     locks = reader.protected_until(TASKS)
     ecs.ours.release(TASKS[:1])
     (listing,) = reader.listings([TASKS], locks)
-    assert listing.locks == {TASKS[1]: NOW + HOURS}
+    assert listing.locks == {TASKS[1]: NOW + LOCK_SECONDS}

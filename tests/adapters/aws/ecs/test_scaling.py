@@ -24,18 +24,18 @@ from quorumshift.domain.deployment.scaling_suspension import (
     parse_suspensions,
 )
 from quorumshift.domain.errors import ChangeRefused
-from tests.adapters.aws.ecs.one_target import OneTarget
+from tests.adapters.aws.ecs.fake_scalable_target import FakeScalableTarget
 
 IN, OUT, SCHEDULED = SUSPENSIONS
 ALL = set(SUSPENSIONS)
 STATES = [set(flags) for count in range(4) for flags in itertools.combinations(SUSPENSIONS, count)]
 
 
-def scaling(target: OneTarget) -> ServiceScaling:
+def make_adapter(target: FakeScalableTarget) -> ServiceScaling:
     return ServiceScaling(target.api, "c", "s")
 
 
-def clean_up(adapter: ServiceScaling) -> None:
+def resume_all(adapter: ServiceScaling) -> None:
     """Undo every recorded suspension, as the periodic reconciler does."""
     while deployment := adapter.suspended_for():
         adapter.resume(deployment)
@@ -46,8 +46,8 @@ def clean_up(adapter: ServiceScaling) -> None:
 def test_suspend_and_resume_are_idempotent_and_restore_the_previous_state(
     before: set[str], tells_arn: bool
 ) -> None:
-    target = OneTarget(*before, tells_arn=tells_arn)
-    adapter = scaling(target)
+    target = FakeScalableTarget(*before, tells_arn=tells_arn)
+    adapter = make_adapter(target)
     for deployment in ("d-1", "d-2"):
         assert adapter.suspend(deployment) is (before != ALL)
         assert target.suspended == ALL
@@ -62,15 +62,15 @@ def test_suspend_and_resume_are_idempotent_and_restore_the_previous_state(
 @pytest.mark.parametrize("before", STATES)
 def test_resume_without_an_earlier_suspend_changes_nothing(before: set[str]) -> None:
     """For example, an operator suspended scaling, and a deployment request was then refused."""
-    target = OneTarget(*before)
-    assert not scaling(target).resume("d-1")
+    target = FakeScalableTarget(*before)
+    assert not make_adapter(target).resume("d-1")
     assert target.suspended == before
     assert target.api.asked("register_scalable_target") == []
 
 
 def test_only_the_latest_deployment_restores_scaling() -> None:
-    target = OneTarget(OUT)
-    adapter = scaling(target)
+    target = FakeScalableTarget(OUT)
+    adapter = make_adapter(target)
     adapter.suspend("d-1")  # d-1 then crashes without resuming
     adapter.suspend("d-2")
     assert not adapter.resume("d-1")
@@ -80,10 +80,10 @@ def test_only_the_latest_deployment_restores_scaling() -> None:
 
 
 def test_resume_does_not_suspend_an_activity_that_an_operator_enabled_meanwhile() -> None:
-    target = OneTarget(OUT, SCHEDULED)
-    scaling(target).suspend("d-1")
+    target = FakeScalableTarget(OUT, SCHEDULED)
+    make_adapter(target).suspend("d-1")
     target.suspended = {IN, SCHEDULED}  # somebody needed more tasks
-    scaling(target).resume("d-1")
+    make_adapter(target).resume("d-1")
     assert target.suspended == {SCHEDULED}
 
 
@@ -94,31 +94,33 @@ def test_previous_state_is_restored_after_a_crash_between_any_two_calls(
 ) -> None:
     """``deed`` is the method that crashes."""
     for dies_at in range(1, 5):
-        target = OneTarget(*before)
+        target = FakeScalableTarget(*before)
         if deed == "resume":
-            scaling(target).suspend("d-1")
+            make_adapter(target).suspend("d-1")
         answers = target.api.answers
-        interrupt(target, dies_at, die)
+        run_before_call(target, dies_at, crash)
         with contextlib.suppress(MemoryError):
-            getattr(scaling(target), deed)("d-1")
+            getattr(make_adapter(target), deed)("d-1")
         target.api.answers = answers
         if deed == "suspend":
-            scaling(target).suspend("d-2")
-        clean_up(scaling(target))
+            make_adapter(target).suspend("d-2")
+        resume_all(make_adapter(target))
         assert (target.suspended, target.tags) == (before, {}), dies_at
 
 
-def die() -> None:
+def crash() -> None:
     raise MemoryError
 
 
-def interrupt(target: OneTarget, at: int, action: Callable[[], object]) -> None:
+def run_before_call(
+    target: FakeScalableTarget, call_number: int, action: Callable[[], object]
+) -> None:
     """Run ``action`` before the given API call, counting from 1 for the next call."""
     calls = itertools.count(1)
 
     def before(answer: Any) -> Any:
         def call(**parameters: Any) -> Any:
-            if next(calls) == at:
+            if next(calls) == call_number:
                 action()
             return answer(**parameters)
 
@@ -133,10 +135,10 @@ def test_previous_state_is_restored_if_resume_runs_in_the_middle_of_suspend(
     before: set[str], at: int
 ) -> None:
     """Stopping a deployment doesn't stop a running Lambda function, so cleanup can overlap it."""
-    target = OneTarget(*before)
-    interrupt(target, at, lambda: scaling(target).resume("d-1"))
-    scaling(target).suspend("d-1")
-    clean_up(scaling(target))
+    target = FakeScalableTarget(*before)
+    run_before_call(target, at, lambda: make_adapter(target).resume("d-1"))
+    make_adapter(target).suspend("d-1")
+    resume_all(make_adapter(target))
     assert (target.suspended, target.tags) == (before, {})
 
 
@@ -146,17 +148,19 @@ def test_delayed_suspension_that_takes_effect_during_resume_is_undone(
     before: set[str], at: int
 ) -> None:
     """AWS applies the suspension late, after the Lambda function that requested it has exited."""
-    target = OneTarget(*before)
+    target = FakeScalableTarget(*before)
     target.tags = {f"{TAG}d-1": Suspension("d-1", frozenset(before)).format_tag_value()}
-    interrupt(target, at, lambda: setattr(target, "suspended", set(ALL)))
-    assert scaling(target).resume("d-1")
+    run_before_call(target, at, lambda: setattr(target, "suspended", set(ALL)))
+    assert make_adapter(target).resume("d-1")
     assert (target.suspended, target.tags) == (before, {})
 
 
-Deed = Callable[[ServiceScaling], object]
+Action = Callable[[ServiceScaling], object]
 
 
-def in_every_order(make_target: Callable[[], OneTarget], *actions: Deed) -> Iterator[OneTarget]:
+def run_every_interleaving(
+    make_target: Callable[[], FakeScalableTarget], *actions: Action
+) -> Iterator[FakeScalableTarget]:
     """Yield the resulting target for each possible order of the actions' API calls.
 
     UntagResource is applied twice, as if its response were lost and the SDK retried.
@@ -198,8 +202,8 @@ def test_previous_state_is_restored_for_every_interleaving_of_two_deployments(
     If the first removed the second's tag, scaling would stay suspended forever (seed 39729).
     """
 
-    def make() -> OneTarget:
-        target = OneTarget(*before)
+    def make() -> FakeScalableTarget:
+        target = FakeScalableTarget(*before)
         if first == "resume":
             ServiceScaling(SimpleNamespace(**target.api.answers), "c", "s").suspend("d-1")
         return target
@@ -208,14 +212,14 @@ def test_previous_state_is_restored_for_every_interleaving_of_two_deployments(
         lambda adapter: getattr(adapter, first)("d-1"),
         lambda adapter: adapter.suspend("d-2"),
     )
-    for target in in_every_order(make, *actions):
-        clean_up(ServiceScaling(SimpleNamespace(**target.api.answers), "c", "s"))
+    for target in run_every_interleaving(make, *actions):
+        resume_all(ServiceScaling(SimpleNamespace(**target.api.answers), "c", "s"))
         assert (target.suspended, target.tags) == (before, {})
 
 
 def test_service_without_auto_scaling_is_not_modified() -> None:
-    target = OneTarget(scales=False)
-    adapter = scaling(target)
+    target = FakeScalableTarget(scales=False)
+    adapter = make_adapter(target)
     assert not adapter.suspend("d-1")
     assert not adapter.resume("d-1")
     assert adapter.suspended_for() is None
@@ -223,23 +227,23 @@ def test_service_without_auto_scaling_is_not_modified() -> None:
 
 
 def test_malformed_suspension_tag_is_reported_and_left_in_place() -> None:
-    target = OneTarget(IN)
+    target = FakeScalableTarget(IN)
     target.tags = {f"{TAG}d-1": "by hand"}
-    assert scaling(target).suspended_for() == "d-1"
+    assert make_adapter(target).suspended_for() == "d-1"
     with pytest.raises(ChangeRefused, match=f"{TAG}d-1"):
-        scaling(target).resume("d-1")
+        make_adapter(target).resume("d-1")
     assert target.suspended == {IN}
-    assert scaling(target).suspend("d-2")
-    assert scaling(target).suspended_for() == "d-2"
-    assert scaling(target).resume("d-2")
+    assert make_adapter(target).suspend("d-2")
+    assert make_adapter(target).suspended_for() == "d-2"
+    assert make_adapter(target).resume("d-2")
     assert (target.suspended, target.tags) == ({IN}, {f"{TAG}d-1": "by hand"})
 
 
 def test_unknown_field_in_a_suspension_tag_is_ignored() -> None:
     """``by:x`` is the unknown field. ``before:i`` means that scale-in was already suspended."""
-    target = OneTarget(*ALL)
+    target = FakeScalableTarget(*ALL)
     target.tags = {f"{TAG}d-1": "by:x before:i"}
-    assert scaling(target).resume("d-1")
+    assert make_adapter(target).resume("d-1")
     assert (target.suspended, target.tags) == ({IN}, {})
 
 

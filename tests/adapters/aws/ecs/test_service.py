@@ -26,7 +26,7 @@ UNTIL = datetime(2026, 11, 22, 12, 0, tzinfo=UTC)
 VPC = {"subnets": ["subnet-1"], "securityGroups": ["sg-1"], "assignPublicIp": "DISABLED"}
 
 
-def task(number: int, task_set: str, **changes: Any) -> dict[str, Any]:
+def make_task(number: int, task_set: str, **changes: Any) -> dict[str, Any]:
     detail = {"name": "privateIPv4Address", "value": f"10.0.0.{number}"}
     return {
         "taskArn": f"{ARN}{number}",
@@ -58,7 +58,7 @@ GREEN: dict[str, Any] = {
 }
 
 
-def service(
+def make_service(
     running: list[dict[str, Any]],
     stopped: list[dict[str, Any]] | None = None,
     sets: list[dict[str, Any]] | None = None,
@@ -105,8 +105,8 @@ def service(
 
 def test_roster_reports_each_tasks_address_colour_and_lock() -> None:
     record = LockRecord(UNTIL.timestamp()).text()
-    first = {**task(1, "ecs-svc/1"), "tags": [{"key": TAG, "value": record}]}
-    adapter, api = service([first, task(2, "ecs-svc/1"), task(4, "ecs-svc/2")])
+    first = {**make_task(1, "ecs-svc/1"), "tags": [{"key": TAG, "value": record}]}
+    adapter, api = make_service([first, make_task(2, "ecs-svc/1"), make_task(4, "ecs-svc/2")])
     roster = adapter.roster("d-1")
     assert roster.tasks == (
         Task(f"{ARN}1", "10.0.0.1", Colour.BLUE, True, UNTIL.timestamp(), containers=("app",)),
@@ -119,13 +119,16 @@ def test_roster_reports_each_tasks_address_colour_and_lock() -> None:
 
 def test_stopping_tasks_are_listed_separately_until_they_have_stopped() -> None:
     """ECS lists such a task as stopped while it may still respond, as in a Spot interruption."""
-    interrupted = task(2, "ecs-svc/1", desiredStatus="STOPPED", availabilityZone="eu-west-1a")
-    adapter, _ = service(
-        [task(1, "ecs-svc/1", desiredStatus="RUNNING", availabilityZone="eu-west-1b"), interrupted],
+    interrupted = make_task(2, "ecs-svc/1", desiredStatus="STOPPED", availabilityZone="eu-west-1a")
+    adapter, _ = make_service(
+        [
+            make_task(1, "ecs-svc/1", desiredStatus="RUNNING", availabilityZone="eu-west-1b"),
+            interrupted,
+        ],
         stopped=[
             interrupted,
-            task(3, "ecs-svc/1", desiredStatus="STOPPED", lastStatus="DEACTIVATING"),
-            task(4, "ecs-svc/1", desiredStatus="STOPPED", lastStatus="STOPPED"),
+            make_task(3, "ecs-svc/1", desiredStatus="STOPPED", lastStatus="DEACTIVATING"),
+            make_task(4, "ecs-svc/1", desiredStatus="STOPPED", lastStatus="STOPPED"),
         ],
     )
     roster = adapter.roster(None)
@@ -137,16 +140,18 @@ def test_never_locked_task_that_reuses_a_stopped_tasks_address_is_marked_as_succ
     """Between deployments every voter is locked and tagged, so a task with neither is new."""
     record = [{"key": TAG, "value": LockRecord(1.0).text()}]
     ended = [
-        {**task(number, "ecs-svc/1", lastStatus="STOPPED"), "taskArn": f"{ARN}{number}-before"}
+        {**make_task(number, "ecs-svc/1", lastStatus="STOPPED"), "taskArn": f"{ARN}{number}-before"}
         for number in (1, 2, 3)
     ]
     running = [
-        task(1, "ecs-svc/1"),  # is locked
-        task(2, "ecs-svc/1"),
-        task(3, "ecs-svc/1", tags=record),
-        task(4, "ecs-svc/1"),
+        make_task(1, "ecs-svc/1"),  # is locked
+        make_task(2, "ecs-svc/1"),
+        make_task(3, "ecs-svc/1", tags=record),
+        make_task(4, "ecs-svc/1"),
     ]
-    adapter, _ = service(running, stopped=[{**each, "desiredStatus": "STOPPED"} for each in ended])
+    adapter, _ = make_service(
+        running, stopped=[{**each, "desiredStatus": "STOPPED"} for each in ended]
+    )
     assert [one.address for one in adapter.roster(None).tasks if one.successor] == ["10.0.0.2"]
     assert not any(one.successor for one in adapter.roster("d-1").tasks)
 
@@ -154,8 +159,8 @@ def test_never_locked_task_that_reuses_a_stopped_tasks_address_is_marked_as_succ
 def test_task_being_replaced_is_marked_as_leaving_once_enough_others_are_ready() -> None:
     """The service's tag records that task 1 is being replaced in a service of two tasks."""
     record = {"key": REPLACED, "value": "task:1 tasks:2 since:1790000000"}
-    first, *others = (task(number, "ecs-svc/1") for number in (1, 2, 3))
-    adapter, api = service([first, *others])
+    first, *others = (make_task(number, "ecs-svc/1") for number in (1, 2, 3))
+    adapter, api = make_service([first, *others])
     told = api.answers["describe_services"]
     api.answers["describe_services"] = {"services": [{**told["services"][0], "tags": [record]}]}
     roster = adapter.roster(None)
@@ -167,23 +172,23 @@ def test_task_being_replaced_is_marked_as_leaving_once_enough_others_are_ready()
 
 
 def test_fargate_spot_tasks_are_marked_as_spot() -> None:
-    adapter, _ = service(
+    adapter, _ = make_service(
         [
-            task(1, "ecs-svc/1", capacityProviderName="FARGATE"),
-            task(2, "ecs-svc/1", capacityProviderName="FARGATE_SPOT"),
+            make_task(1, "ecs-svc/1", capacityProviderName="FARGATE"),
+            make_task(2, "ecs-svc/1", capacityProviderName="FARGATE_SPOT"),
         ]
     )
     assert [one.spot for one in adapter.roster(None).tasks] == [False, True]
 
 
 def test_protection_without_a_lock_tag_is_reported_as_foreign() -> None:
-    (seen,) = service([task(1, "ecs-svc/1")])[0].roster(None).tasks
+    (seen,) = make_service([make_task(1, "ecs-svc/1")])[0].roster(None).tasks
     assert seen.locked_until == seen.foreign_until == UNTIL.timestamp()
 
 
 def test_green_stays_green_for_its_deployment_after_becoming_the_primary_task_set() -> None:
     swapped = [{**BLUE, "status": "DRAINING"}, {**GREEN, "status": "PRIMARY"}]
-    adapter, _ = service([task(1, "ecs-svc/1"), task(4, "ecs-svc/2")], sets=swapped)
+    adapter, _ = make_service([make_task(1, "ecs-svc/1"), make_task(4, "ecs-svc/2")], sets=swapped)
     assert [one.colour for one in adapter.roster("d-1").tasks] == [Colour.BLUE, Colour.GREEN]
     assert [one.colour for one in adapter.roster(None).tasks] == [Colour.GREEN, Colour.BLUE]
 
@@ -241,8 +246,8 @@ OLDEST = {"createdAt": UNTIL - timedelta(hours=2)}
 def test_task_colours_are_relative_to_the_requested_deployment(
     deployment: str | None, sets: list[dict[str, Any]], colours: list[str]
 ) -> None:
-    running = [task(number, one["id"]) for number, one in enumerate(sets, 1)]
-    adapter, _ = service(running, sets=sets)
+    running = [make_task(number, one["id"]) for number, one in enumerate(sets, 1)]
+    adapter, _ = make_service(running, sets=sets)
     assert [one.colour.value for one in adapter.roster(deployment).tasks] == colours
 
 
@@ -259,7 +264,7 @@ def test_task_colours_are_relative_to_the_requested_deployment(
 def test_task_is_ready_when_running_and_passing_its_health_check_if_any(
     changes: dict[str, Any], health_check: bool, ready: bool
 ) -> None:
-    adapter, _ = service([task(1, "ecs-svc/1", **changes)], health_check=health_check)
+    adapter, _ = make_service([make_task(1, "ecs-svc/1", **changes)], health_check=health_check)
     (seen,) = adapter.roster(None).tasks
     assert seen.ready is ready
 
@@ -285,14 +290,16 @@ def test_container_health_checks_decide_readiness_when_task_health_is_unknown(
     told = [
         {"name": one["name"], "healthStatus": its} for one, its in zip(defined, health, strict=True)
     ]
-    adapter, api = service([task(1, "ecs-svc/1", healthStatus="UNKNOWN", containers=told)])
+    adapter, api = make_service(
+        [make_task(1, "ecs-svc/1", healthStatus="UNKNOWN", containers=told)]
+    )
     api.answers["describe_task_definition"] = {"taskDefinition": {"containerDefinitions": defined}}
     (seen,) = adapter.roster(None).tasks
     assert seen.ready is ready
 
 
 def test_task_without_an_address_is_omitted_from_the_roster() -> None:
-    adapter, _ = service([task(1, "ecs-svc/1", attachments=[])])
+    adapter, _ = make_service([make_task(1, "ecs-svc/1", attachments=[])])
     assert adapter.roster(None).tasks == ()
 
 
@@ -304,22 +311,22 @@ def test_task_without_an_address_is_omitted_from_the_roster() -> None:
     ],
 )
 def test_running_ipv6_only_task_is_an_error(changes: dict[str, Any]) -> None:
-    alone = task(1, "ecs-svc/1", **{"attachments": [], **changes})
+    alone = make_task(1, "ecs-svc/1", **{"attachments": [], **changes})
     with pytest.raises(
         MissingResource, match=r"task 1 has only an IPv6 address.* dual-stack subnets"
     ):
-        service([alone])[0].roster(None)
+        make_service([alone])[0].roster(None)
     starting = {**alone, "lastStatus": "PENDING"}
-    assert service([starting])[0].roster(None).tasks == ()
+    assert make_service([starting])[0].roster(None).tasks == ()
 
 
 def test_a_task_of_no_known_task_set_has_no_colour() -> None:
-    adapter, _ = service([task(1, "ecs-svc/9")])
+    adapter, _ = make_service([make_task(1, "ecs-svc/9")])
     assert adapter.roster("d-1").tasks[0].colour is Colour.NONE
 
 
 def test_running_reports_the_revision_and_digest_of_green_tasks() -> None:
-    adapter, _ = service([task(1, "ecs-svc/1"), task(4, "ecs-svc/2")])
+    adapter, _ = make_service([make_task(1, "ecs-svc/1"), make_task(4, "ecs-svc/2")])
     (green,) = adapter.running("d-1")
     assert (green.task_definition, green.digest) == (f"{DEFINITION}12", "sha256:2")
 
@@ -332,8 +339,8 @@ def test_green_task_without_a_digest_is_omitted_until_it_is_running(
     status: str, digests: list[str]
 ) -> None:
     unpulled = [{"name": "app", "image": "sample:v2"}]
-    new = task(5, "ecs-svc/2", lastStatus=status, containers=unpulled)
-    adapter, _ = service([task(4, "ecs-svc/2"), new])
+    new = make_task(5, "ecs-svc/2", lastStatus=status, containers=unpulled)
+    adapter, _ = make_service([make_task(4, "ecs-svc/2"), new])
     assert [one.digest for one in adapter.running("d-1")] == digests
 
 
@@ -341,11 +348,11 @@ def test_failures_lists_stopped_green_tasks_in_order_with_reason_and_exit_code()
     dead = [{"name": "app", "exitCode": 1, "reason": "OutOfMemory"}]
     late, early = datetime(2026, 1, 1, 2, tzinfo=UTC), datetime(2026, 1, 1, 1, tzinfo=UTC)
     stopped = [
-        task(5, "ecs-svc/2", stoppedReason="second", stoppedAt=late, containers=[]),
-        task(4, "ecs-svc/2", stoppedReason="exited", stoppedAt=early, containers=dead),
-        task(1, "ecs-svc/1", stoppedReason="blue", stoppedAt=late),
+        make_task(5, "ecs-svc/2", stoppedReason="second", stoppedAt=late, containers=[]),
+        make_task(4, "ecs-svc/2", stoppedReason="exited", stoppedAt=early, containers=dead),
+        make_task(1, "ecs-svc/1", stoppedReason="blue", stoppedAt=late),
     ]
-    adapter, _ = service([], stopped)
+    adapter, _ = make_service([], stopped)
     failures = adapter.failures("d-1")
     assert [one.reason for one in failures] == ["exited: OutOfMemory", "second"]
     assert [one.exit_code for one in failures] == [1, None]
@@ -372,14 +379,14 @@ def test_failures_lists_stopped_green_tasks_in_order_with_reason_and_exit_code()
 def test_only_crashes_failed_starts_and_failed_health_checks_count_as_failures(
     code: str, reason: str, counts: bool
 ) -> None:
-    stopped = [task(4, "ecs-svc/2", stopCode=code, stoppedReason=reason)]
-    adapter, _ = service([], stopped)
+    stopped = [make_task(4, "ecs-svc/2", stopCode=code, stoppedReason=reason)]
+    adapter, _ = make_service([], stopped)
     assert bool(adapter.failures("d-1")) is counts
 
 
 def test_blueprint_has_the_primary_task_sets_settings_and_the_services_platform_version() -> None:
     """The blueprint holds the settings with which the next task set is created."""
-    adapter, _ = service([])
+    adapter, _ = make_service([])
     blueprint = adapter.blueprint(8080)
     assert blueprint.network == TaskNetwork(("subnet-1",), ("sg-1",), public_ip=False)
     assert blueprint.capacity == (Capacity("FARGATE_SPOT", 100, 1),)
@@ -389,7 +396,7 @@ def test_blueprint_has_the_primary_task_sets_settings_and_the_services_platform_
 
 def test_blueprint_keeps_a_proxy_container_as_the_load_balancer_target() -> None:
     front = [{"containerName": "proxy", "containerPort": 8080}]
-    adapter, _ = service(
+    adapter, _ = make_service(
         [], sets=[{"id": "ecs-svc/1", "status": "PRIMARY", "loadBalancers": front}]
     )
     assert adapter.blueprint(8080).container == "proxy"
@@ -399,15 +406,17 @@ def test_inactive_service_or_missing_task_set_raises_missing_resource() -> None:
     with pytest.raises(
         MissingResource, match="no active service named sample was found in ECS cluster c"
     ):
-        service([], status="INACTIVE")[0].roster(None)
+        make_service([], status="INACTIVE")[0].roster(None)
     with pytest.raises(MissingResource, match="service sample has no tasks serving"):
-        service([], sets=[])[0].live()
+        make_service([], sets=[])[0].live()
 
 
-def ended(number: int, minute: int, reason: str, task_set: str = "ecs-svc/1") -> dict[str, Any]:
+def make_stopped_task(
+    number: int, minute: int, reason: str, task_set: str = "ecs-svc/1"
+) -> dict[str, Any]:
     stopping_at = datetime(2026, 1, 1, 1, minute, tzinfo=UTC)
     states = {"desiredStatus": "STOPPED", "lastStatus": "STOPPED"}
-    return task(number, task_set, stoppedReason=reason, stoppingAt=stopping_at, **states)
+    return make_task(number, task_set, stoppedReason=reason, stoppingAt=stopping_at, **states)
 
 
 SCALED = "Scaling activity initiated by (deployment ecs-svc/1)"
@@ -416,10 +425,29 @@ SCALED = "Scaling activity initiated by (deployment ecs-svc/1)"
 @pytest.mark.parametrize(
     ("stopped", "minute"),
     [
-        ([ended(4, 5, SCALED), ended(5, 7, SCALED), ended(6, 6, SCALED)], 7),
-        ([ended(4, 5, "Essential container in task exited"), ended(5, 7, SCALED)], 7),
-        ([ended(4, 5, SCALED), ended(5, 7, "Essential container in task exited")], None),
-        ([ended(4, 5, SCALED, "ecs-svc/0")], None),  # a deployment has replaced it
+        (
+            [
+                make_stopped_task(4, 5, SCALED),
+                make_stopped_task(5, 7, SCALED),
+                make_stopped_task(6, 6, SCALED),
+            ],
+            7,
+        ),
+        (
+            [
+                make_stopped_task(4, 5, "Essential container in task exited"),
+                make_stopped_task(5, 7, SCALED),
+            ],
+            7,
+        ),
+        (
+            [
+                make_stopped_task(4, 5, SCALED),
+                make_stopped_task(5, 7, "Essential container in task exited"),
+            ],
+            None,
+        ),
+        ([make_stopped_task(4, 5, SCALED, "ecs-svc/0")], None),  # a deployment has replaced it
         ([], None),
     ],
 )
@@ -427,14 +455,16 @@ def test_last_scale_in_time_is_reported_unless_a_task_has_crashed_since(
     stopped: list[dict[str, Any]], minute: int | None
 ) -> None:
     at = minute and datetime(2026, 1, 1, 1, minute, tzinfo=UTC).timestamp()
-    assert service([task(1, "ecs-svc/1")], stopped)[0].roster(None).scaled_in == at
+    assert make_service([make_task(1, "ecs-svc/1")], stopped)[0].roster(None).scaled_in == at
 
 
 @pytest.mark.parametrize("readable", [True, False])
 def test_unknown_tag_fields_are_ignored_and_malformed_tags_are_reported(readable: bool) -> None:
     lock = f"by:x before:- until:{UNTIL.timestamp():.0f}" if readable else "until:soon"
     record = "task:1 tasks:2 since:17 why:disk" if readable else "task:1"
-    adapter, api = service([task(1, "ecs-svc/1", tags=[{"key": f"{TAG}:5", "value": lock}])])
+    adapter, api = make_service(
+        [make_task(1, "ecs-svc/1", tags=[{"key": f"{TAG}:5", "value": lock}])]
+    )
     (told,) = api.answers["describe_services"]["services"]
     tags = [{"key": REPLACED, "value": record}, {"key": "team", "value": "x"}]
     api.answers["describe_services"] = {"services": [{**told, "tags": tags}]}

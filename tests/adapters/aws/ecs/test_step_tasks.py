@@ -7,7 +7,7 @@ from awsstage.testing.service import engine, service, until
 from quorumshift.adapters.aws.client import Client
 from quorumshift.adapters.aws.ecs.step_tasks import EcsStepTasks
 from quorumshift.domain.deployment.step_task import describe_failure, format_stop_command
-from tests.adapters.aws.loopback import session
+from tests.adapters.aws.loopback import get_shared_session
 
 __all__ = ["engine", "service"]
 
@@ -18,7 +18,7 @@ def tasks(service):
 
     def client(name):
         options = {"region_name": "us-east-1", "endpoint_url": service.world.endpoint}
-        return Client(lambda: session().create_client(name, **options))
+        return Client(lambda: get_shared_session().create_client(name, **options))
 
     service.create(desired=0, strategy=[{"capacityProvider": "FARGATE_SPOT", "weight": 1}])
     name = service.name

@@ -17,7 +17,7 @@ from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
 from quorumshift.domain.deployment.serving import SuccessfulDeployment
 from quorumshift.domain.errors import InvalidRequest, MissingResource
 from tests.adapters.aws.api import Api
-from tests.adapters.aws.loopback import session
+from tests.adapters.aws.loopback import get_shared_session
 
 FAMILY = "sample"
 IMAGE = "123456789012.dkr.ecr.us-east-1.amazonaws.com/sample@sha256:" + "1" * 64
@@ -26,10 +26,12 @@ IMAGE = "123456789012.dkr.ecr.us-east-1.amazonaws.com/sample@sha256:" + "1" * 64
 @pytest.fixture
 def client() -> Iterator[Any]:
     with mock_aws():
-        yield lambda name: Client(lambda: session().create_client(name, region_name="us-east-1"))
+        yield lambda name: Client(
+            lambda: get_shared_session().create_client(name, region_name="us-east-1")
+        )
 
 
-def register(ecs: Any, image: str = "sample:v1") -> str:
+def register_revision(ecs: Any, image: str = "sample:v1") -> str:
     arn = ecs.register_task_definition(
         family=FAMILY,
         networkMode="awsvpc",
@@ -59,11 +61,11 @@ def register(ecs: Any, image: str = "sample:v1") -> str:
     return str(arn)
 
 
-def definitions(ecs: Any, live: str, *deployed: SuccessfulDeployment) -> EcsTaskDefinitions:
+def make_adapter(ecs: Any, live: str, *deployed: SuccessfulDeployment) -> EcsTaskDefinitions:
     return EcsTaskDefinitions(ecs, FAMILY, "app", lambda: live, lambda: deployed)
 
 
-COMPARED = (
+COPIED_FIELDS = (
     "networkMode",
     "requiresCompatibilities",
     "cpu",
@@ -78,13 +80,13 @@ COMPARED = (
 
 def test_new_revision_copies_the_live_revision_and_changes_only_the_image(client: Any) -> None:
     ecs = client("ecs")
-    live = register(ecs)
-    arn, registered = definitions(ecs, live).with_image(IMAGE)
+    live = register_revision(ecs)
+    arn, registered = make_adapter(ecs, live).with_image(IMAGE)
     assert registered
     old = ecs.describe_task_definition(taskDefinition=live, include=["TAGS"])
     new = ecs.describe_task_definition(taskDefinition=arn, include=["TAGS"])
     before, after = old["taskDefinition"], new["taskDefinition"]
-    assert {key: after[key] for key in COMPARED} == {key: before[key] for key in COMPARED}
+    assert {key: after[key] for key in COPIED_FIELDS} == {key: before[key] for key in COPIED_FIELDS}
     assert new["tags"] == old["tags"]
     app, sidecar = after["containerDefinitions"]
     assert app == {**before["containerDefinitions"][0], "image": IMAGE}
@@ -93,8 +95,8 @@ def test_new_revision_copies_the_live_revision_and_changes_only_the_image(client
 
 def test_the_same_image_makes_no_new_revision(client: Any) -> None:
     ecs = client("ecs")
-    live = register(ecs, IMAGE)
-    assert definitions(ecs, live).with_image(IMAGE) == (live, False)
+    live = register_revision(ecs, IMAGE)
+    assert make_adapter(ecs, live).with_image(IMAGE) == (live, False)
     assert len(ecs.list_task_definitions(familyPrefix=FAMILY)["taskDefinitionArns"]) == 1
 
 
@@ -114,23 +116,23 @@ def test_reserved_aws_tags_are_not_copied() -> None:
         list_task_definitions={"taskDefinitionArns": [f"arn:task-definition/{FAMILY}:1"]},
         register_task_definition={"taskDefinition": {"taskDefinitionArn": f"arn:{FAMILY}:2"}},
     )
-    arn, registered = definitions(api, f"arn:task-definition/{FAMILY}:1").with_image(IMAGE)
+    arn, registered = make_adapter(api, f"arn:task-definition/{FAMILY}:1").with_image(IMAGE)
     assert (arn, registered) == (f"arn:{FAMILY}:2", True)
     assert api.asked("register_task_definition")[0]["tags"] == [adapter]
 
 
 def test_retry_reuses_the_revision_that_the_first_attempt_registered(client: Any) -> None:
     ecs = client("ecs")
-    live = register(ecs)
-    first, registered = definitions(ecs, live).with_image(IMAGE)
+    live = register_revision(ecs)
+    first, registered = make_adapter(ecs, live).with_image(IMAGE)
     assert registered
-    assert definitions(ecs, live).with_image(IMAGE) == (first, False)
+    assert make_adapter(ecs, live).with_image(IMAGE) == (first, False)
 
 
 def test_resolve_accepts_current_previous_a_revision_name_and_an_arn(client: Any) -> None:
     ecs = client("ecs")
-    oldest, older, live = (register(ecs, f"sample:v{n}") for n in (1, 2, 3))
-    adapter = definitions(
+    oldest, older, live = (register_revision(ecs, f"sample:v{n}") for n in (1, 2, 3))
+    adapter = make_adapter(
         ecs, live, SuccessfulDeployment(3, 1), SuccessfulDeployment(1)
     )  # the second was rolled back
     assert adapter.resolve("current") == live
@@ -141,8 +143,8 @@ def test_resolve_accepts_current_previous_a_revision_name_and_an_arn(client: Any
 
 def test_resolve_rejects_a_missing_revision_or_another_family(client: Any) -> None:
     ecs = client("ecs")
-    live = register(ecs)
-    adapter = definitions(ecs, live)
+    live = register_revision(ecs)
+    adapter = make_adapter(ecs, live)
     with pytest.raises(
         InvalidRequest, match=r"'sample:9' was not found\. Recent revisions: sample:1"
     ):
@@ -151,14 +153,14 @@ def test_resolve_rejects_a_missing_revision_or_another_family(client: Any) -> No
         adapter.resolve("other:1")
     with pytest.raises(InvalidRequest, match=r"no other revision that .* no older revisions"):
         adapter.resolve("previous")
-    gone = register(ecs)
+    gone = register_revision(ecs)
     ecs.deregister_task_definition(taskDefinition=gone)
     assert not adapter.is_active(adapter.resolve(gone))
 
 
 def test_missing_container_error_lists_the_existing_containers(client: Any) -> None:
     ecs = client("ecs")
-    live = register(ecs)
+    live = register_revision(ecs)
     with pytest.raises(MissingResource, match=r"no container named web \(found: app, sidecar\)"):
         EcsTaskDefinitions(ecs, FAMILY, "web", lambda: live, tuple).with_image(IMAGE)
 
@@ -167,20 +169,20 @@ def test_rollback_to_a_revision_before_an_irreversible_deployment_is_unsafe(
     client: Any,
 ) -> None:
     ecs = client("ecs")
-    old, live = register(ecs, "sample:v1"), register(ecs, "sample:v2")
-    adapter = definitions(ecs, live, SuccessfulDeployment(2, 1, irreversible=True))
+    old, live = register_revision(ecs, "sample:v1"), register_revision(ecs, "sample:v2")
+    adapter = make_adapter(ecs, live, SuccessfulDeployment(2, 1, irreversible=True))
     assert "sample:1 may not be able to read the current data" in adapter.why_rollback_is_unsafe(
         old
     )
     assert adapter.why_rollback_is_unsafe(live) == ""
-    assert definitions(ecs, live, SuccessfulDeployment(2, 1)).why_rollback_is_unsafe(old) == ""
+    assert make_adapter(ecs, live, SuccessfulDeployment(2, 1)).why_rollback_is_unsafe(old) == ""
 
 
 def test_deregistered_live_revision_is_copied_even_if_the_image_is_unchanged(client: Any) -> None:
     ecs = client("ecs")
-    live = register(ecs, IMAGE)
+    live = register_revision(ecs, IMAGE)
     ecs.deregister_task_definition(taskDefinition=live)
-    adapter = definitions(ecs, live)
+    adapter = make_adapter(ecs, live)
     copy, registered = adapter.with_image(IMAGE)
     assert registered
     assert adapter.contents(adapter.resolve(copy)) == adapter.contents(live)

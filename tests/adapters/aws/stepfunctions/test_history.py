@@ -15,7 +15,7 @@ from quorumshift.adapters.aws.stepfunctions.history import (
 )
 from quorumshift.domain.errors import Transient
 from quorumshift.domain.messages.execution import Event, EventType
-from tests.adapters.aws.api import Api, refusal
+from tests.adapters.aws.api import Api, make_client_error
 
 
 @pytest.mark.parametrize(
@@ -32,20 +32,20 @@ def test_sdk_and_cli_timestamp_formats_convert_to_epoch_seconds(written: Any) ->
     assert to_epoch_seconds(written) == 1795416299.25
 
 
-def event(kind: str, **details: Any) -> Event | None:
+def parse_event(kind: str, **details: Any) -> Event | None:
     return read_event({"id": 7, "type": kind, "timestamp": 1.5, **details})
 
 
 def test_state_exited_event_includes_the_states_output() -> None:
     left = {"name": "PollBuild", "output": '{"build": {"status": "running"}}'}
-    assert event("TaskStateExited", stateExitedEventDetails=left) == Event(
+    assert parse_event("TaskStateExited", stateExitedEventDetails=left) == Event(
         7, 1.5, EventType.LEFT, "PollBuild", {"build": {"status": "running"}}
     )
 
 
 @pytest.mark.parametrize("output", ['{"build": {"sta', "[1]", None])
 def test_truncated_or_non_object_output_is_read_as_empty(output: Any) -> None:
-    found = event("TaskStateExited", stateExitedEventDetails={"name": "X", "output": output})
+    found = parse_event("TaskStateExited", stateExitedEventDetails={"name": "X", "output": output})
     assert found is not None
     assert found.document == {}
 
@@ -61,12 +61,12 @@ def test_truncated_or_non_object_output_is_read_as_empty(output: Any) -> None:
 def test_event_type_is_the_default_error_for_a_failed_task_but_not_an_ended_execution(
     kind: str, mark: EventType, error: str
 ) -> None:
-    assert event(kind) == Event(7, 1.5, mark, error=error)
+    assert parse_event(kind) == Event(7, 1.5, mark, error=error)
 
 
 def test_cause_is_extracted_from_lambdas_error_json() -> None:
     cause = '{"errorMessage": "nobody answers", "errorType": "Transient"}'
-    failed = event(
+    failed = parse_event(
         "LambdaFunctionFailed", lambdaFunctionFailedEventDetails={"error": "T", "cause": cause}
     )
     assert failed == Event(7, 1.5, EventType.FAILED, error="T", cause="nobody answers")
@@ -74,14 +74,14 @@ def test_cause_is_extracted_from_lambdas_error_json() -> None:
 
 def test_redrive_event_includes_the_redrive_count() -> None:
     details = {"redriveCount": 2}
-    assert event("ExecutionRedriven", executionRedrivenEventDetails=details) == Event(
+    assert parse_event("ExecutionRedriven", executionRedrivenEventDetails=details) == Event(
         7, 1.5, EventType.REDRIVEN, count=2
     )
 
 
 @pytest.mark.parametrize("kind", ["LambdaFunctionScheduled", "TaskSucceeded", "FromTomorrow"])
 def test_irrelevant_and_unknown_event_types_are_skipped(kind: str) -> None:
-    assert event(kind) is None
+    assert parse_event(kind) is None
 
 
 def test_an_execution_is_the_same_from_an_sdk_and_from_the_cli() -> None:
@@ -101,30 +101,30 @@ MACHINE = "arn:aws:states:us-east-1:123456789012:stateMachine:app-handover"
 NOW = datetime.now(UTC)
 
 
-def history(**parameters: Any) -> Any:
+def get_history(**parameters: Any) -> Any:
     """Fake GetExecutionHistory. Only the handover and the first reverse handover exist."""
     if not str(parameters["executionArn"]).endswith(("-green", "-blue-1")):
-        return refusal("ExecutionDoesNotExist")
+        return make_client_error("ExecutionDoesNotExist")
     return {"events": [{"id": 1, "type": "ExecutionStarted", "timestamp": NOW}]}
 
 
 def test_events_read_before_an_error_are_returned_by_the_next_poll() -> None:
     def failing(**asked: Any) -> Any:
         missing = asked["executionArn"].endswith("blue-1")
-        return Transient("no reply") if missing else history(**asked)
+        return Transient("no reply") if missing else get_history(**asked)
 
     api = Api("stepfunctions", get_execution_history=failing)
     histories = HandoverHistories(api, MACHINE)
     with pytest.raises(Transient):
         histories.read_new_events("d-1")
-    api.answers["get_execution_history"] = history
+    api.answers["get_execution_history"] = get_history
     assert len(histories.read_new_events("d-1")) == 2
     assert histories.read_new_events("d-1") == []
 
 
 def test_poll_stops_at_the_first_handover_execution_that_does_not_exist() -> None:
     """The web page polls several times a second, and AWS counts the calls."""
-    api = Api("stepfunctions", get_execution_history=history)
+    api = Api("stepfunctions", get_execution_history=get_history)
     HandoverHistories(api, MACHINE).read_new_events("d-1")
     asked = [
         str(call["executionArn"]).rpartition(":")[2] for call in api.asked("get_execution_history")

@@ -32,18 +32,18 @@ from tests.domain.handover.model.worlds import (
     NONE,
     OUTSIDE,
     VOTER,
-    Flaw,
+    InvariantViolation,
     N,
     Nodes,
     Planner,
-    apply,
-    fit,
-    locks,
-    majority,
+    apply_step,
+    compute_tolerance,
+    count_healthy_voters,
+    count_locks,
+    normalize_nodes,
     observe,
-    spare,
+    quorum_size,
     survives_stop,
-    tidy,
 )
 
 
@@ -61,7 +61,7 @@ class Moment(NamedTuple):
 
 
 @dataclass
-class Between:
+class BetweenDeploymentsCheck:
     """Visits every reachable state, and raises ``InvariantViolation`` if one is unsafe."""
 
     sizes: Sequence[int]
@@ -85,7 +85,9 @@ class Between:
         """Explore from ``size`` voters, with up to ``wishes`` changes of the desired count and
         ``faults`` lost tasks. Return the number of states visited."""
         lock = LOCKED if self.locked else FREE
-        voters = tidy(N(BLUE, VOTER, leads=index == 0, lock=lock) for index in range(size))
+        voters = normalize_nodes(
+            N(BLUE, VOTER, leads=index == 0, lock=lock) for index in range(size)
+        )
         todo = [Moment(voters, size, wishes, faults)]
         visited = set(todo)
         while todo:
@@ -129,26 +131,34 @@ class Between:
         self.calm[moment] = tuple(after)
         return self.calm[moment]
 
-    def _step(self, here: Moment, step: Step) -> Moment:
-        before, after = here.nodes, apply(here.nodes, step, self.dialect)
-        self._require(spare(after) >= min(0, spare(before)), "the quorum is lost", here, step)
-        min_voters = min(self.policy.minimum_voters, fit(before))
+    def _step(self, moment: Moment, step: Step) -> Moment:
+        before, after = moment.nodes, apply_step(moment.nodes, step, self.dialect)
         self._require(
-            fit(after) >= min_voters, "fewer voters are left than the minimum", here, step
+            compute_tolerance(after) >= min(0, compute_tolerance(before)),
+            "the quorum is lost",
+            moment,
+            step,
+        )
+        min_voters = min(self.policy.minimum_voters, count_healthy_voters(before))
+        self._require(
+            count_healthy_voters(after) >= min_voters,
+            "fewer voters are left than the minimum",
+            moment,
+            step,
         )
         safe = survives_stop(after, BLUE) or not survives_stop(before, BLUE)
-        self._require(safe, "ECS could end the quorum", here, step)
-        max_locks = max(here.desired, locks(before))
-        self._require(locks(after) <= max_locks, "too many locks", here, step)
+        self._require(safe, "ECS could end the quorum", moment, step)
+        max_locks = max(moment.desired, count_locks(before))
+        self._require(count_locks(after) <= max_locks, "too many locks", moment, step)
         if self.locked:
-            self._check_locks(here, step, after)
-        return here._replace(nodes=tidy(after))
+            self._check_locks(moment, step, after)
+        return moment._replace(nodes=normalize_nodes(after))
 
     def _check_locks(self, moment: Moment, step: Step, after: Nodes) -> None:
         """A task is locked before it votes, and as long as it does."""
         gives_vote = StepKind.PROMOTE if self.dialect.learners_at_a_time else StepKind.ADMIT
         voter = after[int(step.address)] if step.kind is gives_vote else None
-        bare = voter is not None and not voter.lock and locks(after) < moment.desired
+        bare = voter is not None and not voter.lock and count_locks(after) < moment.desired
         self._require(not bare, "a task votes before it is locked", moment, step)
         both = zip(moment.nodes, after, strict=True)
         unlocked = any(old.votes and old.lock and not new.lock for old, new in both)
@@ -158,7 +168,7 @@ class Between:
         """Yield the states after an election, a member catching up, or a task starting or
         stopping."""
         nodes = moment.nodes
-        if not any(node.leads for node in nodes) and spare(nodes) >= 0:
+        if not any(node.leads for node in nodes) and compute_tolerance(nodes) >= 0:
             yield from self._led(moment)
         for index, node in enumerate(nodes):
             if node.colour == NONE and node.leads and not self.dialect.leadership_transfer:
@@ -169,7 +179,7 @@ class Between:
                 yield _replace_node(moment, index, node._replace(caught=True))
         tasks = [index for index, node in enumerate(nodes) if node.colour == BLUE]
         if len(tasks) < moment.desired:
-            yield moment._replace(nodes=tidy((*nodes, N(BLUE, OUTSIDE))))
+            yield moment._replace(nodes=normalize_nodes((*nodes, N(BLUE, OUTSIDE))))
         if len(tasks) > moment.desired:
             for index in tasks:
                 if nodes[index].lock == FREE:
@@ -178,22 +188,22 @@ class Between:
     def _ended(self, moment: Moment, index: int) -> Moment:
         """ECS ends a task that nothing protects."""
         after = _replace_node(moment, index, _stop_task(moment.nodes[index], answers=False))
-        kept = spare(after.nodes) >= 0 or spare(moment.nodes) < 0
+        kept = compute_tolerance(after.nodes) >= 0 or compute_tolerance(moment.nodes) < 0
         self._require(kept, "ECS has ended the quorum", moment, None)
         return after
 
-    def _events(self, here: Moment) -> Iterator[Moment]:
+    def _events(self, moment: Moment) -> Iterator[Moment]:
         """Yield the states after a leader change, a new desired count, or the loss of a task."""
-        yield from self._led(here)
-        if here.wishes:
+        yield from self._led(moment)
+        if moment.wishes:
             for size in self.sizes:
-                if size != here.desired:
-                    yield here._replace(desired=size, wishes=here.wishes - 1)
-        for index, node in enumerate(here.nodes):
+                if size != moment.desired:
+                    yield moment._replace(desired=size, wishes=moment.wishes - 1)
+        for index, node in enumerate(moment.nodes):
             if node.colour == NONE and node.alive:  # a stopping task exits
-                yield _replace_node(here, index, node._replace(alive=False, leads=False))
-            elif here.faults and node.role != OUTSIDE and node.alive:
-                less = here._replace(faults=here.faults - 1)
+                yield _replace_node(moment, index, node._replace(alive=False, leads=False))
+            elif moment.faults and node.role != OUTSIDE and node.alive:
+                less = moment._replace(faults=moment.faults - 1)
                 yield _replace_node(less, index, _stop_task(node, answers=True))
                 yield _replace_node(less, index, _stop_task(node, answers=False))
 
@@ -202,21 +212,21 @@ class Between:
         for index, node in enumerate(moment.nodes):
             if node.votes and node.caught and not node.leads:
                 led = (n._replace(leads=index == other) for other, n in enumerate(moment.nodes))
-                yield moment._replace(nodes=tidy(led))
+                yield moment._replace(nodes=normalize_nodes(led))
 
-    def _check_done(self, here: Moment) -> None:
+    def _check_done(self, moment: Moment) -> None:
         self.ends += 1
-        voters = [node for node in here.nodes if node.role == VOTER]
+        voters = [node for node in moment.nodes if node.role == VOTER]
         self._require(
-            len(voters) == self._seen(here).desired_voters,
+            len(voters) == self._seen(moment).desired_voters,
             "done with another number of voters",
-            here,
+            moment,
             None,
         )
         locked = all(node.lock and node.votes for node in voters)
-        self._require(locked or not self.locked, "done, and a vote is not locked", here, None)
-        idle = [node for node in here.nodes if node.role != VOTER and node.lock]
-        self._require(not idle, "done, and a task without a vote is locked", here, None)
+        self._require(locked or not self.locked, "done, and a vote is not locked", moment, None)
+        idle = [node for node in moment.nodes if node.role != VOTER and node.lock]
+        self._require(not idle, "done, and a task without a vote is locked", moment, None)
 
     def _check_ends(self) -> None:
         """Check that, without events, no run loops, and none gets stuck while it has a quorum."""
@@ -231,19 +241,21 @@ class Between:
                     state[moment] = 2
                     stack.pop()
                 elif state.get(after) == 1:
-                    raise Flaw(f"the plan goes in circles: {moment} comes back")
+                    raise InvariantViolation(f"the plan goes in circles: {moment} comes back")
                 elif after not in state:
                     state[after] = 1
                     stack.append((after, iter(self.calm.get(after, ()))))
         for moment, after in self.calm.items():
             plan = self._plan(moment)
             stuck = not after and plan.decision is not PlanDecision.DONE
-            lost = spare(moment.nodes) < 0
+            lost = compute_tolerance(moment.nodes) < 0
             self._require(lost or not stuck, f"stuck: {plan.reason}", moment, plan.step)
 
-    def _require(self, holds: bool, what: str, here: Moment, step: Step | None) -> None:
+    def _require(self, holds: bool, violation: str, moment: Moment, step: Step | None) -> None:
         if not holds:
-            raise Flaw(f"{what}: {step} in {here}, {majority(here.nodes)} must agree")
+            raise InvariantViolation(
+                f"{violation}: {step} in {moment}, {quorum_size(moment.nodes)} must agree"
+            )
 
 
 def _stop_task(node: N, *, answers: bool) -> N:
@@ -251,4 +263,6 @@ def _stop_task(node: N, *, answers: bool) -> N:
 
 
 def _replace_node(moment: Moment, index: int, node: N) -> Moment:
-    return moment._replace(nodes=tidy((*moment.nodes[:index], node, *moment.nodes[index + 1 :])))
+    return moment._replace(
+        nodes=normalize_nodes((*moment.nodes[:index], node, *moment.nodes[index + 1 :]))
+    )

@@ -31,7 +31,11 @@ from quorumshift.domain.handover.cluster_analysis import analyse_cluster
 from quorumshift.domain.handover.goal import goal_for, last_resort_goal, last_resort_policy
 from quorumshift.domain.handover.planner import choose_fallback_goal, plan_handover
 from quorumshift.domain.handover.steps import Plan, PlanDecision, RefusedSteps, Step, StepKind
-from tests.domain.handover.model.properties import Properties, silent_tasks, silent_votes
+from tests.domain.handover.model.properties import (
+    Properties,
+    find_unreachable_tasks,
+    has_unreachable_voter,
+)
 from tests.domain.handover.model.worlds import (
     BLUE,
     FREE,
@@ -42,18 +46,18 @@ from tests.domain.handover.model.worlds import (
     OUTSIDE,
     SHORT,
     VOTER,
-    Flaw,
+    InvariantViolation,
     N,
     Nodes,
     Planner,
     World,
-    apply,
+    apply_step,
+    compute_tolerance,
     is_denied,
+    list_refused_steps,
+    normalize_nodes,
     observe,
-    refusals,
-    refuse,
-    spare,
-    tidy,
+    record_refusal,
     was_refused,
 )
 
@@ -61,7 +65,7 @@ LACKS_A_SLOT = "reverse handovers that lack a slot"
 
 
 @dataclass
-class Check(Properties):
+class HandoverCheck(Properties):
     """Visits every world that can be reached, and checks each step that leads there."""
 
     planner: Planner = plan_handover
@@ -103,11 +107,11 @@ class Check(Properties):
         key = (_strip_hidden_state(world), world.goal, world.last_resort)
         plan = self.plans.get(key)
         if plan is None:
-            refused = refusals(world.nodes) if world.goal == BLUE else frozenset()
+            refused = list_refused_steps(world.nodes) if world.goal == BLUE else frozenset()
             plan = self.plans[key] = self._planned(*key, refused)
         return plan
 
-    def find_unfit(self, goal: str, seen: ClusterObservation) -> frozenset[str]:
+    def find_unfit(self, goal: str, observation: ClusterObservation) -> frozenset[str]:
         """Return the addresses to leave out of the goal."""
         return frozenset()
 
@@ -118,7 +122,7 @@ class Check(Properties):
         wanted = goal_for(observation, Colour(goal), without=unfit)
         if last_resort:
             unhealthy = frozenset(str(index) for index, node in enumerate(nodes) if not node.votes)
-            silent = silent_tasks(nodes)
+            silent = find_unreachable_tasks(nodes)
             wanted = last_resort_goal(
                 observation,
                 Colour.BLUE,
@@ -127,7 +131,7 @@ class Check(Properties):
                 unhealthy=unhealthy,
                 without=unfit,
             )
-            policy = last_resort_policy(policy, unreachable=silent_votes(nodes))
+            policy = last_resort_policy(policy, unreachable=has_unreachable_voter(nodes))
         return self.planner(observation, wanted, rules.dialect, policy, refused)
 
     # What can happen next
@@ -165,7 +169,7 @@ class Check(Properties):
         if world.goal == BLUE or any(self.turned(world, stuck=True)):
             return plan
         refused = frozenset(
-            refusal for refusal in refusals(world.nodes) if refusal[0] not in LOCKING
+            refusal for refusal in list_refused_steps(world.nodes) if refusal[0] not in LOCKING
         )
         return self._planned(world.nodes, world.goal, world.last_resort, refused)
 
@@ -174,23 +178,23 @@ class Check(Properties):
         and a partial lock or release."""
         step = plan.step
         if step is None:
-            raise Flaw(f"a step was announced and is not there: {plan}")
+            raise InvariantViolation(f"a step was announced and is not there: {plan}")
         if is_denied(world.nodes, step):
-            yield world._replace(nodes=tidy(refuse(world.nodes, step)))
+            yield world._replace(nodes=normalize_nodes(record_refusal(world.nodes, step)))
             return
         if step.kind is StepKind.ADMIT and not all(
             node.votes for node in world.nodes if node.role == VOTER
         ):
             back = world.goal == BLUE
             self.require(back, "a member was admitted while a voter is not connected", world, step)
-            yield world._replace(nodes=tidy(refuse(world.nodes, step)))
+            yield world._replace(nodes=normalize_nodes(record_refusal(world.nodes, step)))
             if any(node.role == VOTER and node.colour == NONE for node in world.nodes):
                 return
-        after = apply(world.nodes, step, self.rules.dialect)
+        after = apply_step(world.nodes, step, self.rules.dialect)
         self.check_step(world, step, after, plan.cover)
-        if apply(after, step, self.rules.dialect) != after:
-            raise Flaw(f"running {step} twice is not the same as once, in {world}")
-        yield world._replace(nodes=tidy(after))
+        if apply_step(after, step, self.rules.dialect) != after:
+            raise InvariantViolation(f"running {step} twice is not the same as once, in {world}")
+        yield world._replace(nodes=normalize_nodes(after))
         for task_count in range(1, len(step.tasks)):
             part = Step(
                 step.kind,
@@ -200,19 +204,19 @@ class Check(Properties):
                 step.reason,
                 step.tasks[:task_count],
             )
-            yield world._replace(nodes=tidy(apply(world.nodes, part)))
+            yield world._replace(nodes=normalize_nodes(apply_step(world.nodes, part)))
 
     def denied(self, world: World, plan: Plan) -> World:
         """Return the world in which the planned step is permanently refused."""
         if plan.step is None:
-            raise Flaw(f"a step was announced and is not there: {plan}")
-        nodes = tidy(refuse(world.nodes, plan.step, denied=True))
+            raise InvariantViolation(f"a step was announced and is not there: {plan}")
+        nodes = normalize_nodes(record_refusal(world.nodes, plan.step, denied=True))
         return world._replace(nodes=nodes, faults=world.faults - 1)
 
     def environment(self, world: World) -> Iterator[World]:
         """What happens without us: elections, members that catch up, tasks that ECS starts."""
         nodes = world.nodes
-        if not any(node.leads for node in nodes) and spare(nodes) >= 0:
+        if not any(node.leads for node in nodes) and compute_tolerance(nodes) >= 0:
             yield from self.led(world)
         for index, node in enumerate(nodes):
             if node.colour == NONE and node.alive:  # its task was told to end
@@ -229,7 +233,7 @@ class Check(Properties):
                 continue
             if sum(node.colour == colour for node in nodes) < size:
                 new = N(colour, OUTSIDE, fully_capable=colour not in self.rules.limited)
-                yield world._replace(nodes=tidy((*nodes, new)))
+                yield world._replace(nodes=normalize_nodes((*nodes, new)))
                 for index, node in enumerate(nodes):
                     if self.rules.reuse and node.colour == NONE:
                         yield _replace_node(world, index, node._replace(colour=colour, taken=True))
@@ -239,7 +243,9 @@ class Check(Properties):
         for index, node in enumerate(world.nodes):
             if node.votes and node.caught and not node.leads:
                 yield world._replace(
-                    nodes=tidy(n._replace(leads=index == o) for o, n in enumerate(world.nodes))
+                    nodes=normalize_nodes(
+                        n._replace(leads=index == o) for o, n in enumerate(world.nodes)
+                    )
                 )
 
     def faults(self, world: World) -> Iterator[World]:
@@ -248,7 +254,7 @@ class Check(Properties):
             yield from self.led(world)
         if self.rules.clock and LOCKED in {node.lock for node in world.nodes}:
             aged = (n._replace(lock=SHORT) if n.lock else n for n in world.nodes)
-            yield world._replace(nodes=tidy(aged))
+            yield world._replace(nodes=normalize_nodes(aged))
         if not world.faults:
             return
         less = world._replace(faults=world.faults - 1)
@@ -271,7 +277,7 @@ class Check(Properties):
             else n
             for n in world.nodes
         )
-        yield World(tidy(ended), BLUE, less.faults, stopped=True)
+        yield World(normalize_nodes(ended), BLUE, less.faults, stopped=True)
 
     def last_resort(self, world: World, plan: Plan) -> Iterator[World]:
         """Switch to the last-resort policy, as happens after the settle deadline. Without
@@ -316,7 +322,7 @@ class Check(Properties):
                     state[world] = 2
                     stack.pop()
                 elif state.get(after) == 1:
-                    raise Flaw(f"the plan goes in circles: {world} comes back")
+                    raise InvariantViolation(f"the plan goes in circles: {world} comes back")
                 elif after not in state:
                     state[after] = 1
                     stack.append((after, iter(self.calm[after])))
@@ -332,10 +338,10 @@ def _strip_hidden_state(world: World) -> Nodes:
 
 def _replace_node(world: World, index: int, *replacements: N) -> World:
     nodes = (*world.nodes[:index], *replacements, *world.nodes[index + 1 :])
-    return world._replace(nodes=tidy(nodes))
+    return world._replace(nodes=normalize_nodes(nodes))
 
 
-def report(name: str, worlds: int, check: Check) -> None:
+def print_coverage(name: str, worlds: int, check: HandoverCheck) -> None:
     """Print how much was visited (shown by ``pytest -rP`` or ``-s``)."""
     ends = ", ".join(f"{count} {end}" for end, count in sorted(check.ends.items()))
     left = f", {len(check.left)} more after a fault left out" if check.left else ""

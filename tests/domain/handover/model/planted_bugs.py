@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from tests.domain.handover.model import (
-    planted_beliefs,
-    planted_in_worlds,
-    planted_powers,
+    planted_fault_handling_bugs,
+    planted_observation_bugs,
     planted_rules,
+    planted_scenario_bugs,
     planted_steps,
 )
 from tests.domain.handover.model.planting import BUGS, LIMITED, WORLDS
@@ -15,9 +15,9 @@ __all__ = [
     "BUGS",
     "LIMITED",
     "WORLDS",
-    "planted_beliefs",
-    "planted_in_worlds",
-    "planted_powers",
+    "planted_fault_handling_bugs",
+    "planted_observation_bugs",
     "planted_rules",
+    "planted_scenario_bugs",
     "planted_steps",
 ]

@@ -15,36 +15,36 @@ from quorumshift.domain.handover.search.problem import Problem, Votes
 from quorumshift.domain.handover.search.space import Space
 from tests.domain.handover.model.planting import (
     Patch,
-    bug,
-    searching,
+    build_uncached_planner,
+    register_bug,
 )
 from tests.domain.handover.model.worlds import Planner
 
 
-@bug("would lose the quorum|fewer than a quorum")
+@register_bug("would lose the quorum|fewer than a quorum")
 def takes_half_for_a_majority(patch: Patch) -> Planner:
     patch.setattr(handover_votes, "quorum", lambda voters: (voters + 1) // 2)
-    return searching(patch)
+    return build_uncached_planner(patch)
 
 
-@bug("while a vote could be locked")
+@register_bug("while a vote could be locked")
 def searches_without_locks(patch: Patch) -> Planner:
     patch.setattr(Space, "measure_shortfall", lambda self, state: 0)
     patch.setattr(Space, "count_missing_locks", lambda self, state: 0)
-    return searching(patch)
+    return build_uncached_planner(patch)
 
 
-@bug("a removal was asked of a leader that is limited", limited=True)
+@register_bug("a removal was asked of a leader that is limited", limited=True)
 def searches_as_if_any_leader_could_remove(patch: Patch) -> Planner:
     def may_remove(self: Space, at: int, leading: int, votes: Votes) -> bool:
         first = not self.groups[at].healthy or not votes.unhealthy_leaving
         return at != leading and first
 
     patch.setattr(Space, "_may_remove", may_remove)
-    return searching(patch)
+    return build_uncached_planner(patch)
 
 
-@bug("the promised tolerance is broken|fewer voters are left than the minimum")
+@register_bug("the promised tolerance is broken|fewer voters are left than the minimum")
 def spends_the_last_spare_vote(patch: Patch) -> Planner:
     rule = Space._compute_entry_cost
 
@@ -60,18 +60,18 @@ def spends_the_last_spare_vote(patch: Patch) -> Planner:
     patch.setattr(
         handover_search, "range", lambda best, stop, by: iter(range(0, -1, -1)), raising=False
     )
-    return searching(patch)
+    return build_uncached_planner(patch)
 
 
-@bug("while a vote could be locked")
+@register_bug("while a vote could be locked")
 def changes_before_the_votes_are_locked(patch: Patch) -> Planner:
     patch.setattr(Space, "count_missing_locks", lambda self, state: 0)
     rule = Space.measure_shortfall
     patch.setattr(Space, "measure_shortfall", lambda self, state: min(1, rule(self, state)))
-    return searching(patch)
+    return build_uncached_planner(patch)
 
 
-@bug("fewer voters are left than the minimum|done below tolerance")
+@register_bug("fewer voters are left than the minimum|done below tolerance")
 def counts_no_minimum(patch: Patch) -> Planner:
     def planner(observation, goal, dialect, policy, refused):
         return plan_handover(
@@ -81,7 +81,7 @@ def counts_no_minimum(patch: Patch) -> Planner:
     return planner
 
 
-@bug("a member was admitted while a voter is not connected")
+@register_bug("a member was admitted while a voter is not connected")
 def admits_beside_a_voter_that_is_not_connected(_: Patch) -> Planner:
     def planner(observation, goal, dialect, policy, refused):
         lax = replace(dialect, joins_need_every_voter=False)

@@ -23,7 +23,7 @@ from tests.domain.handover.model.worlds import Planner
 Patch = pytest.MonkeyPatch
 
 
-class Maker(Protocol):
+class BugFactory(Protocol):
     """A function that plants a bug."""
 
     __name__: str
@@ -31,7 +31,7 @@ class Maker(Protocol):
     def __call__(self, patch: Patch, /) -> Planner: ...
 
 
-BUGS: dict[str, tuple[Maker, str]] = {}
+BUGS: dict[str, tuple[BugFactory, str]] = {}
 """Maps each bug's name to its factory, and a regex for the violation that must be reported."""
 LIMITED: set[str] = set()
 """The bugs that do harm only if blue has limited capabilities."""
@@ -46,14 +46,16 @@ LACKS = "three, no learners, a fault"
 ALARM = "three, an alarm"
 
 
-def bug(flaw: str, *, limited: bool = False, world: str = "") -> Callable[[Maker], Maker]:
+def register_bug(
+    flaw: str, *, limited: bool = False, world: str = ""
+) -> Callable[[BugFactory], BugFactory]:
     """Register a bug that must cause a violation matching the regex ``flaw``.
 
     Set ``limited`` if it needs blue nodes with limited capabilities, or ``world`` to name its
     scenario.
     """
 
-    def register(factory: Maker) -> Maker:
+    def register(factory: BugFactory) -> BugFactory:
         BUGS[factory.__name__] = (factory, flaw)
         if world:
             WORLDS[factory.__name__] = world
@@ -64,7 +66,7 @@ def bug(flaw: str, *, limited: bool = False, world: str = "") -> Callable[[Maker
     return register
 
 
-def believing(distort: Callable[[ClusterObservation], ClusterObservation]) -> Planner:
+def distort_observation(distort: Callable[[ClusterObservation], ClusterObservation]) -> Planner:
     """Return a planner that passes its observation through ``distort`` first."""
 
     def planner(observation, goal, dialect, policy, refused):
@@ -73,16 +75,16 @@ def believing(distort: Callable[[ClusterObservation], ClusterObservation]) -> Pl
     return planner
 
 
-def each(distort: Callable[[Node], Node]) -> Planner:
+def distort_nodes(distort: Callable[[Node], Node]) -> Planner:
     """Return a planner that passes each observed node through ``distort`` first."""
-    return believing(
+    return distort_observation(
         lambda observation: replace(
             observation, nodes=tuple(distort(node) for node in observation.nodes)
         )
     )
 
 
-def instead(change: Callable[[Plan, ClusterObservation, Goal], Plan]) -> Planner:
+def alter_plan(change: Callable[[Plan, ClusterObservation, Goal], Plan]) -> Planner:
     """Return a planner that passes the real planner's result through ``change``."""
 
     def planner(observation, goal, dialect, policy, refused):
@@ -91,7 +93,7 @@ def instead(change: Callable[[Plan, ClusterObservation, Goal], Plan]) -> Planner
     return planner
 
 
-def do(kind: StepKind, nodes: Iterable[Node], plan: Plan) -> Plan:
+def replace_step(kind: StepKind, nodes: Iterable[Node], plan: Plan) -> Plan:
     first, *rest = nodes
     tasks = tuple(node.task for node in (first, *rest) if node.task)
     step = Step(kind, first.address, first.raft_id, first.task, "A bug.", tasks)
@@ -102,7 +104,7 @@ def is_step(plan: Plan, kind: StepKind) -> bool:
     return plan.step is not None and plan.step.kind is kind
 
 
-def searching(patch: Patch) -> Planner:
+def build_uncached_planner(patch: Patch) -> Planner:
     patch.setattr(
         handover_search, "_get_cached_space", Space
     )  # nothing of the bug stays in the cache

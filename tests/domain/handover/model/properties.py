@@ -7,7 +7,6 @@ from dataclasses import dataclass, field
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.handover.steps import LockCover, Plan, PlanDecision, Step, StepKind
 from tests.domain.handover.model.worlds import (
-    BITS,
     BLUE,
     FREE,
     GREEN,
@@ -16,18 +15,19 @@ from tests.domain.handover.model.worlds import (
     NONE,
     OUTSIDE,
     SHORT,
+    STEP_BITS,
     VOTER,
-    Flaw,
+    InvariantViolation,
     N,
     Nodes,
     Rules,
     World,
-    fit,
-    lockable,
-    locked_votes,
-    locks,
-    majority,
-    spare,
+    compute_tolerance,
+    count_healthy_voters,
+    count_lockable_voters,
+    count_locked_voters,
+    count_locks,
+    quorum_size,
     survives_stop,
 )
 
@@ -76,7 +76,7 @@ class Properties:
         """The quorum stays, and so do the tolerance and the number of voters that the policy
         requires, or that there were before."""
         before, policy = world.nodes, self.required_policy(world)
-        tolerance = 0 if world.last_resort and silent_votes(before) else policy.tolerance
+        tolerance = 0 if world.last_resort and has_unreachable_voter(before) else policy.tolerance
         all_healthy = all(node.votes for node in before if node.role == VOTER)
         if world.goal == BLUE and all_healthy and step.kind in (StepKind.ADMIT, StepKind.END):
             tolerance = 0  # a server without learners or transfers may have no other path
@@ -84,11 +84,18 @@ class Properties:
             leaving = [n for n in before if n.role == VOTER and n.colour != world.goal]
             needed = leaving == [before[int(step.address)]] and leaving[0].leads
             self.require(needed, "a task was ended that is not the last leader", world, step)
-        self.require(spare(after) >= 0, "the quorum is lost", world, step)
-        floor = min(tolerance, spare(before))
-        self.require(spare(after) >= floor, "the promised tolerance is broken", world, step)
-        least = min(policy.minimum_voters, fit(before))
-        self.require(fit(after) >= least, "fewer voters are left than the minimum", world, step)
+        self.require(compute_tolerance(after) >= 0, "the quorum is lost", world, step)
+        floor = min(tolerance, compute_tolerance(before))
+        self.require(
+            compute_tolerance(after) >= floor, "the promised tolerance is broken", world, step
+        )
+        least = min(policy.minimum_voters, count_healthy_voters(before))
+        self.require(
+            count_healthy_voters(after) >= least,
+            "fewer voters are left than the minimum",
+            world,
+            step,
+        )
 
     def _check_released_votes(self, world: World, step: Step, after: Nodes) -> None:
         """A reverse handover never releases a green voter, since its task would stop. The exception
@@ -126,8 +133,8 @@ class Properties:
     def _check_number_of_locks(self, world: World, step: Step, after: Nodes) -> None:
         """The locks stay within ECS's limit, and expiring ones are renewed first."""
         before = world.nodes
-        most = max(self.rules.desired, locks(before))
-        self.require(locks(after) <= most, "too many locks", world, step)
+        most = max(self.rules.desired, count_locks(before))
+        self.require(count_locks(after) <= most, "too many locks", world, step)
         ending = any(node.lock == SHORT and node.votes for node in before)
         renewed = not ending or step.kind is StepKind.LOCK
         self.require(renewed, "locks that end are not renewed", world, step)
@@ -145,8 +152,10 @@ class Properties:
     def _check_quorum_is_locked(self, world: World, step: Step, after: Nodes) -> None:
         """Members change only while a quorum is locked, or all that can be."""
         before = world.nodes
-        missing = majority(before) - locked_votes(before)
-        unavoidable = max(0, majority(before) - lockable(before, self.rules.desired))
+        missing = quorum_size(before) - count_locked_voters(before)
+        unavoidable = max(
+            0, quorum_size(before) - count_lockable_voters(before, self.rules.desired)
+        )
         self.require(
             step.kind in LOCKING or missing <= unavoidable,
             "a change is made while a vote could be locked that is not",
@@ -154,7 +163,7 @@ class Properties:
             step,
         )
         self.require(
-            majority(after) - locked_votes(after) <= max(0, missing),
+            quorum_size(after) - count_locked_voters(after) <= max(0, missing),
             "fewer than a quorum of the voters are locked",
             world,
             step,
@@ -162,7 +171,7 @@ class Properties:
 
     def require(self, holds: bool, violation: str, world: World, step: Step | None) -> None:
         if not holds:
-            raise Flaw(f"{violation}: {step} in {world}")
+            raise InvariantViolation(f"{violation}: {step} in {world}")
 
     def check_done(self, world: World) -> None:
         """The goal votes and leads, nobody else is a member or locked, and blue may end if green
@@ -175,7 +184,7 @@ class Properties:
             writes = not any(node.alarm and node.votes for node in world.nodes)
             self.require(writes, "done without writes", world, None)
             left = sum(n.votes and n.colour != BLUE for n in world.nodes)
-            safe = left - majority(world.nodes) >= self.rules.policy.tolerance
+            safe = left - quorum_size(world.nodes) >= self.rules.policy.tolerance
             self.require(safe, "done, and ending blue is not safe", world, None)
 
     def _check_leftovers(self, world: World) -> None:
@@ -183,7 +192,7 @@ class Properties:
         for node in world.nodes:
             ours = node.colour == world.goal
             # A learner may stay if nobody can remove it: it costs no quorum.
-            stays = not removes or bool(node.refused & BITS[StepKind.REMOVE])
+            stays = not removes or bool(node.refused & STEP_BITS[StepKind.REMOVE])
             nothing = node.role == OUTSIDE or (node.role == LEARNER and stays)
             self.require(ours or nothing, "done with leftovers", world, None)
             self.require(ours or not node.lock, "done with locks left over", world, None)
@@ -192,44 +201,46 @@ class Properties:
         tasks = sum(node.colour == world.goal for node in world.nodes)
         votes = sum(node.role == VOTER for node in world.nodes)
         wanted = min(tasks, self.rules.desired)
-        fewer = world.last_resort and bool(silent_tasks(world.nodes))
+        fewer = world.last_resort and bool(find_unreachable_tasks(world.nodes))
         least = min(self.required_policy(world).minimum_voters, wanted)
         enough = votes == wanted or (fewer and votes >= least)
         self.require(enough, "done without all votes", world, None)
         leads = any(n.leads and n.colour == world.goal for n in world.nodes)
         self.require(leads, "nobody leads", world, None)
         tolerance = 0 if fewer else self.required_policy(world).tolerance
-        self.require(spare(world.nodes) >= tolerance, "done below tolerance", world, None)
+        self.require(
+            compute_tolerance(world.nodes) >= tolerance, "done below tolerance", world, None
+        )
 
     def _check_locks_of_goal(self, world: World) -> None:
         if self.rules.policy.allow_unlocked or world.last_resort:
             return
-        needed = majority(world.nodes)
+        needed = quorum_size(world.nodes)
         if world.goal == BLUE:  # on the way forward a refused lock is waited for
-            needed = min(needed, lockable(world.nodes, self.rules.desired))
-        self.require(locked_votes(world.nodes) >= needed, "done without locks", world, None)
+            needed = min(needed, count_lockable_voters(world.nodes, self.rules.desired))
+        self.require(count_locked_voters(world.nodes) >= needed, "done without locks", world, None)
         exposed = any(node.votes and _is_unlocked_green_voter(node) for node in world.nodes)
         self.require(not (exposed and self.rules.policy.tolerance), "done unlocked", world, None)
 
-    def check_stuck(self, world: World, now: Plan) -> None:
+    def check_stuck(self, world: World, plan: Plan) -> None:
         """A run ends without being done only if something is broken, and says why."""
-        self.ends[now.decision.value] = self.ends.get(now.decision.value, 0) + 1
-        self.require(bool(now.reason), "stuck without a reason", world, None)
-        advice = now.decision is not PlanDecision.BLOCKED or bool(now.advice)
+        self.ends[plan.decision.value] = self.ends.get(plan.decision.value, 0) + 1
+        self.require(bool(plan.reason), "stuck without a reason", world, None)
+        advice = plan.decision is not PlanDecision.BLOCKED or bool(plan.advice)
         self.require(advice, "blocked without advice", world, None)
         broken = self.rules.desired == 1 or self.rules.late
         broken = broken or any(not n.alive or n.cut or n.alarm for n in world.nodes)
         broken = broken or _is_refused(world)
         if (
             not world.last_resort
-            and spare(world.nodes) >= 0
+            and compute_tolerance(world.nodes) >= 0
             and any(node.leads for node in world.nodes)
         ):
-            able = lockable(world.nodes, self.rules.desired)
-            held = locked_votes(world.nodes) >= min(able, majority(world.nodes))
-            self.require(held, f"stuck without locks ({now.reason})", world, None)
+            able = count_lockable_voters(world.nodes, self.rules.desired)
+            held = count_locked_voters(world.nodes) >= min(able, quorum_size(world.nodes))
+            self.require(held, f"stuck without locks ({plan.reason})", world, None)
         end = broken or self.check_unreachable(world) or _is_blocked_by_learner(world)
-        self.require(end, f"stuck though nothing is broken ({now.reason})", world, None)
+        self.require(end, f"stuck though nothing is broken ({plan.reason})", world, None)
 
     def check_unreachable(self, world: World) -> bool:
         """Whether the goal cannot be reached, because none of its nodes can remove the last of the
@@ -250,14 +261,14 @@ def _is_unlocked_green_voter(node: N) -> bool:
     return node.colour == GREEN and node.role == VOTER and node.lock == FREE
 
 
-def silent_tasks(nodes: Nodes) -> frozenset[str]:
+def find_unreachable_tasks(nodes: Nodes) -> frozenset[str]:
     """The nodes that have a task and do not answer their peers."""
     return frozenset(
         str(index) for index, n in enumerate(nodes) if n.colour != NONE and (n.cut or not n.alive)
     )
 
 
-def silent_votes(nodes: Nodes) -> bool:
+def has_unreachable_voter(nodes: Nodes) -> bool:
     """Whether a voter that has a task does not answer its peers."""
     return any(n.role == VOTER and n.colour != NONE and not n.votes for n in nodes)
 
@@ -272,7 +283,7 @@ def _is_blocked_by_learner(world: World) -> bool:
 def _is_refused(world: World) -> bool:
     """Whether a step is permanently refused and has no alternative. If one node refuses leadership,
     another may still take it."""
-    if any(node.denied & ~BITS[StepKind.TRANSFER] for node in world.nodes):
+    if any(node.denied & ~STEP_BITS[StepKind.TRANSFER] for node in world.nodes):
         return True
     candidates = [
         n

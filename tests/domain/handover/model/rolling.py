@@ -43,15 +43,15 @@ from tests.domain.handover.model.worlds import (
     NONE,
     OUTSIDE,
     VOTER,
-    Flaw,
+    InvariantViolation,
     N,
     Nodes,
-    apply,
-    fit,
-    locked_votes,
-    locks,
-    majority,
+    apply_step,
+    count_healthy_voters,
+    count_locked_voters,
+    count_locks,
     observe,
+    quorum_size,
     survives_stop,
 )
 
@@ -99,7 +99,7 @@ class Moment(NamedTuple):
 
 
 @dataclass
-class Rolling:
+class RollingCheck:
     """Visits the reachable states, and raises ``InvariantViolation`` if one is unsafe."""
 
     shape: Shape
@@ -139,7 +139,7 @@ class Rolling:
         try:
             TopologicalSorter(self.calm).prepare()
         except CycleError as error:
-            raise Flaw(f"the steps go in circles: {error.args[1]}") from None
+            raise InvariantViolation(f"the steps go in circles: {error.args[1]}") from None
         return visited
 
     # Our steps
@@ -180,17 +180,22 @@ class Rolling:
                 nodes.append(node)
         return replace(observation, nodes=tuple(nodes))
 
-    def _step(self, here: Moment, gate: Gate | str | None) -> Iterator[Moment]:
-        move, before = self._move(here, gate), here.nodes
+    def _step(self, moment: Moment, gate: Gate | str | None) -> Iterator[Moment]:
+        move, before = self._move(moment, gate), moment.nodes
         if move.whole:
             # New voters that came by themselves wait for the gate without a slot.
-            all_locked = fit(before) == locked_votes(before) or self.dialect.automatic_promotion
-            whole = all_locked and locked_votes(before) >= here.desired * len(here.services)
-            self._require(whole, "called whole, and a vote is missing or unlocked", here)
+            all_locked = (
+                count_healthy_voters(before) == count_locked_voters(before)
+                or self.dialect.automatic_promotion
+            )
+            whole = all_locked and count_locked_voters(before) >= moment.desired * len(
+                moment.services
+            )
+            self._require(whole, "called whole, and a vote is missing or unlocked", moment)
         if move.step:
-            after = apply(before, move.step, self.dialect)
-            self._check_step(here, gate, move.step, after)
-            yield here.having(after)
+            after = apply_step(before, move.step, self.dialect)
+            self._check_step(moment, gate, move.step, after)
+            yield moment.having(after)
 
     def _check_step(
         self, moment: Moment, gate: Gate | str | None, step: Step, after: Nodes
@@ -206,16 +211,16 @@ class Rolling:
         if _is_guarded(before) and not _is_guarded(after):
             swaps = self.swaps_leaders_lock and self._swaps_lock(moment, step, after)
             require(swaps, "the locked voters are no quorum")
-        most = max(moment.desired, *map(locks, moment.services))
-        require(max(map(locks, moment.having(after).services)) <= most, "too many locks")
+        most = max(moment.desired, *map(count_locks, moment.services))
+        require(max(map(count_locks, moment.having(after).services)) <= most, "too many locks")
         if _count_surviving_voters(after) < _count_surviving_voters(before):
             least = min(self.size, wanted) - self.shape.stops_first
             require(
                 _count_surviving_voters(after) >= least, "a second node goes while one is missing"
             )
-        if gate in (CLOSED, BAD) and locked_votes(before) <= wanted:
+        if gate in (CLOSED, BAD) and count_locked_voters(before) <= wanted:
             outdated = [[n for n in nodes if n.colour == BLUE] for nodes in (before, after)]
-            old, now = (locked_votes(tuple(nodes)) for nodes in outdated)
+            old, now = (count_locked_voters(tuple(nodes)) for nodes in outdated)
             require(now >= old, "a voter is given up for a bad version")
 
     def _swaps_lock(self, moment: Moment, step: Step, after: Nodes) -> bool:
@@ -224,15 +229,15 @@ class Rolling:
             return False
         then = moment.having(after)
         lock = self._move(then, OPEN).step
-        return bool(lock) and _is_guarded(apply(then.nodes, lock, self.dialect))
+        return bool(lock) and _is_guarded(apply_step(then.nodes, lock, self.dialect))
 
-    def _check_done(self, here: Moment) -> None:
-        nodes, move = here.nodes, self._move(here, OPEN)
+    def _check_done(self, moment: Moment) -> None:
+        nodes, move = moment.nodes, self._move(moment, OPEN)
         done = all(node.colour == GREEN and node.votes and node.lock for node in nodes)
         # Nobody joins beside a frozen voter, and it keeps its vote while another one is missing.
         frozen = any(node.role == VOTER and node.lock and not node.alive for node in nodes)
         waits = frozen and sum(node.role == VOTER for node in nodes) < self.size
-        self._require((done and move.whole) or waits, f"stuck: {move.reason}", here)
+        self._require((done and move.whole) or waits, f"stuck: {move.reason}", moment)
 
     # What Raft and ECS do
 
@@ -277,23 +282,23 @@ class Rolling:
 
     # The adversary
 
-    def _events(self, here: Moment) -> Iterator[Moment]:
-        yield from self._elections(here)
-        yield from self._stops(here, 0)
-        yield from self._joins(here)
-        less = here._replace(faults=here.faults - 1)
-        for index, node in enumerate(here.nodes):
+    def _events(self, moment: Moment) -> Iterator[Moment]:
+        yield from self._elections(moment)
+        yield from self._stops(moment, 0)
+        yield from self._joins(moment)
+        less = moment._replace(faults=moment.faults - 1)
+        for index, node in enumerate(moment.nodes):
             if node.colour == BLUE and not node.alive and not node.taken:
-                yield here.changing(index, alive=True)
-            if here.faults and node.alive and node.role and node.colour != NONE:
+                yield moment.changing(index, alive=True)
+            if moment.faults and node.alive and node.role and node.colour != NONE:
                 frozen = less.changing(index, alive=False, leads=False, caught=True)
                 if survives_stop(frozen.nodes, BLUE):
                     yield frozen
                     yield less.changing(
                         index, alive=False, leads=False, caught=True, colour=NONE, lock=FREE
                     )
-        if here.changes and _is_guarded(here.nodes):
-            yield from self._changes(here._replace(changes=here.changes - 1))
+        if moment.changes and _is_guarded(moment.nodes):
+            yield from self._changes(moment._replace(changes=moment.changes - 1))
 
     def _joins(self, moment: Moment) -> Iterator[Moment]:
         """A joining node counts only once it has caught up, so it cannot spend the tolerance."""
@@ -318,9 +323,9 @@ class Rolling:
                 )
         yield from (moment._replace(desired=count) for count in self.counts)
 
-    def _require(self, holds: bool, what: str, here: Moment) -> None:
+    def _require(self, holds: bool, violation: str, moment: Moment) -> None:
         if not holds:
-            raise Flaw(f"{what}, in {here}")
+            raise InvariantViolation(f"{violation}, in {moment}")
 
 
 def _count_surviving_voters(nodes: Nodes) -> int:
@@ -330,15 +335,15 @@ def _count_surviving_voters(nodes: Nodes) -> int:
 
 def _is_guarded(nodes: Nodes) -> bool:
     """Whether no deployment can stop the quorum."""
-    return locked_votes(nodes) >= majority(nodes)
+    return count_locked_voters(nodes) >= quorum_size(nodes)
 
 
-def fragile(moments: Iterable[Moment]) -> set[tuple[int, int, int]]:
+def find_fragile_states(moments: Iterable[Moment]) -> set[tuple[int, int, int]]:
     """Find the states in which a rollback plus one crash would lose the quorum, if the guard
     doesn't run in between. Return each as counts of (voters, healthy voters, locked healthy
     voters)."""
     return {
-        (sum(node.role == VOTER for node in nodes), fit(nodes), locked)
+        (sum(node.role == VOTER for node in nodes), count_healthy_voters(nodes), locked)
         for nodes in (moment.nodes for moment in moments)
-        if (locked := locked_votes(nodes)) - 1 < majority(nodes)
+        if (locked := count_locked_voters(nodes)) - 1 < quorum_size(nodes)
     }

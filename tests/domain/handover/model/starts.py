@@ -15,22 +15,22 @@ from tests.domain.handover.model.worlds import (
     VOTER,
     N,
     Nodes,
-    spare,
-    tidy,
+    compute_tolerance,
+    normalize_nodes,
 )
 
 FIT, SILENT, GONE = "fit", "silent", "gone"
-Part = tuple[int, str]
+RoleAndHealth = tuple[int, str]
 
 
-def ordinary(blue: int, green: int) -> list[Nodes]:
+def build_normal_start(blue: int, green: int) -> list[Nodes]:
     """Return a list of one state, in which blue votes, green hasn't joined and nothing is
     locked."""
     voters = [N(BLUE, VOTER, leads=index == 0) for index in range(blue)]
-    return [tidy([*voters, *(N(GREEN, OUTSIDE) for _ in range(green))])]
+    return [normalize_nodes([*voters, *(N(GREEN, OUTSIDE) for _ in range(green))])]
 
 
-def every(blue: int, green: int, unhealthy: int) -> list[Nodes]:
+def list_all_starts(blue: int, green: int, unhealthy: int) -> list[Nodes]:
     """List every combination of roles, health and leader that has a quorum.
 
     At most ``unhealthy`` nodes are unhealthy. There is at most one learner, which is the server's
@@ -45,33 +45,34 @@ def every(blue: int, green: int, unhealthy: int) -> list[Nodes]:
             nodes = [_build_node(BLUE, *part) for part in blues]
             nodes += [_build_node(GREEN, *part) for part in greens]
             worlds |= set(_choose_each_leader(nodes))
-    return sorted(world for world in worlds if spare(world) >= 0)
+    return sorted(world for world in worlds if compute_tolerance(world) >= 0)
 
 
-def limited(starts: list[Nodes], *colours: str) -> list[Nodes]:
+def limit_capabilities(starts: list[Nodes], *colours: str) -> list[Nodes]:
     """The same starts, but the nodes of these colours can only admit and promote members."""
     return [
-        tidy(n._replace(fully_capable=n.colour not in colours) for n in nodes) for nodes in starts
+        normalize_nodes(n._replace(fully_capable=n.colour not in colours) for n in nodes)
+        for nodes in starts
     ]
 
 
-def alarmed(starts: list[Nodes]) -> list[Nodes]:
+def add_alarm(starts: list[Nodes]) -> list[Nodes]:
     """Return a copy of each start for each healthy voter, which reports that writes are
     rejected."""
     return [
-        tidy(n._replace(alarm=True) if o == index else n for o, n in enumerate(nodes))
+        normalize_nodes(n._replace(alarm=True) if o == index else n for o, n in enumerate(nodes))
         for nodes in starts
         for index, node in enumerate(nodes)
         if node.votes
     ]
 
 
-def sample(starts: list[Nodes], count: int) -> list[Nodes]:
+def sample_starts(starts: list[Nodes], count: int) -> list[Nodes]:
     """Pick ``count`` starts, the same ones in every run."""
     return random.Random(1).sample(starts, count)
 
 
-def _combine_roles_and_health(size: int, unhealthy: int) -> Iterator[tuple[Part, ...]]:
+def _combine_roles_and_health(size: int, unhealthy: int) -> Iterator[tuple[RoleAndHealth, ...]]:
     parts = [(role, health) for role in (OUTSIDE, LEARNER, VOTER) for health in _HEALTH]
     for combination in combinations_with_replacement(parts, size):
         if _count_unhealthy(combination) <= unhealthy and _count_learners(combination) <= 1:
@@ -81,11 +82,11 @@ def _combine_roles_and_health(size: int, unhealthy: int) -> Iterator[tuple[Part,
 _HEALTH = (FIT, SILENT, GONE)
 
 
-def _count_unhealthy(parts: list[Part] | tuple[Part, ...]) -> int:
+def _count_unhealthy(parts: list[RoleAndHealth] | tuple[RoleAndHealth, ...]) -> int:
     return sum(health != FIT for _, health in parts)
 
 
-def _count_learners(parts: list[Part] | tuple[Part, ...]) -> int:
+def _count_learners(parts: list[RoleAndHealth] | tuple[RoleAndHealth, ...]) -> int:
     return sum(role == LEARNER for role, _ in parts)
 
 
@@ -97,4 +98,4 @@ def _build_node(colour: str, role: int, health: str) -> N:
 def _choose_each_leader(nodes: list[N]) -> Iterator[Nodes]:
     for index, node in enumerate(nodes):
         if node.votes:
-            yield tidy([*nodes[:index], node._replace(leads=True), *nodes[index + 1 :]])
+            yield normalize_nodes([*nodes[:index], node._replace(leads=True), *nodes[index + 1 :]])

@@ -16,15 +16,20 @@ import pytest
 from quorumshift.domain.cluster.observation import ClusterObservation, RaftRole
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.handover.steps import Goal, Plan, PlanDecision, StepKind
-from tests.domain.handover.model.between import Between
-from tests.domain.handover.model.planting import believing, do, instead, is_step
-from tests.domain.handover.model.worlds import Flaw, Planner
+from tests.domain.handover.model.between import BetweenDeploymentsCheck
+from tests.domain.handover.model.planting import (
+    alter_plan,
+    distort_observation,
+    is_step,
+    replace_step,
+)
+from tests.domain.handover.model.worlds import InvariantViolation, Planner
 from tests.domain.strategies import LACKING
 
 pytestmark = pytest.mark.extended
 
 Sizes = tuple[int, ...]
-SETS: dict[str, tuple[int, Sizes, int, int]] = {
+SCENARIOS: dict[str, tuple[int, Sizes, int, int]] = {
     "three, up and down": (3, (3, 5), 2, 1),
     "five, also an even number": (5, (3, 4, 5), 2, 1),
     "five, two faults": (5, (3, 5, 7), 2, 2),
@@ -37,10 +42,10 @@ faults."""
 
 @pytest.mark.slow
 @pytest.mark.parametrize("voters", ["all", "odd", "3"])
-@pytest.mark.parametrize("name", SETS)
+@pytest.mark.parametrize("name", SCENARIOS)
 def test_scaling_with_task_failures_is_safe_and_always_finishes(name: str, voters: str) -> None:
-    size, sizes, wishes, faults = SETS[name]
-    check = Between(sizes, Policy(voters=voters))
+    size, sizes, wishes, faults = SCENARIOS[name]
+    check = BetweenDeploymentsCheck(sizes, Policy(voters=voters))
     moments = check.run(size, wishes=wishes, faults=faults)
     sys.stdout.write(f"{name}, {voters} vote: {moments} moments, {check.ends} of them at rest\n")
     assert check.ends > 1
@@ -48,19 +53,19 @@ def test_scaling_with_task_failures_is_safe_and_always_finishes(name: str, voter
 
 def test_scaling_is_safe_while_the_scale_in_cooldown_delays_new_voters() -> None:
     for size, sizes in ((3, (3, 5)), (5, (3, 7))):
-        assert Between(sizes, restless=True).run(size, wishes=3, faults=1) > 100
+        assert BetweenDeploymentsCheck(sizes, restless=True).run(size, wishes=3, faults=1) > 100
 
 
-def without_locks() -> Between:
+def build_check_without_locks() -> BetweenDeploymentsCheck:
     """Build a check in which voters aren't locked between deployments."""
-    return Between((3, 7), locked=False)
+    return BetweenDeploymentsCheck((3, 7), locked=False)
 
 
 def unlocks_before_it_removes(plan: Plan, observation: ClusterObservation, goal: Goal) -> Plan:
     """Bug: release a voter before removing it, so that ECS may stop the task immediately."""
     node = observation.node(plan.step.address) if plan.step else None
     if is_step(plan, StepKind.REMOVE) and node and node.locked_until:
-        return do(StepKind.RELEASE, [node], plan)
+        return replace_step(StepKind.RELEASE, [node], plan)
     return plan
 
 
@@ -69,7 +74,7 @@ def removes_whoever_is_locked_last(plan: Plan, observation: ClusterObservation, 
     voters = [n for n in observation.voters if n.report and n.report.leader != n.raft_id]
     staying = [node for node in voters if node.address in goal.voters]
     if is_step(plan, StepKind.REMOVE) and staying:
-        return do(StepKind.REMOVE, staying[:1], plan)
+        return replace_step(StepKind.REMOVE, staying[:1], plan)
     return plan
 
 
@@ -80,7 +85,7 @@ def gives_back_every_lock_of_the_idle(
     if is_step(plan, StepKind.PROMOTE):
         held = [n for n in observation.nodes if n.locked_until and n.role is not RaftRole.VOTER]
         if held:
-            return do(StepKind.RELEASE, held, plan)
+            return replace_step(StepKind.RELEASE, held, plan)
     return plan
 
 
@@ -105,32 +110,32 @@ def is_content_with_too_many(plan: Plan, observation: ClusterObservation, goal: 
 
 
 BUGS: dict[str, tuple[Planner, str]] = {
-    "unlocks before it removes": (instead(unlocks_before_it_removes), "a lock goes before"),
-    "removes who is to stay": (instead(removes_whoever_is_locked_last), "circles|fewer voters"),
-    "unlocks who is about to vote": (instead(gives_back_every_lock_of_the_idle), "circles"),
+    "unlocks before it removes": (alter_plan(unlocks_before_it_removes), "a lock goes before"),
+    "removes who is to stay": (alter_plan(removes_whoever_is_locked_last), "circles|fewer voters"),
+    "unlocks who is about to vote": (alter_plan(gives_back_every_lock_of_the_idle), "circles"),
     "believes in tasks that stop": (
-        believing(takes_those_who_were_told_to_stop_for_healthy),
+        distort_observation(takes_those_who_were_told_to_stop_for_healthy),
         "too many locks",
     ),
-    "is content with too many": (instead(is_content_with_too_many), "done"),
+    "is content with too many": (alter_plan(is_content_with_too_many), "done"),
 }
 
 
 @pytest.mark.parametrize("name", BUGS)
 def test_the_check_finds_a_planted_bug(name: str) -> None:
     planner, flaw = BUGS[name]
-    with pytest.raises(Flaw, match=flaw):
-        Between((3, 5), planner=planner).run(5, wishes=2, faults=1)
+    with pytest.raises(InvariantViolation, match=flaw):
+        BetweenDeploymentsCheck((3, 5), planner=planner).run(5, wishes=2, faults=1)
 
 
 def test_scale_in_from_seven_to_three_loses_the_quorum_without_locks() -> None:
     """This is why voters stay locked between deployments."""
-    with pytest.raises(Flaw, match="ECS has ended the quorum"):
-        without_locks().run(7, wishes=1, faults=0)
+    with pytest.raises(InvariantViolation, match="ECS has ended the quorum"):
+        build_check_without_locks().run(7, wishes=1, faults=0)
 
 
 @pytest.mark.parametrize("lacks", LACKING)
 def test_scaling_is_safe_on_a_server_without_learners_or_leadership_transfer(lacks: str) -> None:
-    check = Between((3, 4, 5), dialect=LACKING[lacks])
+    check = BetweenDeploymentsCheck((3, 4, 5), dialect=LACKING[lacks])
     check.run(4, wishes=1, faults=1)
     assert check.ends

@@ -15,42 +15,42 @@ from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.handover import degraded
 from quorumshift.domain.handover.cluster_analysis import analyse_cluster
 from quorumshift.domain.handover.planner import plan_handover
-from tests.domain.handover.model.check import Check, report
-from tests.domain.handover.model.starts import ordinary
+from tests.domain.handover.model.check import HandoverCheck, print_coverage
+from tests.domain.handover.model.starts import build_normal_start
 from tests.domain.handover.model.worlds import (
     BLUE,
     GREEN,
     LEARNER,
     NONE,
     VOTER,
-    Flaw,
+    InvariantViolation,
     N,
     Rules,
-    majority,
-    tidy,
+    normalize_nodes,
+    quorum_size,
 )
 
-THREE = Rules((3, 3), 3, Policy(), faults=1, late=True, last=True)
+THREE_NODE_RULES = Rules((3, 3), 3, Policy(), faults=1, late=True, last=True)
 """Three tasks per colour and one fault. ECS starts no replacements (``late``), and a stuck rollback
 may relax the policy (``last``)."""
 HUNG, GONE = N(BLUE, VOTER, alive=False), N(NONE, VOTER, alive=False)
 
 
-def start(healthy, green, *failed):
+def build_degraded_start(healthy, green, *failed):
     """Start with ``healthy`` blue voters, ``green`` new tasks, and the ``failed`` nodes."""
-    return [tidy((*nodes, *failed)) for nodes in ordinary(healthy, green)]
+    return [normalize_nodes((*nodes, *failed)) for nodes in build_normal_start(healthy, green)]
 
 
 RUNS_IN_CI = "two voters are left"
-SETS = {
-    RUNS_IN_CI: (THREE, start(2, 3)),
-    "one voter is left": (THREE, start(1, 3)),
-    "a stopped task is still a voter": (THREE, start(2, 3, GONE)),
-    "a voter is hung": (THREE, start(2, 3, HUNG)),
-    "blue restarts": (replace(THREE, late=False), start(2, 3, GONE)),
+SCENARIOS = {
+    RUNS_IN_CI: (THREE_NODE_RULES, build_degraded_start(2, 3)),
+    "one voter is left": (THREE_NODE_RULES, build_degraded_start(1, 3)),
+    "a stopped task is still a voter": (THREE_NODE_RULES, build_degraded_start(2, 3, GONE)),
+    "a voter is hung": (THREE_NODE_RULES, build_degraded_start(2, 3, HUNG)),
+    "blue restarts": (replace(THREE_NODE_RULES, late=False), build_degraded_start(2, 3, GONE)),
     "two of five have failed": (
-        replace(THREE, sizes=(5, 5), desired=5, one_in=12),
-        start(3, 5, HUNG, GONE),
+        replace(THREE_NODE_RULES, sizes=(5, 5), desired=5, one_in=12),
+        build_degraded_start(3, 5, HUNG, GONE),
     ),
 }
 
@@ -67,11 +67,11 @@ def count_blue_votes(world):
     return sum(node.votes and node.colour == BLUE for node in world.nodes)
 
 
-class DegradedCheck(Check):
+class DegradedCheck(HandoverCheck):
     """Every property still applies, except that a rollback may end with only blue's voters."""
 
-    def find_unfit(self, goal, seen):
-        return degraded.find_unfit_tasks(seen, frozenset()) if goal == BLUE else frozenset()
+    def find_unfit(self, goal, observation):
+        return degraded.find_unfit_tasks(observation, frozenset()) if goal == BLUE else frozenset()
 
     def required_policy(self, world):
         policy, votes = self.rules.policy, count_blue_votes(world)
@@ -88,11 +88,11 @@ class DegradedCheck(Check):
             )
         super()._check_votes_of_goal(world)
 
-    def check_stuck(self, world, now):
-        super().check_stuck(world, now)
+    def check_stuck(self, world, plan):
+        super().check_stuck(world, plan)
         # A learner that never catches up is passed over after a time, which the model doesn't have.
         has_dead_learner = any(n.role == LEARNER and not n.alive for n in world.nodes)
-        can_finish = count_blue_votes(world) >= max(2, majority(world.nodes))
+        can_finish = count_blue_votes(world) >= max(2, quorum_size(world.nodes))
         self.require(has_dead_learner or not can_finish, "the rollback never ends", world, None)
 
 
@@ -100,26 +100,26 @@ class DegradedCheck(Check):
     "name",
     [
         pytest.param(name, marks=pytest.mark.extended if name == RUNS_IN_CI else pytest.mark.slow)
-        for name in SETS
+        for name in SCENARIOS
     ],
 )
 def test_a_degraded_cluster_is_handed_over_or_rolled_back_safely(name):
-    rules, starts = SETS[name]
+    rules, starts = SCENARIOS[name]
     check = DegradedCheck(rules, planner=plan_with_override)
-    report(name, check.run(starts), check)
+    print_coverage(name, check.run(starts), check)
     assert {"done green", "done blue"} <= check.ends.keys()
 
 
 @pytest.mark.slow
 def test_the_check_finds_a_rollback_that_waits_for_a_third_blue_voter():
     """The default planner lacks the override, so it waits for a voter that never starts."""
-    with pytest.raises(Flaw, match="the rollback never ends"):
-        DegradedCheck(THREE).run(start(2, 3))
+    with pytest.raises(InvariantViolation, match="the rollback never ends"):
+        DegradedCheck(THREE_NODE_RULES).run(build_degraded_start(2, 3))
 
 
 @pytest.mark.slow
 def test_the_check_finds_a_rollback_to_a_single_copy(monkeypatch):
     """The planted bug lets a rollback leave only one voter with the data."""
     monkeypatch.setattr(degraded, "_MIN_DATA_COPIES", 1)
-    with pytest.raises(Flaw, match=r"tolerance is broken|fewer voters"):
-        DegradedCheck(THREE, planner=plan_with_override).run(start(2, 3))
+    with pytest.raises(InvariantViolation, match=r"tolerance is broken|fewer voters"):
+        DegradedCheck(THREE_NODE_RULES, planner=plan_with_override).run(build_degraded_start(2, 3))

@@ -20,50 +20,52 @@ import pytest
 from quorumshift.guard.decisions import membership
 from quorumshift.guard.decisions.nodes import next_move
 from tests.crash.rolling.scheduler import SHAPES, Shape
-from tests.domain.handover.model.rolling import Rolling, fragile
-from tests.domain.handover.model.worlds import Flaw
+from tests.domain.handover.model.rolling import RollingCheck, find_fragile_states
+from tests.domain.handover.model.worlds import InvariantViolation
 from tests.domain.strategies import NEITHER
 
 pytestmark = pytest.mark.extended
 
-AUTOMATIC = replace(NEITHER, leadership_transfer=True, automatic_promotion=True)
-QUICK = ("stop-first", "static")
-EVERY = [pytest.param(name, marks=() if name in QUICK else pytest.mark.slow) for name in SHAPES]
+AUTO_PROMOTING = replace(NEITHER, leadership_transfer=True, automatic_promotion=True)
+QUICK_SHAPES = ("stop-first", "static")
+ALL_SHAPES = [
+    pytest.param(name, marks=() if name in QUICK_SHAPES else pytest.mark.slow) for name in SHAPES
+]
 SWAP = {(4, 4, 3), (3, 3, 2)}
 """From the promotion of a new voter until it is locked."""
 RESTART = {(3, 2, 2), (3, 3, 2)}
 """From the release of an old voter until its successor is locked."""
 
 
-@pytest.mark.parametrize("shape", EVERY)
+@pytest.mark.parametrize("shape", ALL_SHAPES)
 def test_three_nodes_survive_a_failure_and_a_redeployment_or_rollback(shape):
-    Rolling(SHAPES[shape]).run(faults=1, changes=1)
+    RollingCheck(SHAPES[shape]).run(faults=1, changes=1)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("shape", SHAPES)
 def test_five_nodes_survive_two_failures(shape):
-    Rolling(SHAPES[shape], 5, most=4000).run(faults=2, changes=1)
+    RollingCheck(SHAPES[shape], 5, most=4000).run(faults=2, changes=1)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("shape", ["one-more", "stop-first"])
 @pytest.mark.parametrize(("size", "counts"), [(3, (4, 5)), (5, (3, 4))])
 def test_the_service_may_be_scaled_at_any_moment(shape, size, counts):
-    Rolling(SHAPES[shape], size, counts=counts).run(faults=0, changes=1)
+    RollingCheck(SHAPES[shape], size, counts=counts).run(faults=0, changes=1)
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("shape", ["one-more", *QUICK])
+@pytest.mark.parametrize("shape", ["one-more", *QUICK_SHAPES])
 def test_four_nodes_survive_a_failure_without_learners_or_leadership_transfer(shape):
-    Rolling(SHAPES[shape], 4, NEITHER).run(faults=1, changes=0)
+    RollingCheck(SHAPES[shape], 4, NEITHER).run(faults=1, changes=0)
 
 
 @pytest.mark.parametrize(
-    "shape", [pytest.param("one-more", marks=pytest.mark.slow), "each-stop-first", *QUICK]
+    "shape", [pytest.param("one-more", marks=pytest.mark.slow), "each-stop-first", *QUICK_SHAPES]
 )
 def test_auto_promoting_server_survives_a_failure_and_a_redeployment_or_rollback(shape):
-    Rolling(SHAPES[shape], 3, AUTOMATIC).run(faults=1, changes=1)
+    RollingCheck(SHAPES[shape], 3, AUTO_PROMOTING).run(faults=1, changes=1)
 
 
 @pytest.mark.slow
@@ -72,36 +74,36 @@ def test_quorum_is_unlocked_only_during_the_leaders_lock_swap_if_transfer_is_uns
     """Without leadership transfer, three nodes must release the leader one step before locking
     another voter. The check passes only if ``swaps_leaders_lock`` allows that gap. Five nodes have
     no gap."""
-    Rolling(SHAPES["one-more"], 3, dialect, swaps_leaders_lock=True).run(faults=1, changes=1)
-    Rolling(SHAPES["one-more"], 5, dialect).run(faults=1, changes=0)
-    with pytest.raises(Flaw, match="the locked voters are no quorum: release"):
-        Rolling(SHAPES["one-more"], 3, dialect).run(faults=0, changes=0)
+    RollingCheck(SHAPES["one-more"], 3, dialect, swaps_leaders_lock=True).run(faults=1, changes=1)
+    RollingCheck(SHAPES["one-more"], 5, dialect).run(faults=1, changes=0)
+    with pytest.raises(InvariantViolation, match="the locked voters are no quorum: release"):
+        RollingCheck(SHAPES["one-more"], 3, dialect).run(faults=0, changes=0)
 
 
 @pytest.mark.slow
 def test_auto_promoting_server_survives_two_of_five_failing_and_a_scale_out_from_three():
-    Rolling(Shape(100, 140), 5, AUTOMATIC, most=2000).run(faults=2, changes=1)
-    Rolling(SHAPES["one-more"], 3, AUTOMATIC, counts=(4,)).run(faults=0, changes=1)
+    RollingCheck(Shape(100, 140), 5, AUTO_PROMOTING, most=2000).run(faults=2, changes=1)
+    RollingCheck(SHAPES["one-more"], 3, AUTO_PROMOTING, counts=(4,)).run(faults=0, changes=1)
 
 
 def test_auto_promoting_server_loses_its_locked_quorum_at_the_ecs_default_of_100_200():
-    with pytest.raises(Flaw, match="the locked voters are no quorum"):
-        Rolling(SHAPES["double"], 3, AUTOMATIC).run(faults=0, changes=0)
+    with pytest.raises(InvariantViolation, match="the locked voters are no quorum"):
+        RollingCheck(SHAPES["double"], 3, AUTO_PROMOTING).run(faults=0, changes=0)
 
 
-@pytest.mark.parametrize("shape", EVERY)
+@pytest.mark.parametrize("shape", ALL_SHAPES)
 def test_only_documented_states_are_vulnerable_to_a_rollback_plus_a_crash(shape):
     """docs/reference/guarantees.md lists them. Each is: voters, healthy voters, locked healthy
     voters."""
     its = SHAPES[shape]
     expected = SWAP if not its.stops_first else RESTART if its.static else RESTART | {(2, 2, 2)}
-    assert fragile(Rolling(its).run(faults=0, changes=0)) == expected
+    assert find_fragile_states(RollingCheck(its).run(faults=0, changes=0)) == expected
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("shape", ["one-more", "stop-first", "static", "each-stop-first"])
 def test_five_nodes_are_never_vulnerable_to_a_rollback_plus_a_crash(shape):
-    assert fragile(Rolling(SHAPES[shape], 5).run(faults=0, changes=0)) == set()
+    assert find_fragile_states(RollingCheck(SHAPES[shape], 5).run(faults=0, changes=0)) == set()
 
 
 def ignores_the_gate(facts, services, gate, *, managed):
@@ -121,12 +123,12 @@ def takes_all_for_healthy(facts, services, gate, *, managed):
     ],
 )
 def test_model_check_finds_a_planted_bug(shape, decide, flaw):
-    with pytest.raises(Flaw, match=flaw):
-        Rolling(SHAPES[shape], decide=decide).run(faults=1, changes=0)
+    with pytest.raises(InvariantViolation, match=flaw):
+        RollingCheck(SHAPES[shape], decide=decide).run(faults=1, changes=0)
 
 
 def test_model_check_finds_an_unsafe_promotion_while_a_voter_is_frozen(monkeypatch):
     """The planted bug skips the guard's precautions before a promotion."""
     monkeypatch.setattr(membership, "_plan_before_promotion", lambda *_: None)
-    with pytest.raises(Flaw, match="the locked voters are no quorum: promote"):
-        Rolling(SHAPES["one-more"]).run(faults=1, changes=0)
+    with pytest.raises(InvariantViolation, match="the locked voters are no quorum: promote"):
+        RollingCheck(SHAPES["one-more"]).run(faults=1, changes=0)

@@ -25,9 +25,9 @@ from quorumshift.domain.handover.steps import Goal, Plan, RefusedSteps, Step, St
 BLUE, GREEN, NONE = "blue", "green", "none"
 OUTSIDE, LEARNER, VOTER = 0, 1, 2
 FREE, SHORT, LOCKED = 0, 1, 2
-STANDINGS = (RaftRole.NON_MEMBER, RaftRole.LEARNER, RaftRole.VOTER)
+RAFT_ROLES = (RaftRole.NON_MEMBER, RaftRole.LEARNER, RaftRole.VOTER)
 TERM, LAST = 7, 1000
-BITS = {kind: 1 << number for number, kind in enumerate(StepKind)}
+STEP_BITS = {kind: 1 << number for number, kind in enumerate(StepKind)}
 NOW, SOON, LATER = 1000.0, 1060.0, 9000.0
 
 
@@ -87,7 +87,7 @@ class World(NamedTuple):
     """Whether a stuck reverse handover has switched to the relaxed last-resort policy."""
 
 
-class Flaw(Exception):
+class InvariantViolation(Exception):
     """Raised with the invariant that was violated, and the state in which that happened."""
 
 
@@ -131,36 +131,36 @@ class Rules:
 Planner = Callable[[ClusterObservation, Goal, Capabilities, Policy, RefusedSteps], Plan]
 
 
-def majority(nodes: Nodes) -> int:
+def quorum_size(nodes: Nodes) -> int:
     """How many voters must agree, dead ones included."""
     return sum(node.role == VOTER for node in nodes) // 2 + 1
 
 
-def spare(nodes: Nodes) -> int:
+def compute_tolerance(nodes: Nodes) -> int:
     """How many more voters may fail."""
-    return sum(node.votes for node in nodes) - majority(nodes)
+    return sum(node.votes for node in nodes) - quorum_size(nodes)
 
 
-def fit(nodes: Nodes) -> int:
+def count_healthy_voters(nodes: Nodes) -> int:
     return sum(node.votes for node in nodes)
 
 
 def survives_stop(nodes: Nodes, colour: str) -> bool:
     """Whether a quorum is left when every unlocked task of one colour ends."""
     left = sum(node.votes and not (node.colour == colour and not node.lock) for node in nodes)
-    return left >= majority(nodes)
+    return left >= quorum_size(nodes)
 
 
-def locked_votes(nodes: Nodes) -> int:
+def count_locked_voters(nodes: Nodes) -> int:
     """Count the voters that are both healthy and locked."""
     return sum(node.votes and node.lock != FREE for node in nodes)
 
 
-def locks(nodes: Nodes) -> int:
+def count_locks(nodes: Nodes) -> int:
     return sum(node.lock != FREE for node in nodes)
 
 
-def tidy(nodes: Iterable[N]) -> Nodes:
+def normalize_nodes(nodes: Iterable[N]) -> Nodes:
     """Sort the nodes, and drop non-members whose tasks have stopped."""
     left = (n for n in nodes if n.colour != NONE or n.role != OUTSIDE)
     return tuple(sorted(n._replace(fully_capable=True) if n.colour == NONE else n for n in left))
@@ -176,7 +176,7 @@ def observe(nodes: Nodes, desired: int) -> ClusterObservation:
             Node(
                 address=str(position),
                 colour=Colour(node.colour),
-                role=STANDINGS[node.role],
+                role=RAFT_ROLES[node.role],
                 task=None if node.colour == NONE else f"task/{position}",
                 ready=node.alive or node.taken,
                 locked_until=(None, SOON, LATER)[node.lock],
@@ -203,7 +203,7 @@ def _build_status(node: N, position: int, leader: str | None) -> MemberStatus:
     )
 
 
-def apply(nodes: Nodes, step: Step, dialect: Capabilities = ETCD) -> Nodes:
+def apply_step(nodes: Nodes, step: Step, dialect: Capabilities = ETCD) -> Nodes:
     """Return the nodes after a step. Raise ``InvariantViolation`` if it's invalid or harmful."""
     if step.kind in (StepKind.LOCK, StepKind.RELEASE):
         lock = LOCKED if step.kind is StepKind.LOCK else FREE
@@ -219,14 +219,14 @@ def apply(nodes: Nodes, step: Step, dialect: Capabilities = ETCD) -> Nodes:
             *nodes[position + 1 :],
         )
     if step.kind is StepKind.TRANSFER and not dialect.leadership_transfer:
-        raise Flaw("a transfer was asked of a Raft that has none")
-    return _change(nodes, step, LEARNER if dialect.learners_at_a_time else VOTER)
+        raise InvariantViolation("a transfer was asked of a Raft that has none")
+    return _apply_raft_step(nodes, step, LEARNER if dialect.learners_at_a_time else VOTER)
 
 
-def _change(nodes: Nodes, step: Step, admitted_as: int) -> Nodes:
+def _apply_raft_step(nodes: Nodes, step: Step, admitted_as: int) -> Nodes:
     stopping_voters = sum(n.role == VOTER and n.colour == NONE and n.alive for n in nodes)
-    if spare(nodes) + stopping_voters < 0 or not any(node.leads for node in nodes):
-        raise Flaw("a change was asked of a cluster without leader or quorum")
+    if compute_tolerance(nodes) + stopping_voters < 0 or not any(node.leads for node in nodes):
+        raise InvariantViolation("a change was asked of a cluster without leader or quorum")
     changed = list(nodes)
     (leader,) = (node for node in nodes if node.leads)
     position = int(step.address)
@@ -236,43 +236,43 @@ def _change(nodes: Nodes, step: Step, admitted_as: int) -> Nodes:
             changed[position] = node._replace(role=admitted_as, caught=False)
     elif step.kind is StepKind.PROMOTE:
         if node.role == LEARNER and not (node.caught and node.alive and not node.cut):
-            raise Flaw("a learner was promoted that lags or is dead")
+            raise InvariantViolation("a learner was promoted that lags or is dead")
         changed[position] = node._replace(role=VOTER)
     elif step.kind is StepKind.TRANSFER:
         if not (node.votes and node.caught):
-            raise Flaw("leadership was moved to a node that cannot lead")
+            raise InvariantViolation("leadership was moved to a node that cannot lead")
         if not leader.fully_capable and not node.fully_capable:
-            raise Flaw("leadership was moved between nodes that are limited")
+            raise InvariantViolation("leadership was moved between nodes that are limited")
         changed = [n._replace(leads=position == other) for other, n in enumerate(nodes)]
     elif step.kind is StepKind.REMOVE:
         if node.leads:
-            raise Flaw("the leader was removed")
+            raise InvariantViolation("the leader was removed")
         if not leader.fully_capable:
-            raise Flaw("a removal was asked of a leader that is limited")
+            raise InvariantViolation("a removal was asked of a leader that is limited")
         alive = node.alive or node.taken
         changed[position] = node._replace(role=OUTSIDE, caught=True, alive=alive, taken=False)
     else:
-        raise Flaw(f"{step.kind} is not part of this world")
+        raise InvariantViolation(f"{step.kind} is not part of this world")
     joined = step.kind is StepKind.ADMIT and admitted_as == VOTER
     if joined or step.kind in (StepKind.PROMOTE, StepKind.REMOVE):
         changed = [n._replace(refused=0) for n in changed]
     return tuple(changed)
 
 
-def refusals(nodes: Nodes) -> RefusedSteps:
+def list_refused_steps(nodes: Nodes) -> RefusedSteps:
     """Return the refused steps in the form that the planner takes."""
     return frozenset(
         (kind, str(position))
         for position, node in enumerate(nodes)
         if node.refused
-        for kind, bit in BITS.items()
+        for kind, bit in STEP_BITS.items()
         if node.refused & bit
     )
 
 
-def refuse(nodes: Nodes, step: Step, *, denied: bool = False) -> Nodes:
+def record_refusal(nodes: Nodes, step: Step, *, denied: bool = False) -> Nodes:
     """Return the nodes after this step was refused, permanently if ``denied`` is set."""
-    position, bit = int(step.address), BITS[step.kind]
+    position, bit = int(step.address), STEP_BITS[step.kind]
     node = nodes[position]._replace(refused=nodes[position].refused | bit)
     if denied:
         node = node._replace(denied=node.denied | bit)
@@ -281,20 +281,22 @@ def refuse(nodes: Nodes, step: Step, *, denied: bool = False) -> Nodes:
 
 def was_refused(nodes: Nodes, step: Step | None) -> bool:
     """Whether this step was refused since the voters last changed."""
-    return step is not None and bool(nodes[int(step.address)].refused & BITS[step.kind])
+    return step is not None and bool(nodes[int(step.address)].refused & STEP_BITS[step.kind])
 
 
 def is_denied(nodes: Nodes, step: Step) -> bool:
     """Whether this step is permanently refused on any of its nodes."""
     tasks = [int(task.removeprefix("task/")) for task in step.tasks]
-    return any(nodes[position].denied & BITS[step.kind] for position in (int(step.address), *tasks))
+    return any(
+        nodes[position].denied & STEP_BITS[step.kind] for position in (int(step.address), *tasks)
+    )
 
 
-def lockable(nodes: Nodes, desired: int) -> int:
+def count_lockable_voters(nodes: Nodes, desired: int) -> int:
     """Count the healthy voters that ECS lets us lock. After refusing one lock, ECS grants no more.
     An unhealthy green voter keeps its slot."""
-    if any(node.refused & BITS[StepKind.LOCK] for node in nodes):
-        return locked_votes(nodes)
+    if any(node.refused & STEP_BITS[StepKind.LOCK] for node in nodes):
+        return count_locked_voters(nodes)
     kept = sum(
         n.colour == GREEN and n.role == VOTER and n.lock != FREE and not n.votes for n in nodes
     )

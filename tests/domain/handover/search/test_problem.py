@@ -99,7 +99,7 @@ def test_learner_count_drops_as_a_group_of_three_learners_is_promoted() -> None:
 B1_AND_G1_VOTE = [Counts(voters=1, locked=1, others=0), Counts(voters=1, locked=1, others=1)]
 
 
-def columns() -> tuple[int, int]:
+def parse_documented_states() -> tuple[int, int]:
     """Return the packed states before and after the promotion in ``Layout``'s docstring table."""
     rows = re.findall(r"^ *(\d+)-(\d+) .* (\d+) +(\d+)$", Layout.__doc__ or "", re.MULTILINE)
     bits = [bit for first, last, *_ in rows for bit in range(int(first), int(last) + 1)]
@@ -109,12 +109,12 @@ def columns() -> tuple[int, int]:
 
 
 def test_packed_state_matches_the_layout_docstring() -> None:
-    before, _ = columns()
+    before, _ = parse_documented_states()
     assert Space(PROBLEM).pack(B1_AND_G1_VOTE) == before
     assert f"= {before}." in (Layout.__doc__ or "")
 
 
 def test_packed_state_after_a_promotion_matches_the_layout_docstring() -> None:
-    before, after = columns()
+    before, after = parse_documented_states()
     reached = {operation: state for operation, state, _ in Space(PROBLEM).list_edges(before, 0)}
     assert reached[Operation(Move.PROMOTE, 1, locked=True)] == after

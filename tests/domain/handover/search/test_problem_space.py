@@ -25,13 +25,13 @@ NODES = ("b1", "b2", "b3", "g1", "g2", "g3", "n1")
 COLOURS = {"b": Colour.BLUE, "g": Colour.GREEN, "n": Colour.NONE}
 
 
-def names(text: str) -> frozenset[str]:
+def parse_addresses(text: str) -> frozenset[str]:
     return frozenset(text.split())
 
 
 FORWARD = Puzzle(
     nodes=frozenset(NODES),
-    goal=names("g1 g2 g3"),
+    goal=parse_addresses("g1 g2 g3"),
     fit=frozenset(NODES) - {"n1"},
     learners=frozenset(),
     fully_capable=frozenset(NODES),
@@ -39,10 +39,10 @@ FORWARD = Puzzle(
     tolerance=1,
     minimum=3,
 )
-BACK = replace(FORWARD, goal=names("b1 b2 b3"), ending=True)
+REVERSE = replace(FORWARD, goal=parse_addresses("b1 b2 b3"), ending=True)
 
 
-def space_of(puzzle: Puzzle, cover: LockCover = LockCover.QUORUM) -> Space:
+def build_space(puzzle: Puzzle, cover: LockCover = LockCover.QUORUM) -> Space:
     """Build the product's search space for this puzzle, with one group per node."""
     groups = tuple(
         replace(
@@ -72,7 +72,7 @@ def space_of(puzzle: Puzzle, cover: LockCover = LockCover.QUORUM) -> Space:
     )
 
 
-def packed(space: Space, state: State, nodes: Sequence[str] = NODES) -> int:
+def pack_state(space: Space, state: State, nodes: Sequence[str] = NODES) -> int:
     voters, locked, leader = state
     counts = [
         Counts(address in voters, address in locked & voters, address in locked - voters)
@@ -81,10 +81,12 @@ def packed(space: Space, state: State, nodes: Sequence[str] = NODES) -> int:
     return space.pack(counts) + (nodes.index(leader) << space.leader_at)
 
 
-def states(voters: str) -> list[State]:
+def list_states(voters: str) -> list[State]:
     """List every state with these voters and two to four locked tasks. The first voter leads."""
     locks = (locked for size in (2, 3, 4) for locked in combinations(NODES[:-1], size))
-    return [State(names(voters), frozenset(locked), voters.split()[0]) for locked in locks]
+    return [
+        State(parse_addresses(voters), frozenset(locked), voters.split()[0]) for locked in locks
+    ]
 
 
 @pytest.mark.parametrize(
@@ -96,29 +98,29 @@ def states(voters: str) -> list[State]:
         (replace(FORWARD, weakest=1), "b1 b2 g1 g2 g3"),
         (replace(FORWARD, fit=FORWARD.fit - {"g1", "b3"}, tolerance=0), "b1 b2 b3 g1 g2"),
         (replace(FORWARD, fit=FORWARD.fit - {"g1"}, tolerance=0), "b1 b2 b3"),
-        (BACK, "g1 g2 b1 b2"),
-        (BACK, "g1 g2 b1 b2 b3"),
-        (replace(BACK, tolerance=0), "g1 g2 b1"),
+        (REVERSE, "g1 g2 b1 b2"),
+        (REVERSE, "g1 g2 b1 b2 b3"),
+        (replace(REVERSE, tolerance=0), "g1 g2 b1"),
     ],
 )
 def test_search_and_brute_force_allow_the_same_operations_at_the_same_cost(
     puzzle: Puzzle, voters: str
 ) -> None:
-    compare(puzzle, states(voters))
+    assert_same_edges(puzzle, list_states(voters))
 
 
-def compare(puzzle: Puzzle, starts: list[State]) -> None:
+def assert_same_edges(puzzle: Puzzle, starts: list[State]) -> None:
     """Assert that both solvers offer the same operations and costs from each state.
 
     The one exception is that the search never releases a goal node while a slot is free. Each cost
     component takes one byte, so that no sum of lesser components outweighs it.
     """
-    space, nodes = space_of(puzzle), sorted(puzzle.nodes)
+    space, nodes = build_space(puzzle), sorted(puzzle.nodes)
     for state in starts:
         kept = state.locked & puzzle.goal if len(state.locked) < puzzle.budget else frozenset()
-        edges = space.list_edges(packed(space, state, nodes), puzzle.weakest)
+        edges = space.list_edges(pack_state(space, state, nodes), puzzle.weakest)
         assert {after: price for _, after, price in edges} == {
-            packed(space, after, nodes): int.from_bytes(puzzle.price(state, after))
+            pack_state(space, after, nodes): int.from_bytes(puzzle.price(state, after))
             for after in puzzle.moves(state)
             if kept <= after.locked
         }, state
@@ -129,20 +131,20 @@ def test_costs_match_brute_force_above_the_highest_distinguished_tolerance() -> 
     nodes = frozenset(f"{colour}{at}" for colour in "bg" for at in range(1, 10))
     goal = frozenset(at for at in nodes if at[0] == "g")
     puzzle = replace(FORWARD, nodes=nodes, goal=goal, fit=nodes, fully_capable=nodes, budget=18)
-    compare(puzzle, [State(nodes, nodes, "b1")])
+    assert_same_edges(puzzle, [State(nodes, nodes, "b1")])
 
 
 @pytest.mark.parametrize("voters", ["b1 b2 b3", "b1 g1 g2 g3", "b1 b2 b3 g1 g2 g3 n1"])
 def test_either_cover_shortfall_is_the_votes_missing_if_a_colours_unlocked_tasks_stop(
     voters: str,
 ) -> None:
-    space = space_of(BACK, LockCover.EITHER)
-    for state in states(voters):
-        fit = state.voters & BACK.fit
+    space = build_space(REVERSE, LockCover.EITHER)
+    for state in list_states(voters):
+        fit = state.voters & REVERSE.fit
         left = min(sum(at in state.locked or at[0] != ends for at in fit) for ends in "bg")
-        assert space.measure_shortfall(packed(space, state)) == max(0, BACK.need(state) - left), (
-            state
-        )
+        assert space.measure_shortfall(pack_state(space, state)) == max(
+            0, REVERSE.need(state) - left
+        ), state
 
 
 @pytest.mark.parametrize(
@@ -152,7 +154,9 @@ def test_either_cover_shortfall_is_the_votes_missing_if_a_colours_unlocked_tasks
 def test_remaining_cost_with_the_goal_voting_counts_only_missing_locks_on_healthy_voters(
     budget: int, locked: str, missing: int
 ) -> None:
-    space = space_of(replace(FORWARD, budget=budget, fit=FORWARD.fit - {"g3"}, locks_green=False))
-    state = packed(space, State(FORWARD.goal, names(locked), "g1"))
+    space = build_space(
+        replace(FORWARD, budget=budget, fit=FORWARD.fit - {"g3"}, locks_green=False)
+    )
+    state = pack_state(space, State(FORWARD.goal, parse_addresses(locked), "g1"))
     assert space.is_goal(state) is (missing == 0)
     assert space.estimate_remaining_cost(state, 0) == missing * (OPERATION + UNLOCKED_QUORUM)

@@ -18,13 +18,13 @@ from quorumshift.servers.snaketron.postgres import Credentials
 from quorumshift.servers.snaketron.registry import PostgresRegistry
 from quorumshift_rehearsal.database.authority import ca_file
 from quorumshift_rehearsal.database.server import Database
-from tests.servers.etcd import strangers
+from tests.servers.etcd import fake_servers
 
 REGION = "us-east-1"
 PORT = 50051
 
 
-class Table:
+class ServersTable:
     """A superuser's connection to the ``servers`` table. ``credentials`` belong to the table's
     owner."""
 
@@ -79,7 +79,7 @@ def connect(credentials: Credentials) -> pg8000.native.Connection:
     )
 
 
-class Secret:
+class FakeSecret:
     """Returns the next credentials on each read, and then keeps returning the last ones."""
 
     def __init__(self, *readings: Credentials) -> None:
@@ -91,8 +91,8 @@ class Secret:
         return self._readings[min(self.reads, len(self._readings)) - 1]
 
 
-def registry(
-    secret: Credentials | Secret,
+def build_registry(
+    secret: Credentials | FakeSecret,
     *,
     region: str = REGION,
     tls: str = "verify-full",
@@ -102,13 +102,13 @@ def registry(
 ) -> PostgresRegistry:
     """Return the registry under test. ``overrides`` replaces fields of the credentials."""
     if isinstance(secret, Credentials):
-        secret = Secret(replace(secret, **overrides))
+        secret = FakeSecret(replace(secret, **overrides))
     return PostgresRegistry(
         secret, region=region, port=PORT, tls=tls, ca_file=ca or ca_file(), timeout=timeout
     )
 
 
-def forwarding(database: Credentials) -> Callable[[socket.socket], None]:
+def forward_to(database: Credentials) -> Callable[[socket.socket], None]:
     """Return a connection handler that proxies all traffic to the database."""
 
     def pump(source: socket.socket, destination: socket.socket) -> None:
@@ -128,7 +128,7 @@ def forwarding(database: Credentials) -> Callable[[socket.socket], None]:
     return talk
 
 
-def saying(*parts: bytes) -> Callable[[socket.socket], None]:
+def respond_in_turn(*parts: bytes) -> Callable[[socket.socket], None]:
     """Return a connection handler that responds to each client message with the next of ``parts``,
     and then stays silent."""
 
@@ -143,20 +143,20 @@ def saying(*parts: bytes) -> Callable[[socket.socket], None]:
     return talk
 
 
-def message(kind: bytes, body: bytes) -> bytes:
+def build_postgres_message(kind: bytes, body: bytes) -> bytes:
     return kind + struct.pack("!i", 4 + len(body)) + body
 
 
-def refusal(code: str, text: str) -> bytes:
+def build_error_response(code: str, text: str) -> bytes:
     """Return a fatal ErrorResponse with this SQLSTATE code."""
-    return message(b"E", f"SFATAL\0VFATAL\0C{code}\0M{text}\0\0".encode())
+    return build_postgres_message(b"E", f"SFATAL\0VFATAL\0C{code}\0M{text}\0\0".encode())
 
 
 @contextlib.contextmanager
-def instead(
+def run_fake_database(
     address: str, talk: Callable[[socket.socket], None], credentials: Credentials
 ) -> Iterator[Credentials]:
     """Handle connections to ``address`` with ``talk``, and yield a copy of the credentials that
     points there."""
-    with strangers.listening(address, talk):
-        yield replace(credentials, host=address, port=strangers.PORT)
+    with fake_servers.run_fake_server(address, talk):
+        yield replace(credentials, host=address, port=fake_servers.PORT)

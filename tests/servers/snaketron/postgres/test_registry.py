@@ -26,12 +26,12 @@ from quorumshift_rehearsal.database.server import Database
 from tests.servers.snaketron.postgres.bench import (
     PORT,
     REGION,
-    Secret,
-    Table,
+    FakeSecret,
+    ServersTable,
+    build_registry,
     connect,
-    forwarding,
-    instead,
-    registry,
+    forward_to,
+    run_fake_database,
 )
 
 pytestmark = pytest.mark.extended
@@ -48,7 +48,7 @@ def world(tmp_path_factory: pytest.TempPathFactory) -> Iterator[World]:
 
 def stop_the_clock(database: Database) -> None:
     """Freeze ``now()`` for all later sessions, so that heartbeats don't age during a test."""
-    with contextlib.closing(Table(database)) as table:
+    with contextlib.closing(ServersTable(database)) as table:
         ((now,),) = table.run("SELECT now()::text")
         body = f"SELECT '{now}'::timestamptz"
         table.run(f"CREATE FUNCTION public.now() RETURNS timestamptz LANGUAGE sql AS $${body}$$")
@@ -67,9 +67,9 @@ def database(world: World) -> Iterator[Database]:
 
 
 @pytest.fixture
-def table(database: Database) -> Iterator[Table]:
+def table(database: Database) -> Iterator[ServersTable]:
     """An empty ``servers`` table."""
-    table = Table(database)
+    table = ServersTable(database)
     table.run("TRUNCATE servers RESTART IDENTITY")
     yield table
     table.close()
@@ -82,7 +82,9 @@ def elsewhere(world: World) -> str:
 
 
 @pytest.mark.seam("postgres")
-def test_registry_skips_stale_offline_addressless_and_other_region_rows(table: Table) -> None:
+def test_registry_skips_stale_offline_addressless_and_other_region_rows(
+    table: ServersTable,
+) -> None:
     young = table.add("10.0.0.1", age=29)
     table.add("10.0.0.2", age=31)
     table.add("10.0.0.3", age=None)
@@ -91,7 +93,7 @@ def test_registry_skips_stale_offline_addressless_and_other_region_rows(table: T
     table.add("10.0.0.6", status="offline")
     draining = table.add("10.0.0.7", status="draining")
     quiet = table.add("10.0.0.8", status=None)
-    assert registry(table.credentials).servers() == RegisteredServers(
+    assert build_registry(table.credentials).servers() == RegisteredServers(
         (
             Server(young, "10.0.0.1", "active"),
             Server(draining, "10.0.0.7", "draining"),
@@ -101,7 +103,7 @@ def test_registry_skips_stale_offline_addressless_and_other_region_rows(table: T
 
 
 @contextlib.contextmanager
-def altered(table: Table, *columns: str) -> Iterator[None]:
+def alter_columns(table: ServersTable, *columns: str) -> Iterator[None]:
     """Apply these ``ALTER COLUMN`` clauses. On exit, empty the table and restore the original
     types."""
     table.run("CREATE TABLE kept (LIKE servers INCLUDING ALL)")
@@ -123,7 +125,7 @@ def altered(table: Table, *columns: str) -> Iterator[None]:
 @pytest.mark.parametrize("zone", ["UTC", "Europe/Berlin", "America/Los_Angeles"])
 @pytest.mark.parametrize("columns", ["none", "inet", "zone", "both"])
 def test_inet_and_timestamptz_columns_give_the_same_servers_in_any_time_zone(
-    table: Table, columns: str, zone: str
+    table: ServersTable, columns: str, zone: str
 ) -> None:
     changes = {
         "inet": "ip_address TYPE inet USING ip_address::inet",
@@ -137,8 +139,8 @@ def test_inet_and_timestamptz_columns_give_the_same_servers_in_any_time_zone(
     user = table.credentials.username
     table.run(f"ALTER ROLE {user} SET timezone = '{zone}'")
     try:
-        with altered(table, *asked):
-            found = registry(table.credentials).servers()
+        with alter_columns(table, *asked):
+            found = build_registry(table.credentials).servers()
     finally:
         table.run(f"ALTER ROLE {user} RESET timezone")
     assert found == RegisteredServers(
@@ -146,34 +148,34 @@ def test_inet_and_timestamptz_columns_give_the_same_servers_in_any_time_zone(
     )
 
 
-def test_heartbeat_column_of_type_date_is_rejected(table: Table) -> None:
+def test_heartbeat_column_of_type_date_is_rejected(table: ServersTable) -> None:
     table.add("10.0.0.1", age=3600)
     with (
-        altered(table, "last_heartbeat TYPE date"),
+        alter_columns(table, "last_heartbeat TYPE date"),
         pytest.raises(MissingResource, match="last_heartbeat column has type date"),
     ):
-        registry(table.credentials).servers()
+        build_registry(table.credentials).servers()
 
 
-def test_cidr_range_is_reported_as_an_invalid_ip_address(table: Table) -> None:
+def test_cidr_range_is_reported_as_an_invalid_ip_address(table: ServersTable) -> None:
     table.add("10.0.0.0/24")
-    with altered(table, "ip_address TYPE inet USING ip_address::inet"):
-        (said,) = registry(table.credentials).servers().unknown
+    with alter_columns(table, "ip_address TYPE inet USING ip_address::inet"):
+        (said,) = build_registry(table.credentials).servers().unknown
     assert "has an invalid ip_address '10.0.0.0/24'" in said
 
 
-def test_empty_table_lists_no_servers(table: Table) -> None:
-    assert registry(table.credentials).servers() == RegisteredServers(())
+def test_empty_table_lists_no_servers(table: ServersTable) -> None:
+    assert build_registry(table.credentials).servers() == RegisteredServers(())
 
 
-def test_invalid_and_duplicate_rows_are_reported_and_skipped(table: Table) -> None:
+def test_invalid_and_duplicate_rows_are_reported_and_skipped(table: ServersTable) -> None:
     table.add("10.0.0")
     table.add("10.0.0.2", grpc_address="10.0.0.3:50051")
     table.add("10.0.0.4", grpc_port=50061)
     old, new = table.add("10.0.0.5"), table.add("10.0.0.5")
     table.add("10.0.0.6", age=31)
     again = table.add("10.0.0.6", grpc_address="10.0.0.6:50051")
-    found = registry(table.credentials).servers()
+    found = build_registry(table.credentials).servers()
     assert {server.raft_id for server in found.servers} == {new, again}
     assert [said.split(" in the")[0].split(" as alive")[0] for said in found.unknown] == [
         "server 1",
@@ -185,44 +187,44 @@ def test_invalid_and_duplicate_rows_are_reported_and_skipped(table: Table) -> No
 
 @pytest.mark.parametrize("off", [-7200.0, 7200.0])
 def test_client_clock_skew_does_not_affect_which_servers_are_listed(
-    table: Table, monkeypatch: pytest.MonkeyPatch, off: float
+    table: ServersTable, monkeypatch: pytest.MonkeyPatch, off: float
 ) -> None:
     now = time.time
     table.add("10.0.0.1", age=29)
     table.add("10.0.0.2", age=31)
     monkeypatch.setattr(time, "time", lambda: now() + off)
-    (server,) = registry(table.credentials).servers().servers
+    (server,) = build_registry(table.credentials).servers().servers
     assert server.address == "10.0.0.1"
 
 
 @pytest.mark.parametrize("zone", ["Asia/Tokyo", "America/Los_Angeles"])
 def test_the_sessions_time_zone_does_not_affect_which_servers_are_listed(
-    table: Table, zone: str
+    table: ServersTable, zone: str
 ) -> None:
     table.add("10.0.0.1", age=29)
     table.add("10.0.0.2", age=31)
     table.run(f"ALTER ROLE snaketron SET timezone = '{zone}'")
     try:
-        (server,) = registry(table.credentials).servers().servers
+        (server,) = build_registry(table.credentials).servers().servers
     finally:
         table.run("ALTER ROLE snaketron RESET timezone")
     assert server.address == "10.0.0.1"
 
 
 def test_region_filter_is_safe_from_sql_injection_and_an_empty_region_matches_all(
-    table: Table,
+    table: ServersTable,
 ) -> None:
     for number, region in enumerate(("us-east-1", "x' OR 'a'='a", "'; DROP TABLE servers; --"), 1):
         table.add(f"10.0.0.{number}", region=region)
     for number, region in enumerate(("us-east-1", "x' OR 'a'='a", "'; DROP TABLE servers; --"), 1):
-        (server,) = registry(table.credentials, region=region).servers().servers
+        (server,) = build_registry(table.credentials, region=region).servers().servers
         assert server.address == f"10.0.0.{number}"
-    assert registry(table.credentials, region="' OR ''='").servers() == RegisteredServers(())
-    assert len(registry(table.credentials, region="").servers().servers) == 3
+    assert build_registry(table.credentials, region="' OR ''='").servers() == RegisteredServers(())
+    assert len(build_registry(table.credentials, region="").servers().servers) == 3
 
 
 @contextlib.contextmanager
-def view_instead(table: Table, status: str) -> Iterator[None]:
+def replace_table_with_view(table: ServersTable, status: str) -> Iterator[None]:
     """Temporarily replace ``servers`` with a one-row view. ``status`` is an SQL expression that's
     evaluated in the reader's session."""
     table.run("ALTER TABLE servers RENAME TO servers_kept")
@@ -239,10 +241,10 @@ def view_instead(table: Table, status: str) -> Iterator[None]:
         table.run("ALTER TABLE servers_kept RENAME TO servers")
 
 
-def test_session_sets_its_application_name_and_is_read_only(table: Table) -> None:
+def test_session_sets_its_application_name_and_is_read_only(table: ServersTable) -> None:
     said = "current_setting('application_name') || ' ' || current_setting('transaction_read_only')"
-    with view_instead(table, said):
-        (server,) = registry(table.credentials).servers().servers
+    with replace_table_with_view(table, said):
+        (server,) = build_registry(table.credentials).servers().servers
     assert server.status == "quorumshift on"
 
     table.run("CREATE TABLE wrote (what text)")
@@ -252,29 +254,31 @@ def test_session_sets_its_application_name_and_is_read_only(table: Table) -> Non
     )
     try:
         with (
-            view_instead(table, "write()"),
+            replace_table_with_view(table, "write()"),
             pytest.raises(MissingResource, match=r"read-only transaction.*a read-only view"),
         ):
-            registry(table.credentials).servers()
+            build_registry(table.credentials).servers()
         assert table.run("SELECT * FROM wrote") == []
     finally:
         table.run("DROP FUNCTION write")
         table.run("DROP TABLE wrote")
 
 
-def test_a_rotated_password_is_read_again_once(table: Table) -> None:
+def test_a_rotated_password_is_read_again_once(table: ServersTable) -> None:
     table.add("10.0.0.1")
-    secret = Secret(replace(table.credentials, password="of yesterday"), table.credentials)
-    assert len(registry(secret).servers().servers) == 1
+    secret = FakeSecret(replace(table.credentials, password="of yesterday"), table.credentials)
+    assert len(build_registry(secret).servers().servers) == 1
     assert secret.reads == 2
 
 
 @pytest.mark.parametrize("later", ["of yesterday", "of tomorrow"])
-def test_rejected_password_is_reported_without_being_revealed(table: Table, later: str) -> None:
+def test_rejected_password_is_reported_without_being_revealed(
+    table: ServersTable, later: str
+) -> None:
     wrong = replace(table.credentials, password="of yesterday")
-    secret = Secret(wrong, replace(wrong, password=later))
+    secret = FakeSecret(wrong, replace(wrong, password=later))
     with pytest.raises(MissingResource, match="rejected the username and password") as caught:
-        registry(secret).servers()
+        build_registry(secret).servers()
     assert secret.reads == 2
     told = "".join(traceback.format_exception(caught.value))
     assert f"{table.credentials.host}:5432" in told
@@ -309,33 +313,33 @@ def test_rejected_password_is_reported_without_being_revealed(table: Table, late
     ],
 )
 def test_schema_and_permission_errors_are_permanent_and_suggest_a_fix(
-    table: Table, broken: str, mended: str, said: str
+    table: ServersTable, broken: str, mended: str, said: str
 ) -> None:
     table.run(broken)
     try:
         with pytest.raises(MissingResource, match=said):
-            registry(table.credentials).servers()
+            build_registry(table.credentials).servers()
     finally:
         table.run(mended)
-    assert registry(table.credentials).servers() == RegisteredServers(())
+    assert build_registry(table.credentials).servers() == RegisteredServers(())
 
 
-def test_missing_database_error_suggests_fixing_dbname(table: Table) -> None:
+def test_missing_database_error_suggests_fixing_dbname(table: ServersTable) -> None:
     with pytest.raises(MissingResource, match=r'"other" does not exist, 3D000\); fix dbname'):
-        registry(table.credentials, dbname="other").servers()
+        build_registry(table.credentials, dbname="other").servers()
 
 
-def test_too_many_connections_is_a_transient_error(table: Table) -> None:
+def test_too_many_connections_is_a_transient_error(table: ServersTable) -> None:
     table.run("ALTER ROLE snaketron CONNECTION LIMIT 0")
     try:
         with pytest.raises(Transient, match="too many connections"):
-            registry(table.credentials).servers()
+            build_registry(table.credentials).servers()
     finally:
         table.run("ALTER ROLE snaketron CONNECTION LIMIT -1")
 
 
 def test_a_slow_statement_is_ended_by_the_server(
-    table: Table, monkeypatch: pytest.MonkeyPatch
+    table: ServersTable, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The statement timeout is cut to a hundredth, so that it expires long before the client's
     deadline."""
@@ -346,17 +350,17 @@ def test_a_slow_statement_is_ended_by_the_server(
     table.run("BEGIN; LOCK servers")
     try:
         with pytest.raises(Transient, match="statement timeout, 57014"):
-            registry(table.credentials).servers()
+            build_registry(table.credentials).servers()
     finally:
         table.run("ROLLBACK")
 
 
-def test_connections_are_closed_after_successful_and_failed_queries(table: Table) -> None:
-    asked = registry(table.credentials)
+def test_connections_are_closed_after_successful_and_failed_queries(table: ServersTable) -> None:
+    asked = build_registry(table.credentials)
     for _ in range(3):
         asked.servers()
     with pytest.raises(MissingResource):
-        registry(table.credentials, dbname="other").servers()
+        build_registry(table.credentials, dbname="other").servers()
     query = "SELECT count(*) FROM pg_stat_activity WHERE application_name = 'quorumshift'"
     deadline = time.monotonic() + 60
     while table.run(query) != [[0]]:
@@ -364,26 +368,26 @@ def test_connections_are_closed_after_successful_and_failed_queries(table: Table
         time.sleep(0.01)
 
 
-def test_a_certificate_of_another_address_is_refused(table: Table, elsewhere: str) -> None:
+def test_a_certificate_of_another_address_is_refused(table: ServersTable, elsewhere: str) -> None:
     with (
-        instead(elsewhere, forwarding(table.credentials), table.credentials) as there,
+        run_fake_database(elsewhere, forward_to(table.credentials), table.credentials) as there,
         pytest.raises(MissingResource, match=f"IP address mismatch.*'{elsewhere}'.*host in the"),
     ):
-        registry(there).servers()
+        build_registry(there).servers()
 
 
 def test_certificate_from_an_untrusted_ca_is_rejected(
-    table: Table, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    table: ServersTable, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """With an empty cache directory, ``ca_file()`` creates a new CA."""
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path))
     with pytest.raises(MissingResource, match=r"untrusted.*database\.ca_file must contain"):
-        registry(table.credentials, ca=ca_file()).servers()
+        build_registry(table.credentials, ca=ca_file()).servers()
 
 
-def test_private_ca_is_not_trusted_without_a_ca_file(table: Table) -> None:
+def test_private_ca_is_not_trusted_without_a_ca_file(table: ServersTable) -> None:
     asked = PostgresRegistry(
-        Secret(table.credentials), region=REGION, port=PORT, tls="verify-full", ca_file=None
+        FakeSecret(table.credentials), region=REGION, port=PORT, tls="verify-full", ca_file=None
     )
     with pytest.raises(MissingResource, match="an untrusted certificate"):
         asked.servers()
@@ -391,23 +395,25 @@ def test_private_ca_is_not_trusted_without_a_ca_file(table: Table) -> None:
 
 @pytest.mark.parametrize("content", [None, "no certificate"])
 def test_missing_or_invalid_ca_file_is_a_configuration_error(
-    table: Table, tmp_path: Path, content: str | None
+    table: ServersTable, tmp_path: Path, content: str | None
 ) -> None:
     file = tmp_path / "ca.pem"
     if content is not None:
         file.write_text(content)
     with pytest.raises(InvalidConfiguration, match=r"database\.ca_file: cannot load .*ca\.pem"):
-        registry(table.credentials, ca=file).servers()
+        build_registry(table.credentials, ca=file).servers()
 
 
-def test_tls_mode_must_be_verify_full_or_off(table: Table) -> None:
+def test_tls_mode_must_be_verify_full_or_off(table: ServersTable) -> None:
     with pytest.raises(InvalidConfiguration, match="must be verify-full or off, not 'require'"):
-        registry(table.credentials, tls="require")
+        build_registry(table.credentials, tls="require")
 
 
-def test_plaintext_connection_to_a_tls_only_server_suggests_verify_full(table: Table) -> None:
+def test_plaintext_connection_to_a_tls_only_server_suggests_verify_full(
+    table: ServersTable,
+) -> None:
     with pytest.raises(MissingResource, match=r"no encryption.*database\.tls = verify-full"):
-        registry(table.credentials, tls="off").servers()
+        build_registry(table.credentials, tls="off").servers()
 
 
 @pytest.mark.slow
@@ -418,18 +424,18 @@ def test_both_tls_modes_work_if_tls_is_optional_and_a_stopped_server_is_transien
     try:
         database.start()
         stop_the_clock(database)
-        table = Table(database)
+        table = ServersTable(database)
         table.add("10.0.0.1")
-        assert len(registry(table.credentials, tls="off").servers().servers) == 1
-        assert len(registry(table.credentials).servers().servers) == 1
+        assert len(build_registry(table.credentials, tls="off").servers().servers) == 1
+        assert len(build_registry(table.credentials).servers().servers) == 1
         table.close()
     finally:
         database.stop()
     with pytest.raises(Transient, match=rf"{elsewhere}:5432 could not be reached.*refused"):
-        registry(table.credentials).servers()
+        build_registry(table.credentials).servers()
 
 
-def test_table_owner_can_insert_a_row_with_the_default_ports(table: Table) -> None:
+def test_table_owner_can_insert_a_row_with_the_default_ports(table: ServersTable) -> None:
     owner = connect(table.credentials)
     owner.run("INSERT INTO servers (region) VALUES ('us-east-1')")
     owner.close()

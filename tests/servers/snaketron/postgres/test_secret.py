@@ -14,13 +14,13 @@ from moto import mock_aws
 from quorumshift.adapters.aws.client import Client
 from quorumshift.domain.errors import MissingResource, Transient
 from quorumshift.servers.snaketron.postgres import Credentials, DatabaseSecret
-from tests.adapters.aws.api import Api, refusal
-from tests.adapters.aws.loopback import session
+from tests.adapters.aws.api import Api, make_client_error
+from tests.adapters.aws.loopback import get_shared_session
 
 pytestmark = pytest.mark.extended
 
 NAME = "snaketron/database"
-WRITTEN = {
+RDS_SECRET = {
     "engine": "postgres",
     "host": "db.example.com",
     "port": 5432,
@@ -28,27 +28,29 @@ WRITTEN = {
     "password": "hunter2",
     "dbname": "snaketron",
 }
-ASKED = Credentials("db.example.com", 5432, "snaketron", "hunter2", "snaketron")
+EXPECTED_CREDENTIALS = Credentials("db.example.com", 5432, "snaketron", "hunter2", "snaketron")
 
 
 @pytest.fixture
 def secrets() -> Iterator[Any]:
     with mock_aws():
-        yield Client(lambda: session().create_client("secretsmanager", region_name="us-east-1"))
+        yield Client(
+            lambda: get_shared_session().create_client("secretsmanager", region_name="us-east-1")
+        )
 
 
 @pytest.mark.parametrize("port", [5432, "5432"])
 def test_secret_in_rds_format_is_read_by_name_or_arn(secrets: Any, port: int | str) -> None:
-    made = secrets.create_secret(Name=NAME, SecretString=json.dumps({**WRITTEN, "port": port}))
-    assert DatabaseSecret(secrets, NAME)() == ASKED
-    assert DatabaseSecret(secrets, made["ARN"])() == ASKED
+    made = secrets.create_secret(Name=NAME, SecretString=json.dumps({**RDS_SECRET, "port": port}))
+    assert DatabaseSecret(secrets, NAME)() == EXPECTED_CREDENTIALS
+    assert DatabaseSecret(secrets, made["ARN"])() == EXPECTED_CREDENTIALS
 
 
 def test_next_read_returns_a_rotated_password(secrets: Any) -> None:
-    secrets.create_secret(Name=NAME, SecretString=json.dumps(WRITTEN))
+    secrets.create_secret(Name=NAME, SecretString=json.dumps(RDS_SECRET))
     secret = DatabaseSecret(secrets, NAME)
     before = secret()
-    rotated = json.dumps({**WRITTEN, "password": "hunter3"})
+    rotated = json.dumps({**RDS_SECRET, "password": "hunter3"})
     secrets.put_secret_value(SecretId=NAME, SecretString=rotated)
     after = secret()
     assert (before.password, after.password) == ("hunter2", "hunter3")
@@ -56,33 +58,33 @@ def test_next_read_returns_a_rotated_password(secrets: Any) -> None:
 
 
 def test_str_and_repr_of_credentials_omit_the_password() -> None:
-    assert "hunter2" not in f"{ASKED} {ASKED!r}"
+    assert "hunter2" not in f"{EXPECTED_CREDENTIALS} {EXPECTED_CREDENTIALS!r}"
 
 
-def without(*keys: str) -> dict[str, Any]:
-    return {key: value for key, value in WRITTEN.items() if key not in keys}
+def omit_keys(*keys: str) -> dict[str, Any]:
+    return {key: value for key, value in RDS_SECRET.items() if key not in keys}
 
 
 @pytest.mark.parametrize(
     ("written", "said"),
     [
         (
-            without("port"),
+            omit_keys("port"),
             r"is missing port; .* JSON object with the keys host, port, username, pass",
         ),
-        (without("username", "password"), r"is missing username, password; "),
+        (omit_keys("username", "password"), r"is missing username, password; "),
         (
-            without("host", "port", "dbname"),
+            omit_keys("host", "port", "dbname"),
             r"is missing host, port, dbname; .*RDS-managed secrets",
         ),
-        ({**WRITTEN, "host": ""}, "is missing host; "),
-        ({**WRITTEN, "dbname": None}, "is missing dbname; "),
-        ({**WRITTEN, "port": "hunter2"}, "has a port that is not a number from 1 to 65535"),
-        ({**WRITTEN, "port": 0}, "has a port that is not a number"),
-        ({**WRITTEN, "port": 70000}, "has a port that is not a number"),
-        ({**WRITTEN, "port": "５４３２"}, "has a port that is not a number"),
-        ({**WRITTEN, "port": True}, "has a port that is not a number"),
-        ({**WRITTEN, "password": {"of": "hunter2"}}, "has a non-string value for password"),
+        ({**RDS_SECRET, "host": ""}, "is missing host; "),
+        ({**RDS_SECRET, "dbname": None}, "is missing dbname; "),
+        ({**RDS_SECRET, "port": "hunter2"}, "has a port that is not a number from 1 to 65535"),
+        ({**RDS_SECRET, "port": 0}, "has a port that is not a number"),
+        ({**RDS_SECRET, "port": 70000}, "has a port that is not a number"),
+        ({**RDS_SECRET, "port": "５４３２"}, "has a port that is not a number"),
+        ({**RDS_SECRET, "port": True}, "has a port that is not a number"),
+        ({**RDS_SECRET, "password": {"of": "hunter2"}}, "has a non-string value for password"),
         (["hunter2"], "is not a JSON object"),
         ("hunter2", "is not a JSON object"),
     ],
@@ -119,7 +121,7 @@ def test_missing_secret_error_mentions_the_configuration_key(secrets: Any) -> No
 
 
 def test_access_denied_error_suggests_checking_the_lambda_functions_permissions() -> None:
-    api = Api("secretsmanager", get_secret_value=refusal("AccessDeniedException"))
+    api = Api("secretsmanager", get_secret_value=make_client_error("AccessDeniedException"))
     with pytest.raises(
         MissingResource, match=r"AccessDeniedException.*functions have permission to read it"
     ):
@@ -128,6 +130,8 @@ def test_access_denied_error_suggests_checking_the_lambda_functions_permissions(
 
 
 def test_secrets_manager_internal_error_is_transient() -> None:
-    api = Api("secretsmanager", get_secret_value=refusal("InternalServiceError", status=500))
+    api = Api(
+        "secretsmanager", get_secret_value=make_client_error("InternalServiceError", status=500)
+    )
     with pytest.raises(Transient):
         DatabaseSecret(Client(lambda: api), NAME)()

@@ -1,0 +1,92 @@
+"""Tests how the cache is compacted in an execution's Step Functions data.
+
+``deployment``, ``observation``, ``stop`` and ``rollback`` are the results of successive states.
+"""
+
+import json
+from dataclasses import replace
+
+from quorumshift.domain.serialization import from_json, to_json
+from quorumshift.guard.decisions import verdict
+from quorumshift.guard.model.cache import Cache
+from quorumshift.guard.model.payload_compaction import pack_cache, pack_poll, unpack_last_cache
+from quorumshift.guard.model.poll_state import PollState
+from quorumshift.guard.model.record import RecordStatus
+from tests.guard.contexts import IDENTITY, RUNNING, build_poll_context, parametrize_by_id
+from tests.guard.situations import build_record, per_service, version
+
+
+def build_cache(service_count):
+    withdrawn = per_service(version, "new1 " * service_count)
+    large = build_record(
+        "new1 " * service_count,
+        "good0 " * service_count,
+        target_versions="new1 " * service_count,
+        withdrawn=withdrawn,
+    )
+    return Cache(large, IDENTITY)
+
+
+def test_each_state_stores_only_the_large_parts_that_it_has_changed():
+    first = build_cache(2)
+    later = replace(first, record=replace(first.record, target_versions={}))
+    data = {"deployment": pack_cache(first, {}, "deployment")}
+    for _ in range(2):  # a poll replaces its own result
+        data["observation"] = pack_cache(later, data, "observation")
+        assert data["observation"]["cacheChanges"]["asBefore"] == ["versions", "targets"]
+        assert unpack_last_cache(data) == later
+    data["stop"] = pack_cache(first, data, "stop")
+    assert unpack_last_cache(data) == first
+    last = replace(first, unsaved=True)
+    packed = pack_cache(last, data, "rollback")
+    assert not packed["cacheChanges"]["record"].keys() & {"versions", "tried", "targets"}
+    assert unpack_last_cache(json.loads(json.dumps(data | {"rollback": {"poll": packed}}))) == last
+
+
+@parametrize_by_id(
+    "count, owner, has_images", {"nine services": (9, None, True), "ten": (10, "s0", False)}
+)
+def test_a_large_cluster_stores_equal_images_once(count, owner, has_images):
+    packed = pack_cache(build_cache(count), {}, "deployment")["cache"]
+    for key in ("versions", "tried", "withdrawn"):
+        second = packed["record"][key]["s1"]
+        assert second.get("imagesOf") == owner
+        assert ("images" in second) == has_images
+    assert unpack_last_cache({"deployment": {"cache": packed}}) == build_cache(count)
+
+
+def test_the_empty_image_list_that_release_0_5_stored_is_ignored():
+    packed = pack_cache(build_cache(10), {}, "deployment")
+    packed["cache"]["record"]["versions"]["s1"]["images"] = []
+    assert unpack_last_cache({"deployment": packed}) == build_cache(10)
+
+
+def test_cache_key_that_older_clis_read_has_a_complete_or_finished_record():
+    first = build_cache(2)
+    data = {"deployment": pack_cache(first, {}, "deployment")}
+    finished = replace(first, record=replace(first.record, status=RecordStatus.SUCCEEDED))
+    assert from_json(Cache, data["deployment"]["cache"]) == first
+    assert "cache" not in pack_cache(first, data, "observation")
+    assert from_json(Cache, pack_cache(finished, data, "observation")["cache"]).record.is_finished
+
+
+def test_the_whole_cache_of_an_older_release_is_read():
+    assert unpack_last_cache({"observation": {"cache": to_json(build_cache(1))}}) == build_cache(1)
+    assert unpack_last_cache({}) is None
+
+
+def test_only_the_final_poll_drops_its_history_and_cached_tasks():
+    history = {
+        "targets": RUNNING.targets,
+        "voters": ("a",),
+        "voted": {"a": 1.0},
+        "inherited": ("a",),
+    }
+    poll = build_poll_context(
+        history=history, cache={"tasks": {"s0": ("a",)}, "counts": {"s0": "1"}}
+    ).poll
+    assert from_json(PollState, pack_poll(poll, {}, "observation")) == poll
+    fault = verdict.build_fault("VoterCrashed", "it crashed")
+    last = from_json(PollState, pack_poll(replace(poll, assessment=fault), {}, "observation"))
+    assert last == build_poll_context(poll={"assessment": fault}, history={"inherited": ()}).poll
+    assert pack_poll(replace(last, cache=None), {}, "observation")["cache"] is None

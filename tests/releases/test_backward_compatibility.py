@@ -1,0 +1,272 @@
+"""Tests that the current code keeps each earlier release's interface and can read its data.
+
+record.py explains what's recorded for a release. ``FORMAT_1`` and ``FORMAT_2`` are recordings of
+0.1.0 with the first two configuration formats.
+"""
+
+from __future__ import annotations
+
+import io
+import json
+import tomllib
+from collections.abc import Mapping
+from dataclasses import is_dataclass, replace
+from types import SimpleNamespace
+
+import pytest
+from botocore.exceptions import ClientError
+
+from quorumshift.adapters.aws.functions import ObserveFunction
+from quorumshift.cli.preview import adapt_request_to_stacks
+from quorumshift.config import Deployment, load
+from quorumshift.domain.cluster.health import list_limited_nodes
+from quorumshift.domain.deployment.metadata import DeploymentMetadata, parse_metadata
+from quorumshift.domain.deployment.ownership import Owner
+from quorumshift.domain.deployment.progress import HookResult
+from quorumshift.domain.errors import QuorumshiftError
+from quorumshift.domain.handover.lock_record import LockRecord, parse_lock_record
+from quorumshift.domain.releases import VERSION
+from quorumshift.domain.request.request import KEYS
+from quorumshift.domain.serialization import from_json, from_partial_json, stored_fields, to_json
+from quorumshift.guard.aws.setup_backup import SetupBackup
+from quorumshift.guard.aws.store import Store
+from quorumshift.guard.model.journals import Journal
+from quorumshift.names import Names
+from quorumshift.ports.system import Item
+from quorumshift_rehearsal.faults.table import parse_fault
+from tests.crash import functions, machines
+from tests.crash.faults import read
+from tests.crash.world import FIRST, World
+from tests.guard.sample_states import flatten_json
+from tests.releases import record
+from tests.releases.record import ROOT
+from tests.releases.recordings import RECORDS, load_recorded_data, load_recorded_interface
+
+pytestmark = pytest.mark.extended
+FORMAT_1, FORMAT_2 = "0.1.0-format-1", "0.1.0-format-2"
+KNOWN_REMOVALS = {
+    FORMAT_1: {
+        "json plan .dialect": ["jointConsensus"],
+        "json plan .observation.nodes[].report": ["joinsOnly"],
+        "json plan .plan.path[].step": ["voters"],
+        "json plan .plan.step": ["voters"],
+    }
+}
+"""JSON keys that format 2 removed, as listed in docs/reference/upgrading.md. Don't add to this."""
+EACH_RELEASE = pytest.mark.parametrize("release", sorted(RECORDS))
+EACH_RUN = pytest.mark.parametrize(
+    ("release", "faults"),
+    # docs/reference/upgrading.md: the stacks of format 1 are updated only while nothing runs.
+    [
+        (release, faults)
+        for release in sorted(RECORDS.keys() - {FORMAT_1})
+        for faults in record.RUNS
+    ],
+)
+
+
+def test_the_three_distributions_have_the_version_that_the_stacks_report():
+    files = (ROOT / "pyproject.toml", *ROOT.glob("packages/*/pyproject.toml"))
+    assert [tomllib.loads(one.read_text())["project"]["version"] for one in files] == [VERSION] * 3
+
+
+@EACH_RELEASE
+def test_nothing_is_removed_from_the_public_interface_of_an_earlier_release(release):
+    was, now = load_recorded_interface(release), record.describe_interface()
+    for name in was.pop("faults"):
+        parse_fault(name)
+    del was["outputs"]  # tests/infra/test_upgrades.py
+    gone = {
+        subject: sorted(words - now[subject])
+        for subject, words in was.items()
+        if words - now[subject]
+    }
+    assert gone == KNOWN_REMOVALS.get(release, {})
+
+
+@pytest.mark.parametrize(
+    "file",
+    sorted(file for folder in RECORDS.values() for file in folder.glob("*.toml")),
+    ids=lambda file: f"{file.parent.name}/{file.name}",
+)
+def test_configurations_from_earlier_releases_load_with_every_value(file):
+    configuration, tables = load(file), tomllib.loads(file.read_text())
+    tables.pop("format", None)
+    tables.get("database", {}).pop("ca_file", None)  # it becomes absolute
+    raft = tables.get("raft", {})
+    for key, value in raft.pop(raft.get("dialect"), {}).items():
+        lines = "\n".join(value) if isinstance(value, list) else value
+        assert getattr(configuration.raft.options, key) == lines
+    for check, values in zip(configuration.checks, tables.pop("checks", ()), strict=True):
+        assert {key: to_json(getattr(check, key)) for key in values} == values
+    for table, values in tables.items():
+        loaded = getattr(configuration, "given_names" if table == "names" else table)
+        for key, value in values.items():
+            assert getattr(loaded, key) == (tuple(value) if isinstance(value, list) else value)
+
+
+@pytest.mark.parametrize(
+    ("reader", "text", "means"),
+    [
+        (
+            parse_metadata,
+            "why [quorumshift 0123456789ab r7]",
+            DeploymentMetadata("0123456789ab", 7),
+        ),
+        (
+            parse_metadata,
+            "[quorumshift 0123456789ab r7 over r6 one-way handover-approval]",
+            DeploymentMetadata(
+                "0123456789ab", 7, 6, irreversible=True, approve=("before-handover",)
+            ),
+        ),
+        (parse_lock_record, "until:1790000000 before:-", LockRecord(1790000000.0)),
+    ],
+)
+def test_stored_deployment_metadata_and_lock_tags_are_still_parsed(reader, text, means):
+    assert reader(text) == means
+
+
+def read_stored_item(key, value):
+    """Parse a recorded DynamoDB item with the current code."""
+    table = SimpleNamespace(get=lambda _: Item(json.dumps(value), 1))
+    store = Store(table, None, "guard", None)
+    match key.split("/"):
+        case ["state"]:
+            return replace(store.load(), serial=value["serial"])
+        case ["record", deployment]:
+            return store.archived(deployment)
+        case ["owner"]:
+            return from_partial_json(Owner, value)
+        case ["setups"]:
+            return from_json(SetupBackup, value)
+        case ["evidence", _]:
+            journal = store.journal(HookResult, key)
+        case ["notices"]:
+            journal = store.notices
+        case _:
+            journal = store.named(Journal(key))
+    return tuple(journal.newest_first())
+
+
+@pytest.mark.parametrize(
+    "release", [one for one in sorted(RECORDS) if "table" in load_recorded_data(one)]
+)
+def test_dynamodb_items_from_earlier_releases_are_read_without_losing_fields(release):
+    for key, value in load_recorded_data(release)["table"]:
+        parsed = read_stored_item(key, value)
+        assert flatten_json(to_json(parsed)).items() >= flatten_json(value).items(), key
+        assert list(find_unknown_keys(parsed)) == [], key
+
+
+def find_unknown_keys(value):
+    """Yield the keys that the parser didn't recognize. The store writes these back, so a round-trip
+    comparison alone would miss a renamed field."""
+    yield from getattr(value, "unknown_keys", ())
+    if is_dataclass(value):
+        value = [getattr(value, field.name) for field in stored_fields(value)]
+    if isinstance(value, Mapping):
+        value = list(value.values())
+    if isinstance(value, list | tuple):
+        for part in value:
+            yield from find_unknown_keys(part)
+
+
+def parse_observe_response(response):
+    """Parse a response from the ``Observe`` Lambda function, as the CLI does."""
+    payload = io.BytesIO(json.dumps(response).encode())
+    lambdas = SimpleNamespace(invoke=lambda **_: {"Payload": payload})
+    return ObserveFunction(lambdas, None, Names("sample")).observe(None)
+
+
+@EACH_RELEASE
+def test_features_of_older_stacks_are_detected_from_their_observe_response(release):
+    detected = parse_observe_response(load_recorded_data(release)["observe"]).release
+    assert set(detected.request_keys) == load_recorded_interface(release)["request"]
+    assert ("replace" in detected.cannot) == (
+        "command replace" not in load_recorded_interface(release)
+    )
+
+
+def test_current_stacks_report_their_version_and_support_every_request_key():
+    detected = parse_observe_response(record.capture_execution_data()["observe"]).release
+    assert (detected.version, detected.request_keys, detected.cannot) == (VERSION, KEYS, ())
+
+
+def test_legacy_joins_only_flag_is_read_as_a_limited_node():
+    """A limited node can admit and promote members, but can't make other membership changes."""
+    answer = load_recorded_data(FORMAT_1)["observe"]
+    nodes = answer["cluster"]["nodes"]
+    marked = tuple(one["address"] for one in nodes if (one["report"] or {}).get("joinsOnly"))
+    assert list_limited_nodes(parse_observe_response(answer).cluster) == marked != ()
+
+
+REVISION_ONLY = {"taskDefinition": "sample:1"}
+ROLLBACK = {**REVISION_ONLY, "approval": False, "overrideFreeze": "a rollback"}
+
+
+@pytest.mark.parametrize(
+    ("release", "usual", "asked", "sent", "refusal"),
+    [
+        (FORMAT_1, {}, ROLLBACK, REVISION_ONLY, ""),
+        (None, {}, ROLLBACK, REVISION_ONLY, ""),
+        (FORMAT_2, {}, ROLLBACK, ROLLBACK, ""),
+        (
+            None,
+            {"approve": ("before-traffic",), "freeze": ("Fri 16:00 - Mon 06:00",)},
+            ROLLBACK,
+            ROLLBACK,
+            "",
+        ),
+        (FORMAT_1, {}, {"irreversible": False}, {}, ""),
+        (FORMAT_1, {}, {"irreversible": True}, {"irreversible": True}, "not support irreversible"),
+        (FORMAT_1, {}, {"approval": True}, {"approval": True}, "upgrade the stacks first"),
+    ],
+)
+def test_request_keys_that_older_stacks_lack_are_dropped_if_harmless_or_else_refused(
+    release, usual, asked, sent, refusal
+):
+    """``release`` is the stacks' release, or ``None`` if it's unknown. ``usual`` is the
+    ``[deployment]`` table, ``asked`` is the user's request, and ``sent`` is the adapted request."""
+    service = SimpleNamespace(
+        release=release and parse_observe_response(load_recorded_data(release)["observe"]).release,
+        configuration=SimpleNamespace(deployment=Deployment(**usual)),
+    )
+    adapted, reason = adapt_request_to_stacks(service, asked)
+    assert adapted == sent
+    assert bool(reason) == bool(refusal)
+    assert refusal in reason
+
+
+@EACH_RUN
+def test_older_state_machines_reach_the_expected_outcome_with_current_functions(
+    release, faults, monkeypatch
+):
+    """An execution keeps its definition when the stack is updated."""
+    monkeypatch.setattr(machines, "definition", load_recorded_data(release)["machines"].get)
+    ran = World(read(faults), strict=True).run()
+    assert (ran.ends[f"deploy/{FIRST}"], ran.wrong) == (record.RUNS[faults], ())
+
+
+@EACH_RUN
+def test_current_functions_accept_events_recorded_by_earlier_releases(release, faults, monkeypatch):
+    """The same deployment is simulated again, and each Lambda function receives its recorded events
+    just before its first real invocation."""
+    events, real, misread = load_recorded_data(release)["events"][faults], functions.handler, []
+
+    def handler(state):
+        def with_recorded_events(event, context):
+            for old in events.pop(state, ()):
+                try:
+                    real(state)(old, context)
+                except (QuorumshiftError, ClientError):
+                    pass  # the event was parsed, but the simulation differs from the recording
+                except Exception as error:  # noqa: BLE001 # the simulation would hide it
+                    misread.append(f"{state}: {error!r}")
+            return real(state)(event, context)
+
+        return with_recorded_events
+
+    monkeypatch.setattr(functions, "handler", handler)
+    World(read(faults), strict=True).run()
+    assert (misread, list(events)) == ([], [])
