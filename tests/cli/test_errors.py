@@ -49,7 +49,7 @@ CLI_SOURCE_GLOBS = (
 MAY_PRINT = {
     "quorumshift/cli/output.py:print_result",
     # A child, whose standard output its parent reads.
-    "packages/rehearsal/quorumshift_rehearsal/command/arms.py:_run_here",
+    "packages/rehearsal/quorumshift_rehearsal/command/arms.py:_run_arm_here",
 }
 """The only functions that may print to stdout. Both write a command's result."""
 

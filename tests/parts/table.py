@@ -141,7 +141,7 @@ OTHERS = (
     Row("snaketron", r"^tests/(servers/snaketron/|rehearsal/test_(database|players))", 0.5),
     Row("rolling", r"^tests/rehearsal/test_restricted_account", 1),
     Row("rolling", r"^tests/selftest/test_playground", 0.65, by_test),
-    Row("rolling", r"^tests/(rehearsal/test_rolling_commands|docs/test_tutorial)", 0.65),
+    Row("rolling", r"^tests/rehearsal/test_rolling_commands|^tests/docs/test_tutorial", 0.65),
     Row("rolling", r"^tests/docs/test_guard_transcript", 0.65),
     Row("blue-green", r"^tests/terminal/.*blue_green", 0.65),
     Row("rolling", r"^tests/rehearsal/test_observing", 0.65),
