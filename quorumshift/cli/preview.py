@@ -23,6 +23,7 @@ from quorumshift.cli.definition_file import (
 from quorumshift.cli.service import Service
 from quorumshift.config.deployment import Deployment
 from quorumshift.config.drift import Drift
+from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.deployment.ownership import describe_busy_owner
 from quorumshift.domain.deployment.progress import Alarm
 from quorumshift.domain.errors import InvalidRequest
@@ -193,7 +194,7 @@ def _warn_of_second_rollback(
             or past_request.get("taskDefinition") == PREVIOUS
         ):
             return [
-                f"this would restore {choice.base.rpartition('/')[2]}, the version that was just "
+                f"this would restore {arn_suffix(choice.base)}, the version that was just "
                 "rolled back. To go further back, find a revision with `quorumshift history`, and "
                 "run `quorumshift rollback --to REVISION`"
             ]

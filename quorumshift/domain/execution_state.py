@@ -13,6 +13,7 @@ from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from typing import TYPE_CHECKING, Any, Self, TypeVar
 
+from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.deployment.budgets import MAX_FAILED_POLLS
 from quorumshift.domain.deployment.progress import HookResult
 from quorumshift.domain.serialization import from_json, from_partial_json, get_mapping, stored_as
@@ -381,7 +382,7 @@ class DeployState(_State):
         step = self.command_step
         # The command step that has just passed is recorded in its own section.
         if step and step.status is CommandStatus.PASSED:
-            passed[step.name] = f"task {step.task.rpartition('/')[2]} exited with code 0"
+            passed[step.name] = f"task {arn_suffix(step.task)} exited with code 0"
         return passed
 
     @property

@@ -13,6 +13,7 @@ from collections.abc import Collection
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.deployment.percentages import list_percentage_problems
 from quorumshift.domain.errors import ObservationFailed
@@ -236,7 +237,7 @@ class FleetReader:
                 services, stored_versions if is_rollback_request(request) else {}
             )
             clauses = [
-                f"{name} returns to {stored_versions[name].revision.rpartition('/')[2]}"
+                f"{name} returns to {arn_suffix(stored_versions[name].revision)}"
                 for name in names
                 if name in changed
             ]

@@ -10,6 +10,7 @@ import contextlib
 from dataclasses import dataclass, replace
 from typing import Any
 
+from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.cluster.health import Decision, assess_health
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, RaftRole
 from quorumshift.domain.cluster.policy import Policy
@@ -320,7 +321,7 @@ class HookChecks:
             if task.digest in wrong_digests:
                 actual = task.digest or "an image with an unknown digest"
                 return (
-                    f"task {task.task.rpartition('/')[2]} is running {actual} instead of {image}",
+                    f"task {arn_suffix(task.task)} is running {actual} instead of {image}",
                     digests,
                 )
         return "", digests

@@ -34,6 +34,7 @@ from quorumshift.adapters.aws.ecs.service import (
     own_address,
 )
 from quorumshift.adapters.connection import endpoint
+from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.cluster.observation import Colour, RaftView
 from quorumshift.domain.deployment.progress import Alarm, TaskFailure
 from quorumshift.domain.errors import ChangeRefused, DeploymentRefused, MissingResource, Transient
@@ -409,7 +410,7 @@ class Fleet:
             message = aws_error_message(error)
             advice = _TOO_MANY_ADVICE if TOO_MANY in message else ""
             raise DeploymentRefused(
-                f"ECS rejected the deployment of {revision.rpartition('/')[2]} to service "
+                f"ECS rejected the deployment of {arn_suffix(revision)} to service "
                 f"{service}: {message}{advice}"
             ) from error
         primary = ServiceState(response["service"]).primary
