@@ -134,4 +134,4 @@ def test_corrupt_and_nospace_alarms_are_attributed_to_the_right_member(etcd):
 
     until(etcd, "the alarm at every member", lambda: named() == {(members[corrupt],)})
     reports = etcd.control.observe(etcd.voters).reports
-    assert [at for at, one in reports.items() if one.no_room] == [full]
+    assert [at for at, one in reports.items() if one.no_space_reason] == [full]

@@ -136,7 +136,7 @@ def test_transfer_and_join_are_refused_if_an_older_version_could_become_active(b
         bench.crash(address)
         bench.boot(address, version=NEW)
         bench.wait_healthy(*via)
-    assert not any(one.complaint for one in static.observe(via).reports.values())
+    assert not any(one.unhealthy_reason for one in static.observe(via).reports.values())
     retry_while_transient(bench, lambda: control.transfer(members[list_followers(bench)[0]], via))
     bench.wait_healthy(*via)
 
