@@ -1,5 +1,8 @@
 """Tests that a new engine needs only a package (``toy/`` here), a CDK module and a registry
-entry."""
+entry.
+
+The toy engine is a blue/green engine that stores each deployment's status in an SSM parameter.
+"""
 
 import sys
 from unittest.mock import Mock
@@ -50,11 +53,13 @@ def test_stopping_a_deployment_uses_the_new_engines_adapter(configuration):
 def test_lambda_functions_get_only_the_new_engines_iam_actions(configuration):
     specs = build_engine_specs(registry.engine(configuration.deployment.engine))
     assert specs["StopDeployment"].actions == ("ssm:GetParameter", "ssm:PutParameter")
+    # The real engines' actions, such as codedeploy:StopDeployment, would match.
     assert not [one for spec in specs.values() for one in spec.actions if "Deployment" in one]
 
 
 def test_doctor_expects_hooks_and_a_load_balancer_for_the_new_engine(configuration):
     expected = Expected(configuration, "", Mock(), {})
+    # `traffic` has the load balancer checks. The five hooks are BeforeInstall to AfterAllowTraffic.
     assert (expected.engine.subjects, len(expected.hooks)) == ((traffic,), 5)
 
 

@@ -3,6 +3,11 @@ its own failures.
 
 ``miniature.run`` checks a command's exit code and returns its output. ``miniature.refuse`` also
 checks that no stack changed.
+
+Their last argument is the exit code: 1 is a failure, 2 invalid usage, and 4 (the default for
+``refuse``) a refusal. The stacks are ``network``, ``service`` and ``deployment``, and
+``count_events`` counts each existing stack's events. ``start_execution`` starts an execution named
+``release``. ``READY`` and ``UNLOCKED`` are clusters with one voter.
 """
 
 import json
@@ -77,6 +82,7 @@ def test_a_change_set_with_a_new_import_is_created_after_its_export(miniature, a
     assert "add 1 SSM::Parameter" in miniature.run(INSTALL)
     create, execute = "CreateChangeSet", "ExecuteChangeSet"
     calls = [call.operation for call in aws.calls.all()[start:]]
+    # The network's change set is executed before the service's is created.
     assert [name for name in calls if name in (create, execute)][-3:] == [execute, create, execute]
 
 
@@ -116,7 +122,7 @@ def test_names_that_are_taken_are_listed_before_anything_is_created(miniature):
     miniature.client("cloudwatch").put_dashboard(DashboardName=name, DashboardBody="{}")
     output = miniature.refuse(INSTALL)
     assert f"delete-log-group --log-group-name /ecs/{name}-a --region us-east-1" in output
-    assert f"{name}-b" not in output
+    assert f"{name}-b" not in output  # no template uses this name
     assert f"--secret-id {name} " in output
     assert f"dashboard named {name} already exists" in output
 
@@ -124,6 +130,7 @@ def test_names_that_are_taken_are_listed_before_anything_is_created(miniature):
 @pytest.mark.parametrize(
     ("part", "description", "bucket", "expected"),
     [
+        # The logical ID below has a CDK app's prefix, `Shop`. Another asset bucket means Terraform.
         ("network", "Service {}: network", "", "managed by your own CDK app"),
         ("network", "Service {}: network", "other", "managed by Terraform"),
         ("service", "Our shop", "", "wasn't created by quorumshift"),

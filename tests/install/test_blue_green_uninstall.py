@@ -2,6 +2,11 @@
 
 ``miniature.run`` checks a command's exit code and returns its output. ``miniature.refuse`` also
 checks that no stack changed.
+
+Their last argument is the exit code: 1 is a failure, 2 invalid usage, and 4 (the default for
+``refuse``) a refusal. The three stacks are ``network``, ``service`` and ``deployment``, and
+``count_events()`` is empty once all are deleted. ``start_execution`` starts an execution named
+``release``. Every Lambda function fails with "there is no leader".
 """
 
 import json
@@ -118,7 +123,7 @@ def test_alerts_are_restored_if_the_deletion_cannot_start(miniature, delete, mon
     miniature.run(INSTALL)
     monkeypatch.setattr(Stacks, "start_deletion", fail)
     miniature.refuse(delete, 1)
-    assert during_deletion == [(False, 0)]
+    assert during_deletion == [(False, 0)]  # alarm actions are off, and the reconciler can't run
     assert read_alerting() == (True, None)
 
 
@@ -141,6 +146,7 @@ def test_lock_taken_during_uninstall_does_not_block_the_deletion(miniature, dele
     miniature.run(INSTALL)
     start_deletion = Stacks.start_deletion
     monkeypatch.setattr(Stacks, "start_deletion", lock_and_delete)
+    # Make ECS keep a protected task even after its service is deleted.
     monkeypatch.setattr(miniature.stage.engine.uncertain, "protects_deleted", True)
     miniature.run(delete)
     assert miniature.stage.tasks() == []

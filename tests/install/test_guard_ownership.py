@@ -3,6 +3,11 @@ configuration.
 
 ``account.draft`` writes a configuration file with ``init``, and ``account.guard`` makes that file's
 guard appear installed. Exit code 2 means invalid usage, and 4 means refused.
+
+By default, the guard is ``db``, for services db-1 to db-3 in the ECS cluster ``main``. ``draft``
+takes another cluster's name, or an ``(old, new)`` edit of the file. With ``stored=False``, the
+stack doesn't store its configuration. ``names.by_guard`` names the table after the guard instead of
+its first service, and ``names.by_region`` adds the region to account-wide names.
 """
 
 from __future__ import annotations
@@ -121,7 +126,7 @@ def test_install_refuses_to_change_by_guard_on_an_installed_guard(account, prod,
     code, output = run_install(account, other)
     assert code == 4
     assert "would lose the guard's stored records. Set it back to false" in output
-    account.draft(again := other.with_name("again.toml"))
+    account.draft(again := other.with_name("again.toml"))  # `init` keeps the installed value
     assert run_install(account, again)[0] == REACHED_SYNTHESIS
 
 
@@ -156,7 +161,7 @@ def test_dashboard_name_collision_blocks_a_first_install_only_without_by_region(
 @pytest.mark.parametrize(("command", "there"), [("install", "deploy"), ("uninstall", "destroy")])
 def test_install_and_uninstall_refuse_a_stack_from_the_users_cdk_app(account, prod, command, there):
     account.draft(prod)
-    account.guard(prod, place="Orders/")
+    account.guard(prod, place="Orders/")  # the stack's path in that app
     code, _, output = run_in_account(account, prod, command, "--yes")
     assert code == 2
     assert f"your own CDK app. Run `cdk {there}` in that app" in output
@@ -237,6 +242,7 @@ def test_cluster_risks_are_reported_but_do_not_block_install(account, prod, name
 
 def test_failed_required_check_blocks_install_unless_it_is_skipped(account, prod):
     account.draft(prod)
+    # Without etcd's port, the `server` check fails.
     account.app_of("db-2")["portMappings"] = [{"containerPort": 4180}]
     code, output = run_install(account, prod)
     assert (code, output.endswith("incorrect result, add --skip-check server")) == (4, True)

@@ -1,9 +1,14 @@
 """Tests the rows of ``quorumshift list``, and how it finds unguarded clusters.
 
-Setups such as ``static`` (one service per node, with static membership) and ``older``
-(``roll_back_others`` is unset, so a failed deployment is held) are explained in
-``tests/engines/rolling/terminal.py``. ``Fault(HANG, 0, which=2)`` hangs two voters. The first
-argument of ``run`` and ``json`` is the expected exit code.
+Setups (see ``tests/crash/rolling/world.py``): ``static`` (one service per node at 0/100, static
+membership), ``double`` (one service at 100/200), ``outside`` (another tool deploys) and ``older``
+(``roll_back_others`` is unset, so a failed deployment is held). Faults include
+``Fault("alarm", 0, N)`` (an alarm fires for N seconds). ``Fault(HANG, 0, which=2)`` hangs two
+voters. The first argument of ``run`` and ``json`` is the expected exit code.
+
+In ``world``, ``deeds`` injects faults, ``hub`` is the clock, and ``watcher.wrong`` has the violated
+invariants, which fail the test unless cleared. ``message(TEXT)`` is the last notification with TEXT
+in its subject. The periodic reconciler runs every 600 seconds.
 """
 
 from __future__ import annotations
@@ -55,6 +60,7 @@ def read_row_summary(cli):
 def test_list_shows_the_idle_deploying_held_and_rolling_back_phases(tmp_path, shape):
     with terminal(f"{shape},outside,older", tmp_path) as cli:
         cli.wait(700)
+        # A quorum, 3 of 3 nodes healthy, the phase, and no problem.
         assert read_row_summary(cli) == (True, 3, 3, "idle", "")
         cli.somebody_deploys()
         cli.wait(10)
@@ -83,7 +89,7 @@ def test_missing_dynamodb_table_is_reported_unless_the_guard_predates_the_table(
         cli.world.aws.operations["dynamodb"]["get_item"] = mock.Mock(
             side_effect=make_client_error("ResourceNotFoundException")
         )
-        old, new = read_rows(
+        old, new = read_rows(  # release 0.3.0 had no table
             cli, InstalledGuard("sample", cli.world.settings.environment(), "0.4.0")
         )
         assert (old.trouble, new.trouble.startswith("The guard's DynamoDB table is missing")) == (
@@ -108,9 +114,9 @@ def test_unguarded_clusters_are_found_across_all_pages_of_services():
     account = RollingAccount("db-1", "db-2", "db-3")
     others = {
         "bus": ("nats:2", 5),
-        "web": ("shop:1", 3),
-        "lone": ("consul:1", 1),
-        "ours": ("nats", 3),
+        "web": ("shop:1", 3),  # not a known server
+        "lone": ("consul:1", 1),  # a single task
+        "ours": ("nats", 3),  # already guarded
     }
     others |= {f"idle-{number}": ("nats:2", 0) for number in range(12)}
     for name, (image, count) in others.items():

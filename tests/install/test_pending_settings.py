@@ -40,6 +40,7 @@ def offer(monkeypatch):
 
 @pytest.mark.parametrize("options", ["", "--yes", "--dry-run --apply-settings"])
 def test_settings_stay_pending_without_consent(offer, options):
+    # Without options, the prompt is declined. The others mustn't prompt, so a yes has no effect.
     exit_code, sentence, deployments = offer(f"{options} --profile prod", answer=bool(options))
     assert (exit_code, deployments) == (0, [])
     assert "`quorumshift deploy --profile prod --apply-settings`" in sentence
@@ -59,6 +60,8 @@ def test_nothing_is_deployed_if_nothing_is_pending(offer):
     assert offer("--apply-settings --yes", pending="") == (0, "", [])
 
 
+# A rollback (3) keeps its exit code. Refusals (2 and 4) become failures (1), because those codes
+# promise that nothing changed.
 @pytest.mark.parametrize(("of_deploy", "of_install"), [(1, 1), (2, 1), (3, 3), (4, 1)])
 def test_install_fails_if_the_deployment_does(offer, of_deploy, of_install):
     exit_code, sentence, _ = offer("--apply-settings --yes", deploy_exit_code=of_deploy)

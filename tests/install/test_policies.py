@@ -2,6 +2,9 @@
 
 The sample guard is named ``keeper``, and protects ``zk-1`` to ``zk-3`` in the ECS cluster
 ``shared``. ``tests/rehearsal/test_restricted_account.py`` runs commands under these policies.
+
+The nodes' own security group is ``sg-0123456789abcdef0``, and the guard's stack is
+``keeper-deployment``. ``run_in_account`` returns the exit code, stdout and stderr.
 """
 
 from __future__ import annotations
@@ -59,6 +62,7 @@ that property is just ``Name``."""
 
 
 KINDS = ["install", "on-call", "cloudformation"]
+# The guard's KMS key, the task definition families, and the nodes' log streams.
 LOOKED_UP = DiscoveredResources(("ours",), ("zk-1", "zk-2"), ("/ecs/shared:log-stream:zk/app/*",))
 STACK_TAG = "ec2:ResourceTag/aws:cloudformation:stack-name"
 SERVICE_TAG = "aws:ResourceTag/aws:ecs:serviceName"
@@ -193,6 +197,7 @@ def test_no_policy_grants_access_to_resources_unrelated_to_the_guard(action, res
         ("install", "iam:PassRole", "role/keeper-deployment-KeeperRoleEFECB23C-1a2B3c4D5e6F", {}),
         ("install", "s3:CreateBucket", "keeper-deployment-snapshotbucketef976a51-1a2b3c4d5e6f", {}),
         ("install", "lambda:PutFunctionEventInvokeConfig", "function:keeper-keep:$LATEST", {}),
+        # Other guards are discovered through their Observe functions.
         ("install", "lambda:GetFunction", "function:another-guard-observe", {}),
         ("on-call", "logs:GetLogEvents", "log-group:/ecs/shared:log-stream:zk/app/1", {}),
         ("on-call", "logs:GetLogEvents", "log-group:/quorumshift/keeper/evidence:log-stream:a", {}),
@@ -251,7 +256,7 @@ def test_policy_command_looks_up_the_tasks_log_streams_and_families(tmp_path):
     assert (code, said) == (0, "")
     assert allows(policy, "logs:GetLogEvents", stream)
     assert allows(policy, "ecs:RegisterTaskDefinition", "task-definition/db-3:*")
-    account.gone.add("main")
+    account.gone.add("main")  # the services no longer exist
     assert (
         "Could not look up the log groups" in run_in_account(account, file, "policy", "on-call")[2]
     )
@@ -268,7 +273,7 @@ def test_policy_command_explains_how_to_attach_a_large_policy_in_parts(tmp_path)
     each = [
         run_in_account(account, file, "policy", "install", "--part", number) for number in "0123"
     ]
-    assert [code for code, *_ in each] == [2, 0, 0, 2]
+    assert [code for code, *_ in each] == [2, 0, 0, 2]  # parts 0 and 3 don't exist
     assert list_grants(*(json.loads(part) for _, part, _ in each[1:3])) == list_grants(
         json.loads(whole)
     )
@@ -281,7 +286,7 @@ def test_policy_command_explains_how_to_attach_a_large_policy_in_parts(tmp_path)
         ({"EvalDecision": "allowed"}, False),
         ({"MissingContextValues": ["aws:RequestTag/team"]}, False),
         ({"OrganizationsDecisionDetail": {"AllowedByOrganizations": False}}, False),
-        (None, False),
+        (None, False),  # the simulation itself is denied
     ],
 )
 def test_only_a_conclusive_iam_simulation_result_counts_as_denied(result, is_denied):

@@ -1,6 +1,10 @@
 """Tests how the commands parse a real guard's template, and how ``install`` deploys it.
 
 The sample guard is named ``keeper``.
+
+``IN_A_COMPANY`` configures a second guard, ``staging``, with ``names.by_guard``, the tag
+``team = "data"``, a CloudFormation role and an upload key. Its nodes' security groups end in 0, 2
+and 3.
 """
 
 from __future__ import annotations
@@ -58,6 +62,7 @@ def test_configuration_changes_are_listed_key_by_key():
 
 def test_logical_ids_reveal_a_users_cdk_app_in_a_template_without_metadata():
     text = json.dumps(synthesize_guard_stack({}).template).replace("quorumshift:", "unknown:")
+    # Inside a CDK app, logical IDs include the parent construct's name, here `Orders`.
     nested = text.replace("fromkeeperdeployment", "fromOrderskeeperdeployment")
     found = [parse_guard_template(json.loads(one), "keeper") for one in (text, nested)]
     assert [(one.stored, one.in_own_app) for one in found] == [("", False), ("", True)]

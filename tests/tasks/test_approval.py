@@ -3,6 +3,9 @@
 ``world`` simulates AWS and a cluster with three blue voters, ``world.answer`` stubs an AWS call,
 and ``world.messages`` lists the notifications (see ``conftest.py``). An empty status means that the
 hook hasn't reported to CodeDeploy yet.
+
+``submit_decision`` returns the approval point and the decision that counts. ``world.evidence`` is
+the evidence log.
 """
 
 from __future__ import annotations
@@ -49,7 +52,7 @@ def test_approving_or_rejecting_the_traffic_shift_completes_the_hook_and_is_logg
     deploy_until_approval(world, TEST_TRAFFIC_HOOK)
     (message,) = world.messages
     assert SETTINGS.test_url in message
-    assert "#dashboards/dashboard/shop" in message
+    assert "#dashboards/dashboard/shop" in message  # the dashboard in `SETTINGS`
     submit_decision(approved=approved, comment="checked the dashboard")
     assert (
         world.reported_status.upper()

@@ -58,7 +58,7 @@ def test_the_test_traffic_hook_runs_every_custom_check_and_logs_the_result(world
             "deployment": DEPLOYMENT,
             "stage": "test",
             "greenPercent": 0,
-            "taskDefinition": "sample:12",
+            "taskDefinition": "sample:12",  # the new revision
             "testUrl": SETTINGS.test_url,
         }
     ]
@@ -108,6 +108,7 @@ def test_while_codedeploy_shifts_the_traffic_each_step_is_checked_once(world, lo
     } == {"wait"}
     checked_steps = [(entry["stage"], entry["greenPercent"]) for entry in list_check_events(world)]
     assert checked_steps == [("production", 10), ("production", 20)]
+    # The steps' results are reported under the name of CodeDeploy's traffic stage.
     assert [entry["name"] for entry in world.state["observation"]["checks"]] == ["AllowTraffic"]
 
 
@@ -203,4 +204,4 @@ def test_with_ecs_checks_run_once_per_traffic_step_and_a_failure_rolls_back(resp
         checks=(FUNCTION_CHECK,),
     )
     assert world.end == end
-    assert checked_percents == [0, 10, 50]
+    assert checked_percents == [0, 10, 50]  # test traffic, then the simulated steps below 100%

@@ -2,6 +2,8 @@
 
 ``world`` simulates AWS and a cluster with three blue voters, ``world.answer`` stubs an AWS call,
 and ``world.messages`` lists the notifications (see ``conftest.py``).
+
+Snapshots expire after ``DAYS_KEPT``, which is 2.
 """
 
 from dataclasses import replace
@@ -80,7 +82,7 @@ def test_a_failed_upload_deletes_no_snapshot_and_is_reported_after_a_retry(world
     (alert,) = reconcile(world, after=HOUR / 2)
     assert "refused it" in alert
     assert len(reconcile(world, after=600)) == 1
-    assert len(reconcile(world, after=HOUR)) == 2
+    assert len(reconcile(world, after=HOUR)) == 2  # the first reminder
     assert len(bucket.files) == 2
 
     bucket.refuses = False

@@ -3,6 +3,10 @@
 ``world`` simulates AWS and a cluster with three blue voters, ``world.answer`` stubs an AWS call,
 and ``world.messages`` lists the notifications (see ``conftest.py``). ``tests/workflows`` tests
 complete executions.
+
+The service runs revision 11, whose image is ``DIGEST`` (tagged ``v2``), and ``BLUE_1`` leads.
+``IMAGE`` is a new image. ``HAD_DEPLOYMENT`` is whether a cleanup found a deployment of its
+execution.
 """
 
 from __future__ import annotations
@@ -85,7 +89,7 @@ def test_a_traffic_shift_that_would_outlast_the_deadline_is_rejected(world):
     """Nine 20-minute steps take 180 minutes. The deadline leaves 95, less the bake time and the
     time for metric checks."""
     world.configure(deadline_minutes=100)
-    world.validate_request(deploymentConfig="linear:10%/10m")
+    world.validate_request(deploymentConfig="linear:10%/10m")  # 90 minutes fit, so no error
     with pytest.raises(InvalidRequest, match=r"180 minutes, .* 95"):
         world.validate_request(deploymentConfig="linear:10%/20m")
     checks = (OwnCheck("paid", holds="green.n > 0"),)
@@ -97,13 +101,17 @@ def test_a_traffic_shift_that_would_outlast_the_deadline_is_rejected(world):
 def test_a_freeze_blocks_new_versions_but_allows_rollbacks_and_overrides(world):
     """The simulated time is Friday 08:00 UTC, which is 17:00 in Tokyo."""
     world.configure(freezes="Fri 16:00 - Sat 06:00; 2030-01-01 - 2030-01-02")
+    # `whenBusy` says what to do if the service is busy: "skip" the request, "fail", or "replace"
+    # the active deployment. In a freeze, "skip" returns a `skipped` key, and the others raise. A
+    # result without that key means that the request proceeds, as here: in UTC, it isn't 16:00 yet.
     assert "skipped" not in world.validate_request(whenBusy="skip")
     world.configure(freeze_time_zone="Asia/Tokyo")
     for when_busy in ("fail", "replace"):  # "replace" must fail before it stops anything
+        # The error gives the freeze's end. The simulated Friday is 2027-01-15.
         with pytest.raises(DeploymentsFrozen, match="2027-01-16 06:00"):
             world.validate_request(image="v2", whenBusy=when_busy)
     assert "skipped" in world.validate_request(whenBusy="skip")
-    assert "skipped" not in world.validate_request(taskDefinition="previous")
+    assert "skipped" not in world.validate_request(taskDefinition="previous")  # a rollback
     assert "skipped" not in world.validate_request(image="v2", overrideFreeze="a fix")
 
 
@@ -242,7 +250,7 @@ def test_create_deployment_applies_the_request_and_a_retry_adopts_the_same_deplo
 
 def test_no_deployment_is_created_while_an_earlier_one_moves_votes(world):
     register_revision(world)
-    world.machines.start("handover", "d-0-blue-1", "{}")
+    world.machines.start("handover", "d-0-blue-1", "{}")  # deployment d-0's reverse handover
     with pytest.raises(DeploymentActive):
         world.run_state("CreateDeployment")
 
@@ -376,6 +384,7 @@ def test_a_snapshot_comes_from_the_requested_voter_or_else_the_leader(
     """Its timeout is 870 of the function's 900 seconds, which leaves time to clean up."""
     result = world.call("SaveSnapshot", {"execution": EXECUTION, **fields}, lambda_timeout=900)
     data = f"{address} 870".encode()
+    # The key is made of `EXECUTION`'s start date and name.
     assert result == {"location": "2026-11-22/one.db", "bytes": len(data)}
     assert saved_snapshots == {result["location"]: data}
 

@@ -70,11 +70,11 @@ def test_locks_are_released_when_the_stack_is_deleted_but_not_during_a_stack_upd
     monkeypatch.setattr(
         release_locks.custom_resource, "send_response", lambda _, reason: failures.append(reason)
     )
-    with terminal("static", tmp_path) as guard:
+    with terminal("static", tmp_path) as guard:  # three locked voters, each in its own service
         stacks = {"Stacks": [{"StackStatus": stack_status}]}
         guard.world.aws.operations["cloudformation"] = {"describe_stacks": lambda **_: stacks}
         result = invoke_handler(guard, release_locks, {"RequestType": "Delete", "StackId": "stack"})
-        assert failures == [""]
+        assert failures == [""]  # one response, without a failure reason
         assert len(result["released"]) == released
         assert guard.run(0, "status").count("locked until") == 3 - released
         guard.world.watcher.wrong.pop("exposed", None)  # uninstalling unlocks voters on purpose

@@ -5,6 +5,9 @@ ones.
 and ``world.messages`` lists the notifications (see ``conftest.py``). ``ended.at`` is an execution's
 final state. The ``AnswerSucceeded`` state reports success to the engine, and
 ``world.reported_status`` is empty until CodeDeploy has received a status.
+
+``Conclude`` is the state that reports a failure and updates the locks. ``execution.given`` is an
+execution's input, and ``world.evidence`` is the evidence log.
 """
 
 from __future__ import annotations
@@ -165,7 +168,7 @@ def test_a_handover_to_blue_fails_the_hook_and_keeps_a_blue_quorum_locked(world)
     start_handover(world, goal="blue")
     world.run_handover()
     assert world.reported_status == "Failed"
-    assert world.locked == {BLUE_1, BLUE_2}
+    assert world.locked == {BLUE_1, BLUE_2}  # two of three, including the leader
 
 
 def test_a_handover_back_to_blue_waits_until_the_deployment_has_stopped(world):
@@ -229,7 +232,7 @@ def test_conclude_reports_the_first_cause_of_a_failed_handover(
     """The failure is logged as a mere ``consequence`` only if the deployment was stopped first."""
     start_handover(world, goal="blue")
     state = world.run_handover(until="Conclude").data | ({"failure": failure} if failure else {})
-    state["plan"]["turned"] = rollback_reason
+    state["plan"]["turned"] = rollback_reason  # why the handover reversed
     result = world.call("Conclude", state)
     assert result["error"] == error
     assert result["handedBack"] == handed_back

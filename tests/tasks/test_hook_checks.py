@@ -2,6 +2,9 @@
 
 ``world`` simulates AWS and a cluster with three blue voters, and ``probe`` fakes the hooks' HTTP
 requests (see ``conftest.py``).
+
+``BLUE_1`` leads. The tasks serve ``/health`` and the WebSocket path ``/ws`` on port 8080. Green
+runs revision 12, and the tag ``v2`` points to ``DIGEST``.
 """
 
 from __future__ import annotations
@@ -175,6 +178,7 @@ def test_checks_that_depend_on_the_test_listener_wait_for_it_to_switch_to_green(
     def get(url):
         if url.startswith(TEST_LISTENER):
             request_times.add(round(world.now - began))
+        # In the case without settings, direct requests to the tasks fail.
         return Reply(bool(settings) or url.startswith(TEST_LISTENER), url)
 
     probe.get = probe.websocket = get

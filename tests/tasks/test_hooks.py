@@ -3,6 +3,9 @@
 ``world`` simulates AWS and a cluster with three blue voters, ``world.answer`` stubs an AWS call,
 and ``world.messages`` lists the notifications (see ``conftest.py``). An empty status means that the
 hook hasn't reported to CodeDeploy yet.
+
+The last hook starts the handover. With ECS, it first waits until green has served for five minutes,
+which ``AFTER_BAKE`` simulates.
 """
 
 from __future__ import annotations
@@ -115,7 +118,7 @@ def test_a_logging_failure_delays_a_passing_hook_by_at_most_thirty_seconds(world
 @EVERY_HOOK
 def test_the_hooks_of_a_rollback_pass_even_with_an_unresponsive_voter(world, hook):
     world.deploy(until_hook=hook)
-    world.deployment.undoes = "d-0"
+    world.deployment.undoes = "d-0"  # makes it the rollback of d-0
     world.hub.looks = lambda: None  # turn off the invariant checks, which don't know d-0
     world.make_unresponsive(BLUE_3)
     assert world.invoke_hook() == "Succeeded"

@@ -29,7 +29,7 @@ def handler(event, context):
         ({"resourceArn": "arn:aws:ecs:::service-deployment/c/s/abc"}, {"deployment": "abc"}),
         ({"requestPayload": {"DeploymentId": "d-1"}}, {"deployment": "d-1"}),
         ({"detail": {"name": "release-7"}}, {"execution": "release-7"}),
-        ({"execution": 3, "deployment": {"id": None}}, {}),
+        ({"execution": 3, "deployment": {"id": None}}, {}),  # malformed IDs are left out
         (None, {}),
     ],
 )

@@ -65,7 +65,7 @@ def test_the_active_deployment_is_stopped_once_and_its_rollback_is_awaited(
     if reply_is_lost:
         del world.state["room"]  # the first poll's result
     assert poll_replacement(world) == PollResult(second_decision, DEPLOYMENT, stopped_by_us=True)
-    world.sleep(10)
+    world.sleep(10)  # the rollback finishes
     assert poll_replacement(world) == PollResult("free", DEPLOYMENT, stopped_by_us=True)
     (logged,) = world.evidence
     assert all(word in logged["reason"] for word in ("two", "ada", "v3"))
@@ -155,5 +155,5 @@ def test_make_room_waits_through_a_codedeploy_outage_and_fails_with_its_error_af
     world.answer(STOP_DEPLOYMENT, SERVER_ERROR)
     for _ in range(PREEMPTION_TIMEOUT_SECONDS // world.settings.poll_seconds - 1):
         assert poll_replacement(world).decision == "wait"
-    with pytest.raises(DeploymentActive, match="InternalError"):
+    with pytest.raises(DeploymentActive, match="InternalError"):  # the code of `SERVER_ERROR`
         poll_replacement(world)

@@ -186,7 +186,7 @@ def test_too_few_tasks_cause_one_notification_a_day_and_a_metric_until_there_are
     assert [bool(count) for count in read_problem_count_metric(capsys)] == [True, True, True, False]
     assert len(world.messages) == 2
     for message in world.messages:
-        assert "2027-01-17 08:00 UTC" in message
+        assert "2027-01-17 08:00 UTC" in message  # the simulation starts on January 15 at 08:00
 
 
 def test_a_denied_lock_renewal_is_reported_with_the_time_that_the_locks_expire(world):
@@ -244,7 +244,7 @@ def test_a_notification_is_retried_after_an_sns_outage_and_repeated_during_a_log
     """CloudWatch Logs records what was already sent. Without it, a duplicate is better than
     silence."""
     world.lock(*BLUE, minutes=FULL_LOCK_MINUTES)
-    world.service.scale(1)
+    world.service.scale(1)  # too few tasks, which causes the notification
     restore = world.answer("sns.publish", SERVER_ERROR)
     with pytest.raises(Transient):
         run_reconciler(world)

@@ -41,7 +41,7 @@ def test_a_poll_observes_alarms_lost_tasks_checks_and_the_cluster(world):
     assert [item["name"] for item in observation["alarms"]] == [ALARM]
     assert [item["name"] for item in observation["checks"]] == ["BeforeInstall"]
     assert len(observation["failures"]) == 1
-    assert observation["verdict"]["decision"] == "proceed"
+    assert observation["verdict"]["decision"] == "proceed"  # the cluster is healthy
 
 
 def test_a_failed_poll_keeps_the_last_observation_and_records_the_time_and_error(world):
@@ -164,6 +164,7 @@ def test_a_rollback_that_never_finishes_fails_at_the_deadline(world, is_readable
     world.stop_deployment()
     if not is_readable:
         world.answer(GET_DEPLOYMENT, Transient("down"))
+    # Polls are 30 seconds apart, so the fifth reaches the deadline.
     assert [world.run_state("PollRollback")["waited"] for _ in range(4)] == [0, 30, 60, 90]
     with pytest.raises(RollbackFailed, match="UNDO" if is_readable else "down"):
         world.run_state("PollRollback")

@@ -1,4 +1,7 @@
-"""Tests that the ``Slack`` function forwards SNS notifications, using a fake TLS webhook server."""
+"""Tests that the ``Slack`` function forwards SNS notifications, using a fake TLS webhook server.
+
+``server.answers`` lists each path's responses in order. ``Answer()`` is a success.
+"""
 
 from __future__ import annotations
 

@@ -3,6 +3,10 @@
 ``tests/crash`` aborts both executions at every second. These tests cover what it doesn't check.
 ``world`` simulates AWS and a cluster with three blue voters, ``world.answer`` stubs an AWS call,
 and ``world.messages`` lists the notifications (see ``conftest.py``).
+
+``HAD_DEPLOYMENT`` is whether the watchdog found a deployment to clean up, and ``fate`` is what it
+did about a handover. ``world.reported_status`` is the hook status that CodeDeploy has received, if
+any.
 """
 
 from __future__ import annotations

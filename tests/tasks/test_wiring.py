@@ -241,5 +241,6 @@ def test_a_ping_does_nothing(path: str) -> None:
 def test_no_handler_imports_the_table_of_states() -> None:
     """Lambda compiles every imported module at each cold start, and no handler needs this one."""
     handlers = ", ".join(get_handler_module(name) for name in FUNCTIONS)
+    # The program exits with 1 if the module was imported, which makes `run` raise.
     program = f"import sys, {handlers}; sys.exit('quorumshift.states' in sys.modules)"
     subprocess.run([sys.executable, "-c", program], check=True, cwd=ROOT)

@@ -1,4 +1,7 @@
-"""Tests how the update check responds to CloudFormation, and how it inspects the running tasks."""
+"""Tests how the update check responds to CloudFormation, and how it inspects the running tasks.
+
+The running service has three tasks on port 8080, which respond to any new health check with a 404.
+"""
 
 from types import SimpleNamespace
 
@@ -94,6 +97,7 @@ def test_only_a_stack_update_can_be_refused(stack, request_type, status):
 def test_the_upgrade_that_adds_the_check_is_checked_too(stack, stores_configuration):
     if not stores_configuration:
         stack.metadata = {}
+    # The check's custom resource is created during a stack update.
     assert stack.send("Create", {}) == ""
     assert "service.port" in stack.send("Create", NEW_PORT)
     assert "404" in stack.send("Create", {"service.health_path": "/healthz"})
@@ -144,4 +148,5 @@ def test_parsed_revision_includes_sidecar_log_driver_and_registry_secrets():
         "repositoryCredentials": {"credentialsParameter": "login"},
     }
     parsed = parse_revision({"taskDefinitionArn": "arn", "containerDefinitions": [server, sidecar]})
+    # The ARN, the images, the secrets, and the variables that hold a KMS key's ARN.
     assert parsed == Revision("arn", ("app", "proxy"), ("token", "logs", "login"), ("SEAL",))

@@ -1,5 +1,10 @@
 """Tests which edits of ``quorumshift.toml`` a stack update refuses, and what it recommends
-instead."""
+instead.
+
+The service is ``orders``. By default, CodeDeploy deploys it (``by_codedeploy``), and its health
+check is ``HealthCheck(8080, "/health", 5)``: the port, path and timeout. ``revisions`` are the
+revisions in use.
+"""
 
 import pytest
 
@@ -58,7 +63,7 @@ def test_forcing_covers_only_the_listed_key_and_only_one_update_and_its_revert()
     edit = make_edit({}, force | boundary)
     assert list_refusals(edit, FakeService()) == []
     assert list_refusals(Edit(edit.new, edit.old), FakeService()) == []
-    assert "permissions_boundary" in explain_refusal(force, boundary)
+    assert "permissions_boundary" in explain_refusal(force, boundary)  # forced in an earlier update
     assert "raft.port" in explain_refusal({}, force | {"raft.port": 2479})
 
 
@@ -69,7 +74,7 @@ def test_a_failing_health_check_cannot_be_forced():
 def test_the_engine_changes_only_through_the_migration_from_codedeploy():
     undo = {"deployment.engine": "codedeploy", "deployment.moved_from_codedeploy": False}
     assert not explain_refusal({}, MOVED)
-    assert not explain_refusal(MOVED, undo)
+    assert not explain_refusal(MOVED, undo)  # the service hasn't actually migrated yet
     assert "deployment.engine" in explain_refusal(MOVED, undo, by_codedeploy=False)
     assert "deployment.engine" in explain_refusal({}, ENGINES["ecs"])
     assert "deployment.engine" in explain_refusal(MOVED, undo | ENGINES["rolling"])
@@ -79,6 +84,8 @@ def test_the_engine_changes_only_through_the_migration_from_codedeploy():
 @pytest.mark.parametrize(
     ("states", "statuses", "expected"),
     [
+        # Each task's current target health, and its response to the new check (0 is none). The
+        # tasks are at 10.0.0.1 and 10.0.0.2.
         pytest.param("healthy healthy", (200, 204), "", id="all pass"),
         pytest.param("healthy healthy", (200, 404), "10.0.0.2 returned 404", id="one fails"),
         pytest.param("healthy healthy", (200, 302), "10.0.0.2 returned 302", id="redirect"),
@@ -100,14 +107,14 @@ def test_the_serving_tasks_must_pass_a_new_health_check(states, statuses, expect
 def test_health_check_is_tried_on_the_tasks_only_if_the_edit_makes_it_stricter():
     assert "within 2 s" in explain_refusal({}, {"load_balancer.health_timeout_seconds": 2})
     assert not explain_refusal({}, {"load_balancer.health_timeout_seconds": 9})
-    assert not explain_refusal(ENGINES["rolling"], NEW_PATH)
+    assert not explain_refusal(ENGINES["rolling"], NEW_PATH)  # no load balancer
 
 
 def test_an_edit_is_compared_with_a_health_check_that_was_changed_manually():
     repaired = HealthCheck(8080, "/healthz", 5)
     assert not explain_refusal({}, NEW_PATH, health_check=repaired)
     restoring = explain_refusal({}, {"load_balancer.healthy_threshold": 3}, health_check=repaired)
-    assert "GET /health on" in restoring
+    assert "GET /health on" in restoring  # the update would restore the configured path
 
 
 def test_the_health_port_moves_only_while_both_ports_are_open():
@@ -211,6 +218,7 @@ def test_an_edit_that_resets_the_weights_is_refused_while_green_serves(changes, 
 
 def test_an_unrelated_edit_must_not_undo_a_scale_out():
     alarms = {"alarms.own": ["errors"]}
+    # With `ecs`, alarms are part of the service, so updating them restores the configured count.
     assert "from 5 tasks to 3" in explain_refusal(ENGINES["ecs"], alarms, desired_count=5)
     assert not explain_refusal(
         ENGINES["ecs"], alarms | {"service.desired_count": 5}, desired_count=5

@@ -2,6 +2,10 @@
 
 ``run_executions`` returns each execution's error or final state. Here, a *release* is a deployment
 of a new image.
+
+``whenBusy: replace`` takes over from the active execution. ``SCHEDULED_CANARY`` is a scheduled
+redeployment, which is skipped if the service is busy. The first step's task is ``step1``, and ECS
+doesn't show a task during its first ``hidden_seconds``.
 """
 
 import io
@@ -160,6 +164,7 @@ def test_a_run_task_retry_with_different_parameters_reuses_the_first_task():
     assert len(tasks.all) == 1
 
 
+# `CALLS` has the faults of a single call, such as a lost response. "ignored" only affects Raft.
 @pytest.mark.parametrize("fault", [kind for kind in CALLS if kind != "ignored"])
 def test_no_fault_in_any_call_repeats_a_failing_migration_or_deploys_after_it(fault):
     """Inject the fault into each of ``RunCommandStep``'s AWS calls in turn."""
@@ -200,7 +205,7 @@ def test_the_next_release_waits_for_an_aborted_executions_task_until_it_has_shut
     assert world.run_executions(for_seconds=2000) == {"release": "ABORTED", "fix": "Deployed"}
     abandoned, migrate = tasks.all
     assert abandoned.stopped <= migrate.started
-    assert len(tasks.definitions) == 1
+    assert len(tasks.definitions) == 1  # both steps used the same task definition
 
 
 def test_an_aborted_releases_running_migration_blocks_a_release_but_not_a_rollback():
@@ -210,6 +215,7 @@ def test_an_aborted_releases_running_migration_blocks_a_release_but_not_a_rollba
     world.start("rollback", ROLLBACK, at_second=3000)
     ends = world.run_executions(for_seconds=4000)
     assert ends == {"release": "ABORTED", "fix": "DeploymentActive", "rollback": "Deployed"}
+    # An abort before the deployment normally says this, but here the migration is still running.
     assert "Nothing was touched" not in world.messages[0]
     assert STOP_COMMAND in world.execution("fix").ended.cause
     assert len(tasks.all) == 1

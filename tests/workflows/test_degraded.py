@@ -1,4 +1,10 @@
-"""``allowDegraded`` deploys while old (blue) nodes are missing, hung or crashing."""
+"""``allowDegraded`` deploys while old (blue) nodes are missing, hung or crashing.
+
+In a three-node cluster, ``BLUE_2`` is the failed node and ``BLUE_1`` leads. With ``gone`` (the
+default), its replacements can't start. ``world.old`` is the blue task set, and ``world.end`` is the
+execution's final state and error. In a ``Stepped`` simulation, the cluster starts healthy and the
+test invokes each function.
+"""
 
 from __future__ import annotations
 
@@ -131,7 +137,7 @@ def test_crashed_voters_are_replaced_during_a_long_traffic_shift(engine, monkeyp
     world = make_degraded_cluster(engine, "crashing")
     run_with_invariants(world)
     assert world.end == ("Deployed", "")
-    assert len(world.service.ended) >= 8
+    assert len(world.service.ended) >= 8  # stopped tasks: the crashes continued during the shift
 
 
 def test_a_reconciliation_that_waits_for_an_old_task_does_not_block_the_fix(engine):
@@ -193,7 +199,7 @@ def test_the_handover_does_not_report_success_while_green_has_no_spare_voter(eng
         world.make_unresponsive(follower.address)
         answer = world.call("AnswerSucceeded", handover.data)
     assert not answer["answered"]
-    assert "raft.tolerance is 1" in answer["reason"]
+    assert "raft.tolerance is 1" in answer["reason"]  # the default
 
 
 @pytest.mark.parametrize("serving", ["blue", "green"])

@@ -3,6 +3,9 @@
 A fault is written ``kind@start+duration``, in seconds. ``tests/crash/faults.py`` lists the kinds.
 ``world.end`` is the execution's final state and error. Revision 11 is the old version, and 12 the
 new.
+
+The ``freeze`` fault hangs a voter, and ``replace`` sends a second request with
+``whenBusy: replace``, which stops the active deployment.
 """
 
 from __future__ import annotations
@@ -73,10 +76,10 @@ def test_every_notification_names_the_deployment_and_the_last_names_the_serving_
 ):
     world = run_deployment(faults, request={"image": IMAGE, "initiator": "ada"}, engine=engine)
     assert world.end == end
-    assert len(world.messages) == message_count
+    assert len(world.messages) == message_count  # started, rolling back (if so), and the result
     assert all(DEPLOYMENT in text and " ada" in text for text in world.messages)
     outcome = world.deploy_execution.data["outcome"]
-    assert outcome["cluster"]["decision"] == "proceed"
+    assert outcome["cluster"]["decision"] == "proceed"  # the cluster is healthy
     assert outcome["checks"][0]["name"] == "BeforeInstall"
     assert f"sample:{serving_revision}" in outcome["serving"]
     assert outcome["serving"] in outcome["message"] == world.messages[-1]
@@ -111,6 +114,7 @@ def test_an_invalid_request_fails_without_creating_a_deployment(execution_input)
     world = run_deployment(request=execution_input)
     assert world.end == ("Failed", "InvalidRequest")
     assert world.deployments == {}
+    # The cleanup found no deployment to stop.
     assert world.deploy_execution.data["outcome"][HAD_DEPLOYMENT] is False
 
 
@@ -264,7 +268,7 @@ VPC_FUNCTIONS = [
             id="a rollback outlasts an outage",
         ),
         pytest.param(
-            "stop:deployment@0.1",
+            "stop:deployment@0.1",  # too early to stop anything
             fail_first_calls(10, INACTIVE, *VPC_FUNCTIONS),
             DEPLOYED,
             id="inactive functions wake up",
@@ -303,7 +307,7 @@ def test_failed_polls_count_towards_the_deadline(failure):
     world = run_deployment(faults, before_function, deadline_minutes=10)
     assert world.end == ("RolledBack", "DeadlinePassed")
     assert world.deploy_execution.states.count("PollDeployment") == 20
-    assert ("AWS" in world.cause) is (failure == "unanswered")
+    assert ("AWS" in world.cause) is (failure == "unanswered")  # only an outage is blamed on AWS
 
 
 @pytest.mark.parametrize(
@@ -365,9 +369,13 @@ LOG = {"streamName": "1", "deepLink": "https://log"}
             ["exit 2", "https://log"],
             id="fails",
         ),
+        # The build deadline.
         pytest.param({"buildStatus": "IN_PROGRESS"}, ["60 minutes"], id="hangs"),
         pytest.param(
-            {"resolvedSourceVersion": "f" * 40}, ["fffffff", "0a1b2c3"], id="wrong commit"
+            # `SOURCE` asks for commit 0a1b2c3.
+            {"resolvedSourceVersion": "f" * 40},
+            ["fffffff", "0a1b2c3"],
+            id="wrong commit",
         ),
     ],
 )
@@ -392,6 +400,7 @@ def test_the_first_notification_has_the_location_of_the_snapshot():
         snapshots="kept",
     )
     assert world.end == DEPLOYED
+    # The key is made of the simulated date and the execution's name.
     assert "s3://kept/2027-01-15/one.db" in world.messages[0]
 
 

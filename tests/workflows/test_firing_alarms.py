@@ -1,4 +1,8 @@
-"""Tests ``ignoreFiringAlarms``, which deploys a fix while an alarm is already firing."""
+"""Tests ``ignoreFiringAlarms``, which deploys a fix while an alarm is already firing.
+
+``world.end`` is the execution's final state and error. ``ValidateRequest`` is the first state, so
+an alarm that fires there counts as already firing.
+"""
 
 from __future__ import annotations
 

@@ -75,7 +75,7 @@ def test_the_check_option_fails_for_missing_or_outdated_golden_files(
     monkeypatch.setattr("workflows.__main__.GOLDEN", tmp_path / "golden")
     assert main(["--check"]) == 1
     assert "deploy.asl.json, handover.asl.json. Run `make golden`" in capsys.readouterr().err
-    assert main([]) == 0
+    assert main([]) == 0  # writes the files
     assert main(["--check"]) == 0
     (tmp_path / "golden" / "deploy.asl.json").write_text("{}")
     assert main(["--check"]) == 1
@@ -157,7 +157,7 @@ def test_every_task_retries_transient_errors_and_catches_the_rest(
     *specific_catches, catch_all = state["Catch"]
     assert catch_all["ErrorEquals"] == ["States.ALL"]
     assert catch_all["ResultPath"].startswith("$.")
-    assert 0 < state["TimeoutSeconds"] <= 900
+    assert 0 < state["TimeoutSeconds"] <= 900  # Lambda's limit
     if name in LOOPS:
         assert "Retry" not in state
         assert [(set(rule["ErrorEquals"]), rule["Next"]) for rule in specific_catches] == [
@@ -304,7 +304,7 @@ def test_statelint_and_motos_parser_accept_each_definition(name: str) -> None:
 
     arn = "arn:aws:lambda:us-east-1:123456789012:function:sample"
     text = re.sub(r"\$\{\w+\}", arn, json.dumps(machine(name)))
-    AmazonStateLanguageParser.parse(text)
+    AmazonStateLanguageParser.parse(text)  # raises if the definition is invalid
     assert lint(text) == ""
     assert "Nowhere" in lint(text.replace('"Next": "', '"Next": "Nowhere', 1))
 

@@ -2,6 +2,10 @@
 
 ``run_executions`` returns each execution's error or final state. Here, a *release* is a deployment
 of a new image, and a *scheduled canary* is a scheduled redeployment of the serving revision.
+
+If the service is busy, a request fails with ``DeploymentActive``. With ``whenBusy: replace``, it
+takes over, and the other execution ends with ``StoppedForAnother``. A build (``source``) takes 240
+seconds, as does a migration by default.
 """
 
 import pytest

@@ -44,7 +44,7 @@ def test_the_reconciler_returns_the_votes_to_blue_after_every_execution_has_fail
         before=break_functions_mid_handover(seconds=600),
         expected_violations=(NO_FINAL_NOTIFICATION,),
     )
-    assert world.deploy_execution.state == "FailedUnheard"
+    assert world.deploy_execution.state == "FailedUnheard"  # it failed, and couldn't notify anyone
     assert world.deployment.over is True
     assert world.voters == world.locked == {*BLUE}
 
@@ -112,9 +112,10 @@ def test_the_reconciler_finishes_a_node_replacement_whose_cli_command_has_died(
     """It restores the desired count and auto scaling, and notifies the operator if BLUE_1 stays."""
     ecs, suspended = ResizableService(world), set(world.aws.suspended)
     world.lock(*BLUE, minutes=LOCK_SECONDS // 60)
+    # Start replacing BLUE_1 in a three-task service, as the CLI does. This adds a fourth task.
     wiring().replacer.begin(Replacement(f"arn:{BLUE_1}", 3, world.now))
     assert ecs.desired_counts == [4]
-    assert len(world.aws.suspended) == 3
+    assert len(world.aws.suspended) == 3  # scale-in, scale-out and scheduled scaling
     reported = []
     for _ in range(8):
         world.sleep(RECONCILER_INTERVAL_SECONDS)

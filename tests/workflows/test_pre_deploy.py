@@ -1,4 +1,7 @@
-"""Tests pre-deploy steps, such as migrations, with the real state machine and handlers."""
+"""Tests pre-deploy steps, such as migrations, with the real state machine and handlers.
+
+``world.end`` is the execution's final state and error, and ``world.cause`` is its explanation.
+"""
 
 from __future__ import annotations
 
@@ -185,15 +188,23 @@ COMMAND_STEP = {"name": "c", "when": "pre-deploy", "command": ["/app", "migrate"
 @pytest.mark.parametrize(
     ("checks", "problem"),
     [
+        # A step can't be an HTTP check.
         ([{**FUNCTION_STEP, "function": "", "path": "/"}], "requires `function`"),
+        # `when` must be "pre-deploy" or empty.
         ([{**FUNCTION_STEP, "when": "BeforeInstall"}], "pre-deploy"),
+        # Without `when`, it's an ordinary check. Their timeouts can total 60 seconds, not 780.
         ([{**FUNCTION_STEP, "when": ""}], "the limit is 60"),
+        # Function steps' timeouts can total 780 seconds, and these total 781.
         ([FUNCTION_STEP, {**FUNCTION_STEP, "name": "b", "seconds": 1}], "the limit is 780"),
-        ([{**COMMAND_STEP, "function": "f"}], "exactly one"),
+        ([{**COMMAND_STEP, "function": "f"}], "exactly one"),  # both a command and a function
+        # Only a step can run a command.
         ([{**COMMAND_STEP, "when": ""}], 'requires when = "pre-deploy"'),
+        # The first word must be just the program, and can't be empty.
         ([{**COMMAND_STEP, "command": ["/app migrate"]}], "each argument separately"),
         ([{**COMMAND_STEP, "command": [""]}], "each argument separately"),
+        # Commands are stored in Lambda's environment variables, which limits their length.
         ([{**COMMAND_STEP, "command": ["/app", "x" * 1300]}], "at most 1,300 characters"),
+        # Command steps' timeouts can total 8 hours. The first has the default of 3,600 seconds.
         ([COMMAND_STEP, {**COMMAND_STEP, "name": "b", "seconds": 28_000}], "the limit is 28800"),
     ],
 )

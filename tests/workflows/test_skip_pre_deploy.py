@@ -56,11 +56,12 @@ def test_a_setting_can_be_changed_after_a_migration_was_rolled_back(service):
 
     assert "--skip-pre-deploy" in deploy_and_expect(service, "Failed", applySettings=True).cause
     deploy_and_expect(service, "Deployed", applySettings=True, skipPreDeploy=True)
+    # v2 is the first of the two pushed images, which the rollback restored.
     assert service.read_version(service.service.serving()[0]) == ("v2", "more memory")
 
     digests.clear()
     deploy_and_expect(service, "Deployed", image=service.push_image())
-    assert len(digests) == 1
+    assert len(digests) == 1  # the next release runs the migration again
 
 
 @pytest.mark.extended

@@ -54,6 +54,7 @@ def test_the_states_that_only_the_guard_has_match_the_rolling_state_table() -> N
 
 
 def test_no_two_states_share_a_name() -> None:
+    # `STATES` is keyed by name, so a duplicate would make it shorter.
     assert len(STATES) == len(DEPLOY) + len(HANDOVER) + len(ROLLING) + len(REPAIRS)
 
 

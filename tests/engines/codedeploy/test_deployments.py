@@ -1,5 +1,9 @@
 """Tests the adapters that read and stop CodeDeploy deployments, report hook results and read
-alarms."""
+alarms.
+
+``SuccessfulDeployment(9, 7)`` deployed revision 9 over revision 7. ``api.asked`` lists an
+operation's requests. The error ``Nothing`` stubs CreateDeployment, which isn't called.
+"""
 
 from __future__ import annotations
 
@@ -75,6 +79,7 @@ def test_our_successful_deployments_are_listed_newest_first() -> None:
         SuccessfulDeployment(7, 1),
     )
     assert find_previous_revision(9, history) == 7
+    # BatchGetDeployments accepts at most 25 IDs.
     assert all(len(one["deploymentIds"]) <= 25 for one in api.asked("batch_get_deployments"))
 
 
@@ -137,7 +142,7 @@ def test_running_deployment_reports_its_stages_traffic_and_revision() -> None:
         DeploymentStage("AllowTraffic", StageStatus.PENDING),
     )
     assert rollout.traffic == Traffic(70, 30)
-    assert rollout.revision == 12
+    assert rollout.revision == 12  # the revision in `ARN`
 
 
 @pytest.mark.parametrize(

@@ -1,6 +1,10 @@
 """Tests that the voters change only after CodeDeploy has moved every listener rule to green.
 
 The fault ``approve@300`` grants approvals from second 300 on; see ``tests/crash/faults.py``.
+
+``listener.stuck[N]`` fixes the weights of production rule N, which CodeDeploy then fails to move.
+``world.end`` is the execution's final state and error. ``world.handovers`` has the key ``green``
+once the handover has started. "To start the handover" is part of the request for approval.
 """
 
 import pytest
@@ -57,6 +61,7 @@ def test_green_tasks_become_the_voters_once_every_rule_has_moved(run, steps, mon
     run(world)
     assert world.end == ("Deployed", "")
     assert world.voters == set(GREEN)
+    # No alert about misrouted traffic was sent.
     assert "misrouted" not in str(world.aws.attributes)
 
 

@@ -2,6 +2,9 @@
 
 A retry *adopts* the deployment that its execution has already created. An *adopted group* is a
 deployment group that existed before quorumshift was installed.
+
+``group.api(RESPONSE)`` is a fake client with that response to CreateDeployment, and ``api.asked``
+lists an operation's requests. A fake error's message is "CODE was said".
 """
 
 from __future__ import annotations
@@ -101,7 +104,7 @@ def test_irreversible_deployment_disables_codedeploys_alarms() -> None:
     start_with_api(api, irreversible=True)
     (asked,) = api.asked("create_deployment")
     assert asked["overrideAlarmConfiguration"] == {"enabled": False}
-    assert asked["description"].endswith(" one-way]")
+    assert asked["description"].endswith(" one-way]")  # the metadata's flag for irreversible
 
 
 def build_adopted_group_api(alarms: list[str], enabled: bool = True) -> Api:
@@ -120,17 +123,19 @@ def build_adopted_group_api(alarms: list[str], enabled: bool = True) -> Api:
 def test_deployment_in_an_adopted_group_merges_alarms_and_enables_auto_rollback(
     enabled, ignored, watched
 ):
+    # The group's own alarms count only if they're `enabled`.
     api = build_adopted_group_api(["both", "theirs"], enabled)
     start_deployment(build_starter(Client(lambda: api), ["ours", "both"]), ignore_alarms=ignored)
     (asked,) = api.asked("create_deployment")
     override = asked["overrideAlarmConfiguration"]
     assert [one["name"] for one in override.get("alarms", ())] == watched
     assert override["enabled"] is not ignored
-    assert len(asked["autoRollbackConfiguration"]["events"]) == 3
+    assert len(asked["autoRollbackConfiguration"]["events"]) == 3  # failure, alarm and stop request
 
 
 def test_deployment_is_refused_if_the_merged_alarms_exceed_the_limit():
     api = build_adopted_group_api(list("abcde"))
+    # CodeDeploy can watch at most 10 alarms.
     with pytest.raises(DeploymentRefused, match=r"11 alarms, .* composite alarm"):
         start_deployment(build_starter(Client(lambda: api), list("123456")))
     assert not api.asked("create_deployment")

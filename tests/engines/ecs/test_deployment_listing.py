@@ -54,7 +54,7 @@ def test_newest_successful_deployment_is_found_with_one_describe_call() -> None:
     assert next(ours.list_successful()).revision == DAYS - 1
     assert len(api.asked("describe_service_deployments")) == 1
     (listed,) = api.asked("list_service_deployments")
-    assert listed["maxResults"] == 100
+    assert listed["maxResults"] == 100  # the largest page that ECS allows
 
 
 @pytest.mark.parametrize(
@@ -96,9 +96,9 @@ ARN = "arn:aws:ecs:us-east-1:123456789012:service-{}/c/s/{}"
         ("ROLLBACK_IN_PROGRESS", "old", "old new", "old"),
         ("ROLLBACK_SUCCESSFUL", "", "old new", "old"),
         ("ROLLBACK_SUCCESSFUL", "older", "older old", "older"),
-        ("ROLLBACK_SUCCESSFUL", "unknown", "old", "old"),
-        ("ROLLBACK_FAILED", "old", "old new", "new"),
-        ("ROLLBACK_FAILED", "old", "old", "old"),
+        ("ROLLBACK_SUCCESSFUL", "unknown", "old", "old"),  # the target has no tasks
+        ("ROLLBACK_FAILED", "old", "old new", "new"),  # after a failed rollback, the weights count
+        ("ROLLBACK_FAILED", "old", "old", "old"),  # unless the new tasks are gone
     ],
 )
 def test_rollback_status_overrides_traffic_weights_in_finding_the_serving_revision(

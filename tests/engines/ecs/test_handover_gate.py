@@ -3,6 +3,10 @@ stops tasks.
 
 The handover starts after a *watch period*, in which green serves all traffic (300 seconds here).
 ``b1`` is a blue node, and ``g1`` a green one.
+
+``votes.answer`` invokes the hook, and ``service.rollout`` is the deployment. One call waits up to
+50 seconds for a handover. It then asks ECS to retry in 5 seconds, or in 15 if an alarm is what
+delays it.
 """
 
 from __future__ import annotations
@@ -75,6 +79,7 @@ def handovers() -> MemoryHandovers:
 def votes(service: MemoryService, handovers: MemoryHandovers) -> HandoverGate:
     """The gate under test."""
     observer = Observer(service, service.raft, service.clock, Policy())
+    # Five minutes of watching. With `bool`, the metric checks and the approval always pass.
     return HandoverGate(observer, service, handovers, service.clock, 5, bool, bool, MemoryAlarms())
 
 
@@ -101,7 +106,7 @@ def test_handover_starts_on_time_after_a_23_hour_watch_period(
     while not handovers.started:
         reply = votes.answer(call)
         call = replace(call, waited=reply.waited, since=reply.since)
-        service.cluster.now += reply.retry_seconds + 4
+        service.cluster.now += reply.retry_seconds + 4  # each call comes 4 seconds late
     assert 0 <= service.clock.now() - began - 1380 * 60 <= 120
 
 
@@ -202,6 +207,7 @@ def test_rollback_hook_waits_for_a_reverse_handover_while_green_is_a_member(
     service.raft.admit("g1", ["b1"])
     assert votes.answer(call).status is HookStatus.IN_PROGRESS
     assert {*handovers.started} == {"blue"}
+    # RECONCILE_SERVICE belongs to a deployment that continues, not to a stopped one.
     assert bool(handovers.rolling_back) is (stage != "RECONCILE_SERVICE")
 
 
@@ -254,10 +260,10 @@ def test_handover_does_not_start_until_the_metric_checks_pass(
 @pytest.mark.parametrize(
     ("hook", "goal", "awaits"),
     [
-        ("hook-1", "blue", True),
+        ("hook-1", "blue", True),  # a CodeDeploy hook
         ("returned", "green", True),
         ("returned", "blue", False),
-        ("", "blue", False),
+        ("", "blue", False),  # no hook
     ],
 )
 def test_handover_input_determines_whether_a_hook_awaits_its_result(

@@ -39,7 +39,7 @@ def build_event(stage: str, green: int | None = None, **extra_fields: Any) -> di
         ("TEST_TRAFFIC_SHIFT", 0, True),
         ("PRE_PRODUCTION_TRAFFIC_SHIFT", 0, False),  # green has no traffic before the first step
         ("POST_SCALE_UP", None, False),
-        ("TEST_TRAFFIC_SHIFT", None, None),
+        ("TEST_TRAFFIC_SHIFT", None, None),  # without weights, the direction is unknown
     ],
 )
 def test_rollback_is_detected_from_the_traffic_weights(
@@ -59,6 +59,7 @@ def test_rollback_is_detected_from_the_production_weights_alone() -> None:
 
 def test_hook_details_carry_the_waited_time_and_the_request_to_the_next_call() -> None:
     request = {"quorumshift": "release-42", "at": "2026-12-21T04:00:00Z"}
+    # Retry in 60 seconds, with 120 seconds counted as waited.
     response = HookReply(HookStatus.IN_PROGRESS, 60, 120).build_response(request)
     assert response["callBackDelay"] == 60
     stage = "POST_PRODUCTION_TRAFFIC_SHIFT"

@@ -1,4 +1,7 @@
-"""Tests that ECS fields that are newer than the SDK are read, and preserved by a deployment."""
+"""Tests that ECS fields that are newer than the SDK are read, and preserved by a deployment.
+
+``afterThat``, ``patience`` and ``calm`` are invented fields that no SDK knows.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""Tests the ``ecs`` engine's adapters against blue/green deployments in the simulated ECS."""
+"""Tests the ``ecs`` engine's adapters against blue/green deployments in the simulated ECS.
+
+The service has one task. ``stage.definition()`` registers a new revision, ``tasks.live()`` is the
+serving revision, and ``hook.held()`` blocks every hook invocation. Outside a deployment
+(``colours(None)``), the serving tasks count as blue.
+"""
 
 from __future__ import annotations
 
@@ -155,7 +160,7 @@ def test_deployment_is_reported_correctly_from_its_start_through_its_rollback(
 def test_blue_is_reported_as_serving_after_a_rollback_even_with_stale_weights(
     guard: Callable[..., EngineAdapters], uncertain: Uncertain, resets: bool
 ) -> None:
-    uncertain.resets_weights = resets
+    uncertain.resets_weights = resets  # whether ECS resets the weights after a rollback
     adapters = guard("POST_PRODUCTION_TRAFFIC_SHIFT", "FAILED")
     before = adapters.tasks.live()
     deployment = adapters.start(uuid.uuid4().hex)
@@ -255,6 +260,7 @@ def test_start_never_mistakes_a_concurrent_deployment_for_its_own(
     guard: Callable[..., EngineAdapters], uncertain: Uncertain, shown: bool
 ) -> None:
     """Both callers checked for an active deployment before either one started."""
+    # Our metadata is in the hook details, so without them the two deployments look alike.
     uncertain.shows_hook_details = shown
     adapters, execution, theirs = (
         guard("POST_SCALE_UP", "IN_PROGRESS"),
@@ -418,6 +424,7 @@ def test_stop_has_no_effect_once_ecs_is_stopping_the_blue_tasks(
     (old,) = adapters.stage.stage.tasks()
     protect = adapters.client.update_task_protection
     which = {"cluster": adapters.which[1], "tasks": [old["taskArn"]]}
+    # Protecting the blue task keeps ECS in the stage that stops it.
     protect(**which, protectionEnabled=True, expiresInMinutes=2880)
     deployment = adapters.start(uuid.uuid4().hex)
     until(lambda: adapters.deployments.describe(deployment).unstoppable)

@@ -2,6 +2,10 @@
 
 The first deployment adds quorumshift's hooks. It also migrates a CodeDeploy service to the ECS
 deployment controller.
+
+The service has one task. ``stage.definition()`` registers a new revision, and ``tasks.live()`` is
+the serving one. ``stage.blue`` and ``stage.green`` are target groups, and ``stage.production`` and
+``stage.test`` are listeners.
 """
 
 from __future__ import annotations

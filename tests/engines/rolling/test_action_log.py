@@ -1,8 +1,12 @@
 """Tests that ``history --actions`` shows the guard's actions and operators' overrides.
 
-Setups such as ``static`` (one service per node, with static membership), ``outside`` (an external
-tool deploys) and ``asks`` (approval is required) are explained in ``terminal.py``. The first
-argument of ``run`` and ``json`` is the expected exit code.
+Setups (see ``tests/crash/rolling/world.py``): ``static`` (one service per node at 0/100, static
+membership), ``double`` (one service at 100/200), ``joining`` (one service whose new nodes vote
+automatically), ``outside`` (another tool deploys), ``unbaked`` (no bake) and ``asks`` (approval is
+required). The first argument of ``run`` and ``json`` is the expected exit code.
+
+In ``world``, ``first`` is the first ``deploy`` execution (``ended.at`` is its final state), and
+``service`` is ECS.
 """
 
 import json
@@ -34,6 +38,7 @@ def test_member_removal_by_the_reconciler_appears_in_its_log_and_in_history(clus
     cli.wait(60)
     printed = [json.loads(line) for line in capsys.readouterr().out.splitlines()]
     keys = ("action", "detail", "why", "by", "result")
+    # `event` means that an ECS event triggered the reconciler.
     removal = ("remove", task.address, "The member's task has stopped.", "event", "ok")
     assert removal in [tuple(line[key] for key in keys) for line in printed]
     assert removal in read_logged_actions(cli, *keys)
@@ -54,6 +59,7 @@ def test_each_operator_override_is_logged_with_its_initiator_and_reason(cluster)
     assert ("roll back", "Kim", "a stop was requested") in lines
     subjects = [why for action, _, why in lines if action == "message"]
     assert subjects == [subject for _, subject, _ in cli.world.aws.messages]
+    # The columns are the action, its node, who took it, and why.
     assert "release node-2 guard The node can be replaced safely." in cli.run(
         0, "history --actions"
     )
@@ -98,11 +104,13 @@ def test_snapshot_is_taken_again_between_the_approval_and_the_first_release(clus
         if action in ("snapshot", "approve", "release")
     ]
     assert order == ["snapshot", "approve", "snapshot", "release", "release", "release"]
+    # Successful snapshots send no notification.
     assert not any("snapshot" in subject for _, subject, _ in cli.world.aws.messages)
 
 
 def test_actions_page_wraps_a_long_reason_and_omits_an_empty_one():
     actions = [LoggedAction(0, "pause", "r-1", why, "ada", "ok") for why in ("", "slow " * 20)]
+    # The page is 60 columns wide. Skip its two heading lines.
     _, _, first, second, *reason = format_actions_page(actions, 60).splitlines()
     assert first == second == "1970-01-01 00:00:00  pause   r-1   ada"
     assert " ".join(reason).split() == ["slow"] * 20

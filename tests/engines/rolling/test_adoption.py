@@ -2,6 +2,11 @@
 
 ``account.init`` returns the exit code and stderr. ``main/db-1`` is service ``db-1`` in the ECS
 cluster ``main``.
+
+``RollingAccount`` runs etcd (client port 2379, peer port 2380) and passes every check. One name
+creates a three-task service at 100/200. Several, such as ``NODES`` (db-1 to db-3), create one
+service per node at 0/100, each with its own subnet and volume. ``account.doctor`` returns the
+checks by ``GROUP/NAME``, and ``account.groups`` has each security group's inbound rules.
 """
 # ruff: noqa: E501 # a case is one line
 
@@ -37,7 +42,7 @@ def test_init_writes_daily_snapshots_as_a_commented_out_option(file):
     assert RollingAccount("ledger").init(file, "main/ledger") == (0, "")
     assert "snapshot_daily" not in as_stored(load(file))
     file.write_text(file.read_text().replace("# snapshot_da", "snapshot_da"))
-    assert load(file).raft.daily_snapshot_days == 30
+    assert load(file).raft.daily_snapshot_days == 30  # the value in the commented-out line
 
 
 def move_to_ec2(account):
@@ -49,7 +54,7 @@ def move_to_ec2(account):
 @pytest.mark.parametrize(
     ("change", "port"),
     [
-        (put_behind_load_balancer("none"), 2379),
+        (put_behind_load_balancer("none"), 2379),  # without a target group, the port is etcd's
         (put_behind_load_balancer("app", TARGET), 8080),
         (put_behind_load_balancer("net", TARGET | {"containerPort": 2379}), 2379),
         (
@@ -68,6 +73,7 @@ def test_single_service_is_adopted_unchanged_and_passes_doctor(file, change, por
     assert (drafted.deployment.engine, drafted.adopt.service) == ("rolling", True)
     assert (drafted.ecs_services, drafted.service.port) == (("ledger",), port)
     assert (find_failed_checks(checks), checks["deployment/percentages"]["state"]) == ({}, "ok")
+    # Only blue/green checks would mention these.
     assert not re.findall(r"(?i)balancer|listener|target group|hook|codedeploy", str(checks))
 
 
@@ -83,7 +89,7 @@ def test_init_adopts_per_node_services_that_are_listed_or_share_an_image(file, w
     account = RollingAccount(*NODES)
     account.add("web", desiredCount=1)
     account.app_of("web")["image"] = f"{ECR}/ledger:web"
-    account.add("staging")
+    account.add("staging")  # the same image, but three tasks, so it isn't a node
     account.definitions["db-3"]["taskRoleArn"] = role = f"arn:aws:iam::{ACCOUNT}:role/third"
     code, printed = account.init(file, *which)
     assert code == 0
@@ -137,6 +143,7 @@ def test_missing_port_mapping_is_only_a_warning_with_host_networking(file):
     ("needs", "state"), [("aws:RequestedRegion", "ok"), ("aws:SourceVpc", "skip")]
 )
 def test_conditional_service_control_policy_does_not_fail_the_role_check(file, needs, state):
+    # The policy denies requests without the key `needs`. `doctor` supplies a region, but no VPC.
     def simulate(ActionNames, ContextEntries, **_):
         allowed = any(one["ContextKeyName"] == needs for one in ContextEntries)
         result = {
@@ -211,7 +218,7 @@ def test_doctor_only_warns_about_a_missing_volume_for_an_unknown_server(file):
     code, page, _ = run_in_account(account, file, "doctor")
     assert code == 0
     assert "SKIP disk (db-3): WARNING: there is no persistent volume" in page
-    assert "db-handover" not in page
+    assert "db-handover" not in page  # a state machine that static membership does without
 
 
 def test_init_collects_the_deployment_alarms_of_every_service(file):
@@ -242,6 +249,7 @@ def test_an_unknown_server_is_not_taken_for_etcd(file, names, image, port):
 def test_init_warns_about_percentages_that_would_add_too_many_voters(file, image, port):
     account = RollingAccount("ledger")
     account.app_of("ledger").update(image=f"{image}:1.21.4", portMappings=[{"containerPort": port}])
+    # These servers promote new nodes automatically. 134% of three tasks allows only one extra.
     fix = "set minimumHealthyPercent to 100 and maximumPercent to 134"
     assert fix in account.init(file, "main/ledger")[1]
     account.percentages("ledger", 100, 134)
@@ -319,8 +327,9 @@ def test_init_writes_a_valid_configuration_for_each_server_image(image, names, f
         ({"environment": [{"name": "ETCD_INITIAL_CLUSTER", "value": "a=http://a:2380"}]}, True),
         ({"command": ["etcd", "--initial-cluster", "a=http://a:2380"]}, True),
         ({"image": "zookeeper:3.9", "environment": [{"name": "ZOO_SERVERS", "value": "a"}]}, True),
+        # This list is computed when the task starts.
         ({"command": ["sh", "-c", "etcd --initial-cluster=$(members)"]}, False),
-        ({"command": ["etcd", "--initial-cluster-state", "existing"]}, False),
+        ({"command": ["etcd", "--initial-cluster-state", "existing"]}, False),  # another flag
     ],
 )
 def test_static_member_list_in_a_shared_service_is_flagged_unless_declared_managed(

@@ -60,6 +60,7 @@ def test_init_finds_sibling_services_and_doctors_fix_starts_no_deployment(
     before = deployments()
     assert main(["init", "--from-service", f"{cluster}/the-second", *where]) == 0
     assert load(file).ecs_services == tuple(sorted(nodes))
+    # The services have ECS's default 100/200 and no volume. Static members need 0/100 and a volume.
     failed = doctor()
     assert failed.keys() == {"percentages", "disk"}
     assert "deployment_maximum_percent = 100" in failed["percentages"]["terraform"]

@@ -2,10 +2,17 @@
 
 A *page* is a critical alert. ``unhealthy open`` is an alert, and ``unhealthy over`` resolves it.
 
-Setups such as ``static`` (one service per node, with static membership) and ``observes``
-(observe-only mode) are explained in ``terminal.py``. The fault ``zone@0+900#1`` leaves node-2
-without a task for 900 seconds. The first argument of ``run`` and ``json`` is the expected exit
-code.
+Setups (see ``tests/crash/rolling/world.py``): ``static`` (one service per node at 0/100, static
+membership), ``double`` (one service at 100/200), ``pool`` (one service that stops an old task
+first), ``declared`` (a declared server), ``outside`` (another tool deploys), ``hold`` (a failed
+deployment is held) and ``observes`` (observe-only mode). Faults include ``bad:voter@0+N`` (new
+voters crash after N seconds). The fault ``zone@0+900#1`` leaves node-2 without a task for 900
+seconds. The first argument of ``run`` and ``json`` is the expected exit code (3: rolled back).
+
+In ``world``, ``service`` is ECS (``staying``: the tasks that aren't stopping), ``aws.attributes``
+has each notification's SNS attributes, and ``watcher.wrong`` has the violated invariants, which
+fail the test unless cleared. ``message(TEXT)`` is the last notification with TEXT in its subject.
+The periodic reconciler runs every 600 seconds.
 """
 
 import pytest
@@ -20,6 +27,7 @@ from tests.engines.rolling.terminal import terminal
 
 def test_notification_does_not_repeat_a_sentence():
     ready = "3 of 3 nodes are ready."
+    # `ready` is passed twice: as the cluster's availability, and as the notification's text.
     (lines,) = GuardSender("shop", "main", "", ready).format_paragraphs(ready, "quorumshift status")
     assert lines == [ready, "Next: `quorumshift status --guard shop`."]
 
@@ -93,5 +101,5 @@ def test_observe_only_status_reports_a_missing_node_without_claiming_to_replace_
         cli.wait(30)
         shown = cli.run(0, "status")
         assert "Not serving: node-2" in shown
-        assert "is being replaced" not in shown
+        assert "is being replaced" not in shown  # an active guard's explanation of a missing lock
         cli.world.watcher.wrong.clear()

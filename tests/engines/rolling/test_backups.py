@@ -3,9 +3,16 @@
 ``data`` fakes the server and S3: ``data.files`` is the bucket, and ``data.entries = 0`` shortens
 the Raft log, as data loss would.
 
-Setups such as ``static`` (one service per node, with static membership) and ``observes``
-(observe-only mode) are explained in ``terminal.py``. The first argument of ``run`` and ``json`` is
-the expected exit code.
+Setups (see ``tests/crash/rolling/world.py``): ``static`` (one service per node at 0/100, static
+membership), ``joining`` (one service whose new nodes vote automatically), ``outside`` (another tool
+deploys), ``unbaked`` (no bake) and ``observes`` (observe-only mode). The first argument of ``run``
+and ``json`` is the expected exit code (2: invalid usage, 4: refused or unhealthy).
+
+The snapshot schedule fires at once and then hourly, and ``DAYS_KEPT`` is 2. ``data.entries`` starts
+at 1,000, ``data.refuses`` makes snapshots fail, and ``data.seconds`` is how long one takes. In
+``world``, ``service`` is ECS (``staying``: the tasks that aren't stopping), and ``watcher.wrong``
+has the violated invariants, which fail the test unless cleared. ``message(TEXT)`` is the last
+notification with TEXT in its subject. The periodic reconciler runs every 600 seconds.
 """
 
 import re
@@ -41,6 +48,7 @@ def test_snapshots_are_saved_daily_and_do_not_expire_while_new_ones_fail(tmp_pat
         data.refuses = True
         wait_hours(cli, 24 * DAYS_KEPT)
         assert [*data.files] == [first, second]
+        # The alert, and reminders after gaps of 1, 4 and 16 hours.
         assert list_snapshot_subjects(cli) == [FAILED] * 4
         data.refuses = False
         wait_hours(cli, 2)
@@ -70,7 +78,7 @@ def test_hung_snapshot_is_reported_and_does_not_delay_the_periodic_reconciler(tm
         data.seconds = 10 * HOUR
         cli.wait(2 * HOUR - 60)
         runs = [run for run in cli.world.functions.invocations if run.state == "Keep"]
-        assert len(runs) == 11
+        assert len(runs) == 11  # `Keep`, the periodic reconciler, runs every ten minutes
         assert max(run.ended - run.began for run in runs) < 10
         assert "overdue" in cli.message(FAILED)
         assert not data.files
@@ -99,7 +107,7 @@ def test_last_snapshot_from_before_data_loss_does_not_expire(tmp_path, then):
         else:
             data.entries = 2000
         cli.wait(HOUR)
-        kept, _, empty = data.files
+        kept, _, empty = data.files  # `.older` has expired, and `empty` is from after the loss
         assert kept == good
         assert "will not expire, because data may have been lost" in cli.run(0, "status")
         choice = f"--snapshot s3://snapshots/{good}"
@@ -161,7 +169,7 @@ def test_after_a_rollback_recover_offers_the_snapshot_from_before_the_bad_versio
         cli.somebody_deploys()
         cli.until_ended()
         cli.run(0, "rollback --yes")
-        _, before, _ = data.files
+        _, before, _ = data.files  # daily, before the deployment, and before the rollback
         choice = f"--snapshot s3://snapshots/{before}"
         assert choice in cli.run(0, "recover")
         assert f"aws s3 cp s3://snapshots/{before}" in cli.run(0, f"recover {choice}")

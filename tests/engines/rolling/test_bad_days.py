@@ -1,10 +1,23 @@
 """Tests the guard with bad versions, failed nodes and unattended holds, in the simulation.
 
-Setups such as ``static`` (one service per node, with static membership), ``double`` (one service at
-100/200), ``hold`` (a failed deployment is held) and ``older`` (``roll_back_others`` is unset, so a
-failed deployment is held) are explained in ``terminal.py``. The faults ``bad:crashes@0`` and
-``bad:alarm@0`` make the new version crash or fire an alarm. Revision 11 is the old one, and new
-ones start at 12. The first argument of ``run`` and ``json`` is the expected exit code.
+Setups (see ``tests/crash/rolling/world.py``): ``static`` (one service per node at 0/100, static
+membership), ``double`` (one service at 100/200), ``one-more`` (one service at 100/134),
+``stop-first`` (one service at 66/100), ``each`` (one service per node at 100/200),
+``each-stop-first`` (one service per node at 0/100, managed membership), ``joining`` (one service
+whose new nodes vote automatically), ``each-joining`` (one service per node, and new nodes vote
+automatically), ``deaf`` (ECS events are lost), ``hold`` (a failed deployment is held), ``older``
+(``roll_back_others`` is unset, so a failed deployment is held) and ``stingy`` (ECS doesn't renew
+outdated tasks' locks). ``BOTH_SHAPES`` is the first two. Faults include ``bad:voter@0+N`` (new
+voters crash after N seconds) and ``twins`` (a deployment at 100/200, which starts twins). The
+faults ``bad:crashes@0`` and ``bad:alarm@0`` make the new version crash or fire an alarm. Revision
+11 is the old one, and new ones start at 12. The first argument of ``run`` and ``json`` is the
+expected exit code (1: failed or held, 2: invalid usage, 3: rolled back, 4: refused or unhealthy).
+
+A bake takes 300 seconds. Locks last 48 hours and are renewed after 12, so a renewed lock always has
+over 35 hours left. If renewal fails, the guard reacts after 24 hours. In ``world``, ``deeds``
+injects faults, ``hub`` is the clock, and ``service`` is ECS. ``task.set.group`` is a task's
+service. ``message(TEXT)`` is the last notification with TEXT in its subject. The periodic
+reconciler runs every 600 seconds.
 """
 
 from __future__ import annotations
@@ -73,6 +86,7 @@ def test_canary_leads_during_the_bake_while_the_old_voters_form_a_quorum(cluster
     cli.until_ended()
     assert cli.revisions() == NEW
     assert cli.world.hub.now - began > 300
+    # The leadership moved only once, to the canary.
     assert [one.operation for one in cli.world.calls.made].count("transfer") == 1
 
 
@@ -148,7 +162,7 @@ def test_single_election_restarts_the_bake_without_a_rollback(cluster):
 def test_cluster_alarm_causes_a_rollback_unless_it_predates_the_deployment(cluster, shape):
     cli = cluster(shape)
     first = deploy_until_baking(cli)
-    get_node(cli, first).full = True
+    get_node(cli, first).full = True  # a full disk, which raises etcd's NOSPACE alarm
     cli.until_ended()
     assert "the cluster raised an alarm" in cli.message("rolled back (ClusterInDanger)")
     change_reports(cli, lambda report: replace(report, alarms=("alarm NOSPACE",)))
@@ -180,6 +194,7 @@ def test_hold_notification_reports_the_current_voter_health(cluster, shape):
     cli.until_ended()
     said = cli.message("held")
     assert "2 of 3 voters healthy (2 required)" in said
+    # The canary is node-2, but a shared service's nodes aren't named after services.
     assert ("node-2" in said) is (shape != "stop-first")
     assert "3 of 3" not in said
     assert cli.json(1, "watch")["nodeByNode"]["phase"] == "held"
@@ -229,9 +244,9 @@ def test_quorum_survives_a_hold_whose_new_nodes_keep_joining_and_crashing(cluste
     cli.somebody_deploys()
     cli.until_ended()
     cli.wait(5)
-    cli.world.is_deaf = True
+    cli.world.is_deaf = True  # ECS events are lost from now on
     cli.wait(1800)
-    assert cli.world.service.failed.total() > 50
+    assert cli.world.service.failed.total() > 50  # the number of crashed tasks
 
 
 def test_status_recommends_roll_back_others_if_it_is_unset(cluster):
@@ -268,7 +283,7 @@ def test_expiring_locks_cause_hourly_warnings_if_rollback_is_disabled(cluster):
     for _ in range(9):
         cli.wait(3 * HOUR)
     warnings = [text for _, _, text in cli.world.aws.messages if "will stop that voter" in text]
-    assert len(warnings) in (3, 4)
+    assert len(warnings) in (3, 4)  # one an hour, from hour 24 to hour 27
     assert "12" in cli.revisions()
 
 
@@ -465,6 +480,7 @@ def test_lost_voter_is_replaced_and_locked_between_deployments(cluster, shape):
     cli.world.service.end(list_voters(cli)[0], LOST)
     cli.wait(60)
     assert len(cli.world.watcher.locked()) == len(cli.world.cluster.voters()) == 3
+    # The only execution is the repair.
     assert [one.status for one in cli.world.machines.all.values()] == ["SUCCEEDED"]
     assert list_subjects(cli) == []
 
@@ -488,6 +504,7 @@ def test_deployment_that_ecs_rolled_back_does_not_become_a_good_version(cluster)
     cli.wait(5)
     cli.until_ended()
     assert (list_subjects(cli)[-1], cli.revisions()) == ("restored", OLD)
+    # A good version would be offered as the rollback's target.
     assert "sample:12" not in cli.run(2, "rollback --dry-run")
 
 

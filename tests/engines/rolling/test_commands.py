@@ -1,9 +1,19 @@
 """Tests the CLI's commands on rolling deployments, with the real state machine and handlers.
 
-Setups such as ``static`` (one service per node, with static membership) and ``double`` (one service
-at 100/200) are explained in ``terminal.py``. The fault ``bad:crashes@0`` makes the new version
-crash. Revision 11 is the old one, and new ones start at 12. The first argument of ``run`` and
-``json`` is the expected exit code.
+Setups (see ``tests/crash/rolling/world.py``): ``static`` (one service per node at 0/100, static
+membership), ``double`` (one service at 100/200), ``each`` (one service per node at 100/200),
+``each-stop-first`` (one service per node at 0/100, managed membership), ``hold`` (a failed
+deployment is held) and ``older`` (``roll_back_others`` is unset, so a failed deployment is held).
+Faults include ``bad:alarm`` (the new version fires an alarm). The fault ``bad:crashes@0`` makes the
+new version crash. Revision 11 is the old one, and new ones start at 12. The first argument of
+``run`` and ``json`` is the expected exit code (1: failed or held, 3: rolled back, 4: refused or
+unhealthy).
+
+Old tasks are at 10.0.0.x (node-1, the leader, at 10.0.0.1), and new ones at 10.1.0.x.
+``cli.printed`` is all output so far, and ``ALARM`` is ``sample-5xx``. In ``world``, ``first`` is
+the first ``deploy`` execution (status ``NONE`` if there is none), ``service`` is ECS (``staying``:
+the tasks that aren't stopping), and ``watcher.wrong`` has the violated invariants, which fail the
+test unless cleared. ``message(TEXT)`` is the last notification with TEXT in its subject.
 """
 
 from __future__ import annotations
@@ -69,8 +79,10 @@ def held(cluster):
 
 def test_plan_shows_when_a_failure_loses_quorum_and_status_explains_a_missing_lock(cluster):
     cli = cluster("static")
+    # After the release, the tolerance is 0, so the plan marks a further failure as LOST.
     assert re.search(r"release node-2 +LOST~ +0 wait +LOST", cli.run(0, "plan"))
     cli.run(0, f"{DEPLOY} --approval-at before-handover --wait-until handover-approval")
+    # Remove one lock, and make ECS refuse to restore it.
     cli.world.service.tasks[0].locked_until, cli.world.service.renews = None, False
     assert "the task is being replaced" in " ".join(cli.run(0, "status").split())
 
@@ -87,6 +99,7 @@ def test_plan_predicts_the_steps_of_the_deployment(cluster, shape):
 
     assert [one["kind"] for one in foretold] == [one["kind"] for one in steps]
     assert of_old_nodes(foretold) == of_old_nodes(steps)
+    # A follower goes first. Its replacement takes the leadership, which is the only transfer.
     assert [turn["address"] for turn in plan["order"]] == ["10.0.0.2", "10.0.0.1", "10.0.0.3"]
     assert [one["kind"] for one in steps].count("transfer") == 1
     lowest = min(row["tolerance"] for row in plan["plan"]["path"])
@@ -101,6 +114,8 @@ def test_plan_predicts_the_steps_of_the_deployment(cluster, shape):
 def test_status_and_plan_work_at_every_moment_of_a_deployment(cluster, shape):
     cli = cluster(shape)
     cli.run(0, f"{DEPLOY} --no-wait")
+    # The execution is in `PollDeployment` while it replaces nodes. Run both commands every 4
+    # seconds in that state (each must exit with 0), and skip other states, such as the bake.
     cli.until(lambda: cli.world.first.state == "PollDeployment")
     while cli.world.first.state == "PollDeployment":
         assert re.search(r"Deployment \S+ is in progress", cli.run(0, "plan"))
@@ -108,6 +123,7 @@ def test_status_and_plan_work_at_every_moment_of_a_deployment(cluster, shape):
         cli.wait(4)
         cli.until(lambda: cli.world.first.state in ("PollDeployment", "Deployed"))
     assert "is in progress: 1 of 3 nodes replaced" in cli.printed
+    # The health check's advice for a missing voter ends in "then try again". It mustn't appear.
     assert "try again" not in " ".join(cli.printed.split())  # a voter is down on purpose
 
 
@@ -188,6 +204,7 @@ def test_stop_rolls_back_a_held_deployment_even_after_a_later_invalid_request(he
     assert "Restored" in cli.run(3, "stop")
     assert cli.revisions() == OLD
     assert "is rolling back an unfinished deployment" in cli.message("started")
+    # Unlike a new version, a restored one isn't something to roll back.
     assert "quorumshift rollback" not in cli.message("restored")
 
 
@@ -195,6 +212,7 @@ def test_stop_rolls_back_a_held_deployment_even_after_a_later_invalid_request(he
 def test_a_second_stop_leaves_the_rollback_alone(held, shape):
     cli = held(shape)
     cli.run(0, "stop --no-wait")
+    # Wait for a second `follow-` execution, which tracks the rollback.
     cli.until(lambda: len([one for one in cli.world.machines.all if "follow" in one]) == 2)
     assert "is already a rollback" in cli.run(0, "stop --no-wait")
     cli.until_ended()
@@ -360,6 +378,7 @@ def test_live_view_and_markdown_summary_show_the_nodes_and_the_steps(cluster, sh
     for part in (f"✔ {new}", "Waiting for `quorumshift approve`", "to replace", f"lock {new}"):
         assert any(part in picture for picture in pictures), part
     whole = replay_events(described, events)
+    # The cluster's status lines omit the health check's advice to "try again".
     assert "again" not in "".join(one for one in whole.lines if one.startswith("raft"))
     assert "### Checks" in whole.markdown()
     times = [entry.at for entry in whole.timeline.entries]
@@ -374,13 +393,13 @@ def test_shared_report_lists_deployment_and_rollback_steps_with_stable_node_name
     html = (cli.folder / "page.html").read_text(encoding="utf-8")
     story = json.loads(re.search(r'id="data">(.*?)</script>', html)[1])
     last = {key: value for frame in story["frames"] for key, value in frame.items()}
-    (turn,) = last["turns"]
+    (turn,) = last["turns"]  # where the rollback began, after `done` steps
     steps = [one["step"] for one in last["steps"]]
     old, new = ("node-2", "node-2") if shape == "static" else ("10.0.0.2", "10.1.0.1")
     assert any(re.fullmatch(f"release .*{old}", one) for one in steps[: turn["done"]])
     assert any(re.fullmatch(f"release .*{new}", one) for one in steps[turn["done"] :])
     assert story["nodeByNode"] is True
-    assert "traffic" not in last
+    assert "traffic" not in last  # only blue/green reports show traffic weights
     assert not re.search(r"(?<!arn:)10\.0\.0\.", html)  # here a task's id is made of its address
     cli.printed += "\n".join(frame.get("says", "") for frame in story["frames"])
 
@@ -391,7 +410,7 @@ def test_two_events_that_see_different_services_updated_start_one_execution(clus
     world.service.update("node-1", revision)
     for _ in range(2):
         world.functions.send("Reconcile", {"source": "aws.ecs"})
-        cli.wait(0.6 * LATENCY)
+        cli.wait(0.6 * LATENCY)  # less than one AWS call, so that the two invocations overlap
     cli.until(lambda: world.calls.made[-1].operation == "list_executions")
     world.service.update("node-2", revision)  # only the first has read the services
     cli.wait(10)
@@ -422,6 +441,7 @@ def test_the_preview_refuses_a_downgrade_that_shows_in_the_tag(tmp_path):
     with terminal("static", tmp_path) as cli, pytest.MonkeyPatch.context() as monkeypatch:
         revisions = cli.world.aws.source.revisions
         revisions |= dict.fromkeys(revisions, f"hashicorp/vault:2.0.1@sha256:{'b' * 64}")
+        # The simulated server is etcd, so give it Vault's check, which refuses downgrades.
         vault = registry.server_kind("vault").check_container
         monkeypatch.setattr(
             registry.server_kind("etcd"),

@@ -1,4 +1,7 @@
-"""Tests the validation of configurations with ``engine = "rolling"``."""
+"""Tests the validation of configurations with ``engine = "rolling"``.
+
+The base file adopts one etcd service named ``ledger``. ``load`` applies overrides by dotted key.
+"""
 
 from __future__ import annotations
 
@@ -38,7 +41,7 @@ def file(tmp_path):
 )
 def test_rolling_configuration_is_valid_without_load_balancer_settings(file, keys, caplog):
     assert checked(load(file, keys)) == load(file, keys)
-    assert not caplog.records
+    assert not caplog.records  # no warnings
 
 
 @pytest.mark.parametrize(
@@ -63,18 +66,20 @@ def test_rolling_configuration_is_valid_without_load_balancer_settings(file, key
         ("raft.voters", "odd", PER_NODE, "with static membership"),
         ("raft.bootstrap_port", 7, PER_NODE | {"cluster.membership": "static"}, "new member IDs"),
         ("deployment.deadline_minutes", 721, {}, "at most 720"),
+        # 180 is the default deadline.
         ("deployment.node_minutes", 181, {}, "at most deployment.deadline_minutes (180)"),
         ("raft.reconcile", False, {}, "must be true"),
         ("cluster.membership", "static", {}, "requires cluster.services"),
         ("cluster.services", ["n1", "n2"], {}, "but lists 2"),
         ("cluster.services", ["n1", "n2", "other/n3"], {}, "an ECS service name"),
-        ("cluster.services", ["n1", "n2", "n1"], {}, "n1"),
+        ("cluster.services", ["n1", "n2", "n1"], {}, "n1"),  # a duplicate
         (
             "cluster.services",
             ["n1", "n2", "n3"],
             {"adopt.service": False},
             "requires adopt.service",
         ),
+        # The names can total at most 1,200 characters.
         ("cluster.services", [one * 255 for one in "abcde"], {"service.desired_count": 5}, "1,200"),
         ("names.service", "n4", PER_NODE, "one of cluster.services"),
     ],

@@ -1,11 +1,18 @@
 """Tests changes that span several executions, as with a *serial tool*, which updates one service at
 a time.
 
-Setups such as ``static`` (one service per node, with static membership), ``hold`` (a failed
-deployment is held) and ``asks`` (approval is required) are explained in ``terminal.py``. The fault
-``chain@0+30`` makes the tool serial, with 30 seconds between services. With ``expire@0``, locks
-last an hour and ECS doesn't renew them. Revision 11 is the old one, and new ones start at 12. The
-first argument of ``run`` and ``json`` is the expected exit code.
+Setups (see ``tests/crash/rolling/world.py``): ``static`` (one service per node at 0/100, static
+membership), ``outside`` (another tool deploys), ``unbaked`` (no bake), ``asks`` (approval is
+required), ``hold`` (a failed deployment is held), ``forced`` (a moved tag is redeployed without a
+new revision) and ``anew`` (ECS's own rollback replaces every task). Faults include ``bad:alarm``
+(the new version fires an alarm), ``bad:voter@0+N`` (new voters crash after N seconds) and
+``pace@0+N`` (replacing a task takes N seconds). The fault ``chain@0+30`` makes the tool serial,
+with 30 seconds between services. With ``expire@0``, locks last an hour and ECS doesn't renew them.
+Revision 11 is the old one, and new ones start at 12. The first argument of ``run`` and ``json`` is
+the expected exit code (1: failed or held).
+
+In ``world``, ``hub`` is the clock, and ``service`` is ECS. ``message(TEXT)`` is the last
+notification with TEXT in its subject. ``register(FIRST)`` registers the new version.
 """
 
 from types import SimpleNamespace
@@ -73,7 +80,7 @@ def test_a_serial_tool_ends_a_hold_in_one_execution(version, result, tmp_path, m
         revision = OLD if version == "revert" else cli.world.register("fix")
         install_serial_tool(cli, monkeypatch, revision)
         assert result.capitalize() in cli.run(0, "wait apply")
-        assert list_subjects(cli).count("started") == 2
+        assert list_subjects(cli).count("started") == 2  # the held deployment, and the tool's
         assert result in list_subjects(cli)
         assert {task.set.revision for task in cli.world.service.tasks} == {revision}
 
@@ -83,6 +90,7 @@ def test_the_guards_own_rollback_needs_no_approval(tmp_path):
         raise make_client_error("ClientException")
 
     with terminal("static,outside,asks", tmp_path, "expire@0") as cli:
+        # ECS refuses to withdraw the deployment, so the guard has to deploy the old version.
         cli.world.aws.operations["ecs"]["stop_service_deployment"] = reject
         cli.world.deploy_as_team()
         cli.wait(3700)  # the first locks have expired by then
@@ -125,6 +133,7 @@ def test_fix_under_the_same_tag_is_deployed_after_a_rollback_pinned_the_digest(
 
 
 def test_rollback_lists_the_services_that_it_leaves_alone(tmp_path):
+    # With `#1`, the tool stops after the first service.
     with terminal("static,outside,unbaked", tmp_path, "chain@0+5#1") as cli:
         cli.world.deploy_as_team()
         wait_for_notification(cli, "deployed in part")

@@ -1,8 +1,12 @@
 """Tests the duration that ``plan`` estimates against a simulated deployment.
 
-Setups such as ``static`` (one service per node, with static membership) and ``double`` (one service
-at 100/200) are explained in ``terminal.py``. The ``pace`` fault sets how long ECS takes to replace
-a task. The first argument of ``run`` and ``json`` is the expected exit code.
+Setups (see ``tests/crash/rolling/world.py``): ``static`` (one service per node at 0/100, static
+membership), ``double`` (one service at 100/200), ``one-more`` (one service at 100/134),
+``stop-first`` (one service at 66/100) and ``each`` (one service per node at 100/200). The ``pace``
+fault sets how long ECS takes to replace a task. The first argument of ``run`` and ``json`` is the
+expected exit code.
+
+In ``world``, ``hub`` is the clock.
 """
 
 import re
@@ -24,7 +28,7 @@ def test_a_deployment_takes_about_as_long_as_planned(shape, tmp_path):
         assert cli.json(0, "plan")["minutes"] == minutes
         began = cli.world.hub.now
         cli.somebody_deploys()
-        assert "takes about" not in cli.run(0, "plan")
+        assert "takes about" not in cli.run(0, "plan")  # no estimate once a deployment is running
         cli.until_ended()
         took = (cli.world.hub.now - began) / 60
     assert minutes - 2.5 < took < minutes + 1

@@ -3,6 +3,9 @@ without it.
 
 The setting is a Docker label, and each node has its own service. The ``at`` fixture is a
 ``Terminal``, and ``at.run`` takes the expected exit code first.
+
+``OLD`` is the initial revision, and ``BUILT`` is the image that the simulated build makes from
+commit 0a1b2c3. Exit code 1 means failed or held, and 4 means refused.
 """
 
 import hashlib
@@ -48,7 +51,7 @@ def test_deploy_without_every_node_changes_only_the_first_node_and_warns(at):
     assert ONLY_THE_FIRST in at.json(0, deploy)["revision"]["warnings"][0]
     assert read_labels(at) == [DEBUG, {}, {}]
     assert "only to node-1" not in at.run(0, "rollback --yes")
-    assert "CAUTION" not in at.run(0, f"{deploy} --every-node")
+    assert "CAUTION" not in at.run(0, f"{deploy} --every-node")  # the prefix of a warning
     assert read_labels(at) == [DEBUG] * 3
 
 
@@ -68,7 +71,7 @@ def test_task_definition_file_is_applied_to_every_node_and_rollback_undoes_it(at
 def test_every_node_refuses_a_node_specific_setting_from_the_cli_or_the_console(at):
     at.run(0, f"deploy --yes --task-definition {register_revision(at, DEBUG)}")
     other, tasks = register_revision(at, {"level": "trace"}), [*at.world.service.staying]
-    why = "app.dockerLabels.level is node-specific"
+    why = "app.dockerLabels.level is node-specific"  # because only node-1 has the label now
     assert why in at.run(4, f"deploy --yes --task-definition {other} --every-node")
     request = json.dumps({"taskDefinition": other, "everyNode": True})
     at.world.machines.start("deploy", "console", request)
@@ -79,7 +82,7 @@ def test_every_node_refuses_a_node_specific_setting_from_the_cli_or_the_console(
 def test_replacing_an_unfinished_deployment_applies_the_whole_edit_to_every_node(at):
     at.world.service.update("node-1", register_revision(at, DEBUG))
     at.until(lambda: "PollDeployment" in at.world.first.states)
-    at.world.machines.stop(at.world.first)
+    at.world.machines.stop(at.world.first)  # abort the execution that follows this update
     at.wait(5)
     fixed = DEBUG | {"fix": "yes"}
     at.run(
@@ -94,7 +97,7 @@ def test_deploy_and_status_both_advise_a_fix_when_the_rollback_fails_too(at):
     at.world.deeds.do(Fault("secret", 0, 150))
     deploy = f"deploy --yes --task-definition {register_revision(at, DEBUG)} --every-node"
     output = at.run(1, deploy)
-    assert "to roll back" not in output
+    assert "to roll back" not in output  # a hold's usual advice, which can't help here
     assert "Then deploy a fix with your usual tool" in output
     assert "Then deploy a fix with your usual tool" in at.json(0, "status")["next"]
     at.wait(160)

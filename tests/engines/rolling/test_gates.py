@@ -1,8 +1,14 @@
 """Tests the *gates*: rules that block the release of every node, such as a bake or a freeze.
 
-Setups such as ``static`` (one service per node, with static membership), ``unbaked`` (no bake) and
-``asks`` (approval is required) are explained in ``terminal.py``. The fault ``closed@0+120`` is a
-freeze of 120 seconds. The first argument of ``run`` and ``json`` is the expected exit code.
+Setups (see ``tests/crash/rolling/world.py``): ``static`` (one service per node at 0/100, static
+membership), ``double`` (one service at 100/200), ``outside`` (another tool deploys), ``deaf`` (ECS
+events are lost), ``unbaked`` (no bake), ``asks`` (approval is required) and ``hold`` (a failed
+deployment is held). Faults include ``bad:alarm`` (the new version fires an alarm), ``checks`` (a
+custom check is configured) and ``approve@N`` (approval comes at second N). The fault
+``closed@0+120`` is a freeze of 120 seconds. The first argument of ``run`` and ``json`` is the
+expected exit code.
+
+In ``world``, ``service`` is ECS. The periodic reconciler runs every 600 seconds.
 """
 
 import pytest
@@ -41,7 +47,7 @@ def steps(monkeypatch):
 @pytest.mark.parametrize(
     ("rule", "how", "faults"),
     [
-        (Rule.NOT_FOLLOWED, "unbaked", ""),
+        (Rule.NOT_FOLLOWED, "unbaked", ""),  # every external deployment meets these first two
         (Rule.STABILISING, "unbaked", ""),
         (Rule.CHECKS, "unbaked", "checks@0"),
         (Rule.BAKING, "", ""),
@@ -55,7 +61,7 @@ def test_no_node_is_released_while_a_gate_is_closed(steps, rule, how, faults):
     assert (
         RollingWorld(read(faults, KINDS), engine=f"rolling:static,outside,{how}").run().wrong == ()
     )
-    assert steps[rule] <= {"lock", "transfer"}
+    assert steps[rule] <= {"lock", "transfer"}  # `transfer` moves the leadership
     assert "release" in steps[None]
 
 
@@ -84,10 +90,10 @@ def test_pause_takes_effect_after_a_failed_dynamodb_read_and_is_first_in_status(
 
     table["get_item"] = read
     cli.somebody_deploys()
-    cli.wait(290)
+    cli.wait(290)  # the canary's 300-second bake is nearly over
     errors.append(Transient("connection reset"))
     cli.until(lambda: not errors)
     cli.run(0, "pause --initiator Kim")
     assert cli.run(0, "status").startswith("paused Kim has paused the deployment.")
     cli.wait(120)
-    assert len(cli.world.service.ended) == 1
+    assert len(cli.world.service.ended) == 1  # only the task that the canary replaced has stopped

@@ -29,7 +29,7 @@ def test_failed_restarts_do_not_count_against_a_serial_fix(restarted, delay, def
         if defect:
             cluster.world.service.bad[digest] = defect
         else:
-            source.deleted.add(digest)
+            source.deleted.add(digest)  # without a defect, the image can't be pulled
         for node in cluster.nodes[1:]:
             cluster.crash(node)
         cluster.sleep(100)

@@ -6,9 +6,24 @@ version, and ``hang@0#2`` hangs two voters. ``chain`` updates one service at a t
 deployment). ``values@0#2`` deploys only an environment variable: ``2g`` to two services, and
 ``8g``, which ``bad:`` applies to, to the rest.
 
-Setups such as ``static`` (one service per node, with static membership) and ``unbaked`` (no bake)
-are explained in ``terminal.py``. Revision 11 is the old one, and new ones start at 12. The first
-argument of ``run`` and ``json`` is the expected exit code.
+Setups (see ``tests/crash/rolling/world.py``): ``static`` (one service per node at 0/100, static
+membership), ``declared`` (a declared server), ``wide`` (no node is ready while any is missing),
+``outside`` (another tool deploys), ``unbaked`` (no bake) and ``hold`` (a failed deployment is
+held). Faults include ``bad:crashes`` (new tasks crash), ``bad:joins`` (new nodes never join),
+``bad:voter@0+N`` (new voters crash after N seconds), ``bad:hangs@0+N`` (new voters hang after N
+seconds), ``pace@0+N`` (replacing a task takes N seconds), ``retire@0+N`` (AWS will retire every
+task in N seconds) and ``Fault("alarm", 0, N)`` (an alarm fires for N seconds). Revision 11 is the
+old one, and new ones start at 12. The first argument of ``run`` and ``json`` is the expected exit
+code.
+
+With ``decayed@0+240#N``, those tasks crash (``#0``, the default), never join (``#1``), or hang 240
+seconds after becoming voters (``#3``). ``shift@0#1`` makes ``hang`` start at node-2. ``world.edit``
+registers a revision with that value of the variable, and ``service.flaws`` marks the broken tasks.
+A bake takes 300 seconds. In ``world``, ``first`` is the first ``deploy`` execution, ``deeds``
+injects faults, ``hub`` is the clock, ``service`` is ECS, and ``watcher.wrong`` has the violated
+invariants, which fail the test unless cleared. ``message(TEXT)`` is the last notification with TEXT
+in its subject. ``register(FIRST)`` registers the new version. The periodic reconciler runs every
+600 seconds.
 """
 
 import json
@@ -56,7 +71,7 @@ def test_a_late_rollback_keeps_healthy_nodes_until_the_old_version_has_baked(typ
         wait_for_notification(cli, "rolling back")
         cli.wait(400)
         assert len(cli.world.watcher.voting()) == 2
-        assert cli.revisions().count("11") == 1
+        assert cli.revisions().count("11") == 1  # only the broken node has been rolled back
 
 
 def test_a_rollback_bakes_if_the_cluster_was_down_on_the_old_version(tmp_path):
@@ -79,13 +94,14 @@ def test_different_environment_value_on_a_later_node_gets_its_own_bake(tool, tmp
         cli.wait(150)
         assert sum(map(bool, cli.world.service.flaws.values())) == 1
         assert cli.json(0, "status")["execution"]["nodeByNode"]["phase"] == "baking"
+        # The guard doesn't store environment values in DynamoDB.
         assert "8g" not in json.dumps(cli.world.aws.tables.items)
 
 
 def test_same_environment_value_on_every_node_is_baked_only_once(tmp_path):
     with terminal("static,outside", tmp_path, "values@0#3 chain@0+20") as cli:
         cli.world.deploy_as_team()
-        cli.wait(550)
+        cli.wait(550)  # too short for two bakes
         assert list_subjects(cli)[-1] == "deployed"
 
 
@@ -116,12 +132,15 @@ def test_serial_fix_completes_in_an_outage_even_if_it_starts_at_a_healthy_node(
     """node-1 is healthy. A simulated operator follows the guard's advice, starting with
     ``first_command``."""
     world, ran = day(engine, f"shift@0#1 decayed@0#1 hang@0#{down} chain@0+20")
+    # `wrong` lists the violated invariants, and `typed` the operator's actions.
     assert (ran.wrong, world.operator.typed[:1]) == ((), first_command)
     assert world.has_good_version()
 
 
 def test_status_asks_for_a_fix_when_the_rollback_fails_too():
     world, ran = day("static,outside,hold", "decayed@0 values@0#2 bad:crashes@0 pace@0+120")
+    # No invariant is violated and the quorum survives. The operator runs `stop`, then deploys a
+    # fix.
     assert (ran.wrong, ran.forced, world.operator.typed) == ((), "", ["stop", "a fix"])
 
 
@@ -204,6 +223,7 @@ def test_github_action_skips_the_queue_in_an_outage_or_on_request(
         cli.world.update_all(OLD)
         cli.wait(10)
         job = ActionJob(cli, monkeypatch)
+        # `step` returns the exit code and the action's `ending` output.
         assert job.step(wait="before", skip_queue=skip) == (0, None)
         assert cli.world.first.status == "RUNNING"
         cli.world.update_all(cli.world.register("fix"))
@@ -268,6 +288,7 @@ def test_a_rollback_restores_all_but_the_rejected_setting(
 # Retirements
 
 
+# The gap is up to four hours, and shrinks so that the restarts end within half of the notice.
 @pytest.mark.parametrize(("hours_of_notice", "least_gap"), [(168, 4), (14, 1.9), (3, 0)])
 def test_restarts_for_a_retirement_are_spaced_out(hours_of_notice, least_gap, tmp_path):
     with terminal("static,unbaked", tmp_path, f"retire@0+{hours_of_notice * 3600}") as cli:

@@ -90,12 +90,13 @@ def test_revision_pinned_to_digests_is_the_same_version_and_can_be_unpinned(clie
 @pytest.mark.parametrize(
     ("kind", "old", "new", "one_way"),
     [
+        # For etcd, a minor upgrade is irreversible, but a patch or a downgrade isn't.
         ("etcd", "quay.io/coreos/etcd:v3.5.21", "quay.io/coreos/etcd:v3.6.0", True),
         ("etcd", "quay.io/coreos/etcd:v3.5.20", "quay.io/coreos/etcd:v3.5.21", False),
         ("etcd", "quay.io/coreos/etcd:v3.6.0", "quay.io/coreos/etcd:v3.5.21", False),
         ("etcd", "team/app:v3.5.0", "team/app:v3.6.0", False),  # its tags are the team's own
-        ("etcd", "etcd:stable", "etcd:v3.6.0", False),
-        ("vault", "hashicorp/vault:1.20.1", "hashicorp/vault:1.20.2", True),
+        ("etcd", "etcd:stable", "etcd:v3.6.0", False),  # the old version is unknown
+        ("vault", "hashicorp/vault:1.20.1", "hashicorp/vault:1.20.2", True),  # even a patch
         ("nomad", "hashicorp/nomad:1.9.7", "hashicorp/nomad:1.10.0", True),
     ],
 )
@@ -117,5 +118,5 @@ def test_dialect_detects_irreversible_upgrades_from_image_tags(kind, old, new, o
 def test_a_preset_declares_which_upgrades_are_irreversible(server, old, new):
     settings = replace(SETTINGS, raft_options=replace(DECLARATION, server=server))
     rule = registry.server_kind("declared").find_irreversible_upgrades(settings)
-    assert rule.at_first_start
+    assert rule.at_first_start  # irreversible as soon as the first new node starts
     assert rule.covers(*(Version("", (Image("app", name),)) for name in (old, new)))

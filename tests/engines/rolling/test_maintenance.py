@@ -1,10 +1,23 @@
 """Tests how the guard handles task retirements, drained instances and other stops by AWS.
 
-Setups such as ``static`` (one service per node, with static membership), ``double`` (one service at
-100/200), ``asks`` (approval is required) and ``passive`` (``replace_due_nodes = false``) are
-explained in ``terminal.py``. ``Fault("drain", 0, SECONDS, 2)`` drains two voters' instances, and
-terminates them after that time. Revision 11 is the old one, and new ones start at 12. The first
-argument of ``run`` and ``json`` is the expected exit code.
+Setups (see ``tests/crash/rolling/world.py``): ``static`` (one service per node at 0/100, static
+membership), ``double`` (one service at 100/200), ``stop-first`` (one service at 66/100), ``each``
+(one service per node at 100/200), ``joining`` (one service whose new nodes vote automatically),
+``outside`` (another tool deploys), ``deaf`` (ECS events are lost), ``unbaked`` (no bake), ``asks``
+(approval is required), ``hold`` (a failed deployment is held), ``older`` (``roll_back_others`` is
+unset, so a failed deployment is held), ``tagged`` (every build moves the same image tag) and
+``passive`` (``replace_due_nodes = false``). ``BOTH_SHAPES`` is the first two. Faults include
+``bad:alarm`` (the new version fires an alarm) and ``retire@0+N`` (AWS will retire every task in N
+seconds). ``Fault("drain", 0, SECONDS, 2)`` drains two voters' instances, and terminates them after
+that time. Revision 11 is the old one, and new ones start at 12. The first argument of ``run`` and
+``json`` is the expected exit code.
+
+The simulation starts at 2027-01-15 08:00 UTC. ``service.interrupt(task, reason, 30)`` stops a task
+after 30 seconds, and ``service.end`` stops it at once. The ``cluster`` fixture fails a test that
+loses the quorum. In ``world``, ``first`` is the first ``deploy`` execution (``ended.at`` is its
+final state), ``deeds`` injects faults, ``hub`` is the clock, and ``service`` is ECS.
+``message(TEXT)`` is the last notification with TEXT in its subject. The periodic reconciler runs
+every 600 seconds.
 """
 
 from __future__ import annotations
@@ -195,10 +208,12 @@ def test_freeze_delays_replacement_until_at_most_two_days_before_the_retirement(
     """The freeze lasts ``frozen`` seconds, and the retirement is 49 hours away."""
     faults = (Fault("closed", 0, frozen), Fault("retire", 60, 49 * HOUR - 60))
     world = RollingWorld(faults, engine="rolling:double")
+    # Start no deployment, run until all three tasks have stopped, and skip the final checks.
     world.begin = lambda *_: None
     world._is_over = lambda: len(world.service.stopped) == 3
     world._judge = lambda: ()
     assert world.run().wrong == ()
+    # The periodic reconciler notices within 600 seconds, and 60 more are slack.
     assert begins <= world.first.started - world.began < begins + 660
 
 
@@ -229,8 +244,10 @@ def test_a_node_that_hangs_is_replaced_before_the_drained_ones(cluster):
     cli = cluster("static,unbaked")
     *drained, down = list_voters(cli)
     hang_task(cli, down)
+    # Drain the instances of the first two voters, which are `drained`.
     cli.world.deeds.do(Fault("drain", 0, 48 * HOUR, 2))
     wait_until_replaced(cli, drained)
+    # `ended` has a (time, address, reason) for each stopped task, so the hung task stopped first.
     assert cli.world.service.ended[0][1] == down.address
 
 
@@ -265,7 +282,7 @@ def test_a_retirement_changes_no_version_although_the_tag_has_moved(cluster, sha
     cli.world.register("pushed, and not deployed")
     announce_retirement(cli, WEEK)
     wait_until_replaced(cli, first)
-    assert {service.digest(task.set) for task in service.tasks} == {DIGEST}
+    assert {service.digest(task.set) for task in service.tasks} == {DIGEST}  # the original image
 
 
 def test_new_version_deployed_during_a_maintenance_replacement_still_bakes(cluster):
@@ -274,10 +291,11 @@ def test_new_version_deployed_during_a_maintenance_replacement_still_bakes(clust
     cli.until(lambda: cli.world.service.stopping)
     cli.world.service.update("node-3", cli.world.register("new"))
     cli.until(lambda: list_deploy_executions(cli)[-1].state == "Baking")
+    # `due-` executions replace due nodes, and `follow-` executions track external deployments.
     assert [one.name.partition("-")[0] for one in list_deploy_executions(cli)] == ["due", "follow"]
 
 
-@pytest.mark.parametrize(("days", "state"), [("7", "ok"), ("0", "ng")])
+@pytest.mark.parametrize(("days", "state"), [("7", "ok"), ("0", "ng")])  # `ng` is a failed check
 def test_doctor_fails_if_the_accounts_retirement_wait_period_is_zero(days, state, tmp_path):
     account, file = RollingAccount("etcd"), tmp_path / "quorumshift.toml"
     account.retirement_wait = days
@@ -290,11 +308,11 @@ def test_doctor_fails_if_the_accounts_retirement_wait_period_is_zero(days, state
 @pytest.mark.parametrize(
     ("hours", "rule", "state"),
     [
-        (100, Rule.FREEZE, "ok"),
+        (100, Rule.FREEZE, "ok"),  # a rule may block the replacement until 48 hours are left
         (100, Rule.HELD, "ok"),
         (40, None, "ok"),
         (40, Rule.HELD, "ng"),
-        (0.1, None, "ng"),
+        (0.1, None, "ng"),  # too little time, even though nothing blocks it
     ],
 )
 def test_doctor_fails_if_a_node_cannot_be_replaced_before_its_retirement(

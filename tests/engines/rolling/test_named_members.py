@@ -16,6 +16,7 @@ from quorumshift.servers.statuses import index_reports_by_address, resolve_membe
 def test_unresolved_name_of_a_stopped_member_does_not_make_the_member_list_uncertain():
     """Otherwise its task would never be released, and no deployment could repair it."""
     listed = [RaftMember(number, f"etcd-{number}.internal", RaftRole.VOTER) for number in "123"]
+    # Members 1 and 2 respond: term 2, leader 1, and nine log entries, all applied.
     up = [
         SimpleNamespace(address=f"10.0.0.{number}", report=MemberStatus(number, 2, "1", 9, 9))
         for number in "12"
@@ -33,4 +34,5 @@ def test_unresolved_name_of_a_stopped_member_does_not_make_the_member_list_uncer
         "10.0.0.2",
         "etcd-3.internal",
     ]
+    # The warning about etcd-3 is dropped from `unknown`, and the unrelated one stays.
     assert (len(warnings), view.unknown) == (1, ("Another doubt.",))

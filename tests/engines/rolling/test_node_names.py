@@ -1,8 +1,13 @@
 """Tests that the guard's output gives each node a stable name, which never passes to another node.
 
-Setups such as ``static`` (one service per node, with static membership) and ``double`` (one service
-at 100/200) are explained in ``terminal.py``. The fault ``bad:voter@0+120`` crashes each new voter
-after 120 seconds. The first argument of ``run`` and ``json`` is the expected exit code.
+Setups (see ``tests/crash/rolling/world.py``): ``static`` (one service per node at 0/100, static
+membership), ``double`` (one service at 100/200) and ``each`` (one service per node at 100/200). The
+fault ``bad:voter@0+120`` crashes each new voter after 120 seconds. The first argument of ``run``
+and ``json`` is the expected exit code (2: invalid usage, 3: rolled back, 4: refused or unhealthy).
+
+node-N starts at 10.0.0.N, and new tasks are at 10.1.0.x. Names such as ``b2`` (old) and ``g1``
+(new) are positional. A simulated task's ARN is ``arn:ADDRESS``. The guard is named ``shop``. In
+``world``, ``watcher.wrong`` has the violated invariants, which fail the test unless cleared.
 """
 
 from __future__ import annotations
@@ -124,7 +129,7 @@ def test_task_ids_with_the_same_prefix_are_shown_in_full():
     [
         ("10.0.0.1 is down, and so is 10.0.0.12.", "zk-1 is down, and so is zk-2."),
         ("10.0.0.1 (zk-1) leads", "zk-1 leads"),
-        ("10.0.0.123, 110.0.0.1 and 10.0.0.1:2181", None),
+        ("10.0.0.123, 110.0.0.1 and 10.0.0.1:2181", None),  # `None`: the text is unchanged
         ("http://10.0.0.1/health", None),
     ],
 )
@@ -140,6 +145,7 @@ def test_status_shows_a_hung_static_node_in_a_single_row(hung, tmp_path):
         hang_services(cli, *hung)
         shown = cli.run(0, "status")
         assert tuple(re.findall(r"(node-\d) 10\S+ - sample:11 unreachable locked", shown)) == hung
+        # A second row would list the member by its DNS name, as if its task had stopped.
         assert not re.search("sample.local|has stopped", shown)
         cli.world.watcher.wrong.clear()
 
@@ -158,6 +164,7 @@ def test_watch_and_the_notification_identify_the_crashed_node(tmp_path):
         assert serves.startswith("The cluster is available.")
         assert re.match(r"Next: .*`quorumshift report --guard shop --region us-east-1`", then)
         assert "ECS cluster: sample-cluster" in message
+        # No output uses a numbered or positional name.
         assert not re.search(r"Node \d|\b[bgx]\d\b", f"{watched} {message} {cli.run(0, 'history')}")
 
 

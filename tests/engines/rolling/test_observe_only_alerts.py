@@ -2,9 +2,14 @@
 
 A *page* is a critical alert. ``unhealthy open`` is an alert, and ``unhealthy over`` resolves it.
 
-Setups such as ``static`` (one service per node, with static membership) and ``observes``
-(observe-only mode) are explained in ``terminal.py``. With the fault ``pace@0+800``, replacing a
-task takes 800 seconds. The first argument of ``run`` and ``json`` is the expected exit code.
+Setups (see ``tests/crash/rolling/world.py``): ``static`` (one service per node at 0/100, static
+membership), ``observes`` (observe-only mode) and ``sleeps`` (``may_scale_to_zero = true``). Faults
+include ``bad:crashes`` (new tasks crash). With the fault ``pace@0+800``, replacing a task takes 800
+seconds. The first argument of ``run`` and ``json`` is the expected exit code.
+
+In ``world``, ``service`` is ECS, and ``watcher.wrong`` has the violated invariants, which fail the
+test unless cleared. ``message(TEXT)`` is the last notification with TEXT in its subject.
+``register(FIRST)`` registers the new version. The periodic reconciler runs every 600 seconds.
 """
 
 from unittest import mock
@@ -34,6 +39,7 @@ def test_switch_to_observe_only_ends_an_unlock_without_claiming_the_guard_is_bac
         switch_guard_mode(cli, observes=True)
         cli.wait(600)
         assert list_alerts(cli, "warning") == ["unlocked open", "unlocked over"]
+        # An active guard would announce "the guard is back".
         assert "is back" not in cli.message("the unlock has ended")
         cli.world.watcher.wrong.clear()
 

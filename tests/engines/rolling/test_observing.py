@@ -1,8 +1,18 @@
 """Tests observe-only mode, with the real handlers and commands in the simulation.
 
-Setups such as ``static`` (one service per node, with static membership) and ``deaf`` (ECS events
-are lost) are explained in ``terminal.py``. The fault ``outage:sns@0+400`` takes SNS down for 400
-seconds. The first argument of ``run`` and ``json`` is the expected exit code.
+Setups (see ``tests/crash/rolling/world.py``): ``static`` (one service per node at 0/100, static
+membership), ``double`` (one service at 100/200), ``each-joining`` (one service per node, and new
+nodes vote automatically), ``pool`` (one service that stops an old task first), ``declared`` (a
+declared server), ``outside`` (another tool deploys) and ``deaf`` (ECS events are lost). Faults
+include ``bad:crashes`` (new tasks crash), ``retire@0+N`` (AWS will retire every task in N seconds)
+and ``twins`` (a deployment at 100/200, which starts twins). The fault ``outage:sns@0+400`` takes
+SNS down for 400 seconds. The first argument of ``run`` and ``json`` is the expected exit code (4:
+refused or unhealthy).
+
+In ``world``, ``first`` is the first ``deploy`` execution (status ``NONE`` if there is none),
+``hub`` is the clock, ``service`` is ECS, and ``watcher.wrong`` has the violated invariants, which
+fail the test unless cleared. ``message(TEXT)`` is the last notification with TEXT in its subject.
+``register(FIRST)`` registers the new version. The periodic reconciler runs every 600 seconds.
 """
 
 import re
@@ -50,6 +60,7 @@ def test_report_lists_the_nodes_down_the_outage_and_where_a_guard_would_wait():
     (report,) = world.reports
     assert "3 of 3 nodes were down at the same time" in report
     assert f"{WAITS}; 300 s for the first new node to bake" in report
+    # The reported outage is at most 8 seconds shorter than the real one.
     assert 0 < world.watcher.down_seconds - 8 <= world.claimed_seconds
     assert {execution.status for execution in world.machines.all.values()} == {"SUCCEEDED"}
 
@@ -90,6 +101,7 @@ def test_a_tool_that_goes_from_service_to_service_gets_one_report_without_an_out
         report = cli.json(0, "status")["observed"]
         assert report in cli.message("observed")
         assert "At most one node was observed down at a time" in report
+        # The report lists no outage, and no node for which a guard would have waited (see `WAITS`).
         assert "NO QUORUM" not in report
         assert "before replacing node" not in report
 
@@ -99,8 +111,8 @@ def test_a_tool_that_goes_from_service_to_service_gets_one_report_without_an_out
     ("shape", "faults", "said"),
     [
         ("static", "bad:crashes@0", "has NOT stabilized"),
-        ("static", "outage:dynamodb@70+200", "s during the deployment"),
-        ("static", "outage:sns@0+400", "NO QUORUM"),
+        ("static", "outage:dynamodb@70+200", "s during the deployment"),  # a gap in the polls
+        ("static", "outage:sns@0+400", "NO QUORUM"),  # the usual report still arrives
         ("static", "twins@30", "with the same member ID"),
         ("static,declared", "", "does not report its quorum status"),
         ("pool,declared", "", "does not report its quorum status"),
@@ -138,7 +150,7 @@ def test_nodes_are_reported_as_unreachable_instead_of_down_if_none_responds(tmp_
         hang_services(cli, "node-1", "node-2", "node-3")
         cli.until(lambda: list_observer_subjects(cli))
         assert list_observer_subjects(cli) == ["nodes are unreachable or not ready"]
-        assert "Not serving" not in cli.message("unreachable")
+        assert "Not serving" not in cli.message("unreachable")  # the label for nodes that are down
         assert cli.json(0, "status")["nextCommand"] == "quorumshift doctor"
 
 
@@ -147,7 +159,7 @@ def test_retirement_is_reported_once_and_resolved_by_an_external_deployment(tmp_
         cli.wait(1300)
         assert len(list_observer_subjects(cli)) == 1
         assert "restart these nodes yourself" in cli.message("must be replaced")
-        assert not cli.world.machines.all
+        assert not cli.world.machines.all  # no execution has started
         cli.world.update_all(cli.world.register(FIRST))
         cli.wait(900)
         assert list_observer_subjects(cli).count("no voter is due") == 1
@@ -169,7 +181,9 @@ def test_mutating_commands_are_refused_and_read_only_commands_work(tmp_path):
         assert "Healthy" in cli.run(0, "verify")
         cli.world.update_all(cli.world.register(FIRST))
         cli.wait(5)
+        # An active guard prints this for a deployment that it hasn't picked up yet.
         assert "ECS cannot stop the locked tasks" not in cli.run(0, "status")
+        # Nothing has compared the nodes' copies of the data.
         assert not any(call.operation == "compare" for call in cli.world.calls.made)
 
 
@@ -217,7 +231,7 @@ def test_running_execution_only_reads_the_nodes_after_a_switch_to_observe_only(t
 def test_init_observe_sets_observe_only_which_is_not_stored_by_default(tmp_path):
     file = tmp_path / "quorumshift.toml"
     account = RollingAccount("node-1", "node-2", "node-3")
-    assert run_in_account(account, file, "init", "--observe")[0] == 2
+    assert run_in_account(account, file, "init", "--observe")[0] == 2  # it needs --from-service
     assert (
         run_in_account(account, file, "init", "--observe", "--from-service", "main/node-1")[0] == 0
     )

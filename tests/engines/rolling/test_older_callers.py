@@ -1,9 +1,14 @@
 """Tests that the CLI and the IAM policy of 0.3.0 either work with this guard, or fail clearly.
 
-Setups such as ``static`` (one service per node, with static membership), ``tagged`` (every build
-moves the same image tag) and ``hold`` (a failed deployment is held) are explained in
-``terminal.py``. ``DIGEST`` is the good version's image. The first argument of ``run`` and ``json``
-is the expected exit code.
+Setups (see ``tests/crash/rolling/world.py``): ``static`` (one service per node at 0/100, static
+membership), ``double`` (one service at 100/200), ``outside`` (another tool deploys), ``hold`` (a
+failed deployment is held), ``tagged`` (every build moves the same image tag) and ``forced`` (a
+moved tag is redeployed without a new revision). ``BOTH_SHAPES`` is the first two. Faults include
+``CRASHES`` (new voters crash after 60 seconds). ``DIGEST`` is the good version's image. The first
+argument of ``run`` and ``json`` is the expected exit code (1: failed or held, 4: refused or
+unhealthy).
+
+The periodic reconciler runs every 600 seconds.
 """
 
 from dataclasses import replace
@@ -86,7 +91,7 @@ def test_stop_from_an_old_cli_restores_the_good_image_even_if_its_tag_has_moved(
     cli.wait(700)
     cli.somebody_deploys()
     cli.wait(120)
-    assert list_voter_digests(cli).count(DIGEST) == 2
+    assert list_voter_digests(cli).count(DIGEST) == 2  # the third voter is the canary
     run_as_old_cli(cli, stop_like_old_cli)
     cli.wait(1500)
     assert list_voter_digests(cli) == [DIGEST] * 3
@@ -111,6 +116,7 @@ def test_accept_cluster_from_an_old_cli_covers_only_the_current_cluster_id(clust
     change_cluster_id(cli, "one")
     change_cluster_id(cli, "two")
     cli.run(4, "verify")
+    # In 0.3.0, `resume --accept-cluster` logs an empty identity.
     run_as_old_cli(cli, lambda one: one.store.stream(Identity, "identity").write(Identity()))
     cli.wait(610)
     cli.run(0, "verify")

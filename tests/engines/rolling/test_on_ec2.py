@@ -1,8 +1,10 @@
 """Tests host and bridge networking on EC2, and voters that share an instance or a zone.
 
-Setups such as ``static`` (one service per node, with static membership) and ``double`` (one service
-at 100/200) are explained in ``terminal.py``. Old tasks are at 10.0.0.x, and new ones at 10.1.0.x.
-Revision 11 is the old one, and new ones start at 12.
+Setups (see ``tests/crash/rolling/world.py``): ``static`` (one service per node at 0/100, static
+membership) and ``double`` (one service at 100/200). Old tasks are at 10.0.0.x, and new ones at
+10.1.0.x. Revision 11 is the old one, and new ones start at 12.
+
+In ``world``, ``first`` is the first ``deploy`` execution (``ended.at`` is its final state).
 """
 
 import urllib.request
@@ -37,6 +39,8 @@ __all__ = ["cluster", "engine"]
 def test_node_is_discovered_at_its_instance_address_and_host_port(
     world, engine, mode, port, tmp_path
 ):
+    # Three tasks need three instances with a fixed host port. With a dynamic one (0), they share
+    # two.
     on = OnInstances(prepare_sample_service(world, engine), 2 + bool(port))
     name = on.stage.name
     on.create(mode, 3, port)
@@ -55,7 +59,7 @@ def test_node_is_discovered_at_its_instance_address_and_host_port(
             "http://{}:{}/health".format(*endpoint(task.address, PORT))
         ) as answer:
             assert answer.status == 200
-    assert each.surges == (not port)
+    assert each.surges == (not port)  # whether a new task can start next to the old one
     assert len({task.instance for task in roster.tasks}) == 2 + bool(port)
     if port:  # no instance is free, so its task stays
         on.drain(on.stage.tasks()[0])
@@ -73,10 +77,12 @@ def test_node_is_discovered_at_its_instance_address_and_host_port(
 @pytest.mark.parametrize(
     ("shape", "mode", "ports", "low", "said"),
     [
+        # Container port: host port (0 is dynamic).
         ("static", "bridge", {2379: 0, 2380: 2380}, 0, ""),
         ("static", "bridge", {2380: 2380}, 0, "no container maps port 2379"),
         ("static", "host", {}, 0, ""),
         ("double", "host", {}, 66, ""),
+        # With fixed host ports, ECS must be allowed to stop one of the three tasks first.
         ("double", "host", {}, 100, "minimumHealthyPercent to 66"),
         ("double", "bridge", {2379: 2379, 2380: 0}, 66, "2380 maps to a different host port"),
     ],
@@ -119,6 +125,7 @@ def test_new_voter_is_chosen_on_an_instance_without_a_remaining_voter(cluster, m
     cli.somebody_deploys()
     cli.until(lambda: list_voters(cli, ":12"))
     cli.wait(20)
+    # 10.0.0.2 is replaced first. 10.1.0.1 is passed over, because it shares 10.0.0.1's instance.
     assert {task.address for task in list_voters(cli)} == {"10.0.0.1", "10.0.0.3", "10.1.0.2"}
 
 
@@ -142,6 +149,6 @@ def test_guard_redeploys_once_if_locks_block_rebalancing_two_voters_in_one_zone(
     if crowded:
         assert (
             "arn:10.0.0.1 and arn:10.0.0.2 are in the same Availability Zone"
-            in cli.world.first.given
+            in cli.world.first.given  # the execution's input
         )
         assert cli.world.first.ended.at == "Deployed"

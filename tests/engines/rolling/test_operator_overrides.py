@@ -1,9 +1,16 @@
 """Tests the operator's overrides (``unlock``, ``pause`` and ``resume``), and the advice to use
 them.
 
-Setups such as ``static`` (one service per node, with static membership), ``double`` (one service at
-100/200) and ``deaf`` (ECS events are lost) are explained in ``terminal.py``. Revision 11 is the old
-one, and new ones start at 12. The first argument of ``run`` and ``json`` is the expected exit code.
+Setups (see ``tests/crash/rolling/world.py``): ``static`` (one service per node at 0/100, static
+membership), ``double`` (one service at 100/200), ``outside`` (another tool deploys), ``deaf`` (ECS
+events are lost) and ``unbaked`` (no bake). Revision 11 is the old one, and new ones start at 12.
+The first argument of ``run`` and ``json`` is the expected exit code (1: failed or held, 2: invalid
+usage, 4: refused or unhealthy).
+
+In ``world``, ``first`` is the first ``deploy`` execution, ``hub`` is the clock (``looks`` checks
+the invariants), ``service`` is ECS, and ``watcher.wrong`` has the violated invariants, which fail
+the test unless cleared. ``message(TEXT)`` is the last notification with TEXT in its subject. The
+periodic reconciler runs every 600 seconds.
 """
 
 import re
@@ -107,6 +114,7 @@ def test_alarm_causes_no_rollback_until_the_unlock_expires(cluster):
     cluster.run(0, "unlock node-3 --for 10m --yes")
     cluster.world.aws.alarms.add(ALARM)
     cluster.wait(590)
+    # Neither "rolling back" nor "the guard is back" has been sent.
     assert not any("back" in one for one in list_subjects(cluster))
     cluster.until_ended()
     assert "rolled back (AlarmRang)" in list_subjects(cluster)
@@ -178,7 +186,7 @@ def test_pause_blocks_the_next_node_even_past_the_node_timeout(tmp_path):
         cli.somebody_deploys()
         cli.until(lambda: "12" in cli.revisions())
         cli.json(0, "pause --initiator kim --reason lunch")
-        cli.wait(1000)
+        cli.wait(1000)  # the node timeout is 900 seconds
         assert sorted(cli.revisions()) == ["11", "11", "12"]
         assert "paused: Paused by kim (lunch)" in cli.run(0, "status")
         cli.json(0, "resume")
@@ -207,8 +215,8 @@ def test_resume_skip_baking_ends_the_bake_of_the_running_deployment(tmp_path):
         assert "could reach every node first" in cli.run(0, "resume --skip baking --yes")
         cli.until_ended()
         assert cli.revisions() == NEW
-        assert cli.world.hub.now - began < 200
-        assert cli.world.watcher.wrong.pop("unbaked")
+        assert cli.world.hub.now - began < 200  # a full bake takes 300 seconds
+        assert cli.world.watcher.wrong.pop("unbaked")  # the invariant check noticed the short bake
 
 
 @pytest.mark.parametrize("shape", ["static", "double"])

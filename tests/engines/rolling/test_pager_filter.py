@@ -70,6 +70,8 @@ def test_documented_filters_pass_only_urgent_alerts_and_their_resolutions(client
     pages, alarms = (
         subscribe_queue(client, topic, attributes) for attributes in read_documented_filters()
     )
+    # Each entry is (notification, can_wait). Only the one alert that can't wait pages, and so does
+    # its resolution.
     mild = [
         (UNHEALTHY_ALERT, True),
         (RESOLVED_ALERT, False),
@@ -101,6 +103,7 @@ def test_pager_filter_passes_only_urgent_blue_green_notifications(client):
     pages = subscribe_queue(client, topic, read_documented_filters()[0])
     for event in ("", *Event):
         SnsNotifier(sns, topic, "node").notify(Notification(event or "old", "Text.", event))
+    # These are the critical events. "old", which has no event type, doesn't page.
     assert pages() == ["outage", "unhealthy", "not-guarded", "misrouted", "unfinished"]
 
 
@@ -144,5 +147,5 @@ def test_advised_create_table_command_creates_a_usable_dynamodb_table(client):
         KeySchema=shorthand("--key-schema"),
         BillingMode=options["--billing-mode"],
     )
-    assert table.put("state", "{}", over=0)
+    assert table.put("state", "{}", over=0)  # 0: the item doesn't exist yet
     dynamodb.delete_table(TableName=table.name)

@@ -3,10 +3,16 @@
 
 ``outage open`` is an alert, and ``outage over`` resolves it.
 
-Setups such as ``static`` (one service per node, with static membership), ``double`` (one service at
-100/200) and ``hold`` (a failed deployment is held) are explained in ``terminal.py``. Revision 11 is
-the old one, and new ones start at 12. The first argument of ``run`` and ``json`` is the expected
-exit code.
+Setups (see ``tests/crash/rolling/world.py``): ``static`` (one service per node at 0/100, static
+membership), ``double`` (one service at 100/200), ``outside`` (another tool deploys) and ``hold`` (a
+failed deployment is held). ``BOTH_SHAPES`` is the first two. Faults include ``bad:joins`` (new
+nodes never join) and ``CRASHES`` (new voters crash after 60 seconds). Revision 11 is the old one,
+and new ones start at 12. The first argument of ``run`` and ``json`` is the expected exit code.
+
+In ``world``, ``service`` is ECS (``staying``: the tasks that aren't stopping), ``aws.attributes``
+has each notification's SNS attributes, and ``watcher.wrong`` has the violated invariants, which
+fail the test unless cleared. ``task.set.group`` is a task's service. ``message(TEXT)`` is the last
+notification with TEXT in its subject. The periodic reconciler runs every 600 seconds.
 """
 
 import contextlib
@@ -108,6 +114,7 @@ def test_tolerance_metric_is_published_between_deployments(cluster, capsys):
     for task in list_old_followers(cli):
         hang_task(cli, task)
         cli.wait(600)
+    # One value for each reconciler run: with no, one and two of the three voters hung.
     assert read_metric_values(capsys.readouterr().out, "Tolerance") == [1, 0, -1]
     cli.world.watcher.wrong.clear()
 
@@ -118,8 +125,10 @@ def test_a_hold_only_warns_and_its_end_is_reported(cluster, capsys):
     cli.until(lambda: "still held" in list_subjects(cli))
     cli.run(0, "stop --no-wait")
     cli.wait(HOUR)
+    # The second alert is the "still held" reminder.
     assert list_alerts(cli, "warning") == ["held open", "held open", "held over"]
     assert "not-guarded open" not in list_alerts(cli)
+    # `GuardGaps` counts the problems that leave the quorum unguarded. A hold isn't one.
     assert {*read_metric_values(capsys.readouterr().out, "GuardGaps")} == {0}
 
 
@@ -144,6 +153,7 @@ def test_replacing_a_node_just_after_a_deployment_is_not_reported_as_a_failure(c
     cli.run(0, f"replace {cli.world.service.staying[0].address} --yes --no-wait")
     for _ in range(8):
         cli.wait(90)
+        # After a real failure, `status` would advise one of these commands.
         assert not re.search("rollback|replace", cli.json(0, "status")["next"])
     assert list_alerts(cli) == []
 

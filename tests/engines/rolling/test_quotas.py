@@ -2,6 +2,10 @@
 
 ``static`` is one service per node, and ``double`` is one service at 100/200. The fault
 ``bad:voter@0+60`` crashes each new voter after 60 seconds. See ``terminal.py``.
+
+With ``outside``, another tool deploys. ``stop-first`` is one service at 66/100, and ``declared`` is
+a declared server. ``world.first`` is the ``deploy`` execution. ``world.calls.made`` has each call's
+operation, time (``at``) and calling function (``by``).
 """
 
 import json
@@ -52,7 +56,7 @@ def test_only_the_final_verification_reads_cloudwatch_logs(faults, end):
 @pytest.mark.parametrize("shape", ["double", "stop-first"])
 def test_bad_version_is_rolled_back_even_at_the_ecs_deployment_limit(shape):
     world = RollingWorld(read("bad:voter@0+60", KINDS), engine=f"rolling:{shape},outside")
-    world.service.most_deployments = 2
+    world.service.most_deployments = 2  # the old and the bad one, so ECS rejects a third
     assert run_and_list_outcomes(world) == ["RolledBack"]
     assert world.service.broken  # by ECS's own rollback
 
@@ -93,6 +97,7 @@ def count_throttled_calls(calls, rate, burst=100):
 @pytest.mark.slow
 @pytest.mark.parametrize("apart", [0.0, 1.0])
 def test_thirty_services_are_rolled_back_within_the_data_limit_and_the_quotas(apart, monkeypatch):
+    # `apart` is the delay between the tool's updates of two services.
     monkeypatch.setattr("tests.crash.rolling.world.APART_SECONDS", apart)
     world = RollingWorld(
         read("bad:voter@0+20", KINDS), 30, engine="rolling:static,declared,outside"
@@ -103,7 +108,7 @@ def test_thirty_services_are_rolled_back_within_the_data_limit_and_the_quotas(ap
         sizes.append(estimate_size_on_aws(data)) or call(state, data)
     )
     assert run_and_list_outcomes(world) == ["RolledBack"]
-    share_of_limit = max(sizes) / (256 * 1024)
+    share_of_limit = max(sizes) / (256 * 1024)  # Step Functions' payload limit
     assert 0.25 < share_of_limit < 0.52  # leave about half for larger task definitions
     for operations, rate in QUOTAS.items():
         assert (

@@ -129,6 +129,7 @@ def test_a_first_installation_fails_unless_the_nodes_answer(aws, engine, tmp_pat
 
 
 def test_stack_update_skips_the_reachability_check_even_if_it_adds_the_check(guarded):
+    # `Reachable` is the check. If it ran with "running", it would fail and `update` would raise.
     def add(resources):
         resources["Again"] = json.loads(json.dumps(resources["Reachable"]))
         for name in ("Again", "Reachable"):
@@ -152,6 +153,7 @@ def test_stack_update_releases_no_lock_even_if_it_removes_the_vote_locks_resourc
         assert guarded.protected() == [True, True, True]
     group = f"/aws/lambda/{guarded.name}-release-locks"
     said = guarded.world.client("logs").filter_log_events(logGroupName=group)["events"]
+    # The function logs this line for every custom resource request that succeeds.
     assert sum("Released 0 locks" in one["message"] for one in said) == 5  # two are checks
 
 
@@ -163,7 +165,7 @@ def test_update_to_observe_only_fails_while_the_guard_still_holds_locks(guarded)
         guarded.update(observe)
     assert guarded.protected() == [True, True, True]
     EcsTaskProtection(guarded.ecs, guarded.name, SystemClock()).release(guarded.tasks[:2])
-    guarded.update(observe)
+    guarded.update(observe)  # no longer raises
 
 
 def test_stack_deletion_fails_if_unlocking_is_denied_and_can_be_retried(guarded):
@@ -200,5 +202,5 @@ def test_keep_alive_pings_invoke_the_release_function_without_releasing_locks(gu
     exited = [one["stateExitedEventDetails"] for one in events if one["type"] == "TaskStateExited"]
     outputs = {one["name"]: one["output"] for one in exited}
     assert "ReleaseLocks" in outputs
-    assert set(outputs.values()) == {"{}"}
+    assert set(outputs.values()) == {"{}"}  # a pinged handler returns an empty object
     assert guarded.protected() == [True, True, True]

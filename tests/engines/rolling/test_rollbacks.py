@@ -1,11 +1,23 @@
 """Tests that rollbacks restore the good version, even if tags have moved, without losing healthy
 nodes.
 
-Setups such as ``static`` (one service per node, with static membership), ``double`` (one service at
-100/200), ``tagged`` (every build moves the same image tag) and ``forced`` (the tag is redeployed
-without a new revision) are explained in ``terminal.py``. ``DIGEST`` is the good version's image,
-and the fault ``bad:alarm@0`` makes the new version fire an alarm. Revision 11 is the old one, and
-new ones start at 12. The first argument of ``run`` and ``json`` is the expected exit code.
+Setups (see ``tests/crash/rolling/world.py``): ``static`` (one service per node at 0/100, static
+membership), ``double`` (one service at 100/200), ``each-joining`` (one service per node, and new
+nodes vote automatically), ``outside`` (another tool deploys), ``hold`` (a failed deployment is
+held), ``tagged`` (every build moves the same image tag), ``forced`` (a moved tag is redeployed
+without a new revision), ``anew`` (ECS's own rollback replaces every task) and ``one-way``
+(irreversible). ``BOTH_SHAPES`` is the first two. Faults include ``bad:joins`` (new nodes never
+join), ``revert`` (another tool redeploys the old revision), ``CRASHES`` (new voters crash after 60
+seconds) and ``Fault("alarm", 0, N)`` (an alarm fires for N seconds). ``DIGEST`` is the good
+version's image, and the fault ``bad:alarm@0`` makes the new version fire an alarm. Revision 11 is
+the old one, and new ones start at 12. The first argument of ``run`` and ``json`` is the expected
+exit code (3: rolled back).
+
+``push_and_deploy`` waits for the outcome and returns the image's digest. ``bad:`` faults apply to
+the image ``one``, but not to ``fix``. In ``world``, ``deeds`` injects faults, ``hub`` is the clock
+(``looks`` checks the invariants), and ``service`` is ECS (``staying``: the tasks that aren't
+stopping). ``message(TEXT)`` is the last notification with TEXT in its subject. The periodic
+reconciler runs every 600 seconds.
 """
 
 from __future__ import annotations
@@ -78,7 +90,7 @@ def test_a_fix_under_the_tag_bakes_like_any_new_version(cluster):
     push_and_deploy(cli, "one")
     began = cli.world.hub.now
     push_and_deploy(cli, "fix")
-    assert cli.world.hub.now - began > 300
+    assert cli.world.hub.now - began > 300  # the bake time
 
 
 @BOTH_SHAPES
@@ -246,7 +258,7 @@ def test_automatic_rollback_works_while_dynamodb_and_cloudwatch_logs_are_down(cl
         cli.world.calls.outage(api, HOUR)
     began = cli.world.hub.now
     cli.until(lambda: cli.revisions() == OLD and len(cli.world.watcher.locked()) == 3)
-    assert cli.world.hub.now - began < 600
+    assert cli.world.hub.now - began < 600  # long before the outage ends
 
 
 @BOTH_SHAPES
@@ -257,11 +269,12 @@ def test_status_and_stop_work_while_dynamodb_and_cloudwatch_logs_are_down(cluste
         cli.world.calls.outage(api, HOUR)
     began = cli.world.hub.now
     said = cli.run(0, "status")
+    # With `double`, the canary can be a fourth voter.
     assert "3 of 3 voters healthy" in said or "4 of 4 voters healthy" in said
     assert "from ECS and Step Functions instead, because the DynamoDB table" in said
     cli.run(0, "stop --no-wait")
     cli.until(lambda: cli.revisions() == OLD and len(cli.world.watcher.locked()) == 3)
-    assert cli.world.hub.now - began < 900
+    assert cli.world.hub.now - began < 900  # long before the outage ends
 
 
 def test_voters_are_locked_while_dynamodb_and_cloudwatch_logs_are_down(cluster):

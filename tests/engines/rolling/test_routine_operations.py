@@ -1,10 +1,17 @@
 """Tests repeated deployments, scaling, hung nodes and alert frequency, in the simulation.
 
-Setups such as ``static`` (one service per node, with static membership), ``outside`` (an external
-tool deploys) and ``forced`` (the tag is redeployed without a new revision) are explained in
-``terminal.py``. The fault ``bad:voter@0+8`` crashes each new voter after 8 seconds, and
-``Fault(HANG, 0, which=2)`` hangs two voters. Revision 11 is the old one, and new ones start at 12.
-The first argument of ``run`` and ``json`` is the expected exit code.
+Setups (see ``tests/crash/rolling/world.py``): ``static`` (one service per node at 0/100, static
+membership), ``double`` (one service at 100/200), ``each`` (one service per node at 100/200),
+``each-joining`` (one service per node, and new nodes vote automatically), ``outside`` (another tool
+deploys), ``unbaked`` (no bake), ``forced`` (a moved tag is redeployed without a new revision) and
+``sleeps`` (``may_scale_to_zero = true``). The fault ``bad:voter@0+8`` crashes each new voter after
+8 seconds, and ``Fault(HANG, 0, which=2)`` hangs two voters. Revision 11 is the old one, and new
+ones start at 12. The first argument of ``run`` and ``json`` is the expected exit code.
+
+In ``world``, ``deeds`` injects faults, ``hub`` is the clock (``looks`` checks the invariants),
+``service`` is ECS, and ``watcher.wrong`` has the violated invariants, which fail the test unless
+cleared. ``message(TEXT)`` is the last notification with TEXT in its subject. ``register(FIRST)``
+registers the new version. The periodic reconciler runs every 600 seconds.
 """
 
 import re
@@ -98,7 +105,7 @@ def test_cluster_scales_to_zero_and_restarts_empty_only_with_may_scale_to_zero(t
         if left:
             assert "set cluster.may_scale_to_zero" in cli.message("is not guarded")
             return
-        del world.cluster.log[1:]
+        del world.cluster.log[1:]  # the data is lost
         service.counts |= dict.fromkeys(service.counts, 1)
         service.sweep()
         cli.wait(HOUR)
@@ -133,14 +140,14 @@ def test_deploy_takes_a_fix_while_most_nodes_hang(tmp_path):
 def test_deployment_waits_past_the_node_timeout_while_a_node_is_still_loading(tmp_path):
     with terminal("static,outside,unbaked", tmp_path) as cli:
         world, observe = cli.world, cli.world._observe
-        until = world.hub.now + 1200
+        until = world.hub.now + 1200  # the node timeout is 900 seconds
 
         def loading(addresses):
             view, left = observe(addresses), max(0, round(until - world.hub.now))
             reports = {
                 address: replace(one, unhealthy_reason="loads", applied_index=1200 - left)
                 for address, one in view.reports.items()
-                if left and address.startswith("10.1.")
+                if left and address.startswith("10.1.")  # the new tasks
             }
             return replace(view, reports={**view.reports, **reports})
 
@@ -155,9 +162,10 @@ def test_deployment_waits_past_the_node_timeout_while_a_node_is_still_loading(tm
 def test_a_lasting_outage_is_reported_at_growing_intervals(tmp_path):
     with terminal("static,outside", tmp_path) as cli:
         cli.world.hub.looks = lambda: None
-        cli.world.deeds.do(Fault(CUT, 0, which=2))
+        cli.world.deeds.do(Fault(CUT, 0, which=2))  # partition two voters from their peers
         for _ in range(6):
             cli.wait(HOUR)
+        # The alert, and reminders after gaps of 1 and 4 hours.
         assert list_subjects(cli) == ["the Raft cluster has lost its quorum"] * 3
         cli.world.watcher.wrong.clear()
 

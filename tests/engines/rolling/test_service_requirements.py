@@ -45,12 +45,14 @@ def check_percentages(settings, tasks, low, high, **service_fields):
 @pytest.mark.parametrize(
     ("settings", "tasks", "low", "high", "says"),
     [
+        # ECS rounds the minimum task count up, and the maximum down. An empty message means safe.
         (MANAGED, 3, 100, 200, ""),
         (MANAGED, 3, 100, 134, ""),
+        # 133% of 3 rounds down to 3, which leaves no room for a new task.
         (MANAGED, 3, 100, 133, "never finish .* to 100 and maximumPercent to 134"),
         (MANAGED, 3, 66, 100, ""),
         (MANAGED, 3, 67, 100, "3 to 3 tasks; ECS cannot start or stop"),
-        (SELF_VOTING, 3, 100, 166, ""),
+        (SELF_VOTING, 3, 100, 166, ""),  # one extra task; 167% allows two
         (
             SELF_VOTING,
             3,
@@ -60,7 +62,7 @@ def check_percentages(settings, tasks, low, high, **service_fields):
         ),
         (replace(MANAGED, services=NODES), 1, 100, 200, ""),
         (replace(SELF_VOTING, services=NODES), 1, 100, 200, "to 0 and maximumPercent to 100"),
-        (STATIC, 1, 0, 199, ""),
+        (STATIC, 1, 0, 199, ""),  # still one task; 200% allows a twin
         (STATIC, 1, 0, 200, "with the same member ID .* to 0 and maximumPercent to 100 [(]"),
         (STATIC, 1, 1, 100, "never finish .* to 0 and maximumPercent to 100 [(]"),
     ],
@@ -99,14 +101,15 @@ def test_fix_for_static_percentages_also_disables_zone_rebalancing():
     [
         ("etcd", EFS, {}, "passes"),
         ("etcd", {"dockerVolumeConfiguration": {"scope": "shared", "driver": "ebs"}}, {}, "passes"),
+        # This volume and the next exist on only one instance. The two after them end with the task.
         ("etcd", {"dockerVolumeConfiguration": {"scope": "shared"}}, {}, "warns"),
         ("etcd", {"host": {"sourcePath": "/data"}}, {}, "warns"),
         ("etcd", {"host": {}}, {}, "refuses"),
         ("etcd", {"configuredAtLaunch": True}, {}, "refuses"),
         ("etcd", EFS, {"readOnly": True}, "refuses"),
-        ("etcd", EFS, {"sourceVolume": "other"}, "refuses"),
-        ("http", {}, {}, "warns"),
-        ("snaketron", {}, {}, "passes"),
+        ("etcd", EFS, {"sourceVolume": "other"}, "refuses"),  # EFS isn't what is mounted
+        ("http", {}, {}, "warns"),  # the server's needs are unknown
+        ("snaketron", {}, {}, "passes"),  # patched below to rejoin with an empty disk
     ],
 )
 def test_static_member_needs_a_persistent_volume_depending_on_its_dialect(
@@ -123,7 +126,7 @@ def test_static_member_needs_a_persistent_volume_depending_on_its_dialect(
 
 def test_deployment_is_refused_if_a_service_or_the_new_revision_is_unsafe(monkeypatch):
     account, registered = RollingAccount(*NODES), []
-    account.add("new")
+    account.add("new")  # its task definition has no volume
     w = Wiring(STATIC, lambda name, *_: Client(lambda: account.api(name)))
 
     def register(name):
@@ -136,13 +139,13 @@ def test_deployment_is_refused_if_a_service_or_the_new_revision_is_unsafe(monkey
         )
         return state.handler(event, None)
 
-    assert register("a")["to"].endswith("/a:7")
+    assert register("a")["to"].endswith("/a:7")  # every fake task definition is revision 7
     with pytest.raises(DeploymentRefused, match=r"service a .* can lose committed writes"):
         register("new")
     account.percentages("c", 100, 100)
     with pytest.raises(DeploymentRefused, match=r"service c .* maximumPercent to 100"):
         register("b")
-    assert registered == ["a", "new"]
+    assert registered == ["a", "new"]  # "b" was refused before it was registered
 
 
 def find_failed_raft_checks(observation):
@@ -157,6 +160,7 @@ def test_doctor_reports_a_voter_outside_the_guarded_services():
     observation = cluster()
     first, *rest = observation.nodes
     assert find_failed_raft_checks(observation) == {}
+    # A voter that responds but has no task runs outside the guarded service, `app`.
     outside = replace(observation, nodes=(replace(first, task=None), *rest))
     assert (
         find_failed_raft_checks(outside)["members"]
@@ -164,6 +168,7 @@ def test_doctor_reports_a_voter_outside_the_guarded_services():
     )
     stopped = replace(observation, nodes=(replace(first, task=None, report=None), *rest))
     assert "members" not in find_failed_raft_checks(stopped)
+    # With both desired tasks running, the silent third voter can't belong to this service.
     assert "members" in find_failed_raft_checks(replace(stopped, desired=2))
 
 

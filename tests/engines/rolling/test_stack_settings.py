@@ -1,7 +1,10 @@
 """Tests ``deploy --apply-settings`` on a rolling service that quorumshift's stacks created.
 
-Setups such as ``double`` (one service at 100/200) are explained in ``terminal.py``. A version here
-is ``IMAGE+SETTINGS``. The first argument of ``run`` and ``json`` is the expected exit code.
+Setups (see ``tests/crash/rolling/world.py``): ``double`` (one service at 100/200). A version here
+is ``IMAGE+SETTINGS``. The first argument of ``run`` and ``json`` is the expected exit code (4:
+refused or unhealthy).
+
+In ``world``, ``service`` is ECS (``staying``: the tasks that aren't stopping).
 """
 
 import re
@@ -27,7 +30,8 @@ def test_stack_task_settings_are_deployed_and_become_pending_again_after_a_rollb
         operator.run(0, f"deploy --image {V2} --yes")
         stack = SimulatedStack(source)
         world.aws.operations["ecs"]["describe_task_definition"] = stack.describe
-        stack.update("first")
+        stack.update("first")  # a stack update registers a revision with these settings
+        # The running revision isn't based on the stack's, so the refusal advises a command.
         switch_back = re.findall("`quorumshift (deploy --task.*?)`", operator.run(4, APPLY))[0]
         operator.run(0, f"{switch_back} --yes")
         assert versions() == {f"{V2}+first"}

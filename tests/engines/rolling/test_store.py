@@ -3,6 +3,9 @@
 ``store()`` opens it as a Lambda function does, and ``store(command=True)`` as the CLI does. Until
 the table exists, the CLI's store uses the log, so it also stands in for an older guard. ``RUNNING``
 and ``HELD`` are guard states with such a deployment of service ``s0``.
+
+``save`` takes the state that was read, and the new one. ``serial`` counts the writes, and ``over``
+is the serial that a write expects to replace.
 """
 
 import json
@@ -77,7 +80,7 @@ def test_migration_from_the_log_keeps_the_hold_cluster_identity_and_retirements(
         RecordStatus.HELD,
         HELD.record.primaries_when_held,
     )
-    assert record.get_good_version("s0").revision == "arn/app:1"
+    assert record.get_good_version("s0").revision == "arn/app:1"  # the revision from before `HELD`
     assert (store().identity.read(), store().notices.read()) == (identity, notice)
 
 
@@ -140,6 +143,7 @@ def test_a_writer_keeps_the_keys_of_a_newer_release(store):
 
 
 def test_service_settings_survive_a_writer_that_drops_them(store):
+    # `setup` and `setups` hold the service settings.
     def drop(value):
         return {key: value[key] for key in value.keys() - {"setup", "setups"}}
 
@@ -168,7 +172,7 @@ def test_appending_evidence_preserves_unknown_keys_in_existing_entries(store):
     newer = to_json(HookResult("Approval", True, "approved")) | {"ofTomorrow": 1}
     store().table.put("evidence/r-1", json.dumps([newer]), over=0)
     store().evidence.write("r-1", HookResult("Stop", False, "stopped"))
-    assert json.loads(store().table.get("evidence/r-1").text)[1] == newer
+    assert json.loads(store().table.get("evidence/r-1").text)[1] == newer  # newest first
 
 
 @pytest.mark.parametrize("is_old", [True, False])

@@ -1,9 +1,14 @@
 """Tests that a fault in the guard's own network path isn't mistaken for an outage of the cluster.
 
-Setups such as ``static`` (one service per node, with static membership) and ``outside`` (an
-external tool deploys) are explained in ``terminal.py``. With the fault ``bad:joins@0``, new nodes
-never join, and with ``anonymous@0``, followers don't report who leads. Revision 11 is the old one,
-and new ones start at 12. The first argument of ``run`` and ``json`` is the expected exit code.
+Setups (see ``tests/crash/rolling/world.py``): ``static`` (one service per node at 0/100, static
+membership), ``declared`` (a declared server) and ``outside`` (another tool deploys). Faults include
+``bad:hangs@0+N`` (new voters hang after N seconds) and ``chain@0+N`` (services are updated in turn,
+N seconds apart). With the fault ``bad:joins@0``, new nodes never join, and with ``anonymous@0``,
+followers don't report who leads. Revision 11 is the old one, and new ones start at 12. The first
+argument of ``run`` and ``json`` is the expected exit code.
+
+In ``world``, ``service`` is ECS. ``message(TEXT)`` is the last notification with TEXT in its
+subject.
 """
 
 import pytest
@@ -51,7 +56,7 @@ def test_a_deployment_waits_while_the_zookeeper_leader_is_unreachable(tmp_path):
         alert = cli.message("waits")
         assert "node-3 did not respond" in alert
         assert ADVICE in alert
-        assert "DOWN" not in alert
+        assert "DOWN" not in alert  # as in "The cluster is DOWN" or "may be DOWN"
         assert ADVICE in cli.json(0, "status")["next"]
 
 
@@ -90,6 +95,7 @@ def test_status_names_the_node_that_a_deployment_is_waiting_for(shape, tmp_path)
 
 def test_status_does_not_say_nothing_to_do_while_a_declared_node_has_no_task(tmp_path):
     with terminal("static,declared,outside", tmp_path) as cli:
+        # ECS can't place any new task.
         cli.world.service.no_room.update(cli.world.service.counts)
         cli.somebody_deploys()
         cli.wait(120)

@@ -3,11 +3,17 @@ started.
 
 The tool is a fake named ``apply``. Exit code 1 means failed or held, and 3 means rolled back.
 
-Setups such as ``static`` (one service per node, with static membership), ``double`` (one service at
-100/200), ``hold`` (a failed deployment is held) and ``deaf`` (ECS events are lost) are explained in
-``terminal.py``. The fault ``bad:voter@0+8`` crashes each new voter after 8 seconds. Revision 11 is
-the old one, and new ones start at 12. The first argument of ``run`` and ``json`` is the expected
-exit code.
+Setups (see ``tests/crash/rolling/world.py``): ``static`` (one service per node at 0/100, static
+membership), ``double`` (one service at 100/200), ``outside`` (another tool deploys), ``deaf`` (ECS
+events are lost), ``unbaked`` (no bake) and ``hold`` (a failed deployment is held). Faults include
+``bad:crashes`` (new tasks crash), ``breaker`` (ECS's circuit breaker is on) and ``notice`` (AWS
+announces a retirement). The fault ``bad:voter@0+8`` crashes each new voter after 8 seconds.
+Revision 11 is the old one, and new ones start at 12. The first argument of ``run`` and ``json`` is
+the expected exit code.
+
+The tool exits with ``code`` after ``lasts`` seconds. An execution named ``follow-...`` tracks its
+deployment. In ``world``, ``deeds`` injects faults, ``hub`` is the clock, and ``service`` is ECS.
+``register(FIRST)`` registers the new version.
 """
 
 import re
@@ -134,7 +140,7 @@ def test_wait_fails_if_a_serial_tool_outlasts_the_rollback_and_passes_for_its_fi
 
     monkeypatch.setattr("quorumshift.cli.commands.watch.PAUSE_SECONDS", 30)
     with terminal("static,outside,unbaked", tmp_path, "bad:crashes@0") as cli:
-        looping(FIRST, (0, 20, 400))
+        looping(FIRST, (0, 20, 400))  # the bad version reaches node-3 after the rollback
         assert "is still in progress or held" in cli.run(3, "wait apply")
         cli.wait(20)
         looping("fix", (0, apart, apart))

@@ -4,9 +4,15 @@ step's deployment.
 ``job.step`` returns the exit code and the ``ending`` output. ``tests/clients`` uses the real AWS
 CLI.
 
-Setups such as ``double`` (one service at 100/200), ``hold`` (a failed deployment is held) and
-``deaf`` (ECS events are lost) are explained in ``terminal.py``. The fault ``bad:voter@0+8`` crashes
-each new voter after 8 seconds.
+Setups (see ``tests/crash/rolling/world.py``): ``static`` (one service per node at 0/100, static
+membership), ``double`` (one service at 100/200), ``deaf`` (ECS events are lost), ``unbaked`` (no
+bake), ``hold`` (a failed deployment is held) and ``observes`` (observe-only mode). Faults include
+``bad:crashes`` (new tasks crash) and ``breaker`` (ECS's circuit breaker is on). The fault
+``bad:voter@0+8`` crashes each new voter after 8 seconds.
+
+``outcome`` is GitHub's result for the deploying step. Exit code 1 means failed or held, and 3 means
+rolled back. In ``world``, ``first`` is the first ``deploy`` execution, ``deeds`` injects faults,
+and ``hub`` is the clock. ``register(FIRST)`` registers the new version.
 """
 
 import pytest
@@ -88,6 +94,7 @@ def test_before_step_fails_for_an_observe_only_guard(tmp_path, monkeypatch):
 
 
 def test_both_steps_fail_if_the_guard_is_too_old(tmp_path, monkeypatch):
+    # The function no longer recognizes the action's request, like that of an older guard.
     monkeypatch.setattr("tasks.rolling.observe.ACTIVITY_SINCE", "unknown to it")
     with terminal("double", tmp_path) as cli:
         job = ActionJob(cli, monkeypatch)
