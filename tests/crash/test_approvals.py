@@ -33,6 +33,7 @@ def test_reconciler_and_watchdog_let_a_deployment_wait_for_a_late_approval(engin
 
 @ENGINES
 def test_unapproved_deployment_rolls_back_without_starting_a_handover(engine: str) -> None:
+    """A handover would appear as an execution whose name ends in ``-green``."""
     ran = build_world_needing_approval(engine, "").run()
     assert ran.ends[f"deploy/{FIRST}"] == "RolledBack"
     assert not [name for name in ran.ends if name.endswith("-green")]

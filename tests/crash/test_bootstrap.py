@@ -54,6 +54,7 @@ def list_notification_subjects(world):
 @pytest.mark.parametrize("phase", PHASES)
 @pytest.mark.parametrize("faults", [of_calls, of_losses])
 def test_single_fault_during_bootstrap_breaks_no_invariant(faults, phase, every):
+    """``of_calls`` fails each API call in turn, and ``of_losses`` loses tasks between the calls."""
     *when, options = PHASES[phase]
     schedules = list(faults(*when, **options))
     assert len(schedules) > 100
@@ -76,6 +77,7 @@ def test_random_faults_during_bootstrap_break_no_invariant(seeds):
 @pytest.mark.parametrize("reconcile", [True, False])
 @pytest.mark.parametrize("tasks_first", [True, False])
 def test_the_cluster_forms_within_seconds_and_nobody_is_notified(tasks_first, reconcile):
+    """``machines.all`` holds the Step Functions executions that have started."""
     world = run_bootstrap(tasks_first=tasks_first, reconcile=reconcile)
     (formed,) = world.formed.values()
     assert formed - BEGAN < 15
@@ -99,7 +101,8 @@ def test_odd_voter_policy_bootstraps_three_of_four_tasks():
 
 @pytest.mark.parametrize("loss", ["all", "allReused"])
 def test_losing_all_tasks_is_reported_once_and_starts_no_second_cluster(loss):
-    """The replacement tasks are still sent the original bootstrap record."""
+    """The replacement tasks are still sent the original bootstrap record. With ``allReused``, they
+    also get the lost tasks' addresses."""
     world = run_bootstrap(f"{loss}@100")
     assert list_notification_subjects(world) == ["all members are lost"]
     assert len(world.tokens) == 1
@@ -122,6 +125,8 @@ def test_recover_offers_nothing_while_a_task_has_data():
 
 
 def test_overdue_bootstrap_is_reported_once_and_completes_when_the_nodes_respond():
+    """``outage:nodes`` blocks the bootstrap port of the three tasks, 10.0.0.1 to 10.0.0.3.
+    ``messages[0][2]`` is the first notification's text."""
     world = run_bootstrap("outage:nodes@0+1500")
     assert list_notification_subjects(world) == ["the bootstrap is overdue"]
     expected = "from 10.0.0.1, 10.0.0.2 and 10.0.0.3 to POST /member on raft.bootstrap_port"

@@ -118,6 +118,7 @@ def test_reverse_handover_without_a_free_protection_slot_releases_no_green_voter
     engine, size, faults
 ) -> None:
     """ECS protects at most ``desiredCount`` tasks, and an operator's protection takes one of those
-    slots (seeds 2011097, 2012397 and 2017644)."""
+    slots (seeds 2011097, 2012397 and 2017644). With ``ecs:again``, ECS retries hooks during a
+    Lambda outage. ``d-000000001-green`` is the first deployment's forward handover."""
     ran = run(read(faults), size, engine=engine)
     assert (ran.ends["handover/d-000000001-green"], ran.wrong) == ("NotHandedOver", ())

@@ -79,4 +79,5 @@ class Simulated:
 
 @pytest.mark.parametrize("promise", PROMISES, ids=lambda promise: promise.__name__)
 def test_simulated_codedeploy_meets_the_engine_contract(promise: Callable[[Bench], None]) -> None:
+    """Each ``promise`` is a contract test that makes its own assertions."""
     promise(Simulated())

@@ -1,4 +1,8 @@
-"""Tests that a blue/green service redeploys its revision before AWS retires its tasks."""
+"""Tests that a blue/green service redeploys its revision before AWS retires its tasks.
+
+``ended.at`` is an execution's final state, and ``given`` is its input. ``watcher.wrong`` holds the
+invariant violations.
+"""
 
 import json
 from dataclasses import replace

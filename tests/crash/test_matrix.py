@@ -9,6 +9,11 @@ call number 251. ``plain`` records a fault-free run, and ``run(schedule, size)``
 with ``size`` tasks. In its result, ``ends["deploy/one"]`` is the first execution's final state, and
 ``wrong`` lists invariant violations, such as a lost quorum, incomplete cleanup or a false
 notification.
+
+``stop:deploy`` aborts the execution, and ``stop:deployment`` is an operator's rollback. ``freeze``
+makes a voter unresponsive, and ``reused`` loses a task whose replacement gets its address. ``skip``
+and ``replace`` start a second execution that yields to or replaces the first. With ``ecs:early``, a
+rollback stops green before its hook, and ``again`` retries hooks in a Lambda outage.
 """
 
 from __future__ import annotations
@@ -359,6 +364,8 @@ def find_last_call_time(operation: str, size: int) -> float:
 def test_no_single_fault_breaks_an_invariant(
     kind: str, part: int, record_property: RecordProperty
 ) -> None:
+    """``paths`` are faults in calls that a fault-free run never makes, and ``deeds`` are external
+    faults, such as a lost task."""
     assert_no_violations(tally(campaign.part(SINGLES[kind](), part, PARTS)), kind, record_property)
 
 

@@ -33,6 +33,8 @@ def list_notification_subjects(world: World) -> list[str]:
 
 @pytest.mark.parametrize("engine", ["codedeploy", "ecs"])
 def test_blue_task_protected_past_the_deadline_is_reported_without_a_rollback(engine: str) -> None:
+    """``messages[1][2]`` is the failure notification's text. A reverse handover would appear as an
+    execution with ``-blue-`` in its name."""
     world = build_world_with_protected_task(13000, engine)
     ran = world.run()
     (deployment,) = world.engine.all.values()

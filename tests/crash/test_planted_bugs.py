@@ -3,6 +3,12 @@
 Each planted bug represents a class of bugs, and its function's docstring describes the faulty
 behaviour. ``faults.py`` explains the schedules: ``outage:ecs@20+240`` takes ECS down at second 20,
 for 240 seconds. A result's ``kinds`` names the violated invariants, and ``wrong`` describes them.
+
+The invariants: ``deployed`` (the deployment should have succeeded), ``astray`` (unfinished
+cleanup), ``minimum`` (too few healthy voters), ``exposed`` (an unlocked voter), ``overruled`` (an
+operator's protection was overridden), ``skips`` (an execution failed instead of skipping),
+``history`` (too many execution events) and ``writes`` (blue may stop while writes are rejected).
+``serves``, ``reason`` and ``announced`` are false, incomplete and missing notifications.
 """
 
 from __future__ import annotations

@@ -11,7 +11,7 @@ pytestmark = pytest.mark.slow
 
 def test_idle_week_stays_within_the_invocation_budget_and_runs_no_state_machine() -> None:
     """``Keep`` is the periodic reconciler, ``MOST`` is the budget for all Lambda invocations, and
-    ``wrong`` lists invariant violations."""
+    ``wrong`` lists invariant violations. The reconciler runs six times an hour."""
     week = quiet_week()
     assert week.wrong == ()
     assert week.calls["Keep"] == 7 * 24 * 6

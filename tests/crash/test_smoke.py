@@ -4,6 +4,9 @@
 makes the new version faulty. A shape selects the service layout and options (see
 ``rolling/world.py``). ``ends`` gives the executions' final states, and ``wrong`` lists invariant
 violations.
+
+``static`` has one service per node, and ``double`` one shared service at 100/200. With ``outside``
+another tool deploys, and ``unbaked`` disables the bake.
 """
 
 import pytest

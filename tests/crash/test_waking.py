@@ -26,7 +26,8 @@ def run_schedule(faults: str, engine: str = "codedeploy") -> World:
 def test_execution_polls_within_a_second_of_each_hook_result_and_the_deployments_end(
     engine: str,
 ) -> None:
-    """The simulated engine calls ``tell`` at each of those events."""
+    """The simulated engine calls ``tell`` at each of those events. ``deeds[0]`` is an invocation's
+    first action, which for an API call is ``(call, arguments)``."""
     world, events = World(read("events@0"), engine=engine, strict=True), []
     wake = world.engine.tell
     world.engine.tell = lambda: (events.append(world.hub.now), wake())[1]

@@ -7,6 +7,9 @@ ECS deploys ``new1``, and service s1 runs one old task. The time defaults to sec
 ``situations`` for the notation and the version names. Nodes are named n0, n1 and so on in task
 order, and n0 leads. Each is a healthy, locked voter unless an override such as ``n1=DOWN`` changes
 that; see ``observations``. ``known`` is the deployment's record.
+
+``TWO_DOWN`` makes n1 and n2 unresponsive. ``LOCAL`` is a member list that no quorum has confirmed,
+and ``RESTORING`` marks an external rollback.
 """
 
 import functools
@@ -240,7 +243,8 @@ def get_advice(text, known=None, settings=STATIC, state=None, **keys):
     ],
 )
 def test_advice_for_static_nodes_matches_the_failure(text, known, keys, said):
-    """``said`` is part of the expected advice, or empty if there should be none."""
+    """``said`` is part of the expected advice, or empty if there should be none. A task created at
+    second 760 (``@760``) has just used up its 240 seconds to start."""
     found = get_advice(text, known, **keys)
     has_command = "`quorumshift " in found
     assert said in found, found
@@ -278,6 +282,8 @@ def test_a_deployment_may_begin_in_an_outage_unless_it_could_stop_nodes_that_ser
     ],
 )
 def test_new_tasks_get_four_minutes_before_a_fix_is_advised(began, unlock, fix):
+    """The four minutes count from the deployment's start, or from the end of the unlock (its second
+    argument)."""
     known, keys = three_service_record(began=began), {**TWO_DOWN_NO_LEADER, "n1": STARTING}
     found = get_advice("new1 | new1 | new1", known, state={"unlock": unlock}, **keys)
     assert found.startswith("check the logs for s1 and s2")
@@ -385,6 +391,7 @@ def test_voter_outside_the_guarded_services_is_reported_and_blocks_changes():
 
 
 def test_unresolved_alert_is_repeated_at_growing_intervals():
+    """The intervals are 1, 4 and 16 hours, and then a day."""
     told, hours = (), []
     for now in range(0, 72 * 3600, 600):
         due = reminders.list_due_causes(

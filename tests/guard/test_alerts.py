@@ -9,6 +9,8 @@ ECS deploys ``new1``, and service s1 runs one old task. The time defaults to sec
 ``situations`` for the notation and the version names. Nodes are named n0, n1 and so on in task
 order, and n0 leads. Each is a healthy, locked voter unless an override such as ``n1=DOWN`` changes
 that; see ``observations``.
+
+``OpenAlert`` takes the event, when it was first sent, and whether it paged.
 """
 
 from dataclasses import replace
@@ -198,6 +200,8 @@ SHARED = "good0 good0 new1 > new1"
     },
 )
 def test_a_failed_canary_pages_only_if_the_deployment_cannot_handle_it(observation, changes, pages):
+    """The canary was created at second 100. It and its rollback each get the 900-second node
+    timeout, which lasts until second 1900."""
     last = ReportedHealth(tuple(sorted(node.task for node in observation.analysis.health.healthy)))
     known = build_reconciler_context(observation, reported_health=last, notes={"is_followed": True})
     actions = reports.report_health(override_context(known, **changes)).actions

@@ -8,6 +8,8 @@ ECS deploys ``new1``, and service s1 runs one old task. The time defaults to sec
 ``situations`` for the notation and the version names. Nodes are named n0, n1 and so on in task
 order, and n0 leads. Each is a healthy, locked voter unless an override such as ``n1=DOWN`` changes
 that; see ``observations``. ``known`` is the deployment's record.
+
+The current term is 7. ``NEW`` is the task of n2, the canary.
 """
 
 from dataclasses import replace
@@ -160,6 +162,8 @@ def test_bake_restarts_after_the_canary_loses_leadership_or_was_unhealthy(
 
 @pytest.mark.parametrize(("term", "seconds", "setbacks"), [(None, 9, 0), (None, 10, 1), (6, 9, 1)])
 def test_a_short_silence_is_no_setback_while_old_voters_miss_replies_too(term, seconds, setbacks):
+    """A silence of under 10 seconds may be a network glitch. Term 6 means that the canary has also
+    lost an earlier leadership."""
     troubles = {NEW: UnhealthyPeriod(seconds, 1)}
     history, _ = advance_bake(Bake(NEW, 900.0, term), troubles=troubles, old_missed_at=950.0)
     assert (history.bake.since, history.bake.setbacks) == (1000.0, setbacks)
@@ -182,7 +186,8 @@ def test_a_short_silence_is_no_setback_while_old_voters_miss_replies_too(term, s
 def test_replacement_of_a_failed_task_blocks_the_deployment_until_it_has_baked(
     tasks, voted, keys, holds
 ):
-    """``voted`` is when the replacement was first seen as a healthy voter."""
+    """``voted`` is when the replacement was first seen as a healthy voter. It's assumed to have
+    voted within 240 seconds of its creation, so a task from second 460 has just baked."""
     seen = build_observation(f"good0 good0 {tasks} > new1", **keys)
     history = PollHistory(0.0, voted={"s0/new1/3": voted} if voted else {})
     assert bool(baking.find_gate_after_failure(seen, build_record(), history, 300)) is holds
@@ -190,6 +195,7 @@ def test_replacement_of_a_failed_task_blocks_the_deployment_until_it_has_baked(
 
 @pytest.mark.parametrize(("since", "holds"), [(900.0, True), (901.0, False), (None, False)])
 def test_a_task_that_a_failed_change_has_left_in_another_service_bakes(since, holds):
+    """Tasks created from ``unproven_since`` on are suspect, and s1's dates from second 900."""
     known = build_record(good="good0 good0", unproven_since=since)
     seen = build_observation("good0 > new1 | good0@900")
     assert bool(baking.find_gate_after_failure(seen, known, PollHistory(0.0), 300)) is holds
@@ -238,7 +244,9 @@ def test_unresponsive_non_member_counts_as_hung_only_with_static_membership(sett
 )
 def test_a_task_is_likely_to_fail_unless_it_has_outlived_the_fault(last, hung, condemned, places):
     """``last`` is the fourth task, and each digit of ``places`` is the position of a task that's
-    likely to fail. ``condemned`` means that there's other evidence against the version."""
+    likely to fail. ``condemned`` means that there's other evidence against the version. Task 2
+    (second 195) is within the five seconds that count as one batch with the fourth (200), and task
+    1 isn't."""
     seen = build_observation(FIX_AFTER_FAILURE.replace("new1:failed", last))
     found = baking.find_tasks_of_failed_versions(
         seen, build_record("fix3"), PollHistory(0.0, hung=hung), condemned=condemned

@@ -121,6 +121,8 @@ def test_initial_poll_state_starts_all_timers_at_its_creation_time():
     ],
 )
 def test_ended_deployment_reports_the_error_that_matches_its_cause(known, asked, error):
+    """``asked`` means that an operator requested a stop. Only blue/green advice may mention a
+    target group."""
     checks = (StopRequest("kim", "").record,) * asked
     poll = replace(
         PollState.without_execution(5.0), deployment=known.to_deployment(), checks=checks
@@ -149,6 +151,8 @@ def test_an_unsaved_record_does_not_bring_back_a_pause_that_has_ended():
     ("stored", "is_old", "lacks"), [("", False, ""), ("full", False, "ours"), ("", True, "ours")]
 )
 def test_an_unsaved_record_does_not_wait_again_for_a_skipped_snapshot(stored, is_old, lacks):
+    """``lacks_snapshot`` is the reason why a snapshot is missing, and skipping the snapshot clears
+    it."""
     cache = Cache(
         build_record(lacks_snapshot="ours", snapshot_is_old=is_old), Identity(), unsaved=True
     )

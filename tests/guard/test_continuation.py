@@ -3,6 +3,9 @@
 In a sketch such as ``good0 new1 > new1 | good0``, service s0 runs one old and one new task while
 ECS deploys ``new1``, and service s1 runs one old task. The time defaults to second 1000. See
 ``situations`` for the notation and the version names. ``known`` is the guard's stored state.
+
+``state_after_first_service`` has finished s0, and recorded its bake as ``"proof"``. ``s0/new1/1``
+is the second task of s0, and ``"- good1"`` has an entry only for s1.
 """
 
 from dataclasses import replace
@@ -211,7 +214,8 @@ def test_a_deployment_that_ecs_completed_unseen_is_still_followed(bad, targets):
     ],
 )
 def test_tasks_of_a_rollback_are_unproven_for_one_bake_time(status, watch, since):
-    """A watch lasts 1800 seconds, so one that ends at second 2501 began 299 seconds ago."""
+    """A watch lasts 1800 seconds, so one that ends at second 2501 began 299 seconds ago. Second 100
+    is when ``new1`` was created."""
     known = build_guard_state(record=build_record(status=status), watch=watch)
     assert (
         begin_deployment(build_own_request(), known=known, bake_seconds=300).unproven_since == since

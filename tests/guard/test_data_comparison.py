@@ -57,6 +57,7 @@ def test_members_whose_data_differed_in_earlier_comparisons_are_remembered():
     ],
 )
 def test_comparison_is_valid_until_it_expires_or_the_voters_change(result, age, keys, counts):
+    """A result lasts 30 seconds, or 3 if it's inconclusive. ``"n3": {}`` makes n3 a voter."""
     last = ComparisonHistory.from_result(None, result, build_analysis(), 1000.0 - age)
     assert get_valid_comparison(last, build_analysis(**keys)) == (result if counts else None)
 
@@ -124,6 +125,8 @@ def test_step_that_discards_or_replicates_a_members_data_waits_for_a_comparison(
     ],
 )
 def test_exempt_steps_do_not_wait_for_a_data_comparison(step, keys):
+    """n9 doesn't exist. ``undo`` means that a swap is being undone, and ``shared`` that any
+    reconciler may take the step."""
     assert check_step(step, **keys) == (step or None)
 
 

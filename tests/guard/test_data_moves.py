@@ -3,6 +3,9 @@
 In a sketch such as ``good0 new1 > new1 | good0``, service s0 runs one old and one new task while
 ECS deploys ``new1``, and service s1 runs one old task. The time defaults to second 1000. See
 ``situations`` for the notation and the version names.
+
+``explain_move`` takes the directories that the server reports, and returns an empty string if the
+data stays in place.
 """
 
 from dataclasses import replace

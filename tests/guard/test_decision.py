@@ -10,6 +10,10 @@ ECS deploys ``new1``, and service s1 runs one old task. The time defaults to sec
 ``situations`` for the notation and the version names. Nodes are named n0, n1 and so on in task
 order, and n0 leads. Each is a healthy, locked voter unless an override such as ``n1=DOWN`` changes
 that; see ``observations``. ``known`` is the deployment's record.
+
+The execution began at second 900, and last polled at 999. Stabilization takes 10 seconds, and the
+bake of ``WITH_BAKE`` 300. The 900-second node timeout counts from ``progress_at``, which starts at
+900. ``foreign_until`` is task protection that someone else set.
 """
 
 from dataclasses import replace
@@ -326,6 +330,7 @@ def test_failed_task_without_a_replacement_does_not_block_the_next_release():
     ],
 )
 def test_no_second_voter_is_released_while_ecs_hides_the_first_release(steps, keys, waits):
+    """ECS may take 60 seconds to show a release. n1 is next, and n9 doesn't exist."""
     done = tuple(DoneStep(at, StepKind(kind), address, "") for at, kind, address in steps)
     settings = replace(STATIC, requests=frozenset({StepKind.DRAIN}))
     found = decide_next(NONE_REPLACED, settings=settings, poll={"steps": done}, **keys)
@@ -654,6 +659,7 @@ TWINS = "good0 > new9 | good0 | good0 new9 > new9"
 def test_service_that_gets_the_bad_version_late_is_also_rolled_back(
     text, known, settings, history, sends
 ):
+    """A rollback is extended at most every 30 seconds, unless static nodes have twins."""
     found = decide_next(text, known, settings, history=history)
     assert found.starts_rollback is sends
     assert not sends or (found.poll.history.rolled_back_at, found.poll.history.progress_at) == (
@@ -761,6 +767,7 @@ def test_outage_of_30_seconds_restarts_the_node_timeout_when_it_ends():
 
 
 def test_time_in_which_no_function_ran_does_not_count_toward_a_nodes_timeout():
+    """A gap of 60 seconds between polls is added to ``progress_at``, and one of 59 isn't."""
     found = [
         decide_next(NONE_REPLACED, poll={"at": at}).poll.history.progress_at
         for at in (941.0, 940.0)
@@ -936,6 +943,8 @@ def test_untracked_deployment_is_detected_from_either_service_counts_or_tasks(li
     ],
 )
 def test_rollback_stops_a_preexisting_task_that_does_not_join_within_two_minutes(changed, ends):
+    """By default, n3 already ran at the first poll (``inherited``) and was admitted at second 880.
+    An ``end`` step stops its task."""
     keys = {"at": 880.0, "kind": StepKind.ADMIT, "address": "n3", "n3": NOT_A_MEMBER} | changed
     last = DoneStep(keys.pop("at"), keys.pop("kind"), keys.pop("address"), "")
     known = keys.pop(

@@ -8,6 +8,10 @@ ECS deploys ``new1``, and service s1 runs one old task. The time defaults to sec
 ``situations`` for the notation and the version names. Nodes are named n0, n1 and so on in task
 order, and n0 leads. Each is a healthy, locked voter unless an override such as ``n1=DOWN`` changes
 that; see ``observations``. ``known`` is the deployment's record.
+
+``CLUSTER`` makes the server a declared one, and ``"cluster": {}`` undoes that. ``may_retire=False``
+marks the new version as bad, and ``unproven`` lists outdated nodes of a bad version. In a shared
+service, a node is named by its task ID, which is its position.
 """
 
 from dataclasses import replace
@@ -260,10 +264,12 @@ def test_cluster_wide_unreadiness_does_not_restart_stabilization():
     ],
 )
 def test_new_nodes_unreadiness_is_ignored_while_another_node_is_starting_or_unready(keys, counts):
+    """n2 is the new node. The diff has ``missed`` if its unreadiness was counted."""
     assert ("missed" in sample_histories.diff_version_history(**CLUSTER | keys)) is counts
 
 
 def test_a_new_nodes_failures_are_forgotten_while_another_node_is_away_unless_it_is_unresponsive():
+    """The diff only has changed fields, so a missing key means that the failures were kept."""
     before = {"unhealthy_periods": {sample_histories.NEW_TASK: UnhealthyPeriod(5.0, 1, 999.0)}}
     assert sample_histories.diff_version_history(before, n1=STARTING, n2=NOT_READY, **CLUSTER) == {
         "unhealthy_periods": {}
@@ -275,6 +281,7 @@ def test_a_new_nodes_failures_are_forgotten_while_another_node_is_away_unless_it
 
 @pytest.mark.parametrize(("keys", "applied"), [({}, {"s2/new1/0": 100}), (CLUSTER, {})])
 def test_log_loading_progress_is_not_tracked_for_declared_servers(keys, applied):
+    """Every sample node reports an applied index of 100."""
     seen = build_observation(ONE_REPLACED, n2=NOT_READY, term=0, **keys)
     assert node_history.remember_loading(sample_histories.STEADY, seen).applied == applied
 
@@ -430,6 +437,7 @@ def test_failing_spare_check_waits_for_the_deadline_instead_of_the_node_timeout(
 def test_a_failing_spare_check_lets_the_operator_judge_whether_a_new_node_is_the_cause(
     text, known, keys, stop
 ):
+    """The advice appears once the deployment is 900 seconds old, which is the node timeout."""
     seen = build_observation(text, known, **{"n0": NEEDED, "n1": NEEDED, **CLUSTER} | keys)
     said = next_step(seen, STATIC)
     assert "run `quorumshift stop` if a new node" in said if stop else not said

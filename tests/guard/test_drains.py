@@ -69,6 +69,7 @@ def choose_step(move, before, requests="drain done", unproven=(), **keys):
     ],
 )
 def test_each_release_follows_a_drain_and_done_follows_when_all_are_back(move, before, step):
+    """``done`` goes to the first responding node, n0. It's also sent before the first drain."""
     assert choose_step(move, before) == step
 
 
@@ -121,6 +122,7 @@ def test_node_that_reports_being_undrained_is_always_drained(before, keys, step)
     ],
 )
 def test_the_next_node_is_not_released_before_its_drain_has_ended(step, due, keys, waits):
+    """n1 was asked to drain at second 1000. A leader is asked again after 30 seconds."""
     seen = build_observation(THREE, **{"n1": UNDRAINED} | keys)
     steps, move = [DoneStep(1000.0, StepKind.DRAIN, "n1", "")], Move("", step, due=due)
     found = with_requests(move, seen.analysis, seen.tasks, steps, REQUESTS)

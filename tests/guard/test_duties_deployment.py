@@ -7,6 +7,9 @@ services s0 to s2; see ``contexts``.
 In a sketch such as ``good0 new1 > new1 | good0``, service s0 runs one old and one new task while
 ECS deploys ``new1``, and service s1 runs one old task. The time defaults to second 1000. See
 ``situations`` for the notation and the version names.
+
+The execution began at second 900. This invocation began at 990, and may poll for 30 seconds. After
+a failure, DynamoDB isn't read for 80 seconds, until ``read_at``.
 """
 
 from dataclasses import replace
@@ -227,6 +230,8 @@ def test_remaining_services_are_rolled_back_if_the_decision_requests_it():
 
 
 def test_each_unpinned_service_is_recorded_before_the_next_is_deployed():
+    """``arn/app:5`` is the revision of ``pin2``, and "It waits." is the sample decision's
+    reason."""
     known = build_poll_context(
         observe_sketch("good0 | pin2 | pin2", RUNNING), decision={"services_to_unpin": ("s2", "s1")}
     )

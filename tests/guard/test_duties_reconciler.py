@@ -9,6 +9,9 @@ services s0 to s2; see ``contexts``.
 In a sketch such as ``good0 new1 > new1 | good0``, service s0 runs one old and one new task while
 ECS deploys ``new1``, and service s1 runs one old task. The time defaults to second 1000. See
 ``situations`` for the notation and the version names.
+
+The sample deployment is r-1, and the sample executions are named ``mine``. ``UNLOCK`` unlocks s0
+from second 900 to 2000.
 """
 
 from dataclasses import replace
@@ -103,6 +106,7 @@ MANY = build_reconciler_context(settings={"service_count": 10})
 
 
 def test_reconciler_that_claims_an_event_burst_waits_once_and_the_others_return():
+    """It waits 0.3 seconds for each of the ten services, and allows 0.2 seconds of clock skew."""
     claim = ClaimTurn(at=1003, after=1000.2, may_fail=True)
     assert reconciler.share_observation(MANY) == DutyResult(
         MANY, [claim], then=LoopControl.SAME_DUTY
@@ -339,6 +343,8 @@ MAINTAINS = build_reconciler_context(
     },
 )
 def test_a_due_node_is_restarted(bake, failure, more):
+    """AWS's deadline is second 1480 (00:24). A replacement is assumed to take 180 seconds, which
+    leaves 300 for the bake."""
     observation = with_state(HEALTHY, watch=replace(WATCH, failure=failure))
     known = override_context(MAINTAINS, observation=observation, settings={"bake_seconds": bake})
     why = "AWS is retiring s1, and may stop it as early as 1970-01-01 00:24 UTC."
@@ -384,6 +390,7 @@ def context_replacing_task(task, at=1000.0):
 
 
 def test_a_replacement_is_finished_when_its_node_has_left():
+    """``"1"`` is the ID of n1's task, which is still a member."""
     known = context_replacing_task("gone")
     finish = FinishReplacement(
         known.observation.analysis.observation, node="gone", why="The node has left the cluster."

@@ -112,6 +112,8 @@ COMING_BACK = {"settings": {"may_scale_to_zero": True}, "identity": None, "empti
     },
 )
 def test_an_outage_is_reported_once_it_has_lasted(changes, since, actions):
+    """The threshold is 45 seconds for static members, and the 300-second settle deadline for
+    managed ones."""
     plan = repair.report_lasting_outage(
         override_context(build_reconciler_context(OUTAGE, reported_outages=()), **changes)
     )
@@ -148,6 +150,7 @@ def test_lambda_polls_again_while_another_step_may_follow():
     },
 )
 def test_lambda_returns_a_poll_interval_and_drops_the_observation(changes, seconds):
+    """The invocation's time is up at second 1020. Polling slows down after 600 seconds."""
     known = override_context(PENDING, **changes)
     after = override_context(
         known, poll={"cluster": None, "verdict": None}, notes={"next_poll_seconds": seconds}
@@ -164,6 +167,7 @@ def test_only_a_transient_error_before_the_decision_is_retried_at_the_next_poll(
 
 
 def test_the_watch_ends_after_half_an_hour_of_observations():
+    """45 polls, 40 seconds apart, take half an hour."""
     known = build_reconciler_context(invocation={"polls": 45})
     assert repair.end_watch(known) == DutyResult(
         known, change=WatchEnded(), then=LoopControl.RETURN

@@ -55,6 +55,7 @@ MANAGED = {"managed": True}
 
 
 def test_the_end_of_an_unlock_is_reported():
+    """``UNLOCK`` lasts from second 900 to 2000. ``once`` is the key that prevents duplicates."""
     plan = reports.report_unlock(
         build_reconciler_context(with_state(HEALTHY, unlock=UNLOCK), now=2000)
     )
@@ -137,6 +138,7 @@ def test_lost_quorum_alert_is_only_sent_for_managed_members_without_a_quorum():
     },
 )
 def test_nothing_is_reported_while_an_emptied_cluster_comes_back(identity, emptied_at, then):
+    """The allowance is 1500 seconds: one reconciler interval (600) plus the node timeout (900)."""
     known = build_reconciler_context(
         observe_sketch(at=1500), identity=identity, emptied_at=emptied_at
     )
@@ -163,6 +165,7 @@ def test_missing_service_raises_unless_the_cluster_has_run_before():
 def test_problem_is_confirmed_by_a_second_observation_after_a_pause(
     observation, configured, seconds
 ):
+    """The pause is the stabilization time, up to 30 seconds."""
     known = build_reconciler_context(observation, policy={"stabilisation_seconds": configured})
     after = replace(override_context(known, notes={"first_observation": observation}), inputs={})
     assert reports.confirm_problems(known) == DutyResult(after, sleep=seconds)

@@ -5,6 +5,8 @@ A *shared* step is safe even if another execution or reconciler acts at the same
 A *duty* is one function of the guard's control loop. It takes a ``LoopContext`` (``known``) and
 returns the work to do, or ``None``. By default, it's second 1000, and nodes n0 to n2 run in
 services s0 to s2; see ``contexts``.
+
+``build_step`` targets n1. ``Identity`` holds the cluster ID, the member IDs and the log position.
 """
 
 import math
@@ -41,6 +43,7 @@ OLD_LOCK = "The lock is due for renewal."
     "kind, expires", {"lock": (StepKind.LOCK, math.inf), "release": (StepKind.RELEASE, 1005)}
 )
 def test_release_expires_with_its_observation_but_a_lock_step_does_not(kind, expires):
+    """An observation is valid for five seconds."""
     known = build_poll_context(move={"step": build_step(kind)})
     action = TakeStep(
         build_step(kind), CLUSTER, expires, node="s1", why="It is due.", may_fail=True
@@ -149,6 +152,8 @@ AGED = observe_sketch(
     },
 )
 def test_locks_are_renewed_once_after_a_quarter_of_their_time(changes):
+    """Locks last 3600 seconds, so one that ends at second 3700 is a quarter used. n7's is a second
+    younger."""
     plan = steps.renew_locks(build_reconciler_context(AGED, **changes))
     tasks = tuple(f"s0/good0/{n}" for n in range(7))
     assert plan.actions == [RenewLocks(tasks, why=OLD_LOCK, may_fail=True)]

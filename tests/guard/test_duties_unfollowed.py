@@ -10,6 +10,9 @@ services s0 to s2; see ``contexts``.
 In a sketch such as ``good0 new1 > new1 | good0``, service s0 runs one old and one new task while
 ECS deploys ``new1``, and service s1 runs one old task. The time defaults to second 1000. See
 ``situations`` for the notation and the version names.
+
+``HELD`` is deployment r-1, held with the message "it is late." A lock that ends at second 2000 has
+0.3 hours left. ECS created ``new1`` at second 100.
 """
 
 from dataclasses import replace
@@ -340,4 +343,5 @@ def test_follower_is_started_for_an_untracked_ecs_deployment(known):
     },
 )
 def test_follower_is_not_started_if_the_deployment_is_absent_held_or_just_attempted(known):
+    """``FOLLOWER`` stopped at second 940, and the schedule only retries it after a minute."""
     assert unfollowed.start_following(known) is None

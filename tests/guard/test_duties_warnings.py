@@ -3,6 +3,9 @@
 A *duty* is one function of the guard's control loop. It takes a ``LoopContext`` (``known``) and
 returns the work to do, or ``None``. By default, it's second 1000, and nodes n0 to n2 run in
 services s0 to s2; see ``contexts``.
+
+The node timeout is 900 seconds, counted from ``progress_at``. An outage is reported after 45
+seconds. ``next_round_seconds=0`` means that another step may follow at once.
 """
 
 from dataclasses import replace
@@ -138,7 +141,9 @@ ONE_DONE = {"checked": ("a",)}
     },
 )
 def test_a_timeout_of_the_tool_is_announced_once_it_is_likely(seconds, history, tools):
-    """Terraform times out after 1200 seconds. ``checked`` lists the nodes replaced so far."""
+    """Terraform times out after 1200 seconds. ``checked`` lists the nodes replaced so far. Two
+    nodes remain, so 400 seconds per node predicts 1200. CloudFormation's limit is 10,800 seconds,
+    and 8100 is three quarters of that."""
     known = override_context(
         BY_TOOL, poll={"at": 100 + seconds}, history=history, settings={"bake_seconds": 300}
     )

@@ -2,6 +2,9 @@
 
 ``Stuck`` holds a deployment, and ``FailureDetected`` asks for a rollback. ``blameless`` means that
 the version isn't known to be bad.
+
+Execution data uses the stored JSON keys: ``meaning`` is a poll's assessment, ``memory`` its
+history, and ``left`` the number of outdated tasks.
 """
 
 from dataclasses import replace
@@ -233,4 +236,5 @@ def test_advice_for_ending_a_hold_matches_its_cause(keys, held, managed, ways):
     },
 )
 def test_preempted_deployment_is_stopped_or_ended_as_orphaned(other, owner, now, event):
+    """The record began at second 1000, and its execution (``owner``) gets a minute to be listed."""
     assert endings.event_to_preempt(other, owner, now) == event

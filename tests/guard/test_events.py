@@ -7,6 +7,11 @@ upgrade has opened it. A *watch* monitors the nodes after a deployment.
 In a sketch such as ``good0 new1 > new1 | good0``, service s0 runs one old and one new task while
 ECS deploys ``new1``, and service s1 runs one old task. The time defaults to second 1000. See
 ``situations`` for the notation and the version names.
+
+An ECS deployment was created at 100 times its digit. ``moved`` and ``newer`` are other images under
+the tags of ``good`` (``arn/app:1``) and ``new``. ``copy`` is identical to ``good``, ``tuned``
+changes its settings, and ``pin`` (``arn/app:5``) pins its digest. ``"- new1"`` omits s0.
+``RESTORING`` marks an external rollback.
 """
 
 from dataclasses import replace
@@ -247,6 +252,8 @@ def test_unrelated_ecs_deployment_supersedes_the_record(last, text, by):
     ],
 )
 def test_rollback_by_ecs_or_a_user_is_detected(last, event, text, keys, why):
+    """ECS gets 60 seconds to show a target. ``given_up`` deployments have failed in ECS, with the
+    reason "it broke"."""
     found = record_after_event(last, event, text, **keys)
     expected = (ROLLING_BACK, EndedBy.ENGINE, f"service s0 was rolled back: {why}")
     running = (RUNNING, EndedBy.NOTHING, "")

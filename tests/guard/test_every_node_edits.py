@@ -104,6 +104,8 @@ def test_digest_pinned_by_a_rollback_is_not_a_node_specific_setting():
     ],
 )
 def test_edit_of_a_node_specific_setting_is_refused_without_printing_its_value(edit, today, place):
+    """``hunter2`` stands for a secret. The warning mustn't suggest ``--every-node``, which would be
+    refused."""
     nodes = edit_first_node(edit, *today)
     with pytest.raises(DeploymentRefused, match=place) as refusal:
         nodes.plan_registrations()

@@ -57,6 +57,7 @@ def gets_turn(table, now=1000.0):
 
 
 def test_only_the_first_reconciler_of_a_burst_gets_the_turn():
+    """With ten services, a claim covers three seconds."""
     table = SingleItemTable()
     turns = [gets_turn(table, now) for now in (1000.0, 1000.0, 1002.0, 1003.0)]
     assert turns == [True, False, False, True]

@@ -98,6 +98,8 @@ CASES = {
 def test_expiring_deployment_is_withdrawn_from_untouched_services_or_rolled_back(
     last, text, keys, status, names
 ):
+    """``names`` lists the withdrawn services. A *fallback* is a completed deployment that ECS can
+    return to."""
     found = apply_expiring(last, text, **keys)
     assert found.state.record.status == status
     assert found.rolls_back == (status is ROLLING_BACK)

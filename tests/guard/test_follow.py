@@ -101,6 +101,7 @@ def test_a_leftover_that_ecs_rolls_back_is_not_adopted():
 
 @pytest.mark.parametrize(("second", "judged"), [("good2", ["s0"]), ("moved2", ["s0", "s1"])])
 def test_a_fix_is_not_judged_by_the_rollback_that_it_took_over(second, judged):
+    """``moved2`` has the good revision, but its tag now points to another image."""
     running = two_service_record(f"fix3 {second}", rollback_deployments=f"- {second}")
     assert list(running.find_targets_to_assess(services(f"fix3 | {second}"))) == judged
 

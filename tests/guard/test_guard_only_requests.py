@@ -5,6 +5,9 @@ A *follower* is an execution that tracks a deployment that ECS has already start
 In a sketch such as ``good0 new1 > new1 | good0``, service s0 runs one old and one new task while
 ECS deploys ``new1``, and service s1 runs one old task. The time defaults to second 1000. See
 ``situations`` for the notation and the version names.
+
+``translation.given`` is the request that the shared validation receives. ``whenBusy: skip`` ends an
+execution without failing if another deployment is running.
 """
 
 from dataclasses import replace

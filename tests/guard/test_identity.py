@@ -5,6 +5,9 @@ ECS deploys ``new1``, and service s1 runs one old task. The time defaults to sec
 ``situations`` for the notation and the version names. Nodes are named n0, n1 and so on in task
 order, and n0 leads. Each is a healthy, locked voter unless an override such as ``n1=DOWN`` changes
 that; see ``observations``.
+
+``Identity`` holds the cluster ID, the member IDs and the applied log position. The nodes are at
+index 100 in term 7, and the position has 0 for the term except with ``BY_TERM``.
 """
 
 from dataclasses import replace

@@ -54,6 +54,8 @@ def test_node_name_and_advice_default_to_empty_for_older_stored_polls():
 
 
 def test_a_label_has_the_nodes_task_and_version():
+    """``good`` is revision ``app:1``, and ``new`` is ``app:2``. ``s1/1`` is the second task of
+    s1."""
     found = build_labels(
         build_observation("good0 | good0 new1 > new1", three_service_record(), desired=1), {}
     )
@@ -217,6 +219,8 @@ def test_a_node_is_blamed_only_for_a_bad_version_and_if_it_has_its_own_service()
     ],
 )
 def test_wait_reason_includes_the_newest_ecs_event_if_relevant(text, surges, events, at, says):
+    """``new1`` was created at second 100, so an event at 99 predates it. Events are newest
+    first."""
     seen = build_observation(text, desired=1)
     (service,), (tasks,) = seen.services, seen.tasks
     listed = [{"message": one, "createdAt": datetime.fromtimestamp(at, UTC)} for one in events]

@@ -50,6 +50,7 @@ def test_each_record_is_linked_to_its_predecessor():
 
 
 def test_imported_state_has_the_newest_record_and_the_earlier_good_versions():
+    """At most five earlier versions are imported. ``again`` changed nothing, so it adds none."""
     again, moved = (
         build_legacy_record("b", SUCCEEDED, "good1"),
         build_legacy_record(

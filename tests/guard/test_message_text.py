@@ -25,12 +25,15 @@ def test_a_hold_reminder_has_one_sentence_for_each_reason():
 
 
 def test_revisions_that_share_an_image_show_its_digest_once():
+    """These three services run different revisions of the same image."""
     assert describe_running_versions(services("good0 | pin1 | copy2"), None).count("sha256:") == 1
 
 
 @pytest.mark.extended
 @pytest.mark.parametrize("shape", ["static", "static,outside,tagged"])
 def test_a_rollback_notification_starts_with_both_images(shape, tmp_path):
+    """The new version crashes 60 seconds after it becomes a voter. With ``outside,tagged``, another
+    tool deploys, and both versions share an image tag."""
     with playground(shape, tmp_path, "bad:voter@0+60") as cli:
         cli.somebody_deploys()
         cli.until_ended()

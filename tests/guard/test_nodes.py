@@ -12,6 +12,10 @@ ECS deploys ``new1``, and service s1 runs one old task. The time defaults to sec
 ``situations`` for the notation and the version names. Nodes are named n0, n1 and so on in task
 order, and n0 leads. Each is a healthy, locked voter unless an override such as ``n1=DOWN`` changes
 that; see ``observations``.
+
+The desired count defaults to 3 for a single service, and otherwise to 1. ``unproven`` lists
+outdated nodes of a bad version, ``odd`` the members whose data differs, and ``surges`` lets ECS
+start a task before it stops one. ``DEAD`` is a member without a task. An ``end`` step stops a task.
 """
 
 import math
@@ -698,6 +702,8 @@ def test_a_node_is_admitted_only_in_a_service_that_lacks_a_voter():
     ],
 )
 def test_a_version_that_bakes_does_not_take_the_old_ones_quorum(old, new, proving, admits):
+    """``old`` and ``new`` count each version's voters, and ``proving`` lists the nodes that haven't
+    baked."""
     text, spare = f"{'good0 ' * old}{'new1 ' * (new + 1)}> new1", f"n{old + new}"
     found = describe_move(text, BAKING, desired=5, proving=proving.split(), **{spare: NOT_A_MEMBER})
     assert (found == f"admit {spare}") is admits

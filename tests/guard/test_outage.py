@@ -9,6 +9,10 @@ ECS deploys ``new1``, and service s1 runs one old task. The time defaults to sec
 ``situations`` for the notation and the version names. Nodes are named n0, n1 and so on in task
 order, and n0 leads. Each is a healthy, locked voter unless an override such as ``n1=DOWN`` changes
 that; see ``observations``. ``known`` is the deployment's record.
+
+``TWO_DOWN`` makes n1 and n2 unresponsive, and in ``TWO_DOWN_NO_LEADER`` n0 confirms the outage. An
+outage is *lasting* after 30 seconds. ``inherited`` lists the tasks that ran at the first poll, and
+``:sick`` fails the ECS health check.
 """
 
 from dataclasses import replace
@@ -251,6 +255,7 @@ def test_a_broken_node_is_released_only_in_a_lasting_unrelated_outage_if_no_rule
 def test_a_released_node_that_still_responds_is_not_locked_again_before_ecs_can_stop_it(
     last, known, others, step
 ):
+    """ECS gets 60 seconds to stop a rescued node, so a release at second 940 has just run out."""
     keys = {**others, "n0": {**others.get("n0", {}), **UNLOCKED}}
     found = decide_next(
         NONE_REPLACED, known, history=LASTING_OUTAGE, poll={"steps": (last,)}, **keys
@@ -351,6 +356,8 @@ def test_deployment_completes_despite_a_hung_node_in_a_service_it_does_not_updat
 
 
 def test_a_rollback_that_has_nothing_to_replace_ends_also_without_a_quorum():
+    """The outage must have lasted 60 seconds."""
+
     def phase(known, since=940.0, settings=STATIC):
         history = {"inherited": tuple(f"s{n}/good0/0" for n in range(3)), "down_since": since}
         return decide_next(
@@ -381,6 +388,9 @@ def test_a_rollback_that_has_nothing_to_replace_ends_also_without_a_quorum():
     ],
 )
 def test_node_timeout_does_not_apply_while_a_node_is_loading_data(node, applied, waits):
+    """``applied`` is the node's log index at the previous poll. A sign of loading counts for 120
+    seconds."""
+
     def fault(deadline=3600, **more):
         history = {
             "progress_at": 0.0,

@@ -57,6 +57,9 @@ def context_after_step(kind, at):
     },
 )
 def test_poll_interval_depends_on_what_the_deployment_is_waiting_for(known, seconds):
+    """The pause is 1 second while busy, 2 when quiet, 5 in a bake or past the node timeout, and 10
+    in a long wait. It ends with the bake or stabilization, but lasts at least 0.01. After a Raft
+    change, it's a quarter of the step's age, between 0.2 and 1."""
     assert pacing.next_pause(known) == seconds
 
 

@@ -1,6 +1,9 @@
 """Tests how the cache is compacted in an execution's Step Functions data.
 
 ``deployment``, ``observation``, ``stop`` and ``rollback`` are the results of successive states.
+
+``tried`` is the JSON key of ``target_versions``. A cache that omits unchanged fields lists them in
+``asBefore``, and is stored as ``cacheChanges`` instead of ``cache`` until its deployment ends.
 """
 
 import json

@@ -5,6 +5,9 @@ The default record deploys ``new1`` over ``good0``, and ``known`` overrides its 
 In a sketch such as ``good0 new1 > new1 | good0``, service s0 runs one old and one new task while
 ECS deploys ``new1``, and service s1 runs one old task. The time defaults to second 1000. See
 ``situations`` for the notation and the version names.
+
+``moved`` is another image under the tag of ``good``. ``copy`` is an identical revision, and
+``tuned`` only changes its settings. ``final`` marks a record as irreversible.
 """
 
 from dataclasses import replace

@@ -3,6 +3,10 @@
 In a sketch such as ``good0 new1 > new1 | good0``, service s0 runs one old and one new task while
 ECS deploys ``new1``, and service s1 runs one old task. The time defaults to second 1000. See
 ``situations`` for the notation and the version names.
+
+``RejectedVersion`` takes the versions, the last record that deployed them, and the number of
+attempts. The current record is r-1. ``pin`` pins the good image's digest, and ``moved`` is another
+image under its tag.
 """
 
 from dataclasses import replace

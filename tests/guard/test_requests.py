@@ -7,6 +7,9 @@ operator who resumes. A record *restores* if it undoes an unfinished deployment.
 In a sketch such as ``good0 new1 > new1 | good0``, service s0 runs one old and one new task while
 ECS deploys ``new1``, and service s1 runs one old task. The time defaults to second 1000. See
 ``situations`` for the notation and the version names. ``known`` is the guard's stored state.
+
+``as_served`` and ``task_definition="previous"`` request a rollback, and ``when_busy="replace"``
+replaces a running deployment. ``good`` is revision ``arn/app:1``, and ``new`` is ``arn/app:2``.
 """
 
 from dataclasses import replace
@@ -391,6 +394,7 @@ def test_a_skipped_rule_stays_skipped_only_if_the_operator_resumes_that_deployme
 
 
 def test_an_alarm_counts_unless_it_fired_before_ecs_began_to_deploy():
+    """ECS created ``new1`` at second 100."""
     since = {"firing_since": {"old": 99.0, "new": 100.0, "later": 150.0}}
     assert begin_deployment(
         build_follow_request("fix", event=since), "good0 new1 > fix2"

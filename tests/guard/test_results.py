@@ -115,6 +115,7 @@ def test_failed_lock_renewal_leaves_the_poll_context_unchanged():
 
 
 def test_a_repeated_step_is_listed_once_and_followed_by_a_pause():
+    """The pause is a quarter of the two seconds since the first attempt."""
     known = build_poll_context(poll={"steps": (build_done_step(StepKind.REMOVE, 999),)})
     assert record_action_result(known, REMOVAL, Result(1001)) == override_context(
         known, next_round_seconds=0.5
@@ -138,6 +139,8 @@ def test_only_the_last_hundred_steps_are_kept():
     },
 )
 def test_failed_step_reports_its_error_and_is_retried(error, progress_at, rule, pause):
+    """A failure is lasting after 80 seconds without progress. It's then retried after 1 second
+    instead of 0.2."""
     known = build_poll_context(history={"progress_at": progress_at})
     why = "remove s1 failed: no"
     after = override_context(

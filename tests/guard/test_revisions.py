@@ -6,6 +6,9 @@ expiring.
 In a sketch such as ``good0 new1 > new1 | good0``, service s0 runs one old and one new task while
 ECS deploys ``new1``, and service s1 runs one old task. The time defaults to second 1000. See
 ``situations`` for the notation and the version names.
+
+In execution data, ``beside`` has the other services' revisions, and ``setups`` identifies the
+service settings to restore. ``arn/app:5`` is the revision of ``pin``.
 """
 
 from dataclasses import replace
@@ -66,6 +69,7 @@ DEPLOY = Deploy(NEW, node="s0", why="a fix")
     },
 )
 def test_a_retry_does_not_deploy_twice(text, is_retry, planned):
+    """The execution began at second 100. ``new1`` was created then, and ``new0`` at second 0."""
     data = build_execution_data(request={"description": "a fix"})
     first = revisions.plan_first_deployments(
         data, STATE, services(text), {"s0": NEW}, is_retry=is_retry

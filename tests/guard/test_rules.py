@@ -164,6 +164,7 @@ def test_zone_rebalancing_waits_while_new_tasks_are_failing(failing, rule):
 
 @pytest.mark.parametrize(("deadline", "has_time"), [(None, True), (1500.0, True), (1499.0, False)])
 def test_there_is_time_for_a_bake_if_each_node_still_meets_its_deadline(deadline, has_time):
+    """A 300-second bake and two 100-second replacements last from second 1000 to 1500."""
     nodes = tuple(
         DueVoter(name, name, name, ReplacementReason.RETIRING, deadline) for name in NAMES[:2]
     )

@@ -61,6 +61,7 @@ COLUMNS = {
 
 @pytest.mark.parametrize("column", COLUMNS)
 def test_each_row_field_is_set_for_exactly_the_expected_rules(column):
+    """``Row`` documents what each field in ``COLUMNS`` means."""
     assert [rule for rule in RULES if getattr(row_of(rule), column)] == COLUMNS[column].split()
 
 

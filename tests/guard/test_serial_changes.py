@@ -6,6 +6,8 @@ services share one bake and one rollback. A *watch* monitors the nodes after a d
 In a sketch such as ``good0 new1 > new1 | good0``, service s0 runs one old and one new task while
 ECS deploys ``new1``, and service s1 runs one old task. The time defaults to second 1000. See
 ``situations`` for the notation and the version names. ``known`` is the guard's stored state.
+
+``state_after_first_service`` records s0's bake as ``"proof"``. Its watch ends at second 2800.
 """
 
 from dataclasses import replace
@@ -138,6 +140,7 @@ def test_reopening_keeps_the_versions_of_other_changes():
 def test_next_service_shares_the_bake_unless_it_failed_or_the_restart_comes_late(
     known, text, now, shared, failed_in
 ):
+    """A restart only shares the bake within 90 seconds of the previous one."""
     found = begin_deployment(build_follow_request(text.split()[-1]), text, known, now=now)
     assert (bool(found.baked), found.failed_in) == (shared, failed_in)
 

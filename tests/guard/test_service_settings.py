@@ -3,6 +3,8 @@
 In a sketch such as ``good0 new1 > new1 | good0``, service s0 runs one old and one new task while
 ECS deploys ``new1``, and service s1 runs one old task. The time defaults to second 1000. See
 ``situations`` for the notation and the version names.
+
+``good``, ``new`` and ``tuned`` are the revisions ``arn/app:1``, ``arn/app:2`` and ``arn/app:8``.
 """
 
 import json

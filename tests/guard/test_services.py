@@ -5,6 +5,10 @@
 In a sketch such as ``good0 new1 > new1 | good0``, service s0 runs one old and one new task while
 ECS deploys ``new1``, and service s1 runs one old task. The time defaults to second 1000. See
 ``situations`` for the notation and the version names.
+
+``good``, ``new`` and ``fix`` are revisions 1 to 3 of ``app``. ``copy``, ``tuned`` and ``pin``
+(revision 5) have the image of ``good``, and ``newpin`` that of ``new``. A ``given_up`` deployment
+has the reason "it broke".
 """
 
 from dataclasses import replace
@@ -138,6 +142,7 @@ def test_deployment_without_task_counts_does_not_overlap():
 
 
 def test_the_counts_show_each_task_that_starts_or_stops():
+    """Each deployment lists its ID, its status, and its running, pending and failed tasks."""
     found = with_deployments(service("good0 good0 new1:pending > new1"), new1={"failedTasks": 3})
     assert found.counts == "good0 ACTIVE 2 0 None new1 PRIMARY 0 1 3"
 
@@ -244,6 +249,7 @@ def test_a_digest_is_shortened_as_docker_does():
     [("ab", "a", 1, True), ("ab", "a", 2, False), ("ab", "ab", 1, False), ("ab", "", 1, False)],
 )
 def test_twins_are_a_new_task_beside_an_old_one(tasks, outdated, desired, twins):
+    """Each letter is a task."""
     found = ServiceTasks("zk-1", desired, frozenset(tasks), frozenset(outdated), surges=True)
     other = ServiceTasks("zk-2", 1, frozenset("c"), frozenset(), surges=True)
     assert ("a second task with the same member ID in zk-1" in why_twins([found, other])) is twins

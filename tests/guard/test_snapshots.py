@@ -146,6 +146,7 @@ def test_a_snapshot_is_tried_again_only_while_the_nodes_wait_for_it(rule, last, 
     },
 )
 def test_a_failed_snapshot_refuses_only_a_request_to_a_healthy_cluster(keys, may_fail):
+    """The key has the sample execution's start date and its name, ``mine``."""
     why = "No node has been replaced yet."
     expected = SaveSnapshot("1970-01-01/mine.db", 60, why=why, may_fail=may_fail)
     assert snapshots.snapshot_action(build_execution_data(**keys), 60) == expected

@@ -6,6 +6,10 @@ A *pin* is the guard's own deployment of a revision whose image is pinned to a d
 In a sketch such as ``good0 new1 > new1 | good0``, service s0 runs one old and one new task while
 ECS deploys ``new1``, and service s1 runs one old task. The time defaults to second 1000. See
 ``situations`` for the notation and the version names. ``known`` is the guard's stored state.
+
+``copy`` is identical to ``good`` (``arn/app:1``), ``tuned`` changes its settings, and ``moved`` is
+another image under its tag. ``repin`` is the team's edited copy of ``pin``, and ``newpin`` pins
+``new``. A ``-`` omits a service.
 """
 
 import json
@@ -201,6 +205,7 @@ def test_the_digests_stay_known_when_ecs_has_forgotten_the_tasks():
 
 @pytest.mark.parametrize(("images", "kept"), [(0, 10), (50, 10), (100, 5), (501, 1)])
 def test_earlier_versions_are_trimmed_to_fit_a_dynamodb_item(images, kept):
+    """The limits are 10 versions and 500 images in total, but one version is always kept."""
     found = service("new1")
     (task,) = found.tasks
     large = replace(task.version, images=task.version.images * images, settings="other")

@@ -3,6 +3,13 @@
 In a sketch such as ``good0 new1 > new1 | good0``, service s0 runs one old and one new task while
 ECS deploys ``new1``, and service s1 runs one old task. The time defaults to second 1000. See
 ``situations`` for the notation and the version names.
+
+A step is an event and the services' state. ``condemn`` detects a failure, ``urge`` an urgent one,
+and ``stick`` holds. ``again`` tracks an external fix, and ``revert`` a redeployment of the old
+version (state ``re``). In ``begun`` no new task runs yet, and in ``back`` ECS is rolling back.
+
+The circumstance ``holds`` disables automatic rollbacks. An upgrade becomes irreversible with its
+first node (``converts``) or its last (``one-way``).
 """
 
 from dataclasses import replace

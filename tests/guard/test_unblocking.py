@@ -49,6 +49,7 @@ FIRST_ONLY = "good0 > new1 | good0 | good0"
     ],
 )
 def test_an_outage_must_outlast_an_election_or_a_restart(history, nodes, is_outage):
+    """An election gets 30 seconds, and a restart 180."""
     assert (
         unblocking.is_outage(build_observation(ONE_REPLACED, **nodes), PollHistory(0.0, **history))
         is is_outage
@@ -192,6 +193,8 @@ def test_a_rollback_whose_own_node_fails_needs_a_fix(text, fields, nodes, needs_
 def test_an_outage_counts_against_the_old_version_once_confirmed(
     text, history, nodes, unlock, is_down
 ):
+    """It must have lasted 30 seconds, and be confirmed by a leaderless node or an operator's
+    unlock."""
     record = three_service_record(leftover_deployment_ids=("fix0",))
     seen = build_observation(text, record, **nodes)
     seen = replace(seen, state=replace(seen.state, unlock=unlock))

@@ -72,6 +72,7 @@ def test_merged_unlock_keeps_the_nodes_of_the_earlier_unlock():
     ],
 )
 def test_stored_unlock_applies_unless_a_valid_tag_overrides_it(tags, now, until):
+    """An expired unlock is remembered for a day (86,400 seconds)."""
     found = resolve_unlock(BOTH, build_tagged_services(*tags), now)
     assert (found and found.until) == until
     assert (BOTH.is_active(4599.0), BOTH.is_active(4600.0)) == (True, False)

@@ -8,6 +8,11 @@ ECS deploys ``new1``, and service s1 runs one old task. The time defaults to sec
 ``situations`` for the notation and the version names. Nodes are named n0, n1 and so on in task
 order, and n0 leads. Each is a healthy, locked voter unless an override such as ``n1=DOWN`` changes
 that; see ``observations``. ``known`` is the deployment's record.
+
+The previous poll ran at second 999, and the deadline is 3600 seconds. Locks last 360 minutes, and
+count as expiring with less than half left. ``UnhealthyPeriod`` holds the seconds, the polls that
+count against the node, and the time of the latest. ``diff_version_history`` assumes two seconds
+between polls.
 """
 
 from dataclasses import replace
@@ -139,6 +144,7 @@ def test_a_declared_leader_has_no_term():
     ],
 )
 def test_guards_leadership_transfer_does_not_count_as_an_election(kind, at, explains):
+    """A transfer explains a new leader if it was less than 10 seconds before the previous poll."""
     steps = (DoneStep(0.0, StepKind.TRANSFER, "n0", ""), DoneStep(at, kind, "n1", ""))
     assert (
         "elections" in diff_cluster_history(build_last_poll(steps=steps), leader="n1", term=8)
@@ -169,6 +175,7 @@ def test_a_poll_remembers_the_data_that_only_one_member_had_when_it_last_respond
 
 
 def test_the_time_in_which_a_new_voter_is_unhealthy_adds_up_from_its_second_observation():
+    """One observation adds at most 10 seconds, and a period is forgotten after 300."""
     assert (diff_version_history(n2=DOWN), diff_version_history(MISSED)) == (MISSED, {"missed": ()})
     assert diff_version_history(MISSED, n2=DOWN) == {
         "unhealthy_periods": {NEW_TASK: UnhealthyPeriod(2.0, 1, 1000.0)}
@@ -336,6 +343,7 @@ def test_data_are_lost_with_the_task_that_had_the_only_copy():
     [(True, (2,), "CopyNotWhole"), (True, (1, 2), ""), (True, (), ""), (False, (2,), "")],
 )
 def test_a_new_node_must_use_the_directory_that_has_the_only_copy(has_only_copy, new_places, error):
+    """``data_places`` identifies a node's data directories. The old node used directory 1."""
     old = reporting(data_places=(1,), must_keep_places=has_only_copy)
     last = build_last_poll(
         diff_cluster_history(build_last_poll(), "good0 > new1 | good0 | good0", n0=old, desired=1)

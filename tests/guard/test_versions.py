@@ -2,6 +2,9 @@
 
 ``good0`` and ``good1`` are two ECS deployments of one version; ``situations`` lists the other
 names. A tag's digest is unknown until a task has ``pulled`` it.
+
+``copy`` is an identical revision of ``good``, ``pin`` pins its digest, ``tuned`` changes its
+settings, and ``moved`` is another image under its tag.
 """
 
 from dataclasses import replace

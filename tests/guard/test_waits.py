@@ -145,6 +145,9 @@ def test_delay_counts_only_if_the_new_task_could_have_caused_it(text, last, keys
     ],
 )
 def test_only_a_lasting_interruption_restarts_the_wait_for_a_version(interrupted, has_waited):
+    """The wait runs from second 100 to 1000, and must last 900 seconds. ``interrupted`` lists the
+    polls that weren't waiting for the version. It takes 30 seconds of those in a row to restart
+    it."""
     history = PollHistory(0.0)
     for now in sorted({100, 600, 1000, *interrupted}):
         history = waits.remember_wait(history, now, awaits=now not in interrupted)

@@ -102,6 +102,7 @@ def test_a_failure_is_remembered_until_the_cluster_is_whole(text, keys, kept):
 
 @pytest.mark.parametrize(("since", "counts"), [(100.0, True), (101.0, False)])
 def test_a_task_from_before_the_deployment_is_not_watched(since, counts):
+    """The tasks of ``new1`` were created at second 100."""
     assert (
         bool(advance_watch(replace(WATCH, since=since), "new1 new1 new1:failed").failure) is counts
     )

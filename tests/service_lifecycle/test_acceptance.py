@@ -20,6 +20,9 @@ The CodeDeploy run manages its stacks with the real CDK CLI, and the ECS run wit
 
 Between steps, the test checks each task's image, environment variable, traffic, vote and lock, and
 reads back every write acknowledged so far.
+
+Here, the *canary* is the scheduled deployment. ``status`` mentions ``--apply-settings`` only while
+a setting is waiting to be deployed.
 """
 
 from __future__ import annotations

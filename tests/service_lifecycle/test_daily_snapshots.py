@@ -88,7 +88,7 @@ def main(engine, folder):
         location = save_a_snapshot(service, terminal)
         steps = terminal.run(f"quorumshift recover --snapshot {location}")
         assert f"aws s3 cp {location}" in steps
-        assert "--guard" not in steps
+        assert "--guard" not in steps  # a blue/green service has no guard to select
 
         lose_every_task(service)
         terminal.run(f"quorumshift recover --snapshot {location} --confirm orders")

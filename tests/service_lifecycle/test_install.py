@@ -69,7 +69,7 @@ def create(account, terminal):
     assert "about $250 a month" in output
     assert "address http://" in output
     assert READY in output
-    assert list(account.list_tasks().values()) == [True] * 3
+    assert list(account.list_tasks().values()) == [True] * 3  # each task is protected
 
 
 def switch_to_the_cdk_and_back(account, terminal):

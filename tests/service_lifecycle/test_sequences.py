@@ -67,6 +67,8 @@ def test_the_seeds_cover_every_operation():
     ],
 )
 def test_a_sequence_detects_a_planted_bug(target, bug, operation, failure, monkeypatch):
+    """``bug`` replaces ``target``, and ``failure`` matches the resulting assertion message. The
+    *canary* is the scheduled deployment."""
     monkeypatch.setattr(target, bug)
     with pytest.raises(AssertionError, match=failure):
         run_sequence("codedeploy", [operation])

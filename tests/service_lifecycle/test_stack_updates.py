@@ -33,7 +33,7 @@ def edit_the_running_service(service, terminal):
         groups = ec2.describe_security_groups()["SecurityGroups"]
         output = terminal.expect_refusal(changes)
         assert "NetworkUpdateCheck" in output
-        assert "orders-service: deploying" not in output
+        assert "orders-service: deploying" not in output  # the CDK never reached that stack
         assert ec2.describe_security_groups()["SecurityGroups"] == groups
         return output
 

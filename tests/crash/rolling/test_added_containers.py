@@ -4,6 +4,10 @@ A check container is a sidecar whose ECS health status reports one check, such a
 ``world.py`` explains the service layouts (``static``, ``pool``) and faults (``bad:joins@0``: new
 nodes never join). ``run().wrong`` lists the invariant violations, and ``service.ended`` the stopped
 tasks.
+
+``static`` has one service per node. ``pool`` (stop first) and ``pool-beside`` (start first) share
+one service, and ``unbaked`` disables the bake. ``first.ended.at`` is the first execution's final
+state.
 """
 
 import pytest
@@ -91,6 +95,7 @@ def test_no_node_is_replaced_if_the_new_revision_lacks_the_check_containers():
 
 
 def test_leader_reported_by_a_check_container_is_replaced_last():
+    """``service.ended`` is in stopping order, so index 2 is the last of the three nodes."""
     scenario = CheckContainerWorld("", "static", old=True, new=True)
     leader = scenario.cluster.nodes[scenario.cluster.leader].address
     assert scenario.run().wrong == ()

@@ -9,6 +9,20 @@ membership that another tool deploys. In ``late@60 hang@0#2``, two old voters ha
 the deployment starts at second 60.
 
 ``make soak ARGS='--engine attended'`` runs more scenarios.
+
+Other layouts: ``double`` (100/200), ``one-more`` (100/134) and ``joining`` (new nodes vote
+automatically) share one service, as do a declared server's ``pool`` and ``pool-beside``. ``each``
+(100/200) and ``each-stop-first`` (0/100) have one service per node.
+
+Options: ``hold`` and ``older`` hold instead of rolling back, ``deaf`` loses all events, ``one-way``
+is irreversible, and ``tagged`` and ``forced`` reuse one image tag. With ``stingy``, ECS won't renew
+outdated tasks' locks, and with ``anew`` its rollback replaces every task. ``lone`` and ``wide`` are
+misleading readiness checks.
+
+Faults: ``bad:`` is a flaw of the new version, ``cut`` partitions old voters, ``flaky`` loses 2% of
+the nodes' responses, and ``secret`` makes every starting task fail. ``update`` deploys a third
+revision, ``chain`` updates one service at a time, and ``pace`` is ECS's time per replacement.
+``stop:deploy`` aborts the execution, ``save`` enables snapshots, and ``closed`` is a freeze.
 """
 
 from __future__ import annotations
@@ -317,6 +331,10 @@ PLANTED = {
 @pytest.mark.slow
 @pytest.mark.parametrize("bug", PLANTED)
 def test_invariant_checks_detect_a_planted_bug(bug, monkeypatch):
+    """Compared with an unguarded run, ``longer`` is a longer outage, ``data`` is lost data, and
+    ``undeployed`` is a good version that wasn't deployed. ``refused``: the advised command failed.
+    ``sick``: the advice didn't restore the cluster. ``views``: ``status`` and a notification
+    disagree. ``unbaked``: a node was released before the bake had passed."""
     (engine, faults, kind), patches = PLANTED[bug]
     monkeypatch.setattr("tests.crash.rolling.attended.DAY_SECONDS", 1500.0)
     for patch in patches:

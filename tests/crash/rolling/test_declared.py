@@ -15,6 +15,11 @@ misleading:
 ``ends`` checks the invariants, and returns each execution's final state. A result's ``wrong`` lists
 the invariant violations, and ``forced`` is the known exception that the run needed. ``ATTENDED``
 adds an operator who follows the guard's advice, and a comparison with an unguarded run.
+
+``unbaked`` disables the bake. ``hang@0#2`` hangs two old voters at second 0, and ``cut`` partitions
+them. ``late`` delays the deployment, ``checks`` adds a custom check, ``few`` sets the desired
+count, and ``stop:deploy`` aborts the execution. ``first.ended.at`` is the first execution's final
+state, and ``cli.run(0, ...)`` expects exit code 0.
 """
 
 from __future__ import annotations
@@ -114,6 +119,7 @@ def _make_unresponsive(state, address):
 
 
 def test_hung_node_is_replaced_first(cluster):
+    """``stopped[0][1]`` is the first task that stopped."""
     cli = cluster(OUTSIDE)
     hang_task(cli, down := list_old_followers(cli)[-1])
     cli.somebody_deploys()
@@ -127,6 +133,7 @@ def test_task_retirement_replaces_one_node_at_a_time():
 
 
 def test_no_command_or_notification_claims_to_know_a_declared_servers_quorum(cluster):
+    """``claims`` matches the wording that's used for servers whose quorum is known."""
     cli = cluster(OUTSIDE)
     status = cli.json(0, "status")
     assert (status["quorum"], status["tolerance"], status["next"]) == (None, None, "nothing")
@@ -174,6 +181,7 @@ def test_start_first_service_keeps_every_old_node_if_the_replacement_never_joins
 
 
 def test_rollback_notification_has_the_address_of_the_node_that_never_joined():
+    """Replacement tasks have addresses in 10.1.0.0/16."""
     scenario = world.RollingWorld(
         read("bad:joins@0", world.KINDS), engine="rolling:static,declared,outside,lone"
     )

@@ -2,7 +2,7 @@
 
 ``cluster(engine, faults)`` returns a CLI for a simulated three-node cluster, and ``cli.run(0,
 ...)`` runs a command and checks its exit code. ``OLD`` and ``NEW`` mean that every node runs
-revision 11 or 12. ``@BOTH`` runs a test with managed and with static membership.
+revision 11 or 12. ``@BOTH_SHAPES`` runs a test with managed and with static membership.
 
 ``world.py`` and ``everyday.py`` explain the notation. The most common terms here are:
 
@@ -18,6 +18,10 @@ revision 11 or 12. ``@BOTH`` runs a test with managed and with static membership
 - ``restart@0``, ``regroup@0``: the deployment changes nothing, or only the security group.
 - ``save@0+600``: snapshots are enabled, and fail for the first 600 seconds.
 - ``update@0``: the team deploys another new image.
+
+``unbaked`` disables the bake, ``tagged`` gives all revisions one image tag, and ``asks`` requires
+an approval. ``double`` is one shared service at 100/200. In ``each-joining``, each node has a
+service and votes automatically. Exit code 3 means rolled back, and 1 means failed.
 """
 
 from __future__ import annotations
@@ -346,6 +350,7 @@ def test_deployment_waits_and_then_succeeds_if_a_zone_temporarily_has_no_capacit
 
 
 def test_status_does_not_suggest_stop_when_a_zone_has_no_capacity(cluster):
+    """``zone`` loses a voter, and ECS can't place its replacement for 2,000 seconds."""
     cli = cluster("static,declared,outside")
     deploy_until_baking(cli)
     inject_faults(cli, "zone@0+2000")

@@ -6,6 +6,10 @@ guard ignores an alarm that is already firing when it starts to track the fix.
 ``world.py`` explains the notation. In ``update@33.8 alarm@36.5+900``, the fix is deployed at second
 33.8, and an alarm fires from second 36.5 for 900 seconds. A result's ``wrong`` lists the invariant
 violations, ``kinds`` their names, and ``forced`` is the known exception that the run needed.
+
+``static`` has one service per node, and ``double`` one shared service at 100/200. With ``outside``
+another tool deploys, and with ``tagged`` all revisions share an image tag. ``nospace`` fills a
+voter's disk.
 """
 
 from __future__ import annotations
@@ -34,6 +38,8 @@ def simulate(engine, faults):
 
 @pytest.mark.parametrize("engine", LAYOUTS)
 def test_a_hotfix_keeps_the_quorum_while_two_old_nodes_hang_four_minutes_apart(engine):
+    """``deeds.struck`` has the times at which voters hung, and ``is_lost`` refers to the quorum.
+    ``first.ended.at`` is the first execution's final state."""
     world, result = simulate(engine, TWO_HANGS)
     assert [at - world.began for at in world.deeds.struck] == [60, 300]
     assert (result.wrong, world.watcher.is_lost) == ((), False)

@@ -9,6 +9,9 @@ new member copies the leader's data. These attributes come from ``tests/crash/co
 - ``blind``: whether every comparison fails.
 - ``given_up``: the old nodes that were released or removed, in order.
 - ``told``: the text of all notifications.
+
+``one-more`` (100/134), ``stop-first`` (66/100) and ``joining`` (new nodes vote automatically) share
+one service. ``each`` (100/200) and ``static`` (0/100) have one service per node.
 """
 
 from dataclasses import replace
@@ -78,6 +81,7 @@ def test_deployment_rolls_back_if_a_damaged_leader_cannot_transfer_leadership():
 
 
 def test_quorumshift_refuses_to_start_a_deployment_if_a_node_has_damaged_data():
+    """``updates`` lists the ``UpdateService`` calls."""
     world = ReplicaWorld("one-more", how="")
     world.held[world.follower] = DAMAGED
     assert (world.ends(), world.given_up, world.updates) == ("Failed", [], [])
@@ -92,6 +96,7 @@ def test_deployment_is_held_with_members_unchanged_if_all_nodes_have_different_d
 
 
 def test_existing_damage_on_a_static_member_causes_a_hold_instead_of_a_rollback():
+    """The notification would say "runs the new version" if it blamed the deployment."""
     world = ReplicaWorld("static")
     world.held[damaged := world.follower] = DAMAGED
     assert (world.ends(), world.given_up) == ("Held", [damaged])

@@ -11,6 +11,21 @@ and ``forced`` is the known exception that the run needed. A comment in the past
 bug that a case guards against.
 
 ``make soak ARGS='--engine rolling'`` runs more scenarios.
+
+Layouts: ``double`` (100/200), ``one-more`` (100/134) and ``stop-first`` (66/100) share one service.
+``each`` (100/200), ``each-stop-first`` and ``static`` (both 0/100) have one service per node. In
+``joining`` and ``each-joining``, new nodes vote automatically.
+
+Options: ``hold`` and ``older`` hold instead of rolling back, ``unbaked`` disables the bake,
+``same`` redeploys the running revision, and ``tagged`` and ``forced`` reuse one image tag. With
+``stingy``, ECS won't renew outdated tasks' locks, and with ``anew`` its rollback replaces every
+task.
+
+Faults: ``update`` and ``twins`` (at 100/200) deploy a third revision, and ``revert`` the original
+one. ``stop:deploy`` aborts the execution, ``stop:deployment`` makes ECS roll back, and ``breaker``
+enables its circuit breaker. ``second`` starts another execution, as do ``skip`` and ``replace``,
+which yield to or replace a running one. ``few`` sets the desired count. ``denied``, ``refused``,
+``throttled``, ``stale``, ``ignored`` and ``killed`` hit the API call with that number.
 """
 
 from __future__ import annotations
@@ -475,6 +490,9 @@ def _list_locked_outdated_nodes(cluster):
 @pytest.mark.slow
 @pytest.mark.parametrize("bug", PLANTED)
 def test_invariant_checks_detect_a_planted_bug(bug, monkeypatch):
+    """``quorum`` is a lost quorum, and ``astray`` is unfinished cleanup. The others mean that a
+    node was released while a voter was missing (``second``), after a failure (``bad``), in a freeze
+    (``frozen``), or before the bake or the checks had passed."""
     (engine, faults, kind), planted = PLANTED[bug]
     monkeypatch.setattr(*planted)
     assert kind in run(read(faults, KINDS), engine=f"rolling:{engine}").kinds
@@ -494,6 +512,7 @@ def test_invariant_checks_detect_an_execution_that_ends_before_the_last_old_task
 
 @pytest.mark.slow
 def test_call_without_iam_permission_is_denied_and_reported_as_a_violation(monkeypatch):
+    """``granted`` maps each Lambda function to its allowed IAM actions."""
     granted = roles._granted(True, False, False)
     monkeypatch.setitem(granted, "NotifyStarted", granted["NotifyStarted"] - {"sns:Publish"})
     world = RollingWorld(engine="rolling:static,outside,unbaked")
