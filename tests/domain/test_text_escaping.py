@@ -31,7 +31,7 @@ def test_escaped_text_has_no_unsafe_characters(text: str) -> None:
     assert set(find_unsafe_characters(escape_control_characters(text))) <= {"\n", "\t"}
     assert set(find_unsafe_characters(escape_workflow_data(text))) <= {"\t"}
     for shown in (one_line(text), escape_control_characters(text), as_json(text)):
-        shown.encode()
+        shown.encode()  # raises if a lone surrogate is left
 
 
 @given(st.text(st.characters(codec=None)))

@@ -2,6 +2,11 @@
 
 ``ScriptedSandbox`` explains the scripts (*courses*). An empty answer means that the probe was
 inconclusive. ``tests/rehearsal/test_account_probes.py`` runs the probes against the simulated AWS.
+
+For ``protected``, ECS waits for a protected old task (``wait``), leaves it running (``leave``), or
+stops it (``end``). A ``rollback`` answer is the order in which ECS calls the hook (``ask``), moves
+the traffic (``move``) and stops the new tasks (``end``). For ``survivor``, ECS keeps the tasks that
+have the traffic (``serving``), or the original ones (``completed``).
 """
 
 from __future__ import annotations
@@ -247,7 +252,7 @@ def test_evidence_records_each_state_change_once_to_a_tenth_of_a_second() -> Non
     account.late = 0.06
     assert account.ask("stops_in_clean_up").evidence == (
         Evidence(0.0, str(SANDBOX_STATES["starts"])),
-        Evidence(10.1, str(SANDBOX_STATES["done"])),
+        Evidence(10.1, str(SANDBOX_STATES["done"])),  # after two pauses of 5.06 s
     )
 
 
@@ -277,6 +282,7 @@ def test_evidence_records_each_state_change_once_to_a_tenth_of_a_second() -> Non
 def test_probe_fails_if_the_deployment_ends_early_or_a_wait_times_out(
     question: str, course: str, why: str, seconds: int
 ) -> None:
+    """1205 s is the first 5 s poll after the 1200 s timeout (``STAGE_TIMEOUT_SECONDS``)."""
     account = ScriptedSandbox(course)
     account.alarm_seconds, began = 3600, account.now()
     with pytest.raises(ObservationFailed, match=why):

@@ -3,6 +3,8 @@
 ``build_idle_service(3)`` has the voters b1 to b3 (Raft IDs 1 to 3, and b1 leads) and no running
 deployment. Its ``size`` is the desired count (see service.py). ``meddle`` runs before each
 observation and step. A ``BLOCKED`` reconciliation needs an operator.
+
+``add_external_member`` adds e1 (Raft ID 9), which runs outside the ECS service.
 """
 
 from __future__ import annotations
@@ -116,7 +118,7 @@ def test_an_external_read_replica_is_kept_when_a_voter_is_replaced() -> None:
     add_external_member(service, RaftRole.LEARNER)
     service.kill("b3")
     service.add("b4")
-    service.raft.learners = 2
+    service.raft.learners = 2  # the server allows a second learner
     planned = run_reconciliation(service)
     assert planned.decision is IterationDecision.DONE, planned
     assert service.voters() == {"b1", "b2", "b4"}
@@ -197,7 +199,7 @@ def test_a_stopping_voter_is_removed_while_its_task_still_runs(leads: bool) -> N
         assert has_quorum(service)
 
     assert run_reconciliation(service, meddle=watch).decision is IterationDecision.DONE
-    assert removed[0] < 10
+    assert removed[0] < 10  # seconds after the interruption
     assert service.locked == service.voters() == {"b2", "b3", "b4"}
 
 

@@ -3,6 +3,9 @@
 An iteration's ``settle_seconds`` is the pause that follows it, and ``drained_seconds`` is the sum
 of the drain's pauses. Its ``goal`` becomes blue when the handover is reversed. The tasks b1 to b3
 are blue, and g1 to g3 are green.
+
+The last two arguments of ``decide_drain_wait`` are the seconds drained so far, and the seconds
+since the handover began.
 """
 
 from __future__ import annotations
@@ -144,7 +147,7 @@ def test_without_drain_minutes_there_is_no_wait() -> None:
         with_users(HANDED_OVER, b1=400), policy=replace(POLICY, drain_minutes=0)
     )
     assert planned.decision is IterationDecision.DONE
-    assert "user" not in planned.reason
+    assert "user" not in planned.reason  # a drain would report the connected users
 
 
 def test_drain_message_uses_the_singular_for_one_user() -> None:
@@ -293,6 +296,7 @@ def test_handover_drains_after_green_has_all_the_votes() -> None:
     service = MemoryService()
     planned, turns = run_handover(service, users=50, stop_after=None)
     assert (planned.decision, planned.goal) == (IterationDecision.DONE, Colour.GREEN)
+    # Two minutes of draining are eight pauses of 15 s.
     assert turns[-9:] == [IterationDecision.WAIT] * 8 + [IterationDecision.DONE]
     assert service.voters() == {"g1", "g2", "g3"}
     assert planned.drained_seconds == 120

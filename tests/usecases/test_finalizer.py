@@ -6,6 +6,9 @@ record ``stop`` for the deployment and ``resume`` for auto scaling. d-9 is an un
 
 In the result of ``after_failure``, ``standing`` describes the service's state, ``touched`` means
 that the service was changed, and ``runs_on`` that the deployment may still be running.
+
+``after_failure`` takes the execution's ARN and start time. ``clean_up`` and ``give_back_locks``
+return a warning or an empty string.
 """
 
 from __future__ import annotations
@@ -328,6 +331,7 @@ class FakeLoadBalancer:
 
 @pytest.mark.parametrize(("listed_after", "is_missing"), [(0, False), (8, False), (1e9, True)])
 def test_a_rollback_that_is_listed_late_is_not_reported_missing(listed_after, is_missing):
+    """A rollback may take 10 s to be listed (``ROLLBACK_VISIBLE_SECONDS``)."""
     clock = FakeLoadBalancer(0)
 
     def describe(name):
@@ -343,13 +347,14 @@ def test_targets_that_become_healthy_are_waited_for() -> None:
     world = FakeLoadBalancer(healthy_at=12)
     found = TrafficMeter(world, world, world).require(f"{ARN}9")
     assert found == "app:9 is serving all traffic (1 healthy target)"
-    assert world.time == 15
+    assert world.time == 15  # the traffic is polled every 5 s
 
 
 @pytest.mark.parametrize(("revision", "healthy_at"), [("9", 1e9), ("7", 0)])
 def test_traffic_check_times_out_with_the_expected_and_actual_routing(
     revision: str, healthy_at: float
 ) -> None:
+    """Either app:9 never becomes healthy, or it serves while app:7 is expected."""
     world = FakeLoadBalancer(healthy_at, time=1000)
     with pytest.raises(TrafficAstray) as caught:
         TrafficMeter(world, world, world).require(f"{ARN}{revision}")

@@ -230,4 +230,5 @@ def test_admission_waits_briefly_for_the_learner_if_only_one_is_allowed_at_a_tim
         turn = next_iteration(look, Colour.GREEN, None, None, dialect, POLICY)
         assert handover.act(turn, look, DEPLOYMENT).refused == ""
     assert service.clock.now() - began == pytest.approx(waits)
+    # Only the wait for the learner polls just the leader and g1.
     assert (asked[-1] == ["b1", "g1"]) is (learners == 1)

@@ -5,6 +5,9 @@ to g3, which aren't members yet, and the running deployment d-1 (see service.py)
 task protection outside quorumshift (*foreign* protection). An iteration's ``goal`` becomes blue
 when the handover is reversed, ``settle_seconds`` is the pause after it, and ``last_resort`` means
 that a stuck reverse handover has relaxed its lock and tolerance rules.
+
+``POLICY`` has a stabilisation time of 2 s and a settle deadline of 20 s. Like etcd, the cluster
+refuses an admission ("too young") until its voters have been connected for 5 s.
 """
 
 from __future__ import annotations
@@ -292,6 +295,7 @@ def test_a_step_after_a_long_wait_has_no_pause_unless_it_was_refused() -> None:
     step = next_iteration(look, Colour.GREEN, waited, None, dialect, POLICY)
     assert (step.decision, step.settle_seconds) == (IterationDecision.STEP, 0)
     again = next_iteration(look, Colour.GREEN, step, StepResult("no"), dialect, POLICY)
+    # The pause is a sixth of the 18 s spent stuck.
     assert (again.decision, again.settle_seconds) == (IterationDecision.STEP, 3)
 
 
@@ -320,7 +324,7 @@ def test_handover_bakes_and_then_continues_with_bake_before_majority() -> None:
 def test_handover_times_out_if_the_cluster_never_elects_a_leader() -> None:
     service = MemoryService()
     service.cluster.leader = None
-    service.cluster._election_at = 1e9
+    service.cluster._election_at = 1e9  # the next election never comes
     look = build_handover(service).observe(DEPLOYMENT)
     first = next_iteration(look, Colour.GREEN, None, None, service.raft.dialect, POLICY)
     assert first.decision is IterationDecision.WAIT
@@ -376,6 +380,7 @@ def test_a_voter_that_misses_one_poll_keeps_its_vote() -> None:
         voters.append(service.voters())
 
     assert run_handover(service, meddle=blink).goal is Colour.GREEN
+    # b3 missed the poll of iteration 3, and still votes six iterations later.
     assert "b3" in voters[9], "it was taken out after one look that got no answer"
 
 
@@ -482,4 +487,4 @@ def test_waits_cut_short_by_events_count_in_full_after_the_early_poll_limit(look
         look = PollIntervals(
             poll_seconds=30, deadline_seconds=3600, seconds_saved=29
         ).add_elapsed_time(look, 0)
-    assert look.waited == MAX_EARLY_POLLS + 30
+    assert look.waited == MAX_EARLY_POLLS + 30  # 1 s for each early poll, and then a full wait

@@ -68,5 +68,7 @@ def run_maintenance_after(*executions):
 def test_zone_rebalancing_is_not_repeated_within_24_hours_despite_other_deployments(
     ending, since, hours, count
 ):
+    """The last rebalancing ended ``hours`` ago, ``since`` lists the executions after it, and
+    ``count`` is the expected number of new deployments."""
     requests = run_maintenance_after(*since, ("due-1", ending, hours))
     assert ["same Availability Zone" in one["description"] for one in requests] == [True] * count

@@ -26,6 +26,7 @@ CHECKS = tuple(
     for name in ("paid", "sent")
 )
 DEPLOYMENT = Deployment("d-1", DeploymentStatus.RUNNING, traffic=Traffic(0, 100), revision=12)
+# Green has had all traffic since second 60.
 WAITING = Analysis(0, (ObservedStep(100, 60, 60, 0),), waits="waiting for data")
 POLL = DeploymentObservation(
     300, 240, 3600, DEPLOYMENT, cluster=cluster(green=("g1",)), analysis=WAITING
@@ -88,6 +89,7 @@ def test_analysis_needs_to_have_observed_blue_and_green_tasks_at_least_once() ->
     account = Account(paid=1, sent=1)
     del account.tasks["b1"]
     assert analyze_poll(account).checks == ()
+    # An earlier poll that saw b1 is enough.
     assert has_passed(analyze_poll(account, analyze_poll(Account())).checks)
 
 

@@ -4,6 +4,9 @@
 stabilisation time apart. ``MemoryService()`` has the blue voters b1 to b3 (Raft IDs 1 to 3, and b1
 leads), the green tasks g1 to g3, which aren't members yet, and the running deployment d-1 (see
 service.py).
+
+Their argument is the deployment ID, or ``None`` between deployments. ``_election_at`` is the time
+of the next election, so 1e9 means never.
 """
 
 from __future__ import annotations
@@ -101,7 +104,7 @@ def test_a_leader_change_between_polls_restarts_the_stabilisation_time() -> None
     service.clock.sleep = move
     began = service.clock.now()
     assert build_observer(service).wait_until_steady(None).verdict.decision is Decision.PROCEED
-    assert service.clock.now() - began > 10
+    assert service.clock.now() - began > 10  # two stabilisation times
 
 
 def test_a_missing_voter_aborts_after_two_polls_without_waiting_for_the_deadline() -> None:
@@ -208,7 +211,8 @@ def test_an_external_learner_that_uses_up_the_learner_limit_is_reported() -> Non
 def test_a_recent_scale_in_delays_adding_voters_only_between_deployments(
     meant: str | None, seats: int
 ) -> None:
-    """``meant`` is the deployment being observed, and ``seats`` the desired number of voters."""
+    """``meant`` is the deployment being observed, and ``seats`` the desired number of voters. Five
+    of the six tasks should vote (``odd``), and three do so now."""
     service = MemoryService(green=False)
     roster = replace(service.roster(None), desired=6, scaled_in=0.0)
     service.roster = lambda deployment: roster

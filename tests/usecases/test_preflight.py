@@ -52,7 +52,7 @@ def measure_preflight_wait(world: FakeExecutions) -> float:
 def test_preflight_does_not_wait_if_no_handover_is_running() -> None:
     world = FakeExecutions([()])
     assert measure_preflight_wait(world) == 0
-    assert world.asked == []
+    assert world.asked == []  # no deployment was looked up
 
 
 def test_preflight_does_not_wait_if_the_execution_already_has_a_deployment() -> None:

@@ -3,6 +3,8 @@
 ``check("abc")`` passes the nodes a, b and c to the command. ``reads()`` runs the read-only checks,
 and ``changes("d")`` tries membership changes with d as the spare node. Each result is ``ok``,
 ``ng`` (failed) or ``skip``. ``NOBODY`` is an ID that no member has.
+
+``nodes.asked`` lists the requested changes, such as ``remove 4``.
 """
 
 from __future__ import annotations
@@ -174,6 +176,7 @@ def test_unreachable_nodes_fail_the_status_check_with_a_suggested_fix(
     ("named", "leader", "seen"),
     [
         ("ab", "1", "the cluster has members that you didn't pass: c"),
+        # An address instead of an ID.
         ("abc", "a", "b reports 'a' as the leader, but no member has that ID"),
     ],
 )
@@ -224,7 +227,7 @@ def test_all_change_checks_pass_via_the_leader_and_restore_the_cluster() -> None
         *["admit d via abc"] * 2,
         *["promote 4 via abc"] * 2,  # at first it has not caught up
         "remove 4 via abc",
-        f"remove {NOBODY} via abc",
+        f"remove {NOBODY} via abc",  # d is no longer listed, so a repeated removal has no ID
     ]
     assert nodes.as_before()
 
@@ -376,12 +379,13 @@ def test_admission_and_removal_checks_fail_without_a_confirmed_member_list() -> 
             {"last_index": 2, "applied_index": 2},
             "d became a voter while 251 entries behind the leader",
         ),
-        ({"applied_index": 3}, ""),
+        ({"applied_index": 3}, ""),  # exactly 250 entries behind
     ],
 )
 def test_promotion_check_fails_on_a_wrong_id_a_wrong_leader_or_excessive_lag(
     report: dict[str, Any], seen: str
 ) -> None:
+    """The leader is at index 253, and the default policy allows a lag of 250 entries."""
     nodes = Nodes()
     nodes.distort = lambda view: override_report("d", **report)(
         override_report("a", last_index=253)(view)

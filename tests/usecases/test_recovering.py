@@ -132,7 +132,7 @@ def test_nothing_is_restarted_if_the_confirmed_member_differs_from_the_plan(
 ) -> None:
     tasks = MemoryRestart(lost)
     began = lost.clock.now()
-    found = build_recovery(lost, tasks).recover("1", 900)
+    found = build_recovery(lost, tasks).recover("1", 900)  # the plan chooses b2
     assert (found.done, tasks.asked, lost.clock.now()) == (False, [], began)
 
 
@@ -271,4 +271,5 @@ def test_restore_timeout_is_the_lambda_functions_remaining_time_minus_a_reserve(
     way = build_recovery(lost, tasks, snapshots=MemorySnapshots({"s3://kept/one.db": b"data"}))
     monkeypatch.setattr(recover, "wiring", lambda: SimpleNamespace(recovery=way))
     assert recover.handler({"way": "s3://kept/one.db"}, CONTEXT)["done"]
+    # The last 30 s are reserved for checking that the member leads, and for the others to join.
     assert given == [pytest.approx(900 - POLICY.stabilisation_seconds - 30)]

@@ -58,9 +58,9 @@ def test_the_new_task_votes_before_the_replaced_node_leaves(size: int, leaves: s
     assert service.size == size
     assert set(service.tasks) == service.voters() == service.locked
     assert leaves not in service.tasks
-    assert ecs.started == 1
+    assert ecs.started == 1  # only one new task was started
     assert finish_replacement(service, replacer, POLICY) is None
-    assert service.deeds == ["suspend", "resume"]
+    assert service.deeds == ["suspend", "resume"]  # auto scaling
 
 
 def test_an_unresponsive_node_can_be_replaced() -> None:
@@ -98,6 +98,7 @@ def test_replacement_times_out_and_restores_the_desired_count_if_no_task_starts(
 def test_following_a_replacement_clears_the_record_only_if_it_is_the_same_replacement(
     shown: str,
 ) -> None:
+    """``shown`` is the record that the observation contains: this one, none, or another task's."""
     service = build_idle_service(3)
     run_reconciliation(service)
     replacer, _ = build_node_replacer(service)
@@ -135,7 +136,7 @@ def test_replacement_suspends_scaling_and_does_not_stop_an_already_stopped_task(
         ServiceScaling(FakeScalableTarget().api, "cluster", "sample"),
     )
     ecs = FakeServiceSize(service)
-    ecs.stop = lambda task, reason: service.deeds.append(task)
+    ecs.stop = lambda task, reason: service.deeds.append(task)  # records any stopped task
     replacer = NodeReplacer(ecs, scaling)
     begin_replacement(service, replacer, "b2")
     assert scaling.suspended_for() == "replace-arn:b2"

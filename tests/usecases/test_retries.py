@@ -63,6 +63,7 @@ def test_a_transient_error_is_logged_and_retried_after_a_pause(
 
 @pytest.mark.parametrize(("seconds", "tries"), [(0, 1), (10, 1), (11, 2), (30, 3), (31, 4)])
 def test_no_retry_starts_at_or_after_the_deadline(seconds: float, tries: int) -> None:
+    """The attempts are 10 s apart (``RETRY_PAUSE_SECONDS``)."""
     clock, silent = Clock(), FlakyCall(99)
     with pytest.raises(Transient, match=f"try {tries}"):
         RetryBudget(clock, until=1000 + seconds).call(silent)

@@ -6,6 +6,10 @@ its peers, and a ``deaf`` node accepts no connections from its peers. At an addr
 admitted node doesn't start. The cluster rejects the changes in ``refusing``, and acknowledges those
 in ``lying`` without applying them. The *last resort* is the relaxed policy of a reverse handover
 that has been stuck for too long.
+
+``raft.asked`` lists the requested changes, such as ``admit b3``. ``POLICY`` has a stabilisation
+time of 2 s and a settle deadline of 20 s. A handover times out after 40 minutes
+(``LONGEST_SECONDS``).
 """
 
 from __future__ import annotations
@@ -134,7 +138,7 @@ def test_reverse_handover_waits_for_missing_blue_tasks_and_alerts_once(missing: 
     assert len(back.service.voters()) == 3
     assert back.fewest == 3
     assert back.told == 1, "people are told, once"
-    assert back.took < 360
+    assert back.took < 360  # within a minute of the new tasks' start
 
 
 def test_reverse_handover_times_out_with_three_voters_if_a_task_never_starts() -> None:
@@ -234,6 +238,7 @@ def test_leadership_goes_to_another_node_if_the_first_transfer_fails(how: str) -
 def test_a_forward_handover_is_reversed_if_a_step_never_takes_effect() -> None:
     service = MemoryService()
     service.raft.lying.add("admit g1")
+    # Skips __init__, which would stop the deployment.
     back = ReverseHandover.__new__(ReverseHandover)
     back.service, back.planned, back.act, back.told = service, None, None, 0
     while (planned := back.turn(Colour.GREEN)).decision not in (
@@ -252,6 +257,8 @@ def test_a_briefly_unresponsive_voter_keeps_its_vote_in_the_last_resort() -> Non
     blinked = back.node("b3")
 
     def blink(planned: Iteration | None) -> None:
+        # After 100 s, b3 is down for about 15 s in every 45, which is less than the settle
+        # deadline.
         blinked.up = back.took < 100 or round(back.took) % 45 > 15
         if back.took > 400:
             back.service.still.clear()
@@ -280,6 +287,7 @@ def test_a_voter_counts_as_long_unhealthy_only_after_the_settle_deadline() -> No
     memory = Memory(at=POLICY.settle_deadline_seconds + 5, unhealthy=unhealthy)
     assert memory.find_long_unhealthy_voters(POLICY) == {"b1"}
     assert memory.list_newly_unhealthy_voters(POLICY) == []
+    # b2 has been unhealthy for only 1 s, which is less than the stabilisation time.
     assert replace(memory, at=6.0).list_newly_unhealthy_voters(POLICY) == ["b2"]
 
 

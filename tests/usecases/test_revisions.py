@@ -3,6 +3,12 @@
 The service starts on ``app:1``, whose tag ``latest`` points to the digest ``account.old``. ``push``
 moves that tag, ``account.runs`` is the serving digest, and ``account.live`` is the serving revision
 (see revision_account.py).
+
+The initial image is also tagged ``old``. ``register`` adds the next revision, and ``cpu=1`` only
+makes it differ. ``deploy`` takes a request, and returns the revision (``to``) and the warnings
+(``warns``). ``asServed`` requests the digest that a revision ran. In the history,
+``SuccessfulDeployment(3, 2, False, digest)`` means that app:3 reversibly replaced app:2, which ran
+``digest``.
 """
 
 from __future__ import annotations
@@ -42,13 +48,13 @@ def test_a_rollback_gets_the_digest_that_served(account, forward, back):
 
 
 def test_a_scheduled_deployment_refuses_an_image_that_was_pushed_but_never_deployed(account):
-    account.deploy(initiator="schedule")
+    account.deploy(initiator="schedule")  # accepted, because the tag hasn't moved yet
     new = account.push("new")
     with pytest.raises(InvalidRequest, match="canary would roll out an image that has never been"):
         account.deploy(initiator="schedule")
     assert account.runs == account.old
     account.deploy()  # a manual deployment, as the error recommends
-    account.deploy(initiator="schedule")
+    account.deploy(initiator="schedule")  # accepted, now that the image has been deployed
     assert account.runs == new
 
 
@@ -96,7 +102,7 @@ def test_a_deregistered_revision_is_copied(account, name):
     account.deploy(taskDefinition=account.register(f"{OWN_REPOSITORY}@{account.old}", cpu=1))
     account.ecs.deregister_task_definition(taskDefinition=first)
     back = account.deploy(taskDefinition=name)
-    assert back.to == "app:3"
+    assert back.to == "app:3"  # the new copy of app:1
     assert "app:1 was deregistered" in back.warns
     assert account.definitions.contents(account.live) == account.definitions.contents(first)
 
@@ -136,6 +142,7 @@ def test_rollback_only_options_cannot_be_combined_with_an_image(key):
     ],
 )
 def test_tag_mutability_follows_the_repository_setting_and_its_exclusions(mutability, moves):
+    """``moves`` lists the mutable tags, given the exclusion filter ``lat*``."""
     assert [
         tag for tag in ("latest", "v1") if is_mutable(tag, mutability, ["lat*"])
     ] == moves.split()

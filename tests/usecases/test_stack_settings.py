@@ -5,6 +5,11 @@ as a stack update does. Its settings are *pending* until they're deployed. ``reg
 revision outside the stack, ``release`` pushes and deploys an image, and ``update_service`` is
 CloudFormation updating the ECS service. ``account.live`` is the serving revision, ``account.runs``
 its digest, and ``account.old`` the initial digest (see revision_account.py).
+
+The service starts on app:1, and each new revision takes the next number. ``cpu=1`` only makes a
+revision differ. ``account.pending`` is the message about pending settings, or an empty string.
+``deploy`` returns the revision (``to``) and the warnings (``warns``), which mention any "newer
+revision" whose changes are left out. ``asServed`` requests the digest that a revision ran.
 """
 
 import re
@@ -36,7 +41,7 @@ def account(monkeypatch):
 @pytest.mark.parametrize("asked", [{"applySettings": True}, {"taskDefinition": "app:3"}])
 def test_pending_settings_get_the_image_that_serves_when_they_are_applied(account, asked):
     account.release("v2")
-    account.update_stack(LEVEL="debug")
+    account.update_stack(LEVEL="debug")  # registers app:3
     v3 = account.release("v3", irreversible=True)
     assert "LEVEL. To apply it, run `quorumshift deploy --apply-settings`" in account.pending
     account.deploy(**asked)
@@ -61,7 +66,7 @@ def test_upgrading_the_stack_leaves_nothing_pending(account):
     account.release("v2")
     account.update_stack()
     assert account.pending == ""
-    assert account.deploy(applySettings=True).to == "app:2"
+    assert account.deploy(applySettings=True).to == "app:2"  # v2's revision is reused
 
 
 def test_settings_that_the_team_replaced_on_purpose_are_not_pending(account):
@@ -150,10 +155,11 @@ def test_a_revision_from_outside_the_stack_warns_only_if_it_restores_an_older_im
 def test_a_new_revision_with_an_image_from_before_an_irreversible_deployment_is_refused(account):
     account.release("v2", irreversible=True)
     account.release("v3")
+    # Accepted, because v2 is the irreversible deployment's own image.
     account.deploy(taskDefinition=account.register(f"{OWN_REPOSITORY}:v2", cpu=1))
     with pytest.raises(InvalidRequest, match="app:2 was marked irreversible"):
         account.deploy(taskDefinition=account.register(f"{OWN_REPOSITORY}:old", cpu=1))
-    account.deploy(image="old")
+    account.deploy(image="old")  # an explicit image overrides the refusal
     assert account.runs == account.old
 
 
@@ -265,7 +271,7 @@ def test_apply_settings_is_refused_if_it_would_replace_the_teams_own_settings(ac
 def test_command_suggested_by_the_refusal_applies_stack_settings_and_keeps_the_image(account):
     account.live = account.update_stack(LEVEL="info")
     v2 = account.release("v2", taskDefinition=register_with_sidecar(account), irreversible=True)
-    with pytest.raises(InvalidRequest, match="agent") as refusal:
+    with pytest.raises(InvalidRequest, match="agent") as refusal:  # the sidecar that would be lost
         account.deploy(applySettings=True)
     revision, image = re.findall(r"--task-definition (\S+) --image (\S+)`", str(refusal.value))[0]
     with pytest.raises(InvalidRequest, match="marked irreversible"):
@@ -308,7 +314,7 @@ def test_the_revision_of_a_failed_stack_update_is_not_applied(account):
 
 def test_apply_settings_is_refused_if_the_stacks_latest_revision_was_deleted(account):
     account.update_stack(LEVEL="info")
-    account.record("app:99")
+    account.record("app:99")  # the stack's record points to a missing revision
     with pytest.raises(InvalidRequest, match="found no task definition revision"):
         account.deploy(applySettings=True)
 
@@ -335,7 +341,7 @@ def test_pinning_images_does_not_change_the_settings(account, pinned_by):
 def test_a_failed_builds_revision_causes_no_newer_revision_warning(account, owner):
     if owner == "stack":
         account.live = account.update_stack()
-    account.register(PENDING_IMAGE, cpu=1)
+    account.register(PENDING_IMAGE, cpu=1)  # a placeholder for the image that was never built
     assert account.deploy(image="old").warns == ""
 
 

@@ -164,6 +164,7 @@ def test_a_removal_is_not_retried_after_another_voter_stops_responding() -> None
     service = FakeService()
     step, look, rest = run_until_step(service, StepKind.REMOVE)
     for one in rest:
+        # Just reconnected, so the first attempt gets a retryable error.
         one.since = service.clock.now()
     leader = next(one for one in rest if one.raft_id == service.cluster.leader)
     sleep = service.clock.sleep
@@ -226,6 +227,6 @@ def test_a_voter_whose_task_has_stopped_is_removed_without_polling_it_again(
     service.lock(["arn:b1", "arn:b2"], 120)
     service.kill("b3")
     step, look = plan_first_step(service, DEPLOYMENT)
-    monkeypatch.setattr(service.raft, "observe", None)
+    monkeypatch.setattr(service.raft, "observe", None)  # any poll would now raise
     assert perform_step(service, step, look, DEPLOYMENT) == StepResult("")
     assert service.voters() == {"b1", "b2"}

@@ -4,6 +4,10 @@ It must never stop an execution and leave the deployment running. ``account.done
 stopped. ``moves_to`` is the state that the execution reaches just as it's stopped. ``creates_at``,
 ``fails_at`` and ``leaves_at`` are the seconds until the deployment appears, the execution fails, or
 it leaves CreateDeployment (see stop_account.py).
+
+By default, the execution is named ``one``, is in VerifyRaft, and has no deployment (``rollout``).
+Only green nodes vote, unless ``old_voters`` is set. The second argument of ``run_stop`` receives
+the progress messages.
 """
 
 from __future__ import annotations
@@ -50,7 +54,7 @@ def test_stop_during_a_migration_prints_the_command_that_stops_its_task() -> Non
     account = Account(state="PollCommandStep", data=data)
     message = run_stop(account).text
     assert "`aws ecs stop-task --region us-east-1 --cluster main --task abc`" in message
-    assert "nothing was changed" not in message
+    assert "nothing was changed" not in message  # unlike other stops before a deployment exists
     assert account.done == ["execution"]
 
 

@@ -53,9 +53,10 @@ def test_leftover_locks_on_non_voters_do_not_prevent_locking_a_quorum() -> None:
 
 def test_failing_to_lock_a_quorum_is_an_error_unless_allow_unlocked_is_set() -> None:
     service = MemoryService()
-    service.lock = lambda tasks, minutes: None
+    service.lock = lambda tasks, minutes: None  # ECS ignores every lock request
     with pytest.raises(ChangeRefused, match="only 0 of the 2 voters"):
         build_vote_locks(service).lock_quorum(DEPLOYMENT)
+    # With allow_unlocked, the same failure doesn't raise.
     build_vote_locks(service, replace(POLICY, allow_unlocked=True)).lock_quorum(DEPLOYMENT)
 
 
@@ -82,7 +83,7 @@ def test_a_task_that_loses_its_vote_meanwhile_does_not_stay_locked(left: float) 
         build_vote_locks(service),
         Observer(service, service.raft, service.clock, POLICY).observe(None),
     )
-    if left < 3600:
+    if left < 3600:  # the locks are about to expire
         ours.step_towards_quorum(seen)
     else:
         ours.renew(seen)
@@ -98,7 +99,7 @@ def test_lock_error_lists_the_tasks_that_were_protected_outside_quorumshift() ->
         ChangeRefused, match=r"at most 3 tasks.*, and scale-in protection on g1, g2 was set outside"
     ):
         build_vote_locks(service).lock_quorum(DEPLOYMENT)
-    assert service.locked == {"b1", "g1", "g2"}
+    assert service.locked == {"b1", "g1", "g2"}  # the leader got the only free slot
 
 
 def test_unresponsive_nodes_cause_a_retryable_error_rather_than_a_lock_error() -> None:

@@ -29,13 +29,16 @@ def test_an_empty_answer_has_no_explanation() -> None:
 @pytest.mark.parametrize(
     "halves",
     [
+        # ECS stops protected tasks, and a rollback stops the new tasks before it calls the hook.
         {"protected": "end", "rollback": "move-end-ask"},
+        # In a rollback, neither task protection nor a pending hook keeps the new tasks running.
         {"protects_in_rollback": "false", "guards_rollback": "false"},
     ],
 )
 def test_answers_that_are_unsafe_together_each_recommend_the_other_probe(
     halves: dict[str, str],
 ) -> None:
+    """``halves`` maps each of the two probes to its answer."""
     for name, other in permutations(halves):
         advice = f"`quorumshift probe {other}` next. If the result is {halves[other]}, don't use"
         assert advice in QUESTIONS[name].explain_answer(halves[name])

@@ -1,6 +1,9 @@
 """Tests the draft ``quorumshift.toml`` and the to-do list that are generated for a service.
 
 A draft must load, describe the service as it was read from AWS, and guess nothing.
+
+With the ``EXTERNAL`` controller, the service can't be adopted, so the draft describes a second
+service alongside it. Only such a draft copies the variables, secrets and certificate.
 """
 
 from __future__ import annotations
@@ -90,6 +93,7 @@ def test_a_service_under_codedeploy_is_adopted_as_it_is(tmp_path: Path) -> None:
     assert (names.cluster, names.service, names.family) == ("shop", "orders", "orders-server")
     assert (names.application, names.deployment_group) == ("shop", "orders-group")
     assert names.repository == "shop/orders"
+    # Inferred from the container's ports.
     assert (found.raft.dialect, found.raft.port) == ("etcd", 2379)
     assert found.load_balancer.plain_http
     assert not service.environment  # its live revision has them
@@ -180,7 +184,7 @@ def test_a_separate_health_check_port_is_drafted_and_listed_as_a_to_do() -> None
 def test_no_secret_gets_into_a_draft() -> None:
     for controller in ("ECS", "CODE_DEPLOY", "EXTERNAL"):
         text = draft_running_service(replace(CODEDEPLOY_SERVICE, controller=controller))
-        assert "hunter2" not in text
+        assert "hunter2" not in text  # both passwords are in CODEDEPLOY_SERVICE's environment
         assert "a:b@c" not in text
 
 
@@ -200,7 +204,7 @@ def test_unknown_and_invalid_settings_become_to_dos_instead_of_guesses() -> None
     text = draft_running_service(seen)
     assert "# TO DO: its roles could not be seen" in text
     assert '\ndialect = "http"' in text, "the default is etcd"
-    assert "\nhost" not in text
+    assert "\nhost" not in text  # the HTTPS hostname is unknown, so its key is commented out
 
 
 @pytest.mark.parametrize(
@@ -208,12 +212,12 @@ def test_unknown_and_invalid_settings_become_to_dos_instead_of_guesses() -> None
     [
         ("orders", "orders"),
         ("Shop_Orders.v2", "shop-orders-v2"),
-        ("a" * 40, "a" * 25),
-        ("7up", "s-7up"),
-        ("x", "s-x"),
+        ("a" * 40, "a" * 25),  # at most 25 characters
+        ("7up", "s-7up"),  # must start with a letter
+        ("x", "s-x"),  # at least two characters
         ("x1", "x1"),
         ("_orders_", "orders"),
-        ("a" * 24 + "-b", "a" * 24),
+        ("a" * 24 + "-b", "a" * 24),  # no hyphen at the end
         ("7" * 25, "s-" + "7" * 23),
         ("注文", "service"),
     ],
@@ -229,7 +233,7 @@ def test_a_parameter_store_secret_is_listed_as_a_to_do() -> None:
         "KEY: this secret was not copied because it is in Parameter Store. Store it in Secrets "
         "Manager, and add it to [adopt.secrets]"
     ) in (left := list_to_dos(replace(CODEDEPLOY_SERVICE, controller="EXTERNAL")))
-    assert not any("TOKEN" in each for each in left)
+    assert not any("TOKEN" in each for each in left)  # that secret is in Secrets Manager
 
 
 def test_optional_fields_of_a_running_service_default_to_empty() -> None:
@@ -262,11 +266,11 @@ def test_draft_omits_the_settings_that_were_not_read_from_aws(
     ("cluster", "tags", "name"),
     [
         ("main", {"Environment": "staging"}, "staging"),
-        ("main", {"stage": "canary", "env": "dev-2"}, "dev-2"),
+        ("main", {"stage": "canary", "env": "dev-2"}, "dev-2"),  # env outranks stage
         ("test", {"Environment": "Production"}, "Production"),
         ("shop-Staging-2", {}, "staging"),
-        ("prod-test", {}, "prod"),
-        ("contest", {"Environment": ""}, "prod"),
+        ("prod-test", {}, "prod"),  # an ambiguous name counts as production
+        ("contest", {"Environment": ""}, "prod"),  # "test" must be a whole word
     ],
 )
 def test_environment_name_comes_from_tags_then_the_cluster_name_then_defaults_to_prod(
@@ -293,7 +297,7 @@ def test_every_draft_loads_with_its_environment_and_notifications_filled_in(serv
     filled = load(file)
     assert (filled.environment.name, filled.notifications.email) == (
         "staging",
-        "on-call@example.com",
+        "on-call@example.com",  # the draft's commented-out example
     )
 
 
@@ -306,10 +310,10 @@ WITH_SECRETS = RunningContainer("app", 8000, secrets={"A": SECRET, "B": f"{SECRE
     [
         ({"health_port": 8001}, "service.health_port", 8001),
         ({"grace_seconds": 90}, "service.health_grace_seconds", 90),
-        ({"cpu": 0}, "service.memory", None),
+        ({"cpu": 0}, "service.memory", None),  # CPU and memory are drafted only together
         ({"memory": 0}, "service.cpu", None),
         ({"on_demand_base": 0}, "service.on_demand_base", None),
-        ({"capacity": {"FARGATE": 1}}, "service.on_demand_base", None),
+        ({"capacity": {"FARGATE": 1}}, "service.on_demand_base", None),  # applies only with Spot
         ({"task_role": "runs"}, "adopt.task_role", "runs"),
         ({"container": WITH_SECRETS}, "adopt.secrets", None),
         (
@@ -372,7 +376,7 @@ def test_a_stock_etcd_behind_grpc_target_groups_is_adopted(tmp_path):
     )
     found = load_draft(draft_running_service(seen).replace("# host =", "host ="), tmp_path)
     assert (found.service.port, found.raft.port, found.load_balancer.grpc) == (2379, 2379, True)
-    assert found.service.health == (2379, "/health")
+    assert found.service.health == (2379, "/health")  # the default path, instead of the gRPC one
     assert list_to_dos(seen)[1].startswith(
         "service.health_path and service.health_port: set these to an HTTP endpoint"
     )

@@ -9,6 +9,9 @@ leadership.
 
 The default ``Policy`` requires three voters and a tolerance of one. An observation's ``unknown``
 field lists read errors, and a ``LOCAL`` member list is one node's unconfirmed view.
+
+Nodes are in term 7, and b1's Raft ID is ``id-b1``. ``cluster()`` also builds the voters b1 to b3,
+and its ``down`` nodes don't respond.
 """
 
 from __future__ import annotations
@@ -206,7 +209,7 @@ def test_unsupported_cluster_aborts_the_checks_even_with_an_unconfirmed_member_l
 
 def test_stored_observation_without_the_newer_fields_can_be_parsed() -> None:
     old = to_json(fleet(3, 0))
-    del old["unworkable"]
+    del old["unworkable"]  # the stored name of the unsupported field
     for each in old["nodes"]:
         del each["report"]["alarms"], each["report"]["learns"]
     assert from_json(ClusterObservation, old) == fleet(3, 0)
@@ -343,6 +346,7 @@ def test_health_check_aborts_for_a_single_voter() -> None:
 
 @pytest.mark.parametrize(("down", "reasons"), [((), 1), (("b3",), 2)])
 def test_advice_to_add_voters_appears_only_once(down: tuple[str, ...], reasons: int) -> None:
+    """Three voters are too few, and the unresponsive b3 adds a second abort reason."""
     found = assess_health(cluster(down=down), Policy(minimum_voters=5, tolerance=2))
     assert (found.sentence.count("Add voters"), len(found.reasons)) == (1, reasons)
 
@@ -502,6 +506,7 @@ def test_termination_evidence_counts_only_the_remaining_voters() -> None:
     seen = fleet(3, 3, voters=MIXED, leader="g1")
     verdict = assess_termination(seen, Colour.GREEN, Policy())
     assert verdict.evidence is not None
+    # Two of the five voters would remain, which is one short of a quorum.
     assert (verdict.evidence.healthy, verdict.evidence.tolerance) == (("b1", "b2"), -1)
 
 

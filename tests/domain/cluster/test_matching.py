@@ -48,7 +48,7 @@ def build_view(*members: RaftMember, **reports: MemberStatus) -> RaftView:
 class TestMatchingTasksToMembers:
     blue = Task("task/1", "a", Colour.BLUE, ready=True, locked_until=5.0)
     member = RaftMember("id-a", "a", RaftRole.VOTER)
-    report = MemberStatus("id-a", 3, "id-a", 10, 10)
+    report = MemberStatus("id-a", 3, "id-a", 10, 10)  # ID, term, leader, last and applied index
 
     def test_a_task_and_its_member_are_one_node(self) -> None:
         seen = build_cluster_observation(
@@ -91,6 +91,7 @@ class TestMatchingTasksToMembers:
         assert [n.connections for n in silent.nodes] == [None, None]
 
     def test_unresponsive_voter_is_not_matched_to_a_new_task_that_reuses_its_address(self) -> None:
+        # A successor is a task that reuses the address of a stopped task.
         after = replace(self.blue, locked_until=None, successor=True)
         seen = build_cluster_observation(
             at=1.0, tasks=[after], desired=1, view=build_view(self.member)
@@ -418,6 +419,7 @@ def test_new_voters_are_not_delayed_outside_the_cooldown_or_during_a_replacement
 
 def test_scale_in_cooldown_does_not_delay_voters_that_the_tolerance_requires() -> None:
     seen = fleet(7, 0, voters="b1 b2 b3")
+    # Tolerating two failures takes five voters.
     assert (
         delay_votes_after_scale_in(seen, seen.at, replace(POLICY, tolerance=2)).desired_voters == 5
     )

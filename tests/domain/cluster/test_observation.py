@@ -96,6 +96,7 @@ def test_missing_member_list_message_lists_the_limited_nodes_missing_calls_and_a
     assert "docs/servers/snaketron.md" in advice
     alone, _ = explain_missing_list(fleet(3, 3, limited="b1"), FIRST_CONTRACT)
     assert alone.startswith("b1 uses SnakeTron's first contract")
+    # The server's name comes from the contract, and the default contract has none.
     assert "SnakeTron" not in " ".join(explain_missing_list(LIMITED_BLUE, LimitedContract()))
 
 

@@ -55,4 +55,5 @@ def test_real_quorum_loss_during_a_promotion_is_still_reported():
 
 
 def test_a_majority_of_only_the_older_member_list_is_not_enough():
+    """b1 and b2 are a majority of the three listed voters, but not of the four reported ones."""
     assert "quorum is lost" in assess_poll(BEFORE, AFTER, down=("b3",)).sentence

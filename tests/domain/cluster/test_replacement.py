@@ -130,6 +130,7 @@ def test_replacement_of_a_node_still_in_use_stays_in_progress_until_the_timeout(
 
 
 def test_external_task_protection_does_not_delay_completion() -> None:
+    """``foreign_until`` is the expiry of protection that was set outside quorumshift."""
     assert (
         assess_progress(observe_replacement(locked_until=1e12, foreign_until=1e12))
         is ReplacementProgress.LEFT

@@ -65,6 +65,7 @@ def test_outvoted_member_is_removable_unless_another_readings_majority_needs_tha
     found = compare_readings("hashes", [build_reading("xxy"), build_reading("xxx")])
     assert [found.can_spare(one) for one in "abc"] == [False, False, True]
     assert [found.outvotes(one) for one in "abc"] == [False, False, True]
+    # Members c and a are each outvoted in one reading, but needed for the majority in the other.
     assert compare_readings("hashes", [build_reading("xxy"), build_reading("yxx")]).spare == ()
     split = compare_readings("hashes", [build_reading("xyz")])
     assert not any(split.can_spare(one) or split.outvotes(one) for one in "abc")

@@ -6,6 +6,9 @@ The fingerprint prevents duplicate alerts and executions for the same problem.
 tasks, b1 to b3, and one green task, g1. By default, the blue tasks vote, b1 leads and nothing is
 locked. A ``silent`` node doesn't respond, a ``gone`` member's task has stopped, and a member that
 is ``behind`` has an empty log.
+
+``build_leaderless_cluster(5)`` has the voters b1 to b5 and no leader. Its ``logs`` map a node to
+its (term, last index), which defaults to (7, 1000).
 """
 
 from __future__ import annotations
@@ -117,6 +120,7 @@ def fingerprint_problem(observation: ClusterObservation) -> str:
 def test_lost_quorum_fingerprint_ignores_non_member_tasks() -> None:
     seen = build_leaderless_cluster(3, gone="b2 b3")
     more = fleet(5, 0).nodes[3:]
+    # The role is NON_MEMBER.
     outside = tuple(replace(node, role=fleet(1, 0, voters="").nodes[0].role) for node in more)
     assert fingerprint_problem(replace(seen, nodes=(*seen.nodes, *outside))) == fingerprint_problem(
         seen

@@ -7,6 +7,8 @@ waiting. ``PassingRun(180, 7)`` ends with the data point at second 180, and was 
 of waiting. ``ok`` is ``None`` while a check is undecided.
 
 ``tests/tasks/test_metric_checks.py`` covers whole deployments.
+
+A check times out after the length of its run plus 8 minutes (``METRIC_DELAY_MINUTES``).
 """
 
 from __future__ import annotations
@@ -109,6 +111,8 @@ def test_passing_run_is_updated_only_when_a_newer_minute_passes() -> None:
 def test_only_the_final_traffic_step_times_out_without_a_full_passing_run(
     percent: int, began: int, ok: bool | None
 ) -> None:
+    """The check needs two complete minutes, and 600 s is its timeout. A step that ``began`` at
+    second 60 has two, and one that began at second 120 has only one."""
     analysis = Analysis(0, (ObservedStep(10, 0, 0, 0), ObservedStep(percent, began, 600, 0)))
     series = {"green.n": dict.fromkeys((60.0, 120.0, 180.0), 1)}
     assert evaluate_metric_check(Comparison("n", CONDITION, 2), series, analysis, 600)[0].ok is ok
@@ -214,7 +218,7 @@ def test_condition_lists_its_metrics_sorted_and_without_duplicates() -> None:
 
 
 def test_filling_placeholders_with_too_few_values_fails() -> None:
-    with pytest.raises(ValueError, match="shorter"):
+    with pytest.raises(ValueError, match="shorter"):  # from zip(strict=True)
         parse_metric("Orders Paid Sum Task={revision}").fill_placeholders(
             GREEN_PLACEHOLDER_VALUES[:2]
         )

@@ -56,6 +56,7 @@ def test_a_handover_approval_is_logged_in_the_format_that_every_release_reads() 
         build_approval_decision(HANDOVER, approved=True, who="ada"),
     )
     assert (asked.name, asked.passed, yes.name) == ("BeforeHandover", True, "HandoverApproval")
+    # The request at time 100 expires after 15 minutes.
     assert asked.evidence == {"asksForHandover": "hook-2", "until": 1000}
     assert find_approval((asked, yes)) == Approval(HANDOVER, "hook-2", yes, 1000)
     assert find_approval((asked, yes), TRAFFIC) == find_approval(()) == Approval(TRAFFIC)
@@ -79,10 +80,10 @@ def build_irreversible_deployment(stage: StageStatus) -> Deployment:
         (StageStatus.PENDING, ("b1", "b2", "b3"), False),
         (StageStatus.RUNNING, ("b1", "b2", "b3"), False),
         (StageStatus.RUNNING, ("b3", *GREEN), False),
-        (StageStatus.RUNNING, (), False),
+        (StageStatus.RUNNING, (), False),  # no voters are known
         (StageStatus.RUNNING, GREEN, True),
         (StageStatus.DONE, GREEN, True),
-        (StageStatus.FAILED, GREEN, False),
+        (StageStatus.FAILED, GREEN, False),  # the failed hook causes a rollback
     ],
 )
 def test_irreversible_deployment_is_past_rollback_once_the_last_blue_voter_has_left(

@@ -105,6 +105,7 @@ def test_an_adopted_service_keeps_its_production_rule_and_gets_a_test_rule() -> 
 def test_deployment_is_refused_if_the_services_routing_differs_from_the_configuration(
     service: Any, rules: int, why: str
 ) -> None:
+    """``rules`` is the number of rules on each listener that forward to the service."""
     with pytest.raises(DeploymentRefused, match=f"^the service {why}.* Nothing was deployed$"):
         EXISTING_SERVICE.routes(service, lambda listener: list_rules(listener) * rules)
 
@@ -128,4 +129,5 @@ def test_only_the_first_deployment_is_refused_if_it_would_drop_enabled_alarms() 
     with pytest.raises(DeploymentRefused, match="no longer be monitored by errors, full\\. List"):
         EXISTING_SERVICE.guarded({"alarms": alarms, "lifecycleHooks": [USERS_HOOK]}, "sample-")
     told = EXISTING_SERVICE.guarded({"alarms": {**alarms, "enable": False}}, "sample-")
+    # Our hooks are now installed, so this isn't the first deployment.
     assert EXISTING_SERVICE.guarded({**told, "alarms": alarms}, "sample-") == told

@@ -85,4 +85,6 @@ def test_a_hook_result_is_matched_to_its_traffic_step_by_percentage() -> None:
 def test_deployment_loses_control_once_it_succeeds_or_has_ended_and_another_runs(
     progress: DeploymentStatus, another: str, says: str
 ) -> None:
+    """``another`` is a second running deployment. An empty ``says`` means that d-1 keeps
+    control."""
     assert explain_lost_control(Deployment("d-1", progress), another) == says

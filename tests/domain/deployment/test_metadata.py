@@ -42,6 +42,7 @@ def test_metadata_survives_when_a_long_description_is_truncated() -> None:
 
 
 def test_a_description_of_200_characters_is_not_truncated() -> None:
+    """A request's description has at most 200 characters. The metadata starts at the bracket."""
     assert append_metadata("y" * 200, build_metadata("e", ARN)).startswith("y" * 200 + " [")
 
 

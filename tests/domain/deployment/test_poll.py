@@ -394,6 +394,7 @@ def test_alarm_stops_an_irreversible_deployment_at_once_but_only_while_blue_vote
 
 
 def test_a_larger_service_may_lose_more_green_tasks() -> None:
+    """Three failures stop a deployment by default, but the limit for seven tasks is four."""
     three = build_poll(failures=(replace(TASK_FAILURE, exit_code=None),) * 3, cluster=None)
     assert (
         assess_deployment(three, POLICY).cause
@@ -487,7 +488,7 @@ def test_every_metric_that_is_declared_has_a_number_and_its_dimension() -> None:
     assert described["Dimensions"] == [["Service"]]
     assert {metric["Name"]: document[metric["Name"]] for metric in described["Metrics"]} == {
         "Voters": 3,
-        "LeaderChanges": 2,
+        "LeaderChanges": 2,  # the term rose from 7 to 9
         "Lag": 0,
         "GreenTraffic": 30.0,
     }
@@ -549,6 +550,7 @@ def test_leader_changes_use_the_highest_term_and_metrics_have_units() -> None:
 
 
 def test_failed_poll_counters_match_the_paths_in_the_state_machine() -> None:
+    """The state machine keeps each count of failed polls at ``$.<counter>.looks``."""
     counts = re.findall(r"\$\.(\w+)\.looks", json.dumps(machine("deploy")))
     assert set(counts) == set(build_failed_poll_counters())
 

@@ -61,6 +61,7 @@ NO_HEALTHY_TARGETS = (
             ),
         ),
         (
+            # 99.9% isn't rounded to 100%.
             (ForwardedGroup("blue", 1, ("b1",)), ForwardedGroup("green", 999, ())),
             Serving(
                 "99% of traffic is not being served: the production listener forwards to green, "

@@ -51,7 +51,7 @@ def test_only_the_sidecars_that_the_container_needs_are_kept():
     )
     essential = {one["name"]: one["essential"] for one in definition["containerDefinitions"]}
     assert essential == {"app": True, "proxy": False, "logs": False, "certificates": False}
-    assert "proxyConfiguration" not in definition
+    assert "proxyConfiguration" not in definition  # its container, mesh, was dropped
 
 
 def test_a_needed_sidecar_that_could_join_the_cluster_is_rejected():

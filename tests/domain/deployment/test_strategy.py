@@ -1,4 +1,8 @@
-"""Tests the ``ecs`` engine's traffic shift strategies, and how its stages map to CodeDeploy's."""
+"""Tests the ``ecs`` engine's traffic shift strategies, and how its stages map to CodeDeploy's.
+
+``linear:10%/1m`` shifts another 10% of the traffic every minute. ``canary:10%/1m`` shifts 10%, and
+the rest a minute later.
+"""
 
 from __future__ import annotations
 
@@ -97,6 +101,7 @@ def test_ecs_bake_time_defaults_to_zero() -> None:
 
 
 def test_shift_duration_is_computed_or_zero_for_a_custom_codedeploy_configuration() -> None:
+    # The shift pauses for two minutes each at 30%, 60% and 90%.
     assert (get_shift_minutes("linear:30%/2m"), get_shift_minutes("Our.OwnConfiguration")) == (6, 0)
 
 

@@ -29,10 +29,12 @@ def test_routes_that_forward_only_to_green_pass():
     ],
 )
 def test_routing_that_is_not_entirely_to_green_prevents_the_handover(rules, green, reason):
+    """``green`` lists the target groups that ECS reports for the green tasks."""
     assert reason in find_unshifted_traffic(rules, green)
 
 
 def test_merged_rules_count_equally_whatever_the_scale_of_their_weights():
+    """Each rule is scaled to a total weight of 100. The result lists ``a`` and then ``b``."""
     assert [one.weight for one in merge_groups([build_rule(a=1), build_rule(a=0, b=100)])] == [
         100,
         100,

@@ -156,6 +156,7 @@ REFUSED = ("It wants a password.",)
 def test_reconciler_waits_when_a_problem_is_first_observed() -> None:
     seen = fleet(3, 0, silent="b3")
     found = plan_handover(seen, goal_for(seen, Colour.BLUE), ETCD, POLICY)
+    # None: no earlier poll saw the problem.
     rests = decide_without_deployment(analyse_cluster(seen, ETCD, POLICY), found, None)
     assert rests is not None
     assert rests[0] is PlanDecision.WAIT

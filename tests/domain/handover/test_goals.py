@@ -81,6 +81,7 @@ def test_goal_drops_unresponsive_and_unready_tasks_when_there_is_a_surplus() -> 
 
 
 def test_the_leader_and_locked_tasks_stay_in_the_goal() -> None:
+    # b1 gets the third place because it comes first among the remaining tasks.
     observation = fleet(5, 3, desired=3, leader="b4", locked="b5")
     assert goal_for(observation, Colour.BLUE) == Goal(frozenset({"b4", "b5", "b1"}))
 

@@ -68,7 +68,7 @@ def test_shorter_external_protection_is_extended_and_restored_on_release() -> No
     record = build_lock_record(None, theirs, NOW, LOCK_MINUTES)
     assert record == LockRecord(NOW + TWO_HOURS, theirs)
     assert find_external_expiry(record, NOW + TWO_HOURS) == theirs
-    assert minutes_to_restore(record, NOW + TWO_HOURS, NOW + 600) == 20
+    assert minutes_to_restore(record, NOW + TWO_HOURS, NOW + 600) == 20  # 1800 - 600 s are left
     assert minutes_to_restore(record, NOW + TWO_HOURS, NOW + 601) == 20, (
         "never for less than it was"
     )
@@ -134,7 +134,7 @@ def test_restored_protection_is_capped_at_the_ecs_maximum() -> None:
     assert minutes_to_restore(record, NOW + most + TWO_HOURS, NOW) == MAX_PROTECTION_MINUTES
     assert (
         minutes_to_restore(record, NOW + most + TWO_HOURS, NOW + 1200)
-        == MAX_PROTECTION_MINUTES - 10
+        == MAX_PROTECTION_MINUTES - 10  # it expires 600 s short of the maximum
     )
 
 

@@ -116,6 +116,7 @@ def test_without_a_leader_voters_that_answer_are_locked() -> None:
 
 
 def test_a_lock_with_little_time_left_is_renewed() -> None:
+    """Locks are renewed with a quarter of their 120 minutes left, which is 1800 s."""
     observation = fleet(3, 3, locked="b1 b2")
     assert plan_lock_renewal(expire_locks_in(observation, 1801), EMPTY_GOAL, POLICY) is None
     step = plan_lock_renewal(expire_locks_in(observation, 1800), EMPTY_GOAL, POLICY)
@@ -183,7 +184,7 @@ def test_too_few_locks_are_spread_over_both_colours() -> None:
 def test_minimum_lock_duration_covers_three_of_the_slowest_polls() -> None:
     """A poll may take 110 s, and is tried three times with pauses (360 s in all). The next poll
     follows after 300 s, or later if that's needed to limit the execution's history."""
-    longest = 7200 * 60
+    longest = 7200 * 60  # a deadline of five days
     for asked, deadline in ((300, 180 * 60), (300, longest), (5, longest)):
         loops = [(each, EVENTS_PER_POLL) for each in (BUILD_DEADLINE_SECONDS, deadline, deadline)]
         apart = choose_poll_seconds(asked, loops) + 360

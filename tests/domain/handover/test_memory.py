@@ -9,6 +9,10 @@ learners that failed to catch up, so that other tasks are tried first.
 tasks, b1 to b3, and one green task, g1. By default, the blue tasks vote, b1 leads and nothing is
 locked. A ``silent`` node doesn't respond, a ``gone`` member's task has stopped, and a member that
 is ``behind`` has an empty log.
+
+``Refusal`` takes the step's kind and address, when it was first planned and last seen to fail, the
+number of attempts, and the error. ``UnhealthyMember`` takes the address, the task, whether it
+votes, and since when it has been unhealthy.
 """
 
 from __future__ import annotations
@@ -339,6 +343,8 @@ def test_an_unhealthy_voter_that_was_removed_is_remembered() -> None:
     assert update_handover_memory(analyse(out), last, step(StepKind.REMOVE, "b3"), "").removed == {
         "task/b3"
     }
+    # Nothing is remembered for another kind of step, a healthy voter, a removal that had no effect,
+    # or a voter without a task.
     assert (
         update_handover_memory(analyse(out), last, step(StepKind.ADMIT, "b3"), "").removed
         == frozenset()
@@ -372,6 +378,7 @@ def test_removed_node_is_excluded_from_rejoining_while_unresponsive() -> None:
     memory = Memory(removed=frozenset({"task/b3", "task/g1"}))
     assert find_excluded_nodes(out, memory, Colour.BLUE) == {"b3"}
     assert find_excluded_nodes(out, memory, Colour.GREEN) == {"g1"}
+    # A connection count or a status report shows that b3 responds again.
     nodes = tuple(replace(n, connections=0) if n.address == "b3" else n for n in out.nodes)
     assert find_excluded_nodes(replace(out, nodes=nodes), memory, Colour.BLUE) == frozenset()
     (voter, *_) = HEALTHY_CLUSTER.voters

@@ -349,7 +349,7 @@ def test_voter_count_recommended_by_a_blocked_plan_unblocks_the_handover(
             seen, goal_for(seen, Colour.GREEN), LACKING[lacks], Policy(tolerance=tolerance)
         )
 
-    enough = 2 * tolerance + 2
+    enough = 2 * tolerance + 2  # one more than the 2t + 1 voters that tolerate t failures
     assert of(enough - 1).decision is PlanDecision.BLOCKED
     assert f"Run at least {enough} healthy voters" in of(enough - 1).advice
     assert of(enough).decision is PlanDecision.STEP

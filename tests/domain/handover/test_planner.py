@@ -184,6 +184,7 @@ def test_a_refused_step_is_avoided_if_there_is_another_path() -> None:
 
 
 def test_after_two_refused_admissions_no_third_is_tried() -> None:
+    """With only b1 refused, b2 is admitted. With two refusals, a voter is removed instead."""
     observation = fleet(3, 3, voters="b3 g1 g2 g3", locked="b3 g1 g2", leader="b3")
     refused = frozenset({(StepKind.ADMIT, "b1"), (StepKind.ADMIT, "g9")})
     for tried in (refused, refused - {(StepKind.ADMIT, "g9")}):
@@ -269,8 +270,8 @@ def test_plan_is_blocked_if_a_task_in_the_goal_no_longer_exists() -> None:
 def test_path_row_computes_the_tolerance_left_after_losing_nodes() -> None:
     row = plan_handover(fleet(3, 3, silent="b3"), GREENS, ETCD, Policy()).path[0]
     assert (row.tolerance, row.unhealthy) == (0, ("b3",))
-    assert row.without(frozenset({"b3", "g1"})) == 0
-    assert row.without(frozenset({"b1"})) == -1
+    assert row.without(frozenset({"b3", "g1"})) == 0  # neither is a healthy voter
+    assert row.without(frozenset({"b1"})) == -1  # one short of a quorum
 
 
 def test_three_node_handover_has_the_expected_step_sequence() -> None:
@@ -321,6 +322,7 @@ def test_plan_is_blocked_for_an_unsupported_cluster(goal: Goal) -> None:
 def test_plan_waits_and_reports_a_lost_quorum_when_most_voters_lag() -> None:
     plan = plan_handover(fleet(3, 3, behind="b2 b3"), GREENS, ETCD, Policy())
     assert (plan.decision, plan.step, plan.advice) == (PlanDecision.WAIT, None, "")
+    # The leader's log has 1,000 entries, as in every fleet().
     assert plan.reason.startswith("The quorum is lost (b2 is 1,000 log entries behind")
     assert plan.reason.endswith("Healthy voters required: 2.")
     assert [row.tolerance for row in plan.path] == [-1]

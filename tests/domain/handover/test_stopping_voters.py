@@ -109,6 +109,7 @@ def test_planner_waits_if_every_voter_is_stopping() -> None:
 
 
 def test_ready_task_is_admitted_and_promoted_while_every_voter_is_stopping() -> None:
+    """Task d is first not ready, then ready, then a silent learner, and then a caught-up one."""
     observation = build_cluster("a", a="stops", b="stops", c="stops")
     learner = replace(build_voter("d", "a", "runs"), role=RaftRole.LEARNER, locked_until=None)
     outside = replace(learner, role=RaftRole.NON_MEMBER, raft_id=None, report=None)

@@ -13,7 +13,7 @@ from quorumshift.domain.maintenance.notices import (
 
 HOME = ClusterLocation("eu-west-1", "123456789012", "main", ("db-1", "db-2"))
 ECS, TASK = "arn:aws:ecs:eu-west-1:123456789012", "0a" * 16
-DEADLINE = 1_692_227_931.0
+DEADLINE = 1_692_227_931.0  # the default startTime below
 
 
 def parse_notice(resources=(), entities=(), **detail):

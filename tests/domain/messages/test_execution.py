@@ -27,9 +27,12 @@ WITH_DEPLOYMENT = {"deployment": {"id": "d-1"}}
         ("FAILED", "Failed", {}, ExecutionResult.REFUSED),
         ("PENDING_REDRIVE", "Observe", WITH_DEPLOYMENT, ExecutionResult.RUNNING),
         ("FAILED", "Failed", WITH_DEPLOYMENT, ExecutionResult.FAILED),
+        # The execution changed the service ("touched"), although it has no deployment ID.
         ("FAILED", "Failed", {"outcome": {"touched": True}}, ExecutionResult.FAILED),
+        # An outcome in another release's format is ignored.
         ("FAILED", "Failed", {"outcome": "another version's"}, ExecutionResult.REFUSED),
         ("ABORTED", "VerifyRaft", {}, ExecutionResult.REFUSED),
+        # A deployment may already exist.
         ("ABORTED", "CreateDeployment", {}, ExecutionResult.STOPPED),
         ("ABORTED", "WaitForDeployment", WITH_DEPLOYMENT, ExecutionResult.STOPPED),
         ("ABORTED", "RolledBack", WITH_DEPLOYMENT, ExecutionResult.STOPPED),
@@ -40,6 +43,7 @@ WITH_DEPLOYMENT = {"deployment": {"id": "d-1"}}
 def test_execution_result_follows_from_its_status_last_state_and_data(
     status: str, last: str, document: dict[str, Any], expected: ExecutionResult
 ) -> None:
+    """``REFUSED`` means that the execution ended before it could have created a deployment."""
     assert classify_execution(status, Position(last, document)) is expected
 
 

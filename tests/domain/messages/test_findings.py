@@ -1,6 +1,9 @@
 """Tests how reports read an execution's JSON data (the *document*).
 
 A *finding* is one fact from the document, which a report prints as a line.
+
+In the document, ``observation`` is the last poll. Its ``rollout`` is the deployment, ``meaning`` is
+the poll's assessment, and ``unseen`` is a read error. A ``ringing`` alarm is in ALARM state.
 """
 
 from __future__ import annotations
@@ -104,6 +107,7 @@ CLUSTER_SUMMARY = "voters a, b; learners c; leader a, term 7; 1 of 2 healthy"
             "blue 87.5%, green 12.5%",
         ),
         (
+            # A finished rollback implies that blue has all traffic.
             {"rollback": {"decision": "done"}},
             "traffic",
             "traffic",

@@ -3,6 +3,10 @@
 In the sample state, deployment d-1 replaces sample:11 with sample:12 (see samples.py).
 ``build_leaderless_cluster(3, silent="b2", gone="b3")`` has the voters b1 to b3, of which b2 doesn't
 respond and b3's task has stopped.
+
+The sample request deploys image v12 with the description "new menu", and was started by "run 7".
+``MESSAGES`` builds sample notifications for the execution named ``one``. In ``ROLLED_BACK_STATE``,
+the AfterInstall hook has failed with "RuntimeError: boom".
 """
 
 from __future__ import annotations
@@ -52,6 +56,7 @@ def test_every_message_has_a_subject_a_deployment_id_and_a_console_link(which: s
     link = f"https://eu-west-1.console.aws.amazon.com/states/home?region=eu-west-1#/v2/executions/details/{EXECUTION}"
     assert rest[-1] == f"Console: {link}"
     assert "deployment:  d-1" in rest
+    # No missing values or raw templates.
     assert not [line for line in rest if "None" in line or "{" in line]
 
 
@@ -67,11 +72,11 @@ LONG_SUBJECT = "orders: failed (" + "Word" * 30 + ")"
         ("x" * 99, "x" * 99),
         ("x" * 100, "x" * 98 + "…"),
         ("é" * 100, "é" * 98 + "…"),
-        ("🚢" * 50, "🚢" * 49 + "…"),
+        ("🚢" * 50, "🚢" * 49 + "…"),  # an emoji counts as two UTF-16 units
         ("five " * 20, ("five " * 20).strip()),
         ("five " * 21, "five " * 18 + "five…"),
-        ("a" * 67 + " " + "b" * 40, "a" * 67 + "…"),
-        (LONG_SUBJECT, LONG_SUBJECT[:98] + "…"),
+        ("a" * 67 + " " + "b" * 40, "a" * 67 + "…"),  # a short partial word is dropped
+        (LONG_SUBJECT, LONG_SUBJECT[:98] + "…"),  # one of over 30 characters is cut instead
     ],
 )
 def test_a_subject_is_valid_for_sns(text: str, subject: str) -> None:
@@ -125,8 +130,8 @@ def test_failure_message_can_be_built_from_the_error_alone() -> None:
         "",
         "1 of 3 is down. Nothing was touched.",
     ]
-    assert "Console" not in bare.message
-    assert ARN not in bare.message
+    assert "Console" not in bare.message  # the state has no execution to link to
+    assert ARN not in bare.message  # nor any revision
 
 
 FULL_MESSAGE = """\
@@ -189,6 +194,7 @@ def test_traffic_line_is_omitted_before_a_deployment_exists() -> None:
 
 
 def test_revisions_that_are_not_known_are_called_old_and_new() -> None:
+    # The third paragraph is the body, after the subject and the table of facts.
     text = MESSAGE_BUILDER.started(build_verified_state(revision=None)).message.split("\n\n")[2]
     assert text.startswith(
         "Deployment d-1 has started: the new revision will replace the old revision."
@@ -214,7 +220,7 @@ def test_notices_without_execution_state_identify_the_deployment_or_execution() 
 # The notification for a lost quorum.
 
 
-LOGS = {"b1": (7, 1203), "b5": (7, 1204)}
+LOGS = {"b1": (7, 1203), "b5": (7, 1204)}  # each log's term and last index
 
 
 def test_lost_quorum_notice_lists_the_voters_the_longest_log_and_a_warning() -> None:

@@ -3,6 +3,11 @@
 In the sample state, deployment d-1 replaces sample:11 with sample:12 (see samples.py), and d-9 is
 someone else's deployment. ``touched`` means that the execution changed the service, and the
 ``room`` key describes the preemption of an earlier deployment.
+
+The sample request has the description "new menu", and was started by "run 7".
+``FAILED_HOOK_RESULT`` is AfterInstall failing with "RuntimeError: boom". The ``verification``,
+``saved`` and ``stop`` keys exist once the health check, the snapshot and a stop have run.
+``DeploymentObservation(1.0, 15, 3600, …)`` is a poll after 15 s of a 3600 s deadline.
 """
 
 from __future__ import annotations
@@ -63,6 +68,7 @@ def test_a_replaced_deployment_is_not_called_rolled_back() -> None:
     assert "was rolled back" not in outcome.cause
     before = MESSAGE_BUILDER.rolling_back(seen, Policy())
     assert before.subject == "sample: replaced (ReplacedByAnother)"
+    # As an ordinary rollback's would.
     assert "Traffic and any transferred votes return" not in before.message
 
 
@@ -253,8 +259,9 @@ def test_rollback_error_comes_from_the_polls_stored_assessment_if_present() -> N
         ("Runtime.ExitError", "", "Check the Lambda function's logs"),
         ("Sandbox.Timedout", "", "Check the Lambda function's logs"),
         ("States.Timeout", "", "Check the Lambda function's logs"),
+        # Preemption had already finished.
         ("DeploymentActive", "free", "That deployment started after"),
-        ("DeploymentActive", "wait", ""),
+        ("DeploymentActive", "wait", ""),  # it was still waiting
     ],
 )
 def test_lambda_errors_and_a_competing_deployment_get_default_advice(
@@ -268,17 +275,18 @@ def test_lambda_errors_and_a_competing_deployment_get_default_advice(
 @pytest.mark.parametrize(
     ("known", "but"),
     [
-        ({"room": {}}, ""),
+        ({"room": {}}, ""),  # there was nothing to preempt
         (
             {"room": {"deployment": "d-0", "stopped": True}},
             ", except that deployment d-0 was preempted and is rolling back",
         ),
-        ({}, ", except that a running deployment may have been preempted"),
+        ({}, ", except that a running deployment may have been preempted"),  # no result was stored
     ],
 )
 def test_failure_before_any_change_mentions_the_preempted_deployment(
     known: dict[str, Any], but: str
 ) -> None:
+    """``whenBusy: replace`` asks to preempt a running deployment."""
     replacing = build_deploy_state(**known, request={**REQUEST, "whenBusy": "replace"})
     for touched, more in ((False, but), (True, "")):
         assert (

@@ -26,6 +26,7 @@ def render_blocks(subject: str, message: str) -> list[str]:
 
 @pytest.mark.parametrize("which", MESSAGES)
 def test_every_message_has_a_bold_title_a_code_block_and_a_console_link(which: str) -> None:
+    """``MESSAGES`` builds sample notifications about d-1, which replaces sample:11 in eu-west-1."""
     said = MESSAGES[which]()
     title, *rest = render_blocks(said.subject, said.message)
     assert title == f"*{said.subject}*"
@@ -97,6 +98,7 @@ def test_too_many_blocks_are_cut_off_with_a_note() -> None:
 
 @pytest.mark.parametrize("before", ["", "https://x ", "a  "])
 def test_a_long_line_is_cut_where_a_block_is_full_and_nothing_is_lost(before: str) -> None:
+    """``before`` makes the line plain text, text with a link, or a code block (two spaces)."""
     line = before + "".join(chr(ord("a") + at % 26) for at in range(7000))
     first, *rest = render_blocks("s", line)[1:]
     assert len(first) == MAX_SECTION_LENGTH

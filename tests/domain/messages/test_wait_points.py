@@ -53,6 +53,7 @@ def test_a_deployment_reaches_one_stage_after_the_other() -> None:
 
 @pytest.mark.parametrize("name", sorted({*RECORDING_NAMES} - {"deployed"}))
 def test_a_rolled_back_deployment_ends_with_no_wait_point_reached(name: str) -> None:
+    """Every recording except ``deployed`` passes BeforeInstall, and is then rolled back."""
     *before, last = list_reached_points(name)
     assert "BeforeInstall" in before[-1]
     assert last == ()
@@ -87,6 +88,7 @@ def test_approval_point_counts_as_reached_once_the_next_stage_has_begun() -> Non
 
 
 def test_a_stopping_or_stopped_deployment_has_reached_no_wait_point() -> None:
+    """The decision ``danger`` means that the poll has decided to stop the deployment."""
     assert not has_reached(build_document(decision="danger"), "Install")
     assert not has_reached({**build_document(), "stop": {}}, "Install")
 

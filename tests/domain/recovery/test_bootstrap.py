@@ -66,6 +66,7 @@ def test_an_existing_cluster_without_a_record_is_recorded_as_running(seen, tasks
         ),
         (replace(OBSERVATION, desired=0, nodes=()), {}, "desired count is 0"),
         (change_node_c(colour=Colour.GREEN), FRESH, "on the same revision"),
+        # A fourth task that doesn't respond.
         (OBSERVATION, FRESH | {"stopping": None}, "from stopping"),
     ],
 )
@@ -102,6 +103,7 @@ def test_recovery_bootstraps_an_empty_cluster_only_if_no_data_or_snapshot_is_lef
     found = plan_recovery(OBSERVATION, None)
     plan = plan_bootstrap(found, record, OBSERVATION, tasks, has_snapshot=has_snapshot)
     assert plan.decision is decision
+    # The key that the operator confirms contains the next record's version: RUNNING's 3, plus one.
     assert plan.confirmation_key == (
         "bootstrap-4" if decision is RecoveryDecision.BOOTSTRAP else ""
     )

@@ -136,6 +136,7 @@ def test_node_replacement_is_finished_when_idle_once_the_node_has_left_or_timed_
     assert PeriodicAction.CLEAN_UP not in choose_actions(seen), "this restores the scaling too"
     assert finish not in choose_actions(replace(seen, handover_running=True))
     assert finish not in choose_actions(replace(seen, other="d-1"))
+    # With these ARNs, the task ID b1 matches a running task. With "arn:b1" above, it matched none.
     nodes = tuple(replace(node, task=f"arn/{node.address}") for node in here.nodes)
     votes = replace(seen, cluster=replace(here, nodes=nodes))
     assert choose_actions(votes) == {PeriodicAction.RECONCILE}, (
@@ -231,6 +232,8 @@ def test_with_reconcile_off_old_locks_are_released_once_the_cluster_is_idle(
 
 
 def test_protection_set_outside_quorumshift_is_never_released() -> None:
+    """b1's protection is entirely external. On b2 and b3, our locks outlast the external expiry
+    (``foreign_until``), so they can be released."""
     nodes = tuple(
         replace(node, foreign_until=node.locked_until if node.address == "b1" else 1060)
         for node in build_cluster(left=AGED_LOCK_SECONDS).nodes
@@ -304,7 +307,7 @@ def test_an_unmonitored_irreversible_deployment_is_not_stopped_after_its_handove
 
 def test_an_unconfirmed_member_list_renews_locks_and_postpones_the_cleanup() -> None:
     unknown = replace(fleet(3, 0, locked="b1"), membership=MemberListSource.LOCAL)
-    ending = replace(unknown, at=LATER - 60)
+    ending = replace(unknown, at=LATER - 60)  # fleet()'s locks expire at LATER
     seen = PeriodicObservation(ending, STOPPED, followed=False, suspended_for="d-1")
     assert choose_actions(seen, RECONCILE_OFF) == {PeriodicAction.RENEW}
 

@@ -70,7 +70,7 @@ CASES = {
     "two tasks": (with_locks(fleet(3, 0, desired=2), b1=90, b2=60), [("too-few-tasks", 60)]),
     "no task, no lock": (fleet(3, 0, desired=0), [("too-few-tasks", None)]),
     "a service that is switched off": (fleet(0, 0), []),
-    "an old lock": (
+    "an old lock": (  # less than half of its duration is left
         with_locks(fleet(3, 0), b1=LOCK_SECONDS, b2=LOCK_SECONDS / 2 - 1),
         [("not-renewed", LOCK_SECONDS / 2 - 1)],
     ),
@@ -113,8 +113,8 @@ def test_gap_message_includes_the_fix_and_the_deadline() -> None:
         (FOREIGN, 1, True),
         (FOREIGN, 0, False),
         (STOPPED, 1, False),
-        (replace(FOREIGN, revision=12), 1, False),
-        (replace(FOREIGN, undoes="d-8"), 1, False),
+        (replace(FOREIGN, revision=12), 1, False),  # only our own deployments have a revision
+        (replace(FOREIGN, undoes="d-8"), 1, False),  # a rollback
         (replace(FOREIGN, creates_service=True), 1, False),
     ],
 )
@@ -125,6 +125,7 @@ def test_hooks_are_expected_of_a_foreign_deployment_that_has_tasks(
 
 
 def test_a_deployment_without_hooks_is_stopped_only_if_that_is_safe_and_possible() -> None:
+    """``unguarded`` is the ID of a deployment that runs without our hooks."""
     facts = PeriodicObservation(fleet(3, 3), other="d-9", foreign=FOREIGN, unguarded="d-9")
     assert choose_periodic_actions(facts, POLICY) == (PeriodicAction.STOP_UNGUARDED,)
     assert choose_periodic_actions(replace(facts, unguarded=""), POLICY) == ()

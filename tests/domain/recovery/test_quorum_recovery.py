@@ -200,6 +200,7 @@ def test_if_no_voter_is_left_a_task_starts_from_the_last_snapshot() -> None:
 
 def test_restore_plan_reports_whether_a_deployment_or_recover_saved_the_snapshot() -> None:
     reason = plan_with_snapshot().reason
+    # The execution's name comes from the snapshot's file name, one.db.
     assert "It was saved before execution one deployed anything." in reason
     assert "was a rollback, the snapshot includes the bad version's changes" in reason
     assert build_recovery_snapshot_name("040000", "b1") == "recover-040000-b1", (
@@ -242,7 +243,7 @@ def test_a_snapshot_is_not_restored_while_a_task_still_has_data() -> None:
         plan_with_snapshot(b5=True, newest=None),
     ):
         assert (found.decision, found.confirmation_key) == (RecoveryDecision.BY_HAND, "")
-        assert "still ha" in found.reason
+        assert "still ha" in found.reason  # "has" or "have"
         assert "Do not stop" in found.reason
     assert "No secret." in plan_with_snapshot(seen, b4=True).reason
 
@@ -265,6 +266,7 @@ def test_plan_does_not_warn_of_a_longer_log_when_the_logs_are_equal() -> None:
         change_node(build_leaderless_cluster(5, gone="b2 b3 b4"), "b1", task=None, stopping=True)
     )
     assert found.address == "b5"
+    # The first cost is always the warning about lost writes.
     assert found.costs[1:] == ("b1 will discard its data and rejoin.",)
 
 

@@ -32,9 +32,9 @@ def test_replace_is_recommended_for_a_hung_voter():
 @pytest.mark.parametrize(
     "change",
     [
-        {"reconcile": False},
-        {"membership": MemberListSource.LOCAL},
-        {"task": None},
+        {"reconcile": False},  # voters aren't managed between deployments
+        {"membership": MemberListSource.LOCAL},  # no quorum confirmed the member list
+        {"task": None},  # the task has already stopped
         {"other_cluster": "is in another cluster"},
     ],
     ids=str,

@@ -35,9 +35,10 @@ def parse_snapshots(text):
     ],
 )
 def test_old_daily_snapshots_expire_except_the_last_of_a_series_or_before_a_shrink(saved, days):
-    """``days`` lists the deleted snapshots by their position in ``saved``, counting from 1."""
+    """``days`` lists the deleted snapshots by their position in ``saved``, counting from 1. All are
+    past their 30 days. A shrink means that every later snapshot is under half the size."""
     deleted = list_expired_snapshots(parse_snapshots(saved), 30, 365 * DAY_SECONDS)
-    assert [int(snapshot.saved_at[9]) for snapshot in deleted] == days
+    assert [int(snapshot.saved_at[9]) for snapshot in deleted] == days  # the day of the month
 
 
 def test_snapshots_are_kept_for_the_retention_period():

@@ -81,6 +81,7 @@ STOPPED_WITHOUT_ROLLBACK = replace(STOPPED, undone_by=None)
             "being stopped",
         ),
         ({"deployment": STOPPED_WITHOUT_ROLLBACK, "undo": None}, "done", "nothing to roll back"),
+        # A rollback can take 10 s to be listed (ROLLBACK_VISIBLE_SECONDS).
         (
             {"deployment": STOPPED_WITHOUT_ROLLBACK, "undo": None, "waited": 10},
             "done",
@@ -216,6 +217,7 @@ def test_green_voters_and_unneeded_locks_count_as_leftovers() -> None:
 
 
 def test_each_handover_of_a_deployment_has_a_name_of_its_own() -> None:
+    """There is one handover to green, and up to three reverse handovers."""
     assert list_handover_names("d-1") == ["d-1-green", "d-1-blue-1", "d-1-blue-2", "d-1-blue-3"]
 
 
@@ -260,6 +262,7 @@ def build_deployment(progress: DeploymentStatus, stage: StageStatus) -> Deployme
 def test_a_pending_hook_is_answered_unless_the_handover_can_be_resumed(
     death: str, stage: StageStatus
 ) -> None:
+    """Only an aborted handover is resumed, once, and only up to its maximum age."""
     found = choose_handover_recovery(
         ENDED_HANDOVERS[death],
         build_deployment(DeploymentStatus.RUNNING, stage),

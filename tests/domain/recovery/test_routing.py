@@ -69,6 +69,7 @@ def parse_actions(command):
     ],
 )
 def test_misrouted_traffic_gets_a_fix(used, healthy, voters, fix):
+    """``to old by`` is part of the advice to move the traffic to the ``old`` target group."""
     assert fix in find_fix(make_routing(used, healthy), voters)
 
 
@@ -111,6 +112,7 @@ def test_the_command_keeps_authentication_and_stickiness_without_printing_a_secr
 )
 def test_the_command_restores_a_weighted_forward_action(action):
     command = build_command(make_routing(actions=(action,)), OLD)
+    # AWS requires group stickiness if one of several target groups is sticky itself.
     stickiness = {"Enabled": True, "DurationSeconds": 1}
     config = {"TargetGroupStickinessConfig": stickiness, "TargetGroups": TO_OLD}
     assert parse_actions(command) == [{"Type": "forward", "ForwardConfig": config}]

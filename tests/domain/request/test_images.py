@@ -117,6 +117,7 @@ def test_an_image_from_another_repository_must_be_pinned_to_a_digest() -> None:
     image = "111122223333.dkr.ecr.eu-west-1.amazonaws.com/app:7"
     with pytest.raises(InvalidRequest, match=r"specify it as 1111.*/app@sha256:"):
         refuse_unpinned(parse_container_image(image), image, OWN_REPOSITORY)
+    # Neither raises: the service's own repository needs no digest, and the other image has one.
     refuse_unpinned(
         parse_container_image(f"{OWN_REPOSITORY}:7"), f"{OWN_REPOSITORY}:7", OWN_REPOSITORY
     )
@@ -148,7 +149,7 @@ def test_china_dual_stack_and_fips_ecr_hosts_are_recognized(host: str, region: s
         "",
         "public.ecr.aws",
         "docker.io",
-        "11112222333.dkr.ecr.us-east-1.amazonaws.com",
+        "11112222333.dkr.ecr.us-east-1.amazonaws.com",  # the account ID has only 11 digits
         f"x{OWN_REPOSITORY}",
     ],
 )
@@ -201,7 +202,7 @@ def test_an_archived_image_is_refused_until_it_is_restored(status: str, said: st
     assert is_archived(status)
     with pytest.raises(InvalidRequest, match=said):
         refuse_archived(parse_image(image), image, DIGEST, status)
-    refuse_archived(parse_image(image), image, DIGEST, "ACTIVE")
+    refuse_archived(parse_image(image), image, DIGEST, "ACTIVE")  # doesn't raise
 
 
 # Polling a CodeBuild build.
@@ -218,6 +219,7 @@ DEADLINE = 3600
 
 
 def test_image_is_ready_after_a_successful_build_but_not_while_it_runs() -> None:
+    """The last two arguments are the seconds waited and the deadline."""
     assert check_image_ready(FINISHED_BUILD, COMMIT, 15, DEADLINE)
     assert check_image_ready(FINISHED_BUILD, COMMIT[:7], DEADLINE, DEADLINE), (
         "late, and there all the same"

@@ -1,4 +1,8 @@
-"""Tests how a deployment request (an execution's JSON input) is parsed and validated."""
+"""Tests how a deployment request (an execution's JSON input) is parsed and validated.
+
+``whenBusy`` selects what happens if another deployment is running: the request fails (``fail``), is
+skipped (``skip``), or preempts that deployment (``replace``).
+"""
 
 from __future__ import annotations
 
@@ -46,6 +50,7 @@ def test_an_empty_request_redeploys_the_current_revision() -> None:
         ({"taskDefinition": ARN}, {"task_definition": ARN}),
         ({"image": "v2", "irreversible": True}, {"image": "v2", "irreversible": True}),
         ({"image": "v2", "approval": True}, {"image": "v2", "approval": ("before-traffic",)}),
+        # Exactly the 200-character limit.
         ({"description": "why " * 50}, {"description": "why " * 50}),
         ({"description": ""}, {"description": ""}),
         ({"initiator": ""}, {"initiator": ""}),
@@ -88,7 +93,7 @@ def test_irreversible_defaults_to_the_service_setting_unless_the_request_overrid
 
     assert read(image="v2")
     assert not read(image="v2", irreversible=False)
-    assert not read(taskDefinition="previous", ignoreAlarms=True)
+    assert not read(taskDefinition="previous", ignoreAlarms=True)  # a rollback doesn't inherit it
 
 
 def test_approval_defaults_to_the_service_setting_and_overrides_are_validated() -> None:
@@ -215,6 +220,7 @@ def test_a_requested_ecs_strategy_must_be_supported_and_finish_before_the_deadli
             given, DEFAULT_CONFIG, check_strategy=parse_strategy, minutes=5
         ).deployment_config
 
+    # The default takes longer than five minutes, but only a requested strategy is checked.
     assert parse_request({}, DEFAULT_CONFIG, check_strategy=parse_strategy, minutes=5) == Request(
         DEFAULT_CONFIG
     )

@@ -91,6 +91,7 @@ def test_changes_are_sorted_by_path() -> None:
 
 
 def test_traffic_steps_have_the_percentage_and_minute_of_each_strategy() -> None:
+    """The builders take the percentage per step and the minutes between steps."""
     assert build_linear_steps(10, 1)[0] == TrafficStep(10, 0)
     assert build_linear_steps(10, 1)[-1] == TrafficStep(100, 9)
     assert len(build_linear_steps(10, 1)) == 10

@@ -44,6 +44,7 @@ faults."""
 @pytest.mark.parametrize("voters", ["all", "odd", "3"])
 @pytest.mark.parametrize("name", SCENARIOS)
 def test_scaling_with_task_failures_is_safe_and_always_finishes(name: str, voters: str) -> None:
+    """``voters`` selects how many tasks vote: all of them, an odd number, or three."""
     size, sizes, wishes, faults = SCENARIOS[name]
     check = BetweenDeploymentsCheck(sizes, Policy(voters=voters))
     moments = check.run(size, wishes=wishes, faults=faults)
@@ -52,6 +53,7 @@ def test_scaling_with_task_failures_is_safe_and_always_finishes(name: str, voter
 
 
 def test_scaling_is_safe_while_the_scale_in_cooldown_delays_new_voters() -> None:
+    """``restless`` enables the cooldown. The state count shows that the search wasn't trivial."""
     for size, sizes in ((3, (3, 5)), (5, (3, 7))):
         assert BetweenDeploymentsCheck(sizes, restless=True).run(size, wishes=3, faults=1) > 100
 
@@ -109,6 +111,7 @@ def is_content_with_too_many(plan: Plan, observation: ClusterObservation, goal: 
     return plan
 
 
+# Each bug's planner, and a pattern for the violation that it causes ("circles" is an endless loop).
 BUGS: dict[str, tuple[Planner, str]] = {
     "unlocks before it removes": (alter_plan(unlocks_before_it_removes), "a lock goes before"),
     "removes who is to stay": (alter_plan(removes_whoever_is_locked_last), "circles|fewer voters"),

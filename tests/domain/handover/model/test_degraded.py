@@ -107,6 +107,7 @@ def test_a_degraded_cluster_is_handed_over_or_rolled_back_safely(name):
     rules, starts = SCENARIOS[name]
     check = DegradedCheck(rules, planner=plan_with_override)
     print_coverage(name, check.run(starts), check)
+    # Some runs complete, and some roll back.
     assert {"done green", "done blue"} <= check.ends.keys()
 
 

@@ -6,6 +6,9 @@ five, and at most one fault (see ``worlds.py``).
 
 ``QUORUMSHIFT_MODEL_CHECK=full`` with ``--timeout 0`` also runs the largest scenarios: a million
 worlds, which take most of an hour.
+
+The other rules let locks expire (``clock``), keep ECS from starting tasks (``late``), let a stuck
+reverse handover relax its policy (``last``), or sample one in ``one_in`` worlds after a fault.
 """
 
 from __future__ import annotations
@@ -179,7 +182,7 @@ def test_at_least_50_planted_bugs_are_registered() -> None:
 def test_the_check_finds_a_planted_bug(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     """Each bug runs in a three-node service, in which the real planner passes (see the first
     test)."""
-    make, flaw = BUGS[name]
+    make, flaw = BUGS[name]  # flaw is a pattern for the expected violation
     planner = make(monkeypatch)
     rules = Rules((3, 3), 3, STRICT, faults=1, clock=name == "does_not_look_when_locks_end")
     starts = build_normal_start(3, 3)
@@ -188,7 +191,7 @@ def test_the_check_finds_a_planted_bug(name: str, monkeypatch: pytest.MonkeyPatc
             replace(rules, policy=INFERRED, limited=OLD_BLUE),
             limit_capabilities(starts, BLUE),
         )
-    if name in WORLDS:
+    if name in WORLDS:  # the bug needs one of the scenarios above
         rules, starts = SETS[WORLDS[name]]
     with pytest.raises(InvariantViolation, match=flaw):
         HandoverCheck(rules, planner=planner).run(starts)

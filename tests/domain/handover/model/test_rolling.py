@@ -96,6 +96,7 @@ def test_only_documented_states_are_vulnerable_to_a_rollback_plus_a_crash(shape)
     """docs/reference/guarantees.md lists them. Each is: voters, healthy voters, locked healthy
     voters."""
     its = SHAPES[shape]
+    # With stop-first managed membership, removing the old member briefly leaves two voters.
     expected = SWAP if not its.stops_first else RESTART if its.static else RESTART | {(2, 2, 2)}
     assert find_fragile_states(RollingCheck(its).run(faults=0, changes=0)) == expected
 
@@ -123,6 +124,7 @@ def takes_all_for_healthy(facts, services, gate, *, managed):
     ],
 )
 def test_model_check_finds_a_planted_bug(shape, decide, flaw):
+    """``decide`` replaces ``next_move``, and ``flaw`` matches the violation that it must cause."""
     with pytest.raises(InvariantViolation, match=flaw):
         RollingCheck(SHAPES[shape], decide=decide).run(faults=1, changes=0)
 

@@ -86,12 +86,14 @@ def test_stopped_voter_is_detected_alongside_an_unhealthy_voter_in_any_order() -
 
 
 def test_election_tally_subtracts_the_stopped_leader_from_its_own_colour() -> None:
+    """``Tally(3, 4)`` is a quorum of three, with four healthy voters left."""
     five = replace(count_votes((), 3), total=5, quorum=3, healthy=5, blue=2, green=3)
     assert five.while_electing(Colour.BLUE) == Tally(3, 4, blue=1, green=3)
     assert five.while_electing(Colour.GREEN) == Tally(3, 4, blue=2, green=2)
 
 
 def test_learner_count_drops_as_a_group_of_three_learners_is_promoted() -> None:
+    # Healthy green learners.
     three = NodeGroup(True, Colour.GREEN, True, True, False, True, (), False, size=3)
     assert [count_votes([(three, voting)], 3).learners for voting in range(4)] == [3, 2, 1, 0]
 
@@ -103,6 +105,7 @@ def parse_documented_states() -> tuple[int, int]:
     """Return the packed states before and after the promotion in ``Layout``'s docstring table."""
     rows = re.findall(r"^ *(\d+)-(\d+) .* (\d+) +(\d+)$", Layout.__doc__ or "", re.MULTILINE)
     bits = [bit for first, last, *_ in rows for bit in range(int(first), int(last) + 1)]
+    # The example's packed state has 75 bits.
     assert bits == list(range(75)), "each bit stands in the table once"
     before, after = (sum(int(row[column]) << int(row[0]) for row in rows) for column in (2, 3))
     return before, after
@@ -117,4 +120,4 @@ def test_packed_state_matches_the_layout_docstring() -> None:
 def test_packed_state_after_a_promotion_matches_the_layout_docstring() -> None:
     before, after = parse_documented_states()
     reached = {operation: state for operation, state, _ in Space(PROBLEM).list_edges(before, 0)}
-    assert reached[Operation(Move.PROMOTE, 1, locked=True)] == after
+    assert reached[Operation(Move.PROMOTE, 1, locked=True)] == after  # group 1 is green

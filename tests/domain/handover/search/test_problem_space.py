@@ -39,6 +39,7 @@ FORWARD = Puzzle(
     tolerance=1,
     minimum=3,
 )
+# With ``ending``, a task stops once its lock is released.
 REVERSE = replace(FORWARD, goal=parse_addresses("b1 b2 b3"), ending=True)
 
 
@@ -154,6 +155,7 @@ def test_either_cover_shortfall_is_the_votes_missing_if_a_colours_unlocked_tasks
 def test_remaining_cost_with_the_goal_voting_counts_only_missing_locks_on_healthy_voters(
     budget: int, locked: str, missing: int
 ) -> None:
+    """The quorum needs two locks, or as many as ``budget`` allows. g3 is unhealthy."""
     space = build_space(
         replace(FORWARD, budget=budget, fit=FORWARD.fit - {"g3"}, locks_green=False)
     )
