@@ -1,4 +1,8 @@
-"""Tests that a launcher that can't start logs the reason and exits without a traceback."""
+"""Tests that a launcher that can't start logs the reason and exits without a traceback.
+
+``launch_fleet(path, 0)`` starts no tasks. ``fleet.start(**environment)`` starts one and returns its
+address.
+"""
 
 from __future__ import annotations
 
@@ -56,7 +60,7 @@ def test_launcher_reports_why_etcd_exited_during_startup(tmp_path):
 )
 def test_port_in_use_is_reported_with_its_configuration_key(tmp_path, port, key):
     with launch_fleet(tmp_path, 0) as fleet:
-        address = fleet.world.block.task(0)
+        address = fleet.world.block.task(0)  # the address that the first task will get
         with socket.create_server((address, port)):
             said = wait_for_failure(fleet, fleet.start())
     assert f"cannot listen on {address}:{port} ({key}" in said

@@ -2,6 +2,9 @@
 
 A put is retried only if no reader could notice. A real etcd holds the data. A relay in front of it
 acts as the leader that dies, either before or after it has passed the request on.
+
+A task listens on 8080 (the proxy, which the helpers call by default), 2379 (etcd clients), 2380
+(peers) and 2381 (control).
 """
 
 from __future__ import annotations
@@ -79,10 +82,11 @@ def test_a_put_that_was_not_applied_is_sent_again(fleet):
     put_key(etcd, "lost", "ours")  # an earlier write of the same value
 
     def busy(etcd):
+        # The proxy searches the history 128 revisions at a time, so this takes a second batch.
         return [put_key(etcd, "other", "x", port=2379) for _ in range(130)]
 
     assert send_to_dying_leader(fleet, "lost", applied=False, meanwhile=busy) == 200
-    assert count_writes(fleet, "lost") == 2
+    assert count_writes(fleet, "lost") == 2  # the earlier write and the retry
 
 
 def test_applied_put_is_acknowledged_if_the_key_has_not_changed_since(fleet):

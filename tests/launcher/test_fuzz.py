@@ -167,6 +167,7 @@ def test_endless_headers_trailers_and_lines_are_not_buffered_in_memory(
 
 
 def test_large_bodies_share_a_memory_budget_that_is_freed_on_disconnect(fleet):
+    """Twelve unfinished 16 MiB bodies exceed the proxy's 64 MiB budget."""
     head = b"%b\r\nHost: etcd\r\nContent-Length: %d\r\n\r\n" % (RANGE, 16 * MB)
     with assert_launcher_survives(fleet, 128) as address, contextlib.ExitStack() as clients:
         for _ in range(12):

@@ -1,5 +1,10 @@
 """Tests the launcher's proxy on port 8080: any task serves clients, and sends each request to the
-right member."""
+right member.
+
+A task listens on 8080 (the proxy, which the helpers call by default), 2379 (etcd clients), 2380
+(peers) and 2381 (control). ``launch_fleet(path, n)`` starts a cluster of n tasks.
+``fleet.listening()`` starts another task, which isn't a member, and returns its address.
+"""
 
 from __future__ import annotations
 
@@ -53,7 +58,7 @@ def test_proxy_forwards_json_requests_and_etcd_errors_without_closing_the_connec
         assert not response.will_close
         return response.status, json.load(response)
 
-    pieces = iter([b'{"key":"bG9uZw==",', f'"value":"{long}"}}'.encode()])
+    pieces = iter([b'{"key":"bG9uZw==",', f'"value":"{long}"}}'.encode()])  # the key is "long"
     assert post("/v3/kv/put", pieces, encode_chunked=True)[0] == 200
     assert post("/v3/kv/range", '{"key":"bG9uZw=="}')[1]["kvs"][0]["value"] == long
     code, answer = post("/v3/kv/put", "{}")
@@ -124,6 +129,7 @@ def test_launcher_runs_no_proxy_when_the_service_port_is_etcds_client_port(tmp_p
     with launch_fleet(tmp_path, 0) as fleet:
         address = fleet.start(QUORUMSHIFT_SERVICE_PORT="2379")
         fleet.says(address, "waiting to be added")
+        # Status 0 means that the connection was refused.
         assert request_json(address, "/livez", port=2379) == (0, None), (
             "a client tries the next address"
         )

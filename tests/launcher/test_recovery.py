@@ -1,5 +1,9 @@
 """Tests quorum recovery (docs/reference/recovery.md) with the ``RecoveryPort`` client and launchers
-that run a real etcd."""
+that run a real etcd.
+
+A fleet has three tasks by default. ``restore`` takes an address, the snapshot's size, its chunks
+and a timeout in seconds.
+"""
 
 from __future__ import annotations
 

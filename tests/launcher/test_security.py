@@ -1,4 +1,8 @@
-"""Tests the launcher with TLS, client certificates and etcd authentication."""
+"""Tests the launcher with TLS, client certificates and etcd authentication.
+
+``launch_fleet(path, n)`` starts a cluster of n tasks. ``fleet.listening()`` starts another task,
+which isn't a member, and returns its address.
+"""
 
 from __future__ import annotations
 
@@ -58,7 +62,7 @@ def test_peers_use_tls_and_clients_can_connect_with_or_without_tls(tmp_path, aut
         context = ssl.create_default_context(cafile=tmp_path / "ca.pem")
         assert b'"health":"true"' in get_over_tls(outside, "/health", context)
         with open(f"/proc/{fleet.etcd(first)}/environ") as variables:
-            assert "PRIVATE KEY" not in variables.read()
+            assert "PRIVATE KEY" not in variables.read()  # etcd must not inherit the CA's key
 
 
 @pytest.mark.slow
@@ -97,4 +101,5 @@ def test_proxied_request_uses_the_clients_credentials_and_not_the_launchers(tmp_
             assert put_key(address, "key", "anonymous") == 400
             assert put_key(address, "key", address, headers=user) == 200
             assert get_key(address, "key", headers=user) == address
+            # Look for the password in the launcher's lines, before etcd's JSON log begins.
             assert "secret" not in fleet.log(address).read_text().partition("{")[0]

@@ -1,10 +1,14 @@
 """Tests when the launcher starts and stops etcd. On an empty disk, it must never create a second
 cluster or use another task's member ID.
 
-``control`` calls the launcher's control port. There, ``/member`` reports whether the task has
+On the control port (``post_to_control_port``), ``/member`` reports whether the task has
 ``data``, and whether it's still ``fresh`` enough to found a cluster. ``/bootstrap`` takes a
 ``fleet.record()``, which lists the founding tasks, and returns 202 to accept it or 409 to refuse
 it.
+
+``launch_fleet(path, n)`` starts a cluster of n tasks. ``fleet.listening()`` starts another task,
+which isn't a member, and returns its address. ``fleet.etcd(address)`` is the PID of the task's
+etcd, or ``None``.
 """
 
 from __future__ import annotations
@@ -130,7 +134,7 @@ def test_a_task_joins_survives_its_removal_and_joins_again(tmp_path):
             until(lambda: post_to_control_port(task, "/member")[1]["data"] is False)
             assert get_key(task, "key") == value
         assert ids[0] != ids[1]
-        assert not (fleet.disks[1] / "etcd").exists()
+        assert not (fleet.disks[1] / "etcd").exists()  # the removed task's data directory
 
 
 def test_an_etcd_that_crashes_is_started_again_on_its_data(tmp_path):

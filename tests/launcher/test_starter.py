@@ -40,6 +40,8 @@ def test_init_writes_a_dockerfile_the_launcher_and_a_matching_configuration(fold
 
 
 def test_the_rolling_cluster_has_no_load_balancer_and_sends_clients_to_etcd_itself(folder):
+    """``usual`` is the blue/green starter. The rolling one locks tasks for ECS's maximum of 48
+    hours."""
     assert main(["init", "--server", "etcd", "--engine", "rolling", "--name", "orders"]) == 0
     assert list_file_names(folder) == FILES
     (folder / "usual.toml").write_bytes(

@@ -75,4 +75,4 @@ def test_pool_closes_duplicate_connections_and_those_returned_after_it_is_closed
     pool.keep("a", second)
     pool.close()
     pool.keep("a", late)
-    assert [one.fileno() for one in sockets] == [-1, -1, -1]
+    assert [one.fileno() for one in sockets] == [-1, -1, -1]  # -1 means closed

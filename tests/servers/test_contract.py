@@ -51,6 +51,7 @@ def test_learner_that_never_started_can_be_removed_but_not_promoted(bench: RaftB
     assert new not in view.reports
     learner = get_ids_by_address(view)[new]
     with pytest.raises(ChangeRefused, match="learner"):
+        # One learner at a time.
         retry_while_transient(bench, lambda: control.admit(bench.spare(1), via))
     with pytest.raises(ChangeRefused, match=learner):
         retry_while_transient(bench, lambda: control.transfer(learner, via))
@@ -219,7 +220,7 @@ def test_a_lost_reply_is_no_error_when_the_change_was_made(bench: RaftBench) -> 
     control, new = bench.control, bench.spare(0)
     at = find_agreed_leader(control.observe(bench.voters))
     assert at is not None
-    lossy = bench.losing_replies(at)
+    lossy = bench.losing_replies(at)  # an address that forwards changes but drops their responses
     retry_while_transient(bench, lambda: control.admit(new, [lossy]))
     members = get_ids_by_address(control.observe([*bench.voters]))
     bench.boot(new)

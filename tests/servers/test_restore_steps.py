@@ -1,4 +1,8 @@
-"""Tests the shell commands that ``recover`` prints for restoring a snapshot manually."""
+"""Tests the shell commands that ``recover`` prints for restoring a snapshot manually.
+
+``build_restore_script`` takes each node's ECS container definition, and uses "now" as the timestamp
+in paths.
+"""
 
 import subprocess
 

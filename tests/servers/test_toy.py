@@ -62,6 +62,7 @@ def observe_toy_cluster(file, replicas):
 
 
 def test_registering_a_server_kind_adds_its_configuration_keys_and_defaults(file, monkeypatch):
+    # 4222 is the toy server's default port.
     assert (load(file).raft.port, load(file).raft.options.replicas) == (4222, 2)
     monkeypatch.delitem(registry.SERVERS, "toy")
     with pytest.raises(InvalidConfiguration, match=r"raft\.toy is not a known key"):

@@ -2,6 +2,11 @@
 
 ``bench`` is a running cluster, and ``bench.control`` is the adapter. A member list is ``CONFIRMED``
 if a quorum has committed it, and ``LOCAL`` if it is only one server's view.
+
+``name`` is "consul" or "nomad". ``bench.spare(n)`` is an address outside the cluster, and
+``slowness`` multiplies Raft's timeouts. ``bench.kind.leave`` is set if a removed server is asked to
+exit, as Consul is. A view's ``unsupported`` lists problems that an operator must fix, and
+``unknown`` explains why the member list isn't confirmed.
 """
 
 import gzip
@@ -49,7 +54,7 @@ def test_member_list_is_confirmed_by_a_write_that_changes_no_setting(start, serv
     assert (view.membership, view.unsupported) == (MemberListSource.CONFIRMED, ())
     assert view.reports[at].last_index > before.reports[at].last_index
     assert bench.call(at, "GET", AUTOPILOT_PATH).body == settings
-    assert "bootstrap_expect" in " ".join(view.warnings)
+    assert "bootstrap_expect" in " ".join(view.warnings)  # it's too low on a lone server
     # A lone server can't confirm the list, because the unreachable task may be the real cluster.
     assert bench.control.observe([at, bench.spare(0)]).membership is MemberListSource.LOCAL
 
@@ -140,11 +145,12 @@ def test_a_removed_consul_leaves_even_if_connecting_is_slow(start, monkeypatch):
 def test_server_is_replaced_with_tls_and_minimal_acl_permissions(start, name, tmp_path):
     bench = start(name, secured=True)
     via, new = bench.voters, bench.spare(0)
+    # Only the operator rule allows writes.
     no_changes = READ_ONLY[name].replace('"read"', '"write"', 1)
     weak = [bench.token(READ_ONLY[name]), bench.token(no_changes), MANAGEMENT_TOKEN[:-1] + "b", ""]
     for token in weak:
         (refusal,) = bench.client(bench.access(token)).observe(via).unsupported
-        assert bench.kind.rights in refusal
+        assert bench.kind.rights in refusal  # the list of required permissions
         assert token not in refusal if token else "is missing" in refusal
     assert "TLS is required by" in bench.client(Access()).observe(via).unsupported[0]
     assert "not trusted" in bench.client(Access(tls=True)).observe(via).unsupported[0]
@@ -249,6 +255,7 @@ def test_raft_check_adds_and_removes_a_server_and_warns_about_leave_on_terminate
     assert code == 0, page
     assert "leave_on_terminate is disabled" in page
     assert f"{bench.spare(0)} is no longer a member" in page
+    # Leadership is transferred "and back". For Consul, transfers are off by default.
     assert ("and back" in page) == (name == "nomad")
 
 

@@ -33,12 +33,14 @@ def list_verdicts(container, serving=None):
     [
         ("hashicorp/consul:1.19.2", "hashicorp/consul:1.21.0", []),
         ("hashicorp/consul:1.19.2", "hashicorp/consul:1.19", []),
+        # More than two minor releases apart.
         ("consul:1.9", "public.ecr.aws/hashicorp/consul:1.12.0-ubi", ["refused"]),
+        # Minor downgrade.
         ("hashicorp/consul:1.10.0", "docker.io/library/consul:1.9.17", ["refused"]),
-        ("hashicorp/consul:1.19.2", "hashicorp/consul:1.19.1", ["unsure"]),
-        ("hashicorp/consul:1.21.7", "hashicorp/consul:2.0.0", ["unsure"]),
-        ("hashicorp/consul:latest", "consul:1.6.10", ["refused"]),
-        ("example.com/consul:3.0.0", "example.com/consul:1.0.0", []),
+        ("hashicorp/consul:1.19.2", "hashicorp/consul:1.19.1", ["unsure"]),  # patch downgrade
+        ("hashicorp/consul:1.21.7", "hashicorp/consul:2.0.0", ["unsure"]),  # new major version
+        ("hashicorp/consul:latest", "consul:1.6.10", ["refused"]),  # older than 1.7
+        ("example.com/consul:3.0.0", "example.com/consul:1.0.0", []),  # not the official image
     ],
 )
 def test_risky_version_change_of_the_official_image_is_refused_or_gets_a_warning(
@@ -114,6 +116,7 @@ def serve_responses(*reads, write=False):
 
 
 def observe_fake_server(*reads, without=("transfer",), managed=True, **options):
+    """``without`` is ``raft.without``: the server features that the adapter must not use."""
     with serve_responses(*reads, **options) as port:
         access = Access(lambda: NodeCredentials(token="t"))
         raft = AutopilotRaft(CONSUL, port, access, CONSUL.capabilities(without), managed=managed)
@@ -178,5 +181,6 @@ def test_disabled_leave_on_terminate_causes_a_warning(managed, leaves):
 
 @pytest.mark.parametrize("damage", [lambda whole: whole[:-3], lambda whole: whole[:-8] + bytes(8)])
 def test_a_damaged_snapshot_is_not_saved(damage):
+    """The gzip trailer, which holds the checksum and length, is truncated or zeroed."""
     with serve_responses(damage(gzip.compress(b"state"))) as port, pytest.raises(Transient):
         list(AutopilotSnapshots(CONSUL, port, Access()).snapshot(LOCALHOST, 5))

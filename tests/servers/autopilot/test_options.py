@@ -1,6 +1,10 @@
 """Tests real Consul and Nomad servers with options that restrict the adapter's calls.
 
 Errors must mention the responsible option instead of blaming the ACL token.
+
+``more`` holds extra server settings. ``bench.control`` is the adapter, and ``bench.spare(n)`` is an
+address outside the cluster. A view's ``unsupported`` lists problems that an operator must fix, and
+``unknown`` explains why the member list isn't confirmed.
 """
 
 import contextlib

@@ -30,7 +30,10 @@ ADDRESS_SUFFIXES = ("ADDR", "HTTP_ADDR")
     st.lists(st.tuples(st.integers(0, 8), st.integers(0, 8)), min_size=2, max_size=5),
 )
 def test_replicas_of_the_same_log_never_differ_at_any_read_index(log, points):
-    """Each entry of the log creates a key, or deletes it."""
+    """Each entry of the log creates a key, or deletes it.
+
+    ``points`` holds the two Raft indexes at which each server is read.
+    """
 
     def at(index):
         done = log[:index]
@@ -147,6 +150,8 @@ def test_keys_are_not_compared_without_read_permission_or_above_the_size_limit(s
 def test_snapshot_restores_into_a_new_cluster_unless_a_keyring_warning_was_reported(
     start, tmp_path, server, version
 ):
+    """An empty ``version`` selects the default binary. After the warning, the restored variable is
+    listed but can't be read."""
     old, new = (start(server, size=1, version=version) for _ in range(2))
     (source,), (target,) = old.voters, new.voters
     until(old, "a write", lambda: old.write("database", "password", source))

@@ -2,6 +2,10 @@
 
 The health of the ``ready``, ``spare`` and ``leader`` sidecars shows whether a node is ready, is
 safe to stop, and is the leader. A report's ``needed`` is the reason why the node must not stop.
+
+``account.init`` returns the exit code and output. ``account.doctor`` returns the checks by name,
+each with its finding in ``seen``. ``get_suggested_sidecars`` returns the containers that ``doctor``
+prints, and its whole output.
 """
 
 import subprocess
@@ -190,6 +194,7 @@ def test_leader_container_key_is_stored_only_if_the_preset_uses_it(file, image, 
     ],
 )
 def test_irreversible_upgrades_are_recognized_from_image_tags(server, before, after, one_way):
+    """Minor upgrades are irreversible for Redis and MongoDB, but only major ones for Valkey."""
     versions = (Version("", (Image("app", image),)) for image in (before, after))
     assert IRREVERSIBLE_UPGRADES[server].covers(*versions) is one_way
 

@@ -3,6 +3,10 @@
 The server's responses are in ``fake_node.py``; for example, ``/ready`` returns 200, ``/busy`` 503
 and ``/secret`` 401. The ``spare`` check asks whether a node is safe to stop, and a report's
 ``needed`` is the reason why it isn't. The check syntax is described in docs/servers/any-server.md.
+
+``/empty`` returns 204, and ``/state`` returns ``STATE``: status "green", term 1, ``ok`` true and
+the list ``[{"a/b": 2}]``. ``node.otherwise`` is the response for unknown paths (404 by default).
+``node.asked`` lists the requests as ``(method, path, body, Authorization header)``.
 """
 
 from __future__ import annotations
@@ -125,6 +129,7 @@ def test_credentials_are_sent_in_the_authorization_header(node, known, header):
 
 @pytest.mark.parametrize(("path", "sent"), [("/ready", 1), ("/secret", 2)])
 def test_previous_credentials_are_tried_only_after_a_401(node, path, sent):
+    # User "a" has password "b", and previously had "c". In base64, these are YTpi and YTpj.
     known = NodeCredentials("", "", "", "a", "b", previous=NodeCredentials("", "", "", "a", "c"))
     make_client(node, lambda: known, ready=path).observe([node.address])
     assert [one[3] for one in node.asked] == ["Basic YTpi", "Basic YTpj"][:sent]
@@ -147,6 +152,7 @@ def test_failed_done_request_error_includes_the_key_and_the_request(node, path, 
 
 
 def test_failed_spare_check_quotes_the_servers_reason(node):
+    """``/critical`` returns 503 with a queue named "jobs"."""
     nodes = make_client(node, ready="/ready", spare="/critical unless queues[].name")
     assert '["jobs"]' in nodes.observe([node.address]).reports[node.address].needed
 
@@ -189,7 +195,7 @@ def test_token_header_replaces_the_authorization_header(node):
         node, lambda: NodeCredentials(token="t"), ready="/ready", token_header="X-Key"
     )
     nodes.observe([node.address])
-    assert (node.key, node.asked[0][3]) == ("t", None)
+    assert (node.key, node.asked[0][3]) == ("t", None)  # the X-Key and Authorization headers
 
 
 @pytest.mark.parametrize(("ours", "sent"), [("true", ["/empty?id=leader"]), ("false", [])])
@@ -272,6 +278,7 @@ def run_raft_check(node, tmp_path, capsys, table, *arguments):
 def test_raft_check_prints_each_result_and_explains_configuration_errors(
     node, tmp_path, capsys, table, code, said
 ):
+    """Exit code 4 means a failed check, and 1 an invalid configuration."""
     ended, printed = run_raft_check(node, tmp_path, capsys, table)
     assert ended == code, printed
     assert said in printed, printed
@@ -307,7 +314,7 @@ def test_raft_check_warns_that_container_checks_were_not_tested(node, tmp_path, 
         ({}, {"replay_lag": 0}, ""),
         ({}, {"replay_lag": "unknown"}, "pg2"),
         ({"pause": True}, {}, "paused"),
-        ({}, {"replay_lag": 3_000_000}, "pg2"),
+        ({}, {"replay_lag": 3_000_000}, "pg2"),  # over the preset's 1 MiB limit
         ({}, {"state": "starting"}, "pg2"),
         ({}, {"state": "running", "tags": {"nofailover": True}}, ""),
     ],

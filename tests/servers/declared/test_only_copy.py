@@ -87,6 +87,6 @@ def test_raft_check_fails_although_every_node_passes_the_broken_check(file, monk
 
     monkeypatch.setattr(DeclaredNodes, "_send_http", respond)
     command = ["raft", "check", "--dialect", "declared", "--api", str(file), "127.0.0.1:9200"]
-    assert main(command) == 4
+    assert main(command) == 4  # a check failed
     paste_suggested_checks(capsys.readouterr().out, file)
     assert main(command) == 0

@@ -210,6 +210,7 @@ def test_unexpected_response_to_drain_if_or_done_if_is_an_error(check):
 
 @parametrize_checks(check for check in CHECKS if check.is_sidecar)
 def test_a_sidecar_fails_on_unexpected_output(check, folder):
+    """A response is ``(exit code, output)``. ``needed`` lists the commands that must succeed."""
     healthy = load_responses(check.preset, "healthy")
     needed = [each for each in healthy if not check.passes(healthy | {each: (1, "")}, folder)]
     assert needed

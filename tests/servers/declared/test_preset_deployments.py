@@ -22,7 +22,7 @@ pytestmark = pytest.mark.extended
 
 
 def typesense(state):
-    role = 1 if state["leads"] or state["members"] == 1 else 4
+    role = 1 if state["leads"] or state["members"] == 1 else 4  # 1: leader, 4: follower
     return {"/health": {"ok": state["ready"]}, "/debug": {"state": role}}
 
 
@@ -73,6 +73,7 @@ class Deployment(RollingWorld):
             presets.render_example_file(api.__name__, "db")
         )
         self.api, self._table = api, load(file).raft.options
+        # With `lone`, a node that hasn't joined reports ready, but counts only itself.
         super().__init__(read(faults, KINDS), engine=f"rolling:{shape},declared,outside,lone")
         pinned = (f"{image}@sha256:{str(number) * 64}" for number, image in enumerate(images))
         self.aws.source.revisions[OLD], self._new_image = pinned
@@ -112,7 +113,7 @@ class Deployment(RollingWorld):
 def test_a_node_that_reports_ready_without_joining_is_rolled_back(tmp_path, api, shape, reason):
     assert Deployment(tmp_path, api, shape).outcome() == ("Deployed", 0)
     bad = Deployment(tmp_path, api, shape, "bad:joins@0")
-    assert bad.outcome() == ("RolledBack", 2)
+    assert bad.outcome() == ("RolledBack", 2)  # only one of the three tasks was replaced
     assert reason in bad.notifications
 
 
@@ -142,6 +143,7 @@ def test_old_zeebe_brokers_with_dead_partitions_do_not_block_the_upgrade(tmp_pat
     ],
 )
 def test_an_alarm_rolls_back_unless_the_data_was_migrated(tmp_path, api, shape, images, converted):
+    """``converted`` is the storage that the new version migrates, or empty if it migrates none."""
     upgrade = Deployment(tmp_path, api, shape, "bad:alarm@0", images)
     ending, _ = upgrade.outcome()
     assert (ending == "RolledBack") == (not converted)

@@ -50,6 +50,7 @@ def run_doctor(account, file):
 def test_init_and_doctor_report_each_presets_limits_and_experimental_status(name, file, capsys):
     main(["init", "--server", name, "--config", str(file.with_name("new.toml"))])
     from_scratch = capsys.readouterr().err
+    # Use the first image name by which `init` recognizes the preset.
     account = make_account_with_image(f"{presets.read_signs(name)[0][0]}:1", 1)
     outputs = [*run_init_and_doctor(account, file)]
     if name != "kafka":  # `init --server kafka` chooses the built-in adapter
@@ -160,6 +161,7 @@ def test_server_setting_that_conflicts_with_the_preset_gets_a_warning_until_fixe
 
 
 def test_following_the_advice_for_keycloak_clears_the_warnings(file):
+    """The advice is to prefix the checks' paths with ``/auth``, and to enable ``raft.tls``."""
     account = make_account("keycloak:26.1", 9000, **PATH, **TLS, KC_METRICS_ENABLED="true")
     account.init(file, ALL_SERVICES)
     text = re.sub(r'= "/(health|metrics)', r'= "/auth/\1', file.read_text())
@@ -221,9 +223,9 @@ def test_kafka_spare_check_requires_replicated_partitions_and_caught_up_voters(f
 
     passes = make_spare_check_runner("kafka:4.1", file)
     assert passes(tools())
-    assert not passes(tools(caught_up=80_000))
-    assert not passes(tools(caught_up=-1))
-    assert not passes(tools(topics="echo Topic: orders"))
+    assert not passes(tools(caught_up=80_000))  # 20 seconds behind the leader
+    assert not passes(tools(caught_up=-1))  # never caught up
+    assert not passes(tools(topics="echo Topic: orders"))  # an under-replicated partition
     assert not passes(tools() | {"kafka-metadata-quorum.sh": "exit 1"})
     secured = tools(topics="test $3 = --command-config && grep -qx security.protocol=SSL $4")
     assert passes(secured, CHECK_PROPERTIES="client.id=guard\nsecurity.protocol=SSL")

@@ -1,4 +1,8 @@
-"""Tests how ``init`` chooses a preset, and how ``doctor`` and the stack use its declared checks."""
+"""Tests how ``init`` chooses a preset, and how ``doctor`` and the stack use its declared checks.
+
+``account.init`` returns the exit code and output. ``account.doctor`` returns the checks by name,
+each with its finding in ``seen``.
+"""
 
 from __future__ import annotations
 
@@ -38,6 +42,7 @@ def test_preset_loads_and_is_labelled_as_untested_if_no_real_server_test_covers_
     assert main(["init", "--server", name, "--name", "db", "--config", str(file)]) == 0
     settings = Settings.unprovisioned(load(file))
     assert Settings.read(settings.environment()) == settings
+    # NAMES and SERVERS list the real servers that the rehearsal tests run.
     untested = name not in (*NAMES, *SERVERS, "hazelcast", "keycloak", "redis", "other")
     assert (presets.UNTESTED in file.read_text()) == untested
     assert ("not been tested against" in capsys.readouterr().err) == untested
@@ -49,7 +54,7 @@ def test_the_image_selects_the_preset(file):
     account = make_account_with_image("docker.io/opensearchproject/opensearch:3.5.0", 9200)
     code, said = account.init(file, ALL_SERVICES)
     assert code == 0
-    assert "to do" not in said
+    assert "to do" not in said  # `init` prints "to do:" for each remaining manual step
     assert (load(file).raft.options.server, load(file).service.port) == ("opensearch", 9200)
     assert find_failed_checks(account.doctor(file)) == {}
 
@@ -79,6 +84,8 @@ def make_environment(name):
 def test_init_detects_the_server_from_its_container_and_doctor_fails_on_a_guess(
     file, signs, server, guessed
 ):
+    """``signs`` are the container's settings. An empty ``server`` means that no preset was
+    chosen."""
     account = make_single_service_account(**signs)
     assert account.init(file, "main/db")[0] == 0
     raft = load(file).raft
@@ -205,6 +212,7 @@ def test_doctor_requires_the_ready_container_but_no_vpc_access_for_container_che
     for one in account.definitions.values():
         one["containerDefinitions"].append(probe | {"healthCheck": {"command": ["CMD", "check"]}})
     checks = account.doctor(file)
+    # The Lambda egress check is named "way out of functions".
     assert (find_failed_checks(checks), [name for name in checks if "of functions" in name]) == (
         {},
         [],

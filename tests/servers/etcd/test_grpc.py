@@ -1,5 +1,9 @@
 """Tests etcd setups that need gRPC. ``test_contract.py`` checks that gRPC can do everything that
-the JSON gateway can."""
+the JSON gateway can.
+
+A view's ``unsupported`` lists problems that an operator must fix, and ``unknown`` explains why the
+member list isn't confirmed.
+"""
 
 from __future__ import annotations
 
@@ -71,6 +75,7 @@ def test_common_name_authentication_needs_grpc_and_works_without_a_quorum(
 def test_certificate_of_a_read_only_user_is_reported_as_lacking_the_root_role(
     tmp_path: Path,
 ) -> None:
+    # In etcd, the range from \0 to \0 covers every key.
     every_key = {"permType": "READ", "key": "AA==", "range_end": "AA=="}
     with start_single_etcd(tmp_path / "etcd", secured=True) as bench:
         bench.wait_ready()

@@ -33,6 +33,7 @@ def test_grpc_probe_passes_valid_calls_to_etcd_and_fails_invalid_calls(tmp_path)
         refused = probe.get(f"{url}/etcdserverpb.KV/Range")
         assert refused.ok is False
         assert "key is not provided" in refused.text
+        # The load balancer's method, which etcd lacks.
         unknown = probe.get(url + GRPC_HEALTH_METHOD)
         assert unknown.ok is False
         assert "UNIMPLEMENTED" in unknown.text

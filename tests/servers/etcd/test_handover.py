@@ -41,7 +41,7 @@ def test_handover_changes_one_voter_at_a_time_and_loses_no_acknowledged_write(
         f"{took:.1f} s, {len(writer.acknowledged)} writes, longest {writer.longest * 1000:.0f} ms"
     )
     assert {node.address for node in seen.voters} == set(handover.green)
-    steps = list(itertools.pairwise(handover.voters))
+    steps = list(itertools.pairwise(handover.voters))  # successive sets of voters
     assert all(len(before ^ after) <= 1 for before, after in steps), "one voter at a time"
     lost = [
         key

@@ -64,7 +64,7 @@ def test_handover_replaces_a_green_learner_that_forms_its_own_cluster(etcd: Etcd
     assert (planned.decision, planned.goal) == (IterationDecision.DONE, Colour.GREEN)
     assert service.voters() == set(others)
     assert (StepKind.REMOVE, founder) in service.steps, "it had a place"
-    own = etcd.control.observe([founder]).members
+    own = etcd.control.observe([founder]).members  # it still lists only itself
     assert [member.address for member in own] == [founder], "nothing was ever asked of it"
 
 
@@ -84,6 +84,7 @@ def test_quorum_survives_a_rollback_after_a_locked_voter_dies_unnoticed(etcd: Et
     service.handover.act(planned, look, "d-1")
     etcd.crash(lost)
     del service.colours[lost]
+    # All tasks, minus those that have a lock.
     for unlocked in service.colours.keys() - service.until.keys():
         etcd.crash(unlocked)
     until(etcd, "a write", lambda: etcd.write("key", "value", kept))

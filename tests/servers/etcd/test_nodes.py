@@ -1,5 +1,10 @@
 """Tests the etcd adapter with unresponsive nodes, servers that aren't etcd, error responses and
-reused addresses."""
+reused addresses.
+
+``block.task(n)`` is a free loopback address, and "77" is an ID that no member has. A view's
+``unsupported`` lists problems that an operator must fix, and ``unknown`` explains why the member
+list isn't confirmed.
+"""
 
 from __future__ import annotations
 

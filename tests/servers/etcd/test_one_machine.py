@@ -96,7 +96,7 @@ def test_raft_check_distinguishes_nodes_on_the_same_host_by_port(laptop, capsys,
     code, output = check("--change", named=2)
     assert code == 4, output
     assert "members that you didn't pass" in output, output
-    assert "transferred to" not in output, output
+    assert "transferred to" not in output, output  # no leadership transfer was made
 
     spare = ("--change", "--patience", "45", "--spare", laptop.urls[3], "--peer-port")
     code, output = check(*spare, str(laptop.peers[1]))
@@ -107,6 +107,7 @@ def test_raft_check_distinguishes_nodes_on_the_same_host_by_port(laptop, capsys,
 
     def start_and_promote(raft, raft_id, via):
         """A stock etcd exits if it starts before its admission."""
+        # NOBODY is the nonexistent member ID that `raft check` probes with.
         if raft_id != NOBODY and len(laptop._processes) == 3:
             laptop.start(3)
         promote(raft, raft_id, via)

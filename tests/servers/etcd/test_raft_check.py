@@ -37,6 +37,7 @@ def test_raft_check_authenticates_with_a_secret_file_and_explains_failures(
         bench.wait_ready()
         monkeypatch.setattr(EtcdRaft.__init__, "__defaults__", (None, 30.0))
         assert bench.authority is not None
+        # A username and password, and a certificate with the common name "root".
         user, named = bench.authority.credentials(**ROOT_USER), bench.authority.credentials("root")
         assert "OK member list: confirmed" in run_check(user)
         assert "OK member list: confirmed" in run_check(named, "--grpc")

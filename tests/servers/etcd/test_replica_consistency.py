@@ -80,6 +80,7 @@ def test_healthy_replicas_agree_during_writes_deletions_and_compactions(etcd):
 
 
 def test_a_new_member_agrees_with_a_cluster_that_is_compacted_to_its_head(etcd):
+    """``readings[0]`` holds each member's key count, and ``readings[1]`` its hash."""
     write_keys(etcd, "key", 30)
     compact_history(etcd)
     new = etcd.spare(0)
@@ -102,17 +103,18 @@ def test_member_that_lost_writes_is_detected_with_and_without_load(etcd, capsys)
     etcd.lose_writes(odd, lambda: [etcd.write(f"lost{number}", "x", sound) for number in range(5)])
     found = etcd.control.compare(etcd.voters)
     assert (found.odd, found.spare) == ((odd,), (odd,))
-    assert f"only revision 6 on {odd}" in found.sentence
+    assert f"only revision 6 on {odd}" in found.sentence  # etcd's initial 1, plus five writes
     with write_in_background(lambda number: etcd.write("one", str(number), sound)):
         assert [raft.compare(etcd.voters).odd for raft in (etcd.control, GRPC_RAFT)] == [(odd,)] * 2
     code = main(["raft", "check", "--dialect", "etcd", *(f"{at}:{CLIENT}" for at in etcd.voters)])
     page = " ".join(capsys.readouterr().out.split())
-    assert code == 4
+    assert code == 4  # a check failed
     assert f"FAIL copies: The data on {odd} differs" in page
     assert "`quorumshift replace`" in page
 
 
 def test_agreement_is_unknown_when_a_member_does_not_respond(etcd, monkeypatch):
+    # Too large to hash, so only keys are counted.
     monkeypatch.setattr(copies, "MAX_HASHED_BYTES", 0)
     assert GRPC_RAFT.compare(etcd.voters).what == "the number of keys at revision 1"
     gone = list_followers(etcd)[0]

@@ -36,7 +36,7 @@ def test_error_message_decides_whether_a_rejection_is_transient_or_permanent(
     with pytest.raises(error, match=advice):
         is_change_confirmed(
             "change",
-            (ALREADY_A_VOTER,),
+            (ALREADY_A_VOTER,),  # the errors that mean "already done"
             "a",
             JsonResponse(status, {"message": f"etcdserver: {text}"}),
         )

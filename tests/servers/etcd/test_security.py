@@ -178,6 +178,7 @@ def test_adapter_loads_certificates_and_password_from_the_secret_and_caches_them
 def test_unreadable_secret_is_reported_and_only_a_missing_secret_is_permanent(
     code: str, status: int, unknown: str, limits: int
 ) -> None:
+    """``limits`` is the expected number of ``unsupported`` problems."""
     api = Api("secretsmanager", get_secret_value=make_client_error(code, status=status))
     settings = replace(SETTINGS, raft_secret="etcd")
     raft = Wiring(settings, lambda _: Client(lambda: api)).raft
@@ -212,7 +213,7 @@ def test_credentials_are_cached_for_five_minutes_and_kept_while_aws_is_unavailab
     client.refresh()
     assert client.has_user, "nothing newer is known"
     read.append(known)
-    now[0] += 61
+    now[0] += 61  # a failed read is retried after 60 seconds
     client.refresh()
     assert not client.has_user
 

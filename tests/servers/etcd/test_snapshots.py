@@ -85,7 +85,7 @@ def test_a_snapshot_arrives_whole_and_in_several_parts(etcd: EtcdBench, s3: Any)
     assert len(data) == size > 2 * PART_BYTES
     assert int(found["ETag"].strip('"').rpartition("-")[2]) >= 3, "parts"
     assert hashlib.sha256(data[:-32]).digest() == data[-32:], "as etcdutl checks it"
-    assert b"key-17" in data
+    assert b"key-17" in data  # the last key that the fixture wrote
 
 
 def test_etcdutl_restores_a_saved_snapshot_and_rejects_a_corrupted_copy(

@@ -127,6 +127,7 @@ def test_user_with_access_to_every_key_still_needs_the_root_role(
 
     with start_single_etcd(tmp_path / "etcd", bcrypt_cost="4") as bench:
         bench.wait_ready()
+        # In etcd, the range from \0 to \0 covers every key.
         every_key = {"permType": "READWRITE", "key": "AA==", "range_end": "AA=="}
         assert post_to_etcd(bench, "auth/role/add", name="app").ok
         assert post_to_etcd(bench, "auth/role/grant", name="app", perm=every_key).ok

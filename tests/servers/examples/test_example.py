@@ -1,4 +1,8 @@
-"""Tests that each example server meets the requirements in ``docs/servers/your-own-raft.md``."""
+"""Tests that each example server meets the requirements in ``docs/servers/your-own-raft.md``.
+
+``bench.control`` is the adapter, and ``bench.spare(n)`` is an address outside the cluster. Spares 0
+to 2 are running, but haven't joined.
+"""
 
 from __future__ import annotations
 
@@ -40,7 +44,7 @@ def test_node_that_joins_from_a_snapshot_has_the_data_and_reports_the_same_clust
     bench: ExampleBench,
 ) -> None:
     control, via, new = bench.control, bench.voters, bench.spare(0)
-    bench.compact_log()
+    bench.compact_log()  # writes key-0 = "1", and more keys until a snapshot is needed
     retry_while_transient(bench, lambda: control.admit(new, via))
     learner = get_ids_by_address(control.observe(via))[new]
     retry_while_transient(bench, lambda: control.promote(learner, via))
@@ -60,7 +64,7 @@ def test_statuses_and_response_bodies_match_the_openapi_contract(bench: ExampleB
         (bench.spare(0), "GET", STATUS, None, 503),
         (list_followers(bench)[0], "DELETE", f"{MEMBERS}/{UNKNOWN_MEMBER_ID}", None, 421),
         (at, "DELETE", f"{MEMBERS}/{leader_id}", None, 409),
-        (at, "POST", MEMBERS, {"address": bench.spare(5)}, 503),
+        (at, "POST", MEMBERS, {"address": bench.spare(5)}, 503),  # nothing runs there
         (at, "POST", LEADER, {"id": leader_id}, 204),
     ):
         with contextlib.closing(http.client.HTTPConnection(address, PORT)) as connection:
@@ -90,7 +94,7 @@ def test_slow_leadership_transfer_returns_503_while_still_in_progress(bench: Exa
     timeout, which is longer."""
     at, (silent, _) = bench.leader(), list_followers(bench)
     bench.freeze(silent)
-    said = bench.ask(at, "POST", LEADER, id=f"{silent}-0")
+    said = bench.ask(at, "POST", LEADER, id=f"{silent}-0")  # a member ID is <address>-<node>
     assert (said.status, said.message) == (503, "the change goes on")
 
 
@@ -124,7 +128,7 @@ def test_new_node_at_a_dead_voters_address_does_not_count_toward_the_quorum(
         return bench.ask(at, "GET", STATUS).body["leader"] is None
 
     until(bench, "the loss of the leader", gave_up)
-    assert bench.ask(lost, "GET", STATUS).status == 503
+    assert bench.ask(lost, "GET", STATUS).status == 503  # it hasn't joined a cluster
 
 
 def test_new_node_at_a_dead_voters_address_can_join_only_after_that_voter_is_removed(

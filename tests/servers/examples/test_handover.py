@@ -67,7 +67,7 @@ def test_handover_loses_no_acknowledged_write_even_if_the_leader_dies(
         until(bench, "more writes", lambda: len(writer.acknowledged) >= written + 20)
 
     print(f"{len(writer.acknowledged)} writes, longest {writer.longest * 1000:.0f} ms")
-    assert handover.before is None
+    assert handover.before is None  # the planned kill, if any, happened
     assert [node.colour for node in seen.voters] == [Colour.GREEN] * SIZE
     steps = list(itertools.pairwise(handover.voters))
     assert all(len(one ^ other) <= 1 for one, other in steps), "one voter at a time"

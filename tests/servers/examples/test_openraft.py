@@ -35,6 +35,7 @@ def add_voter(bench, address):
 
 
 def test_the_example_passes_clippy_and_rustfmt():
+    """``run_cargo`` raises if the command fails."""
     run_cargo("clippy", "--locked", "--", "--deny", "warnings")
     run_cargo("fmt", "--check")
 
@@ -46,7 +47,7 @@ def test_changing_one_voter_needs_no_joint_configuration(bench):
     before = bench.ask(leader, "GET", STATUS).body["lastIndex"]
     retry_while_transient(bench, lambda: bench.control.promote(node, bench.voters))
     retry_while_transient(bench, lambda: bench.control.remove(node, bench.voters))
-    assert bench.ask(leader, "GET", STATUS).body["lastIndex"] == before + 2
+    assert bench.ask(leader, "GET", STATUS).body["lastIndex"] == before + 2  # one entry per change
 
 
 @on_openraft
@@ -75,6 +76,7 @@ def test_a_change_is_not_reported_as_done_until_a_quorum_has_it(bench):
     for follower in followers:
         bench.freeze(follower)
     assert bench.ask(leader, "POST", MEMBERS, address=new).status == 503
+    # 421: not the leader.
     assert bench.ask(leader, "POST", MEMBERS, address=new).status in (421, 503)
     assert not bench.ask(leader, "GET", STATUS).body["membersCommitted"]
     for follower in followers:
@@ -90,7 +92,7 @@ def test_a_learner_that_is_down_or_behind_is_not_promoted(bench):
     path = f"{MEMBERS}/{add_learner(bench, learner)}/promote"
     bench.crash(learner)
     assert bench.ask(leader, "POST", path).status == 503
-    for number in range(101):
+    for number in range(101):  # the example allows a lag of 100 entries
         assert bench.write("key", str(number), leader)
     assert "hasn't caught up" in bench.ask(leader, "POST", path).message
 
@@ -108,7 +110,7 @@ def test_a_removed_voter_rejoins_from_a_snapshot(bench, tmp_path):
     address = bench.spare(0)
     node = add_voter(bench, address)
     retry_while_transient(bench, lambda: bench.control.remove(node, bench.voters))
-    bench.compact_log()
+    bench.compact_log()  # writes key-0 = "1", and more keys until a snapshot is needed
     add_voter(bench, address)
     retry_while_transient(bench, lambda: bench.control.transfer(node, bench.voters))
     assert bench.read("key-0", address) == "1"

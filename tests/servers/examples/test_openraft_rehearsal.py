@@ -53,6 +53,8 @@ def read_values(keys, balancer):
     ],
 )
 def test_no_acknowledged_write_is_lost(options, outcome, version, leader_changes, tmp_path):
+    """Version "1" is blue and "2" is green. The faults trigger an alarm after the handover, or kill
+    the blue leader at the second promotion."""
     config, log, output = (tmp_path / name for name in ("app.toml", "rehearsal.log", "result.json"))
     config.write_text(relax_alarms((OPENRAFT / "quorumshift.toml").read_text()))
     command = [sys.executable, "-m", "quorumshift.cli.main", "rehearse", *options.split()]

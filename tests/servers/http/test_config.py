@@ -57,6 +57,7 @@ def test_missing_key_is_reported_as_an_error_or_a_handover_risk(key: str) -> Non
 
 
 def test_handover_needs_every_field_except_cluster_in_the_status_response() -> None:
+    """``/admin/state`` is the example's ``status`` path."""
     assert build_api(cluster="/other#/x", term="/admin/state#/x").list_handover_risks() == ()
     for key in ("id", "term", "leader", "last_index", "applied_index", "members", "committed"):
         (gap,) = build_api(**{key: "/other#/x"}).list_handover_risks()
@@ -98,6 +99,7 @@ def test_member_id_is_escaped_in_the_request_path_and_body() -> None:
         "remove", odd, "h"
     )
     assert made == ("PUT", "/a/%2F%22%26%7Baddress%7D", {"id": odd, "at": "h:1"})
+    # The example has remove = "DELETE /admin/peer?node={id}".
     assert build_api().request("remove", "7", "h") == ("DELETE", "/admin/peer?node=7", {})
 
 

@@ -103,6 +103,7 @@ def count_verified_confirmations(seed: int) -> int:
 
 
 def test_confirmed_member_list_is_the_committed_list_in_random_histories() -> None:
+    # The helper checks each list. The minimum ensures that there were enough lists to check.
     assert sum(map(count_verified_confirmations, range(RUNS))) > RUNS / 2
 
 

@@ -1,5 +1,10 @@
 """Tests the adapter for custom admin APIs (``[raft.http]``) with incomplete or unusual
-responses."""
+responses.
+
+In the Consul, Vault and rqlite responses, node 0 leads, nodes 0 to 2 vote, and node 3 doesn't. The
+complete example removes a member with ``DELETE /admin/peer?node={id}``, and declares status 400 a
+permanent rejection.
+"""
 
 from __future__ import annotations
 
@@ -206,7 +211,7 @@ def test_no_change_is_sent_when_the_mapping_lacks_the_term(nodes: FakeNodes) -> 
 def test_null_empty_or_zero_leader_means_no_leader(
     nodes: FakeNodes, state: dict[str, Any], nobody: Any
 ) -> None:
-    state["node"] = state["config"]["peers"][0]["node"] = 2
+    state["node"] = state["config"]["peers"][0]["node"] = 2  # so that 0 isn't a member's ID
     state["raft"]["leader"] = nobody
     assert build_adapter().observe(nodes.at).reports[nodes.at[0]].leader is None
 

@@ -1,5 +1,9 @@
 """Tests the HTTP adapter with nodes outside the cluster, invalid responses, rejected tokens and
-unusual roles."""
+unusual roles.
+
+A view's ``unsupported`` lists problems that an operator must fix, and ``unknown`` explains why the
+member list isn't confirmed.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""Tests the Kafka adapter's rules in simulated deployments of a modelled cluster."""
+"""Tests the Kafka adapter's rules in simulated deployments of a modelled cluster.
+
+``Partition`` takes a topic, a number, the replicas, the in-sync replicas and
+``min.insync.replicas``. Notifications about a stuck node can recommend ``quorumshift unlock`` or
+``quorumshift replace``, but must not if that would lose data.
+"""
 
 from dataclasses import replace
 
@@ -154,7 +159,7 @@ def test_unlock_is_recommended_and_works_if_a_spare_check_blocks_the_rollback(tm
         cli.somebody_deploys()
         cli.until_ended()
         (bad,) = list_bad_nodes()
-        assert f"quorumshift unlock {bad}" in world.aws.messages[-1][2]
+        assert f"quorumshift unlock {bad}" in world.aws.messages[-1][2]  # the last notification
         assert cli.json(0, "status")["nextCommand"] == f"quorumshift unlock {bad}"
         world.hub.looks = lambda: None  # the invariant checks don't expect an unlocked node
         cli.run(0, f"unlock {bad} --yes")
@@ -169,7 +174,7 @@ def test_replace_is_recommended_for_a_stuck_broker_only_if_its_data_survives(
 ):
     world = KafkaSimulation(old_broker_2_is_out_of_sync, partitions=ONLY_ON_2, log_dir=log_dir)
     with world._wired():
-        world.hub.after(600, world._keep)
+        world.hub.after(600, world._keep)  # start the periodic reconciler
         world.hub.run(lambda: False, 2400)
         world.hub.close()
     assert "out of sync" in world.notifications
@@ -236,7 +241,7 @@ def test_data_directory_change_waits_at_the_broker_with_a_partitions_only_copy()
 def test_replacement_that_stores_data_outside_the_volume_is_rolled_back():
     world = KafkaSimulation(lambda *_: True, new_log_dir="/ephemeral")
     assert world.play() == "RolledBack"
-    assert world.untouched == [1, 3]
+    assert world.untouched == [1, 3]  # broker 2 was the canary
     assert "stores its data in /ephemeral" in world.notifications
 
 

@@ -17,6 +17,8 @@ from quorumshift.servers.kafka import KIND
     ],
 )
 def test_the_ports_come_from_listeners_that_all_nodes_have(listeners, port, peer_port):
+    """``listeners`` has one entry per node. The defaults, 9092 and 9093, are preferred. Otherwise a
+    client listener comes before the inter-broker one. Loopback listeners are ignored."""
     names = {
         "KAFKA_CONTROLLER_LISTENER_NAMES": "RAFT",
         "KAFKA_INTER_BROKER_LISTENER_NAME": "INTERNAL",

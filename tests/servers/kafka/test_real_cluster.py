@@ -1,6 +1,9 @@
 """Tests the Kafka adapter against real brokers and controllers, with TLS, SASL and ACLs.
 
 Node 1 is only a controller, nodes 2 and 3 have both roles, and node 4 is only a broker.
+
+``cluster.without(n)`` stops node n temporarily, and ``record`` captures responses for
+``test_recorded.py``. A *releasable* node is healthy and may stop.
 """
 
 import json

@@ -28,6 +28,7 @@ def make_adapter():
 
 
 def observe_recording(responses, volumes=("/proc/self/cwd",), new=()):
+    """The default volume holds the recorded ``log.dirs``. ``new`` lists the replacement tasks."""
     tasks = [
         Task(address, address, Colour.BLUE, True, 1.0, volumes=volumes, unproven=address in new)
         for address in ADDRESSES
@@ -100,6 +101,7 @@ def test_no_node_is_ready_without_a_quorum():
     "user", ["no_cluster", "no_cluster_configs", "no_topics", "no_topic_configs"]
 )
 def test_a_missing_permission_makes_the_cluster_unknown(user):
+    """Each recording was made as a user who lacks one Describe or DescribeConfigs permission."""
     view = observe_recording(load_recording(user))
     assert view.membership is MemberListSource.UNKNOWN
     assert "lacks the Describe" in view.unknown[0]
@@ -202,6 +204,8 @@ def test_raft_check_reports_each_node(recording, code, text, capsys):
     ],
 )
 def test_a_replacement_must_accept_connections_at_its_advertised_address(closed, new, fails):
+    """``closed`` lists the brokers that advertise a port on which nothing listens."""
+
     def advertise(response):
         for broker in response.brokers:
             broker.host = f"127.0.0.{broker.node_id}"

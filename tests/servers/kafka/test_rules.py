@@ -2,6 +2,10 @@
 
 Node N has the address "N". A node *stays* if it must not be stopped. An ``unproven`` task is a new
 replacement.
+
+Node 9 has no task. A ``disputed`` replica is one that only one of two brokers lists as in sync. A
+voter is caught up below 2,000 ms of lag, and unhealthy from 9,000 ms (Kafka's default fetch and
+session timeouts).
 """
 
 import math

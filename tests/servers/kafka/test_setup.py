@@ -60,8 +60,9 @@ def list_failures(account, file):
 def test_init_chooses_the_built_in_adapter_for_any_number_of_services(file):
     account, output = init_from_services(file)
     assert load(file).raft.dialect == "kafka"
+    # The bake outlasts Kafka's five-minute interval between leader elections.
     assert load(file).deployment.node_bake_seconds == 420
-    assert "to do" not in output
+    assert "to do" not in output  # `init` prints "to do:" for each remaining manual step
     assert list_failures(account, file) == []
 
 
@@ -92,7 +93,7 @@ def test_init_keeps_the_preset_for_brokers_that_use_zookeeper(file):
 
 def test_init_server_kafka_uses_the_built_in_adapter_and_its_options_reach_lambda(file, capsys):
     assert main(["init", "--server", "kafka", "--name", "log", "--config", str(file)]) == 0
-    assert "preset" not in capsys.readouterr().err
+    assert "preset" not in capsys.readouterr().err  # `init` would list a preset's limits
     assert load(file).deployment.node_bake_seconds == 420
     settings = Settings.unprovisioned(load(file, {"raft.kafka.sasl_mechanism": "PLAIN"}))
     assert Settings.read(settings.environment()).raft_options.sasl_mechanism == "PLAIN"
@@ -133,7 +134,7 @@ def test_kafka_python_is_packaged_only_for_kafka(file, tmp_path):
     unused = libraries.find_unused(load(file, three | {"raft.dialect": "zookeeper"}))
     listed = libraries._write_requirements(tmp_path / "list", unused).read_text()
     assert "kafka" not in listed
-    assert "kazoo==" in listed
+    assert "kazoo==" in listed  # ZooKeeper's client library
 
 
 def test_plan_lists_unreplicated_topics_and_puts_the_active_controller_last():
@@ -145,7 +146,7 @@ def test_plan_lists_unreplicated_topics_and_puts_the_active_controller_last():
     cluster = Cluster(
         {f"10.0.0.{n}": Server(n, True, ("/data",)) for n in zones},
         {},
-        Quorum(1, 1, frozenset(zones), dict.fromkeys(zones, 0)),
+        Quorum(1, 1, frozenset(zones), dict.fromkeys(zones, 0)),  # node 1 is the leader
         Metadata(frozenset(zones), [Partition("scratch", 0, (2,), (2,), 1, leader=2)]),
     )
     seen = build_cluster_observation(at=0, tasks=tasks, desired=4, view=build_view(cluster, tasks))

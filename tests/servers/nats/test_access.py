@@ -1,6 +1,9 @@
 """Tests connecting to NATS with TLS and credentials, and the errors when that fails.
 
 ``release`` is the Debian release whose nats-server is used.
+
+User ``guard`` has the documented permissions, ``reader`` can't remove servers, and ``app`` isn't in
+the system account. The 250 passed to ``NatsRaft`` is how many log entries a replica may lag.
 """
 
 import json
@@ -75,7 +78,7 @@ def test_raft_check_transfers_leadership_and_reports_the_single_replica_stream(
     start, tmp_path, capsys
 ):
     bench = start(secured=True)
-    bench.create_streams()
+    bench.create_streams()  # stream "one" has a single replica
     (file := tmp_path / "secret.json").write_text(json.dumps(asdict(bench.credentials("guard"))))
     urls = [f"https://{at}:{PORT}" for at in bench.voters]
     command = ["raft", "check", *urls, "--dialect", "nats", "--secret-file", str(file), "--change"]
@@ -83,7 +86,7 @@ def test_raft_check_transfers_leadership_and_reports_the_single_replica_stream(
     assert code == 0, page
     assert "OK leadership" in page
     assert "stream APP/one" in page
-    assert main([*command, "--spare", bench.spare(0)]) == 2
+    assert main([*command, "--spare", bench.spare(0)]) == 2  # a usage error
 
 
 @pytest.mark.parametrize(
@@ -116,5 +119,6 @@ def test_status_request_has_a_separate_timeout_from_the_login():
 
     block = take_block()
     with block.lock, fake_servers.run_fake_server(block.task(0), talk):
+        # The login may take 20 seconds, and the status request 0.1.
         (found,) = NatsClient(fake_servers.PORT, Access(), 20, 0.1).servers([block.task(0)], {})
     assert found.why.endswith("request timed out after 0.1 s")

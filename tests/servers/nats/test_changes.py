@@ -4,6 +4,10 @@ The ``bench`` fixture has the streams ``one`` and ``three``, named for their rep
 ``bench.holder()`` is the server that has ``one``. A Debian release name selects the NATS version.
 
 The contract suite's other cases need learners, or terms, which version 2.9 does not report.
+
+``bench.control`` is the adapter, and ``bench.spare(n)`` is an address outside the cluster.
+``bench.depose`` moves leadership off a server, and ``bench.wait_whole(n)`` waits for n healthy
+servers.
 """
 
 import contextlib
@@ -133,7 +137,7 @@ def test_uncommitted_member_list_is_not_confirmed(start, release):
 @pytest.mark.slow
 def test_new_server_is_unhealthy_if_its_version_skips_a_required_upgrade(start):
     """Streams can't move from the old servers to that version."""
-    bench = start("trixie")
+    bench = start("trixie")  # NATS 2.10; "sid" is 2.15
     bench.wait_whole()
     bench.boot(new := bench.spare(0), find_nats_binary("sid"))
     until(bench, "its report", lambda: new in bench.view().reports)

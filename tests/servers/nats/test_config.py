@@ -39,7 +39,7 @@ def test_starter_and_manual_list_the_same_permissions_that_the_tests_use():
     ],
 )
 def test_settings_that_nats_cannot_support_are_rejected(file, changed, says):
-    assert load(file).raft.port == 4222
+    assert load(file).raft.port == 4222  # the unchanged starter loads
     with pytest.raises(InvalidConfiguration, match=says):
         load(file, changed)
 

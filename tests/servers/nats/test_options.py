@@ -1,4 +1,8 @@
-"""Tests that restrictive NATS server options either work or are mentioned in the error."""
+"""Tests that restrictive NATS server options either work or are mentioned in the error.
+
+``options`` maps a server's number to its extra settings. The adapter, ``bench.control``, logs in as
+``guard``. The 250 passed to ``NatsRaft`` is how many log entries a replica may lag.
+"""
 
 import base64
 import binascii
@@ -56,7 +60,7 @@ def wait_for_error(bench, raft, words):
         (make_callout_options("app", timeout=0.2), "auth_users"),
         (make_callout_options("app"), "auth_users"),  # its timeout is as long as ours
         (make_callout_options("app", timeout=30), "auth_users"),
-        (make_system_user_options({"nkey": make_nkey(20 << 3)}), "NKeys"),
+        (make_system_user_options({"nkey": make_nkey(20 << 3)}), "NKeys"),  # a user key
         (
             make_system_user_options(make_user("guard") | {"allowed_connection_types": ["MQTT"]}),
             "allowed_connection",
@@ -113,7 +117,7 @@ def test_server_is_replaced_with_supported_non_default_options(start, secured):
     bench.wait_whole()
     found = bench.control.compare(bench.running())
     assert found.agreement == Agreement.AGREE
-    assert found.subjects == 2
+    assert found.subjects == 2  # the stream and its consumer
     assert new in found.members
     if secured:
         plain = NatsClient(PORT, Access(lambda: bench.credentials("guard")), 0.3)

@@ -3,6 +3,9 @@
 ``ORDERS`` has replicas on servers a, b and c, and ``LOG`` only on a. Server d is new.
 ``bench.fill(name, replicas)`` creates a stream with 50 messages, of which its consumer, if any,
 acknowledges 30.
+
+``StorageUsage`` takes a limit and the bytes used. The 250 passed to ``NatsRaft`` is how many log
+entries a replica may lag. The Debian releases ``bookworm`` and ``trixie`` have NATS 2.9 and 2.10.
 """
 
 import signal
@@ -27,8 +30,10 @@ from tests.servers.nats.sample_streams import LOG, ORDERS, make_peer
 FREE_STORAGE = {False: StorageUsage(1000, 0), True: StorageUsage(1000, 0)}
 """Usage of the file store (key ``False``) and the memory store (key ``True``)."""
 BIG = replace(ORDERS, messages=Messages(count=1, size=600))
+# A single-replica consumer of ORDERS that has acknowledged 30 messages.
 BILLING = Replica("APP", "orders", "billing", 1, "a", (), False, progress=ConsumerProgress(30, 30))
 ZONES = {name: {"tags": {f"az:{name}"}, "unique_tag": "az"} for name in "abc"}
+# Moves are safe from 2.12 for sealed streams, and from 2.15 for single-replica consumers.
 OLD_VERSION = {"version": (2, 10, 27)}
 
 
@@ -52,7 +57,7 @@ def make_servers(replicas, **changes):
         ([ORDERS], {"d": {}}, ""),
         ([ORDERS], {}, "every server already has a replica"),
         ([ORDERS, BILLING], {}, "give that consumer 3 replicas"),
-        ([replace(ORDERS, peers=tuple(map(make_peer, "bcd")))], {"d": {}}, ""),
+        ([replace(ORDERS, peers=tuple(map(make_peer, "bcd")))], {"d": {}}, ""),  # already moving
         ([ORDERS], {"d": {"tags": {"!jetstream"}}}, "!jetstream"),
         ([replace(LOG, tags=("ssd",))], {"c": {"tags": {"ssd"}}}, ""),
         ([replace(LOG, tags=("ssd",))], {}, "placement tags ssd"),
@@ -69,6 +74,7 @@ def make_servers(replicas, **changes):
             "max_memory_store",
         ),
         ([replace(ORDERS, max_bytes=1001)], {"d": {}}, "needs 1,001 bytes"),
+        # Server b is too small, but c has room.
         ([replace(LOG, messages=BIG.messages)], {"b": {"room": {False: StorageUsage(9, 0)}}}, ""),
         ([replace(BIG, quota=StorageUsage(2000, 1800))], {"d": {}}, "account's max_file"),
         ([replace(BIG, sealed=True)], {"d": {}}, ""),
@@ -79,12 +85,14 @@ def make_servers(replicas, **changes):
             {"b": OLD_VERSION, "d": {}},
             "may lose the consumer's acknowledgements",
         ),
+        # The consumer has no acknowledgements to lose.
         ([ORDERS, replace(BILLING, progress=ConsumerProgress())], {"d": OLD_VERSION}, ""),
-        ([ORDERS, replace(BILLING, progress=None)], {"d": OLD_VERSION}, ""),
+        ([ORDERS, replace(BILLING, progress=None)], {"d": OLD_VERSION}, ""),  # not durable
         ([replace(LOG, account="a.b")], {}, "a dot"),
     ],
 )
 def test_find_obstacles_explains_why_a_stream_cannot_move_safely(held, changes, says):
+    """``held`` lists server a's replicas. An empty ``says`` means that they can all move."""
     members = make_servers(held, **changes)
     streams = [one for one in held if not one.consumer]
     found = [" ".join(one) for one in find_obstacles(members[0], streams, members)]
@@ -101,7 +109,7 @@ def test_moves_in_progress_count_against_the_batch_size_and_the_account_quota():
     """A batch has ten moves. A stream with an extra replica is already moving."""
     moving = replace(BIG, peers=tuple(map(make_peer, "bcd")))
     assert choose_next_moves([moving] * 4 + [LOG] * 20) == [LOG] * 6
-    limited = replace(BIG, quota=StorageUsage(9000, 7500))
+    limited = replace(BIG, quota=StorageUsage(9000, 7500))  # room for two 600-byte moves
     assert choose_next_moves([limited] * 3) == [limited] * 2
     assert choose_next_moves([moving, moving, limited, LOG]) == [LOG]
 
@@ -166,6 +174,7 @@ def test_old_versions_refuse_to_move_sealed_streams_and_single_replica_consumers
 
 @pytest.mark.slow
 def test_removal_is_refused_if_the_new_server_lacks_storage(start):
+    """The stream has 3 MB, and the new server (number 3) has room for 1 MiB."""
     small = {"jetstream": {"max_file_store": 1 << 20}}
     bench = start(options=lambda number: small if number == 3 else {})
     bench.fill("orders", 3, size=60_000)
@@ -190,6 +199,7 @@ def test_server_restarted_with_too_small_a_max_file_store_reports_no_space(start
 
 @pytest.mark.slow
 def test_removal_is_refused_if_a_move_would_exceed_the_account_limit(start):
+    """Three replicas use 9 MB, and a move needs 3 MB for a fourth."""
     limited = {**ACCOUNTS["APP"], "jetstream": {"max_file": 11_000_000}}
     bench = start(options=lambda _: {"accounts": {"APP": limited}})
     bench.fill("orders", 3, size=60_000)

@@ -2,6 +2,9 @@
 
 In a comparison, ``odd`` lists the servers that differ from the others, and ``can_spare`` returns
 whether a server may be removed.
+
+``bookworm``, ``trixie`` and ``sid`` select that Debian release's nats-server, from oldest to
+newest.
 """
 
 import asyncio
@@ -32,6 +35,9 @@ def make_samples(
 
     ``rounds``: for each sample, the state on servers a, b, c and so on; ``None`` means no replica.
     ``current``, ``unready``: the status of the last server.
+
+    ``earlier`` is a poll from before the first round. With ``moving=False``, a stream that is being
+    moved is skipped.
     """
 
     def servers(states):
@@ -63,12 +69,13 @@ def stream(count, last=None, **more):
     return Messages(count, 1, count if last is None else last, **more)
 
 
-EMPTY, DONE = stream(0), ConsumerProgress(30, 30)
+EMPTY, DONE = stream(0), ConsumerProgress(30, 30)  # delivered, acknowledged
 
 
 @pytest.mark.parametrize(
     ("rounds", "more", "agreement", "odd"),
     [
+        # Replicas agree once their ranges over the samples overlap.
         ([(stream(50), stream(50), stream(50))], {}, AGREE, ""),
         (
             [(stream(100), stream(103), stream(99)), (stream(140), stream(138), stream(139))],
@@ -95,15 +102,17 @@ EMPTY, DONE = stream(0), ConsumerProgress(30, 30)
             UNKNOWN,
             "",
         ),
+        # A replica differs if it makes no progress between samples, yet claims to be current.
         ([(stream(50), stream(50), EMPTY)], {}, UNKNOWN, ""),
         ([(stream(50), stream(50), EMPTY)] * 2, {}, DIFFER, "c"),
         ([(EMPTY, stream(50), stream(50))] * 2, {}, DIFFER, "a"),
         ([(stream(50), stream(50), EMPTY)] * 2, {"current": False}, UNKNOWN, ""),
         ([(stream(50), stream(50), EMPTY)] * 2, {"unready": "not current"}, UNKNOWN, ""),
         ([(stream(50), stream(50), None)] * 2, {}, UNKNOWN, ""),
+        # A fourth replica means that the stream is being moved.
         ([(stream(50), stream(50), stream(50), EMPTY)] * 2, {}, UNKNOWN, ""),
         ([(stream(50), stream(50), stream(50), EMPTY)] * 2, {"moving": False}, AGREE, ""),
-        ([(stream(50), stream(50), EMPTY), (None, None, None)], {}, AGREE, ""),
+        ([(stream(50), stream(50), EMPTY), (None, None, None)], {}, AGREE, ""),  # stream deleted
         # A gap in a stream that grows, and in a bucket whose keys are overwritten
         (
             [(stream(60), stream(61), stream(42, 62)), (stream(70), stream(71), stream(49, 69))],
@@ -134,14 +143,17 @@ EMPTY, DONE = stream(0), ConsumerProgress(30, 30)
             "c",
         ),
         (
+            # Only c still has the acknowledged messages 1 to 45.
             [(Messages(5, 46, 50, 0, True, consumed=45),) * 2 + (stream(50, expiring=True),)],
             {},
             AGREE,
             "",
         ),
         ([(DONE, DONE, ConsumerProgress(30, 20))] * 2, {}, DIFFER, "c"),
+        # Consumers aren't compared before 2.10.17.
         ([(DONE, DONE, ConsumerProgress())] * 2, {"version": (2, 10, 16)}, AGREE, ""),
         (
+            # The stream starts at sequence 11, so lower acknowledgements make no difference.
             [(ConsumerProgress(30, 10), ConsumerProgress(30, 4), ConsumerProgress(30, 4))],
             {},
             AGREE,
@@ -169,7 +181,7 @@ def test_no_server_may_be_removed_if_two_replicas_are_empty_and_one_has_data():
         ((stream(50), stream(50), stream(50)), {}, "abc"),
         ((stream(50), stream(50), EMPTY), {}, "c"),
         ((stream(50), stream(50), EMPTY), {"current": False}, "c"),
-        ((EMPTY, stream(50), stream(50)), {}, ""),
+        ((EMPTY, stream(50), stream(50)), {}, ""),  # a new replica would copy the empty leader
     ],
 )
 def test_if_replicas_differ_only_the_diverged_follower_may_be_removed(held, more, spared):

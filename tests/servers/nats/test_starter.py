@@ -77,6 +77,7 @@ class Task:
 def test_tasks_are_healthy_before_dns_lists_their_peers_and_then_form_one_cluster(
     release, tmp_path
 ):
+    """``release`` is the Debian release whose nats-server is used."""
     with contextlib.ExitStack() as stack:
         block = take_block()
         stack.callback(block.lock.close)
@@ -96,4 +97,5 @@ def test_tasks_are_healthy_before_dns_lists_their_peers_and_then_form_one_cluste
 
         until(CLOCK, "one leader", one_leader)
         assert all(one.is_healthy() for one in tasks)
+        # The script keeps this file while it waits for peers, and reports healthy if it exists.
         assert not any((one.folder / "waiting").exists() for one in tasks)

@@ -1,6 +1,9 @@
 """Tests building a cluster view from NATS replies, in states that are too brief on real servers.
 
 The stream ``ORDERS`` has three replicas, and ``LOG`` has one.
+
+A peer's ``lag`` is in log entries, of which 250 are allowed. ``silent`` is the seconds since the
+leader heard from it, and 3 or more means lost contact.
 """
 
 from dataclasses import replace
@@ -127,12 +130,15 @@ BILLING = replace(ORDERS, consumer="billing", wanted=1, peers=(), progress=Consu
 def test_sole_copies_lists_the_streams_and_consumers_that_a_restart_would_lose(
     managed, held, temporary, lost
 ):
+    """Files survive only with static membership and a store that isn't ``temporary``. A consumer
+    without ``progress`` is ephemeral, so its client recreates it."""
     seen = make_view(managed=managed, a={"replicas": (ORDERS, *held), "temporary": temporary})
     assert seen.reports["10.0.0.1"].sole_copies == ((lost,) if lost else ())
 
 
 @pytest.mark.parametrize(("full", "named"), [("c", ["10.0.0.3"]), ("bc", [])])
 def test_full_server_is_reported_as_out_of_space_unless_most_servers_are_full(full, named):
+    # The file store (key False) uses 101 of 100 bytes.
     seen = make_view(**{name: {"room": {False: StorageUsage(100, 101)}} for name in full})
     assert [
         at for at, one in seen.reports.items() if "max_file_store" in one.no_space_reason
@@ -155,17 +161,17 @@ def test_old_version_mixed_clusters_or_unclustered_jetstream_is_unsupported(chan
 @pytest.mark.parametrize(
     ("old", "new", "volume", "verdict"),
     [
-        ("2.12.4", "2.14.0-alpine", False, "ok"),
+        ("2.12.4", "2.14.0-alpine", False, "ok"),  # 2.13 was never released
         ("2.14", "2.15", False, "ok"),
         ("2.9", "2.9", False, "ok"),
         ("2.10.27", "2.10.1", False, "ok"),
-        ("2.10.27", "2.12.0", False, "warns"),
-        ("2.12.0", "2.11.9", False, "warns"),
-        ("2.14.6", "2.15.1", False, "refuses"),
-        ("2.14.6", "2.15.1", True, "warns"),
-        ("2.9.21", "2.10.0", False, "refuses"),
+        ("2.10.27", "2.12.0", False, "warns"),  # skips a minor release
+        ("2.12.0", "2.11.9", False, "warns"),  # a downgrade
+        ("2.14.6", "2.15.1", False, "refuses"),  # streams can move to 2.15 only from 2.14.7
+        ("2.14.6", "2.15.1", True, "warns"),  # no streams move, but a rollback is unsafe
+        ("2.9.21", "2.10.0", False, "refuses"),  # 2.10's format needs 2.9.22 or later
         ("2.10.0", "2.9.21", True, "refuses"),
-        ("2.8.4", "2.8.4", False, "refuses"),
+        ("2.8.4", "2.8.4", False, "refuses"),  # older than 2.9.10
         ("2.10.0", "latest", False, "unknown"),
     ],
 )
@@ -208,6 +214,7 @@ def test_server_with_the_only_copy_must_stay_if_the_next_revision_moves_the_stor
 
 
 def test_replacement_with_data_outside_its_volume_is_unhealthy_and_is_not_drained():
+    """``unproven`` marks a new replacement. Only ``sole_copies`` are drained."""
     misplaced = {"store_dir": "/ephemeral", "temporary": True, "replicas": (LOG,)}
     report = apply_data_protection(misplaced, unproven=True)
     assert "stores its data in /ephemeral" in report.unhealthy_reason

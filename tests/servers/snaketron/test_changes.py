@@ -4,6 +4,10 @@ response.
 ``build_extended_status("2", "1", members)`` describes node 2 following leader 1. A node served with
 ``first=True`` has only the original API, which lacks removal and leadership transfer. ``("4", 4)``
 is a ``servers`` table row with ID "4" at ``world.at(4)``. See ``world.py``.
+
+A node's ``asked`` lists the changes that it received, as ``(RPC name, request)``. ``NOT_UP`` is the
+error "raft is not initialized". ``answering(address)`` exempts a node from ``SHORT_TIMEOUT`` (0.5
+s).
 """
 
 from __future__ import annotations
@@ -133,7 +137,7 @@ def test_change_reaches_the_leader_after_followers_reject_it(world: World) -> No
     """Addresses are tried in order. If the leader's address isn't among them, it's looked up by the
     leader's ID."""
     leader = start_cluster(world, accept_all_changes())
-    request_change(world, PROMOTE, [world.at(n) for n in (2, 9, 1)])
+    request_change(world, PROMOTE, [world.at(n) for n in (2, 9, 1)])  # nothing runs at 9
     request_change(world, PROMOTE, [world.at(3), world.at(2)])
     assert [call for call, _ in leader.asked] == [PROMOTE, PROMOTE]
 
@@ -229,8 +233,8 @@ def test_member_list_decides_whether_a_change_succeeded_after_an_unclear_respons
     leader.status = build_extended_status("1", "1", world.members(1, 2, 3, learners=(4,)))
     via = [world.at(1)]
     request_change(world, JOIN, via, ("4", 4))
-    world.raft().promote("3", via)
-    world.raft().remove("5", via)
+    world.raft().promote("3", via)  # succeeds: already a voter
+    world.raft().remove("5", via)  # succeeds: not a member
     assert [call for call, _ in leader.asked] == [JOIN, PROMOTE, REMOVE]
     with pytest.raises(QuorumshiftError, match=world.at(1)):
         world.raft().promote("4", via)

@@ -7,6 +7,9 @@ nor the members. ``("7", 2)`` is a table row with ID "7" at ``world.at(2)``. Sta
 term 3 and log index 20. See ``world.py``.
 
 A view's ``unknown`` lists the problems that make it uncertain.
+
+``MemberStatus`` takes the ID, term, leader, last index, applied index, voters, capabilities and
+open connections. ``answering(address)`` exempts a node from ``SHORT_TIMEOUT``.
 """
 
 from __future__ import annotations
@@ -242,7 +245,7 @@ def test_table_row_that_contradicts_the_nodes_own_id_is_reported(world: World) -
     (doubt,) = view.unknown
     assert f"{world.at(2)} as node 7" in doubt
     assert "reports ID 2" in doubt
-    assert "30 s" in doubt
+    assert "30 s" in doubt  # how long a row counts as alive after its last heartbeat
     assert view.reports[world.at(2)].raft_id == "2"  # the ID that the node reports wins
 
 

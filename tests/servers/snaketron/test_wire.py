@@ -294,6 +294,7 @@ def test_grpcio_client_of_the_original_api_works_with_an_extended_api_node(
             return ask(first_contract(request)(**fields))
 
         told = call("GetRaftStatus", "Empty", "RaftStatusResponse")
+        # The address, term and indexes are the defaults of `build_extended_status`.
         assert (told.is_leader, told.leader_id, told.leader_addr) == (True, "2", "somewhere:50051")
         assert (told.current_term, told.last_log_index, told.last_applied) == (3, 20, 20)
         joined = call(

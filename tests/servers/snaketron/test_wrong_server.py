@@ -117,7 +117,7 @@ _HTML: Headers = [(":status", "200"), ("content-type", "text/html")]
 
 WRONG_SERVERS: dict[str, tuple[ConnectionHandler, str]] = {
     "closes": (close_without_response, "no valid response"),
-    "resets": (reset_connection, "port 2379 ("),
+    "resets": (reset_connection, "port 2379 ("),  # 2379 is the fake server's PORT
     "silent": (never_respond, "timed out after 0.2 s"),
     "drips": (send_only_http2_pings, "timed out after 0.2 s"),
     "greets": (send_smtp_greeting, "not using gRPC"),

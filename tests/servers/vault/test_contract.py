@@ -1,6 +1,9 @@
 """Tests membership changes on three real Vault servers.
 
 It runs the shared contract tests, with variants for a server that promotes new nodes automatically.
+
+``bench.control`` is the adapter, and ``bench.spare(n)`` is an address outside the cluster. Servers
+run version ``OLD`` by default. ``bench.public`` calls Vault without a token.
 """
 
 from __future__ import annotations
@@ -14,8 +17,8 @@ from quorumshift.domain.cluster.observation import MemberListSource
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.servers.vault.client import RAFT
 from tests.servers.bench import find_agreed_leader, get_ids_by_address, retry_while_transient, until
-from tests.servers.member_ids import UNKNOWN_MEMBER_ID, list_followers  # fixtures
-from tests.servers.test_contract import (  # noqa: F401 # fixtures
+from tests.servers.member_ids import UNKNOWN_MEMBER_ID, list_followers
+from tests.servers.test_contract import (  # noqa: F401 # pytest collects them here
     test_another_voter_leads_after_the_leader_died,
     test_change_skips_an_unreachable_address_and_fails_if_no_address_is_left,
     test_healthy_voters_report_the_same_leader_term_and_members,

@@ -1,4 +1,10 @@
-"""Tests logins, permissions, TLS and snapshots, starting from one real Vault server."""
+"""Tests logins, permissions, TLS and snapshots, starting from one real Vault server.
+
+``bench.found(n)`` starts a cluster of n nodes. ``bench.control`` is the adapter, and
+``bench.spare(n)`` is an address outside the cluster. ``POLICY`` is the adapter's minimal Vault
+policy. A view's ``unsupported`` lists problems that an operator must fix, and ``unknown`` explains
+why the member list isn't confirmed.
+"""
 
 from __future__ import annotations
 
@@ -97,13 +103,14 @@ def test_iam_login_is_repeated_after_revocation_and_login_failures_are_explained
 
     for login, why in (
         (Login("theirs", "iam", TLS_NAME, REGION), "does not belong to the role"),
-        (Login("ours", "iam"), "X-Vault-AWS-IAM-Server-ID"),
-        (Login("ours"), "auth/aws (permission denied)"),
+        (Login("ours", "iam"), "X-Vault-AWS-IAM-Server-ID"),  # no server ID header
+        (Login("ours"), "auth/aws (permission denied)"),  # the default mount isn't enabled
     ):
         (refusal,) = bench.raft(bench.client(login=login)).observe(bench.voters).unsupported
         assert "rejected the IAM login" in refusal
         assert why in refusal
 
+    # Point Vault at an STS endpoint where nothing listens.
     bench.admin("auth/iam/config/client", {"sts_endpoint": f"http://{bench.spare(9)}:8200"})
     view = bench.raft(bench.client(login=Login("ours", "iam", TLS_NAME))).observe(bench.voters)
     assert (view.membership, view.unsupported) == (MemberListSource.UNKNOWN, ()), (

@@ -1,5 +1,10 @@
 """Tests that restrictive options of real Vault servers either work or are mentioned in the
-error."""
+error.
+
+``bench.found(n)`` starts a cluster of n nodes, three by default, and ``bench.control`` is the
+adapter. A view's ``unsupported`` lists problems that an operator must fix, and ``unknown`` explains
+why the member list isn't confirmed.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Tests Vault's adapter with fake responses, and its container and configuration checks."""
+"""Tests Vault's adapter with fake responses, and its container and configuration checks.
+
+A view's ``unsupported`` lists problems that an operator must fix, and ``unknown`` explains why the
+member list isn't confirmed.
+"""
 
 from __future__ import annotations
 
@@ -102,6 +106,7 @@ def observe(client):
             "changed during the check",
         ),
         ({"sys/leader": [LEADER, LEADER | {"active_time": "now"}]}, "changed during the check"),
+        # The test write fails, and the token in its error is redacted.
         ({"cubbyhole/quorumshift": (500, {"errors": [f"lost {TOKEN}"]})}, "lost ***"),
         (
             {
@@ -158,6 +163,7 @@ def test_node_without_an_id_header_is_matched_by_resolving_its_hostname(node, mo
     ],
 )
 def test_an_incomplete_snapshot_is_not_saved(node, archive):
+    """A complete snapshot is an intact gzip archive whose last file is ``SHA256SUMS.sealed``."""
     with pytest.raises(Transient, match="no snapshot was saved"):
         list(node({f"{RAFT}/snapshot": archive}).snapshot(LOCALHOST, 30))
 
@@ -191,8 +197,8 @@ def make_survey(*versions):
         ("1.21.4 2.0.1 2.0.1", ""),
         ("2.0.1 2.0.1 2.0.0", "2"),
         ("2.0.1 1.21.4 1.21.4", ""),  # an election overtook the upgrade, which must continue
-        ("2.0.1 1.21.4 1.21.4 2.0.1 2.0.1", "12"),
-        ("2.0.1 3.0.0 2.0.1", "1"),
+        ("2.0.1 1.21.4 1.21.4 2.0.1 2.0.1", "12"),  # the newer voters form a quorum
+        ("2.0.1 3.0.0 2.0.1", "1"),  # 3.x is unsupported
     ],
 )
 def test_static_member_with_a_downgraded_or_unsupported_version_is_unhealthy(versions, unhealthy):
@@ -213,6 +219,7 @@ def test_separately_initialised_task_is_reported_as_another_cluster():
 
 def test_node_that_reports_being_removed_causes_a_warning():
     seen = make_survey("2.0.1", "2.0.1")
+    # Initialized, sealed and removed.
     gone = Status("10.0.0.9", "9", "2.0.1", "raft", "awskms", True, True, True)
     (named,) = build_view(replace(seen, statuses=(*seen.statuses, gone)), managed=True).warnings
     assert named.startswith("10.0.0.9 was removed")
@@ -273,6 +280,7 @@ def make_container_with_health_check(command):
 def test_container_check_blocks_downgrades_and_dev_mode_and_warns_about_risky_settings(
     container, seen, refuses
 ):
+    """``seen`` is text from the expected finding, or empty if there must be none."""
     found = list(KIND.check_container(container, make_container("1.21.4")))
     assert [(seen in one.seen, one.blocks_deployment) for one in found] == (
         [(True, refuses)] if seen else []

@@ -34,6 +34,8 @@ def make_container(image="zookeeper:3.8.4", health=(), **variables):
 def test_container_check_reports_risky_versions_ids_server_lists_and_health_checks(
     new, seen, refuses
 ):
+    """``new`` replaces the default container. ``seen`` is text from the expected finding, or empty
+    if there must be none."""
     found = [
         (seen in one.seen, one.blocks_deployment)
         for one in KIND.check_container(new, make_container())
@@ -60,7 +62,7 @@ def test_settings_that_zookeeper_cannot_support_are_rejected(tmp_path, old, new,
     file = tmp_path / starter.CONFIGURATION
     text = starter.build_files("zookeeper", "zk")[file.name].decode()
     file.write_text(text)
-    assert load(file).peer_ports == (2888, 3888)
+    assert load(file).peer_ports == (2888, 3888)  # the unchanged starter loads
     file.write_text(text.replace(old, new).replace("roll_back_others = true", ""))
     with pytest.raises(InvalidConfiguration, match=why):
         load(file)

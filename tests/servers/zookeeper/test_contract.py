@@ -1,6 +1,9 @@
 """Runs the shared contract tests and ZooKeeper's variants on a real ensemble with ``reconfig``.
 
 The other contract tests need a leadership transfer, or a node that reports without a quorum.
+
+``bench.control`` is the adapter, and ``bench.spare(n)`` is an address outside the cluster. A
+ZooKeeper observer is a learner.
 """
 
 import contextlib

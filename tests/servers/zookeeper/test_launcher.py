@@ -1,4 +1,9 @@
-"""Tests the packaged ZooKeeper launcher, mostly with real servers."""
+"""Tests the packaged ZooKeeper launcher, mostly with real servers.
+
+``tasks.found`` starts a three-node ensemble, and returns its addresses. The control port's
+``/member`` reports whether a task has ``data``, and whether it's still ``fresh`` enough to found an
+ensemble.
+"""
 
 import base64
 import contextlib
@@ -105,7 +110,7 @@ def test_membership_changes_over_tls_need_only_write_access_to_the_config_znode(
         session.call(SetACL("/zookeeper/config", acl, -1))
     previous = NodeCredentials(username="quorumshift", password=password)
     rotating = ZooKeeperRaft(client("quorumshift", "not known there yet", "", previous))
-    rotating.remove(join_as_voter(ours, new, via), via)
+    rotating.remove(join_as_voter(ours, new, via), via)  # succeeds with the previous password
     assert not any(password in tasks.log(at).read_text() for at in tasks.tasks)
 
 

@@ -29,6 +29,8 @@ def make_static_adapter(**credentials):
 
 
 def wait_for_error_about(bench, option):
+    """Fail unless an adapter without credentials eventually reports an error about ``option``."""
+
     def named():
         view = make_static_adapter().observe(bench.voters)
         return option in " ".join((*view.unsupported, *view.unknown))

@@ -1,6 +1,9 @@
 """Tests comparing the data on real ZooKeeper servers.
 
 The comparison uses digests if the ``hash`` command is allowed, and znode counts otherwise.
+
+In a comparison, ``what`` describes what was compared, ``odd`` lists the servers that differ from
+the majority, and ``spare`` lists those that can be replaced without losing data.
 """
 
 import contextlib
@@ -43,7 +46,7 @@ def test_replicas_agree_under_load_and_a_replica_that_lost_znodes_is_identified(
         with create_znodes_in_background(bench, first):
             found = [bench.control.compare(bench.voters) for _ in range(10)]
         assert {one.agreement for one in found} == {Agreement.AGREE}
-        assert len({one.what for one in found}) == 10
+        assert len({one.what for one in found}) == 10  # the data changed between comparisons
         assert what in found[0].what
 
         new = bench.spare(0)  # it gets a snapshot

@@ -1,4 +1,8 @@
-"""Tests taking and restoring snapshots through the AdminServer of real ZooKeeper servers."""
+"""Tests taking and restoring snapshots through the AdminServer of real ZooKeeper servers.
+
+``build_class_path_environment("trixie")`` selects that Debian release's ZooKeeper, which has the
+snapshot API. Without an argument, it selects the older, installed version.
+"""
 
 import contextlib
 import subprocess
@@ -118,7 +122,7 @@ def test_snapshot_over_tls_requires_a_user_with_all_permissions_on_the_root(task
             )
         assert password not in str(refused.value)
     with pytest.raises(Transient, match="no snapshot was saved"):
-        download_snapshot(Access(lambda: USER), first)
+        download_snapshot(Access(lambda: USER), first)  # without TLS
 
 
 def test_snapshot_from_an_older_server_reports_that_3_9_is_required(tasks):

@@ -1,4 +1,7 @@
-"""Tests a typical existing ZooKeeper ensemble: a static member list without ``reconfig``."""
+"""Tests a typical existing ZooKeeper ensemble: a static member list without ``reconfig``.
+
+``bench.control`` is the adapter, and ``bench.lines`` maps each myid to its ``server.N`` entry.
+"""
 
 import contextlib
 

@@ -2,6 +2,8 @@
 
 ``MissingResource`` is permanent, and ``Transient`` is retried. PostgreSQL responds to a TLS request
 with ``S`` to accept it, or ``N`` to decline it.
+
+``respond_in_turn`` sends one reply per client message, and then stalls.
 """
 
 from __future__ import annotations
@@ -156,7 +158,7 @@ def test_server_crash_after_authentication_is_a_transient_error(address: str) ->
         (
             "off",
             respond_in_turn(b"HTTP/1.1 400 Bad Request\r\n\r\n"),
-            "invalid message length of 14",
+            "invalid message length of 14",  # "TTP/", read as a length, is about 1.4 billion
         ),
         (
             "off",
@@ -166,17 +168,18 @@ def test_server_crash_after_authentication_is_a_transient_error(address: str) ->
         (
             "off",
             respond_in_turn(build_postgres_message(b"R", struct.pack("!i", 7))),
-            "Authentication method 7",
+            "Authentication method 7",  # GSSAPI
         ),
         (
             "off",
+            # SASL with an unknown mechanism.
             respond_in_turn(build_postgres_message(b"R", struct.pack("!i", 10) + b"X\0\0")),
             "valid PostgreSQL response",
         ),
         (
             "off",
             respond_in_turn(b"R" + struct.pack("!i", -9)),
-            "invalid message length of -13 bytes",
+            "invalid message length of -13 bytes",  # -9, minus the length field's 4 bytes
         ),
     ],
 )

@@ -2,6 +2,9 @@
 
 A server is alive if its heartbeat's ``age`` is under 30 seconds. ``MissingResource`` is a permanent
 error that an operator must fix, and ``Transient`` is retried.
+
+``table.add`` inserts a row and returns its ID, counting from 1. Rows and ``build_registry`` default
+to region us-east-1 and port 50051. ``FakeSecret`` returns its next credentials on each read.
 """
 
 from __future__ import annotations
