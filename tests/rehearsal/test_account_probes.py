@@ -217,7 +217,7 @@ def test_draining_probe_requires_an_empty_instance_and_reactivates_it(
     instance = engine.add_instance(account.cluster, account.subnets[0])
     account.uncertain.protects_draining = protects
     asking = (account, monkeypatch, FastClock(), "protects_draining", "--instance")
-    assert run_probe_command(*asking, "i-0123") == 2
+    assert run_probe_command(*asking, "i-0123") == 2  # no such instance
     assert "with no running tasks" in capsys.readouterr().err
     assert run_probe_command(*asking, instance.id) == 0
     assert json.loads(capsys.readouterr().out)["answer"] == str(protects).lower()
@@ -230,7 +230,7 @@ def test_draining_probe_requires_an_empty_instance_and_reactivates_it(
 def test_probe_command_prints_the_answer_and_deletes_its_resources(
     account: Account, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    account.uncertain.protected = "leave"
+    account.uncertain.protected = "leave"  # a deployment leaves protected tasks running
     assert run_probe_command(account, monkeypatch, FastClock()) == 0
     said = capsys.readouterr()
     found = parse_validated_json("probe", said.out)
@@ -243,6 +243,7 @@ def test_probe_command_runs_the_rolling_hooks_probe(
     account: Account, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert run_probe_command(account, monkeypatch, FastClock(), "rolling_hooks") == 0
+    # By default, the simulator runs no hooks in a rolling deployment.
     assert parse_validated_json("probe", capsys.readouterr().out)["answer"] == "none"
 
 
@@ -283,7 +284,7 @@ def test_interrupted_cleanup_lists_a_valid_delete_command_for_each_leftover(
     removals = Removals(FastClock(), tell)
     Builder(account.ask, f"{PREFIX}-left", removals, FastClock()).build(account.subnets)
     left = removals.delete_all()
-    assert len(left) == len(account.left()) == 9
+    assert len(left) == len(account.left()) == 9  # everything that Builder created
     for one in left:
         inner = re.findall(r'"\$\((.*)\)"', one.command)
         outer = re.sub(r'"\$\(.*\)"', "ID", one.command).split("; ")

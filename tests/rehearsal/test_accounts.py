@@ -168,7 +168,7 @@ def run_scenario(name, folder, program):
             check
             for group in report["groups"]
             for check in group["checks"]
-            if check["state"] == "ng"
+            if check["state"] == "ng"  # the JSON value for a failed check
         ]
         assert [check for check in failed if not (check["commands"] and check["terraform"])] == []
         pasted = [line for check in failed for line in check["commands"]]

@@ -207,6 +207,7 @@ def adopt_and_deploy(file: Path) -> None:
     shutil.rmtree(result.logs)
 
 
+# The team's listeners forward traffic with either their default actions or listener rules.
 @pytest.mark.parametrize("routing", ["default-actions", "rules"])
 def test_existing_codedeploy_service_is_adopted_deployed_and_uninstalled(
     tmp_path: Path, routing: str

@@ -92,8 +92,9 @@ def test_the_baseline_loses_the_quorum() -> None:
     assert result["quorum"]["lostAtEnd"]
     assert result["requests"]["failed"] > result["writes"]["failed"] > 0
     assert result["writes"]["unreadable"] == result["writes"]["acknowledged"] > 0
+    # None of quorumshift's hooks, state machines or Lambda functions ran.
     assert (result["hooks"], result["states"], result["apiCalls"]) == ([], [], 0)
-    assert "(6 voters)" in run.stderr
+    assert "(6 voters)" in run.stderr  # three old nodes and three new ones
     assert "quorum lost: 3 of 6 voters responding (4 required)" in run.stderr
 
 

@@ -71,6 +71,7 @@ def run_scenario(stage, assembly):
     first = until(running)
     assert len(first.nodes) == 3
     until(lambda: locked() == 3)
+    # No Lambda function sent an alert about the first bootstrap.
     assert not any(call.action == "sns:Publish" for call in stage.calls() if call.caller)
 
     for task in tasks():
@@ -84,6 +85,7 @@ def run_scenario(stage, assembly):
     assert not {node.node for node in running().nodes} & {node.node for node in first.nodes}
     until(lambda: locked() == 3)
 
+    # BOOTSTRAP lists the IAM actions that each function is granted for bootstrapping.
     assert used(RECONCILE, KEEP) >= {*BOOTSTRAP[RECONCILE], *BOOTSTRAP[KEEP]}
     assert used(RECOVER) >= set(BOOTSTRAP[RECOVER])
     assert not stage.events("error")

@@ -1,4 +1,8 @@
-"""Tests that the CLI commands behave the same with the ``ecs`` engine as with CodeDeploy."""
+"""Tests that the CLI commands behave the same with the ``ecs`` engine as with CodeDeploy.
+
+``shared.run`` runs a step, which has its own assertions, against one live rehearsal. ``stage.run(0,
+...)`` runs a command, asserts exit code 0, and returns stdout and stderr.
+"""
 
 from __future__ import annotations
 

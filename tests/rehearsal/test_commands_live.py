@@ -131,7 +131,7 @@ def test_watch_follows_an_execution_until_it_ends(
     assert code == 0
     assert stdout.startswith("Deployed\n  execution  first\n")
     assert "revision    app:1 → app:2 (registered), app:v2" in progress
-    assert "WaitForDeployment" not in progress
+    assert "WaitForDeployment" not in progress  # the progress log omits this polling state
 
 
 @pytest.mark.parametrize(
@@ -240,11 +240,11 @@ def test_stop_aborts_an_execution_that_has_not_created_a_deployment(
     assert code == 0
     assert "stopped execution early before it created a deployment; nothing was changed" in stdout
     code, stdout, _ = run_cli(service, capsys, "watch", "early")
-    assert code == 4
+    assert code == 4  # refused: nothing was deployed
     assert re.search(r"stopped by \S+ before a deployment existed", stdout)
     code, text, stderr = run_cli(service, capsys, "stop", "early", "--output", "json")
     document = parse_validated_json("stop", text)
-    assert (code, document["deed"]) == (0, "nothing")
+    assert (code, document["deed"]) == (0, "nothing")  # the action that stop took
     assert "has already ended without deploying anything" in document["text"]
     assert stderr == ""
 
@@ -308,6 +308,7 @@ def test_watch_live_view_restores_the_cursor_and_screen_after_ctrl_c(
     os.close(terminal)
     assert process.returncode == 130
     assert "app:1 → app:2" in shown
+    # These escape codes hide and show the cursor, and enter and leave the alternate screen.
     for hidden, seen in (("[?25l", "[?25h"), ("[?1049h", "[?1049l")):
         assert 0 < shown.rindex(hidden) < shown.rindex(seen)
     service.world.client("stepfunctions").stop_execution(executionArn=arn)

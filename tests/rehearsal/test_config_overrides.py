@@ -1,6 +1,6 @@
 """Tests the configuration overrides that let a production service be rehearsed locally.
 
-For example, ``greenfield`` clears the ``[adopt]`` table, so that the rehearsal creates the
+For example, ``build_greenfield_overrides`` clears ``[adopt]``, so that the rehearsal creates the
 resources that already exist in production.
 """
 
@@ -40,6 +40,7 @@ def test_rehearsal_keeps_resource_names_and_replaces_adopted_secrets() -> None:
     plain, rehearsed = load(ADOPT), load(ADOPT, make_options(ADOPT).overrides)
     assert rehearsed.adopt == Adopt()
     assert rehearsed.names == plain.names
+    # The example adopts this one secret. Its replacement gets a numbered name.
     assert rehearsed.service.secrets == {"SNAKETRON_JWT_SECRET": "adopted-1"}
     assert make_options(ADOPT).adopts
 
@@ -52,6 +53,7 @@ def test_https_listener_is_rehearsed_as_http_on_an_unprivileged_port(tmp_path: P
     described.write_text(text.replace(plain, named))
     plainly = load(described, make_options(described).overrides).load_balancer
     assert (plainly.scheme, plainly.certificate) == ("http", "")
+    # A privileged port moves up by 8000. The example's test port is unchanged.
     assert (plainly.listener_port, plainly.test_listener_port) == (8443, 9090)
 
 

@@ -37,6 +37,7 @@ def test_deployment_succeeds_and_reports_matching_data_on_healthy_nodes(server):
     ("engine", "ends"), [("rolling", ["Deployed"]), ("codedeploy", ["RolledBack", "Deployed"])]
 )
 def test_no_write_is_lost_when_the_leaders_data_is_corrupted(engine, ends):
+    # With this fault, an old voter loses writes and then becomes the leader.
     result = rehearse(f"--engine {engine} --service etcd --rate 20 --fault damaged-copy")
     assert result["outcome"] in ends, result["cause"]
     assert result["outcome"] == "Deployed" or "differs from the majority" in result["cause"]

@@ -1,5 +1,10 @@
 """Tests rehearsals of real declared servers. ``test_stock.py`` has more of their failure
-scenarios."""
+scenarios.
+
+A rehearsal has three nodes, so the first three task logs are the old version's. ``--deployed-by
+outside`` deploys as another tool would, ``--baseline`` adds a run without the guard, and
+``late-crash`` crashes each new voter after a minute.
+"""
 
 from __future__ import annotations
 

@@ -22,6 +22,7 @@ def test_rehearse_refuses_to_start_with_too_little_disk_space(
     set_free_disk_bytes(monkeypatch, MIN_FREE_BYTES - 1)
     assert main(["rehearse"]) == 2
     said = capsys.readouterr().err
+    # MIN_FREE_BYTES is 512 MiB.
     assert "(511 MiB free, 512 MiB required). Free up space" in said
     assert len(said.splitlines()) == 1
 

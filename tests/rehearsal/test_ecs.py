@@ -1,5 +1,9 @@
 """Tests the simulated ECS, whose tasks are real processes: startup, health, protection and
-replacement."""
+replacement.
+
+A sample task starts a child process and logs ``child PID``. Its ``behaviour`` is ``normal``,
+``unhealthy`` (it responds with status 500) or ``exit`` (it exits with code 1 at startup).
+"""
 
 from __future__ import annotations
 
@@ -111,7 +115,7 @@ def test_crashed_task_is_replaced_and_its_child_processes_are_killed(
     (dead,) = service.tasks(desiredStatus="STOPPED")
     assert dead["stoppedReason"] == "Essential container in task exited"
     assert dead["stopCode"] == "EssentialContainerExited"
-    assert dead["containers"][0]["exitCode"] == 137
+    assert dead["containers"][0]["exitCode"] == 137  # SIGKILL
     health = service.elb.describe_target_health(TargetGroupArn=service.blue)
     assert [h["Target"]["Id"] for h in health["TargetHealthDescriptions"]] == [address(successor)]
     with pytest.raises(LookupError):
@@ -188,7 +192,7 @@ def test_task_protection_is_limited_to_the_desired_count_and_expires(
     service.steady()
     task_set = service.add_task_set()
     assert task_set["startedBy"] == "CODE_DEPLOY"
-    assert task_set["externalId"] == "d-ABCDEFGHI"
+    assert task_set["externalId"] == "d-ABCDEFGHI"  # set by add_task_set
     service.steady()
     blue, green = sorted(service.tasks(), key=lambda t: t["startedBy"] == task_set["id"])
     asked = time.time()
@@ -231,7 +235,7 @@ def check_lock_preserves_foreign_protection(service: SampleService, task: str) -
     assert "tags" not in service.tasks()[0]
     (observed_task,) = EcsService(service.ecs, service.name, service.name, "app").roster(None).tasks
     assert observed_task.locked_until is not None
-    assert observed_task.foreign_until is not None
+    assert observed_task.foreign_until is not None  # when the other tool's protection ends
     assert observed_task.locked_until > observed_task.foreign_until + 3600
     adapter.release([task])
     (observed_task,) = EcsService(service.ecs, service.name, service.name, "app").roster(None).tasks

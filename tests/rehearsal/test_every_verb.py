@@ -131,7 +131,7 @@ def what_was_deployed(stage: Stage) -> None:
     )
     document = stage.json(0, "watch", arn)
     assert document["ending"] == "deployed"
-    assert len(document["checks"]) == 5
+    assert len(document["checks"]) == 5  # one for each CodeDeploy lifecycle hook
     _, progress = stage.run(0, "watch", name, "--web")
     assert "live page (this machine only): http://127.0.0.1:" in progress
     check_report_command(stage, name)
@@ -163,7 +163,7 @@ def check_report_command(stage: Stage, name: str) -> None:
     result = stage.json(0, "report", "--file", str(file), "--share")
     assert result == {"file": str(file), "execution": name, "ending": "deployed"}
     everything = json.dumps(read_report_data(file))
-    assert not re.search("127[.]7|123456789012", everything)
+    assert not re.search("127[.]7|123456789012", everything)  # task addresses and the account ID
     _, stderr = stage.run(1, "report", "--file", "/nowhere/page.html")
     assert "cannot write /nowhere/page.html: No such file or directory" in stderr
 
@@ -250,6 +250,7 @@ def the_account_is_asked(stage: Stage) -> None:
     with stage.monkeypatch.context() as patched:
         patched.setattr("quorumshift.adapters.clock.SystemClock", FastClock)
         result = stage.json(0, "probe", "protected", "--yes", "--region", REGION, "--debug")
+    # By default, the simulated ECS waits for protected tasks. The probe left no resources behind.
     assert (result["answer"], result["left"]) == ("wait", [])
     elsewhere = ("--cluster", "other", "--subnets", "subnet-a,subnet-b", "--profile", "stage")
     with stage.on_a_terminal("no\n"):

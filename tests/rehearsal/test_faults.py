@@ -3,6 +3,9 @@
 A *moment* is when the fault is injected: a phase (``before``), a traffic share (``30%``), or a
 handover step (``promote-2`` is the second promotion). The *fault matrix*, ``all_faults``, lists the
 combinations to rehearse.
+
+``before``, ``during`` and ``after`` refer to the traffic shift, and ``during`` begins at 50%.
+``handed-over`` is after the last hook has succeeded, but before blue stops.
 """
 
 from __future__ import annotations
@@ -152,6 +155,8 @@ def test_fault_matrix_is_parsable_and_covers_every_engine_independent_fault(node
 
 def test_fault_matrix_kills_a_blue_leader_or_follower_only_while_one_exists() -> None:
     names = all_faults(3)
+    # Just before transfer-1, the leader is the last blue voter. It's then a follower until
+    # remove-3.
     assert "kill-blue-leader@remove-3" not in names
     assert "kill-blue-follower@remove-2" in names
     assert "kill-blue-follower@remove-3" in names
@@ -162,6 +167,7 @@ def test_expected_outcome_is_looked_up_by_fault_and_moment() -> None:
     assert expected_outcomes("kill-green@promote-2") == (Outcome.DEPLOYED,)
     assert expected_outcomes("kill-blue-leader@before") == (Outcome.ROLLED_BACK,)
     assert expected_outcomes("stop@admit-3") == (Outcome.ROLLED_BACK,)
+    # This fault partitions a blue voter before the deployment starts.
     assert expected_outcomes("degraded") == (Outcome.FAILED,)
     assert expected_outcomes("partition-leader@promote-2") != (Outcome.DEPLOYED,)
 

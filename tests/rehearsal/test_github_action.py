@@ -2,6 +2,10 @@
 
 ``runner.run(arn, **inputs)`` runs the action and returns its exit code, and ``runner.told`` is the
 job's log. The workflow's run ID is 4711.
+
+The job is named ``deploy``, and runs for ``octocat`` in the repository ``owner/name``. The exit
+codes are 0 (deployed), 1 (failed), 2 (invalid input), 3 (rolled back), 4 (refused) and 130
+(cancelled).
 """
 
 from __future__ import annotations
@@ -147,7 +151,7 @@ def test_task_definition_file_is_registered_once_and_description_is_cut_to_one_l
     (arn,) = world.client("ecs").list_task_definitions(familyPrefix="filed")["taskDefinitionArns"]
     asked = json.loads(wait_for_execution(world, runner.outputs["execution-arn"])["input"])
     assert (asked["taskDefinition"], asked["description"]) == (arn, "Fix the menu")
-    assert "::warning" not in runner.told
+    assert "::warning" not in runner.told  # such as the one about redeploying the current revision
 
 
 @pytest.mark.parametrize("config", ["", "quorumshift.toml"])
@@ -204,7 +208,7 @@ def test_a_re_run_retries_after_a_busy_service_and_later_ones_reattach(runner, w
 
 def test_a_skipped_deployment_passes_the_job_and_can_be_re_run(runner, world, machine):
     arn = machine({"Skipped": {"Type": "Succeed"}})
-    for number in (1, 2):
+    for number in (1, 2):  # "when-busy: skip" asks to skip the deployment if another is running
         assert set_run_attempt(runner, number).run(arn, image="v2", **{"when-busy": "skip"}) == 0
         assert (runner.outputs["ending"], len(list_executions(world, arn))) == ("skipped", number)
 
@@ -262,6 +266,7 @@ def test_aborted_execution_is_reported_as_stopped_with_an_unknown_result(
     )
     assert step.wait(60) == 1
     assert runner.outputs["ending"] == "stopped"
+    # %2C is an escaped comma, and the final "e" begins the cause.
     assert "(the deployment's result is unknown%2C so check its status)::e" in runner.told
 
 

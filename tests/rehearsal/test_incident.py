@@ -1,4 +1,10 @@
-"""The GitHub action deploys real etcd under load: during an incident, and after a push."""
+"""The GitHub action deploys real etcd under load: during an incident, and after a push.
+
+The scenarios are in ``incident.py``. ``fix`` deploys version 2 and a migration while the
+``orders-errors`` alarm is firing, with ``ignore-firing-alarms``. ``second-alarm`` also fires
+``orders-latency`` once a green node votes. ``hung-node`` suspends an old follower, and deploys with
+``allow-degraded``. ``push`` uses the repository's own workflow and ``quorumshift.toml``.
+"""
 
 from __future__ import annotations
 
@@ -31,7 +37,7 @@ def rehearse(scenario, engine, folder):
 
 def assert_migrated_once_before_any_new_task(folder):
     (call,) = map(json.loads, (folder / "migrations").read_text().splitlines())
-    assert (call["tasks"], call["versions"]) == (3, 1)
+    assert (call["tasks"], call["versions"]) == (3, 1)  # only the three old tasks existed
     assert call["taskDefinition"] != call["previousTaskDefinition"]
     assert "pre-deploy step migrate: pass. applied 1 migration" in (folder / "log").read_text()
 

@@ -106,6 +106,7 @@ def test_injector_waits_for_recovery_even_if_the_deployment_ends_mid_injection(
 
     monkeypatch.setattr(Interruptions, "kill_deploy", kills)
     monkeypatch.setattr(Aftermath, "wait", lambda self: waited.append("until all is in order"))
+    # This fault aborts the deploy execution. Aftermath.wait is the wait for recovery.
     with injector.during(parse_fault("deploy-killed@admit-1")):
         step = (make_act_event(StepKind.ADMIT, "a"), lambda: DONE)
         threading.Thread(target=aws.lambdas._around["sample-act"], args=step).start()
@@ -164,7 +165,7 @@ def test_steps_are_counted_once_however_often_they_are_tried() -> None:
         make_act_event(StepKind.PROMOTE, "c"),
     ):
         assert engine.act(event, lambda: DONE) is DONE
-    assert struck == ["b"]
+    assert struck == ["b"]  # the second node to be promoted
     assert steps.labels == ["lock-1", "lock-2", "promote-1", "promote-2", "promote-3"]
 
 

@@ -63,6 +63,7 @@ def test_a_version_that_cannot_replicate_is_rolled_back_after_one_node(monkeypat
     result = rehearse()
     assert result.outcome is Outcome.ROLLED_BACK, result.cause
     assert "out of sync for partition orders-0" in result.cause
+    # The three original tasks, the canary, and the canary's replacement.
     assert list_started_versions(result) == [OLD, OLD, OLD, NEW, OLD]
     assert_nothing_was_lost(result)
 

@@ -1,5 +1,10 @@
 """Tests the rehearsal's load generator and its statistics, with faulty servers and with real
-etcd."""
+etcd.
+
+``Load(world, url, 50)`` sends 50 requests per second. ``finish(quorum=False)`` tolerates keys that
+can't be read back. ``HotKeys`` writes 0, 1, 2 and so on to ``hot-1``, ``hot-2`` and ``hot-3`` in
+turn, and reads each value back.
+"""
 
 from __future__ import annotations
 
@@ -51,9 +56,11 @@ def test_the_tally_counts_by_version_and_by_second() -> None:
     tally.add(due=1.2, took=0.001, write=False, version=None, error="GET: refused")
     second = tally.snapshot(1.5)
     assert (first.total, first.rate, first.versions) == (2, 2.0, {"1": 2})
+    # The rate and the versions cover only the time since the previous snapshot.
     assert (second.total, second.rate, second.versions) == (4, 4.0, {"2": 1})
     assert second.last_error == "GET: refused"
     result = tally.result(acknowledged=2, lost=0)
+    # Only a write counts as a stall, so the 500 ms read doesn't.
     assert (result.total, result.failed, result.longest_stall_ms) == (4, 1, 300.0)
     assert result.failed_writes == 0
     assert [(s.at, s.total, s.failed, s.versions) for s in result.timeline] == [
@@ -82,7 +89,7 @@ def test_version_served_is_the_most_common_among_recent_responses() -> None:
     tally = Tally()
     for version in ["1"] * 500 + ["2"] * 60 + ["1"] * 40:
         tally.add(due=0, took=0, write=True, version=version, error=None)
-    assert tally.result(acknowledged=0, lost=0).version_served == "2"
+    assert tally.result(acknowledged=0, lost=0).version_served == "2"  # 60 of the last 100
 
 
 # Against servers that misbehave
@@ -180,7 +187,7 @@ def test_errors_disconnects_and_wrong_values_are_counted_and_not_retried(
     result = load.finish()
     counts = {failure.what: failure.count for failure in result.errors}
     wrong = counts.pop("GET: 200, but the value is wrong: 'wrong'")
-    assert wrong >= 9
+    assert wrong >= 9  # about half of the requests are reads
     assert counts == {
         "PUT: 500 out of order": 1,
         "PUT: ServerDisconnectedError: Server disconnected": 1,

@@ -1,4 +1,8 @@
-"""Tests that a rehearsal reports lost data or a lost quorum in its output and exit code."""
+"""Tests that a rehearsal reports lost data or a lost quorum in its output and exit code.
+
+``GOOD`` is a result without losses. ``GrpcClient`` takes the acknowledged, failed and lost writes,
+the missed watch events, and whether its lease survived. ``Overwrites(9)`` means nine reads.
+"""
 
 from __future__ import annotations
 

@@ -40,6 +40,7 @@ def test_request_to_remove_the_leader_is_rejected_by_follower_and_leader(tmp_pat
         retry_while_transient(etcd, lambda: etcd.control.admit(etcd.spare(0), etcd.voters))
         view = etcd.control.observe(etcd.voters)
         follower, _, leads = sorted(etcd.voters, key=lambda one: one == find_agreed_leader(view))
+        # 421 sends the caller to the leader, and 409 rejects the change.
         assert asyncio.run(request_member_removal(follower, get_ids_by_address(view)[leads])) == 421
         assert asyncio.run(request_member_removal(leads, get_ids_by_address(view)[leads])) == 409
         assert get_ids_by_address(etcd.control.observe(etcd.voters)) == get_ids_by_address(view)

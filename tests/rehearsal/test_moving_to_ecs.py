@@ -1,4 +1,7 @@
-"""Tests moving a service from CodeDeploy to the ``ecs`` engine under load."""
+"""Tests moving a service from CodeDeploy to the ``ecs`` engine under load.
+
+``stage.run(0, ...)`` runs a command, asserts exit code 0, and returns stdout and stderr.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +24,7 @@ def test_move_from_codedeploy_to_ecs_loses_no_request_write_or_quorum(
     with start_stage(tmp_path, monkeypatch, capsys, "--engine", "codedeploy-to-ecs") as stage:
         assert_expected_outcome_without_losses(None, stage.result)
         assert "controller: ECS" in stage.run(0, "doctor", "--all")[0]
-        while_nothing_runs(stage)
+        while_nothing_runs(stage)  # checks doctor, status, verify, recover and plan
         check_adoption_without_hooks(stage, tmp_path / "drafted.toml")
 
 

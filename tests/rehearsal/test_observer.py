@@ -110,7 +110,7 @@ def test_slow_voter_that_accepts_connections_still_counts_toward_the_quorum() ->
     gone = replace(make_sample(5, {}, {"a": 3.0, "b": 4.0, "c": 3.5}), slow=frozenset("a"))
     record.add(gone)
     record.add(make_healthy_sample(6))
-    assert record.quorum_lost_seconds == 3
+    assert record.quorum_lost_seconds == 3  # from the last good sample, at 3, until 6
 
 
 def test_durations_of_two_quorum_losses_add_up() -> None:
@@ -153,7 +153,7 @@ def test_dead_node_is_not_the_leader_even_if_followers_still_report_it() -> None
     )
     assert record.leader is None
     record.add(make_healthy_sample(2, B3))
-    assert record.longest_gap_seconds == 1.1
+    assert record.longest_gap_seconds == 1.1  # from a's last response, at 0.9, until 2
 
 
 @pytest.mark.parametrize(
@@ -192,14 +192,14 @@ def test_time_while_the_observer_was_stalled_is_not_counted_as_quorum_loss() -> 
     woke_to_a_loss = record_samples(
         make_healthy_sample(1), make_sample(6, {"a": A2}, blind=4.9), make_healthy_sample(6.5)
     )
-    assert woke_to_a_loss.quorum_lost_seconds == 0.5
+    assert woke_to_a_loss.quorum_lost_seconds == 0.5  # from 6 to 6.5
     asleep_within = record_samples(
         make_healthy_sample(1),
         make_sample(1.5, {}),
         make_sample(6, {}, blind=4),
         make_healthy_sample(6.5),
     )
-    assert asleep_within.quorum_lost_seconds == 1.5
+    assert asleep_within.quorum_lost_seconds == 1.5  # from 1 to 6.5, less the 4 s stall
 
 
 @pytest.mark.slow
@@ -267,4 +267,4 @@ def test_a_second_outage_does_not_count_the_first_again():
     outages = Outages()
     for at, good in ((1, True), (2, False), (10, True), (11, False), (12, True)):
         outages.add(at, good=good, since=1, blind=0)
-    assert outages.total(12) == 11
+    assert outages.total(12) == 11  # from 1 to 10, and from 10 to 12

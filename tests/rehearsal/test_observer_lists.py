@@ -1,4 +1,8 @@
-"""Tests which node's member list the rehearsal's observer trusts."""
+"""Tests which node's member list the rehearsal's observer trusts.
+
+``watch._take_sample(30)`` polls the nodes once, with a 30-second timeout. Resetting
+``watch._listed_at`` makes the next poll read the member list again.
+"""
 
 import asyncio
 

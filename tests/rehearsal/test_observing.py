@@ -61,7 +61,7 @@ class Team:
         )
         print(f"$ {line}\n{process.stdout}", flush=True)
         assert process.returncode == code, process.stderr
-        assert "FAIL roles" not in process.stderr
+        assert "FAIL roles" not in process.stderr  # a failed check of the IAM roles
         return " ".join(process.stdout.split())
 
     def install(self, *, observes, code=0):

@@ -60,9 +60,12 @@ def address(version, tmp_path):
 def test_node_may_not_stop_once_it_holds_the_only_copy_of_a_shard(preset, address):
     table = load_declaration(preset, empty_disks=True)
     nodes = DeclaredNodes(table, PORT, Access(), KIND.full_capabilities)
+    # "spare" checks that the cluster can do without the node, and "drained" that its data can go. A
+    # report's ``needed`` and ``undrained`` say why they fail.
     until(lambda: nodes.run_checks("spare", address).passed, seconds=180)
     assert nodes.run_checks("drained", address).passed
 
+    # With a single node, the replica can't be assigned.
     request_json(address, PORT, "/orders", "PUT", {"settings": {"number_of_replicas": 1}})
 
     report = nodes.observe([address]).reports[address]

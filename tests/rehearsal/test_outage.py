@@ -44,7 +44,7 @@ def test_outage_fails_only_calls_from_lambda_functions_until_it_ends(tmp_path: P
             assert outage.answer("sample-observe") == UNAVAILABLE
             assert outage.answer("") is None, "a person's call"
         began = time.monotonic()
-        assert outage.end() == 1
+        assert outage.end() == 1  # waits for the end, and returns the number of failed calls
         assert time.monotonic() - began < 5
         assert outage.answer("sample-observe") is None
     finally:

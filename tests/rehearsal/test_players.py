@@ -3,6 +3,9 @@
 A *gap* is a period in which a player has no connection. ``tally.opened(1, "2", "g", 5.0, cause)``
 records that player 1 connected to version 2 on node g at second 5. ``told`` counts reconnects that
 the server requested, and ``broken`` counts those after a failure.
+
+A *long gap* exceeds one second. ``wanted`` means that the player chose to disconnect.
+``finish(quorum=False)`` tolerates commands that can't be read back.
 """
 
 from __future__ import annotations
@@ -144,6 +147,7 @@ def test_rejected_dropped_and_corrupted_commands_are_counted(
 ) -> None:
     """Dropped and corrupted commands count as lost. Duplicate acknowledgements and unrelated
     messages are ignored."""
+    # By command number: reject, drop, corrupt, acknowledge twice, or add an unrelated message.
     how = {7: "nack", 11: "lose", 13: "garble", 17: "twice", 19: "noise", 23: "nack"}
     arcade.spoil = lambda number, _id: how.get(number, "")
     players = start_players(world, arcade)
@@ -159,7 +163,7 @@ def test_rejected_dropped_and_corrupted_commands_are_counted(
 def test_player_reconnects_and_resends_after_a_response_timeout(
     world: World, arcade: FakeGameServer
 ) -> None:
-    arcade.spoil = lambda number, _id: "mute" if number == 5 else ""
+    arcade.spoil = lambda number, _id: "mute" if number == 5 else ""  # no response to command 5
     players = start_players(world, arcade, count=60, pace=10, timeout=2)  # each sends every 6 s
     until(lambda: players.snapshot().broken)
     result = players.finish()

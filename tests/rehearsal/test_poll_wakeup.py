@@ -81,6 +81,7 @@ def test_wait_that_is_not_woken_times_out_without_an_error_in_the_timeline(
     assert waiting.news(execution) == ["WaitForDeployment", "PollDeployment"]
     assert (
         len(list_event_types(waiting.world, execution))
+        # The last two events enter and exit PollDeployment.
         == START_AND_END_EVENTS + count_visit_events(STATES["WaitForDeployment"]) + 2
     )
     assert not waiting.waits.wake()
@@ -88,7 +89,7 @@ def test_wait_that_is_not_woken_times_out_without_an_error_in_the_timeline(
 
 @pytest.mark.slow
 def test_wake_ends_the_current_wait_despite_expired_tokens_in_the_queue(waiting: Waiting) -> None:
-    for over in [waiting.begin(15) for _ in range(11)]:
+    for over in [waiting.begin(15) for _ in range(11)]:  # more than one SQS batch of ten
         wait_for_execution(waiting.world, over)
     execution = waiting.begin(A_DAY)
     until(lambda: "TaskSubmitted" in list_event_types(waiting.world, execution))
@@ -101,4 +102,5 @@ def test_wait_falls_back_to_a_fixed_pause_if_the_queue_is_missing(waiting: Waiti
     execution = waiting.begin(15)
     assert waiting.saved(execution) == 0
     assert waiting.news(execution) == ["WaitForDeployment", "PauseForDeployment", "PollDeployment"]
+    # Five events for the failed wait, and two for each of the other states.
     assert len(list_event_types(waiting.world, execution)) == START_AND_END_EVENTS + 5 + 2 + 2

@@ -32,6 +32,8 @@ def test_busy_percent_excludes_idle_time_and_respects_cpu_affinity_and_quota(
 @pytest.mark.parametrize(
     ("asked", "rate", "crowd"),
     [
+        # The full load is 300 players and 50 commands per second, from a rate of 200. A lower rate
+        # scales both down, unless --players is set.
         ("", 25, (38, 6.25)),
         ("--rate 100", 100, (150, 25)),
         ("--rate 400", 400, (300, 50)),

@@ -90,6 +90,7 @@ def test_dockerfile_parser_handles_stages_comments_continuations_and_crlf(tmp_pa
 
 def test_missing_copy_source_is_reported_with_its_dockerfile_line(started):
     started.with_name(starter.LAUNCHER).unlink()
+    # Line 7 of the starter's Dockerfile copies the launcher.
     with pytest.raises(CannotStart, match=r"Dockerfile:7: COPY: .*launcher\.pyz is missing"):
         make_options(started).program  # noqa: B018 # it raises
 

@@ -118,6 +118,7 @@ def list_failed_checks(findings: dict[str, Any]) -> set[str]:
 def test_doctor_finds_no_unexpected_failure_after_provisioning(came_up: dict[str, Any]) -> None:
     findings = came_up["doctor"]["fit"]
     assert list_failed_checks(findings) == EXPECTED_FAILURES
+    # No permission check was skipped for lack of IAM's policy simulator.
     assert not [
         name for name, text in findings["skip"].items() if "SimulatePrincipalPolicy" in text
     ]

@@ -258,6 +258,7 @@ def run_scenario(company):
     message = next(text for text in messages if "ECS cluster: staging" in text)
     pasted = re.search(r"^Next: .*?`(.+?)`", message, re.M)[1]
     without_region = f"env -u AWS_REGION -u AWS_DEFAULT_REGION {pasted}"
+    # The notification's command works without a configuration file or a default region.
     assert "staging-node-1:2" in company.typed(".", without_region, by="staging-on-call")
 
     file = company.folder / "staging" / "quorumshift.toml"

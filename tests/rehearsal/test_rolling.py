@@ -2,6 +2,11 @@
 
 A rehearsal deploys version 2 over version 1. It exits with 0 if deployed, 3 if rolled back, and 1
 if failed or held. ``--baseline`` adds a run without the guard.
+
+``--deployed-by outside`` deploys as another tool would. ``--between`` rehearses an event between
+deployments. Of the faults, ``bad-image`` exits at startup, ``late-crash`` and ``hang`` hit new
+voters after a minute, ``twins`` runs two tasks for each node, and ``alarm`` fires the
+``sample-errors`` alarm. The simulator logs ``ERROR`` for problems such as a call that IAM denied.
 """
 
 from __future__ import annotations
@@ -58,6 +63,7 @@ def test_deployment_ends_as_expected_under_each_fault_without_losses(
     assert (exit_code, result["versionServed"], result["losses"]) == (code, version, []), result
     assert re.search(cause, result["cause"])
     assert result["writes"]["acknowledged"] > 100
+    # The default five-minute bake, at 60 times real speed.
     assert result["bake"] == {"seconds": 5, "configuredSeconds": 300}
 
 

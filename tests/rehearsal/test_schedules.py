@@ -61,6 +61,7 @@ def test_next_firing_time_of_cron_rate_and_at_expressions(
         # It exists twice on the 25th of October: the clocks go from 3:00 to 2:00.
         ("cron(30 2 * * ? *)", "Europe/Berlin", "2026-10-24T12:00", "2026-10-25T00:30"),
         ("cron(30 2 * * ? *)", "Europe/Berlin", "2026-10-25T00:30", "2026-10-26T01:30"),
+        # 2100 is not a leap year.
         ("cron(0 4 29 2 ? *)", "UTC", "2096-03-01T00:00", "2104-02-29T04:00"),
     ],
 )
@@ -215,7 +216,7 @@ def test_skipped_check_raises_unless_the_scheduled_execution_was_skipped(
         world.client("scheduler").delete_schedule(Name=names.canary)
     assert second.initiator() == "schedule"
     if end == "Skipped":
-        second.wait_until_skipped()
+        second.wait_until_skipped()  # doesn't raise
     else:
         with pytest.raises(NotSkipped, match="ended in the Deployed state while another"):
             second.wait_until_skipped()

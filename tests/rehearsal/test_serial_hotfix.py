@@ -1,4 +1,8 @@
-"""A hotfix gets through the guard during an outage, with real etcd and the AWS CLI."""
+"""A hotfix gets through the guard during an outage, with real etcd and the AWS CLI.
+
+``serial_hotfix.py`` has the assertions. In ``after-forced-deployment``, someone has already tried
+to restart the failed nodes, so the guard is following a deployment that can't finish.
+"""
 
 import subprocess
 import sys
@@ -18,4 +22,4 @@ def test_a_serial_script_restores_the_quorum_without_losing_a_write(variant):
     result = subprocess.run(command, cwd=ROOT, stderr=subprocess.PIPE, text=True)
     print(result.stderr)
     assert result.returncode == 0, result.stderr[-6000:]
-    assert " ERROR " not in result.stderr
+    assert " ERROR " not in result.stderr  # such as a call that IAM denied

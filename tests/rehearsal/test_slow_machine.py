@@ -66,5 +66,5 @@ def test_live_view_neither_raises_nor_prints_if_the_load_generator_has_died(
     view = LogView(SimpleNamespace(world=bare_world, load=load, players=None), output)
     refreshes = itertools.count()
     monkeypatch.setattr(view._closed, "wait", lambda _: next(refreshes) > 0)
-    view._figures()
+    view._figures()  # the loop that prints the load's statistics, which runs once here
     assert output.getvalue() == ""

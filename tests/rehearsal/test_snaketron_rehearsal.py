@@ -41,7 +41,7 @@ def test_players_move_to_green_with_at_most_a_second_disconnected(tmp_path: Path
     assert result["quorum"]["lostSeconds"] == 0
     players = result["players"]
     assert players["longestGapSeconds"] <= 1.0, players
-    assert players["reconnects"] > players["broken"]
+    assert players["reconnects"] > players["broken"]  # some were graceful, at the server's request
     first, last = players["timeline"][1], players["timeline"][-1]
     assert set(first["versions"]) == {"1"}
     assert set(last["versions"]) == {"2"}
@@ -51,6 +51,7 @@ def test_server_with_the_legacy_grpc_api_is_refused_before_a_deployment_is_creat
     code, result = rehearse("--contract", "legacy")
     assert (code, result["outcome"], result["versionServed"]) == (4, "Failed", "1"), result
     assert "CreateDeployment" not in result["states"]
+    # The error names the calls that the legacy API lacks.
     for word in ("RequestRemoval", "RequestLeadershipTransfer", "docs/servers/snaketron.md"):
         assert word in result["cause"], result["cause"]
     assert result["requests"]["failed"] == 0
@@ -59,6 +60,7 @@ def test_server_with_the_legacy_grpc_api_is_refused_before_a_deployment_is_creat
 
 def test_stop_during_the_handover_rolls_back_and_returns_players_to_blue(tmp_path: Path) -> None:
     described = ("--config", str(write_quick_config(SNAKETRON, tmp_path)))
+    # An operator stops the deployment at the second promotion of a green node.
     code, result = rehearse("--fault", "stop@promote-2", *described)
     assert (code, result["outcome"], result["versionServed"]) == (3, "RolledBack", "1"), result
     assert result["quorum"]["lostSeconds"] == 0
@@ -70,7 +72,7 @@ def test_brief_voter_stall_during_the_traffic_shift_causes_no_rollback() -> None
     command = [sys.executable, "-m", "tests.rehearsal.late_voter"]
     result = json.loads(subprocess.check_output(command))
     assert (result["outcome"], result["requests"]["failed"]) == ("Deployed", 0), result["cause"]
-    assert result["writes"]["longestStallMs"] > 4000
+    assert result["writes"]["longestStallMs"] > 4000  # clients did notice the stall
 
 
 def rehearse_migration(folder, statement, *arguments):

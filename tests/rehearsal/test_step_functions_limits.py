@@ -82,6 +82,7 @@ def test_execution_fails_at_the_history_event_limit(
     assert (len(found), found[-1]) == (60, "ExecutionFailed")
 
 
+# Each limit is reached at a different event of the loop.
 @pytest.mark.parametrize("most", [10, 11, 12, 13])
 def test_catch_cannot_handle_the_history_limit_error(
     world: World,
@@ -106,6 +107,7 @@ def test_state_output_may_reach_but_not_exceed_the_payload_limit(
 ) -> None:
     name = functions(SOURCE, "much")["much"]
     arn = machine({"Ask": task(name, ResultPath="$.found", End=True)})
+    # 100_000 has as many digits as the real count, so the output is exactly at the limit.
     letters = MAX_PAYLOAD_BYTES - measure_json_bytes({"letters": 100_000, "found": ""})
     assert run(world, arn, {"letters": letters})["status"] == "SUCCEEDED"
     result = run(world, arn, {"letters": letters + 1})
@@ -114,7 +116,7 @@ def test_state_output_may_reach_but_not_exceed_the_payload_limit(
 
 def test_payload_size_is_measured_as_compact_utf_8_json() -> None:
     assert measure_json_bytes({"a": [1, 2]}) == len('{"a":[1,2]}')
-    assert measure_json_bytes("ä") == 4
+    assert measure_json_bytes("ä") == 4  # two bytes and two quotes
 
 
 def test_oversized_input_starts_no_execution(world: World, machine: Machines) -> None:

@@ -100,7 +100,7 @@ def test_write_missing_from_one_read_counts_as_lost_even_if_found_at_the_end(mon
         generator = stock.StockGenerator(None, "", 1, 50, ServiceOptions(hosts=tmp_path / "hosts"))
         await generator.connect()
         generator.acknowledged.append("key")
-        await generator._request(False, "key", 0.0)
+        await generator._request(False, "key", 0.0)  # a read, which finds no value
         return await generator.read_back(5)
 
     monkeypatch.setattr(stock, "stock_server", lambda name: SimpleNamespace(connect=connect))

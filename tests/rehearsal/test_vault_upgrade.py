@@ -39,7 +39,7 @@ def test_an_upgrade_loses_nothing_and_the_older_version_never_leads_again():
     assert (results["up"]["outcome"], results["up"]["runs"]) == ("Deployed", "new")
     assert (results["down"]["outcome"], results["down"]["runs"]) == ("RolledBack", "old")
     assert f"runs Vault {OLD}, but the active node runs {NEW}" in results["down"]["cause"]
-    assert results["active"] == [OLD, NEW]
+    assert results["active"] == [OLD, NEW]  # the successive versions of the active node
     assert (results["lost"], results["quorumLost"]) == (0, 0)
     assert results["acknowledged"] > 300
 

@@ -91,6 +91,7 @@ def test_each_comparison_operator_alarms_on_its_side_of_the_threshold() -> None:
 
 
 def test_state_reasons_use_cloudwatch_wording() -> None:
+    # The threshold is 1.0, and 2 of 2 datapoints must breach it. "a" and "b" stand for their times.
     criteria = AlarmCriteria("GreaterThanThreshold", 1.0, 2, 2, "notBreaching")
     alarm = evaluate_datapoints([0.5, 0.5, 1.5, 1.25], criteria)
     assert format_state_reason(alarm, criteria, OK, ["a", "b"]) == (

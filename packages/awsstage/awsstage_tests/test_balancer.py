@@ -3,6 +3,10 @@
 ``rig.backend`` starts a target that responds with its name. ``rig.group`` and ``rig.weights``
 configure target groups and the listener, and ``rig.apply`` sends that configuration to the proxy.
 ``rig.health`` lists a target's health states so far.
+
+``rig.heard(kind)`` lists the proxy's reports, and a target's ``seen`` lists its requests. A group
+without addresses deregisters its targets, which drain for ``delay`` seconds. ``HealthCheck`` takes
+the path, port, interval, timeout, healthy and unhealthy thresholds, and success codes.
 """
 
 from __future__ import annotations
@@ -330,6 +334,7 @@ def test_a_target_that_is_still_starting_is_not_unhealthy(tmp_path: Path) -> Non
         rig.group("blue", address)
         rig.weights(blue=1)
         await rig.apply()
+        # The default 30-second interval takes 0.125 s at this speed.
         await asyncio.sleep(0.8)  # six checks
         assert rig.health(address) == ["initial"]
         await rig.backend(0, "late")
@@ -386,6 +391,7 @@ def test_a_refused_connection_tries_another_target_and_a_dropped_one_returns_502
         await targets[0].stop()
         async with aiohttp.ClientSession() as session:
             assert await count_responses(session, rig.url, 6) == {"t1": 6}
+            # The target aborts the connection for this path.
             async with session.get(rig.url + "/cut") as answer:
                 assert answer.status == 502
             assert [one["path"] for one in targets[1].seen].count("/cut") == 1  # never sent twice
@@ -393,6 +399,7 @@ def test_a_refused_connection_tries_another_target_and_a_dropped_one_returns_502
             async with session.get(rig.url) as answer:
                 assert answer.status == 502
         await rig.until(lambda: count_balancer_responses(rig, "502") == 2)
+        # "refused" counts the failed attempts to connect to a stopped target.
         assert sum_group_metric(rig, "refused") >= 4
 
     run_scenario(tmp_path, scenario, speed=240)
@@ -432,7 +439,7 @@ def test_bodies_stream_both_ways(tmp_path: Path) -> None:
                 assert await answer.read() == body
             async with session.get(rig.url + "/stream") as answer:
                 assert answer.headers["Transfer-Encoding"] == "chunked"
-                assert len(await answer.read()) == 1_000_000
+                assert len(await answer.read()) == 1_000_000  # the size that /stream sends
             async with session.head(rig.url) as answer:
                 assert (answer.status, await answer.read()) == (200, b"")
             assert await count_responses(session, rig.url, 3) == {"blue": 3}
@@ -530,9 +537,10 @@ def test_metrics_count_every_request_once(tmp_path: Path) -> None:
         groups = [one["blue"] for one in every if "blue" in one]
         times = [one["time"] for one in groups]
         assert sum_group_metric(rig, "requests") == 40
+        # 40 requests took at least 0.02 s each.
         assert 0.8 < sum(one["sum"] for one in times) < took  # the requests were sequential
         assert min(one["minimum"] for one in times if one["count"]) >= 0.02
-        assert sum(one["codes"].get("2", 0) for one in groups) == 40
+        assert sum(one["codes"].get("2", 0) for one in groups) == 40  # 2xx responses
         assert groups[-1]["healthy"]["maximum"] == 1
         assert groups[-1]["unhealthy"]["maximum"] == 0
         assert sum_group_metric(rig, "requests", "green") == 0
@@ -582,7 +590,7 @@ def test_the_end_of_a_chunked_body_is_found_however_the_stream_is_split(
 
 def test_malformed_http_that_could_allow_request_smuggling_is_refused() -> None:
     for head, status in (
-        (b"GET / HTTP/1.1", 400),
+        (b"GET / HTTP/1.1", 400),  # no Host header
         (b"GET  / HTTP/1.1\r\nHost: a", 400),
         (b"GET / HTTP/1.1\r\nHost: a\r\nHost: b", 400),
         (b"GET / HTTP/1.1\r\nHost: a\r\n folded", 400),
@@ -597,7 +605,7 @@ def test_malformed_http_that_could_allow_request_smuggling_is_refused() -> None:
     with pytest.raises(BadHead):
         read_response(b"SMTP ready", b"GET")
     with pytest.raises(BadFraming):
-        Chunked().feed(b"1\r\nab\r\n", 0)
+        Chunked().feed(b"1\r\nab\r\n", 0)  # two bytes in a one-byte chunk
 
 
 def test_hop_by_hop_headers_are_not_forwarded() -> None:
@@ -612,6 +620,7 @@ def test_hop_by_hop_headers_are_not_forwarded() -> None:
     )
     answer = read_response(b"HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 0", b"GET")
     assert not answer.reusable
+    # The client uses keep-alive and HTTP/1.1, and gets no cookies.
     assert answer.to_client(True, True, []) == b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n"
     endless = read_response(b"HTTP/1.1 200 OK", b"GET")
     assert endless.ends_on_close

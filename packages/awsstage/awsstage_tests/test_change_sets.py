@@ -1,4 +1,8 @@
-"""Tests CloudFormation change sets and asynchronous stack operations through an ordinary client."""
+"""Tests CloudFormation change sets and asynchronous stack operations through an ordinary client.
+
+``stack.deploy(resources, exports)`` creates or updates a stack without a change set. ``BROKEN`` is
+a resource whose creation fails.
+"""
 
 import json
 import threading
@@ -135,6 +139,7 @@ def test_a_stack_keeps_its_role_when_another_tool_replaces_its_parameters(world,
     assert stack.parameter_value("Value") == BOOTSTRAP_VERSION
     assert describe_stack(stack)["Parameters"][0]["ParameterValue"] == BOOTSTRAP_PARAMETER
     previous = [{"ParameterKey": "Version", "UsePreviousValue": True}]
+    # A change set fails if it contains no changes.
     assert create_change_set(stack, resources, version, Parameters=previous)["Status"] == "FAILED"
 
     given = [{"ParameterKey": "Bucket", "ParameterValue": "assets"}]

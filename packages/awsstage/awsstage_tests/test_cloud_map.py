@@ -1,4 +1,7 @@
-"""Tests that tasks and Lambda functions resolve Cloud Map names."""
+"""Tests that tasks and Lambda functions resolve Cloud Map names.
+
+The ``READY`` health check passes once a task's directory has a file named ``ready``.
+"""
 
 from __future__ import annotations
 
@@ -121,7 +124,7 @@ def test_a_program_that_is_not_python_resolves_names_too(service, registry):
     until(lambda: by_libc() == {one.address, two.address})
     service.ecs.stop_task(cluster=service.name, task=two.arn)
     until(lambda: (found := by_libc()) and two.address not in found)
-    assert name not in Path("/etc/hosts").read_text()
+    assert name not in Path("/etc/hosts").read_text()  # only the tasks' copy has the name
 
 
 @pytest.mark.slow
@@ -188,6 +191,7 @@ def test_the_resolver_reads_its_hosts_file_without_a_running_simulator(resolve):
     assert resolve("socket.gethostbyname_ex('one.a.test')[2]") == ["127.0.0.9"]
     assert resolve(build_lookup_expression("127.0.0.5")) == ["127.0.0.5"]
     answers = resolve(f"[{build_lookup_expression('many.a.test')} for _ in range(50)]")
+    # Each lookup returns eight of the ten addresses.
     assert {len(set(answer)) for answer in answers} == {8}
     assert len({address for answer in answers for address in answer}) == 10
 

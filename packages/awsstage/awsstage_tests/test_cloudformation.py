@@ -1,4 +1,7 @@
-"""Tests that simulated CloudFormation either applies a template as written or reports an error."""
+"""Tests that simulated CloudFormation either applies a template as written or reports an error.
+
+``create(resources, outputs)`` creates a stack and returns its outputs.
+"""
 
 from __future__ import annotations
 
@@ -55,7 +58,7 @@ def test_a_failed_stack_cannot_roll_back_over_a_bucket_with_objects(
             world.client("s3").put_object(Bucket=name, Key=str(key), Body=b"written meanwhile")
         raise ValueError("it did not stabilize")
 
-    monkeypatch.setattr(engine, "_make", fail)
+    monkeypatch.setattr(engine, "_make", fail)  # creating App fails, once the bucket exists
     resources = {
         "Logs": resource("S3::Bucket", BucketName=name) | {"DeletionPolicy": policy},
         "App": resource("CodeDeploy::Application") | {"DependsOn": "Logs"},
@@ -198,7 +201,7 @@ def test_generate_secret_string_honours_length_punctuation_and_template(
     assert plain.isalnum()
     value = json.loads(client.get_secret_value(SecretId=outputs["Keyed"])["SecretString"])
     assert value["user"] == "app"
-    assert len(value["password"]) == 32
+    assert len(value["password"]) == 32  # the default length
 
 
 def test_a_state_machine_with_definition_substitutions_runs(
@@ -401,6 +404,7 @@ def test_an_eventbridge_rule_with_an_unsupported_target_is_refused(create: Creat
 def test_resource_type_tables_use_real_api_operations_and_do_not_overlap() -> None:
     session = botocore.session.get_session()
     for kind in CREATED_BY_API.values():
+        # This raises if the service or operation doesn't exist.
         session.get_service_model(kind.service).operation_model(kind.operation)
     assert not CREATED_BY_API.keys() & NATIVE.keys()
     assert not RECORDED.keys() & (CREATED_BY_API.keys() | NATIVE.keys())
@@ -511,6 +515,7 @@ def test_a_bucket_blocks_public_access_as_its_template_says(create: Create, worl
 )
 def test_a_name_that_is_taken_fails_the_stack(create, kind, key, more):
     name = make_unique_name("taken")
+    # A name that merely starts the same way is no conflict.
     create({"Longer": resource(kind, **{key: f"{name}-2"}, **more)})
     resources = {"Same": resource(kind, **{key: name}, **more)}
     create(resources)

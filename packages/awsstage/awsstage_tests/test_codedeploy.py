@@ -4,6 +4,8 @@
 final status, and ``group.undone`` for a successful rollback. ``questions`` stands in for the hooks'
 Lambda functions: ``asked`` lists their invocations, and ``answers`` sets the status that each
 function reports (``None`` for no response).
+
+Each entry of ``asked`` is a pair of the function's name and the IDs that it received.
 """
 
 from __future__ import annotations
@@ -52,7 +54,7 @@ def test_two_deployments_in_a_row_succeed_and_swap_the_target_groups(
     until(lambda: len(questions.asked) == 5)
     info = group.end(first, "Succeeded")
     assert first.startswith("d-")
-    assert len(first) == 11
+    assert len(first) == 11  # "d-" and nine characters
     assert info["description"] == "one"
     assert info["creator"] == "user"
     assert_each_hook_ran_once(group, questions, first)

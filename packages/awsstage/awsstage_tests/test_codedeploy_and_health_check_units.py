@@ -43,6 +43,7 @@ def test_a_canary_config_has_two_traffic_steps_and_the_default_has_one() -> None
 @pytest.mark.parametrize(
     "routing",
     [
+        # The percentage must be 1 to 99, and an interval is required.
         {"type": "TimeBasedLinear", "timeBasedLinear": {"linearPercentage": 100}},
         {"type": "TimeBasedCanary", "timeBasedCanary": {"canaryPercentage": 10}},
         {"type": "Sometimes"},
@@ -92,7 +93,7 @@ def test_a_curl_health_check_targets_the_task_and_scales_its_times_with_minimums
         quick, {"command": command, "interval": 30, "startPeriod": 60}, "127.71.0.10"
     )
     assert check.url == "http://127.71.0.10:3001/api/health"
-    assert (check.interval, check.retries) == (0.5, 3)
+    assert (check.interval, check.retries) == (0.5, 3)  # 30 s / 60, and the default retries
     assert (
         check.start_period == health.MIN_START_PERIOD_SECONDS
     )  # a node finds its cluster in real time

@@ -1,4 +1,8 @@
-"""Tests the parsing of EventBridge Scheduler ``cron(…)`` expressions."""
+"""Tests the parsing of EventBridge Scheduler ``cron(…)`` expressions.
+
+The fields are minute, hour, day of month, month, day of week (1 is Sunday) and year. ``L`` means
+last, ``14W`` the weekday nearest the 14th, and ``3#2`` the second Tuesday.
+"""
 
 from __future__ import annotations
 

@@ -1,5 +1,8 @@
 """Tests the requests that CloudFormation sends to a custom resource, and how it handles
-responses."""
+responses.
+
+``stack.deploy_and_roll_back`` applies a template, then fails the update on an additional resource.
+"""
 
 from __future__ import annotations
 
@@ -99,7 +102,7 @@ def test_a_refused_update_is_rolled_back_before_its_dependents_change(stack, tem
         stack.deploy(template("new", Fails="Update"))
     assert list_requests(stack) == [CREATED, UPDATED, ROLLED_BACK]
     found = world.client("ssm").get_parameter(Name=stack.physical_id("User"))
-    assert found["Parameter"]["Version"] == 1
+    assert found["Parameter"]["Version"] == 1  # it was never rewritten
 
 
 def test_a_refused_rollback_blocks_further_updates(stack, template):

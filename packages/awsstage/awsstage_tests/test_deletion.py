@@ -50,6 +50,7 @@ def test_deleting_a_stack_waits_until_its_service_has_no_tasks(world, service, s
 
 
 def test_a_protected_task_can_block_the_deletion(world, service, stack, monkeypatch):
+    # With this setting, a deleted service drains until its tasks' protection ends.
     monkeypatch.setattr(service.engine.uncertain, "protects_deleted", True)
     cloudformation = world.client("cloudformation")
     with monkeypatch.context() as patch:

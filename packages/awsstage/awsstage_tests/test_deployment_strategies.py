@@ -3,6 +3,8 @@
 ``hook(stage, *statuses)`` configures a hook that returns those statuses in order. ``hook.weights``
 lists the (test, production) weights in its invocations, each as [new, old]. ``service.at`` waits
 for a lifecycle stage, and ``service.end`` for a final status (SUCCESSFUL by default).
+
+``hook.asked`` lists the events that the hooks received. The service has one task.
 """
 
 from __future__ import annotations
@@ -43,6 +45,7 @@ def build_strategy(strategy: str, **settings: float) -> dict[str, Any]:
 @pytest.mark.parametrize(
     ("asked", "steps"),
     [
+        # By default, LINEAR shifts 10% every 6 minutes, and CANARY shifts 5% for 10 minutes.
         (build_strategy("LINEAR"), [(10.0 * n, 6) for n in range(1, 10)] + [(100, 0)]),
         (
             build_strategy("LINEAR", stepPercent=33.4, stepBakeTimeInMinutes=1),
@@ -66,10 +69,10 @@ def test_each_strategy_is_parsed_into_traffic_percentages_and_bake_minutes(
 @pytest.mark.parametrize(
     "asked",
     [
-        build_strategy("LINEAR", stepPercent=2.9),
-        build_strategy("LINEAR", stepPercent=10.05),
+        build_strategy("LINEAR", stepPercent=2.9),  # the minimum is 3
+        build_strategy("LINEAR", stepPercent=10.05),  # not a multiple of 0.1
         build_strategy("CANARY", canaryPercent=0),
-        build_strategy("CANARY", canaryBakeTimeInMinutes=1441),
+        build_strategy("CANARY", canaryBakeTimeInMinutes=1441),  # the maximum is 1440
         build_strategy("LINEAR", stepPercent=10) | {"strategy": "CANARY"},
         {"strategy": "SUDDEN"},
     ],
@@ -152,7 +155,7 @@ def test_a_failed_reconcile_service_hook_rolls_back_to_the_serving_revision(
 def test_an_abort_leaves_both_revisions_running_until_the_next_deployment(
     service: TrafficShiftingService, uncertain: Uncertain
 ) -> None:
-    uncertain.takes_abort = True
+    uncertain.takes_abort = True  # ECS accepts the ABORT stop type
     first = service.deploy(bakeTimeInMinutes=LONG_BAKE_MINUTES)
     service.at(first, "BAKE_TIME")
     weights = service.weights(service.production)
@@ -238,6 +241,7 @@ def test_an_alarm_rollback_can_be_set_to_wait_for_the_running_hook(
     until(hook.asked)
     alarm.set("ALARM")
     service.end(deployment, "ROLLBACK_SUCCESSFUL")
+    # The next stage started, so the hook was allowed to finish.
     assert "TEST_TRAFFIC_SHIFT" in service.stages(deployment)
 
 
@@ -264,7 +268,7 @@ def test_tasks_that_exit_at_startup_trigger_the_circuit_breaker(
     assert ended["deploymentCircuitBreaker"] == {
         "status": "TRIGGERED",
         "failureCount": 3,
-        "threshold": 3,
+        "threshold": 3,  # the smallest default threshold
     }
     assert "circuit breaker" in ended["statusReason"]
 
@@ -309,7 +313,7 @@ def test_eventbridge_receives_deployment_and_hook_state_changes(
 def test_a_deployment_can_be_set_to_leave_or_stop_protected_tasks_instead_of_waiting(
     service: TrafficShiftingService, uncertain: Uncertain, protected: ProtectedTaskPolicy
 ) -> None:
-    uncertain.protected = protected
+    uncertain.protected = protected  # "leave" keeps protected tasks running; "end" stops them
     (old,) = service.stage.tasks()
     service.stage.protect([old["taskArn"]])
     service.end(service.deploy())

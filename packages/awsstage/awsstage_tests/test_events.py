@@ -1,5 +1,8 @@
 """Tests that simulated EventBridge and SNS deliver to functions, topics, queues and state
-machines."""
+machines.
+
+The ``ECHO`` function logs ``seen`` followed by its event.
+"""
 
 from __future__ import annotations
 

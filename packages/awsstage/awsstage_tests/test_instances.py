@@ -31,6 +31,7 @@ def test_tasks_listen_on_their_instance_and_a_static_port_allows_one_per_instanc
     for task in tasks:
         assert (task["attachments"], task["launchType"]) == ([], "EC2")
         (binding,) = task["containers"][0]["networkBindings"]
+        # Dynamic ports come from the ephemeral range.
         assert binding["hostPort"] == port or (not port and binding["hostPort"] >= 32768)
         url = f"http://{on.address_of(task)}:{binding['hostPort']}/health"
         with urllib.request.urlopen(url) as answer:
@@ -60,7 +61,7 @@ def test_draining_replaces_tasks_and_termination_stops_even_a_protected_task(
 
 def test_a_sixth_unfinished_deployment_is_refused(on):
     on.create("bridge", 4, 0)
-    kept = set()
+    kept = set()  # one protected task keeps each deployment from finishing
     for _ in range(4):
         new = until(lambda: [t for t in on.stage.tasks() if _is_in_primary_deployment(on, t)])
         kept.add(new[0]["taskArn"])

@@ -131,7 +131,7 @@ def test_a_function_gets_its_event_context_and_only_its_own_environment_variable
     assert len(variables["AWS_ACCESS_KEY_ID"]) == 20
     allowed = ("AWS_", "_HANDLER", "LAMBDA_", "HOME", "LANG", "PATH", "SERVICE", "TZ")
     assert [key for key in variables if not key.startswith(allowed)] == []
-    assert seen["limit"] == "128"
+    assert seen["limit"] == "128"  # Lambda's default memory size
     assert seen["arn"].endswith(f":function:{name}")
     began = time.monotonic()
     warm, _ = invoke(world, name)
@@ -459,7 +459,7 @@ def test_reserved_concurrency_throttles_calls_and_delays_events(
     assert len(os.listdir(tmp_path)) == 1
     for other in "ab":  # lets the first one end
         (tmp_path / other).touch()
-    until(lambda: len(os.listdir(tmp_path)) == 4)
+    until(lambda: len(os.listdir(tmp_path)) == 4)  # a, b and one file from each event
 
 
 def test_embedded_metric_format_logs_become_cloudwatch_metrics(
@@ -480,7 +480,7 @@ def test_embedded_metric_format_logs_become_cloudwatch_metrics(
         Period=120,
         Statistics=["Sum", "SampleCount"],
     )["Datapoints"]
-    assert (point["Sum"], point["SampleCount"]) == (3, 3)
+    assert (point["Sum"], point["SampleCount"]) == (3, 3)  # only 0, 1 and 2 are valid values
 
 
 def test_dataclasses_that_share_cached_methods_keep_their_own_defaults(
@@ -503,7 +503,7 @@ def describe(event, context):
         files = aws.lambdas.folder.glob("code-dataclasses/*")
         cache_files.append({f.stat().st_ino for f in files if b"cached_zone" in f.read_bytes()})
     assert cache_files[0]
-    assert cache_files[1] == cache_files[0]
+    assert cache_files[1] == cache_files[0]  # the second function reused the first one's cache
 
 
 def test_precompiled_code_is_used_only_for_a_file_with_the_same_content(

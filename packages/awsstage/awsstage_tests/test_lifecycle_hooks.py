@@ -5,6 +5,8 @@
 production) weights in its invocations, each as [new, old]. ``service.at`` waits for a lifecycle
 stage, and ``service.end`` for a final status (SUCCESSFUL by default). ``uncertain`` holds the
 settings for undocumented ECS behaviour, which ``awsstage.ecs.uncertain`` explains.
+
+``hook.asked`` lists the events that the hooks received. The status ``raise`` crashes a hook.
 """
 
 from __future__ import annotations
@@ -289,7 +291,7 @@ def test_a_stop_during_clean_up_can_be_set_to_roll_back_and_replace_stopped_task
     service.stage.protect([blue[0]["taskArn"]])
     deployment = service.deploy()
     service.at(deployment, "CLEAN_UP")
-    until(lambda: len(service.stage.tasks()) == 3)
+    until(lambda: len(service.stage.tasks()) == 3)  # two new tasks and the protected old one
     service.ecs.stop_service_deployment(serviceDeploymentArn=deployment)
     ended = service.end(deployment, "ROLLBACK_SUCCESSFUL")
     left = [task["taskArn"] for task in service.tasks(ended["sourceServiceRevisions"][0]["arn"])]

@@ -16,6 +16,7 @@ from awsstage.core.limits import LoadAwareTimeout, communicate, processor_share,
 
 @pytest.mark.parametrize(
     ("stall", "share", "ends_at"),
+    # A stall counts as only 0.5 s, which leaves 1.5 s after it.
     [(0, 1, 2), (0, 0.25, 8), (60, 1, 61.5)],
     ids=["idle", "busy", "stalled"],
 )
@@ -37,7 +38,7 @@ def test_cpu_share_divides_the_processors_among_the_other_runnable_processes(
 ):
     """The count in loadavg includes the process that reads it. The share stays between 0.1 and
     1."""
-    monkeypatch.setattr(os, "sched_getaffinity", lambda _: {0, 5})
+    monkeypatch.setattr(os, "sched_getaffinity", lambda _: {0, 5})  # two processors
     monkeypatch.setattr(limits, "cpu_quota", lambda: math.inf)
     (file := tmp_path / "loadavg").write_text(f"0.20 0.18 0.12 {runnable}/980 11206\n")
     assert processor_share(file) == share
@@ -67,6 +68,7 @@ def test_the_quota_is_read_from_the_cgroup(membership, files, cores, tmp_path):
 
 
 def test_a_planned_pause_between_polls_is_not_a_stall():
+    # The clock advances 30 s with each poll, and a whole CPU is available.
     limit = LoadAwareTimeout(60, itertools.count(step=30).__next__, lambda: 1, interval=30)
     assert [limit.is_over(), limit.is_over()] == [False, True]
 

@@ -1,4 +1,7 @@
-"""Tests the simulated load balancer through the ELB API and real HTTP requests."""
+"""Tests the simulated load balancer through the ELB API and real HTTP requests.
+
+``engine.settle`` waits until the proxy process has applied the changes made through the API.
+"""
 
 from __future__ import annotations
 

@@ -33,6 +33,7 @@ def write_and_read_pages(world, hours_ago, **options):
 
 
 def test_a_long_gap_between_log_events_produces_empty_pages(world):
+    # Each page spans 3.4 hours, and the first ends two hours in the future.
     assert write_and_read_pages(world, [12, 11, 0]) == [["0"], [], [], ["11"], ["12"]]
 
 

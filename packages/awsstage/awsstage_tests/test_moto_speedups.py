@@ -46,6 +46,7 @@ def test_the_fast_serializer_produces_the_same_response_as_moto(name: str) -> No
     )
     assert Slow.get_value is not JSONSerializer.get_value
     assert ours == motos
+    # The skeleton uses each field's name as its value, and vary_keys dropped the third field.
     assert json.loads(ours)["failures"] == [{"arn": "arn", "reason": "REASON"}]
 
 

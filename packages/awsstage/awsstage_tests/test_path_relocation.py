@@ -54,6 +54,7 @@ def launch_with_volume(service, monkeypatch):
 def test_a_relocated_volume_outlives_its_task(service, launch_with_volume):
     file = "/no-such-folder/file"
     first = launch_with_volume(env={"FILE": file}, command=[file])
+    # write() returns the number of characters.
     assert evaluate_in_task(first, "open(os.environ['FILE'], 'w').write('kept')") == 4
     service.ecs.stop_task(cluster=service.name, task=first.arn)
     assert (

@@ -2,6 +2,13 @@
 
 ``define`` registers a task definition, and ``launch`` creates the service and returns its tasks.
 ``task.wanted`` is true while a task's desired status is RUNNING.
+
+``evaluate_in_task`` evaluates Python in a task, where ``metadata`` is the metadata endpoint's URL.
+Turning off ``stage_variables`` omits the simulator's own variables, such as
+``AWSSTAGE_TASK_ADDRESS``.
+
+``health.watch(check, pause, report, run)`` repeats ``run`` until ``pause(seconds)``, which it calls
+before each run, returns true. ``127.0.0.9`` is an arbitrary task address.
 """
 
 from __future__ import annotations
@@ -52,6 +59,7 @@ def test_the_metadata_endpoint_describes_the_task(service):
     assert whole["Containers"] == [container]
     assert (whole["Cluster"], whole["TaskARN"]) == (described["clusterArn"], described["taskArn"])
     assert whole["Family"] == whole["ServiceName"] == service.name
+    # define() requests 256 CPU units and 512 MiB.
     assert (whole["Revision"], whole["Limits"]) == ("1", {"CPU": 0.25, "Memory": 512})
     assert whole["AvailabilityZone"] == described["availabilityZone"]
     assert "404" in evaluate_in_task(task, "get(metadata + '/stats')")
@@ -98,7 +106,7 @@ def test_a_python_module_task_runs_and_stops_without_simulator_environment_varia
     service.create()
     service.steady()
     (life,) = service.engine.service(service.name, service.name).lives()
-    child = int(life.log.read_text().split()[1])
+    child = int(life.log.read_text().split()[1])  # the task logs "child PID"
     service.engine.kill(life.task.arn)
     until(lambda: life.task.last_status == "STOPPED" and not is_process_alive(child), 30)
 
@@ -246,6 +254,7 @@ def test_a_health_command_that_hangs_is_killed(service, tmp_path):
     (task,) = launch(service, define(service, ["sleep", "600"], healthCheck=check))
     first = until(lambda: wait_for_pids(tmp_path / "pids"))[0]
     until(lambda: not is_process_alive(first), 30)
+    # One failure is fewer than the default three retries.
     assert (task.wanted, task.health) == (True, "UNKNOWN")
 
 
@@ -260,6 +269,8 @@ def test_a_health_command_runs_less_often_after_its_first_success(world):
         return len(pauses) > 3
 
     health.watch(check, pause, lambda healthy: None, lambda check: next(answers))
+    # At 60 times real speed, the 5 s interval falls below the simulator's minimums for a command:
+    # 0.5 s until the first success (the second run here), and 3 s after it.
     assert pauses == [0.5, 0.5, 3.0, 3.0]
 
 
@@ -278,7 +289,7 @@ def test_only_a_health_check_that_times_out_is_followed_by_the_real_interval(
 
     check = health.parse_health_check(world, given, "127.0.0.9")
     health.watch(check, pause, lambda healthy: None, lambda check: next(answers))
-    assert pauses == [0.5, 3.0, after_the_failure, 3.0]
+    assert pauses == [0.5, 3.0, after_the_failure, 3.0]  # 0.5 s is the minimum before a success
 
 
 def test_localhost_in_a_health_command_url_is_replaced_by_the_task_address(world):
@@ -303,4 +314,4 @@ def test_an_efs_volume_outlives_its_task_and_needs_an_existing_mount_path(servic
     assert (
         evaluate_in_task(wait_for_started_tasks(service, 2)[1], f"open({file!r}).read()") == "kept"
     )
-    assert not os.path.exists(file)
+    assert not os.path.exists(file)  # the mount is visible only inside the tasks

@@ -20,6 +20,7 @@ def test_the_example_of_the_readme_runs() -> None:
         [sys.executable, "-c", example], capture_output=True, text=True, check=False
     )
     assert ran.returncode == 0, ran.stderr
+    # The example's second line has the image that it pushed, and the API calls that it made.
     endpoint, image = ran.stdout.splitlines()
     assert endpoint.startswith("http://127.")
     assert re.search(r"/sample@sha256:[0-9a-f]{64} \[.*'CreateCluster'.*'PutImage'", image)

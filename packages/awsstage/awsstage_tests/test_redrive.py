@@ -139,7 +139,7 @@ def test_redrive_resets_the_retry_count(
     redrive_execution(world, execution)
     assert wait_for_execution(world, execution)["error"] == "RuntimeError"
     found = list_event_types(world, execution)
-    assert found.count("LambdaFunctionFailed") == 6
+    assert found.count("LambdaFunctionFailed") == 6  # three attempts in each run
     assert found.count("ExecutionFailed") == 2
 
 

@@ -1,4 +1,8 @@
-"""Tests simulated ECS rolling deployments with real task processes."""
+"""Tests simulated ECS rolling deployments with real task processes.
+
+The tasks of ``deploy("exit")`` exit at startup, and those of ``deploy("unhealthy")`` respond with
+status 500. ``service.events(text)`` returns the service events that contain the text.
+"""
 
 from __future__ import annotations
 
@@ -166,6 +170,7 @@ def test_a_deployment_stops_each_old_task_only_after_its_protection_is_removed(
     (source,) = rolling.look(deployment)["sourceServiceRevisions"]
     found = service.ecs.describe_service_revisions(serviceRevisionArns=[source["arn"]])
     assert found["serviceRevisions"][0]["taskDefinition"] == rolling.first["taskDefinition"]
+    # ECS protects at most desiredCount tasks.
     assert service.protect([new])["failures"][0]["reason"] == "DEPLOYMENT_BLOCKED"
     service.protect(rolling.old[1:], on=False)
     until(lambda: service.events("reason 1 tasks under protection"))
@@ -185,6 +190,7 @@ def test_a_deployment_stops_each_old_task_only_after_its_protection_is_removed(
 def test_the_circuit_breaker_rolls_back(
     service: SampleService, world: World, uncertain: Uncertain, behaviour: str, keeps: bool
 ) -> None:
+    # A rollback either restores the old deployment with its tasks, or starts a new deployment.
     uncertain.rollback_keeps_tasks = keeps
     pattern = {"detail-type": ["ECS Deployment State Change"], "resources": [service.arn]}
     events, rolling = capture_events(world, pattern), RollingService(service)
@@ -196,6 +202,7 @@ def test_the_circuit_breaker_rolls_back(
     assert definition == rolling.described()["taskDefinition"] == rolling.first["taskDefinition"]
     assert (last == first) == (rolling.arns() == rolling.old) == keeps
     until(lambda: len(events()) == 6)
+    # Skip the first deployment's two events, and each name's SERVICE_DEPLOYMENT_ prefix.
     details = [event["detail"] for event in events()[2:]]
     assert [(one["eventName"][19:], one["deploymentId"]) for one in details] == [
         ("IN_PROGRESS", bad),
@@ -288,7 +295,7 @@ def test_a_requested_rollback_waits_for_a_protected_new_task(service: SampleServ
 def test_a_superseded_deployments_protected_task_is_left_awaited_or_stopped_as_set(
     service: SampleService, uncertain: Uncertain, superseded: ProtectedTaskPolicy
 ) -> None:
-    uncertain.superseded = superseded
+    uncertain.superseded = superseded  # "end" stops the protected task
     rolling = RollingService(service)
     first = rolling.deploy(bakeTimeInMinutes=1440)
     until(lambda: len(rolling.shown("id")) == 1)
@@ -436,6 +443,7 @@ def test_a_deployment_registers_its_task_with_a_network_load_balancer_and_cloud_
     connection = http.client.HTTPConnection(nlb["DNSName"], 17379, timeout=10)
     connection.request("GET", "/")
     answer = connection.getresponse()
+    # The task's own HTTP/1.0 response (version 10) arrives unchanged.
     assert (answer.status, answer.version, answer.read()) == (500, 10, b"OK")
     made.end()
 

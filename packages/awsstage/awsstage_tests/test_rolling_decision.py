@@ -106,8 +106,10 @@ def test_a_failed_deployment_starts_nothing_and_stops_only_its_unhealthy_tasks()
 
 
 def test_a_decision_reports_when_percent_limits_or_protection_block_the_deployment() -> None:
+    # Rounding makes the minimum and maximum task counts equal in these two cases.
     assert decide_from_sketch(3, "100/133", "o+ o+ o+").blocked
     assert decide_from_sketch(2, "75/100", "o+ o+").blocked
+    # ``held`` lists the protected tasks that are in the way. None is until a new task is healthy.
     assert format_tasks(decide_from_sketch(2, "100/200", "n+ n~ o+! o+!").held) == "o+! o+!"
     assert not decide_from_sketch(2, "100/200", "n~ n~ o+! o+!").held
 

@@ -182,7 +182,7 @@ def test_suspended_scaling_and_scale_in_during_a_deployment_do_nothing(
     scaled.ring("Low", 10)
     assert scaled.desired() == 2
     scaled.ring("High", 100)
-    assert scaled.desired() == 4
+    assert scaled.desired() == 4  # scaling out is still allowed, up to MaxCapacity
     assert len(scaled.activities()) == 1
 
 
@@ -256,6 +256,6 @@ def test_target_tracking_rounds_up_and_respects_capacity_limits_and_the_cooldown
     assert plan_scale_in(three, 3) is None
     grown = Capacity(running=6, desired=6, minimum=2, maximum=20)
     assert plan_scale_out(grown, 8, 3) is None  # in the cooldown of 3 → 6, +2 is too small
-    assert plan_scale_out(grown, 12, 3) == 9
+    assert plan_scale_out(grown, 12, 3) == 9  # the step of +6 is added to the earlier 3
     deployed = Capacity(running=6, desired=3, minimum=2, maximum=20)  # blue and green
     assert plan_scale_out(deployed, compute_required_tasks(6, 60, 50), None) == 8

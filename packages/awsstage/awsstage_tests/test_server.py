@@ -129,7 +129,7 @@ def ask(event, context):
         ("secretsmanager:GetSecretValue", "ResourceNotFoundException"),
     ]
     assert aws.calls.count() == before + 2
-    assert aws.calls.count(functions_only=False) >= everybody + 3
+    assert aws.calls.count(functions_only=False) >= everybody + 3  # those two and the Invoke
     invoked = [call.action for call in aws.calls.all() if call.operation == "Invoke"]
     assert invoked[-1] == "lambda:InvokeFunction"
 

@@ -3,6 +3,8 @@
 ``service.at`` waits for a lifecycle stage, and ``service.end`` for a final status (SUCCESSFUL by
 default). ``service.weights`` reads a listener rule's (blue, green) weights, and ``service.weigh``
 sets them. ``service.stage`` is the underlying ECS service with its load balancer.
+
+The service has one task. While that task is protected, a deployment waits in CLEAN_UP.
 """
 
 from __future__ import annotations

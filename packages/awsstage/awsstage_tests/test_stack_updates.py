@@ -1,5 +1,9 @@
 """Tests that stack updates change, replace and remove resources, and that rollbacks restore
-them."""
+them.
+
+``stack.deploy(resources, exports)`` creates or updates the stack. ``stack.deploy_and_roll_back``
+applies the resources, then fails the update on an additional one.
+"""
 
 from __future__ import annotations
 
@@ -36,7 +40,7 @@ def test_ecs_replaces_a_task_that_fails_the_updated_health_check(stack, service)
     service.steady()
     (task,) = service.tasks()
 
-    stack.deploy(build_target_group_template(HealthCheckPath="/missing"))
+    stack.deploy(build_target_group_template(HealthCheckPath="/missing"))  # returns 404
 
     stopped = until(lambda: service.tasks(desiredStatus="STOPPED"))[0]
     assert stopped["taskArn"] == task["taskArn"]

@@ -249,7 +249,7 @@ def test_execution_history_can_be_paginated_in_reverse_order(
     for page in pages:
         sizes.append(len(page["events"]))
         backwards += [event["type"] for event in page["events"]]
-    assert sizes == [3, 1]
+    assert sizes == [3, 1]  # the execution and its one state each have a start and an end event
     assert backwards == forward[::-1]
 
 

@@ -39,12 +39,12 @@ def test_a_task_lists_tasks_only_with_the_grant_and_in_its_cluster(aws, service,
     create({"Policy": policy})
     assert list_tasks(task, service.name) == list_tasks(task, cluster) == [task.arn]
     assert denied in list_tasks(task, "another")
-    assert aws.calls.count() == before
+    assert aws.calls.count() == before  # a task's calls don't count as a Lambda function's
 
 
 @pytest.mark.slow
 def test_a_task_without_a_role_has_no_credentials(service, tmp_path):
-    (tmp_path / ".aws").mkdir()
+    (tmp_path / ".aws").mkdir()  # the task must ignore the credentials in its HOME
     profile = "[default]\naws_access_key_id = theirs\naws_secret_access_key = theirs\n"
     (tmp_path / ".aws/credentials").write_text(profile)
     (task,) = launch(service, define(service, env={"HOME": str(tmp_path)}))

@@ -1,4 +1,8 @@
-"""Tests a task set's reconciliation, using task records without processes."""
+"""Tests a task set's reconciliation, using task records without processes.
+
+``task_set.reconcile(1)`` runs one scheduler pass with a desired count of 1. ``task.wanted`` is true
+while a task's desired status is RUNNING.
+"""
 
 from __future__ import annotations
 
@@ -69,7 +73,7 @@ def test_a_new_task_survives_failed_target_health_checks_until_it_was_once_healt
 
     def survives(health_now: str) -> bool:
         nonlocal health
-        health, task_set._looked = health_now, 0.0
+        health, task_set._looked = health_now, 0.0  # force a new poll of target health
         task_set.reconcile(1)
         return task.wanted
 

@@ -1,4 +1,8 @@
-"""Tests how ECS spreads tasks across Availability Zones and rebalances them."""
+"""Tests how ECS spreads tasks across Availability Zones and rebalances them.
+
+The service's subnets are in us-east-1a and us-east-1b. ``engine.lacking`` holds the zones and
+capacity providers that have no capacity.
+"""
 
 from __future__ import annotations
 
@@ -134,8 +138,8 @@ def test_a_lost_zone_loses_all_its_tasks_and_gets_none_until_it_is_back(
         until(lambda: count_tasks_by_zone(service) == {"us-east-1b": 4})
         service.steady()
         ended = service.ecs.describe_tasks(cluster=service.name, tasks=lost)["tasks"]
-        assert [task["containers"][0]["exitCode"] for task in ended] == [137, 137]
-        assert not service.events("AZ Rebalanc")
+        assert [task["containers"][0]["exitCode"] for task in ended] == [137, 137]  # SIGKILL
+        assert not service.events("AZ Rebalanc")  # ECS doesn't try to refill the lost zone
     finally:
         engine.restore_zone("us-east-1a")
     until(lambda: count_tasks_by_zone(service) == {"us-east-1a": 2, "us-east-1b": 2})

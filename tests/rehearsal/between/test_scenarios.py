@@ -1,7 +1,8 @@
 """Tests the ``rehearse --between`` scenarios: their names, configuration overrides and end states.
 
-``End(3)`` is an expected end state with three tasks. Its ``lacks`` method describes how a cluster
-differs from that state, or returns "" if they match.
+``ExpectedState(3)`` is an expected end state with three tasks. Its ``explain_mismatch`` method
+describes how a cluster differs from that state, or returns "" if they match. ``Task`` takes an
+address, a zone and whether the task is locked.
 """
 
 from __future__ import annotations
@@ -139,6 +140,7 @@ def test_scenario_overrides_are_valid_for_each_sample_service(name: str, sample:
 
 def test_scenario_raises_the_scaling_maximum_to_fit_its_task_count() -> None:
     narrow = load(SNAKETRON.configuration, overrides={"scaling.minimum": 3, "scaling.maximum": 5})
+    # This scenario starts with seven tasks.
     assert SCENARIOS["scale-in"].overrides(narrow) == {"scaling.maximum": 7}
 
 

@@ -79,6 +79,7 @@ def test_replica_is_not_ready_until_synced_and_may_not_stop_while_a_sentinel_is_
             f"redis-cli -h {replica} -p 26379 info | grep slaves=2,sentinels=3"
         )
     )
+    # The replica already answers PING, although its sync hasn't begun.
     assert command_succeeds(f"redis-cli -h {replica} ping | grep PONG")
     assert (healthy(primary), healthy(replica)) == ({"leader"}, set())
     assert command_succeeds(f"redis-cli -h {primary} config set repl-diskless-sync-delay 0")
