@@ -1,4 +1,8 @@
-"""Tests parsing the status that a task reports on its bootstrap port."""
+"""Tests parsing the status that a task reports on its bootstrap port.
+
+``node`` is the process's ID, and ``data`` is whether it has a member's data. ``fresh`` means that
+it has never seen a cluster, and defaults to the opposite of ``data``.
+"""
 
 import pytest
 
@@ -16,8 +20,8 @@ from quorumshift.domain.recovery.bootstrap import TaskStatus
         (500, {"node": "n", "data": False}, None),
         (200, {"data": False}, None),
         (200, {"node": "", "data": False}, None),
-        (200, {"node": "n" * 201, "data": False}, None),
-        (200, {"node": "\ud800", "data": False}, None),
+        (200, {"node": "n" * 201, "data": False}, None),  # the limit is 200 characters
+        (200, {"node": "\ud800", "data": False}, None),  # not valid Unicode
         (200, {"node": "n"}, None),
         (200, {"node": "n", "data": False, "fresh": "no"}, None),
     ],

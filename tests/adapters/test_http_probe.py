@@ -120,11 +120,11 @@ def test_status_returns_the_http_code_or_zero_on_timeout(site: str) -> None:
 
 def test_load_reports_request_count_failures_and_p99_latency(site: str) -> None:
     probe = HttpProbe()
-    fine = probe.load(f"{site}/health", 100, 1)
+    fine = probe.load(f"{site}/health", 100, 1)  # 100 requests in one second
     assert (fine.total, fine.failed) == (100, ())
     assert Site.hosts.count(site.removeprefix("http://")) == 100
     slow = probe.load(f"{site}/slow", 200, 1)  # fifty at a time wait for each other
-    assert slow.p99_ms >= 200
+    assert slow.p99_ms >= 200  # /slow takes 0.2 s, and then returns 500
     assert len(slow.failed) == 200
     assert "500 'broken'" in slow.failed[0]
 

@@ -18,7 +18,7 @@ def test_a_key_is_read_by_a_python_without_memfd_create(monkeypatch: pytest.Monk
     ours, other = (trustme.CA().issue_cert("client") for _ in range(2))
     certificate = ours.cert_chain_pems[0].bytes().decode()
     key, wrong = (one.private_key_pem.bytes().decode() for one in (ours, other))
-    build_tls_context(NodeCredentials(certificate=certificate, key=key))
+    build_tls_context(NodeCredentials(certificate=certificate, key=key))  # must not raise
     with pytest.raises(ssl.SSLError, match="KEY_VALUES_MISMATCH"):
         build_tls_context(NodeCredentials(certificate=certificate, key=wrong))
 

@@ -2,6 +2,9 @@
 
 If the file has a safeguard (such as a pre-deploy step or an alarm) that the stacks lack, the job
 must fail or warn.
+
+The simulated stacks have the pre-deploy step "migrate" and the alarm ``ALARM``. The service starts
+at v1, ``push_image`` pushes the next tag, and ``migrations`` lists the tags that "migrate" ran for.
 """
 
 import json
@@ -90,7 +93,7 @@ def test_a_missing_alarm_is_refused_before_the_migration(service):
 
 @pytest.mark.extended
 def test_new_settings_are_refused_unless_the_missing_step_is_skipped(service):
-    revision = service.update_stack("another database")
+    revision = service.update_stack("another database")  # registers a revision with new settings
     assert '"seed"' in run_job(service, "Failed", config=FILE, task_definition=revision)
     assert '"seed"' in run_job(service, "Failed", config=FILE, apply_settings="true")
     run_job(service, "Deployed", config=FILE, apply_settings="true", skip_pre_deploy="true")
@@ -116,6 +119,7 @@ def test_a_job_that_only_warns_works_with_older_stacks(given):
     inputs = read_inputs(**given)
     file = read_safeguards(inputs)
     assert file.add_to_request(inputs) == inputs
+    # An older stack's execution data doesn't list its safeguards.
     assert "older than this action" in file.describe_difference({"request": {}})
 
 
@@ -173,4 +177,5 @@ for path in sys.argv[1:]:
 """
     files = [ROOT / FILE, *ROOT.glob("tests/releases/*/*.toml")]
     environment = {**NO_ACCOUNT, "PYTHONPATH": str(ROOT)}
+    # The -S option hides site-packages, so any third-party import would fail the script.
     subprocess.run([sys.executable, "-S", "-c", script, *files], env=environment, check=True)

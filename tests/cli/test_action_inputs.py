@@ -41,6 +41,7 @@ def test_the_image_placeholder_is_replaced_in_every_container(tmp_path):
         "envoy:1",
         URI,
     ]
+    # A bare tag isn't a full image URI, so the file gets a stand-in image.
     assert resolve_images(tmp_path, [PLACEHOLDER], "v2") == [PENDING_IMAGE]
 
 

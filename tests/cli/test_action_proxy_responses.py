@@ -76,7 +76,7 @@ def test_an_html_or_dropped_response_is_a_transient_failure_without_an_error_cod
         monkeypatch.setenv("AWS_ENDPOINT_URL", url)
         with pytest.raises(CallFailed) as raised:
             call_aws("describe-execution", execution_arn=EXECUTION)
-    assert raised.value.passing
+    assert raised.value.passing  # the failure is transient
     assert not raised.value.code
 
 

@@ -3,6 +3,9 @@
 Either ``init`` writes a valid file that keeps the service's safeguards and passes ``doctor``, or
 one of the two commands reports the obstacle. A *trait* is one variation of the service, such as a
 sidecar, with its expected results (see ``Trait`` in accounts.py).
+
+``run_in_account`` returns the exit code, stdout and stderr. The account runs the service
+``main/ledger``, and its CodeDeploy application is ``shop``.
 """
 
 from __future__ import annotations
@@ -36,7 +39,10 @@ def adopt_and_verify(controller: str, traits: list[Trait], folder: Path) -> None
     for trait in traits:
         trait.change(account)
     code, _, stderr = run_in_account(account, file, "init", "--from-service", "main/ledger")
+    # One trait puts this password in an environment variable.
     assert "hunter2" not in stderr + (file.read_text() if file.exists() else "")
+    # ``ends`` is set if init can't adopt the service: it writes no file (refused), a file for a
+    # second service (beside), or one that the user must finish (incomplete).
     for end, expected in (("refused", (2, False)), ("beside", (0, True))):
         if fatal := [trait for trait in traits if trait.ends == end]:
             assert (code, file.exists()) == expected, stderr
@@ -134,13 +140,13 @@ def test_doctor_prints_one_entry_per_applicable_group_when_no_check_fails(tmp_pa
 
 def test_a_codedeploy_service_behind_rules_is_adopted_with_a_warning(tmp_path):
     account, file = Account(CODEDEPLOY), tmp_path / "q.toml"
-    for port in (80, 9000):
-        account.listen(port, OTHER)
-        account.rule(port, 10, BLUE)
+    for port in (80, 9000):  # the production and test listeners
+        account.listen(port, OTHER)  # the default action forwards to another service
+        account.rule(port, 10, BLUE)  # a rule with priority 10 forwards to this one
         account.rules[port][0]["Conditions"] = [{"Field": "path-pattern", "Values": ["/ok*"]}]
     _, printed, to_do = run_in_account(account, file, "init", "--from-service", "main/ledger")
     assert "the listener rule has conditions (path-pattern)" in to_do
-    assert "Estimated cost" not in printed
+    assert "Estimated cost" not in printed  # init prints it only for a new service
     assert find_failed_checks(account, file) == {}
     assert "AWS doesn't document it" in " ".join(run_in_account(account, file, "doctor")[1].split())
     account.rule(80, 11, BLUE)

@@ -30,7 +30,7 @@ def test_plan_warns_about_the_bake_time_unless_deployments_are_irreversible(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], more: str
 ) -> None:
     observation_file = tmp_path / "seen.json"
-    observation_file.write_text(json.dumps(to_json(fleet(3, 3))))
+    observation_file.write_text(json.dumps(to_json(fleet(3, 3))))  # three blue, three green
     main(
         [
             "plan",
@@ -48,5 +48,5 @@ def test_the_preview_warns_of_the_bake_and_adds_it_to_blues_lifetime_unless_irre
     assert BAKE_WARNING in format_preview_page(baked)
     assert "stops 12 min after" in format_preview_page(baked)
     final = format_preview_page(replace(baked, irreversible=True))
-    assert "bake_minutes" not in final
+    assert "bake_minutes" not in final  # the warning mentions this key
     assert "stops 5 min after" in final

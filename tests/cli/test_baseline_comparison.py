@@ -39,7 +39,7 @@ def test_both_results_are_printed_and_the_quorumshift_run_decides_the_exit_code(
     output = capsys.readouterr()
     results = parse_validated_json("rehearse", output.out)
     assert list(results) == ["baseline", "quorumshift"]
-    assert results["baseline"]["quorum"]["lostAtEnd"]
+    assert results["baseline"]["quorum"]["lostAtEnd"]  # from the sample result BAD
     assert [line[:10] for line in output.err.splitlines()] == ["run 1 of 2", "run 2 of 2"]
 
 

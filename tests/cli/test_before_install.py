@@ -1,6 +1,9 @@
 """Tests each command's error message when quorumshift.toml is missing or no guard is installed.
 
 ``account.draft(file)`` runs ``init`` to write the configuration of a guard called ``db``.
+
+``run_in_account`` returns the exit code, stdout and stderr. Exit code 1 is an error, 2 is bad
+usage, and 4 is a refusal.
 """
 
 from __future__ import annotations
@@ -66,6 +69,7 @@ def test_commands_report_a_missing_guard_and_suggest_the_install_command(command
     code, _, stderr = run_in_account(account, file, *build_command_line(command))
     assert code == EXIT_CODES_WITHOUT_GUARD.get(command, 1), stderr
     assert stderr.startswith(f"quorumshift {command}: guard db not found in {REGION}")
+    # These are the generic messages for a missing resource and for a crash.
     assert not re.search("is not deployed|unexpected error", stderr)
     advised = shlex.split(re.findall("`(.*?)`", stderr)[0])
     assert advised == ["quorumshift", "install", "--config", str(file), "--region", REGION]

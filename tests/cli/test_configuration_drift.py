@@ -97,6 +97,7 @@ def test_a_new_version_is_refused_if_the_stacks_lack_a_safeguard(source):
 def test_a_stricter_quorum_rule_or_a_bake_is_a_safeguard(key):
     deployed = load_configuration({})
     table, name = key.split(".")
+    # The value 5 is higher than the deployed value of each key.
     written = replace(deployed, **{table: replace(getattr(deployed, table), **{name: 5})})
     assert key in Drift("my.toml", written, deployed).describe_missing_safeguards()
 
@@ -145,7 +146,7 @@ def test_the_observe_function_reports_its_settings(world):
     ("edit", "state"),
     [
         (MIGRATION, CheckState.FAIL),
-        ({"service.image_tag": "v9"}, CheckState.SKIP),
+        ({"service.image_tag": "v9"}, CheckState.SKIP),  # differs, but isn't a safeguard
         ({}, CheckState.OK),
     ],
 )

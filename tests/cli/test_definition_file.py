@@ -39,10 +39,11 @@ def write_and_read_definition(folder, text, name="app.json", encoding="utf-8"):
                 "tags": [*TAGS, AWS_RESERVED_TAG],
             }
         ),
+        # read-only and empty fields.
         json.dumps({**DESCRIBED, "tags": TAGS, "ipcMode": None, "pidMode": "", "volumes": []}),
-        TEXT.replace('"256"', "256").replace('"3"', "3"),
+        TEXT.replace('"256"', "256").replace('"3"', "3"),  # numbers instead of strings
         TEXT.replace("family", "Family").replace("containerD", "ContainerD"),
-        TEXT.replace("v2", "{{ must_env `TAG` }}"),
+        TEXT.replace("v2", "{{ must_env `TAG` }}"),  # an ecspresso template
         TEXT.replace("v2", '{{env "TAG" "v1" | json_escape}}').replace(
             "256", "{{ env `CPU` `256` }}"
         ),

@@ -49,7 +49,7 @@ def test_without_a_quorum_the_preview_neither_accepts_nor_suggests_allow_degrade
 @pytest.mark.parametrize(("group", "refused"), [("blue", False), ("green", True)])
 def test_allow_degraded_ignores_a_firing_alarm_only_on_the_blue_target_group(world, group, refused):
     world.aws.alarm_groups = {"hosts": group}
-    world.aws.alarms.add("hosts")
+    world.aws.alarms.add("hosts")  # the alarm fires
     assert bool(build_preview(allow_degraded=True).refusals) is refused
 
 
@@ -62,5 +62,5 @@ def test_allow_degraded_is_refused_if_the_stacks_are_too_old_to_support_it():
 
 @pytest.mark.extended
 def test_the_cli_refuses_allow_degraded_for_a_rolling_deployment(tmp_path):
-    with terminal("static", tmp_path) as cli:
-        assert "only to blue/green" in cli.run(2, "deploy --yes --allow-degraded")
+    with terminal("static", tmp_path) as cli:  # a guarded cluster with static membership
+        assert "only to blue/green" in cli.run(2, "deploy --yes --allow-degraded")  # exit code 2

@@ -36,7 +36,8 @@ def test_without_credentials_or_a_region_the_identity_check_fails_and_the_rest_s
 ) -> None:
     for name in ("AWS_REGION", "AWS_DEFAULT_REGION"):
         monkeypatch.delenv(name, raising=False)
-    assert main(["doctor", "--output", "json", *arguments]) == 4
+    assert main(["doctor", "--output", "json", *arguments]) == 4  # a check failed
+    # The first group checks the configuration file, which doesn't need AWS.
     _, account, *rest = json.loads(capsys.readouterr().out)["groups"]
     (identity_check,) = account["checks"]
     assert identity_check["state"] == "ng"

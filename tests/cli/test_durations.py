@@ -33,7 +33,7 @@ def test_a_bare_number_after_hours_means_minutes_in_every_duration_option(option
         ("1h30s", 3630),
         ("1h0m30", 3630),
         ("1.1h", 3960),
-        ("1d12", 129600),
+        ("1d12", 129600),  # a bare number takes the next smaller unit: 12 hours
     ],
 )
 def test_common_duration_formats_are_parsed_to_seconds(text, seconds):

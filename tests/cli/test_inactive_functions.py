@@ -55,4 +55,5 @@ def test_stop_does_not_wait_for_an_inactive_observe_function(
     monkeypatch.setattr(Service, "executions", None)
     service = Service(argparse.Namespace(config=inactive, region=None, profile=None))
     with pytest.raises(ObservationFailed, match="ResourceNotReadyException"):
+        # This is the observer that `stop` uses. Had it waited, the call would have succeeded.
         service.stopping(lambda _: None).observe("d-1")

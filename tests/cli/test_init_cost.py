@@ -31,6 +31,7 @@ def init(tmp_path, capsys):
 def test_the_monthly_cost_estimate_depends_on_the_server_engine_and_environment(
     init, options, production, staging
 ):
+    """The amounts are rounded dollars, from the list prices in quorumshift/adopt/cost.py."""
     printed = init(options)
     assert f"about ${production} a month" in printed
     assert f'${staging} if environment.name is "staging"' in printed

@@ -21,7 +21,7 @@ pytestmark = pytest.mark.extended
 
 
 def test_list_reads_every_page_and_shows_all_guards_even_if_one_cannot_be_invoked():
-    region = Region(PAGE_SIZE + 5, mute={"guard-007"})
+    region = Region(PAGE_SIZE + 5, mute={"guard-007"})  # invoking this guard is denied
     code, listing = region.listed()
     assert [row["guard"] for row in listing["guards"]] == region.names
     assert [row["guard"] for row in listing["guards"] if not row["quorum"]] == ["guard-007"]
@@ -115,6 +115,7 @@ def test_guards_are_printed_even_if_the_search_for_unguarded_clusters_then_fails
 
 
 def test_long_guard_and_cluster_names_are_printed_in_full_within_80_columns(capsys, monkeypatch):
+    # Only the lengths matter. The first two fields are the guard's and the cluster's names.
     row = GuardRow("g" * 25, "c" * 60, (), "0.10.0", None, 29, 30, "rolling back", "it is so " * 20)
     monkeypatch.setattr("quorumshift.cli.listing.read_guard_rows", lambda *_: (row,))
     monkeypatch.setattr("sys.stdout.isatty", lambda: True)

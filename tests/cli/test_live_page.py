@@ -141,11 +141,11 @@ def test_reset_connections_and_malformed_requests_print_nothing_to_stderr(
         with socket.create_connection((host, int(port))) as connection:
             connection.sendall(request.encode())
             assert served.get(timeout=60) == "begun"
-            hang_up = struct.pack("ii", 1, 0)
+            hang_up = struct.pack("ii", 1, 0)  # a linger time of zero makes closing send a reset
             connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, hang_up)
         assert served.get(timeout=60) == "ended"
     status, _, _ = send_request(
         live, "/act", "POST", "{}", **{"Origin": f"http://{live.hosts[0]}", "Content-Length": "x"}
     )
-    assert status == 409
+    assert status == 409  # the page's status for any rejected action
     assert capfd.readouterr().err == ""

@@ -57,6 +57,7 @@ def test_every_page_resolves_by_its_full_path_and_every_redirect_has_a_target(ca
     for file in list_pages().values():
         assert main(["manual", file.relative_to(ROOT).as_posix()]) == 0
         assert capsys.readouterr().out.startswith(file.read_text("utf-8").partition("\n")[0])
+    # ``MOVED`` holds the redirects. A nonzero exit code means that the target is missing.
     assert [name for name in MOVED if main(["manual", name])] == []
 
 
@@ -106,7 +107,7 @@ def test_a_page_name_with_an_anchor_prints_only_that_section(page, capsys):
     assert main(["manual", f"{page}#a-node-is-down"]) == 0
     printed = capsys.readouterr().out
     assert printed.startswith("## A node is down\n")
-    assert "## The quorum is lost" not in printed
+    assert "## The quorum is lost" not in printed  # another section of the runbook
 
 
 @pytest.mark.parametrize(

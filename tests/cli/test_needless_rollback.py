@@ -89,6 +89,7 @@ STOPPED = {**CREATED, "stop": {"wasRunning": True}}
     ],
 )
 def test_rollback_warns_if_the_latest_attempted_version_is_not_serving(newest_first, status):
+    # app:2 is serving, and the rollback would restore app:1.
     (warning,) = warn_of_unfinished_release(newest_first, "app:2", "app:1")
     assert status in warning
 

@@ -24,6 +24,7 @@ def at(tmp_path, monkeypatch):
     output. Exit code 3 means rolled back.
     """
     monkeypatch.setattr(watch, "PAUSE_SECONDS", 30)
+    # "double" is one shared service at 100/200.
     with terminal("double", tmp_path, "bad:voter@0+8") as cluster:
         install_apply_tool(cluster, monkeypatch, lasts=0)
         yield cluster
@@ -38,7 +39,7 @@ def test_wait_prints_the_result_once(at, monkeypatch, live_display):
 
 
 def test_wait_with_json_still_logs_the_cause(at):
-    out, err = at._run(3, "wait apply --output json")
+    out, err = at._run(3, "wait apply --output json")  # like run, but keeps the streams apart
     assert json.loads(out)["cause"] in " ".join(err.split())
 
 

@@ -129,7 +129,7 @@ def test_plan_reads_the_observe_functions_output_from_stdin_and_infers_the_goal(
         "cluster": cluster,
         "stopped": stopped,
         "busy": "",
-        "ofANewerFunction": {"a": [1]},
+        "ofANewerFunction": {"a": [1]},  # an unknown key, which must be ignored
     }
     monkeypatch.setattr(sys, "stdin", io.StringIO(json.dumps(observe_output)))
     _, text, _ = run_plan(capsys, "--observation", "-", "--output", "json")
@@ -359,6 +359,7 @@ def test_an_unparsable_observe_response_is_reported_as_a_version_mismatch(
 def test_during_a_codedeploy_rollback_plan_observes_the_original_deployment(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
+    """``d-BACK`` is the deployment that CodeDeploy created to roll back ``d-FORTH``."""
     observation = json.loads(
         Path(get_observation_path("back-past-the-point-of-no-return")).read_text()
     )

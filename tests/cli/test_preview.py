@@ -90,6 +90,8 @@ def test_another_execution_that_is_running_pre_deploy_steps_blocks_the_deploymen
 def test_the_preview_notes_how_the_request_interacts_with_a_running_execution(
     world, monkeypatch, other, options, ending
 ):
+    """``when_busy="replace"`` asks to supersede the running execution, and ``as_served`` marks a
+    rollback. ``ending`` is the end of the expected note."""
     shown = build_preview(monkeypatch, other, **options)
     assert shown.refusals == ()
     assert shown.notes[0].endswith(ending)

@@ -85,6 +85,7 @@ def read_live_container_values(account, key):
 def test_a_push_deploys_its_image_with_the_files_settings(account, configuration, image):
     Path("quorumshift.toml").write_text(configuration)
     write_task_definition(proxy=ENVOY, app=image, worker=image)
+    # The warning would say that the worker "will keep a different image".
     assert "will keep" not in deploy_push(account).warns
     assert read_live_container_values(account, "image") == [ENVOY, account.built, account.built]
     assert read_live_container_values(account, "memory") == [128] * 3
@@ -96,7 +97,7 @@ def test_a_pinned_image_is_deployed_even_with_a_build(account, monkeypatch):
     Path("quorumshift.toml").write_text("[build]")
     write_task_definition(app=f"{OWN_REPOSITORY}:old")
     deploy_push(account)
-    assert account.runs == account.old
+    assert account.runs == account.old  # the serving digest is still that of the old image
     assert account.variables == {"LEVEL": "debug"}
 
 
@@ -227,6 +228,7 @@ def test_an_unexpanded_variable_gets_a_warning_without_its_value():
     ],
 )
 def test_a_commit_cannot_be_combined_with_a_rollback_or_an_image(more):
+    """Every row except the last marks the request as a rollback."""
     with pytest.raises(InvalidRequest, match="cannot be used together"):
         parse_request({"source": SOURCE, "taskDefinition": "app:2", **more}, "config")
 

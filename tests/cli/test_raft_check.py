@@ -91,6 +91,7 @@ def test_a_healthy_cluster_passes_every_check_and_keeps_its_original_members(
 ) -> None:
     code, found = run_raft_check(capsys, cluster, "--change", "--spare", cluster.spare(0))
     assert (code, {state for state, _ in found.values()}) == (0, {"ok"}), found
+    # The check plans a handover from the cluster's three voters to three new nodes.
     assert "possible in 15 steps, with a minimum failure tolerance of 1" in found["handover"][1]
     assert set(found) >= {"status", "leadership", "admission", "promotion", "removal"}
     members = {one.address for one in cluster.control.observe(cluster.voters).members}
@@ -259,6 +260,7 @@ def test_the_spare_is_removed_after_an_interrupt(
         promote(self, *given)
 
     monkeypatch.setattr(HttpRaft, "promote", interrupted)
+    # Skip the unknown-member check, which also calls promote.
     monkeypatch.setattr("quorumshift.probe.raft_check.RaftCheck._ask_for_nobody", lambda *_: 0)
     code, found = run_raft_check(capsys, cluster, "--change", "--spare", cluster.spare(0))
     assert (code, found["removal"][0]) == (130, "ok")

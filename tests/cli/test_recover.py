@@ -112,6 +112,7 @@ def test_recover_restores_a_snapshot_if_every_voter_is_lost(
     simulate_terminal_input(monkeypatch, "y\nsample\n")
     assert main(["recover"]) == 0
     said = capsys.readouterr()
+    # The fake bucket reports this time for every snapshot.
     assert "All writes after 2026-12-21 04:00 UTC will be permanently lost." in said.err
     (chosen,) = restart.asked
     assert f"Start {chosen} from the snapshot? [y/N]" in said.err
@@ -149,6 +150,7 @@ def test_recover_warns_of_a_snapshot_taken_after_data_loss_and_accepts_an_older_
 ):
     """``--snapshot`` is rejected for as long as a voter still has its data."""
     good = "s3://kept/daily/1/1.db"
+    # Each folder is a series of snapshots, and a new series may follow a data loss.
     kept.saved |= {good: b"data", "s3://kept/daily/2/2.db": b"none"}
     monkeypatch.setattr("quorumshift.cli.views.Views.list_snapshots", lambda _: kept.newest_first())
     chosen = ["recover", "--confirm", "sample", "--snapshot", good, "--output", "json"]
@@ -227,6 +229,7 @@ def test_recover_is_refused_if_a_running_task_has_a_missing_voters_address(
     world, restart: MemoryRestart, capsys: pytest.CaptureFixture[str]
 ) -> None:
     """That task may be the voter itself, in which case the quorum can still return."""
+    # ``GREEN_1`` is one of the new tasks that ECS started.
     world.task(GREEN_1).address = BLUE_3  # ECS had not listed it for a moment
     assert main(["recover", "--confirm", "sample"]) == 4
     assert "The quorum may be intact" in capsys.readouterr().out

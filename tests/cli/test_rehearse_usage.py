@@ -23,7 +23,7 @@ pytestmark = pytest.mark.extended
         (["--writes", "0"], "0 percent is out of range; use 1 to 100"),
         (["--speed", "0"], "out of range; use 1 to 120"),
         (["--speed", "nan"], "out of range"),
-        (["--fault", "earthquake"], "bad-image"),
+        (["--fault", "earthquake"], "bad-image"),  # the error lists the valid choices
         (
             ["--baseline", "--fault", "bad-image"],
             "can't be combined with --fault, --start, --keep or --web",
@@ -44,7 +44,7 @@ pytestmark = pytest.mark.extended
             ["--engine", "codedeploy-to-ecs", "--baseline"],
             "deploys twice, so it can't be combined with --between",
         ),
-        (["--start", "cron"], "'schedule'"),
+        (["--start", "cron"], "'schedule'"),  # a valid choice
         (
             ["--start", "schedule", "--fault", "slow-green"],
             "slow-green can't be combined with --start schedule",
@@ -56,7 +56,7 @@ pytestmark = pytest.mark.extended
         (["--start", "schedule", "--build"], "build can't be combined with --start schedule"),
         (["--outputt", "json"], "--outputt"),
         (["--config", "/nowhere/quorumshift.toml"], "/nowhere/quorumshift.toml"),
-        (["--service", "zab"], "snaketron"),
+        (["--service", "zab"], "snaketron"),  # a valid choice
         (["--service", "etcd", "--config", "x.toml"], "not allowed with argument --service"),
         (["--service", "etcd", "--contract", "legacy"], "doesn't support --contract"),
         (["--service", "etcd", "--players", "10"], "the etcd sample doesn't support --players"),

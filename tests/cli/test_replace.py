@@ -118,6 +118,7 @@ def test_replace_reports_the_outcome_if_the_periodic_reconciler_ended_the_replac
 def test_replace_is_refused_without_changes_if_the_stacks_are_too_old(
     scene: ReplacementScenario, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
+    # An Observe response without a version or an ``overtaken`` key comes from release 0.1.0.
     look = replace(scene.observe(None), release=infer_early_release({"stopped": False}))
     monkeypatch.setattr(scene, "observe", lambda _: look)
     assert main(["replace", "b2", "--yes", "--no-wait"]) == 4

@@ -2,6 +2,8 @@
 
 The ``world`` fixture is a simulated service with three blue tasks of revision ``sample:11``, and no
 green ones.
+
+``cli.run(code, line)`` runs a command, asserts its exit code and returns its output.
 """
 
 from __future__ import annotations
@@ -57,7 +59,7 @@ def test_status_shows_image_tags_beside_the_digest_and_succeeds_if_ecr_denies_ac
     def denied(**_):
         raise make_client_error("AccessDeniedException")
 
-    with terminal("static", tmp_path) as cli:
+    with terminal("static", tmp_path) as cli:  # a guarded cluster with static membership
         cli.run(0, "deploy --image v2 --yes")
         ecr = cli.world.aws.operations["ecr"]
         ecr["describe_images"] = lambda **_: {"imageDetails": [{"imageTags": ["v2", "latest"]}]}

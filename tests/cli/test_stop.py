@@ -108,6 +108,7 @@ def test_the_operator_and_the_reason_are_in_the_cause_of_the_rollback():
         assessment.cause
         == "the deployment was stopped by ada (before the first stage): the menu: empty"
     )
+    # An anonymous stop would advise checking CloudTrail "to see who stopped the deployment".
     assert "who" not in assessment.advice
 
 
@@ -116,6 +117,7 @@ def test_the_operator_and_the_reason_are_in_the_cause_of_the_rollback():
     [(STOP_REQUEST.cause, {}), ("", {"observation": {"checks": [to_json(STOP_REQUEST.record)]}})],
 )
 def test_history_and_the_report_show_who_stopped_an_execution_and_why(cause, data):
+    """The stop request is either in the execution's cause, or among the checks in its data."""
     record = chronicle.build_execution_record(
         replace(FAILED, cause=cause), Position("Failed", data), 0
     )

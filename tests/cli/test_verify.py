@@ -18,7 +18,7 @@ from tests.crash.calls import FaultyRaft
     ("hashes", "code", "said"),
     [
         ("xxx", 0, "Data matches on 3 members (compared their hashes)"),
-        ("xxy", 4, "The data on 10.0.0.3 differs"),
+        ("xxy", 4, "The data on 10.0.0.3 differs"),  # the third member's address
     ],
 )
 def test_verify_fails_only_if_the_members_data_hashes_differ(

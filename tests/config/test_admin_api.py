@@ -1,7 +1,10 @@
 """Tests ``[raft.http]``, which maps a server's own admin API to quorumshift's Raft operations.
 
-``wired(settings)`` returns the Raft client that the Lambda functions would build. It's a
+``build_raft_client(settings)`` returns the client that the Lambda functions would build. It's a
 ``MappedRaft`` if there is such a mapping.
+
+The mappings are the files in examples/admin-apis, and ``COMPLETE`` is complete.toml's table. Line
+numbers in errors count the two lines of ``MINIMAL_TOML`` that precede the example.
 """
 
 from __future__ import annotations
@@ -48,7 +51,7 @@ def test_an_api_mapping_that_cannot_support_a_safe_handover_is_rejected(
     [
         ('"http"', '"etcd"', ':8: raft.http requires raft.dialect = "http"'),
         ("#/raft/term", "term", ":12: raft.http.term must be a JSON pointer"),
-        ("never", "newer", "raft.http.newer is not a valid key"),
+        ("never", "newer", "raft.http.newer is not a valid key"),  # misspells a valid key
         ("/admin/state", "/a" * 400, "raft.http is too long (1325 characters, limit 1300)"),
     ],
 )
@@ -68,6 +71,7 @@ def test_promote_and_transfer_may_be_omitted_only_if_raft_without_lists_their_fe
     )
     assert "without `transfer`" in load_expecting_error(file, {"raft.without": ["learners"]})
     assert "without `promote`" in load_expecting_error(file, {"raft.without": ["transfer"]})
+    # Without learners, a handover needs at least four voters.
     more = {"raft.without": ["learners", "transfer"], "service.desired_count": 5}
     resources = {name: getattr(SETTINGS, name) for name in RESOURCE_FIELDS}
     raft = build_raft_client(Settings.of(load(file, more), **resources))

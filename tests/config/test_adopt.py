@@ -184,6 +184,7 @@ def test_bake_minutes_requires_the_ecs_engine_and_must_fit_the_deployment_deadli
     assert load(write({}, before=by_ecs)).deployment.bake_minutes == 100
     late = f"{by_ecs}termination_wait_minutes = 80\n"
     said = load_expecting_error(write({}, before=late))
+    # 100 + 80, plus 9 for the default traffic shift.
     assert "must be more than 189, not 180" in said
     assert "keep running for 180 minutes (termination_wait_minutes and bake_minutes)" in said
 
@@ -211,6 +212,7 @@ def test_adopting_with_the_ecs_engine_requires_target_groups_and_allows_hook_rol
     by_ecs = '[deployment]\nengine = "ecs"\n'
     keys = {**ALL, "hook_roles": ["arn:aws:iam::123456789012:role/hooks"]}
     found = load(write(keys, before=by_ecs))
+    # The stack doesn't create this service, so each deployment attaches the hooks.
     assert (found.adopted_from_ecs, found.layout.brings_hooks, found.created_for_ecs) == (
         True,
         True,

@@ -20,7 +20,7 @@ def test_unset_keys_are_not_stored_because_old_clis_reject_them():
 
 
 def test_every_key_survives_being_stored():
-    written = load(ETCD, PRIVATE_BUILD)
+    written = load(ETCD, PRIVATE_BUILD)  # overrides that set the optional [build] keys
     assert from_stored(as_stored(written), "stack").build == written.build
 
 

@@ -105,4 +105,5 @@ def test_the_embedded_aws_and_the_configuration_reject_the_same_cron_expressions
     ],
 )
 def test_valid_cron_expressions_are_accepted(fields: str) -> None:
+    """``check_cron`` raises ``ValueError`` for an invalid expression."""
     check_cron(f"cron({fields})")

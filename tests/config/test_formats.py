@@ -40,6 +40,7 @@ def test_a_legacy_warning_is_printed_to_stderr_once_even_if_the_file_is_loaded_t
     program = f"from quorumshift.config import load; load({str(file)!r}); load({str(file)!r})"
     ran = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True)
     assert (ran.stdout, ran.stderr.count("\n")) == ("", 1)
+    # Line 3 is the [load_balancer] header.
     assert ran.stderr.startswith(f"WARNING: {file}:3: the listeners use PLAIN HTTP")
 
 

@@ -57,6 +57,7 @@ def check_size(configuration, origin):
 
 class ToyKind(ServerKind):
     full_capabilities = Capabilities("toy", 1, leadership_transfer=True, removal=True)
+    # Its own table, the shared keys that it supports, its defaults, and its validator.
     own_keys = ConfigExtension(Groups, {"raft.tls": "a reason"}, {"raft.port": 2181}, check_size)
 
 
@@ -105,11 +106,12 @@ def test_the_tables_of_a_new_server_kind_and_engine_are_in_the_reference_page():
         ({"raft.toy.size": "huge"}, 'must be small, medium or large, not "huge"'),
         ({"raft.toy.colour": "red"}, "Valid keys in [raft.toy]: size, weights, token"),
         ({"raft.toy": 1}, "must be a table"),
+        # A hyphen and six characters look like the suffix of a secret's ARN.
         ({"raft.toy.token": "my-secret"}, "must be the secret's complete ARN"),
         ({"raft.toy.weights": {"a": "b"}}, "raft.toy.weights.a must be an integer"),
         ({"service.desired_count": 5}, ":6: raft.toy.size is too large"),
         ({"raft.dialect": "etcd"}, ':5: raft.toy requires raft.dialect = "toy"'),
-        ({"raft.dialect": "zab"}, " or toy"),
+        ({"raft.dialect": "zab"}, " or toy"),  # ends the list of valid dialects
         ({"raft.http.status": "/"}, 'requires raft.dialect = "http"'),
         ({"raft.grpc": True}, 'requires raft.dialect = "etcd"'),
         ({"raft.secret": "nodes"}, 'requires raft.dialect = "etcd" or "http"'),

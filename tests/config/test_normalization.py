@@ -89,7 +89,7 @@ def test_whitespace_is_preserved_in_environment_variables_and_commands():
         ("deployment.config", "CodeDeployDefault.AllAtOnce", "CodeDeploy has no"),
         ("schedule.time_zone", "localtime", "Europe/Berlin"),
         ("schedule.time_zone", "Europe", "Europe/Berlin"),
-        ("service.name", "internal-api", "load balancer"),
+        ("service.name", "internal-api", "load balancer"),  # AWS reserves the prefix internal-
         (
             "alarms.own",
             ["arn:aws:cloudwatch:us-east-1:123456789012:alarm:slow"],
@@ -97,6 +97,7 @@ def test_whitespace_is_preserved_in_environment_variables_and_commands():
         ),
         ("github.repository", "owner/name.git", "without github.com or .git"),
         ("notifications.email", "<ops@example.com>", "plain email address"),
+        # Ends before it starts.
         ("deployment.freeze", ["Fri 18:00-06:00"], "is not a valid period"),
         ("deployment.freeze", ["24.12.2026"], "YYYY-MM-DD"),
         (
@@ -127,9 +128,9 @@ def test_a_value_that_would_fail_later_is_rejected_on_load_with_its_key_and_reas
     "changes",
     [
         {"names.repository": "docker.io/library/nginx"},  # a mirror in ECR
-        {"deployment.config": "our-own"},
+        {"deployment.config": "our-own"},  # a custom CodeDeploy configuration
         {"deployment.config": "blue-green", **ECS},
-        {"deployment.freeze_time_zone": "localtime"},
+        {"deployment.freeze_time_zone": "localtime"},  # harmless without a freeze
     ],
 )
 def test_valid_values_that_resemble_common_mistakes_are_accepted(changes):

@@ -2,6 +2,10 @@
 
 ``write(text)`` creates the file. ``MINIMAL_TOML`` is a two-line ``[service]`` table with the name
 ``orders``, so appended text starts on line 3.
+
+Some messages quote defaults: 3 tasks with 256 CPU units and 512 MiB, port 8080 for the service and
+its listener, Raft port 2379, a 9-minute traffic shift, a 5-minute termination wait and a 180-minute
+deadline. An error about an unset key points to its table's header.
 """
 
 from __future__ import annotations
@@ -106,6 +110,7 @@ def test_the_loaded_environment_table_is_immutable(write: Any) -> None:
         (MINIMAL_TOML + "[raft]\ntolerance = 'one'\n", 4, ["raft.tolerance", "integer"]),
         (MINIMAL_TOML + "[raft]\nsettle_deadline_seconds = nan\n", 4, ["between 1 and 600"]),
         (MINIMAL_TOML + '[raft]\ndialect = "zab"\n', 4, ["must be etcd, http, ", '"zab"']),
+        # RDS manages and rotates secrets with this prefix.
         (MINIMAL_TOML + '[database]\nsecret = "rds!db-1"\n', 4, ["every seven days"]),
         (
             MINIMAL_TOML + '[deployment]\nfreeze = ["Fri - Mo"]\n',
@@ -174,6 +179,7 @@ def test_an_invalid_key_value_or_syntax_is_reported_with_its_line(
         ("[raft]\npeer_port = 2379\n", 4, ["raft.peer_port", "raft.port"]),
         ('[discovery]\nkind = "postgres"\n', 4, ['kind requires raft.dialect = "snaketron"']),
         ('[raft]\ntls_name = "etcd"\n', 4, ["raft.tls_name", 'raft.tls = "verify-full"']),
+        # A hyphen and six characters look like the suffix of a secret's ARN.
         ('[raft]\nsecret = "etcd-client"\n', 4, ["raft.secret", "complete ARN"]),
         ('[raft]\ndialect = "snaketron"\ntls = "verify-full"\n', 5, ["raft.tls", '= "etcd"']),
         ('[raft]\ndialect = "snaketron"\nsecret = "s"\n', 5, ["raft.secret", '= "etcd"']),
@@ -270,7 +276,7 @@ def test_an_invalid_key_value_or_syntax_is_reported_with_its_line(
         (
             "[deployment]\ndeadline_minutes = 20\n" + METRIC_CHECK + 'metrics.t = "A B Sum"',
             4,
-            ["more than 24, not 20", "Metric checks"],
+            ["more than 24, not 20", "Metric checks"],  # 9 + 5, plus 10 for the metric check
         ),
         (METRIC_CHECK, 5, ["checks[1].holds refers to the undefined metric t. Add metrics.t"]),
         (METRIC_CHECK.replace("< 1", "<"), 5, ["checks[1].holds is invalid: "]),
@@ -286,7 +292,7 @@ def test_an_invalid_key_value_or_syntax_is_reported_with_its_line(
         (
             PATH_CHECK + "seconds = 51\n" + FUNCTION_CHECK,
             7,
-            ["checks[2].seconds", "to 61 seconds", "limit is 60"],
+            ["checks[2].seconds", "to 61 seconds", "limit is 60"],  # 51 plus the default of 10
         ),
         (
             "".join(PATH_CHECK.replace("cart", each) for each in "abcdef"),
@@ -301,6 +307,7 @@ def test_an_invalid_key_value_or_syntax_is_reported_with_its_line(
         (
             '[deployment]\nengine = "ecs"\nconfig = "linear:10%/20m"\n',
             3,
+            # Nine 20-minute intervals, plus the termination wait.
             ["deployment.deadline_minutes", "more than 185, not 180", "takes 180 minutes"],
         ),
     ],

@@ -1,4 +1,8 @@
-"""Tests the validation rules for listeners, discovery, the launcher, the container and gRPC."""
+"""Tests the validation rules for listeners, discovery, the launcher, the container and gRPC.
+
+``MINIMAL_TOML`` is two lines that define the service ``orders``. By default, ``service.port`` is
+8080, ``raft.port`` is 2379 and ``raft.peer_port`` is 2380. ``ADOPTED`` adopts an existing service.
+"""
 
 from __future__ import annotations
 
@@ -132,12 +136,13 @@ def test_invalid_key_combinations_are_rejected_with_the_reason(write, keys, says
         ADOPTED | WITH_LAUNCHER | {"discovery.cloud_map": ""},
         ADOPTED | {"service.architecture": "arm64", "build.repository": "https://github.com/a/b"},
         INTERNAL | RANGES | to_adopt_overrides(VPC),
-        {"service.environment.QUORUMSHIFT_PEERS": "mine"},
+        {"service.environment.QUORUMSHIFT_PEERS": "mine"},  # reserved only with the launcher
         {"service.port": 2379},
         ADOPTED | HTTPS | {"load_balancer.grpc": True},
     ],
 )
 def test_valid_key_combinations_are_accepted(write, keys):
+    """``load`` must not raise. Most rows are near misses of the invalid combinations above."""
     load(write(MINIMAL_TOML), keys)
 
 
@@ -155,6 +160,7 @@ def test_a_command_may_contain_duplicate_arguments(write):
 @pytest.mark.parametrize(
     ("keys", "method"),
     [
+        # The default is gRPC's standard health check.
         ({"service.health_port": 8081, "trial.requests": 9}, "/grpc.health.v1.Health/Check"),
         ({"service.trial_path": "/shop.Orders/List"}, "/shop.Orders/List"),
     ],

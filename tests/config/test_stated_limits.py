@@ -24,6 +24,7 @@ def test_declared_server_is_asked_for_only_one_subnet():
 
 
 def test_doctor_does_not_attribute_a_declared_servers_minimum_to_a_setting():
+    """A server without a voting quorum needs two tasks, whatever ``raft.minimum_voters`` is."""
     declared = load(SAMPLES / "declared.toml")
     one_service = replace(declared, cluster=replace(declared.cluster, services=()))
     expected = replace(EXPECTED, configuration=one_service)

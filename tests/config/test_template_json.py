@@ -42,7 +42,7 @@ def build_long_alarm_names(character):
 
 
 def test_the_lambda_environment_size_limit_counts_json_escapes():
-    load(ROLLING, {"alarms.own": build_long_alarm_names("a")})
+    load(ROLLING, {"alarms.own": build_long_alarm_names("a")})  # fits, because "a" isn't escaped
     with pytest.raises(InvalidConfiguration, match=r"alarms\.own .* is too long"):
         load(ROLLING, {"alarms.own": build_long_alarm_names('"')})
 

@@ -47,10 +47,10 @@ def test_not_secret_allows_a_variable_whose_name_looks_like_a_secret(write) -> N
         ("TOKEN", "", True),
         ("ETCD_INITIAL_CLUSTER_TOKEN", "orders-prod", False),
         ("REQUIRE_TOKEN", "True", False),
-        ("DB_PASSWORD", "november", True),
+        ("DB_PASSWORD", "november", True),  # only starts like the boolean "no"
         ("DB_SECRET", "arn:aws:secretsmanager:eu-west-1:123456789012:secret:db-a1b2c3", False),
         ("GOOGLE_APPLICATION_CREDENTIALS", "/etc/google.json", False),
-        ("API_KEY", "/9j+4AAQ/Sk", True),
+        ("API_KEY", "/9j+4AAQ/Sk", True),  # base64, not a file path
         ("BYPASS", "", False),
         ("TOKEN_SECONDS", "60", False),
         ("DB", "postgres://ada:word@db/orders", True),

@@ -65,6 +65,7 @@ def test_moving_a_created_service_to_arm_is_only_a_warning():
 
 
 def test_ec2_tasks_without_a_platform_get_a_warning():
+    # No Fargate capacity provider means that the tasks run on EC2.
     on_ec2 = override_service(providers={}, sets=(replace(TASK_SET, providers={}),))
     assert "has no runtimePlatform" in run_architecture_check("", "x86_64", X86, **on_ec2).seen
 
@@ -74,5 +75,5 @@ def test_ec2_tasks_without_a_platform_get_a_warning():
 def test_init_copies_the_architecture_of_an_adopted_service(tmp_path, architecture):
     account, file = RollingAccount("ledger"), tmp_path / "quorumshift.toml"
     account.definitions["ledger"]["runtimePlatform"] = {"cpuArchitecture": architecture}
-    assert account.init(file, "main/ledger") == (0, "")
+    assert account.init(file, "main/ledger") == (0, "")  # exit code and stderr
     assert load(file).service.architecture == architecture.lower()

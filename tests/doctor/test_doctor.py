@@ -100,6 +100,7 @@ def test_every_check_except_the_database_connection_is_ok_in_a_healthy_account()
 def test_each_fault_fails_exactly_the_expected_checks_with_a_fix_and_leaks_no_secret(
     what: str,
 ) -> None:
+    # The query results to override, the checks that must fail, and text in a message or fix.
     changed, names, word = ACCOUNT_FAULTS[what]
     checks = run_checks(fit(**changed))
     bad = {name: check for name, check in checks.items() if check.state is CheckState.FAIL}
@@ -107,7 +108,7 @@ def test_each_fault_fails_exactly_the_expected_checks_with_a_fix_and_leaks_no_se
     assert any(word in f"{check.seen} {check.fix}" for check in bad.values())
     assert all(check.fix for check in bad.values())
     all_text = " ".join(f"{check.seen} {check.fix}" for check in checks.values())
-    assert "hunter2" not in all_text
+    assert "hunter2" not in all_text  # two faults put this password in the task definition
 
 
 def test_before_install_only_missing_prerequisites_fail_not_the_stacks_own_resources() -> None:
@@ -116,6 +117,7 @@ def test_before_install_only_missing_prerequisites_fail_not_the_stacks_own_resou
     assert "not provisioned yet" in run_checks(account)["service/service"].seen
     assert "not provisioned yet" in run_checks(account)["deployment/application"].seen
     assert run_checks(account)["images/first image"].state is CheckState.OK
+    # The user supplies the database secret, whereas the stack generates the token.
     assert run_checks(account)["secrets/app/database"].state is CheckState.OK
     assert run_checks(account)["secrets/app/token"].state is CheckState.SKIP
     lacking = replace(
@@ -157,7 +159,7 @@ def test_before_install_the_account_needs_enough_unreserved_lambda_concurrency(
 
 
 def test_adopted_resources_must_exist_before_install() -> None:
-    lacking = {"service/cluster", "network/VPC", "network/subnets"}
+    lacking = {"service/cluster", "network/VPC", "network/subnets"}  # what ADOPTED adopts
     assert find_checks_in_state(CheckState.FAIL, bare(), ADOPTED).keys() == lacking
     there = replace(bare(), cluster=fit().cluster, **NETWORK)
     assert not find_checks_in_state(CheckState.FAIL, there, ADOPTED)
@@ -172,7 +174,7 @@ def test_a_missing_adopted_subnet_or_security_group_is_reported_by_id() -> None:
 
 
 def test_missing_stack_resources_fail_once_any_stack_resource_exists() -> None:
-    half = replace(bare(), application=QueryResult("ECS"))
+    half = replace(bare(), application=QueryResult("ECS"))  # only the CodeDeploy application exists
     assert "deployment/deployment group" in find_checks_in_state(CheckState.FAIL, half)
     assert "service/service" in find_checks_in_state(CheckState.FAIL, half)
 
@@ -210,7 +212,7 @@ def test_listener_protocols_must_match_the_file_but_adopted_production_may_use_h
 
 
 def test_split_traffic_during_a_deployment_fails_no_check() -> None:
-    weights = override_listener(0, weights={BLUE: 60, GREEN: 40})
+    weights = override_listener(0, weights={BLUE: 60, GREEN: 40})  # the production listener
     shifting = fit(
         active=QueryResult("d-1"),
         **weights,
@@ -290,6 +292,7 @@ def test_subnets_without_nat_pass_only_with_the_vpc_endpoints_that_each_client_n
     assert not find_checks_in_state(CheckState.FAIL, fit(**ENDPOINTS_WITHOUT_NAT))
     fewer = replace(fit(**ENDPOINTS_WITHOUT_NAT), endpoints=QueryResult({"ecs": Endpoint()}))
     assert "ecr.dkr" in run_checks(fewer)["network/way out of tasks"].seen
+    # Only the tasks pull images.
     assert "ecr.dkr" not in run_checks(fewer)["network/way out of functions"].seen
 
 
@@ -394,7 +397,7 @@ def test_the_allowed_image_check_agrees_with_the_validation_during_a_deployment(
     ecr = Api("ecr", describe_images={"imageDetails": [{"imageDigest": DIGEST}]})
     checked = EcrImages(Client(lambda: ecr), OWN_REPOSITORY, allow).check
     if state is CheckState.OK:
-        checked(image)
+        checked(image)  # must not raise
     else:
         with pytest.raises(InvalidRequest):
             checked(image)
@@ -412,6 +415,7 @@ def test_the_allowed_image_check_is_skipped_if_the_image_or_repository_is_unknow
 def test_with_fargate_spot_the_on_demand_base_must_cover_a_quorum(
     base: int, state: CheckState
 ) -> None:
+    """The quorum of three voters is two."""
     spot = {"FARGATE": 0, "FARGATE_SPOT": 1}
     here = fit(**override_task_set(providers=spot, on_demand_base=base))
     service = replace(EXPECTED.service, capacity_providers={"FARGATE_SPOT": 1}, on_demand_base=base)
@@ -474,6 +478,8 @@ def test_an_adopted_load_balancer_does_not_imply_that_the_stacks_are_installed()
 def test_with_raft_voters_set_any_desired_count_that_provides_enough_voters_passes(
     voters: str, tasks: int, state: str
 ) -> None:
+    """``voters`` is a fixed number of voters, or ``odd`` for the largest odd number that the tasks
+    allow. The default minimum is three voters."""
     expected = build_expected(raft=replace(EXPECTED.raft, voters=voters))
     assert (
         run_checks(fit(**override_service(desired=tasks)), expected)["service/desired count"].state
@@ -508,6 +514,7 @@ def test_an_adopted_service_generates_no_secrets_and_lists_each_existing_secret_
     adopt = {"service": True, "secrets": {"USER": "login#user", "PASS": "login#password"}}
     expected, _ = build_case({}, adopt=adopt, raft={"secret": "etcd"})
     assert expected.generated_secrets == ()
+    # app/database comes from the healthy configuration.
     assert expected.given_secrets == ("app/database", "etcd", "login")
 
 
@@ -523,6 +530,7 @@ def test_an_adopted_service_generates_no_secrets_and_lists_each_existing_secret_
     ],
 )
 def test_the_tags_check_fails_if_the_live_image_uses_a_tag_excluded_from_immutability(image, state):
+    # Tags are immutable, except those that match these two patterns.
     repository = QueryResult(Repository(True, OWN_REPOSITORY, ("latest", "dev-*")))
     assert (
         run_checks(fit(repository=repository, **override_container(image=image)))[

@@ -256,10 +256,11 @@ def test_running_a_suggested_fix_makes_its_check_pass_and_breaks_nothing_else(te
     failed = [
         {n for n, one in checks.items() if one["state"] == "ng"} for checks in (before, after)
     ]
-    assert failed[1] < failed[0]
+    assert failed[1] < failed[0]  # the failures afterwards are a strict subset of those before
     assert team.ways_to_aws() >= reachable_apis
-    assert [one["id"] for one in team.deployments()] == deployments
+    assert [one["id"] for one in team.deployments()] == deployments  # the fix started none
     if name == LAMBDA_EGRESS_CHECK and spoil is not no_https_out:
+        # Every API except Secrets Manager.
         assert {api for at, api in team.ways_to_aws() if at == team.subnets[0]} >= {*APIS[:5]}
 
 

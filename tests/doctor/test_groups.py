@@ -9,6 +9,11 @@ that it can't be read. Each case's title is a heading in the golden file. The st
 and a check's ``seen`` is its message.
 
 A ``Side`` is one end of a network connection: its security groups and address ranges.
+
+``assert_matches_golden_file(group, cases)`` also runs the healthy, bare and unreadable accounts,
+and the group's ``ACCOUNT_FAULTS``. Listener 0 is production (port 80) and listener 1 is test (port
+9090). Target group 0 is blue and 1 is green. sg-fn and sg-task are the security groups of the
+Lambda functions and the tasks.
 """
 
 from __future__ import annotations
@@ -93,6 +98,8 @@ def test_the_account_checks_require_cdk_bootstrap_version_6_or_later() -> None:
 
 
 def test_the_limits_checks_require_enough_fargate_vcpus_and_lambda_concurrency() -> None:
+    """Three blue and three green tasks need 1.5 vCPUs, and Lambda requires 100 concurrent
+    executions to stay unreserved."""
     cases = {
         "just enough": build_case(
             {"quota": {"FARGATE": QueryResult(1.5)}, "unreserved": QueryResult(100)}
@@ -224,13 +231,13 @@ PEER_RANGES = ("10.0.0.0/24", "10.0.1.0/24")
     ("protocol", "ranges", "peer", "allowed"),
     [
         ("tcp", ("10.0.0.0/16",), PEER_RANGES, True),
-        ("6", PEER_RANGES, PEER_RANGES, True),
-        ("-1", PEER_RANGES, PEER_RANGES, True),
+        ("6", PEER_RANGES, PEER_RANGES, True),  # TCP's protocol number
+        ("-1", PEER_RANGES, PEER_RANGES, True),  # all protocols
         ("udp", PEER_RANGES, PEER_RANGES, False),
-        ("tcp", ("10.0.0.7/16",), PEER_RANGES, True),
+        ("tcp", ("10.0.0.7/16",), PEER_RANGES, True),  # host bits are ignored
         ("tcp", PEER_RANGES[:1], PEER_RANGES, False),
         ("tcp", ("::/0",), PEER_RANGES, False),
-        ("tcp", ("10.0.0.0/8",), (), False),
+        ("tcp", ("10.0.0.0/8",), (), False),  # a peer with unknown addresses needs 0.0.0.0/0
         ("tcp", ("0.0.0.0/0",), (), True),
     ],
 )
@@ -691,6 +698,7 @@ def test_the_raft_checks_report_cluster_health_and_whether_a_handover_is_possibl
 
 def test_locks_about_to_expire_affect_only_the_guard_check_not_the_handover_check() -> None:
     observation = cluster()
+    # Every lock expires in 60 seconds.
     nodes = tuple(replace(one, locked_until=observation.at + 60) for one in observation.nodes)
     checks = run_check_group(
         "Raft", EXPECTED, fit(**override_observation(replace(observation, nodes=nodes)))

@@ -63,7 +63,7 @@ def test_a_certificate_in_the_same_account_and_region_or_no_certificate_passes(c
         (bare(), "staging", {}, False),
         (bare(), "prod", {"email": "on-call@example.com"}, False),
         (bare(), "prod", {"slack_secret": "webhook"}, False),
-        (fit(), "prod", {}, False),
+        (fit(), "prod", {}, False),  # its topic has a confirmed subscription
         (fit(topic=QueryResult(Topic(0, 0))), "prod", {}, True),
         (fit(topic=QueryResult(Topic(0, 0))), "prod", {"slack_secret": "webhook"}, True),
         (fit(topic=QueryResult(Topic(0, 0))), "staging", {}, False),

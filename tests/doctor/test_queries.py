@@ -159,6 +159,7 @@ def make_failing_call(error: Exception) -> Any:
         ),
         (Transient("AWS could not serve x: slow down; try again"), "slow down"),
         (botocore.exceptions.NoCredentialsError(), "credentials"),
+        # An unknown error code. The fake error's message is "<code> was said".
         (make_client_error("Unheard", "GetRole"), "GetRole: Unheard: Unheard was said"),
         (ValueError("Invalid endpoint: nowhere"), "nowhere"),
         (ResponseParserError("Unable to parse response: <html>"), "Unable to parse response"),
@@ -269,6 +270,7 @@ def test_the_repository_and_image_queries_report_absence_until_the_resources_exi
     manifest = json.dumps(
         {"schemaVersion": 2, "mediaType": "application/vnd.oci.image.manifest.v1+json"}
     )
+    # The configuration's first image is app:v1.
     ecr.put_image(repositoryName="app", imageManifest=manifest, imageTag="v1")
     digest = build_query_runner(clients)[read_first_image].required
     assert (
@@ -370,6 +372,7 @@ def test_a_listeners_default_target_group_is_read_separately_from_its_rules_grou
         balancer=QueryResult(BALANCER),
         setup=QueryResult(),
     )[read_listeners].required
+    # An action with a single target group gives it the weight 1.
     assert (found.weights, found.sticky) == ({"arn:g": 1}, False)
     assert (found.protocol, found.ruled) == ("HTTPS", frozenset({"arn:other"}))
 
@@ -579,7 +582,7 @@ def test_inbound_and_outbound_security_group_rules_are_read(clients: Any) -> Non
     (rule,) = found[one].inbound
     assert (rule.first, rule.last) == (2379, 2380)
     assert rule.groups == {other}
-    (everything,) = found[other].outbound
+    (everything,) = found[other].outbound  # EC2's default rule: all protocols and ports
     assert (everything.protocol, everything.first) == ("-1", -1)
     assert everything.cidrs == ("0.0.0.0/0",)
 

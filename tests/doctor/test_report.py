@@ -1,6 +1,9 @@
 """Tests the text and JSON output of ``doctor``. In JSON, the state ``ng`` means FAIL.
 
 ``bare()`` builds an account whose stacks aren't installed yet.
+
+``SAMPLE_CHECK_GROUPS`` has an account group with one passed check, and a service group with one
+failed and three skipped checks. The failure repeats "far and wide" to force a line wrap.
 """
 
 from __future__ import annotations
@@ -31,7 +34,7 @@ def test_each_check_is_a_line_with_its_fix_below() -> None:
 
 
 def test_groups_with_identical_results_are_merged_in_the_text_output() -> None:
-    skipped = (Check("all of it", CheckState.SKIP, SKIP_REASON),)
+    skipped = (Check("all of it", CheckState.SKIP, SKIP_REASON),)  # its title is "all checks"
     groups = (
         SAMPLE_CHECK_GROUPS[0],
         *(Group(name, skipped) for name in ("network", "service", "voters")),

@@ -135,7 +135,7 @@ def test_doctor_summarizes_routine_skips(tmp_path):
     brief = run_in_account(account, file, "doctor")[1]
     assert brief.count("not installed yet") == 1
     assert "not allowed" in brief
-    assert "schedule.enabled" not in brief
+    assert "schedule.enabled" not in brief  # the reason why the schedule check doesn't apply
     for option in ("--all", "--output=json"):
         assert "schedule.enabled" in run_in_account(account, file, "doctor", option)[1]
 
@@ -153,7 +153,7 @@ def test_brief_output_hides_inapplicable_checks_but_keeps_warnings_and_skip_reas
     assert "not allowed" in text
     assert "timed out" in text
     assert ("too low" in text) is warns
-    assert as_json([checks.group()])["counts"]["skip"] == 3 + warns
+    assert as_json([checks.group()])["counts"]["skip"] == 3 + warns  # a warning counts as a skip
 
 
 @pytest.mark.parametrize("verbose", [False, True])
@@ -169,6 +169,7 @@ def test_stack_progress_lists_a_resource_only_if_verbose_or_if_it_failed(verbose
     Stacks(client, Mock(), Mock(), lines.append, verbose=verbose)._follow(
         "stack", "db", "UPDATE", 66, ""
     )
+    # One line for the stack and one for the failure, plus one per role or per quarter of the roles.
     assert len(lines) == (68 if verbose else 6)
     assert ("Role" in "".join(lines)) is verbose
     assert "66 of 66" in lines[-3]

@@ -42,7 +42,7 @@ def test_json_keeps_names():
     [("way out of functions", []), ("Lambda egress", []), ("task egress", ["Lambda egress"])],
 )
 def test_a_check_is_skipped_by_name_or_title(skipped, left):
-    assert classify_failures(build_results(), [skipped]) == (left, [])
+    assert classify_failures(build_results(), [skipped]) == (left, [])  # (blockers, risks)
 
 
 def test_all_check_names_and_titles_are_distinct():

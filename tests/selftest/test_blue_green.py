@@ -46,16 +46,20 @@ def test_the_selftest_passes_with_the_output_shown_in_the_manual(selftest, engin
     printed = selftest(engine, 0)
     assert matches_manual_output(f"selftest --engine {engine}", printed), printed
     assert "ROLLBACK_SUCCESSFUL" in read_selftest_report().partition("### Probe timeline")[2]
-    assert ACCOUNT not in read_selftest_report()
+    assert ACCOUNT not in read_selftest_report()  # the account ID is redacted
 
 
 @pytest.mark.parametrize(
     ("engine", "settings", "code", "grades"),
     [
-        ("codedeploy", {"codedeploy_protects": False}, 5, "fail"),
+        ("codedeploy", {"codedeploy_protects": False}, 5, "fail"),  # stops locked tasks
+        # ECS's steps check the rollback's hook, locks in a rollback, the rollback's order, and
+        # locks after the traffic shift. "end" makes ECS stop locked tasks.
         ("ecs", {"protected": "end"}, 5, "ok warn ok fail"),
+        # A rollback skips the test traffic hook, and also stops locked tasks.
         ("ecs", {"guards_rollback": False, "protects_in_rollback": False}, 5, "warn fail"),
         ("ecs", {"protects_in_rollback": False}, 0, "ok warn ok ok"),
+        # A rollback shifts the traffic and stops the green tasks before it calls the hooks.
         ("ecs", {"rollback": "move-end-ask"}, 0, "warn ok warn ok"),
     ],
 )
@@ -84,8 +88,8 @@ def test_a_failed_host_is_not_mistaken_for_an_ignored_lock(selftest, ecs, monkey
     def protect_and_impair(sandbox, **which):
         protect(sandbox, **which)
         for task in ecs.tasks():
-            if task.wanted and task.protected:
-                ecs.impair(task.arn)
+            if task.wanted and task.protected:  # running and locked
+                ecs.impair(task.arn)  # the task's host fails
 
     monkeypatch.setattr(EcsSandbox, "protect", protect_and_impair)
     assert re.match("(?s)UNKNOWN .*InfrastructureHealth", selftest("codedeploy", 1))
@@ -105,6 +109,7 @@ def test_clean_removes_a_test_that_was_killed_mid_deployment(
         killed.setattr(Remover, "remove", lambda _: ())
         selftest(engine, 130, f"--image {image}")
     assert ecs.tasks()[-1].container["image"] == image
+    # A resource's kind is the API call that lists it.
     assert {"describe_load_balancers", "list_schedules"} <= {
         kind for kind, _ in list_account_resources(world)
     }

@@ -15,8 +15,9 @@ from quorumshift.selftest.causes import find_likely_causes
         ("unable to place a task. Reason: CannotPullContainerError: timeout", ["image"]),
         ("PollDeployment: KeyError: 'detail'", ["bug"]),
         ("[ERROR] Runtime.ImportModuleError: No module named 'h2'", ["bug"]),
+        # Expected of the bad version.
         ("RolledBack: TasksDoNotStart: EssentialContainerExited", []),
-        ("PollDeployment: Transient: ReadTimeoutError", []),
+        ("PollDeployment: Transient: ReadTimeoutError", []),  # retried, so not a bug
     ],
 )
 def test_each_log_line_is_classified_as_its_expected_cause_or_none(line, kinds):

@@ -154,6 +154,8 @@ def test_the_lock_step_passes_only_if_the_lock_demonstrably_kept_the_task_runnin
 ):
     """``named``: whether ECS reported that it was waiting for the lock. ``stop_seconds``: how long
     the task took to stop after its release."""
+    # The deployment began at second 10, so the lock has lasted 90 s. Unless ECS mentions the lock,
+    # the released task must stop faster than that.
     held = build_observation(FIRST, *tasks, waits_for_lock=named)
     assert assertions.grade_lock(held, tasks[0].arn, stop_seconds).grade is grade
 
@@ -166,6 +168,7 @@ def test_a_renewal_that_does_not_extend_the_lock_gets_a_warning():
 
 
 def test_the_release_step_warns_if_the_task_stops_slowly_and_fails_if_it_never_stops():
+    """A stop is slow after 120 s. ``None`` means that the task was still running after 600 s."""
     assert [assertions.grade_release(seconds, 600).grade for seconds in (5, 300, None)] == [
         OK,
         WARN,
@@ -211,6 +214,8 @@ def test_the_readiness_step_needs_health_to_change_both_ways_while_the_task_keep
 
 
 def test_missing_capacity_explains_a_stuck_deployment_but_not_an_outage():
+    """``at`` is when ECS lacked capacity. It only counts if that was after the step began."""
+
     def grade(after, at):
         return assertions.grade_good_version(
             rest, build_observation(GOOD, *after.tasks, lacked_capacity_at=at)
@@ -223,7 +228,7 @@ def test_missing_capacity_explains_a_stuck_deployment_but_not_an_outage():
 
 
 def test_a_service_deletion_that_is_refused_or_leaves_the_task_running_gets_a_warning():
-    cases = [(20, ""), (None, ""), (None, "no")]
+    cases = [(20, ""), (None, ""), (None, "no")]  # when the task stops, and ECS's refusal
     steps = [
         assertions.grade_deletion(build_task("a", FIRST, 0, stops), refusal, 45)
         for stops, refusal in cases
@@ -232,6 +237,7 @@ def test_a_service_deletion_that_is_refused_or_leaves_the_task_running_gets_a_wa
 
 
 def test_install_and_uninstall_must_change_every_lock_and_restart_nothing():
+    """The arguments are the observations before and after, and the number of locked tasks."""
     rest = build_steady_observation(FIRST)
     assert [assertions.grade_install(rest, rest, locks).grade for locks in (3, 2)] == [OK, FAIL]
     assert [assertions.grade_uninstall(rest, rest, locks).grade for locks in (0, 1)] == [OK, FAIL]
@@ -246,7 +252,7 @@ def test_the_notification_step_requires_both_deployed_and_rolled_back_messages()
 @pytest.mark.parametrize(
     ("grades", "finished", "verdict"),
     [
-        ([OK, WARN], True, SelftestVerdict.HOLDS),
+        ([OK, WARN], True, SelftestVerdict.HOLDS),  # passed
         ([OK], False, SelftestVerdict.COULD_NOT_RUN),
         ([OK, UNKNOWN], True, SelftestVerdict.COULD_NOT_RUN),
         ([], True, SelftestVerdict.COULD_NOT_RUN),

@@ -19,7 +19,7 @@ def fake_init(monkeypatch, code):
 
 def test_a_successful_command_prints_nothing(monkeypatch, capsys):
     fake_init(monkeypatch, 0)
-    run_nested(["init"], pytest.fail)
+    run_nested(["init"], pytest.fail)  # the callback only receives a failed command's output
     assert capsys.readouterr() == ("", "")
 
 

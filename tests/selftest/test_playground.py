@@ -96,7 +96,7 @@ def it_holds(tester):
     (report,) = tester.folder.iterdir()
     print(printed, report.read_text(), sep="\n")
     assert "| unguarded | OK |" in report.read_text()
-    assert ACCOUNT not in report.read_text()
+    assert ACCOUNT not in report.read_text()  # the account ID is redacted
     assert [event.text for event in tester.stage.events("error")] == []
     assert matches_manual_output("selftest", printed)
 
@@ -174,6 +174,7 @@ def run_sabotaged_selftest(tester, sabotage, symptom, code, cause):
     print(report := file.read_text())
     assert process.returncode == code
     assert re.findall("Likely cause: ([^.,]*)", report) == [cause]
+    # The account ID and the caller's session name, ada@example.com, must be redacted.
     assert not re.search(f"{ACCOUNT}|ada@|Could not read this log", report)
     return dict(section.split("\n", 1) for section in report.split("\n### ")[1:])
 
@@ -191,6 +192,7 @@ def the_guard_is_denied_a_call(tester):
 
     logs = run_sabotaged_selftest(tester, deny_releases, "not authorized", 5, "AWS denied a call")
     assert "ecs:UpdateTaskProtection" in logs["Guard actions"]
+    # This field would show that the guard's action records were copied in as errors.
     assert '"by"' not in logs["Lambda errors"]
 
 

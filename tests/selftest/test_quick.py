@@ -5,6 +5,8 @@ selftest``.
 also asserts that no resources are left behind. The self-test exits with 5 if it fails, and with 1
 if it can't finish. Its *time limit* is an EventBridge schedule that scales an abandoned service to
 zero.
+
+Reports must redact ``ACCOUNT``, the account ID, and the caller's session name, ada@example.com.
 """
 
 import json
@@ -50,8 +52,8 @@ def test_the_quick_selftest_passes_without_the_cdk_and_matches_the_manual(typed,
     assert "add --quick" in typed("selftest --yes", 2)
     printed = typed(QUICK)
     assert matches_manual_output("selftest --quick", printed), printed
-    assert re.findall(r"\| (OK|WARN) \|", read_selftest_report()) == ["OK"] * 8
-    assert "###" not in read_selftest_report()
+    assert re.findall(r"\| (OK|WARN) \|", read_selftest_report()) == ["OK"] * 8  # one per step
+    assert "###" not in read_selftest_report()  # such headings introduce a failed run's logs
 
 
 def test_the_selftest_fails_if_ecs_ignores_task_protection(typed, monkeypatch):
@@ -66,8 +68,8 @@ def test_refused_lock_renewals_and_rollbacks_get_warnings_that_explain_the_conse
     typed, ecs, world, monkeypatch
 ):
     """This run also covers ``--image``, ``--subnet``, ``--profile`` and ``--report out.md``."""
-    ecs.uncertain.protects_outdated = False
-    ecs.uncertain.rollback_keeps_tasks = False
+    ecs.uncertain.protects_outdated = False  # ECS refuses to renew a lock during a deployment
+    ecs.uncertain.rollback_keeps_tasks = False  # ECS's rollback replaces the old task
     stop = ecs.deployments.stop
 
     def stop_unless_deregistered(*arguments):
@@ -92,6 +94,7 @@ def test_refused_lock_renewals_and_rollbacks_get_warnings_that_explain_the_conse
     assert "can wait only as long as its locks last" in Path("out.md").read_text()
     last = ecs.tasks()[-1]
     assert (last.container["image"], last.place.subnet) == (image, subnet)
+    # The self-test creates this role to pull a private image.
     assert last.task_definition["executionRoleArn"].endswith("-pull")
 
 
@@ -139,6 +142,7 @@ def test_the_output_of_a_failed_installation_is_in_the_report(typed, world):
     typed("selftest --yes", 1)
     assert "Likely cause: AWS denied a call" in read_selftest_report(), read_selftest_report()
     assert "cloudformation:Create" in read_selftest_report().partition("### Output of install")[2]
+    # "TO DO" would come from `init`, which succeeded, so its output is left out.
     assert not re.search(f"{ACCOUNT}|ada@|TO DO", read_selftest_report())
 
 
@@ -155,7 +159,7 @@ def test_no_service_is_created_if_its_time_limit_cannot_be_scheduled(typed, ecs,
     assert "lack scheduler:CreateSchedule" in printed
     assert len(ecs.services()) == services
     assert not re.search(f"{ACCOUNT}|ada@", read_selftest_report())
-    assert "scheduler:*" in typed(find_suggested_command(printed))
+    assert "scheduler:*" in typed(find_suggested_command(printed))  # the command prints the policy
 
 
 def interrupt(*_):
@@ -189,6 +193,7 @@ def test_a_leftover_service_keeps_its_time_limit_until_the_suggested_cleanup_suc
     )
     assert "could not be removed" in typed(find_suggested_command(printed), 1)
     deny_action(world, "none:None")
+    # Another self-test's name doesn't match the leftovers.
     assert "nothing to remove" in typed(f"selftest --clean {PREFIX}bcdfghjk --yes")
     assert typed(find_suggested_command(printed)).startswith("Removed")
 
@@ -203,7 +208,7 @@ def test_an_abandoned_locked_task_stops_at_the_time_limit(typed, ecs, world, mon
     nodes = abandoned.build(choose_network(account.client("ec2"), ()), IMAGE)
     observer = Observer(account.client("ecs"), names, abandoned.ends_at, clock, print)
     (task,) = observer.wait_until_steady().tasks
-    assert not nodes.lock(task.arn, 2880).refusal
+    assert not nodes.lock(task.arn, 2880).refusal  # 48 hours, ECS's maximum
 
     service = ecs.service(names.root, task.service)
     until(lambda: service.desired == 0, 60)

@@ -70,5 +70,5 @@ def test_long_logs_keep_both_ends_and_fit_a_github_issue():
     entries = tuple(LogEntry(n, f"line {n}: {'x' * n}", 1) for n in range(1000))
     logs = (DiagnosticLog("events", entries, ""),) * 7
     report = format_markdown(replace(build_result_containing("x" * 2000), diagnostics=logs))
-    assert len(report) < 65_536
+    assert len(report) < 65_536  # GitHub's limit for an issue's body
     assert all(text in report for text in ("line 0:", "lines omitted", "line 999:"))

@@ -94,12 +94,13 @@ class SlowAws:
         (8.0, None, 3),  # connected, but no response
         (0.1, "60000", 3),  # asks for a minute, gets five seconds
         (16.0, None, 2),  # three unreachable addresses, or every timeout fully used
-        (8.0, "60000", 2),
+        (8.0, "60000", 2),  # slow attempts and long delays leave no time for a third
     ],
 )
 def test_a_call_ends_in_time_however_long_aws_asks_to_wait(
     monkeypatch: pytest.MonkeyPatch, seconds: float, retry_after: str | None, tries: int
 ) -> None:
+    """``FUNCTION_LIMITS`` allows three attempts, 8 s for each response, and 40 s in total."""
     slow = SlowAws(seconds, retry_after)
     monkeypatch.setattr(botocore.endpoint, "time", slow)
     session = botocore.session.Session()
@@ -132,6 +133,7 @@ CREATE = {"applicationName": "a", "deploymentGroupName": "g"}
 def test_only_idempotent_calls_are_retried_after_a_lost_reply_or_503(
     operation: str, parameters: dict[str, Any], sent: int, reply: Reply
 ) -> None:
+    """``sent`` is the expected number of requests. The client allows two attempts."""
     asked: list[str] = []
 
     def answer(name: str, body: bytes) -> Reply:

@@ -100,6 +100,7 @@ def test_region_precedence_is_option_then_environment_then_profile(
 
 def test_a_profile_of_aws_login_signs_requests():
     sts = Account(NAMES, None, "p").client("sts")
+    # The access key ID comes from the token that the ``profile`` fixture caches.
     assert "ADA" in sts.generate_presigned_url(ClientMethod="get_caller_identity")
 
 
@@ -192,6 +193,7 @@ def test_xml_response_without_its_result_element_is_transient() -> None:
 
 
 def test_empty_body_is_accepted_for_an_operation_without_output() -> None:
+    """The call must not raise ``Transient``, as it would for an operation with output."""
     with serve_fake_aws(lambda *_: EMPTY) as url:
         make_loopback_client("logs", url).create_log_stream(logGroupName="g", logStreamName="s")
 

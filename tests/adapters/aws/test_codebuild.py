@@ -41,7 +41,7 @@ def test_start_fails_for_a_wrong_repository_missing_project_or_account_limit() -
     with pytest.raises(InvalidRequest, match=r"builds https://g/a/b\.git, not x/y"):
         adapter.start(Source("x/y", "0a1b2c3"), "mark")
     with pytest.raises(InvalidRequest, match="no build project"):
-        CodeBuilds(Client(lambda: api), "", "r").start(SOURCE, "mark")
+        CodeBuilds(Client(lambda: api), "", "r").start(SOURCE, "mark")  # an empty project name
     with pytest.raises(BuildFailed, match="project sample-build was not found"):
         make_adapter(batch_get_projects={"projects": []})[0].start(SOURCE, "mark")
     with pytest.raises(BuildFailed, match="AccountLimitExceededException"):
@@ -121,7 +121,7 @@ def test_built_image_comes_from_the_exported_image_digest() -> None:
     described = make_adapter(batch_get_builds={"builds": [build]})[0].describe("b")
     assert (described.succeeded, described.commit) == (True, "0a1b2c3d")
     assert described.image == f"{REGISTRY}/sample@{digest}"
-    told[1]["value"] = "None"
+    told[1]["value"] = "None"  # IMAGE_DIGEST is no longer a digest
     assert make_adapter(batch_get_builds={"builds": [build]})[0].describe("b").image == ""
 
 
@@ -182,7 +182,7 @@ def test_a_failed_build_quotes_its_output_without_codebuilds_own_lines():
     lines = [*["x" * 300] * 50, "cc: not found", *["[Container] 2027/01/01 Phase complete"] * 9]
     message = describe_failure({"events": [{"message": f"{line}\n"} for line in lines]})
     assert "\n| cc: not found\nSee the build log" in message
-    assert len(message) < 2500
+    assert len(message) < 2500  # the log has over 15,000 characters
 
 
 def test_an_unreadable_log_does_not_hide_the_failure():

@@ -1,4 +1,8 @@
-"""Tests resolving and validating image references, and matching them to running digests."""
+"""Tests resolving and validating image references, and matching them to running digests.
+
+``check`` raises unless the image may be deployed. ``matches_digest(image, digest)`` takes the
+digest that a task reports, or "" if it reports none.
+"""
 
 from __future__ import annotations
 

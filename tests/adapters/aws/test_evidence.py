@@ -13,7 +13,7 @@ from quorumshift.domain.deployment.progress import HookResult
 from quorumshift.domain.serialization import to_json
 from tests.adapters.aws.api import Api
 
-CHECK = HookResult("AfterInstall", True, "3 tasks", {"term": 7})
+CHECK = HookResult("AfterInstall", True, "3 tasks", {"term": 7})  # hook, passed, reason, details
 
 
 def test_hook_results_are_read_in_order_and_each_hooks_first_result_wins(client: Any) -> None:
@@ -75,6 +75,7 @@ def test_read_tail_returns_a_stopped_tasks_output_or_explains_its_absence(
     logs.create_log_group(logGroupName=service.name)
     options = {"awslogs-group": service.name, "awslogs-stream-prefix": "tiny"}
     configured = {"logDriver": "awslogs", "options": options}
+    # The sample task prints "told to exit" and exits.
     service.create(behaviour="exit", logConfiguration=configured)
     stopped = until(lambda: service.tasks(desiredStatus="STOPPED"))[0]["taskArn"]
     task_logs = TaskLogs(logs, fetch_task_definition(service), "app")

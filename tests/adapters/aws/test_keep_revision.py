@@ -32,6 +32,8 @@ def send(monkeypatch):
 
 
 def test_an_ecs_error_fails_the_update_but_not_its_rollback_or_a_deletion(send):
+    """The update raises the desired count from 3 to 5, and its rollback restores 3. The physical ID
+    is a hash of the last accepted properties, so the rollback doesn't need to call ECS."""
     error = OSError("throttled")
     failed = send("Update", 5, send("Create", 3)["PhysicalResourceId"], error)
     assert failed["Status"] == "FAILED"

@@ -1,4 +1,7 @@
-"""Tests reading where the load balancer's production and test listeners send requests."""
+"""Tests reading where the load balancer's production and test listeners send requests.
+
+``ForwardedGroup`` takes a name, a weight, the healthy targets and those with no health result.
+"""
 
 from __future__ import annotations
 
@@ -111,6 +114,8 @@ def test_healthy_targets_come_from_the_listener_on_the_test_port() -> None:
     ],
 )
 def test_the_services_rules_are_found_by_target_group(path, of_rule, of_default, selected):
+    """``of_rule`` and ``of_default`` are the target group weights of rule 1, which matches
+    ``path``, and of the default rule. The service's target group is ``ours``."""
     rule, default = (make_listener(80, **one)["DefaultActions"] for one in (of_rule, of_default))
     conditions = [{"Field": "path-pattern", "Values": [path]}]
     rules = [

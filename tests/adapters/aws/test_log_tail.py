@@ -41,6 +41,7 @@ def test_the_size_limit_drops_the_oldest_lines():
 
 
 def test_a_long_line_does_not_displace_the_error():
+    """Each line is cut to a quarter of ``max_characters``."""
     assert read_pages([["error", "x" * 9000]], max_characters=40) == "error\nxxxxxxxxx…"
 
 

@@ -41,12 +41,12 @@ def test_lost_reply_is_retried_for_plan_but_not_for_recover(
     assert len(sent) == 1
     with pytest.raises(ObservationFailed, match="did not respond"):
         function.plan()
-    assert sent[1:] == [b"{}"] * 3, "a plan changes nothing"
+    assert sent[1:] == [b"{}"] * 3, "a plan changes nothing"  # three attempts
 
 
 def test_lambda_runs_one_recovery_at_a_time() -> None:
     """Two could restore the snapshot on different tasks."""
-    assert [spec.reserved for spec in SPECS if spec.name == RECOVER] == [1]
+    assert [spec.reserved for spec in SPECS if spec.name == RECOVER] == [1]  # reserved concurrency
 
 
 def test_throttled_invocation_reports_that_another_recovery_is_running() -> None:

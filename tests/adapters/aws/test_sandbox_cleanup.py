@@ -27,6 +27,7 @@ def test_undeletable_resource_is_retried_until_the_timeout_and_then_reported(
         )
     statement = {"Effect": "Allow", "Action": "s3:GetObject", "Resource": "*"}
     policy = json.dumps({"Version": "2012-10-17", "Statement": [statement]})
+    # IAM refuses to delete a role that has an inline policy.
     iam.put_role_policy(RoleName="held", PolicyName="theirs", PolicyDocument=policy)
     (left,) = removals.delete_all()
     assert (left.what, left.command) == ("the role held", "aws iam delete-role --role-name held")

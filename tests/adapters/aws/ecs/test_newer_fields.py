@@ -75,7 +75,7 @@ def register_new_image(ecs: FakeEcs) -> str:
 
 
 def test_fields_unknown_to_the_sdk_are_copied_at_every_depth() -> None:
-    ecs = FakeEcs(lambda asked: asked)
+    ecs = FakeEcs(lambda asked: asked)  # ECS stores the request unchanged
     assert register_new_image(ecs) == LIVE + "2"
     (sent,) = ecs.sent
     container = {**REVISION["containerDefinitions"][0], "image": "new@sha256:" + "1" * 64}
@@ -103,4 +103,4 @@ def test_error_lists_the_unknown_fields_if_ecs_drops_or_rejects_them(keeps: Any)
     for name in UNKNOWN_FIELDS:
         assert name in str(raised.value)
     assert "deploy it with taskDefinition" in str(raised.value)
-    assert "registeredBy" not in str(raised.value)
+    assert "registeredBy" not in str(raised.value)  # read-only, so it's omitted on purpose

@@ -111,6 +111,7 @@ def test_tasks_are_locked_in_batches_of_ten_and_release_removes_protection_and_t
     asked = ecs.api.asked("update_task_protection")
     assert [len(one["tasks"]) for one in asked] == [10, 2]
     assert asked[0]["expiresInMinutes"] == 120
+    # The tag's key ends with NOW in milliseconds.
     assert all(list(tags) == [f"{TAG}:1790000000000"] for tags in ecs.tags.values())
     ecs.ours.release(TASKS)
     assert set(ecs.until.values()) == {None}
@@ -137,6 +138,7 @@ def test_release_restores_each_tasks_previous_protection() -> None:
     ecs.ours.lock(TASKS[:4], 120)  # a renewal
     ecs.ours.release(TASKS[:4])
     assert ecs.until[TASKS[0]] is None
+    # Restored protection is rounded up to whole minutes.
     assert NOW + 1800 <= (ecs.until[TASKS[1]] or 0) <= NOW + 1870
     assert ecs.until[TASKS[2]] == NOW + 2 * LOCK_SECONDS
     assert ecs.until[TASKS[3]] is None, "which had ended meanwhile"
@@ -185,7 +187,7 @@ def test_previous_protection_is_restored_after_a_crash_between_any_two_calls(
             assert after is None
         else:
             assert after is not None
-            assert before <= after <= before + 130
+            assert before <= after <= before + 130  # each restore rounds up to whole minutes
 
 
 def crash_before_call(answers: dict[str, Any], call_number: int) -> dict[str, Any]:
@@ -229,6 +231,7 @@ def test_missing_task_is_ignored_by_release_but_fails_a_lock(reason: str) -> Non
 
 
 def test_stopping_task_is_ignored_without_hiding_another_tasks_failure() -> None:
+    """Neither ``lock`` nor ``release`` may raise until task 1 fails too."""
     ecs = FakeEcs()
     ecs.ours.lock(TASKS[:2], 120)
     failures = [make_failure(TASKS[0], "TASK_STOPPING_OR_STOPPED")]
@@ -268,7 +271,7 @@ def test_stopped_task_that_cannot_be_tagged_does_not_block_other_tasks() -> None
 def test_client_error_refuses_the_lock_and_server_error_is_transient(operation: str) -> None:
     ecs = FakeEcs()
     ecs.api.answers[operation] = make_client_error("ClientException")
-    with pytest.raises(ChangeRefused, match="ClientException was said"):
+    with pytest.raises(ChangeRefused, match="ClientException was said"):  # the fake error's message
         ecs.ours.lock(TASKS[:1], 120)
     ecs.api.answers[operation] = make_client_error("ServerException", status=500)
     with pytest.raises(Transient):
@@ -326,6 +329,7 @@ def test_repeated_locking_does_not_accumulate_tags(refuses: bool) -> None:
         ecs.now += 600
         with contextlib.suppress(ChangeRefused):
             ecs.ours.lock(TASKS[:1], 120)
+    # A successful renewal writes a second tag, in case a concurrent release removed the first.
     assert len(ecs.tags[TASKS[0]]) == (1 if refuses else 2)
 
 

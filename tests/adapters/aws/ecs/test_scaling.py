@@ -2,6 +2,8 @@
 
 The previous state is recorded in one tag per deployment on the scalable target. In the tests,
 ``before`` is the set of scaling activities that were already suspended.
+
+``suspend`` and ``resume`` return whether they changed the suspended activities.
 """
 
 from __future__ import annotations
@@ -42,7 +44,7 @@ def resume_all(adapter: ServiceScaling) -> None:
 
 
 @pytest.mark.parametrize("before", STATES)
-@pytest.mark.parametrize("tells_arn", [True, False])
+@pytest.mark.parametrize("tells_arn", [True, False])  # whether AWS describes the target's ARN
 def test_suspend_and_resume_are_idempotent_and_restore_the_previous_state(
     before: set[str], tells_arn: bool
 ) -> None:
@@ -142,7 +144,7 @@ def test_previous_state_is_restored_if_resume_runs_in_the_middle_of_suspend(
     assert (target.suspended, target.tags) == (before, {})
 
 
-@pytest.mark.parametrize("before", STATES[:-1])
+@pytest.mark.parametrize("before", STATES[:-1])  # every state except ALL
 @pytest.mark.parametrize("at", range(1, 5))
 def test_delayed_suspension_that_takes_effect_during_resume_is_undone(
     before: set[str], at: int

@@ -104,17 +104,18 @@ def make_service(
 
 
 def test_roster_reports_each_tasks_address_colour_and_lock() -> None:
-    record = LockRecord(UNTIL.timestamp()).text()
+    record = LockRecord(UNTIL.timestamp()).text()  # the value of a lock's tag
     first = {**make_task(1, "ecs-svc/1"), "tags": [{"key": TAG, "value": record}]}
     adapter, api = make_service([first, make_task(2, "ecs-svc/1"), make_task(4, "ecs-svc/2")])
     roster = adapter.roster("d-1")
     assert roster.tasks == (
+        # After the colour come the task's readiness and its lock's expiry.
         Task(f"{ARN}1", "10.0.0.1", Colour.BLUE, True, UNTIL.timestamp(), containers=("app",)),
         Task(f"{ARN}2", "10.0.0.2", Colour.BLUE, True, containers=("app",)),
         Task(f"{ARN}4", "10.0.0.4", Colour.GREEN, True, containers=("app",)),
     )
-    assert (roster.desired, roster.steady) == (3, False)
-    assert len(api.asked("list_tasks")) == 3
+    assert (roster.desired, roster.steady) == (3, False)  # GREEN is still STABILIZING
+    assert len(api.asked("list_tasks")) == 3  # two pages of running tasks, and one of stopped
 
 
 def test_stopping_tasks_are_listed_separately_until_they_have_stopped() -> None:
@@ -246,6 +247,7 @@ OLDEST = {"createdAt": UNTIL - timedelta(hours=2)}
 def test_task_colours_are_relative_to_the_requested_deployment(
     deployment: str | None, sets: list[dict[str, Any]], colours: list[str]
 ) -> None:
+    """Each task set runs one task, and ``colours`` lists them in the order of ``sets``."""
     running = [make_task(number, one["id"]) for number, one in enumerate(sets, 1)]
     adapter, _ = make_service(running, sets=sets)
     assert [one.colour.value for one in adapter.roster(deployment).tasks] == colours
@@ -286,6 +288,7 @@ CHECKED = {"healthCheck": {"command": ["CMD", "true"]}}
 def test_container_health_checks_decide_readiness_when_task_health_is_unknown(
     app: dict[str, Any], sidecar: dict[str, Any], health: tuple[str, str], ready: bool
 ) -> None:
+    """``health`` is the status of the app container and of the sidecar."""
     defined = [{"name": "app", **app}, {"name": "sidecar", **sidecar}]
     told = [
         {"name": one["name"], "healthStatus": its} for one, its in zip(defined, health, strict=True)
@@ -460,6 +463,8 @@ def test_last_scale_in_time_is_reported_unless_a_task_has_crashed_since(
 
 @pytest.mark.parametrize("readable", [True, False])
 def test_unknown_tag_fields_are_ignored_and_malformed_tags_are_reported(readable: bool) -> None:
+    """``by:x`` and ``why:disk`` are the unknown fields. Protection whose lock tag can't be read
+    counts as someone else's (``foreign_until``)."""
     lock = f"by:x before:- until:{UNTIL.timestamp():.0f}" if readable else "until:soon"
     record = "task:1 tasks:2 since:17 why:disk" if readable else "task:1"
     adapter, api = make_service(

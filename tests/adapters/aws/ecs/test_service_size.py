@@ -15,7 +15,7 @@ from quorumshift.domain.errors import ChangeRefused
 from tests.adapters.aws.api import Api, make_client_error
 
 ARN = "arn:aws:ecs:eu-west-1:123456789012:service/c/sample"
-REPLACEMENT = Replacement("0123abcd", 3, 1_790_000_000.0)
+REPLACEMENT = Replacement("0123abcd", 3, 1_790_000_000.0)  # task ID, desired count, start time
 
 
 def make_adapter(**answers: Any) -> tuple[EcsServiceSize, Api]:
@@ -29,7 +29,7 @@ def test_replacement_is_stored_in_and_removed_from_service_tags() -> None:
     adapter, api = make_adapter(tag_resource={}, untag_resource={})
     adapter.remember(REPLACEMENT)
     (wrote,) = (call["tags"] for call in api.asked("tag_resource"))
-    keys = [f"{TAG}:1790000000000", TAG]
+    keys = [f"{TAG}:1790000000000", TAG]  # the start time in milliseconds
     assert [tag["key"] for tag in wrote] == keys
     for tag in wrote:
         assert record_of_replacement({"tags": [{"key": "team", "value": "x"}, tag]}) == REPLACEMENT
@@ -65,7 +65,7 @@ def test_replacement_is_refused_if_its_tag_cannot_be_written() -> None:
 
 def test_desired_count_is_changed_only_if_it_has_the_expected_old_value() -> None:
     adapter, api = make_adapter(update_service={})
-    adapter.change(4, 3)
+    adapter.change(4, 3)  # from 4 to 3
     assert not api.asked("update_service")
     adapter.change(3, 4)
     assert api.asked("update_service") == [{"cluster": "c", "service": "sample", "desiredCount": 4}]

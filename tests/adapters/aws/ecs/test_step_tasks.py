@@ -1,4 +1,7 @@
-"""Tests pre-deploy tasks in the simulated AWS, where their commands run as real processes."""
+"""Tests pre-deploy tasks in the simulated AWS, where their commands run as real processes.
+
+The ``"key"`` passed to ``start`` is an idempotency key.
+"""
 
 import pytest
 
@@ -61,7 +64,7 @@ def test_pre_deploy_task_starts_once_on_on_demand_capacity_outside_the_service(s
     revisions = service.ecs.list_task_definitions(familyPrefix=service.name)["taskDefinitionArns"]
     assert revisions[-1] == revision
     (described,) = service.ecs.describe_tasks(cluster=service.name, tasks=[arn])["tasks"]
-    assert "capacityProviderName" not in described
+    assert "capacityProviderName" not in described  # the service's Spot strategy would set it
     assert described["availabilityZone"] in {one["AvailabilityZone"] for one in service.subnets()}
 
     *_, cluster, _, task_id = format_stop_command(arn).split()

@@ -2,6 +2,8 @@
 
 The live revision is the one that the service runs. ``SuccessfulDeployment(3, 1)`` means that
 revision 3 replaced revision 1.
+
+``with_image`` returns a revision's ARN, and whether it had to register that revision.
 """
 
 from __future__ import annotations

@@ -2,6 +2,9 @@
 
 ``hand_back`` requests a reverse handover for a rollback. ``resume`` is how the watchdog Lambda
 function redrives a stopped execution.
+
+``start`` takes a deployment, a hook's ID and the colour that should vote. ``ReverseHandovers``
+holds whether a handover is running, how many reverse ones have ended, and the last one's cause.
 """
 
 from __future__ import annotations

@@ -118,7 +118,7 @@ def test_events_read_before_an_error_are_returned_by_the_next_poll() -> None:
     with pytest.raises(Transient):
         histories.read_new_events("d-1")
     api.answers["get_execution_history"] = get_history
-    assert len(histories.read_new_events("d-1")) == 2
+    assert len(histories.read_new_events("d-1")) == 2  # one event from each execution
     assert histories.read_new_events("d-1") == []
 
 
