@@ -1,4 +1,7 @@
-"""Tests ``quorumshift.files``, which reads all the TOML, JSON and text files that users provide."""
+"""Tests ``quorumshift.files``, which reads all the TOML, JSON and text files that users provide.
+
+``read_toml`` returns the file's text and the parsed table. In an error, ``:2:`` is the line number.
+"""
 
 import io
 import json

@@ -1,4 +1,9 @@
-"""Tests which suites a pytest command line selects, and that the test dependency lists agree."""
+"""Tests which suites a pytest command line selects, and that the test dependency lists agree.
+
+Only the quick suite runs by default. It has unmarked tests and those marked ``quick``. The ``seam``
+marker or the ``aws`` fixture puts a test in the extended suite, and ``slow`` overrides
+``extended``.
+"""
 
 import os
 import re
@@ -46,9 +51,9 @@ def run_pytest(folder, source, arguments=""):
 @pytest.mark.parametrize(
     ("arguments", "expected"),
     [
-        ("", "smoke unit"),
+        ("", "smoke unit"),  # the quick suite starts its slow test first
         (".", "smoke unit"),
-        ("-k test_s", "smoke"),
+        ("-k test_s", "smoke"),  # a partial name selects only quick tests
         ("-k test_soak", "soak"),
         ("test_it.py::test_soak", "soak"),
         ("test_it.py", EVERYTHING),

@@ -36,12 +36,14 @@ def run_scenario(match, approach, size=3):
     ],
 )
 def test_a_good_image_costs_one_restart_per_node(approach, size, expected):
+    """Scenario 1 deploys a good image. Plain ECS restarts all nodes at once."""
     result = run_scenario("1", approach, size)
     assert (result.without_quorum, result.degraded) == expected
 
 
 @pytest.mark.parametrize(("approach", "wrong_result"), [(PLAIN, True), (SERIAL, False)])
 def test_the_circuit_breaker_rolls_back_a_missing_image(approach, wrong_result):
+    """``wrong_result`` means that the CI job passed although the version was broken."""
     result = run_scenario("can't be pulled", approach)
     assert not result.operator_acted
     assert result.wrong_result == wrong_result
@@ -65,7 +67,7 @@ def test_the_careful_script_does_not_delay_a_hotfix_during_an_outage():
 @pytest.mark.extended
 def test_the_guarded_pipeline_gets_its_exit_code_from_wait():
     result = run_scenario("crashes after 2 min", GUARD)
-    assert "CI job 1 exited with 3" in result.timeline
+    assert "CI job 1 exited with 3" in result.timeline  # rolled back
     assert (result.without_quorum, result.wrong_result, result.recovered) == (0, False, True)
 
 
@@ -92,6 +94,7 @@ def test_the_tables_weight_scenarios_and_highlight_where_the_guard_loses():
         Scenario(1, "Common", 10, print): {**others, GUARD: Result(0, 180)},
         Scenario(2, "Rare", 0.5, print): {**others, GUARD: Result(120, 120, operator_acted=True)},
     }
+    # Minutes without quorum, minutes degraded, operator actions, and wrong CI results.
     assert "| Guard, 3 nodes | 1.0 | 31.0 | 0.5 | 0.0 |" in report.format_totals({3: results})
     assert report.format_details(3, results).splitlines()[2:] == [
         "| 1. Common | 10 | 60 / 60 | 0 / 180 | 0 / 190 | 0 / 180 |",

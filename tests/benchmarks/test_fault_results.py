@@ -2,6 +2,9 @@
 
 A table row starts with the fault's name and its expected outcome. Checking a row returns what's
 wrong with it, or an empty string.
+
+A name is a rehearsal fault, optionally with ``@`` and the moment of injection. Each fault's
+expected outcomes and cause are in ``quorumshift_rehearsal.faults.matrix``.
 """
 
 from __future__ import annotations
@@ -38,7 +41,7 @@ def test_unexpected_outcome_lost_quorum_or_lost_writes_are_flagged() -> None:
     assert "Deployed instead of RolledBack" in judged("bad-image", build_result("Deployed"))
     assert "0.4 s without quorum" in judged("bad-image", build_result("RolledBack", 0.4))
     assert "2 acknowledged writes" in judged("bad-image", build_result("RolledBack", lost=2))
-    assert "broken" in judged("bad-image", None)
+    assert "broken" in judged("bad-image", None)  # the rehearsal produced no result
     assert judged("kill-blue-leader@after", build_result("Deployed")) == ""
     assert judged("kill-blue-leader@after", build_result("RolledBack")) == ""
     assert judged("kill-blue-leader@after", build_result("Failed")) != ""
@@ -55,6 +58,7 @@ def test_wrong_version_wrong_cause_failed_requests_or_stale_reads_are_flagged() 
     )
     assert "does not say: health" in judged("unhealthy-green", build_result("RolledBack"))
     assert judged("deploy-killed@handed-over", build_result("Failed", versionServed="2")) == ""
+    # Five requests may fail when a task is killed, but none when leadership moves.
     assert judged("kill-green", build_result("Deployed", failed=5)) == ""
     assert "6 requests failed" in judged("kill-green", build_result("Deployed", failed=6))
     assert "1 requests failed" in judged("move-leader", build_result("Deployed", failed=1))

@@ -23,6 +23,7 @@ NOON = datetime(2026, 1, 1, 12, tzinfo=UTC)
 def test_load_window_covers_every_whole_second_that_the_interval_overlaps() -> None:
     """A ``Window`` holds the total requests, the failed requests and the slowest write in ms. The
     interval from 1.5 to 3.9 overlaps seconds 1, 2 and 3."""
+    # Each has its time, total requests, failed requests, versions and slowest write.
     seconds = [Second(at, 10 + at, at % 2, {}, 5.0 * at) for at in range(6)]
     assert summarize_window(seconds, 1.5, 3.9) == Window(11 + 12 + 13, 2, 15.0)
     assert summarize_window(seconds, 9.0, 12.0) == Window(0, 0, 0.0)
@@ -74,7 +75,7 @@ def test_time_in_each_state_is_attributed_to_the_next_successful_step() -> None:
             ("AnswerSucceeded", 0.5, {}),
         )
     )
-    done = FinishedExecution(0.0, 5.5, "", stays)
+    done = FinishedExecution(0.0, 5.5, "", stays)  # runs from second 0 to 5.5
     assert done.changes == (("admit", "10.0.0.1"), ("remove", "10.0.0.1"))
     assert sum_seconds_by_step(done) == {"admit": 3.0, "remove": 1.5, "answer": 0.5}
     assert sum_seconds_by_state(done) == {
@@ -82,5 +83,5 @@ def test_time_in_each_state_is_attributed_to_the_next_successful_step() -> None:
         "Act": 1.5,
         "Settle": 2.0,
         "AnswerSucceeded": 0.5,
-        "between": 0.5,
+        "between": 0.5,  # the time outside any state
     }

@@ -44,7 +44,7 @@ def test_the_cli_updates_a_service_and_waits_until_the_lock_is_released(aws, ser
         ("PRIMARY", new),
         ("ACTIVE", old["taskDefinitionArn"]),
     ]
-    until(lambda: service.events("protection"))
+    until(lambda: service.events("protection"))  # ECS reports that it can't stop the task
     before = polls()
     with start("wait", "services-stable", "--services", service.name) as waiter:
         try:

@@ -45,6 +45,7 @@ class OpenTofuRehearsal(Rehearsal):
         )
         shape = {"engine": "rolling", "shape": SERVICE_PER_NODE}
         super().__init__(
+            # The arguments start with nodes, rate, writes, speed and fault.
             Options(3, 20, 50, 60, None, ETCD.configuration, deployment_method, **shape)
         )
         self.tofu = Tofu(folder, self.world.endpoint)

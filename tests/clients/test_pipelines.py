@@ -116,7 +116,7 @@ class PipelineTeam(Team):
         """
         before = self.versions()
         code, output = self.deploy(lines, tag)
-        assert code == 3
+        assert code == 3  # rolled back
         assert "Rolled back" in output
         assert self.versions() == before
         return output
@@ -174,7 +174,7 @@ def action(team):
     code, runner = team.step(**compute_push_inputs(team.folder, "0a1b2c3"))
     assert code == 0
     assert team.versions() == {"0a1b2c3"}
-    assert "still differ" not in runner.told
+    assert "still differ" not in runner.told  # the warning that the nodes' settings differ
     for task in team.tasks():
         (container,) = task.task_definition["containerDefinitions"]
         assert {"name": "ETCD_NAME", "value": task.service} in container["environment"]

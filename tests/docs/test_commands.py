@@ -60,6 +60,7 @@ def test_inline_commands_are_valid() -> None:
     ids=lambda one: f"{one.page}: {one.heading}",
 )
 def test_toml_and_python_blocks_have_valid_syntax(block: Block) -> None:
+    """Both parsers raise an error for invalid syntax."""
     if block.language == "toml":
         tomllib.loads(block.text)
     else:

@@ -30,4 +30,4 @@ def test_the_example_deploys_as_its_transcript_shows(tmp_path):
     votes = re.findall(r"  votes +(.*)", transcript)
     assert votes[0] == "3 old"
     assert votes[-1] == "3 new"
-    assert not re.search(r"[23] missing", transcript)
+    assert not re.search(r"[23] missing", transcript)  # at most one voter is down at a time

@@ -2,6 +2,9 @@
 
 Blue runs the image ``V1``, and green runs ``V3``. ``shell.run(4, "rollback")`` runs a quorumshift
 command against the simulation and expects exit code 4 (refused).
+
+``pager_alerts`` returns the event name and text of each notification that would page someone.
+``RECONCILE_SECONDS`` is long enough for one run of the periodic reconciler.
 """
 
 import re
@@ -55,7 +58,7 @@ def test_votes_stay_on_green_until_the_rollback_command_in_the_alert_is_run(shel
     assert locked_tasks(shell) == voter_tasks(shell)
     assert list_reverse_handovers(shell) == []
     ((_, text),) = pager_alerts(shell)
-    shell.world.service.drain(old)
+    shell.world.service.drain(old)  # stops the blue tasks
     shell.paste(re.search("Next:.*`(quorumshift rollback)`", text)[1])
     assert_settles_on(shell, V1)
 
@@ -75,6 +78,7 @@ def test_votes_return_to_blue_when_codedeploy_starts_its_rollback_late(shell):
     deploy_until_green_is_primary(shell)
     engine = shell.world.engine
     start_rollback = engine._undo
+    # Delay CodeDeploy's rollback by 8 seconds.
     engine._undo = lambda stopped: shell.world.hub.after(8, lambda: start_rollback(stopped))
     engine.stop(engine.running())
     assert_settles_on(shell, V1)

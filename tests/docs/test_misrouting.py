@@ -3,6 +3,10 @@
 The service starts with the image ``V1`` in the blue target group, and one deployment moves it to
 the green group. ``service.production`` and ``service.test`` hold the two listeners' weights.
 ``shell.run(0, "status")`` runs a quorumshift command and expects exit code 0.
+
+``pager_alerts`` returns the event name and text of each notification that would page someone, and
+``recommended_command`` returns the command that ``status`` suggests. ``RECONCILE_SECONDS`` is long
+enough for one run of the periodic reconciler.
 """
 
 import os
@@ -45,8 +49,9 @@ MOMENTS = {
 
 
 def reset_listener(shell, weights):
+    # Waive the invariant that traffic must reach a task.
     shell.world.deeds.is_misled = lambda _: True  # the other invariants still apply
-    shell.world.service.lead(weights)
+    shell.world.service.lead(weights)  # sets the production listener's weights
 
 
 def assert_the_voters_serve(shell, image):
@@ -113,7 +118,7 @@ def test_a_normal_shift_or_rollback_pages_nobody(shell, is_stopped):
         world.engine.stop(world.engine.running())
     while world.engine.running():
         world.functions.send("Keep", {})
-        assert "aws elbv2" not in shell.run(0, "status")
+        assert "aws elbv2" not in shell.run(0, "status")  # the command that fixes a listener
         shell.wait(5)
     assert_settles_on(shell, V1 if is_stopped else V3)
     assert pager_alerts(shell) == []
@@ -227,4 +232,5 @@ def test_a_deployment_that_fails_because_of_a_listener_points_to_the_repair(shel
     deployment.status, deployment.code = "Failed", "INVALID_ECS_SERVICE"
     deployment.message = f"Primary taskset target group must be behind listener {TEST_LISTENER}"
     shell.until_ended()
+    # Check the body of the last notification.
     assert "the command that fixes the listener" in shell.world.aws.messages[-1][2]

@@ -2,6 +2,9 @@
 
 ``shell.run(4, "verify")`` runs a quorumshift command against a simulated three-node cluster, and
 expects exit code 4 (refused). ``V1`` is the image that the cluster starts with.
+
+``pager_alerts`` returns the event name and text of each notification that would page someone, and
+``recommended_command`` returns the command that ``status`` suggests.
 """
 
 import pytest
@@ -29,7 +32,7 @@ pytestmark = [pytest.mark.extended, pytest.mark.parametrize("layout", BLUE_GREEN
 def assert_refusals_recommend(shell, command):
     assert f"`{command}`" in shell.run(4, "verify")
     assert f"`{command}`" in shell.run(4, "deploy --image v2")
-    shell.world.begin("from-the-console", {"image": "v2"})
+    shell.world.begin("from-the-console", {"image": "v2"})  # starts an execution directly
     shell.until_ended()
     assert f"`{command}`" in shell.message("failed")
 
@@ -50,6 +53,7 @@ def test_a_hung_voter_is_replaced_by_the_recommended_command(shell, index):
 
 def test_status_recommends_a_hotfix_when_a_lost_node_cannot_restart(shell):
     service = shell.world.service
+    # Every new task fails instead of starting.
     service._runs = lambda task: service.end(task, "CannotPullContainerError")
     service.end(all_tasks(shell)[1], LOST)
     shell.wait(120)

@@ -4,6 +4,10 @@
 command lines and returns their output. In a block, a line with only ``…`` stands for any lines. The
 fault ``bad:voter@0+120`` crashes a new node 120 seconds after it starts voting.
 tests/crash/rolling/world.py explains the other faults, and shapes such as ``static,hold``.
+
+``static`` has one service per node. ``hold`` holds a failed deployment, ``asks`` requires approval,
+and ``observes`` is observe-only mode. With ``bad:crashes``, new tasks crash, and with
+``retire@0+604800``, AWS announces that it will stop the tasks in a week.
 """
 
 from __future__ import annotations
@@ -176,6 +180,7 @@ def test_runbook_quotes_a_real_notification_and_has_the_sections_that_alerts_lin
     with playground("static", tmp_path, CRASHES) as cli:
         cli.somebody_deploys()
         cli.until_ended()
+        # Check the body of the last notification.
         assert cli.world.aws.messages[-1][2].startswith(f"{shown_.text}\n\n")
     named = (guard.WAITS, guard.ROLLED_BACK, guard.NODE_DOWN, guard.QUORUM_LOST)
     found = split_sections((ROOT / RUNBOOK).read_text())

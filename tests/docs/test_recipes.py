@@ -6,6 +6,13 @@ it to ``recipe`` on a test that runs it.
 ``shell`` controls a simulated three-node cluster that starts on the image ``V1``. Both
 ``shell.paste(script, 4)`` and ``shell.run(4, "verify")`` expect exit code 4 (refused), and 2 means
 invalid usage. ``shell.wait`` takes simulated seconds.
+
+A layout is a blue/green engine or a guarded cluster: ``SHARED`` has one service, and ``PER_NODE``
+and ``PER_NODE_MANAGED`` have one per node, with static or managed membership. ``GUARDED`` is the
+first two. ``deploy_with_another_tool`` deploys ``V2``, and ``deploy_until_a_new_node_votes``
+deploys ``V3``. Otherwise, the recipe's own ``--image`` determines the new image.
+``assert_settles_on`` waits for the deployment to end, and expects three locked voters on that
+image.
 """
 
 from __future__ import annotations
@@ -231,6 +238,7 @@ def test_skipping_the_bake_replaces_the_next_node_early(shell, script):
     shell.wait(shell.world.settings.node_bake_seconds - 60)
     assert voter_images(shell).count(V3) >= 2
     assert_settles_on(shell, V3)
+    # Discard any violation of the invariant that the canary bakes.
     shell.world.watcher.wrong.pop("unbaked", None)  # the operator asked for this
 
 
@@ -326,6 +334,7 @@ def test_deploy_builds_and_deploys_a_commit(shell, script):
     shell.paste(script)
     (build,) = codebuild["batch_get_builds"](shell.world.aws.source.builds)["builds"]
     assert build["resolvedSourceVersion"] == script.rpartition("@")[2]
+    # The build exports the image's digest.
     assert_settles_on(shell, build["exportedEnvironmentVariables"][0]["value"])
 
 
@@ -423,6 +432,7 @@ def test_rollback_now_shifts_all_traffic_at_once(shell, script, layout):
 
 @recipe(r"quorumshift rollback --to \S+", EVERY_LAYOUT)
 def test_rollback_restores_a_specific_revision(shell, script):
+    # The recipe rolls back to revision 1.
     shell.world.aws.source.revisions[f"{DEFINITION}1"] = f"{REPOSITORY}@{V2}"
     shell.paste(script)
     assert_settles_on(shell, V2)

@@ -88,7 +88,7 @@ def test_check_function_receives_the_documented_event() -> None:
     rollout = Deployment(
         documented["deployment"],
         DeploymentStatus.RUNNING,
-        traffic=Traffic(90, 10),
+        traffic=Traffic(90, 10),  # blue and green, as in the page's example
         revision=int(revision),
     )
     assert build_check_event(service, service, documented["testUrl"], rollout) == documented
@@ -108,4 +108,4 @@ def test_documented_path_and_function_checks_load() -> None:
 
 def test_documented_metric_comparison_checks_load() -> None:
     (block,) = (one for one in iter_code_blocks() if one.heading == "Compare green with blue")
-    assert len(load(ETCD, tomllib.loads(block.text)).checks) == 3
+    assert len(load(ETCD, tomllib.loads(block.text)).checks) == 3  # the example defines three

@@ -71,7 +71,7 @@ def test_a_good_version_is_deployed_and_a_bad_one_is_rolled_back(tmp_path):
             step("Watch or skip the bake")
             assert "Deployed" in good.result()
 
-            bad = step("4. Deploy a bad version", 3)
+            bad = step("4. Deploy a bad version", 3)  # exit code 3: rolled back
             title = r"Rolled back to etcd\S+: etcd:bad failed on node-\d\s\(TasksDoNotStart\)"
             assert re.search(title, bad), bad
             printed = step("5. Find out why")
@@ -81,5 +81,6 @@ def test_a_good_version_is_deployed_and_a_bad_one_is_rolled_back(tmp_path):
     assert len(re.findall(r"node-\d:2 +(?:voter|leader) +locked", printed)) == 3, printed
     actions = re.findall(r"(?m)^[\d-]+ [\d:]+ +(release|roll back|skip baking) ", printed)[::-1]
     assert actions[:6] == ["release", "skip baking", *["release"] * 3, "roll back"], printed
+    # The report quotes the bad version's log.
     assert "flag provided but not defined" in (tmp_path / "rollback.html").read_text()
     assert "| The cluster is available." in log.read_text()

@@ -24,7 +24,7 @@ def test_all_test_parts_run_nightly_and_before_release_wheels_are_built():
         load_workflow_jobs("release")[wheels["needs"]],
     ):
         assert job["uses"] == "./.github/workflows/parts.yml"
-    assert "if" not in wheels
+    assert "if" not in wheels  # a condition could run the job after failed tests
 
 
 def test_ci_runs_on_the_oldest_and_newest_supported_python():
@@ -40,4 +40,5 @@ def test_deploy_workflow_builds_from_source_only_if_a_build_is_configured(tmp_pa
     (tmp_path / "task-definition.json").touch()
     of_file = {"task-definition": "task-definition.json", "every-node": "true"}
     assert compute_push_inputs(tmp_path, "0a1b2c3") == config | of_file | {"image": "0a1b2c3"}
+    # The simulated push is to the GitHub repository a/b.
     assert compute_push_inputs(ROOT, "0a1b2c3") == config | {"source": "a/b@0a1b2c3"}

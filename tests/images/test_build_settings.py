@@ -66,7 +66,7 @@ def project(world, tmp_path):
 def test_build_argument_with_shell_syntax_reaches_the_image_unchanged(project):
     value = '--it\'s "$HOME" $(touch ran) `touch ran`; a,b=c \\n * é\n{{resolve:ssm:name}}\n'
     assert project.read_label(project.build(args={"VALUE": value}), "value") == value
-    assert not (project.source / "ran").exists()
+    assert not (project.source / "ran").exists()  # a shell would have run `touch ran`
 
 
 def test_an_image_is_reused_only_for_the_same_arguments(project):

@@ -36,9 +36,10 @@ def test_every_role_has_the_configured_permissions_boundary(ruled):
 def test_subnets_and_security_group_rules_use_the_configured_vpc_range(ruled):
     whole = ip_network(ruled.one("AWS::EC2::VPC")["CidrBlock"])
     subnets = [ip_network(one["CidrBlock"]) for one in ruled.of("AWS::EC2::Subnet").values()]
+    # Each of three zones has a public and a private subnet.
     assert (str(whole), [one.subnet_of(whole) for one in subnets]) == ("172.20.4.0/24", [True] * 6)
     assert str(whole) in json.dumps(ruled.of("AWS::EC2::SecurityGroup"))
-    assert "10.0.0.0" not in json.dumps(ruled.resources)
+    assert "10.0.0.0" not in json.dumps(ruled.resources)  # the default range
 
 
 def test_disabling_alarms_via_service_removes_the_condition_from_the_alarm_grants(ruled):
@@ -53,7 +54,7 @@ def test_hook_minutes_of_580_fits_all_hook_timeouts_into_cloudformations_33_hour
         one["TimeoutConfiguration"]["TimeoutInMinutes"] * len(one["LifecycleStages"])
         for one in hooks
     )
-    assert sum(minutes) == 33 * 60
+    assert sum(minutes) == 33 * 60  # four stages of 60 minutes, and the last hook's three of 580
 
 
 @pytest.mark.parametrize(
@@ -71,7 +72,7 @@ def test_hook_minutes_of_580_fits_all_hook_timeouts_into_cloudformations_33_hour
         ),
         (
             {**BY_ECS, "deployment.hook_minutes": 120, "deployment.termination_wait_minutes": 61},
-            "must be at most 60 ",
+            "must be at most 60 ",  # hook_minutes minus an hour for the handover
         ),
     ],
 )

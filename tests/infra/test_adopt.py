@@ -4,6 +4,9 @@
 balancer. ``described`` is its configuration. ``with_everything`` is a cloud assembly that also
 adopts the ECS service. A template's ``target`` method resolves a reference to a logical ID, and
 ``granted`` maps a role's allowed actions to their resources (see ``tests/infra/template.py``).
+
+Expected names and IDs come from ``examples/adopt/quorumshift.toml``. Its ports are 8080 (service),
+3001 (health) and 50051 (Raft). It adopts no test listener, so the stack creates one on 9090.
 """
 
 from __future__ import annotations
@@ -148,7 +151,7 @@ def test_checks_use_the_adopted_load_balancer(adopting: Template) -> None:
         "https://snaketron-staging-alb-1234567890.us-east-1.elb.amazonaws.com:9090"
     )
     assert settings.host == "staging.snaketron.example.com"
-    assert settings.listener.endswith("/f2f7dc8efc522ab2")
+    assert settings.listener.endswith("/f2f7dc8efc522ab2")  # adopt.production_listener
 
 
 def test_fully_adopted_service_gets_only_the_deployment_stack(with_everything: Path) -> None:

@@ -8,7 +8,7 @@ from tests.synthesized import list_assemblies
 
 def test_templates_are_not_indented(cloud_assembly):
     templates = cloud_assembly.glob("*.template.json")
-    assert [len(file.read_text().splitlines()) for file in templates] == [1, 1, 1]
+    assert [len(file.read_text().splitlines()) for file in templates] == [1, 1, 1]  # three stacks
 
 
 @pytest.mark.extended

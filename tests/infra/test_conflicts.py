@@ -1,5 +1,10 @@
 """Tests which resources the services in one CDK app may share, and which are rejected as
-conflicts."""
+conflicts.
+
+``refuse_conflicts`` raises an error for a conflict, so a bare call checks that there is none.
+``VPC``, ``BALANCER``, ``GROUPS`` (target groups), ``LISTENERS`` and ``PRODUCTION`` (only the
+production listener) are sets of ``[adopt]`` keys.
+"""
 
 from __future__ import annotations
 
@@ -70,7 +75,7 @@ def test_two_services_cannot_share_a_resource(
 
 def test_two_codedeploy_services_cannot_share_a_listener(tmp_path: Path) -> None:
     one = prefix_adopt_keys({**VPC, **BALANCER, **GROUPS, **LISTENERS})
-    swapped = {name: f"{value[:-1]}0" for name, value in GROUPS.items()}
+    swapped = {name: f"{value[:-1]}0" for name, value in GROUPS.items()}  # other target groups
     other = prefix_adopt_keys({**VPC, **BALANCER, **swapped, **PRODUCTION}) | {
         "load_balancer.listener_port": 1,
         "load_balancer.test_listener_port": 2,

@@ -135,11 +135,12 @@ def test_optional_functions_and_schedules_are_created_only_when_configured():
     )
     more = index_guard_functions(largest).keys() - index_guard_functions(managed).keys()
     assert more == {"start-build", "poll-build", "save-snapshot", "slack"}
+    # Only blue/green uses these functions.
     assert not {"before-install", "watchdog", "wake"} & index_guard_functions(largest).keys()
     assert "keeper-handover" in {one["StateMachineName"] for one in static.of(MACHINE).values()}
     assert "one-handover" in {one["StateMachineName"] for one in managed.of(MACHINE).values()}
     schedules = [len(one.of("AWS::Scheduler::Schedule")) for one in (static, largest)]
-    assert schedules == [2, 4]
+    assert schedules == [2, 4]  # the reconciler and pings, plus the canary and daily snapshot
 
 
 @pytest.mark.extended
@@ -256,6 +257,7 @@ def test_function_permissions_cover_every_service_and_the_evidence_log():
     deploys = get_function_grants(template, "create-deployment")
     assert deploys["ecs:UpdateService"] == SERVICES
     assert deploys["ecs:TagResource"] == [f"{ECS}:task-definition/*:*"]
+    # The role is adopt.execution_role in tests/testdata/rolling.toml.
     assert deploys["iam:PassRole"] == ["arn:aws:iam::123456789012:role/zk-execution"]
 
 
@@ -326,6 +328,7 @@ def test_a_created_cluster_is_one_rolling_service_in_cloud_map_without_a_load_ba
     assert definition["ContainerDefinitions"][0]["HealthCheck"]
     groups = template.of("AWS::EC2::SecurityGroup").values()
     opened = [rule for one in groups for rule in one.get("SecurityGroupIngress", ())]
+    # The default VPC range may reach the service's port.
     assert [(one["CidrIp"], one["FromPort"]) for one in opened] == [("10.0.0.0/16", 8080)]
     # With another engine the export would go, which CloudFormation refuses while it is imported.
     assert "created-service:RollingServiceName" in json.dumps(
@@ -341,7 +344,7 @@ def test_each_alarm_has_the_same_ok_actions_as_alarm_actions():
 @pytest.mark.extended
 def test_existing_sns_topic_gets_all_notifications_and_is_not_modified():
     template = load_guard_template(TEAM_TOPIC)
-    arn = "arn:aws:sns:us-east-1:123456789012:platform-alerts"
+    arn = "arn:aws:sns:us-east-1:123456789012:platform-alerts"  # the topic in TEAM_TOPIC
     assert not {one["Type"].split("::")[1] for one in template.resources.values()} & {"SNS", "KMS"}
     alarms = template.of("AWS::CloudWatch::Alarm").values()
     assert {template.text(alarm["AlarmActions"][0]) for alarm in alarms} == {arn}
@@ -353,4 +356,4 @@ def test_existing_sns_topic_gets_all_notifications_and_is_not_modified():
         render_compact_json(template, role["Policies"]) for role in template.of(ROLE).values()
     ):
         assert ("sns:Publish" in policy) == (f'aws:sns:topicArn":"{arn}"' in policy)
-        assert len(policy) <= 10_240
+        assert len(policy) <= 10_240  # IAM's limit for a role's inline policies

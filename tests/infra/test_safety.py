@@ -175,6 +175,7 @@ def test_production_is_protected_from_deletion(
 def test_auto_scaling_is_created_only_when_configured(
     template: Template, snaketron: Template
 ) -> None:
+    """SnakeTron configures the capacities and the target percentages, but not the cooldowns."""
     assert not template.of("AWS::ApplicationAutoScaling::ScalableTarget")
     target = snaketron.one("AWS::ApplicationAutoScaling::ScalableTarget")
     assert (target["MinCapacity"], target["MaxCapacity"]) == (3, 9)

@@ -50,6 +50,7 @@ def test_terraform_bucket_prefix_uses_the_guards_name_despite_a_custom_service_t
 def test_tags_of_a_users_cdk_app_replace_default_tags_that_differ_only_in_case(
     tmp_path, only_on_resources
 ):
+    """``APP``'s ``Environment`` replaces the default ``environment`` tag, and ``service`` stays."""
     command = [sys.executable, "-c", APP, SMALLEST, str(only_on_resources)]
     subprocess.run(command, env={**os.environ, "CDK_OUTDIR": str(tmp_path)}, check=True)
     keys = set()
@@ -69,7 +70,7 @@ def test_tags_of_a_users_cdk_app_replace_default_tags_that_differ_only_in_case(
 )
 def test_configuration_with_duplicate_or_too_many_tags_is_rejected(keys, says):
     """quorumshift adds two tags of its own, so 49 configured tags exceed AWS's limit of 50."""
-    load(ROLLING, {"environment.tags": dict.fromkeys(keys[1:], "any")})
+    load(ROLLING, {"environment.tags": dict.fromkeys(keys[1:], "any")})  # valid with one fewer
     with pytest.raises(InvalidConfiguration, match=says):
         load(ROLLING, {"environment.tags": dict.fromkeys(keys, "any")})
 

@@ -4,6 +4,9 @@
 comparison, ``template`` is the CloudFormation template for ``sample``, an etcd service that
 CodeDeploy deploys. A template's ``target`` method resolves a reference to a logical ID, and
 ``granted`` maps a role's allowed actions to their resources (see ``tests/infra/template.py``).
+
+The template is built from the repository's own ``quorumshift.toml``. Its ports are 8080 (service),
+3001 (health), 50051 (Raft API) and 50052 (Raft peers).
 """
 
 from __future__ import annotations
@@ -95,7 +98,7 @@ def test_permissions_use_the_configured_names(snaketron: Template) -> None:
         index_functions_by_name(snaketron)[NAMES.function("PollDeployment")]["Role"]
     )
     assert snaketron.granted(poll)["cloudwatch:DescribeAlarms"] == ["*"], "for composite alarms"
-    assert len(alarms) == 12
+    assert len(alarms) == 12  # six for the target groups, and six that notify the topic
     assert all(alarm.startswith("snaketron-prod-") for alarm in alarms)
 
 

@@ -34,6 +34,7 @@ def test_settings_of_any_valid_configuration_round_trip_through_environment_vari
 ):
     found = load(file, select_valid_changes(file, changes))
     assert checked(found) == found
+    # Use placeholders for values that the CDK app would take from its resources.
     given = Settings.of(found, **dict.fromkeys(RESOURCE_FIELDS[:6], "x"))
     assert Settings.read(given.environment()) == given
 

@@ -2,6 +2,9 @@
 
 record.py explains what's recorded for a release. ``FORMAT_1`` and ``FORMAT_2`` are recordings of
 0.1.0 with the first two configuration formats.
+
+``faults`` is ``build@0``, which builds and deploys a commit, or ``alarm@80+600``, in which an alarm
+causes a rollback. ``record.RUNS`` has their expected outcomes.
 """
 
 from __future__ import annotations
@@ -74,7 +77,7 @@ def test_the_three_distributions_have_the_version_that_the_stacks_report():
 def test_nothing_is_removed_from_the_public_interface_of_an_earlier_release(release):
     was, now = load_recorded_interface(release), record.describe_interface()
     for name in was.pop("faults"):
-        parse_fault(name)
+        parse_fault(name)  # raises an error if the rehearsal fault no longer exists
     del was["outputs"]  # tests/infra/test_upgrades.py
     gone = {
         subject: sorted(words - now[subject])
@@ -124,6 +127,8 @@ def test_configurations_from_earlier_releases_load_with_every_value(file):
     ],
 )
 def test_stored_deployment_metadata_and_lock_tags_are_still_parsed(reader, text, means):
+    """``DeploymentMetadata`` takes the execution's identifier, the revision and the previous
+    revision. ``LockRecord`` takes the lock's expiry time."""
     assert reader(text) == means
 
 
@@ -183,6 +188,7 @@ def parse_observe_response(response):
 def test_features_of_older_stacks_are_detected_from_their_observe_response(release):
     detected = parse_observe_response(load_recorded_data(release)["observe"]).release
     assert set(detected.request_keys) == load_recorded_interface(release)["request"]
+    # `cannot` lists the features that the stacks lack.
     assert ("replace" in detected.cannot) == (
         "command replace" not in load_recorded_interface(release)
     )
@@ -245,6 +251,7 @@ def test_older_state_machines_reach_the_expected_outcome_with_current_functions(
     """An execution keeps its definition when the stack is updated."""
     monkeypatch.setattr(machines, "definition", load_recorded_data(release)["machines"].get)
     ran = World(read(faults), strict=True).run()
+    # `ends` has each execution's final state, and `wrong` lists the violated invariants.
     assert (ran.ends[f"deploy/{FIRST}"], ran.wrong) == (record.RUNS[faults], ())
 
 

@@ -55,7 +55,7 @@ def list_security_groups(cli):
 
 def change_network(cli, revision=OLD):
     """Start a deployment that moves the tasks from ``FIRST_GROUP`` to ``OTHER_GROUP``."""
-    cli.wait(610)
+    cli.wait(610)  # one run of the periodic reconciler
     cli.world.update_all(revision, security_group=OTHER_GROUP)
     cli.wait(120)
     assert OTHER_GROUP in list_security_groups(cli)
@@ -69,7 +69,7 @@ def test_stop_rolls_back_a_network_change(run_old, tmp_path, shape, new_revision
         run_old(cli, "stop --no-wait")
         cli.wait(900)
         assert list_security_groups(cli) == [FIRST_GROUP] * 3
-        assert cli.world.aws.attributes[-1]["event"] == "rolled-back"
+        assert cli.world.aws.attributes[-1]["event"] == "rolled-back"  # the last notification
 
 
 def test_stop_rolls_back_a_held_network_change(run_old, tmp_path):
@@ -87,5 +87,5 @@ def test_network_change_can_be_rolled_back_after_the_old_cli_paused_the_guard(ru
     with terminal("static,outside", tmp_path) as cli:
         change_network(cli)
         run_old(cli, "pause")
-        cli.run(3, "stop")
+        cli.run(3, "stop")  # exit code 3: rolled back
         assert list_security_groups(cli) == [FIRST_GROUP] * 3

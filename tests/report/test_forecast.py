@@ -11,6 +11,10 @@ leads, and b3 doesn't respond. ``Sketch("stale b3; leader b2").seen`` builds suc
 from text (see tests/domain/handover/sketch.py). ``NEITHER`` is a server with neither learners nor
 leadership transfer. In a case's name, "first contract" means that the blue nodes can only admit and
 promote members.
+
+In a sketch, a ``stale`` node is in an old term, a ``behind`` node lags, a ``leaderless`` node knows
+no leader, and a ``misinformed`` node reports the wrong voters. A ``gone`` member has no task, and a
+``limited`` one can only admit and promote.
 """
 
 from __future__ import annotations
@@ -451,7 +455,7 @@ def test_preview_has_no_bake_time_by_default() -> None:
 def test_node_replacement_preview_adds_a_task_that_takes_over_the_vote() -> None:
     policy = Policy(voters="odd")
     seen = simulate_node_replacement(fleet(3, 0, locked="b1 b2 b3"), "b2", policy)
-    assert (seen.desired, seen.desired_voters) == (4, 3)
+    assert (seen.desired, seen.desired_voters) == (4, 3)  # one extra task, but no extra voter
     plan = preview_handover(seen, Colour.BLUE, ETCD, policy).plan
     assert plan.step == plan.path[1].step
     assert plan.path[-1].voters == ("a new task", "b1", "b3")
@@ -506,6 +510,7 @@ def test_builds_snapshots_and_custom_checks_add_their_api_calls_to_the_plan() ->
         has_lambda_checks=True,
         runs_commands=True,
     )
+    # The build, snapshot, pre-deploy commands and Lambda checks. Only the build is conditional.
     assert [(one.calls, bool(one.only_if)) for one in most if one not in least] == [
         (("codebuild:StartBuild",), True),
         (("s3:PutObject",), False),
@@ -526,6 +531,7 @@ def test_plan_omits_promote_and_transfer_calls_if_the_server_lacks_them() -> Non
         saves_snapshots=False,
         has_lambda_checks=False,
     )
+    # The entries for moving the votes and for stopping the leader.
     assert [one.calls for one in listed[-4:-2]] == [
         ("states:StartExecution", "raft:admit", "raft:remove"),
         STOP_LEADER["Act"],

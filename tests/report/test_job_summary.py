@@ -1,4 +1,7 @@
-"""Tests the Markdown job summary for GitHub Actions, using recorded executions."""
+"""Tests the Markdown job summary for GitHub Actions, using recorded executions.
+
+Expected names, revisions and times come from the recordings in ``tests/testdata/executions``.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +20,7 @@ def test_job_summary_shows_the_outcome_duration_hook_evidence_and_timeline() -> 
     assert page.startswith("## ✅ Deployed: sample:3\n")
     assert "[github-1001-deploy](https://console)" in page
     assert "| took | 0:32 |" in page
-    assert page.count("<summary>Evidence for ") == 5
+    assert page.count("<summary>Evidence for ") == 5  # one for each hook
     assert '"locked": [' in page
     assert "| AfterAllowTraffic | pass | Without blue, 3 of 3 voters stay healthy" in page
     assert "| 09:05:43 | Deployment: AllowTraffic | traffic | blue 90%, green 10% |" in page
@@ -47,7 +50,7 @@ def test_state_diagram_counts_repeated_transitions_and_marks_failed_states() -> 
     assert "| ERROR | VerifyRaft failed: Transient: nobody answers yet |" in page
     assert "    class VerifyRaft failed\n" in page
     assert re.search(r"WaitForDeployment -->\|\d\d times\| PollDeployment\n", page)
-    assert "    style Deployed fill:#2da44e" in page
+    assert "    style Deployed fill:#2da44e" in page  # green
 
 
 def test_job_summary_escapes_markdown_html_and_mentions_in_untrusted_text() -> None:
@@ -67,4 +70,4 @@ def test_job_summary_escapes_markdown_html_and_mentions_in_untrusted_text() -> N
     rows = [line for line in page.splitlines() if line.startswith("| AfterInstall |")]
     assert len(rows) == 1
     assert "\\`\\`\\` &lt;b>\\|&#64;team 3 green" in rows[0]
-    assert page.count("```") % 2 == 0
+    assert page.count("```") % 2 == 0  # every code fence is closed

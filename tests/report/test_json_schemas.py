@@ -52,6 +52,7 @@ def test_every_command_with_json_output_has_a_schema() -> None:
         for verb, parser in verbs.choices.items()
         if any("json" in (option.choices or ()) for option in parser._actions)
     }
+    # "actions" is the schema for `history --actions`, and not a command.
     assert prints - PLUGIN_COMMANDS == set(DOCUMENTS) - {"actions"}
 
 

@@ -38,6 +38,7 @@ def render_table(observation: ClusterObservation) -> list[str]:
 
 
 def test_each_node_has_a_line_with_zone_vote_and_lock() -> None:
+    """``fleet``'s locks expire two hours after its observation time of 1,000,000 epoch seconds."""
     observation = replace(
         fleet(5, 0, voters="b1 b2 b3 b4", locked="b1", unready="b5"), at=1_000_000.0
     )
@@ -91,6 +92,7 @@ def test_task_counts_include_the_actual_and_target_number_of_voters() -> None:
 
 
 def test_task_counts_explain_that_new_voters_are_delayed_after_a_scale_in() -> None:
+    # 36,600 epoch seconds is 10:10 UTC.
     observation = replace(fleet(5, 0, voters="b1 b2 b3"), wanted_voters=3, more_votes_at=36_600.0)
     assert format_task_counts(observation) == (
         "5 tasks, 3 voting (target 3); no more voters are added until 10:10Z, because the "

@@ -173,7 +173,7 @@ def test_execution_summary_history_table_and_json_escape_hostile_text(
     record = build_hostile_record(replay_with_hostile_text(name))
     print_result(records.format_record(record))
     print_result(history.format_history_page([record, record]))
-    rows = read_safe_output(capsys).splitlines()[-3:]
+    rows = read_safe_output(capsys).splitlines()[-3:]  # the history's header and two rows
     assert rows[0].startswith("started")
     assert rows[1] == rows[2], "a word of one row makes no other row"
     service.put("json", record, str)
@@ -278,7 +278,7 @@ def test_errors_prompts_and_usage_messages_with_hostile_text_stay_on_one_line(
     report_unexpected_error("watch", ValueError(HOSTILE))
     with contextlib.suppress(SystemExit):
         main(["watch", "--no-such-option", f"--{HOSTILE}"])
-    assert len(read_safe_output(capsys).splitlines()) == 3
+    assert len(read_safe_output(capsys).splitlines()) == 3  # one for each error above
     monkeypatch.setattr("sys.stdin", io.StringIO("n\n"))
     assert not ask_yes_no(f"deploy {HOSTILE}? ")
     assert "\n" not in read_safe_output(capsys)

@@ -65,7 +65,7 @@ def test_failure_grid_is_split_to_fit_the_width_with_many_nodes() -> None:
     page = format_handover_plan(preview_handover(fleet(9, 9), Colour.GREEN, ETCD, Policy()), 100)
     grid = page[page.index("If a node fails") :]
     assert max(len(line) for line in grid.splitlines()) <= 100
-    assert grid.count("step") >= 2
+    assert grid.count("step") >= 2  # each part has its own header
     heads = " ".join(line for line in grid.splitlines() if " step " in line)
     assert {f"{colour}{at}" for colour in "bg" for at in range(1, 10)} <= set(heads.split())
 
@@ -211,6 +211,7 @@ def test_irreversible_plan_shows_the_step_after_which_rollback_is_impossible() -
 
 def test_plan_explains_the_cost_of_a_server_without_learners_or_leadership_transfer() -> None:
     preview = preview_handover(fleet(4, 4), Colour.GREEN, NEITHER, Policy())
+    # The leader's task is stopped in the second-to-last step.
     page, ends = " ".join(format_handover_plan(preview).split()), len(preview.plan.path) - 2
     assert f"step {ends} stops the leader's task and writes pause for one election" in page
     assert "a new voter counts as failed until it has caught up" in page

@@ -1,4 +1,9 @@
-"""Tests the preview text that shows what a deployment would do."""
+"""Tests the preview text that shows what a deployment would do.
+
+``PREVIEW`` (sample_results.py) changes the image of ``app:3``, shifts 10% of the traffic each
+minute, and keeps blue for 5 minutes. It also supplies the text of the ``votes`` row. ``Change``
+takes a setting, its old value and its new value.
+"""
 
 from __future__ import annotations
 
@@ -58,6 +63,7 @@ def test_preview_describes_an_all_at_once_traffic_shift() -> None:
 
 def test_irreversible_warning_precedes_the_notes() -> None:
     page = format_preview_page(replace(PREVIEW, irreversible=True, notes=("look",)))
+    # The warning takes two lines, and the note is the last.
     assert page.splitlines()[-3].startswith("CAUTION    this deployment is irreversible")
 
 

@@ -23,6 +23,7 @@ from quorumshift_rehearsal.views.live import KeepRunningView, LogView
 from quorumshift_rehearsal.views.terminal import Terminal
 from tests.rehearsal.fleet import until
 
+# The arguments start with the time, total requests, failed requests, p50 and p99.
 LOAD = LoadSnapshot(5.0, 1234, 0, 3.5, 12.25, 200.0, {"1": 100}, None, 1.7e9, ())
 PLAYERS = PlayersSnapshot(
     at=5.0,
@@ -31,8 +32,8 @@ PLAYERS = PlayersSnapshot(
     connected=299,
     versions={"1": 210, "2": 91},
     nodes={"127.71.1.10": 210, "127.71.1.13": 91},
-    told=80,
-    broken=2,
+    told=80,  # graceful reconnects
+    broken=2,  # reconnects after a dropped connection
     left=10,
     longest_gap_seconds=0.25,
     long_gaps=0,

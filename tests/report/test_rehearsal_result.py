@@ -28,10 +28,10 @@ RESULT = Result(
     version_served="1",
     fault="slow-green",
     nodes=3,
-    requests=Requests(3258, 0, 3.5, 1513.6),
-    writes=Writes(1630, 0, 1532.9, failed=0, unreadable=0),
+    requests=Requests(3258, 0, 3.5, 1513.6),  # total, failed, p50 and p99
+    writes=Writes(1630, 0, 1532.9, failed=0, unreadable=0),  # acknowledged, lost, longest stall
     quorum=Quorum(0.0, lost_at_end=False),
-    leader=Leader(1, 0.25, 0.5),
+    leader=Leader(1, 0.25, 0.5),  # changes, longest gap, total seconds without a leader
     hooks=(Hook("AfterAllowTestTraffic", "proceed", "10 requests were answered " * 6),),
     states=("Receive", "ValidateRequest", "RolledBack"),
     api_calls=402,
@@ -46,8 +46,8 @@ PLAYERS = PlayersResult(
     count=300,
     connected=299,
     versions={"2": 299},
-    told=280,
-    broken=12,
+    told=280,  # graceful reconnects
+    broken=12,  # reconnects after a dropped connection
     left=431,
     longest_gap_seconds=0.25,
     long_gaps=0,
@@ -92,8 +92,9 @@ def test_summary_drops_minor_rows_to_fit_a_long_cause_in_24_lines() -> None:
 
 
 def test_high_cpu_usage_is_reported_only_for_a_rollback_without_an_injected_fault() -> None:
-    busy = replace(RESULT, fault=None, busy_percent=97)
+    busy = replace(RESULT, fault=None, busy_percent=97)  # 80% or more counts as high
     assert "machine   CPU usage was 97%" in as_text(busy)
+    # The advice is a quarter of the request rate, and 30 players if there are any.
     assert "--rate 10" in " ".join(as_text(replace(busy, rate=40)).split())
     assert "--players" not in as_text(busy)
     assert "--players 30" in as_text(replace(busy, players=PlayersFound.of(PLAYERS)))
@@ -143,7 +144,7 @@ def test_player_statistics_appear_in_the_summary_and_json() -> None:
         assert part in said
     assert json.loads(as_json(result))["players"] == {
         "connected": 299,
-        "reconnects": 292,
+        "reconnects": 292,  # 280 + 12
         "broken": 12,
         "longestGapSeconds": 0.25,
         "longGaps": 0,

@@ -81,7 +81,7 @@ def test_title_shows_the_difference_between_the_good_and_failed_versions(tried, 
         ("quay.io:443/etcd:bad", NEW, "etcd:bad"),
         ("v2", NEW, f"etcd@{NEW[:19]}"),  # the tag would also name the old image
         (NEW, NEW, f"etcd@{NEW[:19]}"),
-        ("bad", OLD, f"etcd@{NEW[:19]}"),
+        ("bad", OLD, f"etcd@{NEW[:19]}"),  # the tag resolved to another image
     ],
 )
 def test_a_pinned_image_is_named_by_the_requested_tag(requested, resolved, expected):
@@ -94,6 +94,7 @@ def test_a_pinned_image_is_named_by_the_requested_tag(requested, resolved, expec
 
 
 def test_an_image_is_not_blamed_for_a_manual_stop():
+    """After a manual stop, the observation blames no node."""
     assert build_rollback_title(BAD, observation={}).endswith(": etcd:bad did not finish deploying")
 
 
@@ -114,6 +115,7 @@ def test_a_superseded_deployment_does_not_claim_a_rollback():
     assert (
         build_rollback_title(BAD, "Superseded", observation=observation) == "Superseded: etcd:bad"
     )
+    # A rollback's title would start with "Rolled back to".
     assert " to " not in format_full_title(replay_recording("rolled-back", error=REPLACED).record)
 
 
@@ -152,7 +154,7 @@ def test_simulated_rollback_has_the_same_title_in_all_outputs_and_repeats_no_dig
         for summary in (format_record(record), cli.message("rolled back")):
             assert " ".join(summary.split()).startswith(title)
             digests = re.findall(r"sha256:\w{12}", summary)
-            assert len(digests) == len(set(digests)) == 2, summary
+            assert len(digests) == len(set(digests)) == 2, summary  # the old and new images
 
 
 @pytest.mark.extended
@@ -162,6 +164,6 @@ def test_a_rollback_to_an_old_version_that_no_longer_starts_is_reported_as_held(
         cli.until_ended()
         record = cli.json(0, "history")[0]
     assert format_full_title(record).startswith(
-        "Held while rolling back to sample:stable@sha256:2222"
+        "Held while rolling back to sample:stable@sha256:2222"  # the simulation's initial image
     )
     assert "node-2 didn't recover on the old version either" in record["cause"]

@@ -1,6 +1,8 @@
 """Tests the comparison of two rehearsal results: a baseline without quorumshift, and a run with it.
 
 Players are simulated game clients with long-lived connections.
+
+The figures in ``PAGE`` come from ``BAD`` and ``GOOD`` in sample_results.py.
 """
 
 from __future__ import annotations
@@ -47,6 +49,8 @@ def test_comparison_prints_both_results_in_columns() -> None:
 
 
 def test_player_statistics_add_rows_above_the_outcome() -> None:
+    # Connected, reconnects, dropped connections, longest gap and long gaps, followed by the
+    # acknowledged, refused, unanswered, lost and unreadable commands.
     happy = PlayersFound(300, 175, 0, 0.0, 0, 1914, 0, 0, 0, 0)
     angry = PlayersFound(112, 1_931, 1_902, 11.25, 243, 702, 12, 298, 0, 702)
     page = as_text(
@@ -71,7 +75,7 @@ def test_comparison_fits_80_columns_with_large_numbers() -> None:
     )
     page = as_text({"baseline": most, "quorumshift": most})
     assert max(len(line) for line in page.splitlines()) <= 80
-    assert "unknown (at least 1,234)" in page
+    assert "unknown (at least 1,234)" in page  # 1,234 writes are lost, and others are unreadable
 
 
 def test_comparison_shows_the_cause_of_a_rollback() -> None:

@@ -87,11 +87,14 @@ def test_status_reports_an_unreachable_cluster_as_unknown() -> None:
     ("more", "quorum", "tolerance", "then"),
     [
         ({"cluster": None}, None, None, "`quorumshift doctor`"),
+        # `gaps` are problems that the periodic reconciler also reports.
         ({"gaps": [{"code": "quorum-lost"}], "execution": RECORD}, False, None, "recover"),
+        # `ways` describes how to end the hold.
         ({"hold": {"ways": "run `quorumshift stop`"}}, True, 1, "`quorumshift stop`"),
         ({"deployment": {"waits": "before-traffic"}, "execution": RECORD}, True, 1, "approve"),
         ({"execution": RECORD}, True, 1, "`quorumshift watch`"),
         ({"gaps": [{"code": "too-few-tasks", "fix": "raise the count"}]}, True, 1, "raise the"),
+        # A due node's replacement awaits approval, so the advice points to the `due` row.
         ({"due": {"rule": "approval"}, "risk": "some"}, True, 1, "`due`"),
     ],
 )

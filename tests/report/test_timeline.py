@@ -2,6 +2,9 @@
 
 The executions were recorded in rehearsals (see recorded.py). A replay's ``lines`` are the progress
 lines, ``page`` is the final summary, and ``record`` is the JSON output.
+
+Expected IDs, addresses, revisions and durations come from the recordings. ``deployed`` succeeds,
+``rolled-back`` has green tasks that exit, and a user stops ``stopped`` during the handover.
 """
 
 from __future__ import annotations
@@ -38,7 +41,7 @@ def test_progress_lines_are_built_from_the_execution_history_alone() -> None:
     assert "hook        BeforeInstall: pass. 3 of 3 voters are healthy" in text
     assert "traffic     blue 50%, green 50%" in text
     assert "learners 127.71.2.18; leader 127.71.2.13" in text
-    assert "WaitForDeployment" not in text
+    assert "WaitForDeployment" not in text  # polling states aren't printed
     assert not any("alarm" in one for one in replay.lines)  # no alarm is firing
     assert replay.ending is ExecutionResult.DEPLOYED
 
@@ -56,7 +59,7 @@ def test_progress_lines_explain_the_cause_of_a_rollback() -> None:
     assert re.search(
         r"green task \w+ stopped: Essential container in task exited, exit code 1\n", text
     )
-    assert "skipped" not in text
+    assert "skipped" not in text  # stages that never ran aren't listed
     assert "ERROR       TasksDoNotStart: 5 green tasks stopped; the last one: " in text
     assert "fix the image, and deploy it again.\n" in text
     assert "stop        the deployment was stopped\n" in text
@@ -144,5 +147,6 @@ def test_summary_fits_an_80_column_terminal_except_for_image_digests(
 
 
 def test_a_guard_omits_the_leaders_address_before_nodes_have_names() -> None:
+    """``fleet(3, 0)`` observes three healthy voters in term 7."""
     verdict = to_json(assess_health(fleet(3, 0), Policy()))
     assert "healthy (one leader, term 7)" in GuardView({}).describe_initial_health(verdict)

@@ -74,6 +74,7 @@ def test_entries_are_grouped_into_chapters_by_deployment_stage() -> None:
 
 
 def test_a_cause_that_is_a_sentence_gets_no_second_full_stop() -> None:
+    """``meaning`` is the poll's assessment of the deployment."""
     meaning = {"decision": "danger", "error": "Ill", "cause": "b1 is silent.", "advice": "Look."}
     assert [entry.text for entry in build_poll_entries(meaning=meaning)] == [
         "Ill: b1 is silent. Look."
@@ -114,6 +115,8 @@ def test_failed_attempt_adds_an_entry_and_is_counted_in_the_state_visit() -> Non
 def test_timeline_tolerates_unknown_states_and_malformed_data(
     document: dict[str, Any],
 ) -> None:
+    """The unknown state ``FromTomorrow`` stays in the previous chapter. The execution counts as
+    refused because its data shows no deployment."""
     timeline = Timeline()
     timeline.add_event(Event(1, 0.0, EventType.ENTERED, "StartBuild"))
     new_entries = timeline.add_event(Event(2, 1.0, EventType.ENTERED, "FromTomorrow"))

@@ -3,6 +3,10 @@
 ``replay_recording("deployed", "WaitForDeployment", times=8)`` replays the ``deployed`` recording
 until it enters that state for the eighth time, which is during the traffic shift. By the 15th time,
 the handover has started. ``after`` is the number of seconds since the last poll.
+
+Expected names, addresses and times come from the recordings, each of which has four alarms. In
+``deployed``, blue is 127.71.2.13 to .15, and green is .16 to .18. In ``stopped``, which a user
+stops during the handover, blue is .19 to .21. In ``rolled-back``, five green tasks exit.
 """
 
 from __future__ import annotations
@@ -66,6 +70,7 @@ def test_screen_shows_stages_weights_alarms_and_voters_during_the_traffic_shift(
     traffic = next(line for line in text.splitlines() if "traffic  █" in line)
     weights = replay.record["traffic"]
     assert f"blue {weights['blue']:g}%, green {weights['green']:g}%" in traffic
+    # The bar is 40 characters wide, with █ for blue and ▒ for green.
     assert traffic.count("▒") == round(40 * weights["green"] / 100)
     assert traffic.count("█") + traffic.count("▒") == 40
     assert "AfterInstall pass" in text
@@ -81,7 +86,7 @@ def test_screen_lists_voters_by_colour_during_and_after_the_handover() -> None:
     assert news[-1] == "3 green"
     text = render_screen(build_latest_scene(replay))
     assert "green    3 voters: 127.71.2.16 (leader), 127.71.2.17, 127.71.2.18" in text
-    assert "│ blue " not in text
+    assert "│ blue " not in text  # no row for blue members
     text = render_screen(
         build_latest_scene(replay_recording("deployed", "WaitForDeployment", times=15))
     )
@@ -95,6 +100,9 @@ def test_screen_matches_the_golden_file() -> None:
 
 
 def test_screen_shows_the_members_from_the_latest_poll_during_a_rollback() -> None:
+    """By the second wait, the rollback has been polled once. The handover had already removed the
+    blue voter .20. The learner .24 appears only in the rollback's poll, not in the deployment's
+    last poll. It has no colour there, so it's listed under ``others``."""
     text = render_screen(
         build_latest_scene(replay_recording("stopped", "WaitForRollback", times=2))
     )
@@ -111,7 +119,7 @@ def test_final_screen_of_a_stopped_deployment_shows_the_failed_hook_and_the_roll
     assert "AfterAllowTraffic: the rollout was stopped (the votes are with blue)" in flat
     assert "blue 100%, green 0%" in text
     assert "blue      3 voters: 127.71.2.19 (leader), 127.71.2.20, 127.71.2.21" in text
-    assert "│ green " not in text
+    assert "│ green " not in text  # no row for green members
     assert "somebody stopped the rollout" in text
     assert "✘ AfterAllowTraffic" in text
     assert "quorumshift status" in text
@@ -178,10 +186,12 @@ def test_stop_command_with_an_80_character_execution_name_is_not_truncated(monke
         redraw()
         assert name in "".join(stream.getvalue().split())
     assert f"  next  quorumshift stop {name}\n" in stream.getvalue()
-    assert "n…" not in stream.getvalue()
+    assert "n…" not in stream.getvalue()  # how a truncated name would end
 
 
 def test_screen_warns_while_aws_is_slow_or_failing() -> None:
+    """The warning appears after 10 seconds without a response. ``complain`` adds a note, which the
+    next ``show`` clears."""
     replay = replay_recording("deployed", "VerifyRaft")
     assert "No response from AWS" not in render_screen(build_latest_scene(replay), after=9)
     assert "No response from AWS for 0:42" in render_screen(build_latest_scene(replay), after=42)
@@ -208,6 +218,7 @@ def test_no_color_variable_disables_colour_codes(monkeypatch: pytest.MonkeyPatch
     Console(file=stream, width=80, force_terminal=True).print(
         Picture(build_latest_scene(replay), 0.0)
     )
+    # Foreground colour codes start with ESC[3, but ESC[3m is italics.
     assert "\N{ESCAPE}[3" not in stream.getvalue().replace("\N{ESCAPE}[3m", "")
 
 

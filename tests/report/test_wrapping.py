@@ -44,6 +44,7 @@ def test_commands_options_and_node_names_are_never_split_across_lines(before, wh
 
 @pytest.mark.parametrize(("word", "shown"), [("\x1b[5m", r"\x1b[5m"), ("田中太郎", "田中太郎")])
 def test_wrapping_uses_the_display_width_of_escaped_and_wide_characters(word, shown):
+    """Two words would fit in 16 columns if characters were counted instead."""
     assert wrap_with_prefix("by ", f"{word} {word}", 16) == [f"by {shown}", f"   {shown}"]
 
 
@@ -52,6 +53,7 @@ def test_truncation_does_not_cut_through_an_ip_address():
 
 
 def test_sentences_are_wrapped_only_when_writing_to_a_terminal(monkeypatch):
+    """The indented setting is left intact."""
     monkeypatch.setenv("COLUMNS", "9")
     text = "one two three\n  percent = 100"
     assert wrap_for_terminal(text, TERMINAL) == "one two\nthree\n  percent = 100"

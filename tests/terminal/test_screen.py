@@ -14,7 +14,7 @@ from tests.terminal.screen import ESCAPED, find_display_faults
             for control in ("\x1b[5m", "\x1b[2J", "\x07", "\x9b", "\r", "\u202e")
         ),
         ("node-1  " * 10 + "x", "too wide"),
-        ("田中  " * 14, "too wide"),
+        ("田中  " * 14, "too wide"),  # 56 characters, but 84 columns
         (f"node-1  voter  locked  {'a' * 64}", "too wide"),
         ("fix: aws ecr create-repository\r\n  --repository-name a", "a command is broken"),
         ("next  run `quorumshift resume\r\n      --skip baking`", "a command is broken"),
@@ -27,7 +27,7 @@ def test_each_kind_of_display_fault_is_detected(received, fault):
 @pytest.mark.parametrize(
     "received",
     [
-        "\x1b[31;1mFAIL\x1b[0m" + " abc" * 19,
+        "\x1b[31;1mFAIL\x1b[0m" + " abc" * 19,  # exactly 80 visible columns
         f"stopped by {ESCAPED}",
         f"revision   etcd@sha256:{'a' * 64}",
         f"    aws ecs update-service {'--option value ' * 9}",

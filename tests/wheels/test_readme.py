@@ -53,7 +53,7 @@ def test_readme_commands_init_rehearse_and_synthesize_a_project_in_an_empty_fold
     assert f"creating the CloudFormation stacks for {make[1]}" in ran.stderr
     result = json.loads(ran.stdout)
     assert_expected_outcome_without_losses("lost-task", result)
-    assert result["standIn"] is False
+    assert result["standIn"] is False  # the real server ran
     grpc = result["grpc"]
     assert grpc["acknowledged"] > 0
     assert (grpc["lost"], grpc["eventsLost"], grpc["leaseKept"]) == (0, 0, True)
@@ -67,7 +67,7 @@ def test_readme_commands_init_rehearse_and_synthesize_a_project_in_an_empty_fold
     ran = here.run(*synth)
     assert (ran.returncode, ran.stderr) == (0, "")
     templates = list((folder / "cdk.out").glob("*.template.json"))
-    assert len(templates) == 3
+    assert len(templates) == 3  # network, service and deployment
     linter = Path(sys.executable).with_name("cfn-lint")
     linted = subprocess.run([linter, *templates], capture_output=True, text=True)
     assert (linted.returncode, linted.stdout) == (0, "")

@@ -51,7 +51,7 @@ def test_wheel_contains_every_page_of_the_manual(wheels: list[Path]) -> None:
 def test_wheel_does_not_require_our_own_packages_from_a_package_index(wheels: list[Path]) -> None:
     (wheel,) = (zipfile.ZipFile(one) for one in wheels if one.name.startswith("quorumshift-"))
     (metadata,) = (wheel.read(name) for name in wheel.namelist() if name.endswith("/METADATA"))
-    assert b"Requires-Dist: moto" in metadata
+    assert b"Requires-Dist: moto" in metadata  # third-party dependencies are still listed
     assert b"Requires-Dist: quorumshift" not in metadata
     assert b"Requires-Dist: awsstage" not in metadata
 

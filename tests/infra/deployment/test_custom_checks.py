@@ -89,6 +89,7 @@ def test_only_the_pre_deploy_state_may_invoke_a_migration() -> None:
 
 
 def test_a_command_step_can_neither_start_nor_stop_a_node():
+    """The role may run only the pre-deploy task definition, and stop only tasks with its tag."""
     template = Template(merge_stacks(synthesized(ETCD, CUSTOM_ALARMS_AND_CHECKS)))
     own_role = get_function_role(template, "RunCommandStep")
     (runs,) = template.granted(own_role)["ecs:RunTask"]

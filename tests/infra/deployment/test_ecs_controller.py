@@ -91,7 +91,7 @@ def test_functions_and_state_machines_are_created_before_the_ecs_service() -> No
     needed = ("AWS::Lambda::Function", "AWS::StepFunctions::StateMachine")
     there = {name for name, one in resources.items() if one["Type"] in needed}
     there = {name for name in there if "KeepRevision" not in name and "UpdateCheck" not in name}
-    assert len(there) == 39
+    assert len(there) == 39  # 36 functions and 3 state machines
     assert there <= set(service["DependsOn"])
 
 
@@ -140,7 +140,7 @@ def test_alarms_and_the_circuit_breaker_are_configured_to_roll_back(by_ecs: Temp
     configuration = by_ecs.one("AWS::ECS::Service")["DeploymentConfiguration"]
     watched = {by_ecs.target(name) for name in configuration["Alarms"].pop("AlarmNames")}
     alarms = by_ecs.of("AWS::CloudWatch::Alarm")
-    assert len(watched) == 6
+    assert len(watched) == 6  # latency, 5xx errors and unhealthy hosts, for each target group
     assert {list_alarm_metrics(alarms[name])[0]["Namespace"] for name in watched} == {
         "AWS/ApplicationELB"
     }
@@ -220,8 +220,8 @@ def test_auto_scaling_target_and_policies_are_created_with_the_ecs_engine(
     made = Template({**document, "Outputs": {}})
     target = made.one("AWS::ApplicationAutoScaling::ScalableTarget")
     assert target["ResourceId"] == "service/sample-cluster/sample"
-    assert (target["MinCapacity"], target["MaxCapacity"]) == (3, 9)
-    assert len(made.of("AWS::ApplicationAutoScaling::ScalingPolicy")) == 2
+    assert (target["MinCapacity"], target["MaxCapacity"]) == (3, 9)  # the defaults
+    assert len(made.of("AWS::ApplicationAutoScaling::ScalingPolicy")) == 2  # CPU and memory
 
 
 def test_keep_revision_resource_runs_before_any_update_of_the_ecs_service(by_ecs: Template) -> None:
@@ -237,4 +237,4 @@ def test_keep_revision_resource_runs_before_any_update_of_the_ecs_service(by_ecs
 
 def test_stacks_task_definition_is_tagged_with_its_image_tag(by_ecs: Template) -> None:
     tags = by_ecs.one("AWS::ECS::TaskDefinition")["Tags"]
-    assert {"Key": "quorumshift:image-tag", "Value": "v1"} in tags
+    assert {"Key": "quorumshift:image-tag", "Value": "v1"} in tags  # the sample's service.image_tag

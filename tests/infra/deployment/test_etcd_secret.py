@@ -23,6 +23,7 @@ def test_only_functions_that_connect_to_nodes_may_read_the_etcd_secret(secured: 
         found = [where for action in READ_SECRET for where in granted.get(action, ())]
         if spec.reaches_nodes:
             (where,) = found
+            # Secrets Manager appends six random characters to a secret's ARN.
             assert where.endswith(f":secret:{SECURED['raft.secret']}-??????")
         else:
             assert found == []
@@ -32,4 +33,4 @@ def test_every_function_gets_the_secrets_name_and_the_tls_mode(secured: Template
     for function in index_functions_by_name(secured).values():
         variables = function["Environment"]["Variables"]
         assert variables["QUORUMSHIFT_RAFT_SECRET"] == SECURED["raft.secret"]
-        assert variables["QUORUMSHIFT_RAFT_TLS"] == "verify-full"
+        assert variables["QUORUMSHIFT_RAFT_TLS"] == "verify-full"  # raft.tls in SECURED

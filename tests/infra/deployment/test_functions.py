@@ -140,7 +140,7 @@ def test_all_functions_read_the_same_settings(template: Template) -> None:
     )
     assert settings.topic == "arn:aws:sns:us-east-1:123456789012:sample-deployments"
     assert settings.repository == "123456789012.dkr.ecr.us-east-1.amazonaws.com/sample"
-    assert settings.test_url.endswith(":9090")
+    assert settings.test_url.endswith(":9090")  # the test listener's port
     assert settings.hook_prefix + "before-install" in index_functions_by_name(template)
 
 
@@ -159,7 +159,7 @@ def test_wildcard_resource_is_granted_only_with_a_condition_or_where_aws_require
             assert "*" not in action, f"{name}: {action}"
             if "*" in map(template.text, as_list(statement["Resource"])):
                 assert action in WITHOUT_RESOURCE or "Condition" in statement, f"{name}: {action}"
-    assert seen > 200
+    assert seen > 200  # the loop really checked the statements
 
 
 # Actions that AWS requires for other API calls. function_specs.py and grants.py give the reasons.
@@ -237,7 +237,7 @@ def test_roles_may_be_passed_only_to_ecs_tasks(template: Template) -> None:
             assert statement["Condition"] == {
                 "StringEquals": {"iam:PassedToService": "ecs-tasks.amazonaws.com"}
             }, name
-    assert seen == 2
+    assert seen == 2  # RegisterTaskDefinition's role and CodeDeploy's role
 
 
 def test_only_functions_that_end_a_deployment_may_stop_one(template: Template) -> None:
@@ -371,6 +371,8 @@ def test_hook_invokes_the_watchdog_after_three_failures_and_wake_after_a_success
             continue
         watched.add(name)
         assert each["MaximumRetryAttempts"] == 2
+        # Three attempts and Lambda's three minutes of retry delays must leave the watchdog time to
+        # respond within CodeDeploy's one-hour limit.
         assert 3 * logical_ids[template.target(each["FunctionName"])]["Timeout"] + 180 < 3000
         assert each["MaximumEventAgeInSeconds"] == 3600
         destination = each["DestinationConfig"]["OnFailure"]["Destination"]

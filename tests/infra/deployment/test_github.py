@@ -32,11 +32,12 @@ def test_without_a_repository_there_is_no_role_for_github(template: Template) ->
     assert "GitHubRole" not in template.outputs
     for properties in template.of("AWS::IAM::Role").values():
         (statement,) = properties["AssumeRolePolicyDocument"]["Statement"]
-        assert statement["Action"] == "sts:AssumeRole"
+        assert statement["Action"] == "sts:AssumeRole"  # GitHub would use AssumeRoleWithWebIdentity
 
 
 @pytest.mark.extended
 def test_only_one_environment_of_one_repository_is_trusted(opened: Template) -> None:
+    """``OPEN_TO_GITHUB`` configures the repository and the environment."""
     _, properties = get_github_role(opened)
     (statement,) = properties["AssumeRolePolicyDocument"]["Statement"]
     assert statement["Action"] == "sts:AssumeRoleWithWebIdentity"
@@ -101,6 +102,7 @@ def test_wildcard_or_malformed_github_repository_or_environment_is_rejected(
 ) -> None:
     with pytest.raises(InvalidConfiguration):
         load(ETCD, overrides)
+    # A repository with numeric IDs is valid, and gets the default environment.
     assert load(ETCD, {"github.repository": "owner@1/name@2"}).github.environment == "production"
 
 

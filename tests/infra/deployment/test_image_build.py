@@ -171,6 +171,8 @@ def test_only_settings_that_affect_the_image_rebuild_it(building, changed, archi
     ("file", "keys"), [(ETCD, ACCOUNT_RESTRICTIONS), (ROLLING, NINE_SERVICE_GUARD)]
 )
 def test_every_build_setting_reaches_the_codebuild_project_its_role_or_docker(tmp_path, file, keys):
+    """Both configurations include ``PRIVATE_BUILD`` (tests/synthesized.py), which supplies the
+    expected values."""
     template = Template(merge_stacks(synthesized(file, keys)))
     project, connection = template.one("AWS::CodeBuild::Project"), keys["build.connection"]
     assert project["Source"]["Auth"] == {"Type": "CODECONNECTIONS", "Resource": connection}
@@ -188,7 +190,7 @@ def test_every_build_setting_reaches_the_codebuild_project_its_role_or_docker(tm
 
     building = FakeCodeBuild(tmp_path, template)
     assert building.run() == (0, FIRST_DIGEST)
-    assert "hunter2" not in building.result.log
+    assert "hunter2" not in building.result.log  # the Docker Hub password
     assert (tmp_path / "arguments").read_text().split("\0")[4:-1] == [
         "--file=./Dockerfile",
         "--target=runtime",
@@ -203,6 +205,7 @@ def test_the_build_logs_in_once_to_each_allowed_ecr_registry_with_its_regions_to
     building.buildspec = make_buildspec(Build(), "x86_64", allowed)
     assert building.run() == (0, FIRST_DIGEST)
     logins = (building.folder / "logins").read_text().splitlines()
+    # The login to the service's own registry passes no region.
     assert logins == ["r.example token-", f"{OTHER_REGISTRY} token-eu-west-1"]
 
 
@@ -214,6 +217,7 @@ def test_a_failed_login_to_an_allowed_registry_does_not_fail_the_build(building)
 
 @pytest.mark.extended
 def test_the_project_can_pull_from_allowed_repositories_but_not_push_to_them():
+    """``OTHER_IMAGES`` lists the two expected repositories in ``images.allow``."""
     template = Template(merge_stacks(synthesized(ETCD, OTHER_IMAGES)))
     project = template.one("AWS::CodeBuild::Project")
     granted = template.granted(template.target(project["ServiceRole"]))

@@ -84,11 +84,12 @@ def test_only_create_deployment_gets_the_moved_services_target_groups_and_alarms
     told = variables[knowing[0]]
     moved = from_json(ExistingService, json.loads(template.text(told["QUORUMSHIFT_EXISTING"])))
     named = index_target_groups(template)
+    # Each ARN contains a reference, rendered as <LogicalId.Attribute>.
     assert [group.partition("<")[2].partition(".")[0] for group in moved.groups] == [
         named["sample-blue"],
         named["sample-green"],
     ]
-    assert len(moved.alarms) == 6
+    assert len(moved.alarms) == 6  # three for each target group
     role = template.target(index_functions_by_name(template)[knowing[0]]["Role"])
     assert "elasticloadbalancing:DescribeRules" in template.granted(role)
     long = measure_environment({name: template.text(value) for name, value in told.items()})

@@ -28,6 +28,8 @@ def _get_canary_schedule(template: Template) -> dict[str, Any]:
 
 
 def test_a_schedule_starts_a_canary_of_the_current_revision(snaketron: Template) -> None:
+    """SnakeTron configures the 30-minute window. ``skip`` means that nothing is deployed if another
+    deployment is running."""
     schedule = _get_canary_schedule(snaketron)
     assert schedule["State"] == "ENABLED"
     assert schedule["FlexibleTimeWindow"] == {"Mode": "FLEXIBLE", "MaximumWindowInMinutes": 30}

@@ -30,7 +30,7 @@ def test_dashboard_shows_execution_load_balancer_and_raft_metrics(template: Temp
         *(("quorumshift", name) for name in ("Voters", "LeaderChanges", "Lag", "GreenTraffic")),
     }
     (hosts,) = [each for each in widgets if each["properties"].get("title") == "Healthy hosts"]
-    assert len(hosts["properties"]["metrics"]) == 2
+    assert len(hosts["properties"]["metrics"]) == 2  # blue and green
 
 
 def test_commands_in_the_dashboard_and_alarm_descriptions_are_valid(template: Template) -> None:
@@ -39,7 +39,7 @@ def test_commands_in_the_dashboard_and_alarm_descriptions_are_valid(template: Te
     first, *_ = json.loads(template.text(page["DashboardBody"]))["widgets"]
     alarms = template.of("AWS::CloudWatch::Alarm").values()
     texts = [first["properties"]["markdown"], *(each["AlarmDescription"] for each in alarms)]
-    assert len(texts) == 1 + 6 + 6
+    assert len(texts) == 1 + 6 + 6  # the dashboard, the target groups' alarms, and the other alarms
     for text in texts:
         commands = [" ".join(each.split()) for each in re.findall(r"`(quorumshift [^`]+)`", text)]
         assert commands, text

@@ -62,6 +62,7 @@ def install_fake_uv(folder: Path, status: int) -> Path:
 
 
 def test_only_services_that_need_more_libraries_get_a_layer() -> None:
+    """SnakeTron needs gRPC libraries even without its database. etcd needs none."""
     assert libraries.needs_libraries(load(SNAKETRON))
     assert libraries.needs_libraries(
         load(SNAKETRON, {"discovery.kind": "ecs", "database.reader_secret": ""})

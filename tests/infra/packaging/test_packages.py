@@ -88,6 +88,7 @@ def test_every_handler_imports_from_the_zip_and_loads_no_library(zipped: Path) -
 @pytest.mark.extended
 @pytest.mark.parametrize("file", SHIPPED, ids=lambda file: file.parent.name)
 def test_the_update_check_reads_any_configuration_without_a_layer(zipped, file):
+    """The update check is the custom resource that can refuse a stack update."""
     code = f"""
 import tasks.check_update
 from quorumshift.updates.requests import read_checked_keys
@@ -176,7 +177,7 @@ def test_zip_does_not_depend_on_file_times_modes_or_creation_order(tmp_path: Pat
     assert made[0] == made[1]
     (first, second) = zipfile.ZipFile(tmp_path / "one.zip").infolist()
     assert (first.filename, second.filename) == ("a.py", "b/two.py")
-    assert first.external_attr >> 16 == 0o100644
+    assert first.external_attr >> 16 == 0o100644  # a regular file with mode 644
 
 
 def test_all_functions_are_deployed_from_the_zip(cloud_assembly: Path, zipped: Path) -> None:

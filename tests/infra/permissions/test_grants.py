@@ -108,6 +108,7 @@ def test_unused_grant_reasons_refer_only_to_existing_functions() -> None:
 
 
 def test_calls_are_recorded_by_function_with_iam_names() -> None:
+    """``Call`` takes the time, service, operation, calling function and error."""
     calls = [
         Call(0.0, "states", "StartExecution", "sample-after-allow-traffic", ""),
         Call(0.0, "ecs", "DescribeServices", "sample-observe", "AccessDeniedException"),
@@ -119,7 +120,7 @@ def test_calls_are_recorded_by_function_with_iam_names() -> None:
     assert found["Observe"] == ["ecs:DescribeServices", "lambda:InvokeFunction"]
     assert found["AfterAllowTraffic"] == ["states:StartExecution"]
     assert set(found) == set(FUNCTIONS)
-    assert sum(map(len, found.values())) == 3
+    assert sum(map(len, found.values())) == 3  # ListTasks has no caller, so it's omitted
 
 
 # Grants that need a wildcard resource are still restricted as far as possible.

@@ -135,6 +135,7 @@ def list_missing_resource_types(action: str, arns: list[str]) -> list[str]:
 def test_grant_check_detects_wrong_resource_types_wildcards_and_unknown_actions() -> None:
     group = "arn:aws:codedeploy:us-east-1:123456789012:deploymentgroup:a/g"
     assert describe_grant_problem("codedeploy:GetDeployment", group) == ""
+    # StopDeployment supports no resource type.
     assert "none of []" in describe_grant_problem("codedeploy:StopDeployment", group)
     task = "arn:aws:ecs:us-east-1:123456789012:task/sample/*"
     assert describe_grant_problem("ecs:UpdateTaskProtection", task) == ""

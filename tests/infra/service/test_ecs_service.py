@@ -6,6 +6,9 @@ deployment.
 the template for ``examples/adopt``, which uses an existing network and load balancer. A template's
 ``target`` method resolves a reference to a logical ID, and ``granted`` maps a role's allowed
 actions to their resources (see ``tests/infra/template.py``).
+
+The sample's names, sizes and ports come from ``tests/testdata/own_supervisor.toml``. Its health
+check timings are the defaults.
 """
 
 from __future__ import annotations
@@ -47,6 +50,7 @@ def test_service_is_deleted_before_the_clusters_capacity_providers(
 def test_on_demand_base_runs_three_tasks_on_fargate_and_the_rest_on_spot(
     adopting: Template,
 ) -> None:
+    """``adopting`` sets ``service.on_demand_base = 3``."""
     assert adopting.one("AWS::ECS::Service")["CapacityProviderStrategy"] == [
         {"CapacityProvider": "FARGATE", "Base": 3, "Weight": 0},
         {"CapacityProvider": "FARGATE_SPOT", "Weight": 100},
@@ -118,7 +122,7 @@ def test_task_definition_has_the_configured_size_image_ports_and_health_check(
 def test_health_path_with_a_query_string_is_quoted_only_in_the_shell_command() -> None:
     template = Template(merge_stacks(synthesized(ETCD, SECURED)))
     (container,) = template.one("AWS::ECS::TaskDefinition")["ContainerDefinitions"]
-    path = "/health?serializable=true&exclude=NOSPACE"
+    path = "/health?serializable=true&exclude=NOSPACE"  # service.health_path in SECURED
     assert container["HealthCheck"]["Command"][1] == (
         f"curl -f 'http://localhost:8080{path}' || exit 1"
     )
@@ -147,6 +151,7 @@ def test_secrets_come_from_secrets_manager_and_never_as_plain_variables(
     "verb", ["BatchCheckLayerAvailability", "BatchGetImage", "GetDownloadUrlForLayer"]
 )
 def test_tasks_may_pull_from_their_own_and_every_allowed_ecr_repository(verb: str) -> None:
+    """``OTHER_IMAGES`` lists the last two repositories in ``images.allow``."""
     template = Template(merge_stacks(synthesized(ETCD, OTHER_IMAGES)))
     role = template.target(template.one("AWS::ECS::TaskDefinition")["ExecutionRoleArn"])
     assert {

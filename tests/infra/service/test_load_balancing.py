@@ -5,6 +5,9 @@
 production listener, and 9090 is the test listener. A template's ``target`` method resolves a
 reference to a logical ID, and ``granted`` maps a role's allowed actions to their resources (see
 ``tests/infra/template.py``).
+
+The sample's health path, traffic shift and termination wait come from
+``tests/testdata/own_supervisor.toml``. Its other timings and thresholds are the defaults.
 """
 
 from __future__ import annotations
@@ -155,7 +158,7 @@ def test_raft_ports_are_closed_to_the_load_balancer(template: Template) -> None:
         for rule in template.of("AWS::EC2::SecurityGroupIngress").values()
         if template.target(rule["SourceSecurityGroupId"]) == group
     }
-    assert ports == {8080}
+    assert ports == {8080}  # the service's port, but not etcd's 2379 or 2380
 
 
 def test_both_target_groups_have_alarms_that_ignore_missing_data(template: Template) -> None:
@@ -178,7 +181,7 @@ def test_both_target_groups_have_alarms_that_ignore_missing_data(template: Templ
         for rule in (
             ("TargetResponseTime", "Average", 1),
             ("HTTPCode_Target_5XX_Count", "Sum", 5),
-            ("RequestCount", "Sum", 5),
+            ("RequestCount", "Sum", 5),  # part of the 5xx alarm, so it has the same threshold
             ("UnHealthyHostCount", "Maximum", 0),
         )
     }

@@ -2,6 +2,9 @@
 
 They include Cloud Map, an internal load balancer, ARM64 and a KMS key. ``keys`` holds the settings
 (see ``tests/synthesized.py``), and ``stock`` is the resulting template.
+
+The ports are 8080 (service), 9090 (test listener), 80 (HTTPS redirect), 2379 and 2380 (etcd's
+clients and peers), and 2381 (recovery).
 """
 
 from __future__ import annotations
@@ -68,6 +71,7 @@ def test_a_task_may_list_only_its_own_cluster_and_use_only_its_own_key(stock, ke
     own = {str(one["Action"]): one for name, one in stock.statements() if "TaskRole" in name}
     key = own.pop(str(["kms:Decrypt", "kms:DescribeKey", "kms:Encrypt"]))["Resource"]
     (container,) = stock.one("AWS::ECS::TaskDefinition")["ContainerDefinitions"]
+    # The variable's name is set in service.kms_key_variable.
     assert {"Name": "SEAL_KEY", "Value": key} in container["Environment"]
     assert stock.resources[stock.target(key)]["DeletionPolicy"] == "RetainExceptOnCreate"
     assert own.keys() == {"ecs:DescribeTasks", "ecs:ListTasks"}
@@ -108,7 +112,7 @@ def test_grpc_target_groups_accept_any_status_and_the_test_traffic_hook_uses_grp
     ] * 2
     functions = grpc.of("AWS::Lambda::Function").values()
     (hook,) = (one for one in functions if "after-allow-test-traffic" in one["FunctionName"])
-    assert hook["Layers"]
+    assert hook["Layers"]  # the gRPC libraries
     variables = hook["Environment"]["Variables"]
     assert variables["QUORUMSHIFT_TRIAL_GRPC"] == "True"
     assert variables["QUORUMSHIFT_TRIAL_PATH"] == "/grpc.health.v1.Health/Check"

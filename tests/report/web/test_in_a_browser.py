@@ -4,6 +4,9 @@ Elements are read by ID: ``says`` is the headline, ``link`` is the connection or
 ``path`` lists the steps, and ``lanes`` has a timeline for each node. In the page's data, ``frames``
 are the changes over time and ``news`` is the event log. ``LivePage.tell`` sends an update to the
 browser.
+
+``build_report_data()`` simulates a successful handover from b1–b3 to g1–g3. The classes ``l-old``
+and ``l-new`` mark a lane's old and new versions, and ``t-turn`` marks a reversal.
 """
 
 from __future__ import annotations
@@ -190,7 +193,7 @@ def test_live_page_reports_a_lost_connection_and_reconnects_without_missing_even
         for update in rest:
             live.tell(update)
         wait_for_text(page, "says", "Deployed")
-    messages = page.evaluate("told")
+    messages = page.evaluate("told")  # every text that `link` has shown
     assert "no longer updating, because the quorumshift command has exited." in messages[0]
     assert messages[-1] == get_visible_text(page, "link") == ""
     log = page.locator("#log").text_content() or ""
@@ -211,7 +214,7 @@ def test_live_page_has_a_title_before_the_first_update(page: Page) -> None:
 def test_live_page_replaces_the_stop_button_with_a_command_after_the_cli_exits(page: Page) -> None:
     live, updates = LivePage(lambda action: action), list(iter_live_updates())
     with contextlib.closing(live):
-        for update in updates[:9]:
+        for update in updates[:9]:  # the deployment is still running
             live.tell(
                 {**update, "actions": [{"name": "stop", "label": "Stop", "does": "Stop it."}]}
             )
@@ -253,6 +256,7 @@ def test_deployment_can_be_approved_with_the_keyboard_after_a_confirmation(page:
         wait_for_text(page, "says", "Waiting for approval")
         assert page.locator("#trial a").get_attribute("href") == "https://lb.example:9090"
         looks = "all => all.map(one => getComputedStyle(one).color)"
+        # Approve, Reject and Stop each have their own colour.
         assert len(set(page.locator("#actions button").evaluate_all(looks))) == 3
         page.keyboard.press("Tab")
         assert get_focused_label(page) == "Approve"
@@ -420,6 +424,7 @@ def test_a_phone_shows_the_guard_the_verdict_and_the_end_of_the_log_on_its_first
     assert page.locator("#cause").bounding_box()["y"] < box["y"] < 844 - box["height"]
     until(lambda: shown.evaluate("log => log.scrollHeight - log.scrollTop - log.clientHeight < 2"))
     assert page.evaluate(FIND_OVERFLOWING_ELEMENTS) == []
+    # The canary's lane ends with the failed task and its replacement.
     *_, failed, restored = page.locator("#lanes dd:has(.l-new) .task").all()
     assert failed.bounding_box()["y"] < restored.bounding_box()["y"], "the captions overlap"
 
@@ -460,5 +465,6 @@ def test_rolling_report_shows_steps_and_node_lanes_without_blue_green_terms(
     assert "leader" in rows["node-1"], rows
     assert "leader" in rows["node-2"], rows
     assert page.locator("#lanes .l-new").count()
+    # Ignore the approval points' names, which both kinds of deployment share.
     shown = APPROVALS.sub("", page.locator("body").inner_text())
     assert BLUE_GREEN_TERMS.findall(shown) == []

@@ -1,4 +1,9 @@
-"""Tests the HTML file that ``quorumshift report`` writes, and its redaction with ``--share``."""
+"""Tests the HTML file that ``quorumshift report`` writes, and its redaction with ``--share``.
+
+``build_report_data()`` simulates a blue/green deployment in account 123456789012, where node b1 has
+the address 10.0.0.1. ``build_crash_report_data`` reports on a rollback by the guard ``sample``, in
+the ECS cluster ``main``.
+"""
 
 from __future__ import annotations
 
@@ -73,7 +78,7 @@ def test_untrusted_text_cannot_break_out_of_the_embedded_json() -> None:
     parts = ParsedPage(render_html(report))
     (data,) = (text for kind, text in parts.texts if kind.endswith("json"))
     assert json.loads(data)["cause"] == HOSTILE
-    assert len(parts.texts) == 3
+    assert len(parts.texts) == 3  # only the page's own style, data and script
     assert not re.search("[<\u2028\x1b]", data)
 
 
@@ -86,12 +91,12 @@ def test_untrusted_text_cannot_break_out_of_the_embedded_json() -> None:
         ("http://10.0.0.1:8080/health.", "http://b1:8080/health."),
         ("[fd00::7]:8080", "[address-"),
         ("fd00::7 answers", "address-"),
-        ("10.9.9.9", "address-"),
+        ("10.9.9.9", "address-"),  # not a node's address
         ("at 12:34:56, v1.2.3", "at 12:34:56, v1.2.3"),
         ("asked by ada@example.com", "asked by somebody"),
         ("x@sha256:0123", "x@sha256:0123"),
         ("x-1.us-east-1.elb.amazonaws.com", "load-balancer.example"),
-        ("1795424751.78", "1795424751.78"),
+        ("1795424751.78", "1795424751.78"),  # a timestamp
         ("no leader:10.0.0.1", "no leader:b1"),
         ("no answer\n10.0.0.1\n123456789012", "no answer\nb1\n000000000000"),
         ("ip-10-0-0-1.ec2.internal", "b1.ec2.internal"),

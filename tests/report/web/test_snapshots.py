@@ -54,7 +54,7 @@ def test_frames_show_each_voter_change_and_a_tolerance_of_at_least_one(
     seen = [count_voters_by_colour(frame) for frame in frames if "nodes" in frame]
     moved = [one for at, one in enumerate(seen) if at == 0 or one != seen[at - 1]]
     assert (moved[0], moved[-1]) == ({"blue": 3, "green": 0}, {"blue": 0, "green": 3})
-    assert len(moved) == 7
+    assert len(moved) == 7  # the start, three promotions and three removals
     assert all(frame["cluster"]["tolerance"] >= 1 for frame in frames if "cluster" in frame)
 
 
@@ -73,6 +73,7 @@ def test_frames_track_progress_through_the_planned_handover_steps(
     steps = [frame["steps"] for frame in frames if "steps" in frame]
     assert (votes[0]["done"], votes[-1]["done"]) == (0, len(steps[-1]))
     assert [one["step"] for one in steps[-1]] == [one["step"] for one in steps[0]]
+    # The step from which the quorum needs green.
     assert sum(one["noReturn"] for one in steps[-1]) == 1
     assert any(frame["says"] == "Moving the votes to green: promote g1" for frame in frames)
 
@@ -96,7 +97,8 @@ def test_frames_record_the_step_and_reason_of_a_handover_reversal(
 def test_an_approval_has_the_test_url_and_a_deadline_until_it_is_answered() -> None:
     told = build_report_data("approve@40")
     asks, answered = (frame for frame in told["frames"] if "approval" in frame)
-    assert asks["approval"]["testUrl"] == "https://lb.example:9090"
+    assert asks["approval"]["testUrl"] == "https://lb.example:9090"  # from tests/sample.py
+    # The deadline is an hour after the approval was requested.
     assert told["began"] < asks["approval"]["until"] - 3600 < asks["at"]
     assert answered["approval"] == {}
 
@@ -118,7 +120,7 @@ def test_step_list_is_resent_only_when_the_plan_changes() -> None:
         series.add_handover_event(event)
     step_lists = [frame["steps"] for frame in series.frames if "steps" in frame]
     assert all(before != after for before, after in pairwise(step_lists))
-    assert len(step_lists) < len(step_lists[0]) / 2
+    assert len(step_lists) < len(step_lists[0]) / 2  # far fewer than one list per step
 
 
 def test_stale_poll_does_not_overwrite_the_voters_after_the_handover() -> None:
@@ -231,6 +233,7 @@ def test_headline_reports_a_rollback_that_ecs_started() -> None:
 @pytest.mark.parametrize(
     ("green", "says"),
     [
+        # `green` is g1's Raft role, and "outside" means that it isn't a member.
         ("outside", "Green has all the traffic, but the blue tasks are still the voters"),
         ("learner", "Moving the votes to green"),
         ("voter", "Moving the votes to green"),
