@@ -217,8 +217,8 @@ def endpoints_that_are_not_used(team):
 FAULTS = {
     default_percentages: ("percentages", {"build_service_update_fix"}),
     no_retirement_wait: ("retirement wait", {"build_account_setting_fix"}),
-    no_secret: ("", {"secret"}),
-    closed_to_the_functions: ("functions → tasks", {"ingress"}),
+    no_secret: ("", {"build_secret_fix"}),
+    closed_to_the_functions: ("functions → tasks", {"build_ingress_fix"}),
     no_https_out: (LAMBDA_EGRESS_CHECK, {"build_https_egress_fix"}),
     TeamAccount.lose_nat: (
         LAMBDA_EGRESS_CHECK,
@@ -266,7 +266,7 @@ def test_running_a_suggested_fix_makes_its_check_pass_and_breaks_nothing_else(te
 
 def test_every_fix_snippet_builder_is_covered_by_a_fault():
     functions = {name for name, one in vars(fix_snippets).items() if inspect.isfunction(one)}
-    assert functions - {"together"} == {name for _, names in FAULTS.values() for name in names}
+    assert functions - {"combine_fixes"} == {name for _, names in FAULTS.values() for name in names}
 
 
 def test_the_egress_fix_suggests_existing_subnets_with_nat_instead_of_new_endpoints(team):

@@ -8,7 +8,14 @@ import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 JSON, HTML = "application/json", "text/html"
-STATE = {"status": "green", "term": 1, "ok": True, "ip": "127.0.0.1", "list": [{"a/b": 2}]}
+STATE = {
+    "status": "green",
+    "term": 1,
+    "ok": True,
+    "ip": "127.0.0.1",
+    "list": [{"a/b": 2}],
+    "role": "leader",
+}
 RESPONSES_BY_PATH = {
     "/ready": (200, JSON, "{}"),
     "/empty": (204, JSON, ""),

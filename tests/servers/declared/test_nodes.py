@@ -29,10 +29,9 @@ from quorumshift.servers.declared import KIND
 from quorumshift.servers.declared.config import Declaration
 from quorumshift.servers.declared.control import DeclaredNodes
 from quorumshift.servers.declared.members import find_stray_nodes
-from tests.servers.declared.fake_node import HTML, JSON, RESPONSES_BY_PATH, STATE, serve_fake_node
+from tests.servers.declared.fake_node import HTML, JSON, RESPONSES_BY_PATH, serve_fake_node
 
 pytestmark = pytest.mark.extended
-STATE["role"] = "leader"
 
 
 @pytest.fixture
