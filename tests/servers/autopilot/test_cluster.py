@@ -231,9 +231,9 @@ def test_non_voter_is_an_unhealthy_member_and_a_separate_cluster_is_excluded(sta
 
     assert view.membership is MemberListSource.CONFIRMED
     assert get_roles_by_address(view) == dict.fromkeys([*via, new], RaftRole.VOTER)
-    assert {at: one.unhealthy_reason for at, one in view.reports.items() if one.complaint} == {
-        new: NO_VOTE
-    }
+    assert {
+        at: one.unhealthy_reason for at, one in view.reports.items() if one.unhealthy_reason
+    } == {new: NO_VOTE}
     with pytest.raises(Transient, match="not a voter yet"):
         bench.control.transfer(get_ids_by_address(view)[new], via)
     with pytest.raises(ChangeRefused, match="separate cluster"):
