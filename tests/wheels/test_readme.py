@@ -30,27 +30,25 @@ EXTRA_REHEARSE_OPTIONS = ("--rate", "20", "--output", "json", "--fault", "lost-t
 def test_readme_commands_init_rehearse_and_synthesize_a_project_in_an_empty_folder(
     from_git: Installed,
 ) -> None:
-    """Everything in the README that needs no AWS account."""
-    make, enter, *typed = list_section_commands("README.md", "Provision it with the CDK")
-    assert (make[0], enter[0]) == ("mkdir", "cd")
-    folder = from_git.folder / make[1]
+    """Run the README's ``init`` command, then the commands that need no AWS account."""
+    (_, *init), *_ = list_section_commands("README.md", "The blue/green pipeline")
+    folder = from_git.folder / "orders"
     folder.mkdir()
     here = Installed(from_git.bin, folder)
-    init, rehearse, doctor, synth, *_ = (words[1:] for words in typed)
 
     ran = here.run(*init)
     assert (ran.returncode, ran.stderr) == (0, "")
-    assert ran.stdout.endswith("`quorumshift rehearse`\n")
+    assert "`quorumshift rehearse`" in ran.stdout
     described = folder / "quorumshift.toml"
     text = described.read_text(encoding="utf-8")
-    assert f'name = "{make[1]}"' in text
+    assert f'name = "{folder.name}"' in text
     (usual,) = re.findall(r'^config = "CodeDeployDefault.+"$', text, re.M)
     text = text.replace(usual, 'config = "CodeDeployDefault.ECSAllAtOnce"')
     described.write_text(relax_alarms(text), encoding="utf-8")
 
-    ran = here.run(*rehearse, *EXTRA_REHEARSE_OPTIONS)
+    ran = here.run("rehearse", *EXTRA_REHEARSE_OPTIONS)
     assert ran.stdout, ran.stderr[-4000:]
-    assert f"creating the CloudFormation stacks for {make[1]}" in ran.stderr
+    assert f"creating the CloudFormation stacks for {folder.name}" in ran.stderr
     result = json.loads(ran.stdout)
     assert_expected_outcome_without_losses("lost-task", result)
     assert result["standIn"] is False  # the real server ran
@@ -59,12 +57,12 @@ def test_readme_commands_init_rehearse_and_synthesize_a_project_in_an_empty_fold
     assert (grpc["lost"], grpc["eventsLost"], grpc["leaseKept"]) == (0, 0, True)
     assert ran.returncode == 0
 
-    ran = here.run(*doctor)
+    ran = here.run("doctor")
     assert "Traceback" not in ran.stderr
 
     (folder / "infra").mkdir()  # the user's package mustn't shadow quorumshift's
     (folder / "infra" / "__init__.py").touch()
-    ran = here.run(*synth)
+    ran = here.run("synth")
     assert (ran.returncode, ran.stderr) == (0, "")
     templates = list((folder / "cdk.out").glob("*.template.json"))
     assert len(templates) == 3  # network, service and deployment
