@@ -188,12 +188,12 @@ class Ownership:
             return owner
         if request.when_busy != REPLACE:
             require_no_deployment(self.deployments.active())
-        may_be_preparing = bool(owner.execution) and not owner.has_deployment
+        started = datetime.fromisoformat(execution.start_time).timestamp()
         return take_ownership(
             owner,
             execution.id,
-            datetime.fromisoformat(execution.start_time).timestamp(),
-            owner_is_preparing=may_be_preparing and self.is_running(owner.execution),
+            started,
+            owner_blocks=owner.may_block(started) and self.is_running(owner.execution),
             replaces=request.replaces_preparation,
         )
 

@@ -52,18 +52,32 @@ class Owner:
     steps: Work = Work()
     creation: Work = Work()
 
+    def may_block(self, started: float) -> bool:
+        """Whether the owner, if it's still running, is in the way of an execution that started at
+        this time."""
+        return bool(self.execution) and (not self.has_deployment or started < self.started)
+
 
 def take_ownership(
-    owner: Owner, execution: str, started: float, *, owner_is_preparing: bool, replaces: bool
+    owner: Owner, execution: str, started: float, *, owner_blocks: bool, replaces: bool
 ) -> Owner:
-    """Return the record with ``execution`` as the owner.
+    """Return the record with ``execution`` as the owner, or raise ``DeploymentActive``.
 
-    ``owner_is_preparing`` means that the current owner is running and has no deployment yet. In
-    that case, this raises ``DeploymentActive`` unless the request asks to take over (``replaces``)
-    and its execution didn't start before the owner's.
+    ``owner_blocks`` means that :meth:`Owner.may_block` is true, and the owner is still running.
+
+    A delayed execution never takes over from a running one that started later, because it would
+    undo the more recent request. An earlier owner that has no deployment yet is replaced only if
+    the request asks for that (``replaces``).
     """
-    if owner_is_preparing and not (replaces and started >= owner.started):
-        raise DeploymentActive(describe_busy_owner(execution_name(owner.execution)))
+    if owner_blocks:
+        name = execution_name(owner.execution)
+        if started < owner.started:
+            raise DeploymentActive(
+                f"execution {name} started after this one, and is still running. Follow it with "
+                f"`quorumshift watch {name}`, and try again if you still need this change"
+            )
+        if not replaces:
+            raise DeploymentActive(describe_busy_owner(name))
     return replace(owner, execution=execution, started=started, has_deployment=False)
 
 
