@@ -10,13 +10,14 @@ import pytest
 
 from quorumshift.cli.main import build_parser
 from quorumshift_rehearsal.command import arms
-from quorumshift_rehearsal.deploying.modes import RehearsalMode
+from quorumshift_rehearsal.deploying.modes import BASELINE, QUORUMSHIFT, RehearsalMode
 from quorumshift_rehearsal.result import Result
 from tests.report.sample_results import BAD, GOOD
 from tests.report.schema_validation import parse_validated_json
 
 pytestmark = pytest.mark.extended
 
+ALL_AT_ONCE = "CodeDeployDefault.ECSAllAtOnce"
 RunOutcomes = dict[str, tuple[int, Result | None]]
 
 
@@ -48,3 +49,34 @@ def test_the_comparison_fails_without_output_if_the_baseline_run_has_no_result(
 ) -> None:
     assert run_comparison(monkeypatch, {"baseline": (1, None)}) == 1
     assert capsys.readouterr().out == ""
+
+
+def parse_arm_options(mode, *arguments):
+    """Return the rehearsal options that one run's child process gets from these arguments."""
+    options = build_parser().parse_args(["rehearse", "--baseline", "--service=etcd", *arguments])
+    child_options = arms.build_arm_parser().parse_args(arms.build_arm_arguments(mode, options))
+    return arms.resolve_arm_options(mode, child_options)
+
+
+def test_the_quorumshift_run_gets_the_engine_strategy_and_check_options(tmp_path):
+    options = parse_arm_options(
+        QUORUMSHIFT,
+        "--engine=ecs",
+        "--strategy=canary",
+        "--uncertain=guards_rollback=false",
+        f"--function=smoke={tmp_path}/smoke.py",
+        "--run-pre-deploy",
+    )
+    assert (options.engine, options.strategy) == ("ecs", "canary:10%/5m")
+    assert options.uncertain == (("guards_rollback", False),)
+    assert options.functions == (("smoke", tmp_path / "smoke.py"),)
+    assert options.run_pre_deploy
+
+
+@pytest.mark.parametrize(
+    ("engine", "strategy", "expected_strategy"),
+    [("ecs", "canary", None), ("codedeploy", ALL_AT_ONCE, ALL_AT_ONCE)],
+)
+def test_the_blue_green_baseline_always_uses_codedeploy(engine, strategy, expected_strategy):
+    options = parse_arm_options(BASELINE, f"--engine={engine}", f"--strategy={strategy}")
+    assert (options.engine, options.strategy) == ("codedeploy", expected_strategy)

@@ -106,7 +106,7 @@ class Options:
     @property
     def rolls(self) -> bool:
         """Whether the engine is ``rolling``."""
-        return self._engine == ROLLING
+        return self.effective_engine == ROLLING
 
     @property
     def per_node(self) -> bool:
@@ -145,7 +145,7 @@ class Options:
         return CONTRACTS[LEGACY] if self.way.self_joining else self.contract
 
     @property
-    def _engine(self) -> str:
+    def effective_engine(self) -> str:
         return self.engine or load(self.configuration).deployment.engine
 
     @property
@@ -272,7 +272,11 @@ class Options:
     def _build_deployment_overrides(self, original: Configuration) -> dict[str, str | int]:
         """Return the ``[deployment]`` settings for which the options differ from the file."""
         requested: dict[str, str | int | None] = {"engine": self.engine, "config": self.strategy}
-        if self.fault and self.fault.moment == Moment(Phase.HANDED_OVER) and self._engine == ECS:
+        if (
+            self.fault
+            and self.fault.moment == Moment(Phase.HANDED_OVER)
+            and self.effective_engine == ECS
+        ):
             requested["bake_minutes"] = original.deployment.bake_minutes or _BAKE_MINUTES
         return {
             key: value
@@ -335,7 +339,7 @@ class Options:
         elif self.fault and self.nodes < self.fault.nodes:
             min_nodes = self.fault.nodes
             raise CannotStart(f"--fault {self.fault.name} requires --nodes {min_nodes} or more")
-        elif self.fault and self.fault.engine not in ("", self._engine) and not self.rolls:
+        elif self.fault and self.fault.engine not in ("", self.effective_engine) and not self.rolls:
             raise CannotStart(f"--fault {self.fault.name} requires --engine {self.fault.engine}")
         elif (scenario := self.way.scenario) and scenario.sample not in ("", sample.name):
             raise CannotStart(f"--between {scenario.name} requires --service {scenario.sample}")

@@ -22,13 +22,14 @@ from quorumshift.cli.errors import ExitCode, add_debug, install_traceback_escapi
 from quorumshift.cli.output import print_result
 from quorumshift.cli.signals import enable_interrupts
 from quorumshift.domain.text import escape_control_characters, one_line
-from quorumshift_rehearsal import ROLLING
+from quorumshift_rehearsal import CODEDEPLOY
 from quorumshift_rehearsal.command import arguments
 from quorumshift_rehearsal.command.exit_codes import choose_exit_code, run_reporting_errors
 from quorumshift_rehearsal.rolling.shapes import OUTSIDE
 
 if TYPE_CHECKING:
     from quorumshift_rehearsal.deploying.modes import RehearsalMode
+    from quorumshift_rehearsal.options import Options
     from quorumshift_rehearsal.result import Result
 
 _STOP_TIMEOUT_SECONDS = 20.0
@@ -95,23 +96,7 @@ def _run_arm_in_child(
     from quorumshift.domain.serialization import from_json
     from quorumshift_rehearsal.result import Result
 
-    child_options = {
-        name: getattr(options, name) for name in ("nodes", "rate", "writes", "speed", "players")
-    }
-    child_options["config"] = arguments.find_configuration_file(options)
-    child_options["contract"] = options.contract.name
-    child_options |= {
-        "shape": options.shape,
-        "deployed-by": options.deployed_by,
-        "ec2": options.ec2,
-    }
-    child_options["between"] = options.between and options.between.name
-    child_options["fault"] = options.fault and options.fault.name
-    child_options["engine"] = options.engine if options.engine == ROLLING else None
-    command = [sys.executable, "-m", __name__, mode.name]
-    command += [f"--{name}={value}" for name, value in child_options.items() if value is not None]
-    command += [f"--command={shlex.join(options.own_command)}"] if options.own_command else []
-    command += ["--debug"] if options.debug else []
+    command = [sys.executable, "-m", __name__, *build_arm_arguments(mode, options)]
     with subprocess.Popen(
         command, stdout=subprocess.PIPE, env=build_child_environment(), text=True
     ) as arm:
@@ -126,6 +111,38 @@ def _run_arm_in_child(
     return arm.returncode, from_json(Result, json.loads(output))
 
 
+def build_arm_arguments(mode: RehearsalMode, options: argparse.Namespace) -> list[str]:
+    """Return the command-line arguments that pass the user's options on to an arm."""
+    values = {
+        "nodes": options.nodes,
+        "rate": options.rate,
+        "writes": options.writes,
+        "speed": options.speed,
+        "players": options.players,
+        "config": arguments.find_configuration_file(options),
+        "command": shlex.join(options.own_command) or None,
+        "contract": options.contract.name,
+        "engine": options.engine,
+        "strategy": options.strategy,
+        "shape": options.shape,
+        "deployed-by": options.deployed_by,
+        "ec2": options.ec2,
+        "between": options.between and options.between.name,
+        "fault": options.fault and options.fault.name,
+    }
+    flags = {"run-pre-deploy": options.run_pre_deploy, "debug": options.debug}
+    return [
+        mode.name,
+        *(f"--{name}={value}" for name, value in values.items() if value is not None),
+        *(f"--{name}" for name, is_set in flags.items() if is_set),
+        *(f"--function={name}={file}" for name, file in options.function),
+        *(
+            f"--uncertain={name}={json.dumps(value) if isinstance(value, bool) else value}"
+            for name, value in options.uncertain
+        ),
+    ]
+
+
 def _stop_arm(arm: subprocess.Popen[str]) -> None:
     """Give the child time to stop its own processes, then kill it and leave them to the kernel."""
     arm.terminate()
@@ -135,15 +152,8 @@ def _stop_arm(arm: subprocess.Popen[str]) -> None:
         arm.kill()
 
 
-def main() -> int:
-    """Run one arm as the child process: ``python -m quorumshift_rehearsal.command.arms MODE --nodes
-    …``."""
-    die_with_parent()
-    signal.signal(signal.SIGINT, signal.SIG_IGN)  # on Ctrl-C, the parent stops this process
-    enable_interrupts()
-    install_traceback_escaping()
+def build_arm_parser() -> argparse.ArgumentParser:
     from quorumshift_rehearsal.deploying.modes import COMPARED_MODES
-    from quorumshift_rehearsal.run import Interrupted
 
     parser = argparse.ArgumentParser(prog="quorumshift rehearse --baseline")
     parser.add_argument("way", choices=COMPARED_MODES)
@@ -151,7 +161,31 @@ def main() -> int:
     parser.add_argument("--between", type=arguments.parse_scenario_option)
     parser.add_argument("--fault", type=arguments.parse_fault_option)
     add_debug(parser)
-    options = parser.parse_args()
+    return parser
+
+
+def resolve_arm_options(mode: RehearsalMode, options: argparse.Namespace) -> Options:
+    """Return an arm's rehearsal options. The blue/green baseline always deploys with CodeDeploy, so
+    it can't use another engine's strategy."""
+    from quorumshift_rehearsal.deploying.modes import BASELINE
+    from quorumshift_rehearsal.options import Options
+
+    resolved = Options(**arguments.resolve_common_options(options), fault=options.fault, way=mode)
+    if mode is BASELINE and resolved.effective_engine != CODEDEPLOY:
+        return replace(resolved, engine=CODEDEPLOY, strategy=None)
+    return resolved
+
+
+def main() -> int:
+    """Run one arm as the child process: ``python -m quorumshift_rehearsal.command.arms MODE --nodes
+    …``."""
+    die_with_parent()
+    signal.signal(signal.SIGINT, signal.SIG_IGN)  # on Ctrl-C, the parent stops this process
+    enable_interrupts()
+    install_traceback_escaping()
+    from quorumshift_rehearsal.run import Interrupted
+
+    options = build_arm_parser().parse_args()
 
     def run_arm() -> int:
         try:
@@ -164,14 +198,11 @@ def main() -> int:
 
 def _run_arm_here(mode: RehearsalMode, options: argparse.Namespace) -> int:
     """Run the rehearsal in this process, print its result as JSON, and return the exit code."""
-    from quorumshift_rehearsal.options import Options
     from quorumshift_rehearsal.run import Rehearsal
     from quorumshift_rehearsal.views.live import live_view
     from quorumshift_rehearsal.views.outcome import as_json
 
-    rehearsal_options = Options(
-        **arguments.resolve_common_options(options), fault=options.fault, way=mode
-    )
+    rehearsal_options = resolve_arm_options(mode, options)
     with Rehearsal(rehearsal_options) as rehearsal, live_view(rehearsal, sys.stderr):
         result = rehearsal.run()
     print(escape_control_characters(as_json(result)), flush=True)
