@@ -122,6 +122,8 @@ MOVED = {
     "upgrading#from-020": "upgrading#from-older-releases",
     "upgrading#from-030": "upgrading#from-older-releases",
     "upgrading#from-040": "upgrading#from-older-releases",
+    "upgrading#from-050": "upgrading#from-older-releases",
+    "upgrading#from-060": "upgrading#from-older-releases",
     "vault#options-that-hide-or-restrict": "vault#options-that-restrict-access",
     "vault#rights": "vault#permissions",
     "your-own-raft#a-library-with-less": "your-own-raft#libraries-with-fewer-features",
