@@ -67,7 +67,7 @@ def test_text_that_is_not_a_cron_expression_is_rejected(read, text: str) -> None
 _PARTS = "* ? 0 1 5 7 12 31 59 60 1970 2199 JAN FRI L W 1-5 9-3 */2 0/60"
 PARTS = strategies.sampled_from(_PARTS.split())
 FIELDS = strategies.lists(PARTS, min_size=1, max_size=2).map(",".join) | strategies.from_regex(
-    r"([0-9]{1,2}|\\*|MON|L)([-/#LW,][0-9]{0,2}){0,2}", fullmatch=True
+    r"([0-9]{1,2}|\*|MON|L)([-/#LW,][0-9]{0,2}){0,2}", fullmatch=True
 )
 
 

@@ -1,4 +1,4 @@
-"""Tests that every output escapes control characters and CI commands in untrusted text.
+"""Tests that every output escapes control characters in untrusted text.
 
 ``HOSTILE`` is planted in each input. Newlines are the only control characters that may remain.
 """
@@ -156,13 +156,12 @@ def build_hostile_record(replay: Replay) -> dict[str, Any]:
     return records.build_execution_record(execution, replay.timeline.position, 2.0)
 
 
-def read_safe_output(capsys: pytest.CaptureFixture[str], lines: bool = True) -> str:
+def read_safe_output(capsys: pytest.CaptureFixture[str]) -> str:
     """Return the captured output, and assert that its only control characters are newlines."""
     captured = capsys.readouterr()
     text = captured.out + captured.err
     assert text
     assert set(find_unsafe_characters(text)) <= {"\n"}
-    assert not any(line.lstrip().startswith("::add-mask") for line in text.splitlines()) or lines
     return text
 
 

@@ -85,6 +85,7 @@ def test_unconfirmed_deploy_or_rollback_exits_with_a_one_line_usage_error(
     """Without a terminal, these commands require ``--yes``."""
     ran = alone.run(verb)
     assert (ran.returncode, ran.stderr.count("\n")) == (ExitCode.USAGE, 1)
+    assert "add --yes" in ran.stderr
 
 
 @pytest.mark.parametrize("verb", ["rehearse", "synth", "package"])
