@@ -38,8 +38,17 @@ from tests.sample import EVERY_SPEC, FUNCTIONS_OF
 _GENERATED_MARKER = "<!-- Written by make golden, from tests/docs/reference.py. -->"
 _COMMON_OPTIONS = ("--output", "--config", "--guard", "--region", "--profile", "--debug")
 _COMMON_CODES = re.compile(r"; (1 the command failed|2 bad usage|130 interrupted)(?=[;.])")
+_REFUSED = "a precondition wasn't met or you cancelled, so nothing was changed"
+_DEFINITIONS = re.compile(r" \((ECS task scale-in protection|halt(ed|s it) without a rollback)\)")
+"""Each command's ``--help`` defines *lock* and *held*. The page defines them once, at the top."""
+_ON_PATH = " (must be on your PATH)"
 _AWS_NAME_RULE = re.compile(r"up to (100|255) characters from A-Z")
 """The page omits the limits on AWS names. The few users who exceed them see them in the error."""
+_STATED_ELSEWHERE = re.compile(
+    r"[,;] or empty$| in Secrets Manager|one of the command's arguments, with "
+    r"| \(removal is required.*\)"
+)
+"""The parts of a key's allowed values that the introduction or the key's description covers."""
 _READ_ACTION = re.compile(r"\w[\w-]*:(BatchGet|Describe|Get|List)")
 
 
@@ -84,6 +93,9 @@ def _describe_option(action: argparse.Action) -> tuple[str, str]:
     value = "" if action.nargs == 0 else str(action.metavar or choices or action.dest.upper())
     syntax = f"{', '.join(action.option_strings)} {value}".strip()
     description = _to_markdown((action.help or "") % vars(action))
+    if _ON_PATH in description:
+        description = description.replace(_ON_PATH, "")
+        description += ". The servers without a description must be on your PATH"
     return syntax, description.replace("listed below", "listed by `--help`")
 
 
@@ -115,27 +127,32 @@ def render_commands_page() -> str:
         )
         # The paragraphs before the last list the rehearsal's faults, which only --help shows.
         codes = _to_markdown((command.epilog or "").rpartition("\n\n")[2])
-        codes = _COMMON_CODES.sub("", codes)
+        codes = _COMMON_CODES.sub("", codes).replace(_REFUSED, "refused")
+        if codes.lower() == "exit codes: 0 success.":
+            codes = ""
         first = first_command_by_codes.setdefault(codes, name)
         codes = (
             codes[:1].upper() + codes[1:]
-            if first == name
+            if first == name or not codes
             else f"The exit codes are the same as for `{first}`."
         )
-        parts += [f"## {name}", _to_markdown(command.description or ""), "\n".join(own)]
+        about = _DEFINITIONS.sub("", _to_markdown(command.description or ""))
+        parts += [f"## {name}", about, "\n".join(own)]
         parts.append(f"{shared_line} {codes}".strip())
     endings = itertools.groupby(sorted(ExecutionResult, key=exit_code_for), exit_code_for)
     return _format_page(
         "Commands",
         "This page lists every command and its options. For examples, see "
         "[Operations](operations.md). An option that several commands share is described once, "
-        "and linked from the other commands. To print the version, run `quorumshift --version`.",
+        "and linked from the other commands. To print the version, run `quorumshift --version`. "
+        "A *lock* is ECS task scale-in protection, and *held* means halted without a rollback.",
         "Commands write progress to standard error and results to standard output. Like the AWS "
         "CLI, they respect `AWS_ENDPOINT_URL`. With `--output json`, a command prints a single "
         "JSON document, whose format you can look up with [`schema`](#schema). If the command "
         "itself fails, it prints no JSON, so check the exit code before you parse the output.",
-        "Every command exits with 1 if it fails with an error, 2 for invalid usage, and 130 if "
-        "it's interrupted. Other exit codes are listed under each command. For a deployment, the "
+        "Every command exits with 0 on success, 1 if it fails with an error, 2 for invalid usage, "
+        "and 130 if it's interrupted. Other exit codes are listed under each command, where "
+        f"*refused* means that {_REFUSED}. For a deployment, the "
         "exit code corresponds to the `ending` field in the JSON output:",
         "\n".join(f"- {code:d}: {_format_code_list(results)}" for code, results in endings),
         "## Common options",
@@ -175,8 +192,7 @@ def _describe_allowed_values(rule: KeyRule) -> str:
     if _AWS_NAME_RULE.match(rule.allowed or ""):
         return ""
     if rule.allowed:
-        text = re.sub(r"[,;] or empty$| in Secrets Manager", "", rule.allowed)
-        return _to_markdown(text)
+        return _to_markdown(_STATED_ELSEWHERE.sub("", rule.allowed))
     if rule.most is None or rule == KeyRule(**PORT):
         return ""
     return f"{rule.least:,}\N{EN DASH}{rule.most:,}"
