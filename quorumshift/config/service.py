@@ -421,8 +421,9 @@ class GivenNames:
     You can't change it while the guard is installed."""
     by_region: bool = keyword(False, effect=SAFE)
     """Appends the region to the names of the CloudWatch dashboard and the IAM role for GitHub,
-    because those names are global within an account. ``init`` sets this key. ``install`` doesn't
-    let you change it later, because CloudFormation would have to replace both resources."""
+    because those names are global within an account. ``init`` sets this key. Changing it replaces
+    both resources, so update ``AWS_ROLE_ARN`` in GitHub afterwards. For a guard, ``install``
+    refuses the change."""
 
 
 def looks_secret(name: str, value: str) -> bool:

@@ -45,6 +45,7 @@ MOVED = {
     "design#11-a-rehearsal-is-another-aws-not-a-flag": (
         "design#11-rehearsals-run-unmodified-production-code"
     ),
+    "design#12-simulation-runs-the-real-handlers": "testing",
     "design#5-only-the-guard-needs-a-database": "design#5-only-the-guard-stores-versions",
     "design#5-the-guard-has-a-table-and-bluegreen-has-none": (
         "design#5-only-the-guard-stores-versions"
