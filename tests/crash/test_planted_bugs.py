@@ -335,7 +335,7 @@ def alarms_of_the_raft_are_not_read(patch: Patch) -> None:
     """Ignore the server's own alarms, so that blue is terminated while the cluster rejects
     writes."""
     for where in ("handover.obstacles", "cluster.health"):
-        patch.setattr(f"quorumshift.domain.{where}.alarms", lambda observation: ())
+        patch.setattr(f"quorumshift.domain.{where}.describe_server_alarms", lambda observation: ())
 
 
 def a_task_is_the_voter_whose_address_it_has(patch: Patch) -> None:
