@@ -26,6 +26,7 @@ def run_upgrade_script(script, release, folder):
 
 
 @pytest.mark.slow
+@pytest.mark.timeout(1500)
 @pytest.mark.parametrize("release", RELEASES)
 def test_upgrade_then_deployment_and_rollback_lose_no_requests_writes_or_quorum(release, tmp_path):
     run_upgrade_script("upgrade", release, tmp_path)

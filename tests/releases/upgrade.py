@@ -28,7 +28,9 @@ from quorumshift_rehearsal.samples import ETCD
 from quorumshift_rehearsal.service.node import LAST_SECONDS_VARIABLE
 from tests.rehearsal.quick_config import write_quick_config
 
-SPEED = 30.0
+SPEED = 6.0
+"""The stack update runs in real time, and must end within the 15 simulated minutes for which the
+handover waits for its approval."""
 FIRST_RELEASE = "0.1.0"
 _RENAMED_VARIABLES = {name: name for name in ("TASK_ADDRESS", "TASK_DIRECTORY", "INSTANCES")} | {
     "CLUSTER_SIZE": "FOUNDERS"
