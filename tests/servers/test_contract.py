@@ -89,8 +89,8 @@ def test_new_node_can_join_become_leader_and_replace_the_old_leader(bench: RaftB
     assert old is not None
     rest = [address for address in via if address != old]
     retry_while_transient(bench, lambda: control.transfer(learner, via))
-    control.transfer(learner, via)
     until(bench, "its lead", lambda: find_agreed_leader(control.observe([*via, new])) == new)
+    control.transfer(learner, via)  # repeating a finished transfer is not an error
 
     retry_while_transient(bench, lambda: control.remove(get_ids_by_address(view)[old], rest))
     control.remove(get_ids_by_address(view)[old], rest)
