@@ -231,8 +231,13 @@ def the_guard_is_removed_and_installed_again(stage: Stage) -> None:
 
     def guard_functions():
         functions = stage.client("lambda").list_functions()["Functions"]
-        in_service_stack = configuration.names.function("KeepRevision")
-        return sorted({function["FunctionName"] for function in functions} - {in_service_stack})
+        names = configuration.names
+        in_other_stacks = {
+            f"{names.root}-check-network-update",
+            f"{names.root}-check-service-update",
+            names.function("KeepRevision"),
+        }
+        return sorted({function["FunctionName"] for function in functions} - in_other_stacks)
 
     def left():
         buckets = [bucket["Name"] for bucket in stage.client("s3").list_buckets()["Buckets"]]
