@@ -131,6 +131,17 @@ class AutopilotBench:
         )
         if self.name == "nomad":
             until(self, "the keyring", self._has_key)
+        else:
+            until(self, "the catalog sync", self._has_synced_catalog)
+
+    def _has_synced_catalog(self):
+        """Return whether every Consul server has written its node to the catalog.
+
+        That write holds a lock that ``agent/self`` needs. If a test breaks the quorum first, the
+        write hangs and the server appears unreachable.
+        """
+        logs = (self.directory / f"{address}.log" for address in self.voters)
+        return all("Synced node info" in log.read_text() for log in logs)
 
     def _has_key(self):
         """Return whether Nomad has created its encryption key. It rejects variables until then."""
