@@ -187,6 +187,35 @@ def test_suspended_scaling_and_scale_in_during_a_deployment_do_nothing(
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("strategy", ["ROLLING", "BLUE_GREEN"])
+def test_scale_in_waits_until_a_deployment_of_the_ecs_controller_has_ended(scaled, strategy):
+    service = scaled.service
+
+    def has_completed():
+        deployments = service.described()["deployments"]
+        return [deployment["rolloutState"] for deployment in deployments] == ["COMPLETED"]
+
+    def deploy(bake_minutes):
+        configuration = {"strategy": strategy, "bakeTimeInMinutes": bake_minutes}
+        service.update(forceNewDeployment=True, deploymentConfiguration=configuration)
+
+    service.create(desired=2, controller="ECS")
+    service.update(loadBalancers=[])  # so that blue/green needs no listener rules
+    until(has_completed)
+    scaled.register(MinCapacity=1, MaxCapacity=2)
+    scaled.track(50)
+
+    deploy(bake_minutes=1440)
+    scaled.ring("Low", 10)
+    assert scaled.desired() == 2
+
+    deploy(bake_minutes=0)
+    until(has_completed)
+    scaled.ring("Low", 10)
+    assert scaled.desired() == 1
+
+
+@pytest.mark.slow
 def test_registering_a_target_clamps_the_desired_count_to_its_capacity_limits(
     scaled: ScalableService,
 ) -> None:

@@ -56,7 +56,7 @@ class Scaler:
             cause = f"{cause} {policy.policy_name}"
             if alarm.comparison_operator.startswith("Greater"):
                 self._scale_out(policy, capacity, max(1, proposed), cause)  # even from zero tasks
-            elif len(service["taskSets"]) < 2:  # AWS turns scale-in off during deployments
+            elif not _is_deploying(service):  # AWS turns scale-in off during deployments
                 self._scale_in_proposals[policy.policy_name] = proposed
                 self._scale_in(policy, capacity, cause)
 
@@ -156,6 +156,14 @@ class Scaler:
                 activity.end("Overridden", "The desired count was changed again.")
             elif service["runningCount"] == activity.count:
                 activity.fulfilled(self._world)
+
+
+def _is_deploying(service: dict[str, Any]) -> bool:
+    """Return whether CodeDeploy, which uses task sets, or ECS itself is deploying the service."""
+    return len(service["taskSets"]) > 1 or any(
+        deployment["status"] == "PRIMARY" and deployment["rolloutState"] == "IN_PROGRESS"
+        for deployment in service["deployments"]
+    )
 
 
 def _is_low_alarm_firing(policy: Any) -> bool:
