@@ -9,6 +9,7 @@ for a lifecycle stage, and ``service.end`` for a final status (SUCCESSFUL by def
 
 from __future__ import annotations
 
+import threading
 import uuid
 from collections.abc import Mapping
 from typing import Any
@@ -17,6 +18,7 @@ import pytest
 from moto.ecs.exceptions import ECSException
 
 from awsstage.ecs import deployment_configuration as configuration
+from awsstage.ecs.deployments.lifecycle import Lifecycle
 from awsstage.ecs.uncertain import ProtectedTaskPolicy, SurvivorPolicy, Uncertain
 from awsstage.testing.lifecycle_hooks import Hooks, hook
 from awsstage.testing.service import until
@@ -135,6 +137,29 @@ def test_a_second_deployment_stops_the_first_and_cleans_up_its_tasks(
     (left,) = service.stage.tasks()
     assert left["taskArn"] != old["taskArn"]
     assert service.tasks(ended["targetServiceRevision"]["arn"]) == [left]
+
+
+@pytest.mark.slow
+def test_a_third_deployment_succeeds_if_it_starts_while_the_first_is_still_stopping(
+    service, monkeypatch
+):
+    third_started, mark_stopped = threading.Event(), Lifecycle._mark_stopped
+
+    def stop_after_the_third_starts(lifecycle, cause):
+        third_started.wait()
+        mark_stopped(lifecycle, cause)
+
+    monkeypatch.setattr(Lifecycle, "_mark_stopped", stop_after_the_third_starts)
+    first = service.deploy(bakeTimeInMinutes=LONG_BAKE_MINUTES)
+    service.at(first, "BAKE_TIME")
+
+    second, third = service.deploy(), service.deploy()
+    third_started.set()
+
+    service.end(second, "STOPPED")
+    revision = service.end(third)["targetServiceRevision"]["arn"]
+    (task,) = service.stage.tasks()
+    assert service.tasks(revision) == [task]
 
 
 @pytest.mark.slow

@@ -227,12 +227,14 @@ class Deployments:
         Lifecycle(self._world, deployment).run()
 
     def _collect_live_revisions(self, deployment: ServiceDeployment) -> list[Revision]:
-        """Return the service's other revisions that have tasks or are scaled up to get some. Drain
+        """Return the service's older revisions that have tasks or are scaled up to get some. Drain
         the empty ones."""
         live_revisions = []
         for task_set in list(deployment.target.service.task_sets):
             revision = self._revisions.get(task_set.revision_arn)
-            if revision is None or revision is deployment.target or task_set.status == "DRAINING":
+            if revision is deployment.target:
+                break  # any later task set belongs to a newer deployment, and starts out empty
+            if revision is None or task_set.status == "DRAINING":
                 continue
             if task_set.scale or task_set.present():
                 live_revisions.append(revision)
