@@ -51,7 +51,7 @@ if TYPE_CHECKING:
         ExecutionSequence,
         RollingServices,
     )
-    from quorumshift.ports.raft import RaftControl
+    from quorumshift.ports.raft import MemberRestart, RaftControl
     from quorumshift.ports.system import Clock, Journal, Notifier, SentMessages, Storage
     from quorumshift.ports.tasks import TaskDiscovery
     from quorumshift.servers.base import ServerKind
@@ -645,15 +645,21 @@ class Wiring:
             ),
         )
 
-    @cached_property
-    def recovery(self) -> QuorumRecovery:
+    @property
+    def recovery_port(self) -> MemberRestart | None:
+        """Calls the tasks' recovery port, or is ``None`` if the service has none."""
         from quorumshift.adapters.control_port import RecoveryPort
-        from quorumshift.usecases.recovering import QuorumRecovery
 
         port = self.settings.recovery_port
+        return RecoveryPort(port) if port else None
+
+    @cached_property
+    def recovery(self) -> QuorumRecovery:
+        from quorumshift.usecases.recovering import QuorumRecovery
+
         return QuorumRecovery(
             observer=self.observer,
-            restart=RecoveryPort(port) if port else None,
+            restart=self.recovery_port,
             snapshots=self._saved if self.settings.snapshots else None,
             reconciler=self._reconciler(),
             clock=self.clock,

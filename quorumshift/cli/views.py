@@ -75,7 +75,7 @@ class Views:
 
     def list_snapshots(self) -> Sequence[SavedSnapshot] | None:
         """Return the snapshots that ``recover`` can choose from, newest first, or ``None``."""
-        if not self.service.configuration.raft.snapshot_daily:
+        if not self.service.configuration.raft.snapshot_days:
             return None
         from quorumshift.cli.backups import fetch_snapshots
 
