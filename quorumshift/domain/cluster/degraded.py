@@ -9,7 +9,13 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from quorumshift.domain.cluster.health import Decision, assess_health, evaluate_health
+from quorumshift.domain.cluster.alarms import AlarmKind, find_alarm_kinds
+from quorumshift.domain.cluster.health import (
+    Decision,
+    assess_health,
+    describe_server_alarms,
+    evaluate_health,
+)
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour
 from quorumshift.domain.cluster.policy import Policy
 
@@ -17,6 +23,7 @@ _ADVICE = (
     "The cluster still has a quorum, so if the old nodes cannot be restored, deploy or roll back "
     "with --allow-degraded (allow-degraded in the GitHub action, allowDegraded in a request)."
 )
+_FULL_DATABASE_MANUAL = "`quorumshift manual recovery#the-database-is-full`"
 
 
 def can_meet_policy(cluster: ClusterObservation, policy: Policy) -> bool:
@@ -58,3 +65,13 @@ def suggest_override(text: str, cluster: ClusterObservation | None, policy: Poli
     if cluster is None or any(node.colour is Colour.GREEN for node in cluster.voters):
         return text
     return f"{text} {_ADVICE}" if is_degraded(cluster, policy) else text
+
+
+def explain_rejected_writes(cluster: ClusterObservation) -> str:
+    """Return which alarm blocks writes and what to do next, or an empty string if none does."""
+    if find_alarm_kinds(cluster) != {AlarmKind.NO_SPACE}:
+        return " ".join(describe_server_alarms(cluster))  # each description has its own remedy
+    return (
+        "The cluster rejects writes until you disarm its NOSPACE alarm, even if the database now "
+        f"fits its quota. For the commands, run {_FULL_DATABASE_MANUAL}."
+    )

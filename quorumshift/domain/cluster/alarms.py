@@ -1,0 +1,35 @@
+"""Classifies the alarms that a Raft server raises itself, such as etcd's ``NOSPACE``.
+
+These aren't CloudWatch alarms. A member's report has each of them as a description that starts with
+``alarm KIND``. That wording is fixed, because running executions and the guard store it. This is
+the only module that parses it.
+"""
+
+from __future__ import annotations
+
+import re
+from enum import Enum, auto
+
+from quorumshift.domain.cluster.observation import ClusterObservation
+
+_NO_SPACE = re.compile(r"alarm NOSPACE( |$)")
+
+
+class AlarmKind(Enum):
+    """What a server's alarm means."""
+
+    NO_SPACE = auto()
+    """The database has reached its quota. The data is intact, and members can still join."""
+    OTHER = auto()
+    """Anything else, including corrupt data and alarms that this release doesn't know."""
+
+
+def classify_alarm(description: str) -> AlarmKind:
+    """Return the kind of an entry in ``MemberStatus.alarms``."""
+    return AlarmKind.NO_SPACE if _NO_SPACE.match(description) else AlarmKind.OTHER
+
+
+def find_alarm_kinds(cluster: ClusterObservation) -> frozenset[AlarmKind]:
+    """Return the kinds of the alarms that the voters report."""
+    reports = (node.report for node in cluster.voters if node.report)
+    return frozenset(classify_alarm(alarm) for report in reports for alarm in report.alarms)

@@ -1,0 +1,44 @@
+"""Tests how a server's own alarms are classified and explained, starting from etcd's responses."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from quorumshift.domain.cluster.degraded import explain_rejected_writes
+from quorumshift.servers.etcd.view import parse_status
+from tests.domain.handover.model.worlds import BLUE, VOTER, N, observe
+
+NOSPACE, CORRUPT = "memberID:7 alarm:NOSPACE ", "memberID:7 alarm:CORRUPT "
+
+
+def observe_with_errors(*errors):
+    """Return a healthy cluster whose members all have these errors in their etcd status."""
+    status = parse_status("a", {"header": {"member_id": "1"}, "errors": list(errors)}, None)
+    cluster = observe((N(BLUE, VOTER, leads=True), N(BLUE, VOTER), N(BLUE, VOTER)), 3)
+    nodes = (
+        replace(node, report=replace(node.report, alarms=status.report.alarms))
+        for node in cluster.nodes
+    )
+    return replace(cluster, nodes=tuple(nodes))
+
+
+def test_a_cluster_without_an_alarm_needs_no_explanation():
+    assert explain_rejected_writes(observe_with_errors()) == ""
+
+
+@pytest.mark.parametrize("errors", [(NOSPACE,), (NOSPACE, "memberID:8  alarm:NOSPACE")])
+def test_a_full_database_is_explained_with_the_manual_section(errors):
+    text = explain_rejected_writes(observe_with_errors(*errors))
+    assert "`quorumshift manual recovery#the-database-is-full`" in text
+
+
+@pytest.mark.parametrize(
+    "errors",
+    [(CORRUPT,), (CORRUPT, NOSPACE), ("alarm:NOSPACE_SOON",), ("no alarm NOSPACE was raised",)],
+)
+def test_any_other_alarm_is_not_explained_as_a_full_database(errors):
+    text = explain_rejected_writes(observe_with_errors(*errors))
+    assert "rejecting some writes" in text
+    assert "the-database-is-full" not in text
