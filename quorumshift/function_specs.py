@@ -147,6 +147,7 @@ _START_HANDOVER = ("states:DescribeExecution", "states:StartExecution")
 _RESUME_HANDOVER = ("states:RedriveExecution",)
 READ_BUILD_LOG = "logs:GetLogEvents#build"
 READ_DEPLOY = "states:DescribeExecution#deploy"
+LIST_DEPLOYS = "states:ListExecutions#deploy"
 READ_OWNER, WRITE_OWNER = _UPDATE_OWNER = ("dynamodb:GetItem#owner", "dynamodb:PutItem#owner")
 """Only functions outside the VPC use the owner table, so it needs no VPC endpoint."""
 _NOTIFY = ("sns:Publish",)
@@ -423,7 +424,7 @@ _KEEP = FunctionSpec(
 _RECOVER = FunctionSpec(
     RECOVER,
     (*READ_TASKS, Need.LIST_DEPLOYMENTS, "states:ListExecutions", "states:StartExecution"),
-    "Plans recovery from quorum loss, and runs the plan after the operator confirms twice",
+    "Plans a recovery or a restore, and runs the plan after the operator confirms twice",
     reaches_nodes=True,
     timeout_seconds=MAX_LAMBDA_TIMEOUT_SECONDS,
     memory=_SNAPSHOT_MEMORY_MB,
@@ -470,6 +471,8 @@ BOOTSTRAP = {
 """Each function's additional actions if quorumshift bootstraps the cluster."""
 DAILY_SNAPSHOTS = {SAVE_SNAPSHOT: (Need.LIST_DEPLOYMENTS, *_READ_EVIDENCE, *WRITE_EVIDENCE)}
 """Each function's additional actions if a blue/green service saves daily snapshots."""
+OVERWRITE = {RECOVER: ("ecs:StopTask", LIST_DEPLOYS)}
+"""Each function's additional actions if a snapshot can replace the data of a working cluster."""
 STOP_LEADER = {"Act": ("ecs:StopTask",)}
 """Each function's additional actions if the server can't transfer leadership."""
 SLACK_SPEC = FunctionSpec(

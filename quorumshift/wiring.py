@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import cached_property, partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, cast
 
 from quorumshift import registry
 from quorumshift.engines.base import Context
@@ -51,7 +51,7 @@ if TYPE_CHECKING:
         ExecutionSequence,
         RollingServices,
     )
-    from quorumshift.ports.raft import MemberRestart, RaftControl
+    from quorumshift.ports.raft import Fencing, MemberRestart, RaftControl
     from quorumshift.ports.system import Clock, Journal, Notifier, SentMessages, Storage
     from quorumshift.ports.tasks import TaskDiscovery
     from quorumshift.servers.base import ServerKind
@@ -65,12 +65,14 @@ if TYPE_CHECKING:
     from quorumshift.usecases.hook_checks import HookChecks
     from quorumshift.usecases.maintenance import Maintainer
     from quorumshift.usecases.observer import Observer
+    from quorumshift.usecases.overwriting import Overwriter
     from quorumshift.usecases.ownership import Ownership
     from quorumshift.usecases.periodic import Alerter, PeriodicReconciler
     from quorumshift.usecases.pre_deploy import PreDeploySteps
     from quorumshift.usecases.reconciling import NodeReplacer, Reconciler
-    from quorumshift.usecases.recovering import QuorumRecovery, SnapshotSaver
+    from quorumshift.usecases.recovering import QuorumRecovery
     from quorumshift.usecases.routing import RoutingCheck
+    from quorumshift.usecases.snapshots import SnapshotSaver
     from quorumshift.usecases.starting import Preflight
     from quorumshift.usecases.stopping import DeploymentStopper
     from quorumshift.usecases.vote_locks import VoteLocks
@@ -507,7 +509,7 @@ class Wiring:
 
     @cached_property
     def snapshots(self) -> SnapshotSaver:
-        from quorumshift.usecases.recovering import SnapshotSaver
+        from quorumshift.usecases.snapshots import SnapshotSaver
 
         source = self.server_kind.snapshots(self.settings, self.access)
         return SnapshotSaver(self.observer, source, self._saved, self.policy)
@@ -665,6 +667,29 @@ class Wiring:
             clock=self.clock,
             policy=self.policy,
             bootstrapper=self.bootstrapper,
+            overwriter=self._overwriter,
+        )
+
+    @property
+    def _overwriter(self) -> Overwriter | None:
+        from quorumshift.adapters.aws.ecs.service import EcsServiceSize
+        from quorumshift.usecases.overwriting import Overwriter, describe_deployment_activity
+
+        tasks = self.recovery_port
+        if not (tasks and self.settings.snapshots and hasattr(self.raft, "fence")):
+            return None
+        return Overwriter(
+            observer=self.observer,
+            discovery=self.service,
+            raft=cast("Fencing", self.raft),
+            tasks=tasks,
+            snapshots=self._saved,
+            stop_task=EcsServiceSize(*self.context.ecs_service).stop,
+            why_busy=lambda: describe_deployment_activity(
+                self.sequence("deploy"), self.deployments
+            ),
+            clock=self.clock,
+            policy=self.policy,
         )
 
     @cached_property

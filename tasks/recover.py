@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
-from quorumshift.domain.recovery.quorum_recovery import Recovered
 from quorumshift.domain.serialization import to_json
 from quorumshift.logs import logger
+from quorumshift.usecases.recovering import QuorumRecovery
 from tasks.wiring import answers_ping, wiring
 
 
@@ -16,15 +16,22 @@ def handler(event: dict[str, Any], context: Any) -> dict[str, Any]:
     """Plan the recovery of a lost quorum, or carry it out if the operator has agreed to the plan.
 
     The event's ``way`` identifies the agreed plan, and nothing changes without it. Its ``snapshot``
-    optionally selects the snapshot to restore.
+    optionally selects the snapshot to restore. With ``overwrite``, that snapshot may replace the
+    data of a working cluster, and ``undo`` is the safety snapshot's location.
     """
-    recovery = replace(wiring().recovery, snapshot_location=str(event.get("snapshot", "")))
+    return run_recovery(wiring().recovery, event, context)
+
+
+def run_recovery(recovery: QuorumRecovery, event: dict[str, Any], context: Any) -> dict[str, Any]:
+    """Apply the event's choices to ``recovery``, and return its plan or result as JSON."""
+    recovery = replace(
+        recovery,
+        snapshot_location=str(event.get("snapshot", "")),
+        may_overwrite=event.get("overwrite") is True,
+        undo_location=str(event.get("undo", "")),
+    )
     agreed_plan = event.get("way")
     seconds_left = context.get_remaining_time_in_millis() / 1000
-    result = (
-        recovery.recover(str(agreed_plan), seconds_left)
-        if agreed_plan
-        else Recovered(recovery.plan())
-    )
-    logger.info(result.next or result.plan.reason)
+    result = recovery.recover(str(agreed_plan), seconds_left) if agreed_plan else recovery.preview()
+    logger.info(result.failure or result.next or result.plan.reason)
     return dict(to_json(result))

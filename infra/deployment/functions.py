@@ -44,6 +44,7 @@ from quorumshift.function_specs import (
     COMPARE_METRICS,
     DAILY_SNAPSHOTS,
     MAX_LAMBDA_TIMEOUT_SECONDS,
+    OVERWRITE,
     READ_SECRET,
     STOP_LEADER,
     WRITE_EVIDENCE,
@@ -304,6 +305,7 @@ def _extra_actions(
         (configuration.has_command_steps, COMMAND_STEPS),
         (TRANSFER in configuration.raft.without, STOP_LEADER),
         (configuration.raft.bootstrap_port, BOOTSTRAP),
+        (configuration.raft.snapshot_days and configuration.raft.recovery_port, OVERWRITE),
         (configuration.raft.snapshot_daily and is_blue_green, DAILY_SNAPSHOTS),
     ):
         for name, actions in table.items() if applies else ():

@@ -42,7 +42,6 @@ class Resources(EngineResources):
         table = arns.of("dynamodb", "table", guard_table(arns.names.store))
         resources = {
             functions.START_DEPLOY: [arns.state_machine(deploy)],
-            functions.LIST_DEPLOYS: [arns.state_machine(deploy)],
             functions.READ_STACK: [Aws.STACK_ID],
             "ec2:DescribeInstances": ["*"],  # it takes no resource
             functions.ASK_OBSERVE: [arns.function(OBSERVE)],

@@ -49,7 +49,7 @@ COMMANDS: Mapping[tuple[str, ...], CallerPermissions] = {
         "elasticloadbalancing:DescribeListeners DescribeRules DescribeTargetHealth "
         "logs:GetLogEvents ecr:DescribeImages",
         ("watch", "verify"),
-        "With `raft.snapshot_daily`, `status` and `recover` also list the snapshots, if you grant "
+        "If the service saves snapshots, `status` and `recover` also list them, provided you grant "
         "`lambda:GetFunction` on `<name>-save-snapshot` and `s3:ListBucket` on their bucket.",
     ),
     ("list",): CallerPermissions(
@@ -103,7 +103,7 @@ COMMANDS: Mapping[tuple[str, ...], CallerPermissions] = {
     ("recover",): CallerPermissions(
         "lambda:InvokeFunction",
         note="Grant this on the `<name>-recover` and `<name>-save-snapshot` functions. Limit it "
-        "to a few people, because a recovery resets the cluster's membership.",
+        "to a few people, because a recovery can replace the cluster's data.",
     ),
     ("init",): CallerPermissions(
         "ecs:DescribeServices DescribeTaskDefinition ListServices ListTasks DescribeTasks "

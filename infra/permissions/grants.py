@@ -21,6 +21,7 @@ from quorumshift.domain.deployment.scaling_suspension import TAG as SUSPENDED_TA
 from quorumshift.domain.handover.lock_record import TAG as LOCK_TAG
 from quorumshift.domain.request.images import parse_ecr_host
 from quorumshift.function_specs import (
+    LIST_DEPLOYS,
     READ_BUILD_LOG,
     READ_DEPLOY,
     READ_OWNER,
@@ -270,6 +271,7 @@ def _resources(arns: Arns) -> dict[str, list[str]]:
         "sqs:ReceiveMessage": [arns.waits()],
         "states:DescribeExecution": [arns.executions(arns.names.handover)],
         READ_DEPLOY: [arns.executions(arns.names.deploy)],
+        LIST_DEPLOYS: [arns.state_machine(arns.names.deploy)],
         "states:ListExecutions": [arns.state_machine(arns.names.handover)],
         "states:RedriveExecution": [arns.executions(arns.names.handover)],
         "states:StartExecution": [arns.state_machine(arns.names.handover)],

@@ -17,8 +17,10 @@ from quorumshift.cli.service import Service, tell
 from quorumshift.config.choices import SERVERS
 from quorumshift.config.settings import PREFIX
 from quorumshift.domain.errors import ObservationFailed, QuorumshiftError, SnapshotFailed
-from quorumshift.domain.recovery.quorum_recovery import ManualStep, SavedSnapshot
+from quorumshift.domain.recovery.occasions import list_default_candidates
+from quorumshift.domain.recovery.quorum_recovery import ManualStep
 from quorumshift.domain.recovery.retention import (
+    SavedSnapshot,
     compute_snapshot_age,
     find_last_before_losses,
     format_snapshot_timestamp,
@@ -33,6 +35,7 @@ if TYPE_CHECKING:
     from quorumshift.guard.deployments import RollingDeployments
 
 _READ_TIMEOUT_SECONDS = 5
+_BUCKET_VARIABLE = f"{PREFIX}SNAPSHOTS"
 
 
 def fetch_snapshots(service: Service) -> Sequence[SavedSnapshot] | None:
@@ -42,23 +45,35 @@ def fetch_snapshots(service: Service) -> Sequence[SavedSnapshot] | None:
     return snapshots
 
 
+def fetch_bucket_name(service: Service) -> str:
+    """Return the name of the service's bucket, or an empty string if it can't be read."""
+    try:
+        return _read_function_variables(service)[_BUCKET_VARIABLE]
+    except QuorumshiftError:  # listing the snapshots has already reported why
+        return ""
+
+
+def _read_function_variables(service: Service) -> dict[str, str]:
+    """Return the deployed function's settings, because the local ``quorumshift.toml`` may be newer.
+    Raises ``ObservationFailed`` unless they name a bucket."""
+    name = service.names.function(SAVE_SNAPSHOT)
+    with readable_errors(service.names):
+        function = service.client("lambda", _READ_TIMEOUT_SECONDS).get_function(FunctionName=name)
+    variables = dict(function["Configuration"].get("Environment", {}).get("Variables", {}))
+    if not variables.get(_BUCKET_VARIABLE):
+        raise ObservationFailed(f"cannot read the environment variables of Lambda function {name}")
+    return variables
+
+
 def _read_bucket(service: Service) -> tuple[Sequence[SavedSnapshot] | None, bool]:
     """Return the snapshots, and whether the deployed stacks save one daily.
 
-    The settings come from the deployed Lambda function, because the local ``quorumshift.toml`` may
-    be newer. On an error, this prints the reason and returns ``None`` for the snapshots.
+    On an error, this prints the reason and returns ``None`` for the snapshots.
     """
-    name = service.names.function(SAVE_SNAPSHOT)
     try:
+        variables = _read_function_variables(service)
+        bucket = variables[_BUCKET_VARIABLE]
         with readable_errors(service.names):
-            function = service.client("lambda", _READ_TIMEOUT_SECONDS).get_function(
-                FunctionName=name
-            )
-            variables = function["Configuration"].get("Environment", {}).get("Variables", {})
-            if not (bucket := variables.get(f"{PREFIX}SNAPSHOTS")):
-                raise ObservationFailed(
-                    f"cannot read the environment variables of Lambda function {name}"
-                )
             try:
                 saved = SnapshotBucket(
                     service.client("s3", _READ_TIMEOUT_SECONDS), bucket
@@ -81,7 +96,7 @@ def read_snapshot_status(service: Service) -> SnapshotStatus | None:
     if snapshots is None:
         return None
     now = service.clock.now()
-    newest = next(iter(snapshots), None)
+    newest = next(iter(list_default_candidates(snapshots)), None)
     age = max(0, round(compute_snapshot_age(newest, now))) if newest else None
     if not is_daily:
         return SnapshotStatus(daily=False, newest=newest, age_seconds=age, failure="", kept=())

@@ -73,7 +73,7 @@ if TYPE_CHECKING:
     from quorumshift.domain.cluster.policy import Policy
     from quorumshift.domain.logged_action import LoggedAction
     from quorumshift.domain.recovery.gaps import ProtectionGap
-    from quorumshift.domain.recovery.quorum_recovery import SavedSnapshot
+    from quorumshift.domain.recovery.retention import SavedSnapshot
     from quorumshift.domain.request.preview import Preview
     from quorumshift.domain.request.request import Request
     from quorumshift.guard.deployments import RollingDeployments

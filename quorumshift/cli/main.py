@@ -50,7 +50,7 @@ COMMAND_GROUPS = {
         "rollback": "redeploy the previous version or an earlier one",
         "replace": "replace one node with a new task",
         "unlock": "override the guard so that ECS can stop the given nodes",
-        "recover": "recover a cluster that has lost its quorum",
+        "recover": "recover a lost quorum, or restore a snapshot",
     },
     "test and build": {
         REHEARSE: "simulate a complete deployment locally, under load",

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from quorumshift.domain.cluster.state import ClusterState
     from quorumshift.domain.logged_action import LoggedAction
     from quorumshift.domain.recovery.gaps import ProtectionGap
-    from quorumshift.domain.recovery.quorum_recovery import SavedSnapshot
+    from quorumshift.domain.recovery.retention import SavedSnapshot
     from quorumshift.domain.request.preview import Preview
     from quorumshift.ports.deployments import Hold
     from quorumshift.report.forecast import Change, PlanPreview

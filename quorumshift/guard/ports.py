@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from quorumshift.usecases.maintenance import Maintainer
     from quorumshift.usecases.observer import Observer
     from quorumshift.usecases.reconciling import NodeReplacer
-    from quorumshift.usecases.recovering import SnapshotSaver
+    from quorumshift.usecases.snapshots import SnapshotSaver
 
 
 class Ports(Protocol):

@@ -10,8 +10,9 @@ from quorumshift.domain.cluster.policy import Capabilities
 
 if TYPE_CHECKING:
     from quorumshift.domain.cluster.replica_consistency import Comparison
+    from quorumshift.domain.cluster.unfinished_restore import Fence
     from quorumshift.domain.recovery.bootstrap import BootstrapRecord, Statuses
-    from quorumshift.domain.recovery.quorum_recovery import SavedSnapshot
+    from quorumshift.domain.recovery.retention import SavedSnapshot
 
 
 class RaftControl(Protocol):
@@ -82,6 +83,24 @@ class CheckedRaft(RaftControl, Protocol):
         correctly."""
 
 
+class Fencing(RaftControl, Protocol):
+    """A client with which a snapshot can replace a working cluster's data. See
+    ``domain/recovery/overwrite.py`` for the terms. Changes raise ``ChangeRefused`` or
+    ``Transient``, and ``snapshot`` is an S3 location."""
+
+    def mark_restore(self, snapshot: str, leader: str) -> None:
+        """Record the restore in the member list, so that every view reports it."""
+
+    def fence(self, snapshot: str, fence: Fence, leader: str) -> None:
+        """Take the quorum from a single-node cluster until it's restarted alone."""
+
+    def unmark_restore(self, via: Sequence[str]) -> None:
+        """Remove the record that ``mark_restore`` added."""
+
+    def is_intact(self, pieces: Iterable[bytes]) -> bool:
+        """Whether these are the pieces of a complete snapshot, according to its own hash."""
+
+
 class MemberRestart(Protocol):
     """Restarts a member after the quorum is lost (docs/reference/recovery.md)."""
 
@@ -112,9 +131,6 @@ class SnapshotStore(Protocol):
     def save(self, name: str, pieces: Iterable[bytes]) -> tuple[str, int]:
         """Save the pieces as one file. Returns where it is, and its size in bytes. If a piece
         cannot be had or saved, nothing is kept. Raises ``SnapshotFailed`` and ``Transient``."""
-
-    def newest(self) -> SavedSnapshot | None:
-        """Return the latest snapshot, if any. Raises ``SnapshotFailed`` or ``Transient``."""
 
     def newest_first(self) -> Sequence[SavedSnapshot]:
         """List all snapshots. Raises ``SnapshotFailed`` or ``Transient``."""

@@ -6,11 +6,30 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from quorumshift.domain.recovery.quorum_recovery import ManualRestore, SavedSnapshot
-from quorumshift.domain.recovery.retention import DAY_SECONDS, find_last_before_losses, parse_series
+from quorumshift.domain.recovery.occasions import (
+    ListedSnapshot,
+    Occasion,
+    get_snapshot_name,
+    list_default_candidates,
+)
+from quorumshift.domain.recovery.quorum_recovery import ManualRestore
+from quorumshift.domain.recovery.retention import (
+    DAY_SECONDS,
+    SavedSnapshot,
+    find_last_before_losses,
+    parse_series,
+)
 from quorumshift.report.wrapping import wrap_with_prefix
 
 _MAX_LISTED_SNAPSHOTS = 3
+_OCCASIONS = {
+    Occasion.DEPLOYMENT: "before deployment {}",
+    Occasion.DAILY: "daily",
+    Occasion.FINAL: "before uninstall",
+    Occasion.RECOVERY: "before a quorum recovery",
+    Occasion.SAFETY: "before a restore (safety snapshot)",
+    Occasion.COPY: "copied at this time from elsewhere",
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,13 +72,13 @@ def _format_age(seconds: int) -> str:
     return f"{seconds // 3600} h" if seconds >= 3600 else f"{seconds // 60} min"
 
 
-def choose_snapshot(snapshots: Sequence[SavedSnapshot], *, daily: bool) -> SavedSnapshot:
-    """Choose the snapshot to restore, which is the newest by default.
+def choose_snapshot(snapshots: Sequence[SavedSnapshot], *, daily: bool) -> SavedSnapshot | None:
+    """Choose the snapshot to restore by default, which is the newest that may be a default.
 
     With ``daily``, prefer the newest daily snapshot (only those have a series), because no other
     kind is known to come from the guarded cluster.
     """
-    newest = snapshots[0]
+    newest = next(iter(list_default_candidates(snapshots)), None)
     return next(filter(parse_series, snapshots), newest) if daily else newest
 
 
@@ -67,6 +86,9 @@ def list_restore_cautions(
     chosen: SavedSnapshot, snapshots: Sequence[SavedSnapshot]
 ) -> tuple[str, ...]:
     """List the reasons why an older or newer snapshot may be better to restore than ``chosen``."""
+    snapshots = list_default_candidates(snapshots)
+    if chosen not in snapshots:  # a copy or a safety snapshot isn't part of the cluster's history
+        return ()
     older = snapshots[snapshots.index(chosen) + 1 :]
     before_losses = [
         snapshot for snapshot in find_last_before_losses(snapshots) if snapshot in older
@@ -83,10 +105,8 @@ def list_restore_cautions(
         )
     if not parse_series(chosen):  # only daily snapshots show whether they followed a data loss
         text = "If this snapshot was taken after the data loss, it does not contain the lost data."
-        if older:
-            text += (
-                f" An earlier option is {_describe_alternative(choose_snapshot(older, daily=True))}"
-            )
+        if earlier := choose_snapshot(older, daily=True):
+            text += f" An earlier option is {_describe_alternative(earlier)}"
         sentences.append(text)
     newer = snapshots[: snapshots.index(chosen)]
     sentences += (
@@ -107,6 +127,26 @@ def _describe_alternative(snapshot: SavedSnapshot) -> str:
         f"the snapshot from {snapshot.saved_at} ({snapshot.size:,} bytes). To use it, add "
         f"--snapshot {snapshot.location}"
     )
+
+
+def format_snapshot_list(snapshots: Sequence[ListedSnapshot], command: str) -> str:
+    """Format the snapshots that the operator can choose from, and how to restore one with
+    ``command``. Each location has its own line, so that it can be copied."""
+    if not snapshots:
+        return ""
+    width = max(len(f"{listed.snapshot.size:,}") for listed in snapshots)
+    lines = ["Recent snapshots, newest first:"]
+    for listed in snapshots:
+        snapshot = listed.snapshot
+        occasion = _OCCASIONS[listed.occasion].format(get_snapshot_name(snapshot))
+        if listed.precedes_loss:
+            occasion += " (data may have been lost after it)"
+        lines.append(f"  {snapshot.saved_at}  {snapshot.size:>{width},} bytes  {occasion}")
+        lines.append(f"    {snapshot.location}")
+    advice = (
+        f"If data was lost, choose one from before that, and run `{command} --snapshot s3://…`."
+    )
+    return "\n".join((*lines, "", *wrap_with_prefix("", advice)))
 
 
 def format_restore_page(restore: ManualRestore) -> str:

@@ -1,4 +1,4 @@
-"""Saves snapshots, and recovers a cluster that has lost its quorum.
+"""Recovers a cluster that has lost its quorum, or replaces a working cluster's data on request.
 
 Recovery prefers a surviving node's data to a snapshot, which is older. It restarts the server
 through a port on the running task, because a new revision's tasks would have empty disks. The
@@ -9,10 +9,17 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from quorumshift.domain.cluster.health import evaluate_health
+from quorumshift.domain.cluster.degraded import explain_rejected_writes
 from quorumshift.domain.cluster.observation import ClusterObservation, MemberListSource
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.errors import Transient
+from quorumshift.domain.recovery.occasions import list_default_candidates
+from quorumshift.domain.recovery.overwrite import (
+    HasData,
+    plan_continuation,
+    plan_overwrite,
+    refuse_overwrite,
+)
 from quorumshift.domain.recovery.quorum_recovery import (
     Recovered,
     RecoveryDecision,
@@ -20,10 +27,12 @@ from quorumshift.domain.recovery.quorum_recovery import (
     plan_recovery,
     plan_restore,
 )
-from quorumshift.ports.raft import MemberRestart, SnapshotSource, SnapshotStore
+from quorumshift.domain.recovery.retention import SavedSnapshot
+from quorumshift.ports.raft import MemberRestart, SnapshotStore
 from quorumshift.ports.system import Clock
 from quorumshift.usecases.bootstrap import Bootstrapper
 from quorumshift.usecases.observer import PAUSE, Observer, retry_until
+from quorumshift.usecases.overwriting import Overwriter, RestoreFailed
 from quorumshift.usecases.reconciling import Reconciler
 
 _AFTER_RESTORE_SECONDS = 30.0
@@ -37,6 +46,7 @@ class QuorumRecovery:
     ``restart``: restarts a member as a single-node cluster, or is ``None`` if the service can't.
     ``snapshots``: ``None`` if the service saves no snapshots.
     ``bootstrapper``: ``None`` if the service bootstraps itself.
+    ``overwriter``: ``None`` if a snapshot can't replace the data of a working cluster.
     """
 
     observer: Observer
@@ -46,77 +56,125 @@ class QuorumRecovery:
     clock: Clock
     policy: Policy
     bootstrapper: Bootstrapper | None = None
+    overwriter: Overwriter | None = None
     snapshot_location: str = ""
-    """The location of the snapshot to restore. If it's empty, the newest snapshot is used."""
+    """The location of the snapshot to restore. If it's empty, the default snapshot is used."""
+    may_overwrite: bool = False
+    """Whether the operator wants that snapshot restored even though the cluster has its data."""
+    undo_location: str = ""
+    """The location of the safety snapshot, which must exist before any data is overwritten."""
 
     def plan(self) -> RecoveryPlan:
-        """Plan how to recover the quorum, without changing anything. Raises ``Transient``.
+        """Plan the recovery, without changing anything. Raises ``Transient``."""
+        return self.preview().plan
+
+    def preview(self) -> Recovered:
+        """Return the plan, and any reason why the cluster rejects writes despite its quorum.
 
         ECS keeps replacing tasks that cannot join, and a new task is unreachable for a moment. So
         this polls until all answer, or the deadline passes.
         """
         deadline = self.clock.now() + self.policy.settle_deadline_seconds
         while True:
-            plan = self._plan_once()
+            cluster = self.observer.observe(deployment=None)
+            plan = self._plan_from(cluster)
+            if plan.decision is RecoveryDecision.NOTHING:
+                return Recovered(plan, rejects_writes=explain_rejected_writes(cluster))
             if not plan.starting or self.clock.now() >= deadline:
-                return plan
+                return Recovered(plan)
             self.clock.sleep(PAUSE)
 
-    def _plan_once(self) -> RecoveryPlan:
-        """Observe the cluster and plan its recovery. If every voter is lost, consider bootstrapping
-        anew."""
-        cluster = self.observer.observe(deployment=None)
-        plan = self._plan_from_data(cluster)
-        if self.bootstrapper is None or not plan.all_lost:
-            return plan
-        snapshot = plan.snapshot or (self.snapshots and self.snapshots.newest())
-        return self.bootstrapper.plan(plan, cluster, has_snapshot=bool(snapshot))
-
-    def _plan_from_data(self, cluster: ClusterObservation) -> RecoveryPlan:
-        """Plan the recovery from a surviving voter's data or, if every voter is lost, from a
-        snapshot.
-
-        The plan also says whether a snapshot of the survivor can be saved before it restarts.
-        """
-        if self.restart is None:
-            return plan_recovery(cluster, data=None)
+    def _plan_from(self, cluster: ClusterObservation) -> RecoveryPlan:
+        """Plan the recovery for one observation. It prefers finishing a restore, then a surviving
+        voter's data, then a snapshot, and then an empty cluster."""
+        if restore := cluster.restore:
+            if not (self.may_overwrite and self.snapshot_location == restore.snapshot):
+                return RecoveryPlan(RecoveryDecision.WAIT, restore.sentence, unfinished=restore)
+            # If the snapshot has been deleted, the restore fails and brings the old data back.
+            deleted = SavedSnapshot(restore.snapshot, saved_at="an unknown time", size=0)
+            return plan_continuation(cluster, self._find(restore.snapshot) or deleted, self.policy)
         running = [node.address for node in cluster.nodes if node.task or node.stopping]
-        data = self.restart.have_data(running)
+        data = self.restart.have_data(running) if self.restart else None
         plan = plan_recovery(cluster, data)
-        if self.snapshots is None:
-            return plan
+        if plan.decision is RecoveryDecision.NOTHING and self.overwriter:
+            snapshot = self._find(self.snapshot_location) if self.may_overwrite else None
+            if snapshot is None:
+                return replace(plan, can_overwrite=True)
+            if why := self.overwriter.why_busy():
+                return refuse_overwrite(why)
+            return plan_overwrite(cluster, data or {}, snapshot, self.policy)
         if not plan.all_lost:
-            return replace(plan, can_be_saved=plan.decision is RecoveryDecision.RESTART)
-        if self.snapshot_location:
-            by_location = {saved.location: saved for saved in self.snapshots.newest_first()}
-            return plan_restore(plan, cluster, data, by_location.get(self.snapshot_location))
-        return plan_restore(plan, cluster, data, self.snapshots.newest())
+            can_be_saved = plan.decision is RecoveryDecision.RESTART and self.snapshots is not None
+            return replace(plan, can_be_saved=can_be_saved)
+        return self._plan_after_total_loss(plan, cluster, data)
+
+    def _plan_after_total_loss(
+        self, plan: RecoveryPlan, cluster: ClusterObservation, data: HasData | None
+    ) -> RecoveryPlan:
+        """Amend the plan to restore a snapshot or, if there is none, to bootstrap anew."""
+        saved = self.snapshots.newest_first() if self.snapshots else ()
+        if self.snapshots and data is not None:
+            named = [snapshot for snapshot in saved if snapshot.location == self.snapshot_location]
+            candidates = named if self.snapshot_location else list_default_candidates(saved)
+            plan = plan_restore(plan, cluster, data, next(iter(candidates), None))
+        if self.bootstrapper is None:
+            return plan
+        return self.bootstrapper.plan(plan, cluster, has_snapshot=bool(saved))
+
+    def _find(self, location: str) -> SavedSnapshot | None:
+        saved = self.snapshots.newest_first() if self.snapshots and location else ()
+        return next((snapshot for snapshot in saved if snapshot.location == location), None)
 
     def recover(self, confirmation_key: str, seconds: float) -> Recovered:
         """Carry out the recovery that the operator agreed to, then have the other tasks join.
 
-        ``confirmation_key`` identifies the agreed plan. Nothing changes unless two observations, a
-        stabilisation period apart, both lead to that plan. ``seconds`` is the caller's remaining
-        time, which limits a restore.
+        ``confirmation_key`` identifies the agreed plan, and nothing changes unless a new
+        observation leads to the same plan. A quorum counts as lost only if a second observation, a
+        stabilisation period later, agrees. ``seconds`` is the caller's remaining time, which limits
+        a restore.
 
         Raises ``ChangeRefused`` if the task refuses, ``SnapshotFailed``, and ``Transient`` if the
         task doesn't respond or become the leader in time.
         """
         restore_deadline = self.clock.now() + seconds - _AFTER_RESTORE_SECONDS
-        first_plan = self.plan()
-        if not confirmation_key or first_plan.confirmation_key != confirmation_key:
-            return Recovered(first_plan)
+        plan = self.plan()
+        if not confirmation_key or plan.confirmation_key != confirmation_key:
+            return Recovered(plan)
+        if plan.overwrites and plan.snapshot and self.overwriter:
+            return self._overwrite(self.overwriter, plan, plan.snapshot, restore_deadline)
         self.clock.sleep(self.policy.stabilisation_seconds)
-        second_plan = self.plan()
-        if second_plan.confirmation_key != confirmation_key:
-            return Recovered(second_plan)
-        if self.bootstrapper and second_plan.decision is RecoveryDecision.BOOTSTRAP:
-            self.bootstrapper.start_over(second_plan)
+        plan = self.plan()
+        if plan.confirmation_key != confirmation_key:
+            return Recovered(plan)
+        if self.bootstrapper and plan.decision is RecoveryDecision.BOOTSTRAP:
+            self.bootstrapper.start_over(plan)
         elif self.restart:
-            self._start_single_node_cluster(self.restart, second_plan, restore_deadline)
+            self._start_single_node_cluster(self.restart, plan, restore_deadline)
+        return self._regrow(Recovered(plan, done=True))
+
+    def _overwrite(
+        self, overwriter: Overwriter, plan: RecoveryPlan, snapshot: SavedSnapshot, deadline: float
+    ) -> Recovered:
+        """Replace the cluster's data with the snapshot, or bring the previous data back."""
+        if plan.can_be_saved and self._find(self.undo_location) is None:
+            return Recovered(refuse_overwrite("No safety snapshot of the current data exists."))
+        if plan.unfinished is None and (why := overwriter.why_unusable(snapshot)):
+            return Recovered(refuse_overwrite(why))
+        try:
+            fence = overwriter.overwrite(snapshot, self.undo_location, deadline)
+        except RestoreFailed as failure:
+            return self._regrow(Recovered(plan, failure=str(failure)))
+        result = self._regrow(Recovered(replace(plan, address=fence.target), done=True))
+        return replace(result, undo=self._find(fence.undo))
+
+    def _regrow(self, result: Recovered) -> Recovered:
+        """Have the other tasks join, and add how they will and whether writes are rejected."""
         deadline = self.clock.now() + self.policy.settle_deadline_seconds
         reconcile_result = retry_until(self.reconciler.reconcile, self.clock, deadline)
-        return Recovered(second_plan, done=True, next=reconcile_result.reason)
+        cluster = retry_until(lambda: self.observer.observe(deployment=None), self.clock, deadline)
+        return replace(
+            result, next=reconcile_result.reason, rejects_writes=explain_rejected_writes(cluster)
+        )
 
     def _start_single_node_cluster(
         self, restart: MemberRestart, plan: RecoveryPlan, restore_deadline: float
@@ -154,30 +212,3 @@ def _is_only_voter(cluster: ClusterObservation, address: str) -> bool:
     """Return whether the confirmed member list has ``address`` as its only voter."""
     confirmed = cluster.membership is MemberListSource.CONFIRMED
     return confirmed and [node.address for node in cluster.voters] == [address]
-
-
-@dataclass(frozen=True, slots=True)
-class SnapshotSaver:
-    """Saves snapshots of the Raft cluster's data."""
-
-    observer: Observer
-    source: SnapshotSource
-    store: SnapshotStore
-    policy: Policy
-
-    def save(self, name: str, seconds: float, address: str = "") -> tuple[str, int]:
-        """Save a snapshot within ``seconds``, and return its location and its size in bytes.
-
-        The snapshot comes from the voter at ``address`` or, by default, from the leader, which has
-        the latest data. Nothing is saved if this raises ``SnapshotFailed`` or ``Transient``.
-        """
-        cluster = self.observer.observe(deployment=None)
-        if address:
-            voter = next((node for node in cluster.voters if node.address == address), None)
-            problem = f"{address} is not a voter in the Raft cluster"
-        else:
-            voter = evaluate_health(cluster, self.policy).leader
-            problem = "the Raft cluster has no leader"
-        if voter is None:
-            raise Transient(f"no snapshot was saved, because {problem}")
-        return self.store.save(name, self.source.snapshot(voter.address, seconds))

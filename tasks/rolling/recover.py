@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Any
 
 from quorumshift.guard.model.actions import Append, Overrule
 from quorumshift.guard.model.journals import Identity, Journal
-from tasks.recover import handler as recover
+from tasks.recover import run_recovery
 from tasks.rolling.wiring import deployments
-from tasks.wiring import answers_ping
+from tasks.wiring import answers_ping, wiring
 
 
 @answers_ping
@@ -17,6 +18,14 @@ def handler(event: dict[str, Any], context: Any) -> dict[str, Any]:
     cluster identity so that the guard accepts the recovered cluster, and log the operator's
     override."""
     if event.get("way"):  # first, because the function may die when the new cluster is up
-        deployments().executor.execute(Append(Journal.IDENTITY, Identity()))
+        _forget_cluster_identity()
         deployments("operator").executor.execute(Overrule("recover"))
-    return recover(event, context)
+    recovery = wiring().recovery
+    if recovery.overwriter:  # the guard stores a working cluster's identity again until it's marked
+        overwriter = replace(recovery.overwriter, before_new_cluster=_forget_cluster_identity)
+        recovery = replace(recovery, overwriter=overwriter)
+    return run_recovery(recovery, event, context)
+
+
+def _forget_cluster_identity() -> None:
+    deployments().executor.execute(Append(Journal.IDENTITY, Identity()))

@@ -28,7 +28,7 @@ from quorumshift.domain.errors import (
     Transient,
 )
 from quorumshift.names import HOOKS, Names
-from quorumshift.usecases.recovering import SnapshotSaver
+from quorumshift.usecases.snapshots import SnapshotSaver
 from tasks.wiring import wiring
 from tests.adapters.aws.api import make_client_error
 from tests.crash.scripted import (

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 
 from quorumshift.domain.cluster.observation import RaftRole
 from quorumshift.domain.errors import ChangeRefused
-from quorumshift.domain.recovery.quorum_recovery import SavedSnapshot
+from quorumshift.domain.recovery.retention import SavedSnapshot
 from tests.servers.memory_cluster import MemoryNode
 from tests.usecases.service import MemoryService
 
@@ -67,9 +67,6 @@ class MemorySnapshots:
     def save(self, name: str, pieces: Iterable[bytes]) -> tuple[str, int]:
         self.saved[name] = b"".join(pieces)
         return name, len(self.saved[name])
-
-    def newest(self) -> SavedSnapshot | None:
-        return next(iter(self.newest_first()), None)
 
     def newest_first(self) -> list[SavedSnapshot]:
         files = reversed(self.saved.items())

@@ -45,6 +45,7 @@ from awsstage.eventbridge.schedules import SchedulesEngine
 from awsstage.iam.simulator import SimulatorEngine
 from awsstage.lambdas.engine import LambdaEngine
 from awsstage.s3.bucket_tags import BucketTagsEngine
+from awsstage.s3.copy_checksums import CopyChecksumEngine
 from awsstage.sns.notifications import NotificationsEngine
 from awsstage.sqs.queues import QueuesEngine
 from awsstage.stepfunctions.engine import StepFunctionsEngine
@@ -106,6 +107,7 @@ class EmbeddedAws:
             ScalingTagsEngine(),
             TagsEngine(),
             BucketTagsEngine(),
+            CopyChecksumEngine(),
             UnsupportedFeaturesEngine(),
             LogPagesEngine(),
             *engines,

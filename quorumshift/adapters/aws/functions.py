@@ -21,7 +21,11 @@ from quorumshift.adapters.aws.client import aws_error_code
 from quorumshift.domain.cluster.state import COMPARE, ClusterState, parse_cluster_state
 from quorumshift.domain.errors import ObservationFailed
 from quorumshift.domain.handover.steps import HandoverInput
-from quorumshift.domain.recovery.quorum_recovery import Recovered, build_recovery_snapshot_name
+from quorumshift.domain.recovery.occasions import (
+    build_recovery_snapshot_name,
+    build_safety_snapshot_name,
+)
+from quorumshift.domain.recovery.quorum_recovery import Recovered
 from quorumshift.domain.releases import StackRelease, infer_early_release
 from quorumshift.domain.serialization import from_json, get_mapping
 from quorumshift.names import RECOVER, VARIABLES, Names
@@ -169,11 +173,16 @@ class RecoverFunction:
         names: Names,
         tell: Callable[[str], None] = lambda _: None,
         snapshot: str = "",
+        *,
+        overwrite: bool = False,
     ) -> None:
         """The ``lambdas`` client's timeout must cover the function's run time. ``tell`` notifies
         the operator of a wait. ``snapshot`` selects the snapshot to restore, by default the newest.
+        With ``overwrite``, that snapshot may replace the data of a working cluster.
         """
-        self._choice = {"snapshot": snapshot} if snapshot else {}
+        self._choice: dict[str, object] = {"snapshot": snapshot} if snapshot else {}
+        if overwrite:
+            self._choice["overwrite"] = True
         self._tell = tell
         self._lambdas = lambdas
         self._names = names
@@ -182,25 +191,30 @@ class RecoverFunction:
         """Plan the recovery, and change nothing. Raises ``ObservationFailed``."""
         return self._recover({})
 
-    def save(self, address: str) -> str:
+    def save(self, address: str, *, before_restore: bool = False) -> str:
         """Snapshot the voter at ``address`` (``RecoveryPlan.can_be_saved``); return the location.
-        Raises ``ObservationFailed``."""
+        ``before_restore`` makes it a safety snapshot. Raises ``ObservationFailed``."""
         now = datetime.now(UTC)
-        name = build_recovery_snapshot_name(f"{now:%H%M%S}", address)
+        name = (
+            build_safety_snapshot_name(f"{now:%H%M%S}")
+            if before_restore
+            else build_recovery_snapshot_name(f"{now:%H%M%S}", address)
+        )
         request = {"execution": {"name": name, "startTime": now.isoformat()}, "address": address}
         response = self._call(SAVE_SNAPSHOT, json.dumps(request))
         return str(response["location"])
 
-    def recover(self, way: str) -> Recovered:
+    def recover(self, way: str, undo: str = "") -> Recovered:
         """Run the recovery method from :meth:`plan` (``RecoveryPlan.confirmation_key``), if it's
-        still the only option. Raises ``ObservationFailed``."""
+        still the only option. ``undo`` is the safety snapshot's location, if the method needs one.
+        Raises ``ObservationFailed``."""
         # An older function only accepts a member's ID, as "raftId".
-        return self._recover({"way": way, "raftId": way})
+        return self._recover({"way": way, "raftId": way} | ({"undo": undo} if undo else {}))
 
     def _recover(self, request: dict[str, str]) -> Recovered:
         """Invoke ``Recover``, which only plans unless ``request`` confirms a recovery method."""
         try:
-            response = self._call(RECOVER, json.dumps(request | self._choice))
+            response = self._call(RECOVER, json.dumps({**request, **self._choice}))
         except ObservationFailed as failure:
             if find_aws_error_code(failure) != "TooManyRequestsException":
                 raise

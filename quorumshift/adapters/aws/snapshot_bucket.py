@@ -13,7 +13,7 @@ from botocore.exceptions import BotoCoreError, ClientError
 
 from quorumshift.adapters.aws.client import aws_error_code, aws_error_message, paginate
 from quorumshift.domain.errors import QuorumshiftError, SnapshotFailed, Transient
-from quorumshift.domain.recovery.quorum_recovery import SavedSnapshot
+from quorumshift.domain.recovery.retention import SavedSnapshot
 
 PART_BYTES = 8 << 20
 """What is held in memory at a time. S3 takes 10,000 parts, of at least 5 MiB (Amazon S3 User Guide,
@@ -45,10 +45,6 @@ class SnapshotBucket:
                 f"({aws_error_code(error)}). Deploy the stacks again to restore the S3 bucket and "
                 "its permissions"
             ) from error
-
-    def newest(self) -> SavedSnapshot | None:
-        """Return the latest snapshot, if there is one."""
-        return next(iter(self.newest_first()), None)
 
     def newest_first(self) -> list[SavedSnapshot]:
         """List all snapshots, newest first."""

@@ -191,6 +191,11 @@ def look_at_cluster(
     }
     if not (deployment or look.busy):
         found |= service.views.diagnose(seen)
+    if seen.restore:  # any other advice would be about what the restore does on purpose
+        found.pop("nextCommand", None)
+        found["next"] = seen.restore.advice
+        if seen.restore.blocks_writes:
+            found["quorum"] = False
     return found, nodes, look.busy
 
 

@@ -28,6 +28,7 @@ from quorumshift.domain.cluster.observation import (
     Task,
 )
 from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.cluster.unfinished_restore import UnfinishedRestore
 from quorumshift.domain.text import and_list
 
 _NOT_OUR_VOTER = (
@@ -99,19 +100,30 @@ def build_cluster_observation(
         *_check_duplicate_task_addresses(all_tasks),
         *_check_cluster_identity(nodes),
     )
+    restore = _find_unfinished_restore(view, task_at)
     return ClusterObservation(
         at=at,
         nodes=tuple(nodes),
         desired=desired,
         membership=view.membership,
         unknown=(*unknown, *view.unknown, *contradictions),
-        unsupported=view.unsupported,
+        unsupported=(restore.sentence, *view.unsupported) if restore else view.unsupported,
         wanted_voters=wanted_voters,
         replacement=replacement,
         read_replicas=tuple(replicas),
         incomplete=view.incomplete,
         warnings=view.warnings,
+        restore=restore,
     )
+
+
+def _find_unfinished_restore(view: RaftView, running: Collection[str]) -> UnfinishedRestore | None:
+    """Return the view's restore, unless its last step is done: the restored member responds, and
+    the old member's task is no longer among the ``running`` addresses."""
+    restore = view.restore
+    if restore and restore.fence and restore.has_new_cluster:
+        return restore if restore.fence.holder in running else None
+    return restore
 
 
 def _check_learner_slots(replicas: Sequence[str], learner_limit: int | None) -> list[str]:

@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 
 from quorumshift.domain.cluster.storage import NodeData, StorageChange
+from quorumshift.domain.cluster.unfinished_restore import UnfinishedRestore
 from quorumshift.domain.serialization import once_stored_as, stored_as
 
 
@@ -169,6 +170,8 @@ class RaftView:
     check`` show these warnings, which never block anything."""
     data: Mapping[str, NodeData] = field(default_factory=dict)
     """What each address reports about its files, for ``data_loss.protect_data``."""
+    restore: UnfinishedRestore | None = None
+    """The restore that a member list records, if any."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -318,6 +321,8 @@ class ClusterObservation:
     """Why no healthy node can be spared yet, a sentence each: other Raft groups lack replicas."""
     warnings: Mapping[str, str] = field(default_factory=dict)
     """The advice for each risky setting of the running servers. Warnings never block anything."""
+    restore: UnfinishedRestore | None = None
+    """The restore that is replacing the cluster's data, if any. ``unsupported`` reports it too."""
 
     @property
     def membership_unknown(self) -> bool:

@@ -6,6 +6,7 @@ The periodic reconciler notifies the operator of them and counts them for an ala
 The alarm fires for these causes, listed by mode:
 
 - Both: The quorum is lost, or no node returns the member list
+- Both: A restore has begun to replace the data, and hasn't finished
 - Both: The desired count is below ``raft.minimum_voters``
 - Both: A voter can't be locked, because something else is using task protection in the service
 - Both: A tag that records a lock or a node replacement can't be read
@@ -42,6 +43,7 @@ GAPS_METRIC = "GuardGaps"
 """The metric that counts the gaps that remain after a run of the periodic reconciler."""
 QUORUM_LOST = "quorum-lost"
 MEMBERSHIP_UNKNOWN = "membership-unknown"
+RESTORE_UNFINISHED = "restore-unfinished"
 RECOVER_ADVICE = (
     "do not stop any tasks; run `quorumshift recover`, which asks before making changes"
 )
@@ -132,7 +134,10 @@ def apply_deployed_lock_minutes(policy: Policy, state: ClusterState) -> Policy:
 
 
 def _check_membership(cluster: ClusterObservation) -> ProtectionGap | None:
-    """Report a lost quorum, or a member list that can't be read even though a task is ready."""
+    """Report an unfinished restore, a lost quorum, or a member list that can't be read even though
+    a task is ready."""
+    if cluster.restore:
+        return ProtectionGap(RESTORE_UNFINISHED, cluster.restore.cause, cluster.restore.advice)
     if lost := find_lost_quorum(cluster):
         cause = f"Quorum lost: only {len(lost.answering)} of {lost.voters} voters responded"
         return ProtectionGap(

@@ -260,16 +260,17 @@ def needs_renewal(cluster: ClusterObservation, policy: Policy) -> bool:
 
 
 def list_releasable_locks(observation: PeriodicObservation, policy: Policy) -> tuple[Node, ...]:
-    """Return the nodes whose locks the reconciler should release. There are none during a handover.
+    """Return the nodes whose locks the reconciler should release. There are none during a handover,
+    or during a restore, which is about to make one of the non-members the only voter.
 
     Non-members are released, because a lock only keeps their tasks from stopping. Once the right
     nodes vote and nothing is in progress, so is every lock that isn't needed between deployments. A
     lock that is younger than the reconciler's interval stays, because the execution that took it
     may not be visible yet.
     """
-    if observation.handover_running or not observation.membership_known:
-        return ()
     cluster = observation.cluster
+    if observation.handover_running or cluster.restore or not observation.membership_known:
+        return ()
     expiry_cutoff = cluster.at + policy.lock_minutes * 60 - RECONCILER_INTERVAL_SECONDS
     older_locks = [
         node

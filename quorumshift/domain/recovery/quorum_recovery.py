@@ -10,13 +10,19 @@ without a leader.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from enum import StrEnum
 
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, RaftRole
 from quorumshift.domain.cluster.state import LostQuorum, find_lost_quorum, format_log_position
+from quorumshift.domain.cluster.unfinished_restore import UnfinishedRestore
+from quorumshift.domain.recovery.occasions import (
+    ListedSnapshot,
+    describe_lost_writes,
+    describe_origin,
+)
+from quorumshift.domain.recovery.retention import SavedSnapshot
 from quorumshift.domain.text import and_list
 
 RECOVERY_PAGE = "docs/reference/recovery.md"
@@ -38,18 +44,6 @@ class RecoveryDecision(StrEnum):
     RESTART = "restart"
     RESTORE = "restore"
     BOOTSTRAP = "bootstrap"
-
-
-@dataclass(frozen=True, slots=True)
-class SavedSnapshot:
-    """A snapshot of the cluster's data in S3."""
-
-    location: str
-    """``s3://…``"""
-    saved_at: str
-    """When it was saved, for messages: ``2026-12-21 04:00 UTC``."""
-    size: int
-    """Its size in bytes."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,6 +72,12 @@ class RecoveryPlan:
     """Whether a snapshot of the voter's data can be saved before it restarts."""
     record_version: int = 0
     """The version of the bootstrap record that ``BOOTSTRAP`` writes."""
+    overwrites: bool = False
+    """Whether ``RESTORE`` replaces the data of a working cluster."""
+    can_overwrite: bool = False
+    """For ``NOTHING``: whether a snapshot could replace the cluster's data on request."""
+    unfinished: UnfinishedRestore | None = None
+    """An earlier restore that is still running, or was interrupted."""
 
     @property
     def confirmation_key(self) -> str:
@@ -85,6 +85,8 @@ class RecoveryPlan:
         or one new bootstrap. It's empty if automatic recovery isn't possible."""
         if self.decision is RecoveryDecision.BOOTSTRAP:
             return f"bootstrap-{self.record_version}"
+        if self.snapshot and self.overwrites:
+            return f"overwrite-{self.snapshot.location}"
         return self.snapshot.location if self.snapshot else self.raft_id
 
 
@@ -121,7 +123,16 @@ class Recovered:
     next: str = ""
     """How the other tasks join it."""
     by_hand: ManualRestore | None = None
-    """Only for a guard with a snapshot that ``recover`` does not restore itself."""
+    """A snapshot that this run of ``recover`` does not restore itself, and how to restore it."""
+    snapshots: tuple[ListedSnapshot, ...] = ()
+    """The recent snapshots, newest first, if the operator has yet to choose one."""
+    undo: SavedSnapshot | None = None
+    """The safety snapshot, if a working cluster's data was replaced."""
+    failure: str = ""
+    """Why a restore failed, after which the cluster has its previous data."""
+    rejects_writes: str = ""
+    """Why the cluster rejects writes although it has a quorum, and what to do. It's empty if the
+    server reports no such problem."""
 
 
 def plan_recovery(
@@ -201,9 +212,9 @@ def plan_restore(
     plan: RecoveryPlan,
     cluster: ClusterObservation,
     data: Mapping[str, bool | None],
-    newest: SavedSnapshot | None,
+    snapshot: SavedSnapshot | None,
 ) -> RecoveryPlan:
-    """Amend the plan for a cluster that has lost all voters, to restore the ``newest`` snapshot.
+    """Amend the plan for a cluster that has lost all voters, to restore the snapshot, if any.
 
     ``data`` maps each task's address to whether it has Raft data, or to ``None`` if it didn't
     respond. Nothing is restored while a task may have data, which could be newer than the snapshot.
@@ -221,7 +232,7 @@ def plan_restore(
             f"snapshot. Do not stop {pronoun}."
         )
         return replace(plan, reason=text)
-    if newest is None or not candidates:
+    if snapshot is None or not candidates:
         return plan
     if unreachable:
         does = "does" if len(unreachable) == 1 else "do"
@@ -232,39 +243,19 @@ def plan_restore(
         return replace(plan, decision=RecoveryDecision.WAIT, reason=text, starting=True)
     chosen = candidates[0].address
     text = (
-        f"No task has the cluster's data. The latest snapshot is {newest.location} "
-        f"({newest.size:,} bytes), saved at {newest.saved_at}. {_describe_snapshot_origin(newest)} "
+        f"No task has the cluster's data. The snapshot to restore is {snapshot.location} "
+        f"({snapshot.size:,} bytes), saved at {snapshot.saved_at}. {describe_origin(snapshot)} "
         f"{chosen} can start a new cluster from this snapshot. The other tasks will then join one "
         "at a time."
     )
-    costs = (f"All writes after {newest.saved_at} will be permanently lost.",)
+    costs = (f"{describe_lost_writes(snapshot)} will be permanently lost.",)
     return replace(
         plan,
         decision=RecoveryDecision.RESTORE,
         reason=text,
         address=chosen,
         costs=costs,
-        snapshot=newest,
-    )
-
-
-def build_recovery_snapshot_name(time: str, address: str) -> str:
-    """Name the snapshot in which ``quorumshift recover`` saves a voter's data at ``HHMMSS``."""
-    return f"recover-{time}-{address}"
-
-
-def _describe_snapshot_origin(snapshot: SavedSnapshot) -> str:
-    """Say what saved the snapshot, based on its path. A deployment's is named after its
-    execution."""
-    name = snapshot.location.rpartition("/")[2].removesuffix(".db")
-    if "/daily/" in snapshot.location:
-        return "It is a daily snapshot."
-    if re.fullmatch(build_recovery_snapshot_name("[0-9]{6}", ".+"), name):
-        return "It was saved by an earlier `quorumshift recover`."
-    return (
-        f"It was saved before execution {name} deployed anything. If that execution was a "
-        "rollback, the snapshot includes the bad version's changes. To use an older snapshot, see "
-        f"{RECOVERY_PAGE}."
+        snapshot=snapshot,
     )
 
 

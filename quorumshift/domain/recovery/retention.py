@@ -8,14 +8,25 @@ last before a data loss.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import dataclass
 from datetime import UTC, datetime
 from itertools import pairwise
-
-from quorumshift.domain.recovery.quorum_recovery import SavedSnapshot
 
 DAILY = "daily"
 """The folder of all series, and the key in the schedule's event."""
 DAY_SECONDS = 86_400
+
+
+@dataclass(frozen=True, slots=True)
+class SavedSnapshot:
+    """A snapshot of the cluster's data in S3."""
+
+    location: str
+    """``s3://…``"""
+    saved_at: str
+    """When it was saved, for messages: ``2026-12-21 04:00 UTC``."""
+    size: int
+    """Its size in bytes."""
 
 
 def format_snapshot_timestamp(at: float) -> str:

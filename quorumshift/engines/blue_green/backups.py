@@ -24,7 +24,7 @@ from quorumshift.guard.model.journals import Backup, Identity, Journal, SentAler
 from quorumshift.logs import logger
 from quorumshift.ports.deployments import Deployments
 from quorumshift.ports.system import Clock, Notifier, Storage
-from quorumshift.usecases.recovering import SnapshotSaver
+from quorumshift.usecases.snapshots import SnapshotSaver
 
 _HISTORY_SECONDS = 3 * DAY_SECONDS
 """How far back to read the log, in which each quiet hour may cost a request. After a longer gap,

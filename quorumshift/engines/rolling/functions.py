@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from quorumshift.config.keys import MANAGED
 from quorumshift.function_specs import (
+    LIST_DEPLOYS,
     LOCK_TASKS,
     READ_BUILD_LOG,
     READ_INSTANCES,
@@ -41,8 +42,7 @@ if TYPE_CHECKING:
     from quorumshift.config import Configuration
 
 START_DEPLOY = "states:StartExecution#deploy"
-LIST_DEPLOYS = "states:ListExecutions#deploy"
-"""These two are on the state machine ``deploy``. Without ``#deploy``: on ``handover``."""
+"""This is on the state machine ``deploy``. Without ``#deploy``: on ``handover``."""
 STOP_A_DEPLOYMENT = "ecs:StopServiceDeployment#deployment"
 """Without ``#deployment``: on the services. The two are separate so that a policy lists the
 services only once."""

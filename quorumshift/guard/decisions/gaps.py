@@ -28,7 +28,7 @@ def find_guard_gaps(observation: Observation, settings: GuardSettings) -> Iterat
             "update cluster.services or names.service with the current service names and redeploy "
             "the stack",
         )
-    if cluster.unsupported:
+    if cluster.unsupported and not cluster.restore:  # a restore has its own gap
         cause = " ".join(cluster.unsupported).rstrip(". ")
         yield ProtectionGap("unsupported", cause, "run `quorumshift status`")
     yield from find_unguarded_voter_gaps(observation)

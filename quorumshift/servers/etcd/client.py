@@ -212,6 +212,24 @@ _PATH = "/v3/maintenance/snapshot"
 _HASH = hashlib.sha256().digest_size
 
 
+class SnapshotHash:
+    """Compares the hash at the end of a snapshot with the bytes before it."""
+
+    def __init__(self) -> None:
+        self._digest, self._last = hashlib.sha256(), b""
+
+    def update(self, piece: bytes) -> None:
+        """Add the snapshot's next piece."""
+        self._last += piece
+        self._digest.update(self._last[:-_HASH])
+        self._last = self._last[-_HASH:]
+
+    @property
+    def matches(self) -> bool:
+        """Whether the pieces so far are a complete snapshot."""
+        return self._digest.digest() == self._last
+
+
 class EtcdSnapshots:
     """Implements ``ports.SnapshotSource``. ``client``: asks the members."""
 
@@ -233,17 +251,15 @@ class EtcdSnapshots:
 
     def _checked(self, address: str, seconds: float) -> Iterator[bytes]:
         size = expected = 0
-        digest, last = hashlib.sha256(), b""
+        trailer = SnapshotHash()
         for message in self._client.stream(address, _PATH, seconds):
             piece = base64.b64decode(message.get("blob") or "")
             if not size:  # the first message tells how much follows it, without the hash
                 expected = len(piece) + int(message.get("remaining_bytes") or 0) + _HASH
             size += len(piece)
-            last += piece
-            digest.update(last[:-_HASH])
-            last = last[-_HASH:]
+            trailer.update(piece)
             yield piece
         if not size or size != expected:
             raise NoReply(f"the snapshot is truncated ({size:,} of {expected:,} bytes received)")
-        if digest.digest() != last:
+        if not trailer.matches:
             raise NoReply("the snapshot's checksum does not match")

@@ -23,13 +23,14 @@ extra election.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 
 from quorumshift.adapters.connection import endpoint, has_port, url_host
 from quorumshift.adapters.http import JsonResponse
 from quorumshift.domain.cluster.observation import MemberListSource, RaftRole, RaftView
 from quorumshift.domain.cluster.replica_consistency import Comparison
+from quorumshift.domain.cluster.unfinished_restore import Fence
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.servers.changes import (
     CHECK_LOG_ADVICE,
@@ -40,10 +41,11 @@ from quorumshift.servers.changes import (
     refuse_if_leader,
 )
 from quorumshift.servers.etcd import KIND
-from quorumshift.servers.etcd.client import EtcdClient
+from quorumshift.servers.etcd.client import EtcdClient, SnapshotHash
 from quorumshift.servers.etcd.config import ETCD_PEER_PORT, ETCD_PORT
 from quorumshift.servers.etcd.copies import EtcdCopies
 from quorumshift.servers.etcd.nodes import EtcdNodes
+from quorumshift.servers.etcd.restore_records import build_fence_request, build_mark_request
 from quorumshift.servers.etcd.view import EtcdStatus, Peers, parse_members
 from quorumshift.servers.statuses import UnreachableReason, voters_of
 
@@ -55,7 +57,7 @@ _REMOVE = "/v3/cluster/member/remove"
 
 class EtcdRaft(HttpMembershipClient):
     """Observes and changes an etcd cluster (implements
-    :class:`~quorumshift.ports.raft.RaftControl`).
+    :class:`~quorumshift.ports.raft.Fencing`).
 
     ``timeout``: seconds for one call to one node. :meth:`observe` takes at most two timeouts,
     however many nodes are unreachable, and a third to test the user's role. Signing in, at all
@@ -142,6 +144,38 @@ class EtcdRaft(HttpMembershipClient):
     def transfer(self, raft_id: str, via: Sequence[str]) -> None:
         """Move leadership to this voter, and check that it leads."""
         self._move_leadership(raft_id, via, _TRANSFER, {"targetID": raft_id})
+
+    def mark_restore(self, snapshot: str, leader: str) -> None:
+        """See ``ports.Fencing``."""
+        body = build_mark_request(self._nodes.fetch_peer_scheme([leader]), snapshot)
+        change = Change("record the restore", _ADD, body, lambda view: view.restore is not None)
+        self._apply_change(change, [leader])
+
+    def fence(self, snapshot: str, fence: Fence, leader: str) -> None:
+        """See ``ports.Fencing``."""
+        body = build_fence_request(self._nodes.fetch_peer_scheme([leader]), snapshot, fence)
+        change = Change(
+            what="add the voter that stops the writes",
+            path=_ADD,
+            body=body,
+            done=lambda view: view.restore is not None and view.restore.blocks_writes,
+        )
+        self._apply_change(change, [leader])
+
+    def unmark_restore(self, via: Sequence[str]) -> None:
+        """See ``ports.Fencing``."""
+        listed = self._nodes.fetch_confirmed_members(via)
+        if listed is None:
+            raise Transient(f"Cannot read the member list through a quorum. {RETRY_ADVICE}")
+        for raft_id in listed.mark_ids:
+            self.remove(raft_id, via)
+
+    def is_intact(self, pieces: Iterable[bytes]) -> bool:
+        """See ``ports.Fencing``."""
+        trailer = SnapshotHash()
+        for piece in pieces:
+            trailer.update(piece)
+        return trailer.matches
 
     def _fetch_status(self, address: str) -> EtcdStatus | UnreachableReason:
         return self._nodes.fetch_status(address)

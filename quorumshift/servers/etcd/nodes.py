@@ -35,13 +35,18 @@ from quorumshift.adapters.connection import (
     speaks_tls,
 )
 from quorumshift.adapters.http import COMMON_NAME, NO_PAGE, JsonResponse
-from quorumshift.domain.cluster.observation import MemberListSource, RaftMember, RaftView
+from quorumshift.domain.cluster.observation import MemberListSource, RaftView
 from quorumshift.servers.etcd.client import EtcdClient, lacks_token, refuses_us
+from quorumshift.servers.etcd.restore_records import (
+    MemberList,
+    attach_restore,
+    parse_member_list,
+    split_off_replaced_members,
+)
 from quorumshift.servers.etcd.view import (
     MIN_VERSION,
     EtcdStatus,
     Peers,
-    parse_members,
     parse_peer_scheme,
     parse_status,
 )
@@ -103,13 +108,22 @@ class EtcdNodes:
             return nodes._build_view(unique_addresses)
 
     def _build_view(self, addresses: Sequence[str]) -> RaftView:
-        """Fetch every status, exclude the nodes that formed their own cluster or wrongly reject our
-        user, and ask the rest for a confirmed member list."""
+        """Fetch every status, and describe the cluster without any member that a restore has
+        replaced."""
         with ThreadPoolExecutor(max_workers=len(addresses)) as pool:
             answers = list(pool.map(self.fetch_status, addresses))
             answers = list(pool.map(self._retry_if_token_missing, addresses, answers))
         statuses = [answer for answer in answers if isinstance(answer, EtcdStatus)]
         unreachable = [answer for answer in answers if isinstance(answer, UnreachableReason)]
+        statuses, finishing_restore = split_off_replaced_members(statuses)
+        view = self._describe_cluster(statuses, unreachable)
+        return replace(view, restore=view.restore or finishing_restore)
+
+    def _describe_cluster(
+        self, statuses: list[EtcdStatus], unreachable: list[UnreachableReason]
+    ) -> RaftView:
+        """Exclude the nodes that formed their own cluster or wrongly reject our user, and ask the
+        rest for a confirmed member list."""
         lone_nodes = find_self_bootstrapped_nodes(statuses, _JOIN_HINT)
         statuses = [node for node in statuses if node.address not in lone_nodes]
         if len({node.cluster for node in statuses}) > 1:
@@ -119,7 +133,7 @@ class EtcdNodes:
             )
         statuses, refusing = _split_off_rejecting_nodes(statuses)
         unreachable += refusing
-        confirmed_members = self._fetch_confirmed_members(
+        confirmed_members = self.fetch_confirmed_members(
             [node.address for node in statuses if node.can_confirm_members]
         )
         if confirmed_members is not None:
@@ -131,11 +145,13 @@ class EtcdNodes:
             has_user=self._client.has_user,
         )
         if confirmed_members is None:
+            restores = [node.restore for node in statuses if node.restore]
             return replace(
                 build_unconfirmed_view(statuses, [node.why for node in unreachable], limitations),
                 other_cluster=lone_nodes,
+                restore=max(restores, key=lambda restore: restore.blocks_writes, default=None),
             )
-        members, warnings = resolve_member_addresses(confirmed_members, statuses)
+        members, warnings = resolve_member_addresses(confirmed_members.members, statuses)
         return RaftView(
             members,
             MemberListSource.CONFIRMED,
@@ -143,6 +159,7 @@ class EtcdNodes:
             unknown=warnings,
             unsupported=limitations,
             other_cluster=lone_nodes,
+            restore=confirmed_members.restore,
         )
 
     def _check_change_permission(self, status: EtcdStatus) -> EtcdStatus:
@@ -171,13 +188,15 @@ class EtcdNodes:
                 denied = (address, status.message) if refuses_us(status.message) else ("", "")
                 return UnreachableReason(f"{address} returned {status}", denied=denied)
             is_learner = bool(status.body.get("isLearner"))
-            members = (
+            listed = (
                 None
                 if is_learner
                 else self._fetch_members(address, deadline.remaining(), linearizable=False)
             )
             refusal = "" if is_learner else self._client.refusal(address, deadline.remaining())
-            return parse_status(address, status.body, members, refusal=refusal)
+            members = listed.members if listed else None
+            parsed = parse_status(address, status.body, members, refusal=refusal)
+            return attach_restore(parsed, listed.restore) if listed else parsed
         except Untrusted as error:
             return UnreachableReason(f"{address}: {error}", untrusted=address)
         except (NotSent, TimedOut, ValueError) as error:
@@ -225,7 +244,7 @@ class EtcdNodes:
                 continue
         return "https" if self._client.speaks_tls else "http"
 
-    def _fetch_confirmed_members(self, voters: Sequence[str]) -> tuple[RaftMember, ...] | None:
+    def fetch_confirmed_members(self, voters: Sequence[str]) -> MemberList | None:
         """Ask all voters for a quorum-confirmed member list, and return the first one, or
         ``None``."""
         if not voters:
@@ -244,14 +263,12 @@ class EtcdNodes:
             # Don't wait for a partitioned voter, which would use its whole timeout.
             pool.shutdown(wait=False, cancel_futures=True)
 
-    def _fetch_members(
-        self, address: str, seconds: float, linearizable: bool
-    ) -> tuple[RaftMember, ...] | None:
+    def _fetch_members(self, address: str, seconds: float, linearizable: bool) -> MemberList | None:
         """Fetch one node's member list, or return ``None`` on failure. With ``linearizable``, a
         quorum must confirm the list."""
         try:
             response = self.post(address, _LIST, {"linearizable": linearizable}, seconds)
-            return parse_members(response.body, self._peers) if response.ok else None
+            return parse_member_list(response.body, self._peers) if response.ok else None
         except (NotSent, NoReply, ValueError):
             return None
 

@@ -2,8 +2,7 @@
 
 import pytest
 
-from quorumshift.domain.recovery.quorum_recovery import SavedSnapshot
-from quorumshift.domain.recovery.retention import DAY_SECONDS, list_expired_snapshots
+from quorumshift.domain.recovery.retention import DAY_SECONDS, SavedSnapshot, list_expired_snapshots
 
 
 def parse_snapshots(text):

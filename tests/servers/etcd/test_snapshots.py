@@ -31,7 +31,7 @@ from quorumshift.domain.errors import SnapshotFailed, Transient
 from quorumshift.ports.tasks import Roster
 from quorumshift.servers.etcd.client import EtcdClient, EtcdSnapshots
 from quorumshift.usecases.observer import Observer
-from quorumshift.usecases.recovering import SnapshotSaver
+from quorumshift.usecases.snapshots import SnapshotSaver
 from tasks import save_snapshot
 from tests.adapters.aws.loopback import get_shared_session
 from tests.servers.bench import until
@@ -114,7 +114,7 @@ def test_etcdutl_restores_a_saved_snapshot_and_rejects_a_corrupted_copy(
 
 def test_most_recently_saved_snapshot_is_found_and_read_in_chunks(etcd: EtcdBench, s3: Any) -> None:
     bucket = SnapshotBucket(s3, BUCKET)
-    assert bucket.newest() is None
+    assert bucket.newest_first() == []
     bucket.save("2026-12-20/zero.db", [b"old"])
     s3.put_object(Bucket=BUCKET, Key="2026-12-19/a.db", Body=b"older by its name")
     # S3's timestamps have whole seconds, so all three objects could otherwise have the same age.
@@ -122,8 +122,7 @@ def test_most_recently_saved_snapshot_is_found_and_read_in_chunks(etcd: EtcdBenc
         stored = s3_backends[DEFAULT_ACCOUNT_ID]["aws"].get_object(BUCKET, key)
         stored.last_modified -= timedelta(hours=1)
     location, size = bucket.save("2026-12-18/b.db", SOURCE.snapshot(etcd.voters[0], 60))
-    newest = bucket.newest()
-    assert newest is not None
+    newest = bucket.newest_first()[0]
     assert (newest.location, newest.size) == (location, size)
     assert newest.saved_at.endswith(" UTC")
     digest = hashlib.sha256()
@@ -137,7 +136,7 @@ def test_most_recently_saved_snapshot_is_found_and_read_in_chunks(etcd: EtcdBenc
 
 def test_read_error_includes_the_missing_bucket_or_key(s3: Any) -> None:
     with pytest.raises(SnapshotFailed, match=r"cannot read s3://nobodys: .*NoSuchBucket"):
-        SnapshotBucket(s3, "nobodys").newest()
+        SnapshotBucket(s3, "nobodys").newest_first()
     gone = f"s3://{BUCKET}/gone.db"
     with pytest.raises(SnapshotFailed, match=f"cannot read {gone}: .*NoSuchKey"):
         list(SnapshotBucket(s3, BUCKET).read(gone))

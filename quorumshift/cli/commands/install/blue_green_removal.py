@@ -178,7 +178,8 @@ class _Removal:
         if snapshot:
             message += (
                 f" The final snapshot is {snapshot}. It expires after raft.snapshot_days, so "
-                "copy it if you need it for longer."
+                "copy it if you need it for longer. To restore it after a new `quorumshift "
+                "install`, pass it to `quorumshift recover --snapshot`."
             )
         always_retained = "your images, task definition revisions and any adopted resources"
         notes = ["kept", *(f"  {resource}" for resource in (*retained, always_retained))]

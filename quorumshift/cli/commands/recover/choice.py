@@ -1,0 +1,55 @@
+"""Handles a ``--snapshot`` that isn't among the service's snapshots.
+
+The Lambda function may read only its own bucket. The operator copies any other snapshot there, with
+their own permissions.
+"""
+
+from __future__ import annotations
+
+import argparse
+import shlex
+from datetime import UTC, datetime
+from pathlib import Path
+
+from quorumshift.cli.backups import fetch_bucket_name
+from quorumshift.cli.commands.recover.output import build_restore_command
+from quorumshift.cli.service import Service, tell
+from quorumshift.domain.errors import InvalidRequest
+from quorumshift.domain.recovery.occasions import build_copy_location
+
+
+def explain_copy(service: Service, options: argparse.Namespace) -> bool:
+    """If the snapshot is in another bucket or a local file, print the commands that copy and
+    restore it. Return whether it is."""
+    source = options.snapshot
+    if not source.startswith("s3://"):
+        if not Path(source).is_file():
+            return False
+        source = str(Path(source).absolute())
+    bucket = fetch_bucket_name(service) if service.configuration.raft.snapshot_days else ""
+    if not bucket or source.startswith(f"s3://{bucket}/"):
+        return False
+    copy = build_copy_location(bucket, f"{datetime.now(UTC):%Y-%m-%d}", options.snapshot)
+    account = ["--region", service.account.region]
+    if options.profile:
+        account += ["--profile", options.profile]
+    tell(
+        "quorumshift recover: nothing was changed, because a snapshot must be in this service's "
+        "bucket. Copy it there, and then restore the copy, which REPLACES the cluster's data:\n"
+        f"  {shlex.join(['aws', 's3', 'cp', source, copy, *account])}\n"
+        f"  {build_restore_command(copy, options)}"
+    )
+    return True
+
+
+def build_not_found_error(service: Service, location: str) -> InvalidRequest:
+    """Build the error for a snapshot that can't be restored or copied."""
+    if not service.configuration.raft.snapshot_days:
+        return InvalidRequest(
+            "--snapshot: this service has no bucket for snapshots. Set raft.snapshot_days, run "
+            "`quorumshift install`, and try again"
+        )
+    return InvalidRequest(
+        f"--snapshot: {location} was not found among this service's snapshots. Run `quorumshift "
+        "recover` without --snapshot to list them"
+    )

@@ -1,0 +1,128 @@
+"""Prints a plan that this run won't carry out, with the snapshots and how to restore one."""
+
+from __future__ import annotations
+
+import argparse
+from collections.abc import Sequence
+from dataclasses import replace
+
+from quorumshift.cli.backups import build_restore_steps
+from quorumshift.cli.commands.recover.output import build_restore_command, print_result
+from quorumshift.cli.errors import ExitCode
+from quorumshift.cli.service import Service, command_line
+from quorumshift.domain.cluster.health import evaluate_health
+from quorumshift.domain.errors import InvalidRequest, ObservationFailed
+from quorumshift.domain.recovery.occasions import list_recent_snapshots
+from quorumshift.domain.recovery.quorum_recovery import (
+    ManualRestore,
+    ManualStep,
+    Recovered,
+    RecoveryDecision,
+    RecoveryPlan,
+)
+from quorumshift.domain.recovery.retention import SavedSnapshot
+from quorumshift.report.backups import choose_snapshot, list_restore_cautions
+
+_LAST_RESORT_WARNING = (
+    "Restore a snapshot only if the data is lost or corrupt. Data that survives on a node or "
+    "volume is newer than any snapshot."
+)
+
+
+def show_without_function(
+    service: Service, snapshots: Sequence[SavedSnapshot], options: argparse.Namespace
+) -> int:
+    """Print instructions for a guard that has no recovery function, and return the exit code."""
+    if not (snapshots or service.settings.observe_only):
+        raise InvalidRequest(
+            "cannot recover this cluster: no snapshot was found, and quorumshift does not "
+            "change the member list when cluster.membership is static. Restart the lost "
+            "nodes with their original member IDs, or follow your server's recovery guide"
+        )
+    return show_instructions(service, Recovered(_check_quorum(service)), snapshots, options)
+
+
+def _check_quorum(service: Service) -> RecoveryPlan:
+    """Build a plan that only says whether the cluster has a quorum or needs a manual recovery.
+
+    A failed observation doesn't raise, because the operator needs the restore steps even if the
+    Lambda functions are down.
+    """
+    try:
+        cluster = service.observe_at_once.observe(None).cluster  # not for a specific deployment
+    except ObservationFailed as error:
+        return RecoveryPlan(RecoveryDecision.BY_HAND, f"Cannot read the cluster's state: {error}.")
+    if cluster.unsupported:  # the reasons why quorumshift can't work with this cluster
+        return RecoveryPlan(RecoveryDecision.BY_HAND, " ".join(cluster.unsupported))
+    if cluster.membership_unknown or not evaluate_health(cluster, service.policy).leader:
+        return RecoveryPlan(RecoveryDecision.BY_HAND, "Could not reach a quorum of voters.")
+    return RecoveryPlan(RecoveryDecision.NOTHING, "The cluster has a quorum.")
+
+
+def show_instructions(
+    service: Service,
+    result: Recovered,
+    snapshots: Sequence[SavedSnapshot],
+    options: argparse.Namespace,
+) -> int:
+    """Print the plan with the requested snapshot or a choice of them, and return the exit code."""
+    plan = result.plan
+    # A plan that waits has its own advice, which restore steps would contradict.
+    is_waiting = plan.decision is RecoveryDecision.WAIT and (plan.unfinished or options.snapshot)
+    if not is_waiting:
+        result = replace(
+            result,
+            by_hand=_build_manual_restore(service, plan, snapshots, options),
+            snapshots=() if options.snapshot else list_recent_snapshots(snapshots),
+        )
+    print_result(options, result)
+    # With --overwrite, exit code 0 must mean that the snapshot was restored.
+    is_success = plan.decision is RecoveryDecision.NOTHING and not options.overwrite
+    return ExitCode.OK if is_success else ExitCode.REFUSED
+
+
+def _build_manual_restore(
+    service: Service,
+    plan: RecoveryPlan,
+    snapshots: Sequence[SavedSnapshot],
+    options: argparse.Namespace,
+) -> ManualRestore | None:
+    """Describe the requested snapshot, or else the best one, if there is any.
+
+    The result has steps if the operator passed ``--snapshot`` or the cluster needs a manual
+    recovery.
+    """
+    best = choose_snapshot(snapshots, daily=bool(service.configuration.raft.snapshot_daily))
+    chosen = next((saved for saved in snapshots if saved.location == options.snapshot), best)
+    if chosen is None:
+        return None
+    cautions = list_restore_cautions(chosen, snapshots)
+    if not options.snapshot and plan.decision is not RecoveryDecision.BY_HAND:
+        return ManualRestore(chosen, cautions, steps=())
+    if plan.decision is RecoveryDecision.NOTHING and _should_overwrite(service, plan):
+        return ManualRestore(chosen, cautions, _build_overwrite_steps(plan, chosen, options))
+    steps = build_restore_steps(service, chosen)
+    return ManualRestore(chosen, (*cautions, _LAST_RESORT_WARNING), steps)
+
+
+def _should_overwrite(service: Service, plan: RecoveryPlan) -> bool:
+    """Whether ``--overwrite`` is the way to restore, if necessary after an upgrade. The launcher's
+    tasks can't be restored with the server's own tools."""
+    has_launcher = service.configuration.raft.launcher and not service.settings.observe_only
+    return plan.can_overwrite or has_launcher
+
+
+def _build_overwrite_steps(
+    plan: RecoveryPlan, snapshot: SavedSnapshot, options: argparse.Namespace
+) -> tuple[ManualStep, ...]:
+    overwrite = ManualStep(
+        "Nothing was changed. To replace the working cluster's data, add --overwrite.",
+        (build_restore_command(snapshot.location, options),),
+    )
+    if plan.can_overwrite:
+        return (overwrite,)
+    upgrade = ManualStep(
+        "The installed stacks are too old to restore onto a working cluster, so upgrade them.",
+        (command_line("install", options, with_file=True),),
+    )
+    return upgrade, overwrite

@@ -1,0 +1,110 @@
+"""Words the progress and the result of ``recover``."""
+
+from __future__ import annotations
+
+import argparse
+import shlex
+
+from quorumshift.cli.service import command_line, put
+from quorumshift.domain.recovery.quorum_recovery import Recovered, RecoveryDecision, RecoveryPlan
+from quorumshift.domain.serialization import to_json
+from quorumshift.report.backups import format_restore_page, format_snapshot_list
+from quorumshift.report.pages import format_recovery_page
+
+_VERIFY_FIRST = "Do not deploy until `quorumshift verify` reports that the cluster is healthy."
+
+
+def build_restore_command(location: str, options: argparse.Namespace) -> str:
+    """Build the command that restores a snapshot over this service's data. It skips the prompts
+    only if this run did."""
+    words = ["--snapshot", location, "--overwrite"]
+    if options.confirm:
+        words += ["--confirm", options.confirm]
+    return f"{_build_recover_command(options)} {shlex.join(words)}"
+
+
+def _build_recover_command(options: argparse.Namespace) -> str:
+    command = command_line("recover", options, with_file=True)
+    return f"{command} --guard {shlex.quote(options.guard)}" if options.guard else command
+
+
+def describe_start(plan: RecoveryPlan) -> str:
+    """Say what the Lambda function is about to do, and how long that takes."""
+    if plan.overwrites:
+        action = "Finishing the restore" if plan.unfinished else "Checking and restoring it"
+        return f"{action}. This takes up to 15 minutes, depending on the snapshot's size."
+    duration = "up to 15 minutes" if plan.snapshot else "about a minute"
+    return (
+        f"Rechecking the cluster twice, then restarting {plan.address or 'the service'} as a new "
+        f"cluster. This takes {duration}."
+    )
+
+
+def describe_interruption(plan: RecoveryPlan, saved: str, options: argparse.Namespace) -> str:
+    """Say what to do if the Lambda function's result doesn't arrive. ``saved`` is the location of
+    the snapshot that this run has saved, if any."""
+    check = f"Run `{_build_recover_command(options)}` to check the current state"
+    if not plan.overwrites:
+        return (
+            "The recovery Lambda function keeps running after this command exits, so "
+            f"{plan.address or 'the service'} may have started a new cluster or may still do so. "
+            f"Do not stop {'that' if plan.address else 'any'} task. {check}."
+        )
+    fence = plan.unfinished.fence if plan.unfinished else None
+    return (
+        "The restore runs in a Lambda function, and may continue after this command exits. Leave "
+        f"all tasks running. {check}, and repeat this command if the restore has not finished. "
+        "To undo a restore that has finished:\n"
+        f"  {build_restore_command(fence.undo if fence else saved, options)}"
+    )
+
+
+def print_result(options: argparse.Namespace, result: Recovered) -> None:
+    """Print the result as text or JSON."""
+    put(options.output, to_json(result), lambda: _format_result(result, options))
+
+
+def _format_result(result: Recovered, options: argparse.Namespace) -> str:
+    if result.failure:
+        paragraphs = [
+            f"The restore FAILED, and the cluster has its previous data. {result.failure}",
+            f"The other tasks will join again one at a time. {_VERIFY_FIRST}",
+        ]
+    elif result.done:
+        paragraphs = [_describe_recovered_cluster(result), _describe_undo(result, options)]
+    else:
+        paragraphs = [format_recovery_page(result.plan), _format_choices(result, options)]
+    first, *others = paragraphs
+    return "\n\n".join(filter(None, (first, result.rejects_writes, *others)))
+
+
+def _describe_recovered_cluster(result: Recovered) -> str:
+    plan = result.plan
+    if not plan.address:
+        return f"A new, empty cluster is running and accepting writes. {_VERIFY_FIRST}"
+    restored = f"Restored {plan.snapshot.location}. " if plan.snapshot else ""
+    writes = "" if result.rejects_writes else " that accepts writes"
+    return (
+        f"{restored}{plan.address} is now the leader of a single-node cluster{writes}. The other "
+        f"tasks will join one at a time. {result.next} Run `quorumshift plan` to check their "
+        f"progress. {_VERIFY_FIRST}"
+    )
+
+
+def _describe_undo(result: Recovered, options: argparse.Namespace) -> str:
+    if result.undo is None:
+        return ""
+    return (
+        f"To undo the restore, run the command below. It would miss every write since the safety "
+        f"snapshot ({result.undo.saved_at}): the last ones that the old cluster accepted, and all "
+        "that the restored cluster accepts.\n"
+        f"  {build_restore_command(result.undo.location, options)}"
+    )
+
+
+def _format_choices(result: Recovered, options: argparse.Namespace) -> str:
+    """Format the steps that restore one snapshot, or else the list to choose from."""
+    restore = result.by_hand
+    if restore and (restore.steps or result.plan.decision is not RecoveryDecision.NOTHING):
+        return format_restore_page(restore)
+    return format_snapshot_list(result.snapshots, _build_recover_command(options))

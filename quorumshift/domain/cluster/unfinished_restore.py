@@ -1,0 +1,61 @@
+"""Describes a restore that has begun to replace a cluster's data, and hasn't finished.
+
+The restore records itself in the cluster's member list, so every observation shows it. The
+observation then counts as unsupported, which keeps deployments and the reconciler from changing the
+cluster. ``domain/recovery/overwrite.py`` describes the steps.
+"""
+
+from __future__ import annotations
+
+import shlex
+from dataclasses import dataclass
+
+
+@dataclass(frozen=True, slots=True)
+class Fence:
+    """The record that has stopped the old cluster's writes."""
+
+    target: str
+    """The address of the only task that may start a cluster from the snapshot."""
+    undo: str
+    """The location of the safety snapshot."""
+    at: int
+    """When the writes were stopped, in epoch seconds."""
+    holder: str = ""
+    """The address of the old cluster's last member, which still has the old data."""
+    holder_id: str = ""
+    """That member's Raft ID."""
+
+
+@dataclass(frozen=True, slots=True)
+class UnfinishedRestore:
+    """A restore that is running, or was interrupted."""
+
+    snapshot: str
+    """The location of the snapshot that is being restored."""
+    fence: Fence | None = None
+    """``None`` while the old cluster still accepts writes."""
+    has_new_cluster: bool = False
+    """Whether the restored member responds. The observation then describes its cluster."""
+
+    @property
+    def blocks_writes(self) -> bool:
+        """Whether neither the old nor the restored cluster accepts writes."""
+        return self.fence is not None and not self.has_new_cluster
+
+    @property
+    def cause(self) -> str:
+        """What is happening, without a full stop."""
+        effect = ", and the cluster rejects writes until it does" if self.blocks_writes else ""
+        return f"The restore of {self.snapshot} has not finished{effect}"
+
+    @property
+    def advice(self) -> str:
+        """What the operator should do. Every command and alert gives this same advice."""
+        command = f"quorumshift recover --snapshot {shlex.quote(self.snapshot)} --overwrite"
+        return f"leave all tasks running. Unless the restore is still running, run `{command}`"
+
+    @property
+    def sentence(self) -> str:
+        """The cause and the advice."""
+        return f"{self.cause}. {self.advice[0].upper()}{self.advice[1:]}."

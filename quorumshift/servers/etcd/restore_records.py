@@ -1,0 +1,117 @@
+"""Records a restore in etcd's member list, and reads the record back.
+
+The mark is a learner and the fence is a voter (``domain/recovery/overwrite.py``). Neither ever
+starts. Their peer URL is on a loopback address, so etcd's attempts to connect never leave its own
+task, and the URL's query holds the details. etcd accepts a query, but no path
+(``client/pkg/types/urls.go``).
+
+etcd normally refuses a voter that would cost the quorum, but makes an exception for a cluster with
+one member (``IsReadyToAddVotingMember`` in ``server/etcdserver/api/membership/cluster.go``).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+from typing import Any
+from urllib.parse import parse_qsl, urlencode, urlsplit
+
+from quorumshift.domain.cluster.observation import RaftMember
+from quorumshift.domain.cluster.unfinished_restore import Fence, UnfinishedRestore
+from quorumshift.servers.etcd.view import EtcdStatus, Peers, parse_members
+from quorumshift.servers.statuses import voters_of
+
+_HOST = "127.255.255.254"
+_SNAPSHOT_KEY = "quorumshift-restore"
+
+
+@dataclass(frozen=True, slots=True)
+class MemberList:
+    """etcd's member list.
+
+    ``members``: the real members.
+    ``restore``: the restore that the other entries record, if any.
+    ``mark_ids``: the Raft IDs of the entries that mark the cluster.
+    """
+
+    members: tuple[RaftMember, ...]
+    restore: UnfinishedRestore | None = None
+    mark_ids: tuple[str, ...] = ()
+
+
+def build_mark_request(scheme: str, snapshot: str) -> dict[str, object]:
+    """Build the body of the request that adds the mark."""
+    query = urlencode({_SNAPSHOT_KEY: snapshot})
+    return {"peerURLs": [f"{scheme}://{_HOST}:1?{query}"], "isLearner": True}
+
+
+def build_fence_request(scheme: str, snapshot: str, fence: Fence) -> dict[str, object]:
+    """Build the body of the request that adds the fence."""
+    details = {_SNAPSHOT_KEY: snapshot, "target": fence.target, "undo": fence.undo, "at": fence.at}
+    return {"peerURLs": [f"{scheme}://{_HOST}:2?{urlencode(details)}"]}
+
+
+def parse_member_list(body: Mapping[str, Any], peers: Peers | None = None) -> MemberList:
+    """Parse a member list, and separate a restore's entries from the real members. Raises
+    ``ValueError``."""
+    members, mark_ids = [], []
+    snapshot, fence = "", None
+    for member, entry in zip(parse_members(body, peers), body["members"], strict=True):
+        details = dict(parse_qsl(urlsplit(str(entry["peerURLs"][0])).query))
+        if _SNAPSHOT_KEY not in details:
+            members.append(member)
+            continue
+        snapshot = details[_SNAPSHOT_KEY]
+        if "target" in details:
+            fence = Fence(details["target"], details.get("undo", ""), int(details.get("at", 0)))
+        else:
+            mark_ids.append(member.raft_id)
+    if not snapshot:
+        return MemberList(tuple(members))
+    # With a second real voter, the cluster could still have a quorum, so it isn't fenced.
+    is_fenced = fence is not None and len(voters_of(members)) == 1
+    restore = UnfinishedRestore(snapshot, fence if is_fenced else None)
+    return MemberList(tuple(members), restore, tuple(mark_ids))
+
+
+def attach_restore(status: EtcdStatus, restore: UnfinishedRestore | None) -> EtcdStatus:
+    """Add the restore in a node's own member list to its status. If the list is fenced and has this
+    node as its voter, the node is the holder."""
+    if restore and restore.fence:
+        is_holder = status.report.voters == {status.report.raft_id}
+        fence = replace(restore.fence, holder=status.address, holder_id=status.report.raft_id)
+        restore = replace(restore, fence=fence if is_holder else None)
+    return replace(status, restore=restore)
+
+
+def split_off_replaced_members(
+    statuses: Sequence[EtcdStatus],
+) -> tuple[list[EtcdStatus], UnfinishedRestore | None]:
+    """Leave out each holder whose restored cluster responds, along with its learners.
+
+    Returns the remaining statuses, and the latest of those holders' restores. A stopped task can
+    run for minutes, so the holder of the previous restore may still respond during the next one.
+    """
+    fences = {
+        status.address: status.restore.fence
+        for status in statuses
+        if status.restore and status.restore.fence
+    }
+    holders = sorted(
+        (status for status in statuses if status.address in fences),
+        key=lambda status: fences[status.address].at,
+    )
+    holder_ids = {status.report.raft_id for status in holders}
+    has_working_cluster = any(
+        status.report.voters and status.report.voters.isdisjoint(holder_ids) for status in statuses
+    )
+    replaced = holders if has_working_cluster else holders[:-1]
+    if not replaced or (restore := replaced[-1].restore) is None:
+        return list(statuses), None
+    old_clusters = {status.cluster for status in replaced}
+    remaining = [
+        status
+        for status in statuses
+        if status not in replaced and not (status.report.learns and status.cluster in old_clusters)
+    ]
+    return remaining, replace(restore, has_new_cluster=True)
