@@ -95,7 +95,7 @@ class Fencing(RaftControl, Protocol):
         """Take the quorum from a single-node cluster until it's restarted alone."""
 
     def unmark_restore(self, via: Sequence[str]) -> None:
-        """Remove the record that ``mark_restore`` added."""
+        """Remove a restore's records from the member list of a cluster that has a quorum."""
 
     def is_intact(self, pieces: Iterable[bytes]) -> bool:
         """Whether these are the pieces of a complete snapshot, according to its own hash."""

@@ -167,7 +167,7 @@ class EtcdRaft(HttpMembershipClient):
         listed = self._nodes.fetch_confirmed_members(via)
         if listed is None:
             raise Transient(f"Cannot read the member list through a quorum. {RETRY_ADVICE}")
-        for raft_id in listed.mark_ids:
+        for raft_id in listed.record_ids:
             self.remove(raft_id, via)
 
     def is_intact(self, pieces: Iterable[bytes]) -> bool:

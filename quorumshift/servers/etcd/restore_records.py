@@ -31,12 +31,12 @@ class MemberList:
 
     ``members``: the real members.
     ``restore``: the restore that the other entries record, if any.
-    ``mark_ids``: the Raft IDs of the entries that mark the cluster.
+    ``record_ids``: the Raft IDs of those other entries.
     """
 
     members: tuple[RaftMember, ...]
     restore: UnfinishedRestore | None = None
-    mark_ids: tuple[str, ...] = ()
+    record_ids: tuple[str, ...] = ()
 
 
 def build_mark_request(scheme: str, snapshot: str) -> dict[str, object]:
@@ -54,7 +54,7 @@ def build_fence_request(scheme: str, snapshot: str, fence: Fence) -> dict[str, o
 def parse_member_list(body: Mapping[str, Any], peers: Peers | None = None) -> MemberList:
     """Parse a member list, and separate a restore's entries from the real members. Raises
     ``ValueError``."""
-    members, mark_ids = [], []
+    members, record_ids = [], []
     snapshot, fence = "", None
     for member, entry in zip(parse_members(body, peers), body["members"], strict=True):
         details = dict(parse_qsl(urlsplit(str(entry["peerURLs"][0])).query))
@@ -62,16 +62,15 @@ def parse_member_list(body: Mapping[str, Any], peers: Peers | None = None) -> Me
             members.append(member)
             continue
         snapshot = details[_SNAPSHOT_KEY]
+        record_ids.append(member.raft_id)
         if "target" in details:
             fence = Fence(details["target"], details.get("undo", ""), int(details.get("at", 0)))
-        else:
-            mark_ids.append(member.raft_id)
     if not snapshot:
         return MemberList(tuple(members))
     # With a second real voter, the cluster could still have a quorum, so it isn't fenced.
     is_fenced = fence is not None and len(voters_of(members)) == 1
     restore = UnfinishedRestore(snapshot, fence if is_fenced else None)
-    return MemberList(tuple(members), restore, tuple(mark_ids))
+    return MemberList(tuple(members), restore, tuple(record_ids))
 
 
 def attach_restore(status: EtcdStatus, restore: UnfinishedRestore | None) -> EtcdStatus:

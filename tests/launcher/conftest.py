@@ -1,0 +1,22 @@
+"""Provides the fixtures that the launcher's tests share."""
+
+import subprocess
+
+import pytest
+
+
+@pytest.fixture
+def authority(tmp_path):
+    """The environment variables that enable TLS: a CA certificate and its key, created as the
+    manual describes."""
+    command = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -noenc -days 3650"
+    output_options = "-subj /CN=etcd -keyout ca.key -out ca.pem"
+    subprocess.run(
+        f"{command} {output_options}".split(), cwd=tmp_path, check=True, capture_output=True
+    )
+    return {
+        "QUORUMSHIFT_TLS_CA": (tmp_path / "ca.pem").read_text(),
+        "QUORUMSHIFT_TLS_CA_KEY": (tmp_path / "ca.key").read_text(),
+        # On loopback every peer comes from 127.0.0.1, which no certificate names.
+        "ETCD_EXPERIMENTAL_PEER_SKIP_CLIENT_SAN_VERIFICATION": "true",
+    }

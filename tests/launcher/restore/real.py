@@ -1,0 +1,105 @@
+"""Provides the bench with the packaged launcher and real etcd."""
+
+from __future__ import annotations
+
+import base64
+import contextlib
+
+from quorumshift.adapters.access import Access, NodeCredentials
+from quorumshift.adapters.clock import SystemClock
+from quorumshift.adapters.control_port import RecoveryPort
+from quorumshift.domain.cluster.health import evaluate_health
+from quorumshift.domain.cluster.observation import RaftRole
+from quorumshift.domain.errors import Transient
+from quorumshift.servers.etcd.client import EtcdClient, EtcdSnapshots
+from quorumshift.servers.etcd.control import EtcdRaft
+from quorumshift_rehearsal.service.node import CLIENT_PORT, RECOVERY_PORT
+from tests.launcher.restore.bench import Bench
+from tests.launcher.tasks import b64, launch_fleet
+from tests.rehearsal.fleet import until
+
+TIMEOUT_SECONDS = 10
+
+
+class RealBench(Bench):
+    """``variables``: each task's extra environment. ``credentials``: those in ``raft.secret``.
+
+    A stopped task keeps running until ``regrow`` has replaced it, unless it's ``end_task``-ed.
+    """
+
+    def __init__(self, fleet, size, variables):
+        super().__init__()
+        self.fleet, self.size, self.variables = fleet, size, variables
+        self.clock, self.port = SystemClock(), RecoveryPort(RECOVERY_PORT)
+        self.credentials = NodeCredentials(ca=variables.get("QUORUMSHIFT_TLS_CA", ""))
+        self.speaks_grpc = False
+
+    def build_client(self):
+        access = Access(lambda: self.credentials, tls=bool(self.credentials.ca))
+        return EtcdClient(CLIENT_PORT, access, grpc=self.speaks_grpc)
+
+    def connect(self):
+        return EtcdRaft(self.build_client())
+
+    def list_running(self):
+        return list(self.fleet.tasks)
+
+    def end_task(self, address):
+        self.fleet.kill(address)
+        self.stopping.discard(address)
+
+    def find_leader(self):
+        return until(lambda: evaluate_health(self.observe(), self.policy).leader).address
+
+    def call_etcd(self, path, **body):
+        access = Access(lambda: self.credentials, tls=bool(self.credentials.ca))
+        response = EtcdClient(CLIENT_PORT, access).post(
+            self.find_leader(), path, body, TIMEOUT_SECONDS
+        )
+        assert response.ok, response
+        return response.body
+
+    def put(self, key):
+        self.call_etcd("/v3/kv/put", key=b64(key))
+
+    def delete(self, key):
+        self.call_etcd("/v3/kv/deleterange", key=b64(key))
+
+    def read_keys(self):
+        everything = {"key": b64("\0"), "range_end": b64("\0"), "keys_only": True}
+        entries = self.call_etcd("/v3/kv/range", **everything).get("kvs", ())
+        return {base64.b64decode(entry["key"]).decode() for entry in entries}
+
+    def take_snapshot(self):
+        return b"".join(EtcdSnapshots(self.build_client()).snapshot(self.find_leader(), 60))
+
+    def regrow(self):
+        """Start a task for each one that is stopping, and make every running task a voter."""
+        while len(self.fleet.tasks) - len(self.stopping) < self.size:
+            self.fleet.start(**self.variables)
+        until(self._take_step_towards_full_size, 180)
+
+    def _take_step_towards_full_size(self):
+        cluster, via = self.observe(), [self.find_leader()]
+        waiting = [node for node in cluster.nodes if node.role is not RaftRole.VOTER]
+        if not waiting:
+            return len(evaluate_health(cluster, self.policy).healthy) == self.size
+        node = min(waiting, key=lambda node: node.raft_id is None)
+        with contextlib.suppress(Transient):
+            if node.raft_id:
+                self.connect().promote(node.raft_id, via)
+            else:
+                self.connect().admit(node.address, via)
+        return False
+
+
+@contextlib.contextmanager
+def launch_bench(folder, size=3, **variables):
+    """Yield a bench whose ``size`` tasks form a healthy cluster."""
+    with launch_fleet(folder, 0) as fleet:
+        for _ in range(size):
+            fleet.start(**variables)
+        fleet.bootstrap()
+        bench = RealBench(fleet, size, variables)
+        bench.regrow()
+        yield bench

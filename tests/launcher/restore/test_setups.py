@@ -1,0 +1,89 @@
+"""Tests a restore onto a working cluster with real etcd, in the setups that users run. The keys are
+those of test_overwrite.py."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from quorumshift.domain.cluster.health import Decision, assess_health
+from tests.launcher.restore.bench import AFTER, Killed
+from tests.launcher.restore.real import launch_bench
+from tests.launcher.tasks import b64, build_etcdctl_command, run_command
+from tests.rehearsal.fleet import until
+
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
+
+
+def enable_authentication(bench, password):
+    bench.call_etcd("/v3/auth/user/add", name="root", password=password)
+    bench.call_etcd("/v3/auth/user/grant", user="root", role="root")
+    bench.call_etcd("/v3/auth/enable")
+    bench.credentials = replace(bench.credentials, username="root", password=password)
+
+
+def restore_and_regrow(bench):
+    bench.delete_a_key_after_a_snapshot()
+    assert bench.run_command().done
+    assert bench.read_keys() == {"precious"}
+    (old,) = bench.stopping
+    bench.end_task(old)
+    bench.regrow()
+    assert assess_health(bench.observe(), bench.policy).decision is Decision.PROCEED
+
+
+@pytest.mark.seam("etcd")
+def test_five_voters_are_restored_over_grpc(tmp_path):
+    with launch_bench(tmp_path, size=5) as bench:
+        bench.speaks_grpc = True
+        restore_and_regrow(bench)
+        assert len(bench.observe().voters) == 5
+
+
+def test_a_cluster_with_tls_and_a_password_is_restored(tmp_path, authority):
+    with launch_bench(tmp_path, **authority, QUORUMSHIFT_ETCD_USER="root:secret") as bench:
+        enable_authentication(bench, "secret")
+        restore_and_regrow(bench)
+
+
+def test_the_old_data_comes_back_if_the_snapshot_has_an_earlier_password(tmp_path):
+    with launch_bench(tmp_path, QUORUMSHIFT_ETCD_USER="root:current") as bench:
+        enable_authentication(bench, "earlier")
+        bench.delete_a_key_after_a_snapshot()
+        bench.call_etcd("/v3/auth/user/changepw", name="root", password="current")
+        bench.credentials = replace(bench.credentials, password="current")
+        bench.stop_task = lambda task, reason: bench.end_task(task.removeprefix("arn:"))
+        assert "rejected the credentials in raft.secret" in bench.run_command().failure
+        assert bench.read_keys() == {"later"}
+
+
+def test_a_full_cluster_is_restored_and_a_snapshot_that_has_the_alarm_is_reported(tmp_path):
+    with launch_bench(tmp_path, ETCD_QUOTA_BACKEND_BYTES="2000000") as bench:
+        bench.delete_a_key_after_a_snapshot()
+        client, request = bench.build_client(), {"key": b64("large"), "value": b64("x" * 300_000)}
+        until(lambda: client.post(bench.find_leader(), "/v3/kv/put", request, 10).status == 429)
+        assert "NOSPACE" in bench.build_recovery().preview().rejects_writes
+
+        result = bench.run_command()
+        assert (result.done, result.rejects_writes) == (True, "")
+        bench.put("accepted")
+        undone = bench.run_command(result.undo.location)
+        assert undone.done
+        assert "NOSPACE" in undone.rejects_writes
+
+
+def test_removing_the_learner_cancels_a_restore_that_has_not_stopped_the_writes(tmp_path):
+    """These are the steps in docs/reference/recovery.md."""
+    with launch_bench(tmp_path) as bench:
+        bench.delete_a_key_after_a_snapshot()
+        bench.fail_once("remove", AFTER, Killed())
+        with pytest.raises(Killed):
+            bench.run_command()
+        leader = bench.find_leader()
+        listing = run_command(build_etcdctl_command(leader, "member", "list")).stdout
+        (line,) = (line for line in listing.splitlines() if "quorumshift-restore" in line)
+        run_command(build_etcdctl_command(leader, "member", "remove", line.split(",")[0]))
+        assert bench.observe().restore is None
+        bench.regrow()
+        assert bench.read_keys() == {"later"}
