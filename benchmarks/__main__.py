@@ -30,6 +30,7 @@ from benchmarks import (
 from benchmarks.comparison import report as comparison
 from benchmarks.handover.arms import Arm
 from benchmarks.page import Section, format_section
+from benchmarks.restore import run as restore
 from tests.crash.quiet_week import MOST, quiet_week
 
 
@@ -117,6 +118,11 @@ def measure_packaging(_options: argparse.Namespace) -> Section:
 def measure_launcher(_options: argparse.Namespace) -> Section:
     """Measure the launcher's memory, and the latency that it adds to a forwarded write."""
     return launcher.measure("make bench ARGS='--only launcher'")
+
+
+def measure_restore(_options: argparse.Namespace) -> Section:
+    """Measure saving and restoring large snapshots, and how long a restore blocks writes."""
+    return restore.measure("make bench ARGS='--only restore'")
 
 
 def measure_replica_comparison(_options: argparse.Namespace) -> Section:
@@ -214,6 +220,7 @@ SECTIONS = {
     "planner": measure_planner,
     "package": measure_packaging,
     "launcher": measure_launcher,
+    "restore": measure_restore,
     "copies": measure_replica_comparison,
     "streams": measure_nats_streams,
     "partitions": measure_kafka_partitions,

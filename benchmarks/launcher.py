@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import json
-import re
 import statistics
 import tempfile
 import time
 from http.client import HTTPConnection
 from pathlib import Path
 
+from benchmarks.memory import read_peak_memory_bytes
 from benchmarks.page import Section, format_section
 from quorumshift_rehearsal.programs.etcd import find_etcd
 from tests.launcher.tasks import b64, launch_fleet
@@ -32,7 +32,7 @@ def measure(command: str) -> Section:
             [_time_write(connection, number) for connection in connections]
             for number in range(WRITES)
         ]
-        megabytes = max(_read_peak_memory_bytes(task.pid) for task in fleet.tasks.values()) / 1e6
+        megabytes = max(read_peak_memory_bytes(task.pid) for task in fleet.tasks.values()) / 1e6
         kilobytes = fleet.launcher.stat().st_size / 1e3
     direct, forwarded = (1000 * statistics.median(times) for times in zip(*timings, strict=True))
     rows = [
@@ -63,8 +63,3 @@ def _time_write(connection: HTTPConnection, number: int) -> float:
     if response.status != 200:
         raise RuntimeError(f"a write to {connection.host} failed: {answer!r}")
     return time.perf_counter() - began
-
-
-def _read_peak_memory_bytes(pid: int) -> int:
-    (kibibytes,) = re.findall(r"VmHWM:\s+(\d+)", Path(f"/proc/{pid}/status").read_text())
-    return int(kibibytes) * 1024

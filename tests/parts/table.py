@@ -148,10 +148,12 @@ OTHERS = (
     Row("rolling", r"^tests/terminal/", 0.65),
     Row("rolling", r"^tests/releases/test_upgrade.py::test_a_guard", 0.65, by_test),
     Row("rolling", r"^tests/rehearsal/test_(rolling|copies|serial_hotfix)\.py", 0.65, by_test),
-    Row("rolling", r"^tests/service_lifecycle/test_stack_updates.*rolling", 0.65, by_test),
+    Row(
+        "rolling", r"^tests/service_lifecycle/test_(stack_updates|restore).*rolling", 0.65, by_test
+    ),
     Row(
         "blue-green",
-        r"^tests/service_lifecycle/test_(acceptance|cdk|daily|install|stack_updates)",
+        r"^tests/service_lifecycle/test_(acceptance|cdk|daily|install|restore|stack_updates)",
         0.65,
         by_test,
     ),

@@ -6,6 +6,7 @@ the load balancer and etcd, never from quorumshift. A process can hold only one.
 
 from __future__ import annotations
 
+import base64
 import json
 import urllib.request
 from collections.abc import Callable, Iterator
@@ -289,9 +290,12 @@ class LiveService(TerminalRehearsal):
         assert len(keys) >= load.acknowledged > 0, "no write was acknowledged and read back"
         self._verified_keys = keys
 
-    def delete_a_verified_key(self) -> None:
-        _, _, body = EtcdJsonProtocol().read(min(self._verified_keys))
+    def delete_a_verified_key(self) -> str:
+        """Delete a key that the last deployment's snapshot contains, and return it."""
+        key = min(self._verified_keys)
+        _, _, body = EtcdJsonProtocol().read(key)
         self._post("/v3/kv/deleterange", body)
+        return base64.b64decode(json.loads(body)["key"]).decode()
 
     def _post(self, path: str, body: bytes) -> dict:
         opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import shlex
 import subprocess
@@ -96,6 +97,11 @@ class Terminal:
         print(result.stdout, flush=True)
         assert result.returncode == exit_code, f"`{command}` exited with {result.returncode}"
         return " ".join(result.stdout.split())
+
+    def run_for_json(self, command: str, exit_code: int = 0) -> dict:
+        """Run a command with ``--output json``, and return its result."""
+        self.run(f"{command} --output json > result.json", exit_code)
+        return json.loads((self.project / "result.json").read_text())
 
     def _add_program(self, name: str, script: str) -> None:
         program = self._programs / name

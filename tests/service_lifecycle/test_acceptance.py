@@ -13,7 +13,8 @@ Some bugs appear only once a service has a history, so one cluster goes through 
 6. Deploy v4, roll it back, and change a setting while the schema is newer than the image.
 7. Delete the serving image, lose the leader, and deploy a fix.
 8. Scale to five nodes, and receive a retirement notice for every task.
-9. Remove the service, and check which resources remain.
+9. Delete a key, restore it from a snapshot while clients write, and undo that restore.
+10. Remove the service, and check which resources remain.
 
 The CodeDeploy run manages its stacks with the real CDK CLI, and the ECS run with ``install`` and
 ``uninstall``.
@@ -32,6 +33,8 @@ import sys
 from pathlib import Path
 
 import pytest
+
+from tests.service_lifecycle.restoring import restore_and_undo
 
 MIGRATE = {"name": "migrate", "when": "pre-deploy", "function": "orders-migrate", "seconds": 600}
 REFUSED = 4
@@ -88,9 +91,11 @@ def run_whole_life(service, terminal):
     retire_the_tasks(service)
     service.expect("v5", retention="3h", nodes=5)
 
-    service.delete_a_verified_key()  # proves that the checks above can fail
+    deleted_key = service.delete_a_verified_key()  # proves that the checks above can fail
     with pytest.raises(AssertionError, match="writes from earlier steps were lost"):
         service.expect("v5", retention="3h", nodes=5)
+
+    restore_and_undo(service, terminal, deleted_key, nodes=5)
 
     remove_everything(service, terminal)
 

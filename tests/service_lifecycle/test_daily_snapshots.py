@@ -87,7 +87,7 @@ def main(engine, folder):
         call_etcd(service, "put", key=KEY, value=VALUE)
         location = save_a_snapshot(service, terminal)
         steps = terminal.run(f"quorumshift recover --snapshot {location}")
-        assert f"aws s3 cp {location}" in steps
+        assert f"quorumshift recover --snapshot {location} --overwrite" in steps
         assert "--guard" not in steps  # a blue/green service has no guard to select
 
         lose_every_task(service)

@@ -4,7 +4,6 @@ The operator runs the commands that the refusals print. The test runs this modul
 like ``test_acceptance.py``.
 """
 
-import json
 import os
 import re
 import signal
@@ -30,13 +29,8 @@ def test_a_service_is_installed_removed_and_installed_again(engine, tmp_path):
     subprocess.run(command, cwd=Path(__file__).parents[2], check=True)
 
 
-def run_for_json(terminal, command, exit_code=0):
-    terminal.run(f"{command} --output json > result.json", exit_code)
-    return json.loads((terminal.project / "result.json").read_text())
-
-
 def remove_obstacles(terminal, command):
-    for obstacle in run_for_json(terminal, command, REFUSED)["obstacles"]:
+    for obstacle in terminal.run_for_json(command, REFUSED)["obstacles"]:
         assert obstacle["commands"], obstacle
         terminal.run("\n".join(obstacle["commands"]))
 
@@ -79,7 +73,7 @@ def switch_to_the_cdk_and_back(account, terminal):
     bootstrap(account.world)
     terminal.update_stacks()
     assert (account.list_physical_ids(), account.list_tasks()) == before
-    changes = run_for_json(terminal, INSTALL)["changes"]
+    changes = terminal.run_for_json(INSTALL)["changes"]
     assert {change["action"] for change in changes} == {"modify"}, changes
     assert (account.list_physical_ids(), account.list_tasks()) == before
 
@@ -97,7 +91,7 @@ def remove(account, terminal):
     remove_obstacles(terminal, UNINSTALL)
     assert "--delete-service orders" in terminal.run("quorumshift uninstall --yes", REFUSED)
     with account.expect_no_notification():
-        result = run_for_json(terminal, UNINSTALL)
+        result = terminal.run_for_json(UNINSTALL)
     assert not account.list_tasks()
     assert not account.list_physical_ids()
     bucket, _, key = result["snapshot"].removeprefix("s3://").partition("/")

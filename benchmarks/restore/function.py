@@ -1,0 +1,88 @@
+"""Does the work of the function that saves or restores a snapshot, in a process of its own.
+
+python -m benchmarks.restore.function save|restore S3_ENDPOINT SNAPSHOT ADDRESS...
+
+It prints its wall time, CPU time and peak memory as JSON. It imports only what the functions do, so
+that the memory is theirs. A fixed list of addresses stands in for ECS.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import sys
+import time
+from typing import Any, cast
+
+import boto3
+
+from benchmarks.memory import read_peak_memory_bytes
+from quorumshift.adapters.aws.snapshot_bucket import SnapshotBucket
+from quorumshift.adapters.clock import SystemClock
+from quorumshift.adapters.control_port import RecoveryPort
+from quorumshift.domain.cluster.observation import Colour, Task
+from quorumshift.domain.cluster.policy import Policy
+from quorumshift.function_specs import MAX_LAMBDA_TIMEOUT_SECONDS
+from quorumshift.ports.tasks import Roster
+from quorumshift.servers.etcd.client import EtcdClient, EtcdSnapshots
+from quorumshift.servers.etcd.config import ETCD_PORT
+from quorumshift.servers.etcd.control import EtcdRaft
+from quorumshift.usecases.observer import Observer
+from quorumshift.usecases.overwriting import Overwriter
+from quorumshift.usecases.snapshots import SnapshotSaver
+
+BUCKET = "snapshots"
+_RECOVERY_PORT = 2381
+
+
+class _Tasks:
+    """The service's tasks, whose ARNs are their addresses."""
+
+    def __init__(self, addresses: list[str]) -> None:
+        self._addresses = addresses
+
+    def roster(self, deployment: str | None) -> Roster:
+        tasks = (Task(address, address, Colour.BLUE, ready=True) for address in self._addresses)
+        return Roster(tuple(tasks), desired=3)
+
+    def stop(self, task: str, reason: str) -> None:
+        self._addresses.remove(task)
+
+
+def connect_to_s3(endpoint: str) -> Any:
+    """Return a client of the simulated S3."""
+    credentials = {"aws_access_key_id": "benchmark", "aws_secret_access_key": "benchmark"}
+    return boto3.client("s3", endpoint_url=endpoint, region_name="us-east-1", **credentials)
+
+
+def main(action: str, endpoint: str, name: str, *addresses: str) -> None:
+    """Save the snapshot with this name, or restore it onto the cluster."""
+    began = time.monotonic()
+    bucket, tasks = SnapshotBucket(connect_to_s3(endpoint), BUCKET), _Tasks(list(addresses))
+    raft, clock, policy = EtcdRaft(), SystemClock(), Policy()
+    observer = Observer(cast(Any, tasks), raft, clock, policy)
+    if action == "save":
+        saver = SnapshotSaver(observer, EtcdSnapshots(EtcdClient(ETCD_PORT)), bucket, policy)
+        saver.save(name, MAX_LAMBDA_TIMEOUT_SECONDS)
+    else:
+        overwriter = Overwriter(
+            observer=observer,
+            discovery=cast(Any, tasks),
+            raft=raft,
+            tasks=RecoveryPort(_RECOVERY_PORT),
+            snapshots=bucket,
+            stop_task=tasks.stop,
+            why_busy=lambda: "",
+            clock=clock,
+            policy=policy,
+        )
+        (snapshot,) = (one for one in bucket.newest_first() if one.location.endswith(name))
+        if why := overwriter.why_unusable(snapshot):
+            sys.exit(why)
+        overwriter.overwrite(snapshot, snapshot.location, clock.now() + MAX_LAMBDA_TIMEOUT_SECONDS)
+    usage = time.monotonic() - began, time.process_time(), read_peak_memory_bytes(os.getpid())
+    print(json.dumps(usage))
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])

@@ -1,0 +1,150 @@
+"""Restores snapshots onto the etcd starter, with real etcd and the real stacks.
+
+``test_acceptance.py`` restores and undoes on both blue/green engines. Like it, each test runs this
+module as a program.
+"""
+
+import contextlib
+import re
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+import pytest
+
+from quorumshift.domain.cluster.unfinished_restore import Fence
+from quorumshift.domain.errors import Transient
+from quorumshift.servers.etcd.client import EtcdClient
+from quorumshift.servers.etcd.control import EtcdRaft
+from quorumshift.servers.statuses import leader_of, locate_member
+from tests.service_lifecycle.restoring import (
+    call_etcd,
+    find_deployment_snapshot,
+    list_keys,
+    observe_cluster,
+    restore_and_undo,
+    wait_for,
+    wait_until_whole,
+)
+from tests.service_lifecycle.terminal import Terminal
+
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(3600)]
+
+USAGE, REFUSED = 2, 4
+KEY = "precious"
+
+
+def run_as_program(scenario, engine, folder):
+    command = [sys.executable, "-m", __name__, scenario.__name__, engine, folder]
+    subprocess.run(command, cwd=Path(__file__).parents[2], check=True)
+
+
+def test_a_rolling_service_restores_deleted_keys_and_undoes_that(tmp_path):
+    run_as_program(restore_deleted_key, "rolling", tmp_path)
+
+
+@pytest.mark.parametrize("engine", ["ecs", "rolling"])
+def test_an_interrupted_restore_is_left_alone_until_the_advised_command_runs(engine, tmp_path):
+    run_as_program(finish_interrupted_restore, engine, tmp_path)
+
+
+def test_the_final_snapshot_is_restored_after_a_new_install_without_daily_snapshots(tmp_path):
+    run_as_program(restore_final_snapshot, "codedeploy", tmp_path)
+
+
+def delete_a_key_after_a_deployment(service, terminal):
+    call_etcd(service, "put", KEY)
+    terminal.run("quorumshift deploy --yes")
+    wait_until_whole(service, terminal, nodes=3)
+    call_etcd(service, "deleterange", KEY)
+
+
+def restore_deleted_key(service, terminal):
+    delete_a_key_after_a_deployment(service, terminal)
+    restore_and_undo(service, terminal, KEY)
+
+
+def finish_interrupted_restore(service, terminal):
+    """The test takes the function's first steps itself, so that it can stop after each."""
+    delete_a_key_after_a_deployment(service, terminal)
+    location, view = find_deployment_snapshot(terminal), observe_cluster(service)
+    raft = EtcdRaft(
+        EtcdClient(service.configuration.raft.port), peer_port=service.configuration.raft.peer_port
+    )
+    _, leader = locate_member(leader_of(view), view)
+    others = [member for member in view.members if member.address != leader]
+
+    def succeeds(change, *arguments):
+        with contextlib.suppress(Transient):  # etcd refuses changes for 5 s after a member joins
+            change(*arguments)
+            return True
+
+    wait_for(lambda: succeeds(raft.mark_restore, location, leader))
+    for member in others:
+        wait_for(lambda member=member: succeeds(raft.remove, member.raft_id, [leader]))
+    for function in ("Reconcile", "Keep"):
+        name = service.configuration.names.function(function)
+        response = service.world.client("lambda").invoke(FunctionName=name, Payload="{}")
+        assert "FunctionError" not in response
+    assert "has not finished" in terminal.run("quorumshift deploy --yes", REFUSED)
+    assert len(raft.observe([leader]).members) == 1
+    read_advice(terminal, has_quorum=True)
+
+    raft.fence(location, Fence(others[0].address, location, int(time.time())), leader)
+    terminal.run(f"{read_advice(terminal, has_quorum=False)} --confirm orders")
+    assert list_keys(service, KEY) == {KEY}
+    wait_until_whole(service, terminal, nodes=3)
+    assert terminal.run_for_json("quorumshift status")["gaps"] == []
+
+
+def read_advice(terminal, has_quorum):
+    """Check that ``status`` and ``recover`` advise the same command, and return it."""
+    status = terminal.run_for_json("quorumshift status")
+    assert status["quorum"] is has_quorum
+    for output in (
+        terminal.run("quorumshift status"),
+        terminal.run("quorumshift recover", REFUSED),
+    ):
+        assert set(re.findall("`(quorumshift [^`]+)`", output)) == {status["nextCommand"]}
+    return status["nextCommand"]
+
+
+def restore_final_snapshot(service, terminal):
+    call_etcd(service, "put", KEY)
+    removal = terminal.run_for_json("quorumshift uninstall --yes --delete-service orders")
+    terminal.run("aws logs delete-log-group --log-group-name /ecs/orders")
+    terminal.update_stacks({"raft.snapshot_daily": False})
+    assert not list_keys(service, KEY)
+    output = terminal.run(
+        f"quorumshift recover --snapshot {removal['snapshot']} --confirm orders", USAGE
+    )
+    for command in re.search("(aws s3 cp .*) (quorumshift recover .*)", output).groups():
+        terminal.run(command)
+    assert list_keys(service, KEY) == {KEY}
+
+
+def main(scenario, engine, folder):
+    from tests.service_lifecycle.empty_account import EmptyAccount  # slow to import
+    from tests.service_lifecycle.service import SETTINGS
+
+    terminal = Terminal(folder)
+    terminal.provisioner = "install"
+    terminal.install_quorumshift()
+    if engine == "rolling":
+        terminal.run("quorumshift init --server etcd --engine rolling")
+        settings = {"deployment.node_bake_seconds": 1, "raft.snapshot_days": 7}
+        terminal.edit_configuration({"environment.name": "dev", **settings})
+    else:
+        terminal.run("quorumshift init --server etcd")
+        terminal.edit_configuration(SETTINGS | {"deployment.engine": engine})
+    with EmptyAccount(terminal) as service:
+        terminal.run("aws ecr create-repository --repository-name orders")
+        service.push_image("v1")
+        terminal.update_stacks()
+        wait_for(lambda: list(service.list_tasks().values()) == [True] * 3)
+        scenario(service, terminal)
+
+
+if __name__ == "__main__":
+    main(globals()[sys.argv[1]], sys.argv[2], Path(sys.argv[3]))
