@@ -13,6 +13,8 @@ from quorumshift.domain.serialization import to_json
 _TIMEOUT_SECONDS = 5.0
 _RESTART_SECONDS = 60.0
 _MAX_NODE_ID_LENGTH = 200
+_NO_MEMBER = "0"
+_OWN_MEMBER_IS_SILENT = "etcd in this task did not respond"
 
 
 class BootstrapPort:
@@ -98,6 +100,19 @@ class RecoveryPort:
         """Upload a snapshot of ``size`` bytes, from which the task starts a new cluster."""
         error_prefix = f"Cannot start {address} from the snapshot"
         self._post_once(error_prefix, address, "/restore", Upload(size, pieces), seconds)
+
+    def reaches_own_member(self, address: str) -> bool:
+        """Return ``False`` if the task reports that its own server doesn't respond to it.
+
+        No request asks for that, but the launcher says so when it refuses to restart a member. The
+        member that this names doesn't exist, so the request changes nothing.
+        """
+        try:
+            body = {"raftId": _NO_MEMBER}
+            response = post(address, self._port, "/restart-alone", body, _RESTART_SECONDS)
+        except CallFailed:
+            return True
+        return not response.message.startswith(_OWN_MEMBER_IS_SILENT)
 
     def _post_once(
         self,

@@ -115,6 +115,9 @@ class MemberRestart(Protocol):
         """Have this task start a cluster of its own from a snapshot of ``size`` bytes. Returns when
         it starts. Raises ``ChangeRefused``, and ``Transient``, also after ``seconds``."""
 
+    def reaches_own_member(self, address: str) -> bool:
+        """Return ``False`` if the task reports that its own server doesn't respond to it."""
+
 
 class SnapshotSource(Protocol):
     """Reads all data of a Raft cluster."""

@@ -16,6 +16,7 @@ from quorumshift.domain.cluster.unfinished_restore import Fence
 from quorumshift.domain.errors import ChangeRefused, SnapshotFailed, Transient
 from quorumshift.domain.recovery.overwrite import (
     HasData,
+    Overwritten,
     ShrinkAction,
     choose_shrink_step,
     list_old_tasks,
@@ -34,6 +35,8 @@ _SLOWEST_START_BYTES_PER_SECOND = 10_000_000
 _TASK_STOP_SECONDS = 480.0
 """How long a stopped task may run: the load balancer's default deregistration delay of five
 minutes, ECS's longest stop timeout of two, and a minute for ECS to report it."""
+_LOGIN_PROBES = 3
+"""A launcher that can't reach etcd takes four seconds to say so, and needs as long to log in."""
 _STOP_REASON = "quorumshift recover: {}"
 
 
@@ -73,9 +76,9 @@ class Overwriter:
             "isn't an etcd snapshot. Choose another snapshot."
         )
 
-    def overwrite(self, snapshot: SavedSnapshot, undo: str, deadline: float) -> Fence:
-        """Restore the snapshot by ``deadline`` (epoch seconds), and return the fence that was used.
-        ``undo`` is the location of the safety snapshot.
+    def overwrite(self, snapshot: SavedSnapshot, undo: str, deadline: float) -> Overwritten:
+        """Restore the snapshot by ``deadline`` (epoch seconds). ``undo`` is the location of the
+        safety snapshot.
 
         Raises ``RestoreFailed`` once the previous data is back. After any other error, the restore
         is unfinished, and another call continues it.
@@ -94,8 +97,10 @@ class Overwriter:
         except RestoreFailed as failure:
             self._bring_old_data_back(fence, str(failure), may_stop_target=may_stop_target)
             raise
-        self._stop_old_tasks(fence)
-        return fence
+        probes = (self.tasks.reaches_own_member(fence.target) for _ in range(_LOGIN_PROBES))
+        result = Overwritten(fence, launchers_are_locked_out=not any(probes))
+        self._stop_old_tasks(result)
+        return result
 
     def _fence_and_upload(
         self, snapshot: SavedSnapshot, undo: str, deadline: float
@@ -186,16 +191,16 @@ class Overwriter:
                 raise RestoreFailed(problem or f"{why} Check the logs of the task at {target}.")
             self.clock.sleep(PAUSE)
 
-    def _stop_old_tasks(self, fence: Fence) -> None:
+    def _stop_old_tasks(self, result: Overwritten) -> None:
         """Stop the holder, and wait until ECS shows that, so that the reconciler can begin."""
         deadline = self.clock.now() + self.policy.settle_deadline_seconds
         cluster = self._observe()
         reason = _STOP_REASON.format("its data was replaced with a snapshot")
-        for task in list_old_tasks(cluster, self._read_data(cluster), fence.holder):
+        for task in list_old_tasks(cluster, self._read_data(cluster), result):
             self._stop(task, reason)
         while self._observe().restore:
             if self.clock.now() >= deadline:
-                raise Transient(f"ECS has not begun to stop the task at {fence.holder}")
+                raise Transient(f"ECS has not begun to stop the task at {result.fence.holder}")
             self.clock.sleep(PAUSE)
 
     def _bring_old_data_back(self, fence: Fence | None, why: str, *, may_stop_target: bool) -> None:

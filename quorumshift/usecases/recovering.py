@@ -161,11 +161,11 @@ class QuorumRecovery:
         if plan.unfinished is None and (why := overwriter.why_unusable(snapshot)):
             return Recovered(refuse_overwrite(why))
         try:
-            fence = overwriter.overwrite(snapshot, self.undo_location, deadline)
+            restored = overwriter.overwrite(snapshot, self.undo_location, deadline)
         except RestoreFailed as failure:
             return self._regrow(Recovered(plan, failure=str(failure)))
-        result = self._regrow(Recovered(replace(plan, address=fence.target), done=True))
-        return replace(result, undo=self._find(fence.undo))
+        result = self._regrow(Recovered(replace(plan, address=restored.fence.target), done=True))
+        return replace(result, undo=self._find(restored.fence.undo), caution=restored.caution)
 
     def _regrow(self, result: Recovered) -> Recovered:
         """Have the other tasks join, and add how they will and whether writes are rejected."""

@@ -144,7 +144,7 @@ SITUATIONS = {
     (RUNBOOK, "A hotfix must go out now", "status"): make_runner_after(
         make_hang_step(1, 2, 3), DEPLOYS, 120
     ),
-    ("docs/reference/recovery.md", "Restore a snapshot", "recover"): run_after_data_loss,
+    ("docs/reference/recovery.md", "Restore a snapshot by hand", "recover"): run_after_data_loss,
     (RUNBOOK, "The guard is broken", "status"): make_runner_after(make_hang_step(1, 2, 3), 60),
     ("docs/deploy.md", "A bad version", "watch"): make_guarded_runner(
         deploying_for=1, faults=CRASHES, code=3

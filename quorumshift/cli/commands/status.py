@@ -182,7 +182,7 @@ def look_at_cluster(
         seen, cluster.policy, deploying=bool(deployment or look.busy)
     )
     gaps = find_gaps(seen, apply_deployed_lock_minutes(cluster.policy, look), look.unguarded)
-    found = {
+    found: dict[str, Any] = {
         "cluster": to_json(cluster.verdict(seen)),
         "tasks": tasks,
         "nodes": to_json(nodes),
@@ -192,6 +192,7 @@ def look_at_cluster(
     if not (deployment or look.busy):
         found |= service.views.diagnose(seen)
     if seen.restore:  # any other advice would be about what the restore does on purpose
+        found["cluster"]["reasons"] = [f"{seen.restore.cause}."]
         found.pop("nextCommand", None)
         found["next"] = seen.restore.advice
         if seen.restore.blocks_writes:

@@ -1,7 +1,7 @@
 """Decides how a snapshot replaces the data of a working cluster.
 
 A launcher restores a snapshot only onto an empty disk, and only while it finds no quorum. It
-empties its disk when a quorum removes its member. So a restore takes these steps, on the running tasks:
+empties its disk when a quorum removes its member. So a restore takes these steps:
 
 1. *Mark* the cluster, by adding a learner that never starts. From then on, deployments and the
    reconciler leave the cluster alone (``domain/cluster/unfinished_restore.py``).
@@ -29,6 +29,7 @@ from quorumshift.domain.cluster.observation import (
     RaftRole,
 )
 from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.cluster.unfinished_restore import Fence
 from quorumshift.domain.recovery.occasions import describe_lost_writes, describe_origin
 from quorumshift.domain.recovery.quorum_recovery import RecoveryDecision, RecoveryPlan
 from quorumshift.domain.recovery.retention import SavedSnapshot
@@ -60,6 +61,31 @@ class ShrinkStep:
     leader: str = ""
 
 
+@dataclass(frozen=True, slots=True)
+class Overwritten:
+    """The result of a restore.
+
+    ``launchers_are_locked_out``: the launchers still use a login token of the old cluster, which
+    the restored one never answers. That happens with etcd 3.5.28 or later, authentication, and a
+    launcher from 0.8.0 or earlier. Only a new task gets a new token.
+    """
+
+    fence: Fence
+    launchers_are_locked_out: bool
+
+    @property
+    def caution(self) -> str:
+        """What the operator still has to do, or an empty string."""
+        if not self.launchers_are_locked_out:
+            return ""
+        return (
+            "This image's launcher can't log in to a restored cluster, so ECS is replacing the "
+            f"other tasks, and requests through {self.fence.target} FAIL. As soon as `quorumshift "
+            f"verify` passes, run `quorumshift replace {self.fence.target}`. Rebuild the image "
+            "with the current launcher to avoid this."
+        )
+
+
 def plan_overwrite(
     cluster: ClusterObservation, data: HasData, snapshot: SavedSnapshot, policy: Policy
 ) -> RecoveryPlan:
@@ -76,7 +102,7 @@ def plan_overwrite(
     )
     costs = [
         f"{describe_lost_writes(snapshot)}, including changes to users and roles.",
-        "Clients that watch or cache keys may miss the change. Restart them afterwards.",
+        "Clients' watches, caches and logins. Restart the clients afterwards.",
     ]
     if cluster.read_replicas:
         costs.append(
@@ -188,18 +214,23 @@ def _rank_target(node: Node) -> tuple[bool, bool, bool, str]:
 def why_not_leading(cluster: ClusterObservation, target: str, policy: Policy) -> str:
     """Return why the target doesn't lead a cluster that we can manage, or an empty string."""
     if cluster.restore and cluster.restore.blocks_writes:
-        return f"{target} did not start from the snapshot."
+        return (
+            f"{target} did not start from the snapshot, or rejected the credentials in raft.secret."
+        )
     if obstacle := _find_obstacle(cluster, policy):
         return obstacle
     leads = [node.address for node in cluster.voters] == [target]
     return "" if leads else f"{target} is not the only voter."
 
 
-def list_old_tasks(cluster: ClusterObservation, data: HasData, holder: str) -> list[str]:
-    """Return the ARNs of the tasks to stop once the restored member leads. These are the holder's,
-    and any other that has kept data without being a working member, because it could never join."""
+def list_old_tasks(cluster: ClusterObservation, data: HasData, result: Overwritten) -> list[str]:
+    """Return the ARNs of the tasks to stop once the restored member leads, because they could never
+    join. These are the holder's, any other with leftover data, and those that are locked out."""
     return [
         node.task
         for node in cluster.nodes
-        if node.task and not node.report and (node.address == holder or data.get(node.address))
+        if node.task and not node.report and node.address != result.fence.target
+        if node.address == result.fence.holder
+        or data.get(node.address)
+        or result.launchers_are_locked_out
     ]

@@ -128,6 +128,8 @@ class Recovered:
     """The recent snapshots, newest first, if the operator has yet to choose one."""
     undo: SavedSnapshot | None = None
     """The safety snapshot, if a working cluster's data was replaced."""
+    caution: str = ""
+    """What the operator still has to do after a restore, if anything."""
     failure: str = ""
     """Why a restore failed, after which the cluster has its previous data."""
     rejects_writes: str = ""

@@ -7,6 +7,11 @@ nobody signs in before etcd asks for it.
 From 3.5.28 on even a status needs a user. A learner signs nobody in, and knows only tokens that
 were issued after it was admitted: they reach it through the log, and are in no snapshot. So we
 sign in again at a voter for it.
+
+A token includes the Raft index at which it was issued, and a member holds a request back until its
+log reaches that index (``isValidSimpleToken`` in ``server/auth/simple_token.go``). A restored
+cluster counts from the start, so it never answers a token from before the restore. A timeout of a
+request that needs no quorum is therefore a reason to sign in, too.
 """
 
 from __future__ import annotations
@@ -37,6 +42,7 @@ _LEARNER = "not supported for learner"
 _WRONG_PASSWORD = "authentication failed"
 _REFUSALS = (_NO_USER, *_DENIED, _OLD_TOKEN, _WRONG_PASSWORD)
 _SIGN_IN, _RANGE = "/v3/auth/authenticate", "/v3/kv/range"
+_LOCAL_READS = ("/v3/maintenance/status", _RANGE)
 _ANY_KEY = {"key": "AA==", "limit": "1", "serializable": True, "count_only": True}
 _ROLES = "/v3/auth/role/list"
 _ROOT_SECONDS = 300.0
@@ -97,7 +103,18 @@ class EtcdClient:
         sign in first, it takes a few seconds more."""
         self.refresh()
         used = self._access.security
-        response = self._send(address, path, body, seconds, used)
+        try:
+            response = self._send(address, path, body, seconds, used)
+        except TimedOut as timeout:
+            if not (self.has_user and used.token and path in _LOCAL_READS):
+                raise
+            try:
+                refusal = self._sign_in(address, used)
+            except NotSent:
+                raise timeout from None
+            if refusal and _LEARNER in refusal.message:
+                raise
+            return refusal or self._send(address, path, body, seconds, self._access.security)
         if response.ok or not self.has_user or not _wants_user(response.message, used.token):
             if response.ok and used.token and not response.body.get("isLearner"):
                 self._voters[address] = None

@@ -55,7 +55,10 @@ class ModelBench(Bench):
 
     ``unreachable``: the addresses of the tasks that run, and don't respond.
     ``restored_member_starts``: whether etcd starts after a restore.
+    ``launchers_are_locked_out``: whether they can't log in to a restored cluster.
     """
+
+    launchers_are_locked_out = False
 
     def __init__(self, size=3):
         super().__init__()
@@ -134,6 +137,9 @@ class ModelBench(Bench):
             address: self.disks[address] is not None if address in responding else None
             for address in addresses
         }
+
+    def reaches_own_member(self, address):
+        return not self.launchers_are_locked_out
 
     def restart_alone(self, address, raft_id):
         disk = self.disks.get(address)

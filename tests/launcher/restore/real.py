@@ -17,6 +17,8 @@ from quorumshift_rehearsal.service.node import CLIENT_PORT, RECOVERY_PORT
 from tests.launcher.restore.bench import Bench
 from tests.launcher.tasks import b64, launch_fleet
 from tests.rehearsal.fleet import until
+from tests.releases.checkout import check_out
+from tests.service_lifecycle.terminal import Terminal
 
 TIMEOUT_SECONDS = 10
 
@@ -24,7 +26,7 @@ TIMEOUT_SECONDS = 10
 class RealBench(Bench):
     """``variables``: each task's extra environment. ``credentials``: those in ``raft.secret``.
 
-    A stopped task keeps running until ``regrow`` has replaced it, unless it's ``end_task``-ed.
+    A stopped task keeps running until the test calls ``end_task``.
     """
 
     def __init__(self, fleet, size, variables):
@@ -93,10 +95,20 @@ class RealBench(Bench):
         return False
 
 
+def _build_earlier_launcher(release, folder):
+    terminal = Terminal(folder)
+    terminal.install_quorumshift(check_out(release, folder))
+    terminal.run("quorumshift init --server etcd")
+    return terminal.project / "launcher.pyz"
+
+
 @contextlib.contextmanager
-def launch_bench(folder, size=3, **variables):
-    """Yield a bench whose ``size`` tasks form a healthy cluster."""
+def launch_bench(folder, size=3, release="", **variables):
+    """Yield a bench whose ``size`` tasks form a healthy cluster. ``release`` is the commit whose
+    launcher they run, if it isn't the current one."""
     with launch_fleet(folder, 0) as fleet:
+        if release:
+            fleet.launcher = _build_earlier_launcher(release, folder)
         for _ in range(size):
             fleet.start(**variables)
         fleet.bootstrap()

@@ -8,15 +8,29 @@ from dataclasses import replace
 import pytest
 
 from quorumshift.domain.cluster.health import Decision, assess_health
-from tests.launcher.restore.bench import AFTER, Killed
+from quorumshift.servers.etcd.view import parse_version
+from quorumshift_rehearsal.programs.etcd import find_etcd
+from tests.launcher.restore.bench import AFTER, GARBAGE, GOOD, Killed
 from tests.launcher.restore.real import launch_bench
 from tests.launcher.tasks import b64, build_etcdctl_command, run_command
 from tests.rehearsal.fleet import until
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
 
+RELEASE_0_6_0, RELEASE_0_8_0 = "c1fcd7d3", "cb1d5c4a"
+LOGIN = {"QUORUMSHIFT_ETCD_USER": "root:secret"}
+
+
+def require_etcd(*version):
+    if parse_version(find_etcd().version) < version:
+        pytest.skip("this needs a newer etcd; `make etcds` has one")
+
 
 def enable_authentication(bench, password):
+    """Lengthen the log first, so that a restored cluster's stays too short for the login tokens."""
+    client, leader = bench.build_client(), bench.find_leader()
+    for _ in range(300):
+        assert client.post(leader, "/v3/kv/put", {"key": b64("later")}, 10).ok
     bench.call_etcd("/v3/auth/user/add", name="root", password=password)
     bench.call_etcd("/v3/auth/user/grant", user="root", role="root")
     bench.call_etcd("/v3/auth/enable")
@@ -24,13 +38,15 @@ def enable_authentication(bench, password):
 
 
 def restore_and_regrow(bench):
+    """Return the restore's result, once every task is a healthy voter again."""
     bench.delete_a_key_after_a_snapshot()
-    assert bench.run_command().done
-    assert bench.read_keys() == {"precious"}
-    (old,) = bench.stopping
-    bench.end_task(old)
+    result = bench.run_command()
+    assert (result.done, bench.read_keys()) == (True, {"precious"}), result.failure
+    for address in list(bench.stopping):
+        bench.end_task(address)
     bench.regrow()
     assert assess_health(bench.observe(), bench.policy).decision is Decision.PROCEED
+    return result
 
 
 @pytest.mark.seam("etcd")
@@ -41,10 +57,36 @@ def test_five_voters_are_restored_over_grpc(tmp_path):
         assert len(bench.observe().voters) == 5
 
 
+@pytest.mark.may_skip
 def test_a_cluster_with_tls_and_a_password_is_restored(tmp_path, authority):
-    with launch_bench(tmp_path, **authority, QUORUMSHIFT_ETCD_USER="root:secret") as bench:
+    require_etcd(3, 5, 6)  # before that, a member that joins from a snapshot rejects logins
+    with launch_bench(tmp_path, **authority, **LOGIN) as bench:
         enable_authentication(bench, "secret")
-        restore_and_regrow(bench)
+        assert restore_and_regrow(bench).caution == ""
+
+
+def test_the_launcher_of_an_earlier_release_restores_a_snapshot(tmp_path):
+    with launch_bench(tmp_path, release=RELEASE_0_6_0) as bench:
+        assert restore_and_regrow(bench).caution == ""
+
+
+@pytest.mark.may_skip
+def test_tasks_are_replaced_if_their_earlier_launcher_keeps_the_old_clusters_token(tmp_path):
+    require_etcd(3, 5, 28)  # before that, the launcher doesn't have to log in
+    with launch_bench(tmp_path, release=RELEASE_0_8_0, **LOGIN) as bench:
+        enable_authentication(bench, "secret")
+        assert "quorumshift replace" in restore_and_regrow(bench).caution
+
+
+def test_the_old_data_comes_back_twice_from_a_log_that_has_raft_snapshots(tmp_path):
+    """There, a member that restarts alone keeps its learners (etcd-io/etcd issue 20893)."""
+    with launch_bench(tmp_path, ETCD_SNAPSHOT_COUNT="2") as bench:
+        bench.delete_a_key_after_a_snapshot()
+        bench.bucket.saved[GOOD] = GARBAGE
+        for _ in range(2):
+            assert bench.run_command().failure
+            bench.regrow()
+            assert bench.read_keys() == {"later"}
 
 
 def test_the_old_data_comes_back_if_the_snapshot_has_an_earlier_password(tmp_path):

@@ -75,7 +75,7 @@ def _format_result(result: Recovered, options: argparse.Namespace) -> str:
     else:
         paragraphs = [format_recovery_page(result.plan), _format_choices(result, options)]
     first, *others = paragraphs
-    return "\n\n".join(filter(None, (first, result.rejects_writes, *others)))
+    return "\n\n".join(filter(None, (first, result.rejects_writes, result.caution, *others)))
 
 
 def _describe_recovered_cluster(result: Recovered) -> str:
@@ -83,7 +83,7 @@ def _describe_recovered_cluster(result: Recovered) -> str:
     if not plan.address:
         return f"A new, empty cluster is running and accepting writes. {_VERIFY_FIRST}"
     restored = f"Restored {plan.snapshot.location}. " if plan.snapshot else ""
-    writes = "" if result.rejects_writes else " that accepts writes"
+    writes = "" if result.rejects_writes or result.caution else " that accepts writes"
     return (
         f"{restored}{plan.address} is now the leader of a single-node cluster{writes}. The other "
         f"tasks will join one at a time. {result.next} Run `quorumshift plan` to check their "

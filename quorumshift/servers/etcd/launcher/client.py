@@ -113,12 +113,26 @@ class Gateway:
         except Unauthenticated:
             if not self._user:
                 raise
+        self._token = ""  # if users were switched off, the next request goes without it
+        await self._sign_in(address)
+        return await self.send(address, path, self._headers(address), body, method)
+
+    async def _sign_in(self, address: str) -> None:
         name, _, password = self._user.partition(":")
         asked = json.dumps({"name": name, "password": password}).encode()
-        self._token = ""  # if users were switched off, the next request goes without it
-        signed_in = await self.send(address, _SIGN_IN, self._headers(address), asked)
+        signed_in = await self.send(address, _SIGN_IN, [(b"host", address.encode())], asked)
         self._token = signed_in["token"]
-        return await self.send(address, path, self._headers(address), body, method)
+
+    async def renew_token(self, address: str, seconds: float) -> None:
+        """Replace our token, if we have one, with one from this member. Keep it if that fails.
+
+        A member holds a request back until its log is as long as it was when the token was issued.
+        A restored cluster's log starts anew, so that cluster neither accepts nor rejects the token.
+        """
+        if self._token:
+            with contextlib.suppress(NoAnswer, TimeoutError), _expected(address):
+                async with asyncio.timeout(seconds):
+                    await self._sign_in(address)
 
     def _headers(self, address: str) -> wire.Headers:
         given = {b"host": address, b"authorization": self._token}
@@ -408,9 +422,11 @@ class View:
             if not self.locked_out:
                 log.error("cannot find the leader: %s. Set %s to name:password", error, USER)
             self.responder, self.locked_out = address, True
-        except NoAnswer:
+        except NoAnswer as error:
             if self.responder == address:
                 self.responder = ""
+            if isinstance(error, Silent):
+                await self._gateway.renew_token(address, _ASK_SECONDS)
 
     def _elect(self, leader: Leader) -> None:
         old, self._leader = self._leader, leader
