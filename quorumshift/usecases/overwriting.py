@@ -62,7 +62,7 @@ class Overwriter:
     why_busy: Callable[[], str]
     clock: Clock
     policy: Policy
-    before_new_cluster: Callable[[], None] = lambda: None
+    before_new_cluster: Callable[[], None] | None = None
 
     def why_unusable(self, snapshot: SavedSnapshot) -> str:
         """Read the whole snapshot, and return why it can't be restored, or an empty string."""
@@ -115,7 +115,8 @@ class Overwriter:
         fences = []
 
         def fence_cluster() -> None:
-            self.before_new_cluster()
+            if self.before_new_cluster:
+                self.before_new_cluster()
             fence = Fence(target, undo, int(self.clock.now()))
             fences.append(self._fence(snapshot.location, fence, leader))
 

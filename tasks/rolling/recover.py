@@ -6,6 +6,7 @@ from dataclasses import replace
 from typing import Any
 
 from quorumshift.guard.model.actions import Append, Overrule
+from quorumshift.guard.model.events import WatchEnded
 from quorumshift.guard.model.journals import Identity, Journal
 from tasks.recover import run_recovery
 from tasks.rolling.wiring import deployments
@@ -20,6 +21,8 @@ def handler(event: dict[str, Any], context: Any) -> dict[str, Any]:
     if event.get("way"):  # first, because the function may die when the new cluster is up
         _forget_cluster_identity()
         deployments("operator").executor.execute(Overrule("recover"))
+        if event.get("overwrite"):  # the watch would blame the last deployment for the lost voters
+            deployments().apply(WatchEnded())
     recovery = wiring().recovery
     if recovery.overwriter:  # the guard stores a working cluster's identity again until it's marked
         overwriter = replace(recovery.overwriter, before_new_cluster=_forget_cluster_identity)

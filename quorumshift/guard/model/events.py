@@ -46,7 +46,7 @@ class AtRest:
 
 @dataclass(frozen=True, slots=True)
 class WatchEnded:
-    """The watch after a deployment has made all its observations."""
+    """The watch after a deployment has made all its observations, or a restore makes it moot."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -86,8 +86,8 @@ def _describe_recovered_cluster(result: Recovered) -> str:
     writes = "" if result.rejects_writes or result.caution else " that accepts writes"
     return (
         f"{restored}{plan.address} is now the leader of a single-node cluster{writes}. The other "
-        f"tasks will join one at a time. {result.next} Run `quorumshift plan` to check their "
-        f"progress. {_VERIFY_FIRST}"
+        "tasks will join one at a time. Run `quorumshift plan` to check their progress. "
+        f"{_VERIFY_FIRST}"
     )
 
 
