@@ -82,8 +82,8 @@ inputs:
     default: ""
   allow-degraded:
     description: >-
-      Set to true to deploy even if old nodes are missing or unhealthy. A quorum is still required.
-      Blue/green only.
+      Set to true to deploy even if old nodes are missing or unhealthy, or the database is full. A
+      quorum is still required, unless no task has any data. Blue/green only.
     default: ""
   when-busy:
     description: >-

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from quorumshift.domain.deployment.empty_start import move_approval_before_traffic
 from quorumshift.domain.deployment.metadata import build_metadata
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.serialization import to_json
@@ -24,18 +25,19 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     app.preflight.wait_for_handovers(
         execution.id, execution.start_time, supersedes=state.supersedes_handover
     )
-    revision = state.revision
+    revision, approval = state.revision, request.approval
     # The mark is stored in the deployment, so that hooks can read its execution and options.
     mark = build_metadata(
         execution.id,
         revision.new,
         revision.old,
         irreversible=state.irreversible,
-        approve=request.approval,
+        approve=move_approval_before_traffic(approval) if state.starts_empty else approval,
         previous_digest=revision.serves,
         ignored_alarms=state.ignored_alarms,
         ignores_all_alarms=request.ignore_alarms,
         allows_degraded=state.allows_degraded,
+        starts_empty=state.starts_empty,
     )
     app.ownership.begin_creation(state)
     started = app.starter.start(
@@ -44,7 +46,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         request.description,
         mark,
         execution.start_time,
-        ignore_alarms=request.ignore_alarms,
+        ignore_alarms=request.ignore_alarms or state.starts_empty,
     )
     suspended = app.scaling.suspend(started.id)
     app.ownership.end_creation(state)

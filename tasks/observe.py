@@ -11,7 +11,7 @@ from quorumshift.domain.recovery.gaps import should_have_run_hooks
 from quorumshift.domain.releases import VERSION, StackRelease
 from quorumshift.domain.serialization import from_json, to_json
 from quorumshift.names import REVISIONS_IN_USE, TRY_HEALTH_CHECK, VARIABLES
-from quorumshift.usecases.handover import apply_degraded_override
+from quorumshift.usecases.handover import apply_degraded_override, excuse_accepted_alarms
 from tasks.wiring import answers_ping, evidence, wiring
 
 
@@ -34,6 +34,8 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         state = apply_degraded_override(state, handover_input.deployment, evidence())
     if handover_input.goal is None:  # the caller is the CLI, not a handover
         state = _add_details_for_cli(state, handover_input.deployment)
+    else:
+        state = excuse_accepted_alarms(state)
     # For `verify`. Comparing ZooKeeper's data sends transactions, which observe-only mode forbids.
     if event.get(COMPARE) and not app.settings.observe_only:
         state = replace(state, copies=app.observer.compare(state.cluster))

@@ -28,7 +28,10 @@ def handler(event: dict[str, Any], context: Any) -> dict[str, Any]:
         if wiring().settings.daily_snapshot_days:
             wiring().daily_snapshots.save_if_due(seconds)
         return {}
-    execution = DeployState.read(event).execution
+    state = DeployState.read(event)
+    if state.starts_empty:  # there's nothing to save
+        return {"location": "", "bytes": 0}
+    execution = state.execution
     name = f"{execution.start_time[:10]}/{execution.name}.db"
     location, size = wiring().snapshots.save(name, seconds, event.get("address", ""))
     return {"location": location, "bytes": size}

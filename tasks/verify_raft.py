@@ -7,7 +7,7 @@ from typing import Any
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.usecases.required_safeguards import require_safeguards_for_revision
 from quorumshift.usecases.verifying import RaftVerifier
-from tasks.wiring import answers_ping, wiring
+from tasks.wiring import answers_ping, data_search, wiring
 
 
 @answers_ping
@@ -24,6 +24,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         find_active_deployment=lambda: app.deployments.active(),
         read_alarms=lambda: app.alarms.describe(),
         find_blue_alarms=app.find_blue_alarms,
+        search_for_data=lambda: data_search().search_all_tasks(),
         is_blue_green=not event.get("nodeByNode"),
     )
     return verifier.verify(state)

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from typing import Any
 
-from quorumshift.domain.cluster.degraded import is_degraded
+from quorumshift.domain.cluster.degraded import has_members, is_degraded
+from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.execution_state import DeployState
+from quorumshift.domain.messages.remaining_problem import find_remaining_problem
 from quorumshift.domain.serialization import to_json
 from tasks.wiring import answers_ping, evidence, wiring
 
@@ -24,11 +26,25 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     checks = evidence().read(state.deployment.id)
     measurements = {"checks": to_json(checks), "cluster": to_json(verified.seen.verdict)}
     if not verified.another:  # otherwise, a later deployment controls the traffic
-        measurements["serving"] = app.traffic_meter.require(state.revision.old)
-        if is_degraded(verified.seen.observation, app.policy):
-            measurements["serving"] += ", but the cluster is still degraded"
+        cluster = verified.seen.observation
+        measurements["serving"] = _measure_traffic(state, cluster)
+        problem = find_remaining_problem(
+            cluster, started_empty=state.starts_empty, is_deployed=False
+        )
+        if problem:
+            measurements["problem"] = to_json(problem)
     state = DeployState.read({**event, "outcome": measurements})
     return {
         **to_json(app.messages.rolled_back(state, app.policy, verified.another)),
         **measurements,
     }
+
+
+def _measure_traffic(state: DeployState, cluster: ClusterObservation) -> str:
+    """Describe which revision serves. It must be the old one, unless that was down already."""
+    app = wiring()
+    if state.starts_empty and not has_members(cluster):
+        return app.traffic_meter.describe()
+    serving = app.traffic_meter.require(state.revision.old)
+    is_still_degraded = is_degraded(cluster, app.policy)
+    return f"{serving}, but the cluster is still degraded" if is_still_degraded else serving

@@ -9,7 +9,7 @@ from __future__ import annotations
 import functools
 import os
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, cast
 
 from quorumshift import registry
 from quorumshift.config.settings import PREFIX, Settings
@@ -23,6 +23,8 @@ if TYPE_CHECKING:
     from quorumshift.adapters.aws.client import Client
     from quorumshift.engines.base import Engine
     from quorumshift.ports.deployments import Evidence, HookAnswers
+    from quorumshift.ports.tasks import RunningServers
+    from quorumshift.usecases.data_search import DataSearch
     from quorumshift.usecases.retries import RetryBudget
 
 Handler = Callable[[dict[str, Any], object], dict[str, Any]]
@@ -98,6 +100,15 @@ def evidence() -> Evidence:
     name."""
     name = os.environ.get(f"{PREFIX}GUARD") or os.environ.get(f"{PREFIX}SERVICE", "unknown")
     return evidence_of(client, name)
+
+
+def data_search() -> DataSearch:
+    """Build the search for Raft data on the service's tasks."""
+    from quorumshift.usecases.data_search import DataSearch
+
+    app = wiring()
+    list_servers = cast("RunningServers", app.service).list_running_servers
+    return DataSearch(app.observer, list_servers, app.recovery_port, app.clock, app.policy)
 
 
 def retry_budget(context: object) -> RetryBudget:

@@ -26,6 +26,7 @@ from typing import Annotated, Any, TypedDict
 from quorumshift.doctor.checks import Check, CheckState
 from quorumshift.domain.cluster.health import Verdict
 from quorumshift.domain.deployment.progress import Deployment, HookResult, Traffic
+from quorumshift.domain.execution_state import RemainingProblem
 from quorumshift.domain.logged_action import LoggedAction
 from quorumshift.domain.maintenance.plan import DuePlan
 from quorumshift.domain.messages.execution import ExecutionResult
@@ -243,6 +244,7 @@ class NodeProgress(TypedDict):
 class _OptionalInRecord(TypedDict, total=False):
     nodeByNode: NodeProgress
     ignoredAlarms: list[str]
+    problem: RemainingProblem
     ranPreDeploy: bool
     overrodeFreeze: bool
     summary: str
@@ -271,6 +273,7 @@ class Record(_OptionalInRecord):
     ``nodeByNode``: only for a rolling deployment.
     ``ignoredAlarms``: the alarms that ``ignoreFiringAlarms`` or ``allowDegraded`` applied to.
     ``summary``: a heading that names the versions involved, for example after a rollback.
+    ``problem``: present if the cluster still has no data or rejects writes.
     ``ranPreDeploy``: present if a pre-deploy step has run, or may have.
     ``overrodeFreeze``: only if the request has ``overrideFreeze``: whether there was a freeze.
     """

@@ -24,6 +24,7 @@ from quorumshift.cli.service import Service
 from quorumshift.config.deployment import Deployment
 from quorumshift.config.drift import Drift
 from quorumshift.domain.arns import arn_suffix
+from quorumshift.domain.deployment.empty_start import move_approval_before_traffic
 from quorumshift.domain.deployment.ownership import describe_busy_owner
 from quorumshift.domain.deployment.progress import Alarm
 from quorumshift.domain.errors import InvalidRequest
@@ -92,7 +93,11 @@ def build_preview(
         notes.append(f"the bake time is skipped, so {RISKS_OF_SKIPPING[Rule.BAKING]}")
     notes += _describe_pre_deploy_steps(service, request)
     firing_alarms = list_firing_alarms(service)
-    if request.allow_degraded:
+    forecast = None if hold or active else views.forecast_deployment(request)
+    approval = request.approval
+    if forecast and forecast.may_start_empty:
+        firing_alarms, approval = (), move_approval_before_traffic(approval)
+    elif request.allow_degraded:
         ignored = [] if active else service.find_blue_alarms()
         firing_alarms = tuple(alarm for alarm in firing_alarms if alarm.name not in ignored)
         names = f" ({', '.join(ignored)})" if ignored else ""
@@ -121,8 +126,7 @@ def build_preview(
     handover = ""
     if hold:
         notes.append(f"this deployment replaces {hold.deployment}, which is held: {hold.cause}")
-    elif active is None:
-        forecast = views.forecast_deployment(request)
+    elif forecast:
         handover = forecast.summary
         refusals += [_format_busy_refusal(forecast.busy)] if forecast.busy else forecast.refusals
         notes += forecast.waits
@@ -139,7 +143,7 @@ def build_preview(
         # Redeploying the same version is never irreversible.
         irreversible=request.irreversible and (target_revision != live or choice.tag_moved),
         bake_minutes=service.configuration.deployment.bake_minutes,
-        approve=request.approval,
+        approve=approval,
         replaces=f"deployment {active}{_format_running_execution(service)}"
         if replaces_active
         else "",

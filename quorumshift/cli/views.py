@@ -12,7 +12,13 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any
 
 from quorumshift.cli.service import Cluster, Service
-from quorumshift.domain.cluster.degraded import is_degraded, suggest_override
+from quorumshift.domain.cluster.degraded import (
+    accepts_full_database,
+    excuse_full_database,
+    has_members,
+    is_degraded,
+    suggest_override,
+)
 from quorumshift.domain.cluster.health import Decision
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node
 from quorumshift.domain.errors import InvalidRequest, ObservationFailed
@@ -34,6 +40,15 @@ if TYPE_CHECKING:
 
 Tasks = Mapping[str, Collection[str]]
 """The tasks of each ECS service, by service name."""
+_EMPTY_START_WARNING = (
+    "no Raft member responds, so this deployment starts only if no task has data. It then ignores "
+    "all alarms and sends no test requests. The new tasks stay empty until you run "
+    "`quorumshift recover`"
+)
+_FULL_DATABASE_WARNING = (
+    "the database is full (NOSPACE). Writes will still fail after this deployment, until you "
+    "disarm the alarm"
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,6 +59,7 @@ class DeploymentForecast:
     ``refusals``: why the deployment would be refused.
     ``waits``: notes for the preview, mostly on what the deployment would wait for.
     ``busy``: the ID of another deployment that has just started. The other fields are then empty.
+    ``may_start_empty``: no member responds, so the deployment starts only if no task has data.
     """
 
     summary: str = ""
@@ -51,6 +67,7 @@ class DeploymentForecast:
     waits: Sequence[str] = ()
     busy: str = ""
     warnings: Sequence[str] = ()
+    may_start_empty: bool = False
 
 
 class Views:
@@ -196,7 +213,11 @@ class Views:
         state = cluster.look(None)  # not for a specific deployment
         if state.busy:
             return DeploymentForecast(busy=state.busy)
-        observation = state.cluster
+        observation, warnings = state.cluster, []
+        if request.allow_degraded and observation.desired and not has_members(observation):
+            return DeploymentForecast(warnings=[_EMPTY_START_WARNING], may_start_empty=True)
+        if request.allow_degraded and accepts_full_database(observation):
+            observation, warnings = excuse_full_database(observation), [_FULL_DATABASE_WARNING]
         verdict = cluster.verdict(observation)
         reason = suggest_override(verdict.sentence, observation, cluster.policy)
         refusals = [reason] if verdict.decision is Decision.ABORT else []
@@ -218,7 +239,7 @@ class Views:
         summary = f"{summarize_handover(plan_preview)}; `quorumshift plan` shows each step"
         # The path's first row is the present, so a path of one row has no steps to summarise.
         forecast = DeploymentForecast(
-            summary if len(plan_preview.plan.path) > 1 else "", refusals, waits
+            summary if len(plan_preview.plan.path) > 1 else "", refusals, waits, warnings=warnings
         )
         return self._add_advice(forecast, observation)
 
@@ -283,6 +304,7 @@ def _build_plan_preview(options: argparse.Namespace, service: Service) -> PlanPr
     """Plan the handover for the live cluster, or for the file in ``--observation``."""
     from quorumshift.registry import server_kind
     from quorumshift.report.forecast import preview_handover
+    from quorumshift.usecases.handover import excuse_accepted_alarms
 
     raft = service.configuration.raft
     irreversible = service.configuration.deployment.irreversible
@@ -292,6 +314,7 @@ def _build_plan_preview(options: argparse.Namespace, service: Service) -> PlanPr
         deployment, state = _observe_live_cluster(options, service)
         if deployment:
             irreversible = service.deployments.describe(deployment).irreversible
+    state = excuse_accepted_alarms(state)
     goal = Colour(options.goal) if options.goal else state.goal
     plan_preview = preview_handover(
         state.cluster, goal, server_kind(raft.dialect).capabilities(raft.without), raft.policy

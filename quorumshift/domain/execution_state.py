@@ -166,6 +166,8 @@ class Verification:
     ignored_alarms: tuple[str, ...] = ()
     supersedes_handover: bool = False
     """The request has ``allowDegraded``, and no vote has to move back to the serving tasks."""
+    starts_empty: bool = False
+    """The request has ``allowDegraded``, and no task has any Raft data."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -228,6 +230,20 @@ class Assessment:
 
 
 @dataclass(frozen=True, slots=True)
+class RemainingProblem:
+    """Why the service can't accept writes, although its deployment or rollback has finished.
+
+    ``summary``: a clause for a heading.
+    ``text``: the problem and what to do about it, as sentences.
+    ``command``: what to run next.
+    """
+
+    summary: str = ""
+    text: str = ""
+    command: str = ""
+
+
+@dataclass(frozen=True, slots=True)
 class PollFindings:
     """What a poll or the final verification found.
 
@@ -236,6 +252,7 @@ class PollFindings:
     ``touched``: a deployment was started.
     ``held``: the deployment is left unfinished, with all its locks.
     ``left_out``: the services that the deployment hasn't reached.
+    ``problem``: what the operator still has to fix.
     """
 
     checks: tuple[HookResult, ...] | None = None
@@ -246,6 +263,7 @@ class PollFindings:
     held: bool = False
     left_out: tuple[str, ...] = ()
     restores: bool = False
+    problem: RemainingProblem | None = None
 
 
 @dataclass(frozen=True)
@@ -339,6 +357,11 @@ class DeployState(_State):
         """Whether the request has ``allowDegraded``."""
         request = self.known_request
         return bool(request and request.allow_degraded)
+
+    @property
+    def starts_empty(self) -> bool:
+        """Whether there is no cluster to protect, to save or to hand over."""
+        return self.verification is not None and self.verification.starts_empty
 
     @property
     def supersedes_handover(self) -> bool:

@@ -87,6 +87,13 @@ class TaskDiscovery(Protocol):
         running."""
 
 
+class RunningServers(Protocol):
+    """What a blue/green engine's ``TaskDiscovery`` can also list."""
+
+    def list_running_servers(self) -> Mapping[str, str]:
+        """Return the address of each task whose server may be running, by the task's ARN."""
+
+
 class Placements(Protocol):
     """Reads the facts that show whether AWS is going to stop a task."""
 

@@ -119,8 +119,9 @@ def format_job_summary(
     ``record`` is the execution's JSON summary from ``build_execution_record``.
     """
     result = ExecutionResult(record["ending"])
+    icon = "⚠️" if record.get("problem") else _RESULT_ICONS.get(result, "❌")
     parts = [
-        f"## {_RESULT_ICONS.get(result, '❌')} {escape_markdown(format_full_title(record))}",
+        f"## {icon} {escape_markdown(format_full_title(record))}",
         escape_markdown(format_cause(record, record["cause"])),
         _format_details_table(record, console_url),
         _format_checks(record["checks"], choose_view(record).check_noun),

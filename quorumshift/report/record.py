@@ -31,7 +31,7 @@ from quorumshift.domain.messages.failure import (
 )
 from quorumshift.domain.messages.rollback import shows_digest_of, without_repeated_digest
 from quorumshift.domain.request.request import AUTOMATIC_OVERRIDES, FOLLOWS
-from quorumshift.domain.serialization import from_json, get_mapping
+from quorumshift.domain.serialization import from_json, get_mapping, to_json
 from quorumshift.domain.text import one_line, pass_or_fail
 from quorumshift.report.execution_data import (
     Document,
@@ -114,7 +114,7 @@ def format_title(document: Document, heading: str = "") -> str:
     ``heading`` overrides the default. docs/reference/troubleshooting.md lists the error names.
     """
     result = ExecutionResult(document["ending"])
-    remark = _REMARKS.get(result)
+    remark = _REMARKS.get(result) or get_mapping(document, "problem").get("summary")
     never_started = result in (ExecutionResult.REFUSED, ExecutionResult.SKIPPED)
     if never_started and document.get("ranPreDeploy"):
         remark = f"nothing was deployed, but {PRE_DEPLOY_REMAINS}"
@@ -244,7 +244,8 @@ def suggest_next_command(execution: Execution, position: Position) -> Command:
         stop = f"quorumshift stop {execution.name}"
         return Command(stop, "roll back; Ctrl-C only stops watching")
     if result is ExecutionResult.DEPLOYED:
-        return STATUS
+        problem = state.outcome.problem
+        return Command(problem.command, "finish the repair") if problem else STATUS
     return get_failure(execution, position).command
 
 
@@ -252,7 +253,7 @@ def describe_record_fields(document: Document) -> dict[str, str]:
     """Map a label to the display text of each detail in a record, omitting empty ones.
 
     The fields appear below the title (``summary``) and the ``cause``, which is set only if the
-    execution didn't succeed. The ``next`` command is shown only with a cause.
+    execution didn't succeed. The ``next`` command is shown only with a cause or a warning.
     """
     request = document["request"]
     revision = get_mapping(document, "revision")
@@ -269,7 +270,10 @@ def describe_record_fields(document: Document) -> dict[str, str]:
     hides_image = is_digest_in_title and (document["cause"] or rolling.get("restores"))
     is_running = document["ending"] == ExecutionResult.RUNNING
     ignored = ", ".join(document.get("ignoredAlarms") or ())
+    # After a rollback, the cause already includes the remaining problem.
+    warning = "" if document["cause"] else get_mapping(document, "problem").get("text")
     rows = {
+        "warning": warning,
         "request": describe_request(request),
         "started by": request.get("initiator"),
         "comment": request.get("description"),
@@ -290,7 +294,7 @@ def describe_record_fields(document: Document) -> dict[str, str]:
         "waits": format_wait_with_rule(rolling),
         "started": document["started"],
         "took": format_elapsed(document["seconds"]),
-        "next": document.get("next") if document["cause"] else "",
+        "next": document.get("next") if document["cause"] or warning else "",
     }
     return {name: str(text) for name, text in rows.items() if text}
 
@@ -323,6 +327,7 @@ def build_execution_record(execution: Execution, position: Position, now: float)
         "seconds": round(end - execution.started, 1),
         "next": suggest_next_command(execution, position).line,
         **({"ignoredAlarms": list(state.ignored_alarms)} if state.ignored_alarms else {}),
+        **({"problem": to_json(state.outcome.problem)} if state.outcome.problem else {}),
         **({"ranPreDeploy": True} if state.may_have_run_pre_deploy else {}),
         **({"overrodeFreeze": document["overrodeFreeze"]} if "overrodeFreeze" in document else {}),
         **view.build_record_extras(execution, position),

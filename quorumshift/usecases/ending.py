@@ -9,6 +9,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import TypeVar
 
+from quorumshift.domain.cluster.degraded import has_members
 from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment.approval import is_unsafe_to_stop, may_be_past_rollback
@@ -17,7 +18,7 @@ from quorumshift.domain.deployment.metadata import hash_execution_id
 from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus, StageStatus
 from quorumshift.domain.deployment.serving import Serving, summarize_serving
 from quorumshift.domain.errors import ClusterUnsafe, TrafficAstray
-from quorumshift.domain.handover.locks import list_unneeded_locks
+from quorumshift.domain.handover.locks import list_locked_nodes, list_unneeded_locks
 from quorumshift.domain.recovery.rollback import (
     has_leftover_members_or_locks,
     list_non_blue_members,
@@ -121,17 +122,22 @@ class Finalizer:
     builds: Builds
     policy: Policy
 
-    def after_success(self, deployment: str) -> Verified:
+    def after_success(
+        self, deployment: str, *, allows_degraded: bool = False, started_empty: bool = False
+    ) -> Verified:
         """Check the cluster and clean up after a deployment that succeeded.
 
         Raises ``ClusterUnsafe`` unless blue's members are gone and the cluster is healthy. If
         another deployment is in progress by now, nothing is checked: it may have changed the
-        cluster.
+        cluster. With ``allows_degraded``, its database may be full. With ``started_empty``, there
+        may be no cluster.
         """
         if other := find_other_deployment(self.deployments, deployment):
             return Verified(self.observer.judge_once(None), other)
+        if started_empty and (verified := self._finish_without_cluster(deployment)):
+            return verified
         seen = require_healthy(
-            self.observer.wait_until_healthy(None),
+            self.observer.allow_full_database(allows_degraded).wait_until_healthy(None),
             f"deployment {deployment} succeeded, but the cluster is unhealthy",
         )
         left = list_non_blue_members(seen.observation)
@@ -153,10 +159,21 @@ class Finalizer:
         observer = self.observer.allow_degraded(described.allows_degraded)
         if other := find_other_deployment(self.deployments, deployment) or described.replaced_by:
             return Verified(self.observer.judge_once(None), other)
+        if described.starts_empty and (verified := self._finish_without_cluster(deployment)):
+            return verified
         seen = require_healthy(
             observer.advise(observer.wait_until_steady(None)),
             f"deployment {deployment} was rolled back, but the cluster is unhealthy",
         )
+        self.clean_up(deployment)
+        return Verified(seen)
+
+    def _finish_without_cluster(self, deployment: str) -> Verified | None:
+        """Clean up after a deployment that started empty. Return ``None`` without cleaning up if a
+        cluster has appeared, which must be checked first."""
+        seen = self.observer.judge_once(None)
+        if has_members(seen.observation):
+            return None
         self.clean_up(deployment)
         return Verified(seen)
 
@@ -187,7 +204,8 @@ class Finalizer:
 
     def _give_back(self, seen: ClusterObservation) -> str:
         if seen.membership_unknown:
-            return "Tasks remain locked until a node returns the member list"
+            why = "Tasks remain locked until a node returns the member list"
+            return why if list_locked_nodes(seen) else ""
         if votes := list_non_blue_members(seen):
             return (
                 "Tasks remain locked because the cluster has members outside the serving task set "
@@ -205,6 +223,8 @@ class Finalizer:
         """
         described, over = describe_with_superseded_reason(self.deployments, deployment)
         if over or self._is_final(described):
+            return False
+        if described.starts_empty and not has_members(self.observer.observe(deployment)):
             return False
         if was is DeploymentStatus.RUNNING:
             return True

@@ -13,6 +13,7 @@ from dataclasses import dataclass, replace
 from typing import cast
 
 from quorumshift.domain.arns import arn_suffix
+from quorumshift.domain.cluster.degraded import excuse_full_database
 from quorumshift.domain.cluster.health import Decision, assess_termination, evaluate_health
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, RaftRole
 from quorumshift.domain.cluster.policy import Policy
@@ -80,6 +81,14 @@ def apply_degraded_override(
     except Exception as error:  # noqa: BLE001 # the rollback continues with the strict policy
         logger.warning("Could not check whether a degraded rollback is allowed: %s", error)
         return state
+
+
+def excuse_accepted_alarms(state: ClusterState) -> ClusterState:
+    """Return ``state`` without the server's alarms that its deployment accepts, so that they don't
+    block the handover."""
+    if not state.allows_degraded:
+        return state
+    return replace(state, cluster=excuse_full_database(state.cluster))
 
 
 class Handover:
@@ -322,7 +331,7 @@ class Handover:
 
         The check also fails if the deployment has been stopped.
         """
-        state = self.observe(deployment)
+        state = excuse_accepted_alarms(self.observe(deployment))
         verdict = assess_termination(state.cluster, Colour.BLUE, self._policy)
         result = HookResult(
             HANDOVER_STAGE,

@@ -11,6 +11,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from quorumshift.domain.arns import arn_suffix
+from quorumshift.domain.cluster.degraded import accepts_full_database
 from quorumshift.domain.cluster.health import Decision, assess_health
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, RaftRole
 from quorumshift.domain.cluster.policy import Policy
@@ -86,10 +87,13 @@ class HookChecks:
     addresses: ServiceEndpoints
     load_test: LoadTestSettings = LoadTestSettings()
     custom_checks: CustomCheckRunner | None = None
+    allows_degraded: bool = False
 
     def allow_degraded(self, allowed: bool) -> HookChecks:
-        """Return checks that require only a quorum of the old nodes, if ``allowed``."""
-        return replace(self, observer=self.observer.allow_degraded(allowed))
+        """Return checks that, if ``allowed``, require only a quorum of the old nodes and accept a
+        full database."""
+        observer = self.observer.allow_degraded(allowed)
+        return replace(self, observer=observer, allows_degraded=allowed)
 
     def before_install(self, deployment: str) -> HookResult:
         """Check that the cluster is healthy, stable and as fault-tolerant as the policy requires,
@@ -116,6 +120,8 @@ class HookChecks:
             voting = [
                 node.address for node in _list_green_nodes(cluster) if node.role is RaftRole.VOTER
             ]
+            if voting and self.deployments.describe_briefly(deployment).starts_empty:
+                voting = []  # green was bootstrapped, and has the only cluster
             if voting:
                 problem = f"{', '.join(voting)} started voting before the handover"
             if not problem or voting or self.clock.now() >= deadline:
@@ -138,25 +144,37 @@ class HookChecks:
         the team's own checks."""
         return self._add_custom_checks(deployment, self._check_test_traffic(deployment))
 
-    def _check_test_traffic(self, deployment: str) -> HookResult:
-        """Check that the test listener forwards only to the green tasks and that they respond to
-        test requests. Then run the load test, if one is configured."""
+    def check_test_listener(self, deployment: str) -> tuple[ClusterObservation, HookResult]:
+        """Observe the cluster, and check that the test listener forwards only to green."""
         cluster = self.observer.observe(deployment)
         green = {node.address for node in _list_green_nodes(cluster)}
         targets = self._wait_for_targets(frozenset(green))
         evidence: dict[str, Any] = {"green": sorted(green), "targets": sorted(targets)}
-        name = "AfterAllowTestTraffic"
-        if not green or targets != green:
+        passed = bool(green) and targets == green
+        reason = f"The test listener forwards to the {len(green)} green tasks."
+        if not passed:
             reason = (
                 f"the test listener forwards to {', '.join(sorted(targets)) or 'no healthy task'}, "
                 f"which does not match the green tasks ({', '.join(sorted(green)) or 'none'})"
             )
-            return HookResult(name, passed=False, reason=reason, evidence=evidence)
-        direct_failure = self._probe_tasks_directly(sorted(green))
+        return cluster, HookResult("AfterAllowTestTraffic", passed, reason, evidence)
+
+    def _check_test_traffic(self, deployment: str) -> HookResult:
+        """Check that the test listener forwards only to the green tasks and that they respond to
+        test requests. Then run the load test, if one is configured."""
+        cluster, result = self.check_test_listener(deployment)
+        if not result.passed:
+            return result
+        green = sorted(node.address for node in _list_green_nodes(cluster))
+        direct_failure = self._probe_tasks_directly(green)
         blue = [node.address for node in cluster.nodes if node.colour is Colour.BLUE]
         if direct_failure and any(not self._probe_tasks_directly([address]) for address in blue):
             reason = f"the blue tasks respond, but the green tasks do not: {direct_failure}"
-            return HookResult(name, passed=False, reason=reason, evidence=evidence)
+            return replace(result, passed=False, reason=reason)
+        # A full etcd fails /health on every task. Through the listener, those failures would also
+        # count towards green's 5xx alarm.
+        if direct_failure and self.allows_degraded and accepts_full_database(cluster):
+            return skip_test_requests(result, "the database is full, and blue fails them too")
         # The API shows new weights before the listener applies them, so blue might still reply.
         # Wait for the listener, unless green has already passed every test directly.
         if (
@@ -166,7 +184,7 @@ class HookChecks:
             or self.custom_checks
         ):
             self.clock.sleep(self.addresses.listener_seconds)
-        return self._send_test_requests(name, len(green), evidence)
+        return self._send_test_requests(result.name, len(green), result.evidence)
 
     def _send_test_requests(
         self, hook_name: str, green_count: int, evidence: dict[str, Any]
@@ -243,14 +261,18 @@ class HookChecks:
         result = _build_health_result("BeforeAllowTraffic", self.observer.advise(health))
         if not result.passed:
             return result
+        result = self.add_image_check(deployment, result)
+        return self._add_custom_checks(deployment, result, between_steps=True)
+
+    def add_image_check(self, deployment: str, result: HookResult) -> HookResult:
+        """Add to a passing ``result`` whether green runs the requested revision and image."""
         problem, digests = self._check_green_images(deployment)
-        result = replace(
+        return replace(
             result,
             passed=not problem,
             reason=problem or f"{result.reason} Green is running {', '.join(digests)}.",
             evidence={**result.evidence, "images": digests},
         )
-        return self._add_custom_checks(deployment, result, between_steps=True)
 
     def _add_custom_checks(
         self, deployment: str, result: HookResult, *, between_steps: bool = False
@@ -325,6 +347,11 @@ class HookChecks:
                     digests,
                 )
         return "", digests
+
+
+def skip_test_requests(result: HookResult, why: str) -> HookResult:
+    """Add to the test listener's result why no test request was sent."""
+    return replace(result, reason=f"{result.reason} Test requests were skipped because {why}.")
 
 
 def _build_health_result(hook_name: str, health: HealthCheck) -> HookResult:

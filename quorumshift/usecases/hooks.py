@@ -29,6 +29,7 @@ class HookInvocation:
     ``green_percent``: green's share of the traffic, if ECS invokes the hook between two steps.
     ``request_details``: the request's options as ECS passes them, which it may not show again.
     ``allows_degraded``: the deployment was requested with ``allowDegraded``.
+    ``starts_empty``: no task had any Raft data when the deployment started.
     """
 
     deployment: str
@@ -36,6 +37,7 @@ class HookInvocation:
     green_percent: float = 0.0
     request_details: Mapping[str, Any] = field(default_factory=dict)
     allows_degraded: bool = False
+    starts_empty: bool = False
 
     @classmethod
     def from_event(cls, event: Any) -> HookInvocation:

@@ -8,7 +8,11 @@ from dataclasses import dataclass, replace
 from typing import Self, TypeVar, cast
 
 from quorumshift.domain.cluster.data_loss import protect_data
-from quorumshift.domain.cluster.degraded import relax_for_old_nodes, suggest_override
+from quorumshift.domain.cluster.degraded import (
+    excuse_full_database,
+    relax_for_old_nodes,
+    suggest_override,
+)
 from quorumshift.domain.cluster.health import (
     Decision,
     Verdict,
@@ -83,12 +87,20 @@ class HealthWait:
         self._clock = clock
         self._policy = policy
         self._allows_degraded = False
+        self._allows_full_database = False
 
     def allow_degraded(self, allowed: bool) -> Self:
-        """Return a copy that requires only a quorum of the old nodes, if ``allowed``. The original
-        stays strict, because Lambda reuses it for later deployments."""
-        changed = copy.copy(self)
+        """Return a copy that, if ``allowed``, requires only a quorum of the old nodes and accepts a
+        full database. The original stays strict, because Lambda reuses it for later deployments."""
+        changed = self.allow_full_database(allowed)
         changed._allows_degraded = allowed
+        return changed
+
+    def allow_full_database(self, allowed: bool) -> Self:
+        """Return a copy whose verdicts accept a full database, if ``allowed``. Its observations
+        still include the alarm."""
+        changed = copy.copy(self)
+        changed._allows_full_database = allowed
         return changed
 
     def judge_once(self, deployment: str | None) -> HealthCheck:
@@ -105,11 +117,7 @@ class HealthWait:
         """Poll until two observations, ``stabilisation_seconds`` apart, show the same healthy
         cluster."""
         return self._until(
-            deployment,
-            lambda earlier, later: assess_stability(
-                earlier, later, self._policy_for(later), self._contract
-            ),
-            apart=self._policy.stabilisation_seconds,
+            deployment, self._assess_stability, apart=self._policy.stabilisation_seconds
         )
 
     def wait_until_whole(
@@ -119,7 +127,7 @@ class HealthWait:
         :func:`compare_copies`."""
 
         def judge(earlier: ClusterObservation, later: ClusterObservation) -> Verdict:
-            verdict = assess_stability(earlier, later, self._policy_for(later), self._contract)
+            verdict = self._assess_stability(earlier, later)
             copies = compare(later) if verdict.decision is Decision.PROCEED else None
             return apply_data_comparison(verdict, copies) if copies else verdict
 
@@ -160,7 +168,15 @@ class HealthWait:
             first = self._try(deployment, deadline)
 
     def _assess(self, seen: ClusterObservation) -> Verdict:
-        return assess_health(seen, self._policy_for(seen), self._contract)
+        return assess_health(self._excuse(seen), self._policy_for(seen), self._contract)
+
+    def _assess_stability(self, earlier: ClusterObservation, later: ClusterObservation) -> Verdict:
+        return assess_stability(
+            self._excuse(earlier), self._excuse(later), self._policy_for(later), self._contract
+        )
+
+    def _excuse(self, seen: ClusterObservation) -> ClusterObservation:
+        return excuse_full_database(seen) if self._allows_full_database else seen
 
     def _policy_for(self, seen: ClusterObservation) -> Policy:
         return relax_for_old_nodes(seen, self._policy) if self._allows_degraded else self._policy

@@ -7,10 +7,11 @@ from dataclasses import dataclass
 from typing import Any
 
 from quorumshift.domain.cluster.degraded import has_only_blue_voters
+from quorumshift.domain.deployment.empty_start import NO_DATA, DataFindings
 from quorumshift.domain.deployment.ownership import require_no_deployment
 from quorumshift.domain.deployment.progress import Alarm
 from quorumshift.domain.errors import ClusterUnsafe, ClusterUnsettled, DeploymentActive
-from quorumshift.domain.execution_state import DeployState
+from quorumshift.domain.execution_state import DeployState, Verification
 from quorumshift.domain.serialization import to_json
 from quorumshift.usecases.observer import HealthCheck, Observer, require_healthy
 
@@ -22,12 +23,14 @@ class RaftVerifier:
     """Checks that a cluster is ready for a deployment.
 
     ``find_blue_alarms`` returns the alarms that watch only the serving target group.
+    ``search_for_data`` returns ``None`` if there's a cluster to check.
     """
 
     observer: Observer
     find_active_deployment: Callable[[], str | None]
     read_alarms: Callable[[], Sequence[Alarm]]
     find_blue_alarms: Callable[[], Sequence[str]]
+    search_for_data: Callable[[], DataFindings | None]
     is_blue_green: bool
 
     def verify(self, state: DeployState) -> dict[str, Any]:
@@ -37,6 +40,8 @@ class RaftVerifier:
         ignore. They're recorded now so that a retry of ``CreateDeployment`` can't add an alarm
         that the new version caused.
         """
+        if state.allows_degraded and (findings := self.search_for_data()):
+            return self._verify_empty_start(findings)
         health = self._wait_until_healthy()
         result = dict(to_json(health.verdict))
         request = state.known_request
@@ -51,6 +56,22 @@ class RaftVerifier:
             # If only serving tasks vote, the deployment may start despite a running handover.
             result["supersedesHandover"] = has_only_blue_voters(health.observation)
         return result
+
+    def _verify_empty_start(self, findings: DataFindings) -> dict[str, Any]:
+        """Allow a deployment without a cluster, or raise ``ClusterUnsafe`` if a task may have data.
+
+        It ignores every alarm, because the new tasks will fail all requests too.
+        """
+        require_no_deployment(self.find_active_deployment())
+        if findings.obstacle:
+            raise ClusterUnsafe(f"{_FAILURE_MESSAGE}: No member responded. {findings.obstacle}")
+        verification = Verification(
+            reasons=(NO_DATA,),
+            ignored_alarms=tuple(sorted(alarm.name for alarm in self.read_alarms())),
+            supersedes_handover=True,
+            starts_empty=True,
+        )
+        return dict(to_json(verification))
 
     def _wait_until_healthy(self) -> HealthCheck:
         """Wait until the cluster is healthy and stable, and the nodes' data agrees.

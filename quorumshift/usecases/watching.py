@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass, field, replace
 from typing import TypeVar
 
-from quorumshift.domain.cluster.degraded import relax_for_old_nodes
-from quorumshift.domain.cluster.health import assess_health
+from quorumshift.domain.cluster.degraded import excuse_full_database, relax_for_old_nodes
+from quorumshift.domain.cluster.health import Verdict, assess_health
 from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment.approval import is_unsafe_to_stop
@@ -184,7 +184,6 @@ class DeploymentMonitor:
         failures = self.green_tasks.failures(deployment)
         details = self.deployments.describe(deployment)
         cluster = self.observer.observe(deployment)
-        policy = relax_for_old_nodes(cluster, self.policy) if self.allows_degraded else self.policy
         return replace(
             previous,
             at=self.clock.now(),
@@ -193,8 +192,14 @@ class DeploymentMonitor:
             failures=failures,
             checks=self._read_hook_results(details),
             cluster=cluster,
-            verdict=assess_health(cluster, policy),
+            verdict=None if details.starts_empty else self._assess_health(cluster),
         )
+
+    def _assess_health(self, cluster: ClusterObservation) -> Verdict:
+        if not self.allows_degraded:
+            return assess_health(cluster, self.policy)
+        policy = relax_for_old_nodes(cluster, self.policy)
+        return assess_health(excuse_full_database(cluster), policy)
 
     def _read_hook_results(self, deployment: Deployment) -> tuple[HookResult, ...]:
         """Read the hook results, and wait briefly for the failure that ended the deployment."""

@@ -45,7 +45,9 @@ def build_hook_handler(
                 consequence=True,
             )
         if deployment.allows_degraded:
-            invocation = replace(invocation, allows_degraded=True)
+            invocation = replace(
+                invocation, allows_degraded=True, starts_empty=deployment.starts_empty
+            )
         return check(app, invocation)
 
     def log_failure(deployment: str, reason: str) -> None:

@@ -17,9 +17,12 @@ def _start_handover(app: Wiring, invocation: HookInvocation) -> HookResult | Non
     """Start the handover once green has all the traffic, good metrics and any required approval.
 
     Returns a failed result if it can't start, or ``None`` if the hook will get its result later.
+    A deployment that starts empty passes without a handover.
     """
     if problem := app.find_unshifted_traffic(invocation.deployment):
         return HookResult("AfterAllowTraffic", passed=False, reason=problem)
+    if invocation.starts_empty:
+        return HookResult("AfterAllowTraffic", passed=True, reason="There are no votes to move.")
     deployment = app.deployments.describe(invocation.deployment)
     if not app.votes_may_move(deployment):
         raise Transient("the metric checks have not yet passed with all traffic on green")

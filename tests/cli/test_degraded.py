@@ -13,7 +13,8 @@ from quorumshift.config import Deployment
 from quorumshift.domain.releases import StackRelease
 from quorumshift.domain.request.request import KEYS, Request
 from tasks.wiring import wiring
-from tests.crash.scripted import BLUE_2, BLUE_3
+from tests.crash.aws import ALARM
+from tests.crash.scripted import BLUE, BLUE_1, BLUE_2, BLUE_3
 from tests.engines.rolling.terminal import terminal
 
 
@@ -44,6 +45,30 @@ def test_without_a_quorum_the_preview_neither_accepts_nor_suggests_allow_degrade
     text = " ".join((*shown.refusals, *shown.notes))
     assert "not confirmed by a quorum" in text
     assert "degraded" not in text
+
+
+def test_without_any_task_the_preview_suggests_and_accepts_allow_degraded(world):
+    world.lose(*BLUE)
+    assert "--allow-degraded" in build_preview().refusals[0]
+    world.aws.alarms.add(ALARM)  # the alarm fires
+    shown = build_preview(allow_degraded=True, approval=("before-handover",))
+    assert shown.refusals == ()
+    assert "`quorumshift recover`" in shown.warnings[-1]
+    assert shown.approve == ("before-traffic",)
+
+
+def test_if_every_task_is_ready_but_silent_the_preview_does_not_suggest_another_revision(world):
+    world.make_unresponsive(*BLUE)
+    shown = build_preview()
+    assert "--allow-degraded" not in " ".join((*shown.refusals, *shown.notes))
+
+
+def test_with_a_full_database_the_preview_suggests_and_accepts_allow_degraded(world):
+    world.cluster.at(BLUE_1).full = True
+    assert "--allow-degraded" in build_preview().refusals[0]
+    shown = build_preview(allow_degraded=True)
+    assert shown.refusals == ()
+    assert "disarm" in shown.warnings[-1]
 
 
 @pytest.mark.parametrize(("group", "refused"), [("blue", False), ("green", True)])

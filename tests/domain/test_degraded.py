@@ -38,7 +38,6 @@ HUNG, GONE, SPARE = N(BLUE, VOTER, alive=False), N(NONE, VOTER, alive=False), N(
         pytest.param((LEADER, FOLLOWER, HUNG), 3, True, id="a blue voter is hung"),
         pytest.param((LEADER, FOLLOWER, FOLLOWER), 3, False, id="healthy"),
         pytest.param((LEADER, HUNG, GONE), 3, False, id="no quorum"),
-        pytest.param((LEADER, N(BLUE, VOTER, alarm=True)), 3, False, id="writes are rejected"),
         pytest.param((LEADER, FOLLOWER), 2, False, id="green would be too small"),
         pytest.param(
             (LEADER, FOLLOWER, N(GREEN, VOTER, alive=False)), 3, False, id="green is hung"

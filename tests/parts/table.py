@@ -153,7 +153,7 @@ OTHERS = (
     ),
     Row(
         "blue-green",
-        r"^tests/service_lifecycle/test_(acceptance|cdk|daily|install|restore|stack_updates)",
+        r"^tests/service_lifecycle/test_(acceptance|cdk|daily|install|outages|restore|stack)",
         0.65,
         by_test,
     ),

@@ -15,7 +15,7 @@ from quorumshift.adapters import grpc
 from quorumshift.adapters.http import split_url
 from quorumshift.config.checks import OwnCheck
 from quorumshift.ports.traffic import LoadProbeResult, Reply
-from tests.crash.scripted import BLUE_1, BLUE_2, BLUE_3, GREEN, GREEN_1, GREEN_2, GREEN_3
+from tests.crash.scripted import BLUE_1, BLUE_2, BLUE_3, GREEN, GREEN_1, GREEN_2, GREEN_3, IMAGE
 from tests.sample import DEFINITION, DIGEST, REPOSITORY, SETTINGS
 
 TEST_TRAFFIC_HOOK = "AfterAllowTestTraffic"
@@ -219,3 +219,24 @@ def test_traffic_is_not_allowed_if_green_runs_the_wrong_revision(world):
     world.deploy(until_hook="BeforeAllowTraffic")
     world.deployment.green.revision = f"{DEFINITION}11"
     assert world.invoke_hook() == "Failed"
+
+
+@pytest.mark.parametrize(
+    ("allow_degraded", "is_full", "failing_url", "hook_status"),
+    [
+        pytest.param(True, True, "/health", "Succeeded", id="full, and every task fails"),
+        pytest.param(True, True, f"{GREEN_1}:8080/health", "Failed", id="only green fails"),
+        pytest.param(True, True, TEST_LISTENER, "Failed", id="only the listener fails"),
+        pytest.param(True, False, "/health", "Failed", id="not full"),
+        pytest.param(False, True, "/health", "Failed", id="without the option"),
+    ],
+)
+def test_test_requests_are_skipped_only_if_a_full_database_explains_their_failure(
+    world, probe, allow_degraded, is_full, failing_url, hook_status
+):
+    world.deploy(until_hook=TEST_TRAFFIC_HOOK, image=IMAGE, allowDegraded=allow_degraded)
+    world.cluster.at(BLUE_1).full = is_full
+    probe.failing_url = failing_url
+    assert world.invoke_hook() == hook_status
+    used_listener = any(url.startswith(TEST_LISTENER) for url in probe.requests)
+    assert not (used_listener and hook_status == "Succeeded")

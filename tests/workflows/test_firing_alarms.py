@@ -80,7 +80,8 @@ def test_for_a_new_version_both_ignore_keys_only_ignore_alarms_that_already_fire
     assert request.is_explicit_rollback is False
 
 
-def test_the_longest_metadata_fits_into_a_codedeploy_description():
+@pytest.mark.parametrize("starts_empty", [False, True])
+def test_the_longest_metadata_fits_into_a_codedeploy_description(starts_empty):
     """quorumshift appends its metadata to the user's description of the deployment."""
     metadata = build_metadata(
         "execution",
@@ -89,6 +90,7 @@ def test_the_longest_metadata_fits_into_a_codedeploy_description():
         irreversible=True,
         approve=APPROVALS,
         allows_degraded=True,
+        starts_empty=starts_empty,
         previous_digest=f"sha256:{'a' * 64}",
         ignored_alarms=[str(number) * 255 for number in range(10)],
     )

@@ -200,7 +200,10 @@ class ExecutionFollower:
         self.report(execution_record, "" if ending is ExecutionResult.DEPLOYED else retry_advice)
         if ending is ExecutionResult.DEPLOYED:
             self._set_output("image", read_pinned_image(execution_record))
-            self._log.notice("quorumshift", format_full_title(execution_record))
+            if problem := execution_record.get("problem"):
+                self._log.warning(format_full_title(execution_record), problem["text"])
+            else:
+                self._log.notice("quorumshift", format_full_title(execution_record))
         elif ending is ExecutionResult.SKIPPED:
             self._log.warning(format_full_title(execution_record), execution_record["cause"])
             return ExitCode.DEPLOYED  # `when-busy: skip` asks for a job that passes

@@ -192,8 +192,8 @@ def add_start_options(command: Any, *, is_rollback: bool = False) -> None:
         "--allow-degraded",
         action="store_true",
         help="for blue/green, continue even if old nodes are missing or unhealthy, and ignore the "
-        "old target group's alarms. A quorum is still required, and the new nodes must pass "
-        "every check",
+        "old target group's alarms. The database may be full (NOSPACE). A quorum is still "
+        "required, unless no task has any data",
     )
     command.add_argument("--yes", action="store_true", help="skip the confirmation prompt")
     command.add_argument(

@@ -1,8 +1,8 @@
 """Classifies the alarms that a Raft server raises itself, such as etcd's ``NOSPACE``.
 
 These aren't CloudWatch alarms. A member's report has each of them as a description that starts with
-``alarm KIND``. That wording is fixed, because running executions and the guard store it. This is
-the only module that parses it.
+``alarm KIND of member ID``. That wording is fixed, because running executions and the guard store
+it. This is the only module that parses it.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from enum import Enum, auto
 
 from quorumshift.domain.cluster.observation import ClusterObservation
 
-_NO_SPACE = re.compile(r"alarm NOSPACE( |$)")
+_NO_SPACE = re.compile(r"alarm NOSPACE(?: of member (\d+)|$)")
 
 
 class AlarmKind(Enum):
@@ -33,3 +33,15 @@ def find_alarm_kinds(cluster: ClusterObservation) -> frozenset[AlarmKind]:
     """Return the kinds of the alarms that the voters report."""
     reports = (node.report for node in cluster.voters if node.report)
     return frozenset(classify_alarm(alarm) for report in reports for alarm in report.alarms)
+
+
+def find_full_members(cluster: ClusterObservation) -> frozenset[str]:
+    """Return the Raft IDs of the members that raised a ``NO_SPACE`` alarm. Some may have left the
+    cluster since. An alarm that names no member is attributed to the voter that reports it."""
+    reports = (node.report for node in cluster.voters if node.report)
+    return frozenset(
+        match[1] or report.raft_id
+        for report in reports
+        for match in map(_NO_SPACE.match, report.alarms)
+        if match
+    )

@@ -3,27 +3,45 @@
 A cluster is *degraded* if it has a quorum, but fewer healthy voters than the policy requires. The
 override relaxes only the health checks. The handover to green keeps the configured policy, because
 the planner already accepts a start below that policy as long as no step makes it worse.
+
+The override also accepts a full database, and a service in which no task has data (see
+``domain/deployment/empty_start.py``).
 """
 
 from __future__ import annotations
 
 from dataclasses import replace
 
-from quorumshift.domain.cluster.alarms import AlarmKind, find_alarm_kinds
+from quorumshift.domain.cluster.alarms import (
+    AlarmKind,
+    classify_alarm,
+    find_alarm_kinds,
+    find_full_members,
+)
 from quorumshift.domain.cluster.health import (
     Decision,
     assess_health,
     describe_server_alarms,
     evaluate_health,
 )
-from quorumshift.domain.cluster.observation import ClusterObservation, Colour
+from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node
 from quorumshift.domain.cluster.policy import Policy
 
-_ADVICE = (
+FULL_DATABASE_MANUAL = "quorumshift manual recovery#the-database-is-full"
+_OPTION = "--allow-degraded (allow-degraded in the GitHub action, allowDegraded in a request)"
+_DEGRADED_ADVICE = (
     "The cluster still has a quorum, so if the old nodes cannot be restored, deploy or roll back "
-    "with --allow-degraded (allow-degraded in the GitHub action, allowDegraded in a request)."
+    f"with {_OPTION}."
 )
-_FULL_DATABASE_MANUAL = "`quorumshift manual recovery#the-database-is-full`"
+_FULL_DATABASE_ADVICE = (
+    "If the data needs a larger quota, raise it, update the stacks, and run `quorumshift deploy "
+    "--apply-settings --allow-degraded`. For the steps, and for how to disarm the alarm, run "
+    f"`{FULL_DATABASE_MANUAL}`."
+)
+_OUTAGE_ADVICE = (
+    f"If the serving revision cannot start, deploy another one with {_OPTION}, and then run "
+    "`quorumshift recover`. That deployment starts only if no task has data."
+)
 
 
 def can_meet_policy(cluster: ClusterObservation, policy: Policy) -> bool:
@@ -48,10 +66,44 @@ def relax_for_old_nodes(cluster: ClusterObservation, policy: Policy) -> Policy:
 
 
 def is_degraded(cluster: ClusterObservation, policy: Policy) -> bool:
-    """Whether the cluster fails the health check, but would pass it with ``allowDegraded``."""
+    """Whether the cluster fails the health check only because old nodes have failed."""
     if assess_health(cluster, policy).decision is Decision.PROCEED:
         return False
     return assess_health(cluster, relax_for_old_nodes(cluster, policy)).decision is Decision.PROCEED
+
+
+def accepts_full_database(cluster: ClusterObservation) -> bool:
+    """Whether the database is full, and ``allowDegraded`` accepts that.
+
+    It doesn't if only green members raised the alarm, because the new quota may be too small.
+    """
+    green = {node.raft_id for node in cluster.nodes if node.colour is Colour.GREEN}
+    return bool(find_full_members(cluster) - green)
+
+
+def excuse_full_database(cluster: ClusterObservation) -> ClusterObservation:
+    """Return the cluster without the alarms that ``allowDegraded`` accepts."""
+    if not accepts_full_database(cluster):
+        return cluster
+    return replace(cluster, nodes=tuple(map(_without_no_space_alarms, cluster.nodes)))
+
+
+def _without_no_space_alarms(node: Node) -> Node:
+    if node.report is None:
+        return node
+    alarms = (one for one in node.report.alarms if classify_alarm(one) is not AlarmKind.NO_SPACE)
+    return replace(node, report=replace(node.report, alarms=tuple(alarms)))
+
+
+def is_acceptable(cluster: ClusterObservation, policy: Policy) -> bool:
+    """Whether the cluster passes the health check with ``allowDegraded``."""
+    excused = excuse_full_database(cluster)
+    return assess_health(excused, relax_for_old_nodes(excused, policy)).decision is Decision.PROCEED
+
+
+def has_members(cluster: ClusterObservation) -> bool:
+    """Whether any Raft member responded, even for another cluster."""
+    return any(node.raft_id or node.other_cluster for node in cluster.nodes)
 
 
 def has_only_blue_voters(cluster: ClusterObservation) -> bool:
@@ -64,7 +116,13 @@ def suggest_override(text: str, cluster: ClusterObservation | None, policy: Poli
     # Once green votes, a missing voter may have been one of green's.
     if cluster is None or any(node.colour is Colour.GREEN for node in cluster.voters):
         return text
-    return f"{text} {_ADVICE}" if is_degraded(cluster, policy) else text
+    if not has_members(cluster):
+        # If every task is ready, the revision can start, and another one wouldn't help.
+        lacks_tasks = sum(node.ready for node in cluster.nodes) < cluster.desired
+        return f"{text} {_OUTAGE_ADVICE}" if lacks_tasks else text
+    if accepts_full_database(cluster) and is_acceptable(cluster, policy):
+        return f"{text} {_FULL_DATABASE_ADVICE}"
+    return f"{text} {_DEGRADED_ADVICE}" if is_degraded(cluster, policy) else text
 
 
 def explain_rejected_writes(cluster: ClusterObservation) -> str:
@@ -73,5 +131,5 @@ def explain_rejected_writes(cluster: ClusterObservation) -> str:
         return " ".join(describe_server_alarms(cluster))  # each description has its own remedy
     return (
         "The cluster rejects writes until you disarm its NOSPACE alarm, even if the database now "
-        f"fits its quota. For the commands, run {_FULL_DATABASE_MANUAL}."
+        f"fits its quota. For the commands, run `{FULL_DATABASE_MANUAL}`."
     )

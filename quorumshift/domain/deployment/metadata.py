@@ -30,6 +30,8 @@ our poll watches, must list at least one ID."""
 _ONE_WAY = "one-way"
 _DEGRADED = "relaxed"
 """Stands for ``allowDegraded``. With a longer word, the metadata might not fit in a description."""
+_EMPTY = "empty"
+"""Always fits in a description, because such a deployment lists no alarm IDs."""
 _APPROVAL_WORDS = {BEFORE_TRAFFIC: "approval", BEFORE_HANDOVER: "handover-approval"}
 
 
@@ -46,6 +48,7 @@ class DeploymentMetadata(KeepsUnknownKeys):
     ``previous_digest``: the digest that served before, if that revision names its image by a tag.
     ``ignored_alarm_ids``: the ``alarm_id`` of each alarm that doesn't roll the deployment back.
     ``allows_degraded``: the old nodes need only a quorum.
+    ``starts_empty``: no task had any Raft data, so there is no handover.
     """
 
     execution: str
@@ -57,6 +60,7 @@ class DeploymentMetadata(KeepsUnknownKeys):
     previous_digest: str = field(default="", metadata=stored_as("was"))
     ignored_alarm_ids: tuple[str, ...] = ()
     allows_degraded: bool = False
+    starts_empty: bool = False
 
     @property
     def may_be_unsafe_to_roll_back(self) -> bool:
@@ -76,18 +80,20 @@ def build_metadata(
     ignored_alarms: Iterable[str] = (),
     ignores_all_alarms: bool = False,
     allows_degraded: bool = False,
+    starts_empty: bool = False,
 ) -> DeploymentMetadata:
     """Build the metadata for an execution that deploys ``task_definition`` over the revision
     ``replaces``. All three are ARNs. The old revision is recorded only if it's in the same family.
 
-    ``ignores_all_alarms`` is recorded by listing no alarm IDs (see ``_NO_ALARM_ID``).
+    ``ignores_all_alarms`` is recorded by listing no alarm IDs (see ``_NO_ALARM_ID``), and
+    ``starts_empty`` implies it.
     """
     execution_hash = hash_execution_id(execution_id)[:12]
     family, _, revision = task_definition.rpartition(":")
     old_family, _, old_number = replaces.rpartition(":")
     previous_revision = int(old_number) if old_family == family else None
     alarm_ids = tuple(map(alarm_id, ignored_alarms))
-    if ignores_all_alarms:
+    if ignores_all_alarms or starts_empty:
         alarm_ids = ()
     elif allows_degraded and not alarm_ids:
         alarm_ids = (_NO_ALARM_ID,)
@@ -100,6 +106,7 @@ def build_metadata(
         previous_digest=previous_digest,
         ignored_alarm_ids=alarm_ids,
         allows_degraded=allows_degraded,
+        starts_empty=starts_empty,
     )
 
 
@@ -125,7 +132,8 @@ def append_metadata(description: str, metadata: DeploymentMetadata) -> str:
         f" {_IGNORES}{','.join(metadata.ignored_alarm_ids)}" if metadata.ignored_alarm_ids else ""
     )
     degraded = f" {_DEGRADED}" if metadata.allows_degraded else ""
-    options = f"{one_way}{approvals}{digest}{ignores}{degraded}"
+    empty = f" {_EMPTY}" if metadata.starts_empty else ""
+    options = f"{one_way}{approvals}{digest}{ignores}{degraded}{empty}"
     tail = f"[quorumshift {metadata.execution} r{metadata.revision}{previous}{options}]"
     head = description[: max(0, MAX_CODEDEPLOY_DESCRIPTION_LENGTH - len(tail) - 1)].rstrip()
     return f"{head} {tail}".lstrip()
@@ -146,7 +154,7 @@ def parse_metadata(description: str | None) -> DeploymentMetadata | None:
     digest = digest_match[1] if digest_match else ""
     ignores = next((word for word in words if word.startswith(_IGNORES)), "")
     alarm_ids = tuple(ignores.removeprefix(_IGNORES).split(",")) if ignores else ()
-    flags = (_ONE_WAY, _DEGRADED, *_APPROVAL_WORDS.values())
+    flags = (_ONE_WAY, _DEGRADED, _EMPTY, *_APPROVAL_WORDS.values())
     recognized = (f"r{revision}", f"over r{previous}", f"was:{digest}", ignores, *flags)
     approve = tuple(pause for pause, word in _APPROVAL_WORDS.items() if word in words)
     unrecognized = tuple(word for word in words if word not in recognized)
@@ -160,6 +168,7 @@ def parse_metadata(description: str | None) -> DeploymentMetadata | None:
         previous_digest=digest,
         ignored_alarm_ids=alarm_ids,
         allows_degraded=_DEGRADED in words,
+        starts_empty=_EMPTY in words,
     )
 
 

@@ -28,6 +28,7 @@ from quorumshift.domain.deployment.approval import (
 )
 from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
 from quorumshift.domain.deployment.checks import BETWEEN_STEPS, is_custom_check_failure
+from quorumshift.domain.deployment.empty_start import list_old_members
 from quorumshift.domain.deployment.progress import (
     Alarm,
     Deployment,
@@ -40,6 +41,7 @@ from quorumshift.domain.deployment.progress import (
 from quorumshift.domain.deployment.stop_records import CONTINUE, find_stop
 from quorumshift.domain.deployment.traffic_shift import CHECK_RULES, UNSHIFTED
 from quorumshift.domain.serialization import stored_as
+from quorumshift.domain.text import and_list
 
 REPLACED = "ReplacedByAnother"
 """The error of a deployment that another one has superseded."""
@@ -182,6 +184,8 @@ def assess_deployment(observation: DeploymentObservation, policy: Policy) -> Dep
     if observation.deployment.progress is DeploymentStatus.SUCCEEDED:
         return DeploymentAssessment(DeploymentDecision.SUCCEEDED)
     if observation.deployment.progress is DeploymentStatus.RUNNING:
+        if danger := _check_empty_start(observation):
+            return danger
         must_continue = is_unsafe_to_stop(observation.deployment, observation.cluster)
         stop_reason = (
             _check_deadline(observation)
@@ -192,6 +196,22 @@ def assess_deployment(observation: DeploymentObservation, policy: Policy) -> Dep
     if observation.deployment.ended_by is EndedBy.ALARM:
         return _add_degraded_advice(_diagnose_ended_deployment(observation), observation, policy)
     return _diagnose_ended_deployment(observation)
+
+
+def _check_empty_start(observation: DeploymentObservation) -> DeploymentAssessment | None:
+    """Return a decision to stop a deployment that started empty, if an old task is a member now."""
+    deployment, cluster = observation.deployment, observation.cluster
+    if not deployment.starts_empty or deployment.unstoppable or cluster is None:
+        return None
+    if not (members := list_old_members(cluster)):
+        return None
+    return DeploymentAssessment(
+        DeploymentDecision.DANGER,
+        "ClusterInDanger",
+        f"the deployment started without a Raft cluster, but one is now running on "
+        f"{and_list(members)}, and its data would be lost without a handover",
+        "Deploy again when `quorumshift verify` passes.",
+    )
 
 
 def _add_degraded_advice(

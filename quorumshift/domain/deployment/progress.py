@@ -101,6 +101,7 @@ class Deployment:
     ``unread``: the options in its metadata that this release doesn't recognize.
     ``ignored_alarm_ids``: hashes of the alarm names that the request overrides.
     ``allows_degraded``: the old nodes need only a quorum, as its request asked for.
+    ``starts_empty``: no task had any Raft data when it started, so it has no handover.
     """
 
     id: str
@@ -121,6 +122,7 @@ class Deployment:
     unread: tuple[str, ...] = ()
     ignored_alarm_ids: tuple[str, ...] = ()
     allows_degraded: bool = False
+    starts_empty: bool = False
 
     def ignores(self, alarm: str) -> bool:
         """Whether the request has overridden the alarm with this name."""

@@ -77,6 +77,11 @@ _WITHOUT_PRE_DEPLOY = (
     "already migrated the database. If the steps aren't needed, deploy again with "
     "--skip-pre-deploy (skipPreDeploy in a request, skip-pre-deploy in the GitHub action)."
 )
+_AFTER_EMPTY_START = (
+    "Wait until `quorumshift status` shows no deployment in progress. If the service is still "
+    "down, run `quorumshift recover`. If no task can start, first deploy a working revision with "
+    "--allow-degraded."
+)
 TIMELINE = "show this execution's timeline"
 REPLACED_HEADLINE = Headline(Event.SUPERSEDED, "replaced")
 ROLLED_BACK_HEADLINE = Headline(Event.ROLLED_BACK, "rolled back")
@@ -140,6 +145,12 @@ class Messages:
             "deployment rolls back."
         )
         text += " After that, it cannot be rolled back." if state.irreversible else ""
+        if state.starts_empty:
+            text = (
+                f"Deployment {state.deployment.id} has started: {new} will replace {old}. No task "
+                "has any data, so the new tasks start empty. When the deployment has finished, "
+                "run `quorumshift recover` to restore a snapshot."
+            )
         return self._compose(
             Headline(Event.STARTED, "started"), state, text, self._while_it_runs(state)
         )
@@ -150,6 +161,7 @@ class Messages:
         text = self._result(state, new)
         if another:
             text = f"{new} was deployed. {self._superseded(state, another)}"
+            text += f" {state.outcome.problem.text}" if state.outcome.problem else ""
         if state.stop is not None:
             why = state.error.message if state.error else state.observation.assessment.cause
             why = why.rstrip(". ") or "the cause is unknown"
@@ -160,6 +172,8 @@ class Messages:
         if state.irreversible or not self.has_something_to_undo(state):
             undo = STATUS
         commands = (suggest_execution_command(state, "watch", TIMELINE), undo)
+        if problem := state.outcome.problem:
+            commands = (Command(problem.command, "finish the repair"), STATUS)
         notification = self._compose(_success_headline(state), state, text, commands)
         return Outcome("", "", notification.subject, notification.message, event=notification.event)
 
@@ -202,6 +216,8 @@ class Messages:
             advice = f"{advice} {_WITHOUT_PRE_DEPLOY}".lstrip()
         if touched:
             advice = _REPAIRS.get(failure.code) or f"{self.how_to_check} {advice}".rstrip()
+            if state.starts_empty:  # the usual repairs are about votes and locks
+                advice = _AFTER_EMPTY_START
             if failure.code == "CannotRollBack" and state.stop and state.stop.no_rollback:
                 advice = _advise_after_late_stop(state)
             stop = suggest_execution_command(
@@ -256,9 +272,11 @@ class Messages:
             )
         stopped = state.stop and state.stop.was_running
         how = "is being stopped and" if stopped else "has ended, and is being"
+        what = (
+            "Traffic returns" if state.starts_empty else "Traffic and any transferred votes return"
+        )
         return Headline(Event.ROLLING_BACK, "rolling back"), (
-            f"Deployment {deployment} {how} rolled back. Traffic and any transferred votes return "
-            f"to {revision_names(state)[0]}"
+            f"Deployment {deployment} {how} rolled back. {what} to {revision_names(state)[0]}"
         )
 
     def _what_is_left(
@@ -266,14 +284,18 @@ class Messages:
     ) -> tuple[Headline, str]:
         """The headline and the state of the service after a rollback."""
         headline = REPLACED_HEADLINE if replaced else ROLLED_BACK_HEADLINE
+        if problem := state.outcome.problem:
+            headline = replace(headline, title=f"{headline.title}, but {problem.summary}")
         if not another:
             return headline, self._result(state, revision_names(state)[0])
         now = self._superseded(state, another)
         return headline, now if replaced else f"The deployment was rolled back. {now}"
 
     def _result(self, state: DeployState, expected: str) -> str:
-        """Which revision serves and votes in the end."""
-        return f"{_serving(state, expected)} All voters run that revision."
+        """Which revision serves and votes in the end, or what the operator still has to fix."""
+        problem = state.outcome.problem
+        cluster = problem.text if problem else "All voters run that revision."
+        return f"{_serving(state, expected)} {cluster}"
 
     def _superseded(self, state: DeployState, another: str) -> str:
         return (
@@ -323,7 +345,10 @@ class Messages:
         error: str = "",
     ) -> Notification:
         lead = format_rollback_lead(headline, state, name_versions_by_revision(state), error)
-        return compose_notification(self.service, headline, state, text, commands, error, lead=lead)
+        without = ("override",) if state.starts_empty else ()  # that row is about a quorum
+        return compose_notification(
+            self.service, headline, state, text, commands, error, without=without, lead=lead
+        )
 
 
 def stored_notification(outcome: Mapping[str, Any]) -> Notification:
@@ -332,6 +357,8 @@ def stored_notification(outcome: Mapping[str, Any]) -> Notification:
 
 
 def _success_headline(state: DeployState) -> Headline:
+    if problem := state.outcome.problem:
+        return Headline(Event.UNFINISHED, f"deployed, but {problem.summary}")
     is_partial = bool(state.outcome.left_out)
     if state.restores:
         return Headline(Event.ROLLED_BACK, "restored in part" if is_partial else "restored")

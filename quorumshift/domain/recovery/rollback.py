@@ -3,9 +3,10 @@ without answering its hook."""
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import StrEnum
 
+from quorumshift.domain.cluster.degraded import has_members
 from quorumshift.domain.cluster.health import is_limited, list_claimed_leaders
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, RaftRole
 from quorumshift.domain.cluster.policy import Policy
@@ -17,6 +18,9 @@ ROLLBACK_VISIBLE_SECONDS = 10
 """Seconds after which a rollback that the engine has started can be seen."""
 ROLLBACK_START_SECONDS = 300
 """Seconds in which the engine must start the rollback, or remove green without one."""
+_EMPTY_ROLLBACK_SECONDS = 600
+"""The limit for a rollback without a cluster. AWS doesn't document whether the engine waits for the
+old revision's tasks, which may never start, and the operator needs to know that soon."""
 MAX_REVERSE_HANDOVERS = 3
 """How many reverse handovers are started before the operator has to step in."""
 STUCK_ROLLBACK_ADVICE = (
@@ -124,6 +128,8 @@ def assess_rollback(observation: RollbackObservation) -> RollbackAssessment:
         return _wait_or_time_out(observation, "the votes are being handed back to blue")
     if observation.superseded:
         return _assess_engine_rollback(observation)
+    if observation.deployment.starts_empty and not has_members(observation.cluster):
+        return _assess_empty_rollback(observation)
     if observation.cluster.membership_unknown:
         return _wait_or_time_out(observation, "the member list is not confirmed by a quorum")
     if non_blue_members and observation.reverse_handovers.ended < MAX_REVERSE_HANDOVERS:
@@ -182,6 +188,15 @@ def has_leftover_members_or_locks(cluster: ClusterObservation, policy: Policy) -
     """Whether a failed deployment that no execution tracks has left members outside blue, or
     unneeded locks."""
     return bool(list_non_blue_members(cluster) or list_unneeded_locks(cluster, policy))
+
+
+def _assess_empty_rollback(observation: RollbackObservation) -> RollbackAssessment:
+    """Assess the rollback of a deployment that started empty, which has no votes to move."""
+    deadline = min(observation.deadline, _EMPTY_ROLLBACK_SECONDS)
+    observation = replace(observation, deadline=deadline)
+    if observation.deployment.progress is DeploymentStatus.RUNNING:
+        return _wait_or_time_out(observation, "the deployment is being stopped")
+    return _assess_engine_rollback(observation)
 
 
 def _assess_engine_rollback(observation: RollbackObservation) -> RollbackAssessment:

@@ -184,6 +184,7 @@ class CodeDeployDeployments:
             ignores_alarms=override.get("enabled") is False and not (irreversible or ignored),
             ignored_alarm_ids=ignored,
             allows_degraded=metadata is not None and metadata.allows_degraded,
+            starts_empty=metadata is not None and metadata.starts_empty,
             irreversible=irreversible,
             approve=metadata.approve if metadata else (),
             unread=metadata.unread if metadata else (),  # options that this release doesn't know

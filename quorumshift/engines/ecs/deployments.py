@@ -101,6 +101,7 @@ def parse_deployment(details: Mapping[str, Any], metadata: DeploymentMetadata | 
         and not (irreversible or ignored),
         ignored_alarm_ids=ignored,
         allows_degraded=metadata is not None and metadata.allows_degraded,
+        starts_empty=metadata is not None and metadata.starts_empty,
         irreversible=irreversible,
         approve=metadata.approve if metadata else (),
         unread=metadata.unread if metadata else (),  # options that this release doesn't know

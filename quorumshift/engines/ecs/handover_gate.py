@@ -13,8 +13,10 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 
+from quorumshift.domain.cluster.degraded import has_members
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.deployment.approval import is_unsafe_to_stop
+from quorumshift.domain.deployment.empty_start import list_old_members
 from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus
 from quorumshift.domain.deployment.strategy import RECONCILE, VOTE_RETURN_STAGES
 from quorumshift.domain.handover.steps import RETURNED
@@ -70,6 +72,8 @@ class HandoverGate:
             return HookReply(HookStatus.SUCCEEDED)
         if details.progress is not DeploymentStatus.RUNNING:
             return HookReply(HookStatus.FAILED)  # ECS called late, and ignores the result
+        if details.starts_empty:
+            return self._pass_without_handover(call)
         timed_call = self._update_time_waited(call)
         if (seconds_left := self.watch_minutes * 60 - timed_call.waited) > 0:
             pause = min(_WATCH_RETRY_SECONDS, seconds_left)
@@ -81,6 +85,13 @@ class HandoverGate:
         if not approved:
             return HookReply(HookStatus.FAILED)
         return self._hand_over(timed_call, details)
+
+    def _pass_without_handover(self, call: HookCall) -> HookReply:
+        """Let ECS stop the old tasks, unless one has become a member. ``PollDeployment`` then stops
+        the deployment."""
+        if list_old_members(self.observer.observe(call.deployment)):
+            return call.retry_after(_WATCH_RETRY_SECONDS)
+        return HookReply(HookStatus.SUCCEEDED)
 
     def _hand_over(self, call: HookCall, details: Deployment) -> HookReply:
         """Start the handover to green, wait briefly for it, and return the reply for ECS.
@@ -177,13 +188,16 @@ class HandoverGate:
     def _move_votes_to_blue(self, call: HookCall) -> bool | None:
         """Start a handover to the blue tasks if other members remain and none is running.
 
-        Returns ``True`` once only blue tasks are members, and ``None`` until then.
+        Returns ``True`` once only blue tasks are members, and ``None`` until then. A deployment
+        that started empty may have no members at all.
 
         ``RETURNED`` tells the handover to send no result, because this hook returns it to ECS.
         """
         if self.handovers.state(call.deployment).running:
             return None
         observation = self.observer.observe(call.deployment)
+        if not has_members(observation) and self._starts_empty(call.deployment):
+            return True
         if observation.membership_unknown:
             return None
         if not list_non_blue_members(observation):
@@ -195,3 +209,6 @@ class HandoverGate:
         else:
             self.handovers.hand_back(call.deployment)
         return None
+
+    def _starts_empty(self, deployment: str) -> bool:
+        return describe_hook_deployment(self.deployments, deployment).starts_empty

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from quorumshift.domain.deployment.metadata import parse_metadata
+from quorumshift.domain.deployment.metadata import DeploymentMetadata, parse_metadata
 from quorumshift.domain.deployment.strategy import RECONCILE
 from quorumshift.domain.errors import Transient
 from quorumshift.engines.blue_green import Hook
@@ -49,8 +49,8 @@ def handle_hook_event(hook: Hook, event: Any) -> dict[str, Any]:
     return reply.build_response(call.request_details)
 
 
-def _allows_degraded(hook: Hook, call: HookCall) -> bool:
-    """Return whether the hook's event shows that the deployment was requested with
+def _read_degraded_metadata(hook: Hook, call: HookCall) -> DeploymentMetadata | None:
+    """Return the metadata in the hook's event, if the deployment was requested with
     ``allowDegraded``.
 
     At the first hook, ECS may not show our metadata anywhere else yet. The metadata must be
@@ -58,11 +58,9 @@ def _allows_degraded(hook: Hook, call: HookCall) -> bool:
     """
     metadata = parse_metadata(str(call.request_details.get(DESCRIPTION_KEY, "")))
     if metadata is None or not metadata.allows_degraded:
-        return False
-    return (
-        hook.handover_ports().clock.now() - float(call.request_details.get(STARTED_AT_KEY) or 0)
-        <= MAX_METADATA_AGE_SECONDS
-    )
+        return None
+    age = hook.handover_ports().clock.now() - float(call.request_details.get(STARTED_AT_KEY) or 0)
+    return metadata if age <= MAX_METADATA_AGE_SECONDS else None
 
 
 def _run_hook(hook: Hook, call: HookCall) -> HookReply:
@@ -71,12 +69,14 @@ def _run_hook(hook: Hook, call: HookCall) -> HookReply:
         from quorumshift.engines.ecs.handover_gate import HandoverGate
 
         return HandoverGate(*hook.handover_ports()).answer(call)
+    degraded = _read_degraded_metadata(hook, call)
     invocation = HookInvocation(
         call.deployment,
         execution="",  # only CodeDeploy gives an invocation an ID
         green_percent=call.green_percent,
         request_details=call.request_details,
-        allows_degraded=_allows_degraded(hook, call),
+        allows_degraded=degraded is not None,
+        starts_empty=degraded is not None and degraded.starts_empty,
     )
     result = hook.run(invocation)
     if not result["answered"]:  # the checks have no result yet

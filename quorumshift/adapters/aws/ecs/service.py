@@ -349,6 +349,27 @@ class EcsService:
             ),
         )
 
+    def list_running_servers(self) -> dict[str, str]:
+        """Return the address of each task whose server may be running, by the task's ARN."""
+        (listing,) = list_tasks(self._ecs, self._cluster, [self._service], with_locks=False)
+        return {
+            str(task["taskArn"]): address
+            for task in listing.tasks
+            if self._may_run_server(task) and (address := self._address(task))
+        }
+
+    def _may_run_server(self, task: dict[str, Any]) -> bool:
+        """Whether the server's container has started, and hasn't stopped for good. A task's own
+        status isn't enough, because it stays ``PENDING`` while it waits for a sidecar."""
+        statuses = {
+            container.get("lastStatus")
+            for container in task.get("containers") or ()
+            if container["name"] in self._names
+        }
+        if task.get("desiredStatus") == _STOPPED:
+            return task.get("lastStatus") in _MAY_ANSWER and statuses != {_STOPPED}
+        return statuses != {"PENDING"}
+
     def running(self, deployment: str) -> tuple[GreenTask, ...]:
         """The images that the green tasks run, as ECS pulled them. A task that is still starting,
         and has no digest yet, runs nothing."""

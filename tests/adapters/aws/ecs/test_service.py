@@ -347,6 +347,30 @@ def test_green_task_without_a_digest_is_omitted_until_it_is_running(
     assert [one.digest for one in adapter.running("d-1")] == digests
 
 
+@pytest.mark.parametrize(
+    ("desired", "task_status", "server_status", "is_listed"),
+    [
+        pytest.param("RUNNING", "RUNNING", "RUNNING", True, id="running"),
+        pytest.param("RUNNING", "PENDING", "PENDING", False, id="pulling its image"),
+        pytest.param("RUNNING", "PENDING", "RUNNING", True, id="waiting for a sidecar"),
+        pytest.param("RUNNING", "RUNNING", "STOPPED", True, id="may be restarted"),
+        pytest.param("STOPPED", "DEACTIVATING", "RUNNING", True, id="draining"),
+        pytest.param("STOPPED", "DEACTIVATING", "STOPPED", False, id="crashed"),
+        pytest.param("STOPPED", "STOPPED", "RUNNING", False, id="stopped"),
+        pytest.param("RUNNING", "RUNNING", "", True, id="unknown"),
+    ],
+)
+def test_a_server_is_listed_unless_it_has_not_started_or_has_stopped_for_good(
+    desired: str, task_status: str, server_status: str, is_listed: bool
+) -> None:
+    containers = [{"name": "app", "lastStatus": server_status}, {"name": "logs"}]
+    task = make_task(
+        4, "ecs-svc/1", desiredStatus=desired, lastStatus=task_status, containers=containers
+    )
+    adapter, _ = make_service([task]) if desired == "RUNNING" else make_service([], [task])
+    assert adapter.list_running_servers() == ({f"{ARN}4": "10.0.0.4"} if is_listed else {})
+
+
 def test_failures_lists_stopped_green_tasks_in_order_with_reason_and_exit_code() -> None:
     dead = [{"name": "app", "exitCode": 1, "reason": "OutOfMemory"}]
     late, early = datetime(2026, 1, 1, 2, tzinfo=UTC), datetime(2026, 1, 1, 1, tzinfo=UTC)

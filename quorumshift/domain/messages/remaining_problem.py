@@ -1,0 +1,37 @@
+"""Decides whether a service still needs the operator after a deployment with ``allowDegraded``."""
+
+from __future__ import annotations
+
+from quorumshift.domain.cluster.alarms import AlarmKind, find_alarm_kinds
+from quorumshift.domain.cluster.degraded import (
+    FULL_DATABASE_MANUAL,
+    explain_rejected_writes,
+    has_members,
+)
+from quorumshift.domain.cluster.observation import ClusterObservation
+from quorumshift.domain.execution_state import RemainingProblem
+
+_RECOVER = "quorumshift recover"
+_NO_DATA = RemainingProblem(
+    "the cluster has no data",
+    f"The new tasks have no data, so requests still fail. Run `{_RECOVER}` to restore a snapshot.",
+    _RECOVER,
+)
+_STILL_DOWN = RemainingProblem(
+    "the service is still down",
+    "No Raft member responds, so the service is still down. If the old revision cannot start, "
+    f"deploy a working one with --allow-degraded. Then run `{_RECOVER}`.",
+    _RECOVER,
+)
+
+
+def find_remaining_problem(
+    cluster: ClusterObservation, *, started_empty: bool, is_deployed: bool
+) -> RemainingProblem | None:
+    """Return why the cluster can't accept writes after a deployment or its rollback, if so."""
+    if started_empty and not has_members(cluster):
+        return _NO_DATA if is_deployed else _STILL_DOWN
+    if not (kinds := find_alarm_kinds(cluster)):
+        return None
+    command = FULL_DATABASE_MANUAL if kinds == {AlarmKind.NO_SPACE} else "quorumshift status"
+    return RemainingProblem("the cluster rejects writes", explain_rejected_writes(cluster), command)
