@@ -8,19 +8,19 @@ it. This is the only module that parses it.
 from __future__ import annotations
 
 import re
-from enum import Enum, auto
+from enum import StrEnum
 
 from quorumshift.domain.cluster.observation import ClusterObservation
 
 _NO_SPACE = re.compile(r"alarm NOSPACE(?: of member (\d+)|$)")
 
 
-class AlarmKind(Enum):
+class AlarmKind(StrEnum):
     """What a server's alarm means."""
 
-    NO_SPACE = auto()
+    NO_SPACE = "noSpace"
     """The database has reached its quota. The data is intact, and members can still join."""
-    OTHER = auto()
+    OTHER = "other"
     """Anything else, including corrupt data and alarms that this release doesn't know."""
 
 
