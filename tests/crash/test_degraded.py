@@ -7,6 +7,7 @@ from quorumshift.engines.ecs.listing import MAX_METADATA_AGE_SECONDS, ListedDepl
 from tasks.rolling.validate_request import handler as validate
 from tests.crash.campaign import tally_of_seeds
 from tests.crash.degraded import ALLOW_DEGRADED_REQUEST, DEGRADED_ENGINES
+from tests.crash.outages import TotalOutage
 from tests.crash.rolling.world import RollingWorld
 from tests.crash.scripted import BLUE_2, Stepped
 from tests.sample import EXECUTION
@@ -42,3 +43,16 @@ def test_the_guard_refuses_a_request_with_allow_degraded():
     world = RollingWorld(engine="rolling:static")
     with world.patched(), pytest.raises(InvalidRequest, match="only to blue/green"):
         validate({"input": ALLOW_DEGRADED_REQUEST, "execution": EXECUTION}, None)
+
+
+@pytest.mark.extended
+def test_first_ecs_hook_learns_from_its_event_that_the_deployment_starts_empty(monkeypatch):
+    """ECS may not show the metadata until the first hook has logged it."""
+    world, read_metadata = TotalOutage("ecs"), ListedDeployments.read_metadata
+    monkeypatch.setattr(
+        ListedDeployments,
+        "read_metadata",
+        lambda *arguments: read_metadata(*arguments) if world.evidence else None,
+    )
+    world.run_to_end()
+    assert world.end == ("Deployed", "")

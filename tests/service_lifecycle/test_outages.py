@@ -120,11 +120,11 @@ def raise_the_quota(account, terminal, engine):
     client = Client(account)
     keys = (f"large/{number}" for number in range(1000))
     wait_until(lambda: "space exceeded" in client.put(next(keys), LARGE_VALUE), "a full database")
-    fix = "quorumshift deploy --apply-settings --allow-degraded"
-    assert f"`{fix}`" in terminal.run("quorumshift deploy --image v2 --yes", REFUSED)
+    options = "--apply-settings --allow-degraded"
+    assert options in terminal.run("quorumshift deploy --image v2 --yes", REFUSED)
     terminal.provisioner = "install"
     terminal.update_stacks({QUOTA: "80000000"})
-    output = terminal.run(f"{fix} --yes")
+    output = terminal.run(f"quorumshift deploy {options} --yes")
     assert "Deployed (the cluster rejects writes)" in output
     assert run_for_json(terminal, "quorumshift watch")["next"] == FULL_DATABASE_MANUAL
     assert "space exceeded" in client.put("later")

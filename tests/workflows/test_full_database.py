@@ -40,7 +40,7 @@ def test_without_the_option_the_refusal_suggests_it(engine):
     world.run_to_end()
     assert world.end == ("Failed", "ClusterUnsafe")
     assert "--apply-settings --allow-degraded" in world.cause
-    assert MANUAL in world.cause
+    assert "recovery#the-database-is-full" in world.cause
 
 
 @pytest.mark.parametrize("allow_degraded", [True, False])

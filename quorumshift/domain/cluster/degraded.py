@@ -27,16 +27,17 @@ from quorumshift.domain.cluster.health import (
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node
 from quorumshift.domain.cluster.policy import Policy
 
-FULL_DATABASE_MANUAL = "quorumshift manual recovery#the-database-is-full"
+_FULL_DATABASE_SECTION = "recovery#the-database-is-full"
+FULL_DATABASE_MANUAL = f"quorumshift manual {_FULL_DATABASE_SECTION}"
 _OPTION = "--allow-degraded (allow-degraded in the GitHub action, allowDegraded in a request)"
 _DEGRADED_ADVICE = (
     "The cluster still has a quorum, so if the old nodes cannot be restored, deploy or roll back "
     f"with {_OPTION}."
 )
 _FULL_DATABASE_ADVICE = (
-    "If the data needs a larger quota, raise it, update the stacks, and run `quorumshift deploy "
-    "--apply-settings --allow-degraded`. For the steps, and for how to disarm the alarm, run "
-    f"`{FULL_DATABASE_MANUAL}`."
+    "If the data needs a larger quota, raise it, update the stacks, and deploy with "
+    "--apply-settings --allow-degraded. For the steps, and for how to disarm the alarm, see "
+    f"{_FULL_DATABASE_SECTION} in the manual."
 )
 _OUTAGE_ADVICE = (
     f"If the serving revision cannot start, deploy another one with {_OPTION}, and then run "
