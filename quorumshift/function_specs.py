@@ -423,7 +423,7 @@ _KEEP = FunctionSpec(
 )
 _RECOVER = FunctionSpec(
     RECOVER,
-    (*READ_TASKS, Need.LIST_DEPLOYMENTS, "states:ListExecutions", "states:StartExecution"),
+    (*READ_TASKS, *_DEPLOYMENTS, "states:ListExecutions", "states:StartExecution"),
     "Plans a recovery or a restore, and runs the plan after the operator confirms twice",
     reaches_nodes=True,
     timeout_seconds=MAX_LAMBDA_TIMEOUT_SECONDS,

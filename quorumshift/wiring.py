@@ -657,7 +657,7 @@ class Wiring:
 
     @cached_property
     def recovery(self) -> QuorumRecovery:
-        from quorumshift.usecases.recovering import QuorumRecovery
+        from quorumshift.usecases.recovering import QuorumRecovery, find_running_empty_deployment
 
         return QuorumRecovery(
             observer=self.observer,
@@ -668,6 +668,9 @@ class Wiring:
             policy=self.policy,
             bootstrapper=self.bootstrapper,
             overwriter=self._overwriter,
+            find_empty_deployment=partial(find_running_empty_deployment, self.deployments)
+            if self.engine.hooks
+            else None,
         )
 
     @property

@@ -39,10 +39,12 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         allows_degraded=state.allows_degraded,
         starts_empty=state.starts_empty,
     )
+    # Without a cluster, a gradual shift would only prolong the outage.
+    default_shift = app.blue_green.all_at_once if state.starts_empty else None
     app.ownership.begin_creation(state)
     started = app.starter.start(
         revision.new,
-        request.deployment_config,
+        request.deployment_config or default_shift,
         request.description,
         mark,
         execution.start_time,

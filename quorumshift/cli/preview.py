@@ -94,9 +94,10 @@ def build_preview(
     notes += _describe_pre_deploy_steps(service, request)
     firing_alarms = list_firing_alarms(service)
     forecast = None if hold or active else views.forecast_deployment(request)
-    approval = request.approval
+    approval, shift = request.approval, request.deployment_config
     if forecast and forecast.may_start_empty:
         firing_alarms, approval = (), move_approval_before_traffic(approval)
+        shift = shift or service.blue_green.all_at_once
     elif request.allow_degraded:
         ignored = [] if active else service.find_blue_alarms()
         firing_alarms = tuple(alarm for alarm in firing_alarms if alarm.name not in ignored)
@@ -136,7 +137,7 @@ def build_preview(
         after=target_revision,
         image=choice.image or None,
         changes=differences,
-        config=request.deployment_config,
+        config=shift,
         steps=(),  # for blue/green, `complete_preview` fills in this field and the next
         termination_minutes=0,
         handover=handover,

@@ -7,11 +7,13 @@ Lambda function sends the snapshot to the task, so that no task needs access to 
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass, replace
 
-from quorumshift.domain.cluster.degraded import explain_rejected_writes
+from quorumshift.domain.cluster.degraded import explain_rejected_writes, suggest_override
 from quorumshift.domain.cluster.observation import ClusterObservation, MemberListSource
 from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.deployment.progress import DeploymentStatus
 from quorumshift.domain.errors import Transient
 from quorumshift.domain.recovery.occasions import list_default_candidates
 from quorumshift.domain.recovery.overwrite import (
@@ -26,8 +28,10 @@ from quorumshift.domain.recovery.quorum_recovery import (
     RecoveryPlan,
     plan_recovery,
     plan_restore,
+    wait_for_empty_deployment,
 )
 from quorumshift.domain.recovery.retention import SavedSnapshot
+from quorumshift.ports.deployments import Deployments
 from quorumshift.ports.raft import MemberRestart, SnapshotStore
 from quorumshift.ports.system import Clock
 from quorumshift.usecases.bootstrap import Bootstrapper
@@ -47,6 +51,8 @@ class QuorumRecovery:
     ``snapshots``: ``None`` if the service saves no snapshots.
     ``bootstrapper``: ``None`` if the service bootstraps itself.
     ``overwriter``: ``None`` if a snapshot can't replace the data of a working cluster.
+    ``find_empty_deployment``: returns the ID of a running deployment that started without a
+    cluster, if any. It's ``None`` for an engine that has no such deployments.
     """
 
     observer: Observer
@@ -57,6 +63,7 @@ class QuorumRecovery:
     policy: Policy
     bootstrapper: Bootstrapper | None = None
     overwriter: Overwriter | None = None
+    find_empty_deployment: Callable[[], str] | None = None
     snapshot_location: str = ""
     """The location of the snapshot to restore. If it's empty, the default snapshot is used."""
     may_overwrite: bool = False
@@ -106,7 +113,14 @@ class QuorumRecovery:
         if not plan.all_lost:
             can_be_saved = plan.decision is RecoveryDecision.RESTART and self.snapshots is not None
             return replace(plan, can_be_saved=can_be_saved)
-        return self._plan_after_total_loss(plan, cluster, data)
+        plan = self._plan_after_total_loss(plan, cluster, data)
+        if self.find_empty_deployment is None:
+            return plan
+        if deployment := self.find_empty_deployment():
+            return wait_for_empty_deployment(deployment)
+        if plan.confirmation_key:
+            return plan
+        return replace(plan, reason=suggest_override(plan.reason, cluster, self.policy))
 
     def _plan_after_total_loss(
         self, plan: RecoveryPlan, cluster: ClusterObservation, data: HasData | None
@@ -212,3 +226,15 @@ def _is_only_voter(cluster: ClusterObservation, address: str) -> bool:
     """Return whether the confirmed member list has ``address`` as its only voter."""
     confirmed = cluster.membership is MemberListSource.CONFIRMED
     return confirmed and [node.address for node in cluster.voters] == [address]
+
+
+def find_running_empty_deployment(deployments: Deployments) -> str:
+    """Return the ID of the running deployment if it started without a cluster, or an empty string.
+
+    Its rollback doesn't count, because that may wait forever for tasks that can't start.
+    """
+    if not (active := deployments.active()):
+        return ""
+    deployment = deployments.describe_briefly(active)
+    is_running = deployment.progress is DeploymentStatus.RUNNING and not deployment.undoes
+    return active if is_running and deployment.starts_empty else ""

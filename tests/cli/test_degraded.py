@@ -55,6 +55,7 @@ def test_without_any_task_the_preview_suggests_and_accepts_allow_degraded(world)
     assert shown.refusals == ()
     assert "`quorumshift recover`" in shown.warnings[-1]
     assert shown.approve == ("before-traffic",)
+    assert shown.config == "CodeDeployDefault.ECSAllAtOnce"
 
 
 def test_if_every_task_is_ready_but_silent_the_preview_does_not_suggest_another_revision(world):

@@ -455,7 +455,11 @@ def test_every_command_and_option_is_covered_by_a_step():
     assert "deploy --image" in offered
     used = (line for step in (*STEPS, *OF_ROLLING) for line in step.uses)
     # These need stacks of their own, so tests/service_lifecycle and tests/install run them.
-    of_stacks = ("install --apply-settings", "uninstall --delete-service --no-snapshot")
+    of_stacks = (
+        "install --apply-settings",
+        "recover --overwrite",
+        "uninstall --delete-service --no-snapshot",
+    )
     assert (
         find_unused_options(offered, (*used, *of_stacks, WITH_OPTIONS, BLUE_GREEN, CLEAN, INIT))
         == set()

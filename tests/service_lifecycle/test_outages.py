@@ -14,6 +14,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.docs.recipes import find_recipes
 from tests.service_lifecycle.terminal import Terminal
 
 ROLLED_BACK, REFUSED = 3, 4
@@ -21,12 +22,6 @@ TIMEOUT_SECONDS = 180
 QUOTA = "service.environment.ETCD_QUOTA_BACKEND_BYTES"
 LARGE_VALUE = "x" * 400_000
 FULL_DATABASE_MANUAL = "quorumshift manual recovery#the-database-is-full"
-DISARM_WITH_CURL = """
-curl -sS "$URL/v3/maintenance/alarm" -d '{"action": "GET"}' |
-  jq -c '.alarms[]? | select(.alarm == "NOSPACE") | .action = "DEACTIVATE"' |
-  while read -r alarm; do curl -sS "$URL/v3/maintenance/alarm" -d "$alarm"; done
-"""
-DISARM_WITH_ETCDCTL = 'etcdctl --endpoints "$ENDPOINT" alarm disarm'
 
 
 @pytest.mark.slow
@@ -71,11 +66,6 @@ def wait_until(condition, what):
         time.sleep(0.2)
 
 
-def run_for_json(terminal, command):
-    terminal.run(f"{command} --output json > result.json")
-    return json.loads((terminal.project / "result.json").read_text())
-
-
 def lose_every_task(account):
     tasks = set(account.list_tasks())
     for task in tasks:
@@ -86,7 +76,8 @@ def lose_every_task(account):
 def deploy_and_recover(account, terminal, image):
     output = terminal.run(f"quorumshift deploy --image {image} --allow-degraded --yes")
     assert "Deployed (the cluster has no data)" in output
-    next_command = run_for_json(terminal, "quorumshift watch")["next"]
+    assert "10%" not in output
+    next_command = terminal.run_for_json("quorumshift watch")["next"]
     terminal.run(f"{next_command} --confirm orders")
     wait_until(lambda: Client(account).has("first"), "the restored data")
     wait_until(lambda: list(account.list_tasks().values()) == [True] * 3, "three locked voters")
@@ -126,7 +117,7 @@ def raise_the_quota(account, terminal, engine):
     terminal.update_stacks({QUOTA: "80000000"})
     output = terminal.run(f"quorumshift deploy {options} --yes")
     assert "Deployed (the cluster rejects writes)" in output
-    assert run_for_json(terminal, "quorumshift watch")["next"] == FULL_DATABASE_MANUAL
+    assert terminal.run_for_json("quorumshift watch")["next"] == FULL_DATABASE_MANUAL
     assert "space exceeded" in client.put("later")
 
     # Either command works with either engine. The Cloud Map name resolves to the tasks' addresses.
@@ -134,7 +125,10 @@ def raise_the_quota(account, terminal, engine):
     terminal.variables["URL"] = client.url
     terminal.variables["ENDPOINT"] = f"{task.address}:{account.configuration.service.port}"
     terminal.variables["PATH"] += f":{find_etcd().files['etcdctl'].parent}"
-    terminal.run(DISARM_WITH_CURL if engine == "codedeploy" else DISARM_WITH_ETCDCTL)
+    (disarm,) = find_recipes(
+        "curl .*" if engine == "codedeploy" else "etcdctl --endpoints .* disarm"
+    )
+    terminal.run(disarm)
     assert client.put("later", LARGE_VALUE) == ""
     assert client.has("large/0")
     terminal.run("quorumshift verify")
@@ -147,7 +141,10 @@ def main(outage, engine, folder):
     terminal = Terminal(folder)
     terminal.install_quorumshift()
     terminal.run("quorumshift init --server etcd")
-    terminal.edit_configuration(SETTINGS | {"deployment.engine": engine, QUOTA: "4000000"})
+    settings = SETTINGS | {"deployment.engine": engine, QUOTA: "4000000"}
+    if outage == "every-task-is-gone":  # the default shift must not delay the fix
+        del settings["deployment.config"]
+    terminal.edit_configuration(settings)
     with EmptyAccount(terminal) as account:
         ecr = account.world.client("ecr")
         ecr.create_repository(repositoryName="orders", imageTagMutability="IMMUTABLE")

@@ -243,3 +243,17 @@ def test_an_approval_before_the_handover_is_requested_before_the_shift_instead(e
     world.run()
     assert any(f"{DEPLOYMENT} --at before-traffic" in text for text in world.messages)
     assert world.service.production["green"] == 0
+
+
+def test_recover_points_to_the_option_and_then_waits_for_the_deployment(engine):
+    world, reasons = TotalOutage(engine), []
+
+    def plan():
+        reasons.append(world.functions.call("Recover", {})["plan"]["reason"])
+
+    world.hub.spawn(plan)
+    world.when(lambda: world.has_passed("AfterInstall"), lambda: world.hub.spawn(plan))
+    world.run_to_end()
+    before, during = reasons
+    assert "--allow-degraded" in before
+    assert "would discard a recovered cluster" in during

@@ -107,6 +107,11 @@ def has_members(cluster: ClusterObservation) -> bool:
     return any(node.raft_id or node.other_cluster for node in cluster.nodes)
 
 
+def may_need_another_revision(cluster: ClusterObservation) -> bool:
+    """Whether no member responds and some tasks aren't ready, so the revision may be broken."""
+    return not has_members(cluster) and sum(node.ready for node in cluster.nodes) < cluster.desired
+
+
 def has_only_blue_voters(cluster: ClusterObservation) -> bool:
     """Whether every voter that still has a task belongs to the serving task set."""
     return all(node.colour is Colour.BLUE for node in cluster.voters if node.task)
@@ -118,9 +123,7 @@ def suggest_override(text: str, cluster: ClusterObservation | None, policy: Poli
     if cluster is None or any(node.colour is Colour.GREEN for node in cluster.voters):
         return text
     if not has_members(cluster):
-        # If every task is ready, the revision can start, and another one wouldn't help.
-        lacks_tasks = sum(node.ready for node in cluster.nodes) < cluster.desired
-        return f"{text} {_OUTAGE_ADVICE}" if lacks_tasks else text
+        return f"{text} {_OUTAGE_ADVICE}" if may_need_another_revision(cluster) else text
     if accepts_full_database(cluster) and is_acceptable(cluster, policy):
         return f"{text} {_FULL_DATABASE_ADVICE}"
     return f"{text} {_DEGRADED_ADVICE}" if is_degraded(cluster, policy) else text

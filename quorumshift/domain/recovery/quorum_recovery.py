@@ -261,6 +261,15 @@ def plan_restore(
     )
 
 
+def wait_for_empty_deployment(deployment: str) -> RecoveryPlan:
+    """Plan to wait for a deployment that will stop the old tasks without a handover."""
+    text = (
+        f"Deployment {deployment} is replacing the tasks, and would discard a recovered cluster. "
+        "Follow it with `quorumshift watch`, and then run `quorumshift recover` again."
+    )
+    return RecoveryPlan(RecoveryDecision.WAIT, text)
+
+
 def _rank_restore_candidate(node: Node) -> tuple[bool, bool, bool, str]:
     """Return a sort key that prefers tasks that will keep running. A rollback stops green tasks."""
     return node.colour is not Colour.BLUE, node.leaving, not node.ready, node.address

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from quorumshift.domain.cluster.degraded import is_degraded
+from quorumshift.domain.cluster.degraded import is_degraded, may_need_another_revision
 from quorumshift.domain.cluster.health import evaluate_health
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, RaftRole
 from quorumshift.domain.cluster.policy import Capabilities, Policy
@@ -41,6 +41,12 @@ def recommend_repair(
 
 def recommend_hotfix(cluster: ClusterObservation, policy: Policy) -> str:
     """Return the advice for a degraded cluster that is waiting for a task, or nothing."""
+    if may_need_another_revision(cluster):
+        return (
+            "wait for ECS to start the tasks, and then run `quorumshift recover`. If they keep "
+            "failing, deploy a fix with --allow-degraded first; see "
+            "`quorumshift manual recovery#everything-is-lost`"
+        )
     if not (lacks_old_nodes(cluster) and is_degraded(cluster, policy)):
         return ""
     return (

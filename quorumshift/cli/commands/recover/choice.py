@@ -46,8 +46,8 @@ def build_not_found_error(service: Service, location: str) -> InvalidRequest:
     """Build the error for a snapshot that can't be restored or copied."""
     if not service.configuration.raft.snapshot_days:
         return InvalidRequest(
-            "--snapshot: this service has no bucket for snapshots. Set raft.snapshot_days, run "
-            "`quorumshift install`, and try again"
+            f"--snapshot: {location} was not found among this service's snapshots, because it has "
+            "no bucket for them. Set raft.snapshot_days, run `quorumshift install`, and try again"
         )
     return InvalidRequest(
         f"--snapshot: {location} was not found among this service's snapshots. Run `quorumshift "
