@@ -280,7 +280,7 @@ class Views:
         ``file`` is the task definition that has yet to be registered, if any.
         """
         traffic_plan = self.service.blue_green.traffic_plan(self.service.context)
-        steps = traffic_plan.steps(request.deployment_config)
+        steps = traffic_plan.steps(preview.config)
         return replace(preview, steps=steps, termination_minutes=traffic_plan.termination_minutes())
 
     def render_preview(self, preview: Preview) -> str:

@@ -30,6 +30,7 @@ def build_preview(**options):
     service.executions.latest.return_value = None
     service.observe.observe = wired.handover.observe
     service.views = Views(service)
+    service.blue_green.all_at_once = "all at once"
     return preview.build_preview(service, Request("config", image="v2", **options))
 
 
@@ -51,11 +52,13 @@ def test_without_any_task_the_preview_suggests_and_accepts_allow_degraded(world)
     world.lose(*BLUE)
     assert "--allow-degraded" in build_preview().refusals[0]
     world.aws.alarms.add(ALARM)  # the alarm fires
-    shown = build_preview(allow_degraded=True, approval=("before-handover",))
+    shown = build_preview(
+        allow_degraded=True, approval=("before-handover",), deployment_config=None
+    )
     assert shown.refusals == ()
     assert "`quorumshift recover`" in shown.warnings[-1]
     assert shown.approve == ("before-traffic",)
-    assert shown.config == "CodeDeployDefault.ECSAllAtOnce"
+    assert shown.config == "all at once"
 
 
 def test_if_every_task_is_ready_but_silent_the_preview_does_not_suggest_another_revision(world):

@@ -73,6 +73,15 @@ NOT_RUN_HERE = {
     "aws ec2 create-default-subnet --availability-zone us-east-1c": "doesn't involve a cluster",
     "aws ecs register-task-definition": "the page only names the command",
     "aws login": "the page only names the command",
+    "etcdctl member remove": "needs etcd; tests/launcher/restore/test_setups.py runs it",
+    **dict.fromkeys(
+        find_recipes("quorumshift recover --snapshot .*"),
+        "needs etcd and S3; tests/service_lifecycle/test_restore.py runs it",
+    ),
+    **dict.fromkeys(
+        find_recipes("(?s)curl .*/alarm.*|etcdctl .* alarm disarm"),
+        "needs etcd; tests/service_lifecycle/test_outages.py runs it",
+    ),
 }
 COVERED: set[str] = set()
 

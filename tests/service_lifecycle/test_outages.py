@@ -126,7 +126,7 @@ def raise_the_quota(account, terminal, engine):
     terminal.variables["ENDPOINT"] = f"{task.address}:{account.configuration.service.port}"
     terminal.variables["PATH"] += f":{find_etcd().files['etcdctl'].parent}"
     (disarm,) = find_recipes(
-        "curl .*" if engine == "codedeploy" else "etcdctl --endpoints .* disarm"
+        "(?s)curl .*" if engine == "codedeploy" else "etcdctl --endpoints .* disarm"
     )
     terminal.run(disarm)
     assert client.put("later", LARGE_VALUE) == ""
