@@ -18,7 +18,7 @@ from tests.crash.scripted import BLUE, BLUE_1, BLUE_2, BLUE_3
 from tests.engines.rolling.terminal import terminal
 
 
-def build_preview(**options):
+def build_preview(deployment_config="config", **options):
     """Preview a deployment of image v2, with these request options."""
     wired = wiring()
     shared = ("alarms", "definitions", "images", "deployments", "find_blue_alarms")
@@ -31,7 +31,7 @@ def build_preview(**options):
     service.observe.observe = wired.handover.observe
     service.views = Views(service)
     service.blue_green.all_at_once = "all at once"
-    return preview.build_preview(service, Request("config", image="v2", **options))
+    return preview.build_preview(service, Request(deployment_config, image="v2", **options))
 
 
 def test_with_a_voter_down_the_preview_suggests_and_accepts_allow_degraded(world):

@@ -79,7 +79,9 @@ NOT_RUN_HERE = {
         "needs etcd and S3; tests/service_lifecycle/test_restore.py runs it",
     ),
     **dict.fromkeys(
-        find_recipes("(?s)curl .*/alarm.*|etcdctl .* alarm disarm"),
+        find_recipes(
+            "(?s)curl .*/alarm.*|etcdctl .* alarm disarm|.* --apply-settings --allow-degraded"
+        ),
         "needs etcd; tests/service_lifecycle/test_outages.py runs it",
     ),
 }
@@ -347,7 +349,7 @@ def test_deploy_builds_and_deploys_a_commit(shell, script):
     assert_settles_on(shell, build["exportedEnvironmentVariables"][0]["value"])
 
 
-@recipe("quorumshift deploy .* --allow-degraded", BLUE_GREEN)
+@recipe("quorumshift deploy --image .* --allow-degraded", BLUE_GREEN)
 def test_a_hotfix_deploys_while_a_voter_is_down(shell, script):
     hang(shell, all_tasks(shell)[2])
     shell.wait(RECONCILE_SECONDS)
