@@ -22,6 +22,9 @@ from quorumshift.config.schema import (
 )
 from quorumshift.config.template_json import encode_for_template
 
+_RECENTLY_CHECKED = (("raft", "voters"), ("service", "health_command"))
+"""The checked keys that the update check of 0.8.0 and earlier didn't store."""
+
 
 def list_tables() -> Iterator[tuple[str, type[Any]]]:
     """Yield each table's name and class, including the tables of servers and engines."""
@@ -74,6 +77,19 @@ def select_checked_keys(stored_json: str) -> str:
                 yield name, dict(select(value, f"{key}."))
 
     return encode_for_template(dict(select(json.loads(stored_json), "")), sort_keys=True)
+
+
+def read_previous_keys(previous_json: str, new_json: str) -> Configuration:
+    """Read the checked and fixed keys that an update replaces.
+
+    A key that the previous release didn't store counts as unchanged. If it got its default instead,
+    the upgrade would look like an edit, and could be refused.
+    """
+    previous, new = json.loads(previous_json), json.loads(new_json)
+    for table, name in _RECENTLY_CHECKED:
+        if name in new[table]:
+            previous[table].setdefault(name, new[table][name])
+    return read_checked_keys(encode_for_template(previous))
 
 
 def read_checked_keys(stored_json: str) -> Configuration:

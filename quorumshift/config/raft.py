@@ -130,7 +130,7 @@ class Raft:
     minimum_voters: int = key(_DEFAULTS.minimum_voters, effect=SAFE, least=1, most=9)
     voters: str = key(
         _DEFAULTS.voters,
-        effect=SAFE,
+        effect=CHECKED,
         pattern="all|odd|[1-9]",
         allowed='"all", "odd" or 1 to 9',
         numbers=True,

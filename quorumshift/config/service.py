@@ -108,7 +108,7 @@ class Service:
     must not depend on the cluster having a quorum, or on this node being the leader. Unless you set
     ``health_command``, the ECS container health check also requests this path, using ``curl``
     inside the container."""
-    health_command: tuple[str, ...] = keyword((), effect=NEXT_DEPLOYMENT, **COMMAND)
+    health_command: tuple[str, ...] = keyword((), effect=CHECKED, **COMMAND)
     """The container health check command, for an image that has no shell or no ``curl``. For
     example, ``["/app/server", "health"]``. The command must succeed even when the cluster has no
     quorum."""
@@ -303,9 +303,9 @@ class Environment:
         pattern=r"[a-z_]+(\.[a-z_]+)+",
         allowed="a key such as adopt.private_subnets",
     )
-    """Fixed keys or connection settings to change even though the stacks would refuse. An entry
-    counts only for the update that adds or removes it. **A forced change can stop every task and
-    lose its data.** See docs/reference/changes.md."""
+    """Keys to change even though the stacks would refuse: fixed keys, connection settings, or keys
+    that put the data at risk in an outage. An entry counts only for the update that adds or removes
+    it. **A forced change can stop every task and lose its data.** See docs/reference/changes.md."""
 
     def gateways(self, zones: int) -> int:
         """Return the number of NAT gateways for a VPC with this many zones.

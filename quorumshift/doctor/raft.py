@@ -45,6 +45,7 @@ from quorumshift.domain.cluster.observation import (
     MemberListSource,
     quorum,
 )
+from quorumshift.domain.cluster.outage_risks import count_voters, quorum_depends_on_spot
 from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.deployment.appspec import SPOT
@@ -401,15 +402,14 @@ def _check_spot(checks: Checklist, expected: Expected, service: ServiceFacts) ->
         checks.ok(_SPOT_CHECK, "no tasks run on Fargate Spot")
         return
     base = service.primary.on_demand_base if service.primary else 0
-    configured_voters = expected.raft.policy.wanted_voters(service.desired)  # None if all vote
-    voters = service.desired if configured_voters is None else configured_voters
+    voters = count_voters(expected.raft.policy, service.desired)
     fix = (
         f"set the FARGATE base to {voters} in the service's capacity provider strategy"
         if expected.adopt.service
         else f"set service.on_demand_base to {voters} and recreate the service"
     )
     checks.require(
-        base >= quorum(voters),
+        not quorum_depends_on_spot(providers, base, voters),
         _SPOT_CHECK,
         f"the on-demand base is {base}, and a quorum needs {quorum(voters)} of {voters} voters",
         f"{fix}. AWS can reclaim all Spot capacity at once, and deployments don't change a "

@@ -9,7 +9,7 @@ from typing import Any
 
 from quorumshift.adapters.aws.account import readable_errors
 from quorumshift.config import Configuration
-from quorumshift.config.effects import read_checked_keys
+from quorumshift.config.effects import read_checked_keys, read_previous_keys
 from quorumshift.config.reading import as_stored
 from quorumshift.domain.errors import ObservationFailed
 from quorumshift.install.assembly import Json
@@ -48,8 +48,10 @@ def _list_old_configurations(
     for stack in installed.stacks:
         # Skip a stack whose creation failed.
         if stack.summary.works:
-            # A stack that predates the update check has no `checked_keys`.
-            old = stack.checked_keys or read_configuration_before_upgrade(cloudformation, new)
+            if stack.checked_keys:
+                old = read_previous_keys(stack.checked_keys, as_stored(installed.written))
+            else:  # the stack predates the update check
+                old = read_configuration_before_upgrade(cloudformation, new)
             if old not in (new, *configurations):
                 configurations.append(old)
     return configurations

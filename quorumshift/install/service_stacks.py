@@ -51,13 +51,13 @@ class InstalledStack:
         return self.summary.status == "DELETE_FAILED"
 
     @property
-    def checked_keys(self) -> Configuration | None:
-        """The configuration stored in the custom resource that refuses unsafe edits during an
-        update, or ``None`` if the stack predates that resource."""
+    def checked_keys(self) -> str:
+        """The JSON of the keys stored in the custom resource that refuses unsafe edits during an
+        update, or an empty string if the stack predates that resource."""
         for properties in list_properties(self.template, "AWS::CloudFormation::CustomResource"):
             if properties.get("Check") == "edit":
-                return read_checked_keys(properties["Configuration"])
-        return None
+                return str(properties["Configuration"])
+        return ""
 
     def is_in_own_app(self, service_name: str) -> bool:
         """Return whether the stack is nested in a construct of the team's CDK app. The CDK writes
@@ -117,8 +117,8 @@ class ServiceStacks:
         for stack in reversed(self.stacks):
             if pipeline := parse_guard_template(stack.template, names.root):
                 return replace(names, cluster=pipeline.cluster, service=pipeline.services[0])
-            if deployed := stack.checked_keys:
-                return deployed.names
+            if stack.checked_keys:
+                return read_checked_keys(stack.checked_keys).names
         return names
 
     def describe_ecs_service(self, ecs: Any) -> Json | None:

@@ -20,6 +20,7 @@ if TYPE_CHECKING:
     from quorumshift.adapters.aws.client import Client
     from quorumshift.config.configuration import Configuration
     from quorumshift.config.settings import Settings
+    from quorumshift.domain.cluster.outage_risks import Outage
     from quorumshift.domain.cluster.policy import Capabilities, Finding
     from quorumshift.domain.handover.steps import StepKind
     from quorumshift.guard.model.versions import IrreversibleUpgrades
@@ -170,6 +171,18 @@ class ServerKind:
         """Whether the client imports libraries that Lambda's runtime lacks. The functions then get
         the layer that ``infra/packaging/libraries.txt`` lists."""
         return False
+
+    def find_failing_outages(
+        self, configuration: Configuration, check: str
+    ) -> frozenset[Outage] | None:
+        """Return the outages in which a health check fails on every task, or ``None`` if that isn't
+        known. ``check`` is a command line, or a port and a path such as ``:2379/health``."""
+        return None
+
+    def suggest_health_check(self, configuration: Configuration, key: str) -> str:
+        """Say how to fix the health check in the configuration key ``key``. Only a kind that
+        implements :meth:`find_failing_outages` needs this."""
+        raise NotImplementedError
 
     # Doctor, probe and adoption
 

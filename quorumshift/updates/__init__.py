@@ -5,14 +5,15 @@ their old settings until the next deployment. So every resource in our stacks de
 resource (``infra/update_check.py``) that can fail the update first. Each stack runs all the checks,
 which means that the first stack refuses an edit even if the harm would be done in a later one.
 
-==============  ========================================================================
-``requests``    Handles CloudFormation's requests
-``rules``       Lists the checks, and implements the short ones
-``health``      Checks that the serving tasks pass a new health check
-``access``      Checks that the revisions in use keep their secrets, images and KMS key
-``connection``  Checks that the updated Lambda functions can still read the nodes
-``model``       The edit, and the port through which the checks read the running service
-``aws``         Implements that port
-``inspection``  The part that runs inside the VPC, in the ``Observe`` function
-==============  ========================================================================
+================  ========================================================================
+``requests``      Handles CloudFormation's requests
+``rules``         Lists the checks, and implements the short ones
+``health``        Checks that the serving tasks pass a new health check
+``outage_risks``  Checks that the edit doesn't make the next failure fatal
+``access``        Checks that the revisions in use keep their secrets, images and KMS key
+``connection``    Checks that the updated Lambda functions can still read the nodes
+``model``         The edit, and the port through which the checks read the running service
+``aws``           Implements that port
+``inspection``    The part that runs inside the VPC, in the ``Observe`` function
+================  ========================================================================
 """

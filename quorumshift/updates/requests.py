@@ -9,7 +9,7 @@ from typing import Any
 from quorumshift.adapters.aws import custom_resource
 from quorumshift.adapters.aws.guards import read_guard
 from quorumshift.config import Configuration
-from quorumshift.config.effects import read_checked_keys
+from quorumshift.config.effects import read_checked_keys, read_previous_keys
 from quorumshift.config.settings import PREFIX
 from quorumshift.ports.system import Clock
 from quorumshift.updates.aws import AwsRunningService
@@ -39,7 +39,9 @@ def check_request(event: Mapping[str, Any], client: Callable[..., Any], clock: C
         if custom_resource.is_rolling_back(cloudformation, event["StackId"]):
             return []
         new = read_checked_keys(properties["Configuration"])
-        old = read_checked_keys(event["OldResourceProperties"]["Configuration"])
+        old = read_previous_keys(
+            event["OldResourceProperties"]["Configuration"], properties["Configuration"]
+        )
     edit = Edit(old, new)
     service = AwsRunningService(old, client)
     if properties["Check"] == "edit":

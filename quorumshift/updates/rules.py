@@ -17,6 +17,7 @@ from quorumshift.domain.text import and_list
 from quorumshift.updates.access import check_images, check_kms_key, check_secrets
 from quorumshift.updates.health import check_health_check
 from quorumshift.updates.model import Edit, RunningService, get_value
+from quorumshift.updates.outage_risks import check_health_check_in_outages, check_spot
 
 _CAN_BE_ADDED = (
     "discovery.list_tasks",
@@ -49,6 +50,8 @@ def list_refusals(edit: Edit, service: RunningService) -> list[str]:
         return []
     checks = (
         check_health_check,
+        check_health_check_in_outages,
+        check_spot,
         check_secrets,
         check_images,
         check_kms_key,

@@ -346,7 +346,8 @@ def test_the_voter_checks_find_quorum_risks_from_zones_spot_rebalancing_and_scal
             {"scaling": QueryResult(2)}, adopt={"service": True}
         ),
     }
-    for path in ("/health", "/health?serializable=true", "/livez"):
+    local = "/health?serializable=true"
+    for path in ("/health", local, f"{local}&exclude=NOSPACE", "/livez"):
         cases[f"etcd's {path}"] = build_case({}, service={"health_port": 2379, "health_path": path})
     assert_matches_golden_file("voters", cases)
 

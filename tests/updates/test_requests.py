@@ -3,13 +3,14 @@
 The running service has three tasks on port 8080, which respond to any new health check with a 404.
 """
 
+import json
 from types import SimpleNamespace
 
 import pytest
 
 from quorumshift.adapters.aws import custom_resource
 from quorumshift.config import load
-from quorumshift.config.effects import select_checked_keys
+from quorumshift.config.effects import read_checked_keys, read_previous_keys, select_checked_keys
 from quorumshift.config.reading import as_stored
 from quorumshift.config.settings import Settings
 from quorumshift.domain.errors import InvalidRequest, Transient
@@ -34,6 +35,7 @@ class Stack:
         self.status = "UPDATE_IN_PROGRESS"
         self.service = FakeService()
         self.metadata = {BLUE_GREEN_CONFIG_KEY: as_stored(load(SMALLEST))}
+        self.unstored_service_keys = ()
         self.responses = []
         self.seconds = 0
 
@@ -62,7 +64,11 @@ class Stack:
         event = {"RequestType": request_type, "StackId": "orders-network"}
         event["ResourceProperties"] = properties(changes, database_ca)
         if request_type == "Update":
-            event["OldResourceProperties"] = properties({}, "")
+            old = event["OldResourceProperties"] = properties({}, "")
+            tables = json.loads(old["Configuration"])
+            for name in self.unstored_service_keys:
+                del tables["service"][name]
+            old["Configuration"] = json.dumps(tables)
         check_update.handler(event, None)
         return self.responses.pop()
 
@@ -101,6 +107,36 @@ def test_the_upgrade_that_adds_the_check_is_checked_too(stack, stores_configurat
     assert stack.send("Create", {}) == ""
     assert "service.port" in stack.send("Create", NEW_PORT)
     assert "404" in stack.send("Create", {"service.health_path": "/healthz"})
+
+
+@pytest.mark.parametrize(
+    ("key", "value", "context"),
+    [
+        ("service.health_command", ["etcdctl", "endpoint", "health"], {}),
+        (
+            "raft.voters",
+            3,
+            {
+                "service.desired_count": 5,
+                "service.capacity_providers": {"FARGATE_SPOT": 1},
+                "service.on_demand_base": 2,
+            },
+        ),
+    ],
+)
+def test_a_key_that_the_previous_release_did_not_store_counts_as_unchanged(key, value, context):
+    stored = select_checked_keys(as_stored(load(SMALLEST, context | {key: value})))
+    previous = json.loads(stored)
+    table, name = key.split(".")
+    del previous[table][name]
+    assert read_previous_keys(json.dumps(previous), stored) == read_checked_keys(stored)
+
+
+def test_a_risky_health_command_blocks_an_edit_but_not_the_upgrade_that_first_stores_it(stack):
+    risky = {"service.health_command": ["etcdctl", "endpoint", "health"]}
+    assert "without a quorum" in stack.send("Update", risky)
+    stack.unstored_service_keys = ("health_command",)
+    assert stack.send("Update", risky) == ""
 
 
 def test_edit_is_refused_if_its_check_cannot_read_the_running_service(stack):

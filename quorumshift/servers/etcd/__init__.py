@@ -16,6 +16,7 @@ if TYPE_CHECKING:
     from quorumshift.adapters.access import Access
     from quorumshift.config.configuration import Configuration
     from quorumshift.config.settings import Settings
+    from quorumshift.domain.cluster.outage_risks import Outage
     from quorumshift.guard.model.versions import IrreversibleUpgrades
     from quorumshift.ports.raft import CheckedRaft, RaftControl, SnapshotSource
     from quorumshift.probe.nodes import Nodes
@@ -81,6 +82,18 @@ class Etcd(ServerKind):
 
     def needs_libraries(self, configuration: Configuration) -> bool:
         return configuration.raft.grpc
+
+    def find_failing_outages(
+        self, configuration: Configuration, check: str
+    ) -> frozenset[Outage] | None:
+        from quorumshift.servers.etcd.health_checks import find_failing_outages
+
+        return find_failing_outages(configuration, check)
+
+    def suggest_health_check(self, configuration: Configuration, key: str) -> str:
+        from quorumshift.servers.etcd.health_checks import suggest_setting
+
+        return suggest_setting(configuration, key)
 
     # Doctor, probe and adoption
 

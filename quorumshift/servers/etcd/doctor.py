@@ -1,61 +1,141 @@
-"""Checks that no health check of etcd needs a quorum.
+"""Checks that etcd's health checks pass without a quorum, and with a full database.
 
-Such a check fails on every node when the quorum is lost. ECS then stops all tasks, and with them
-all data that could be recovered (etcd, ``server/etcdserver/api/etcdhttp/health.go``).
+Otherwise they fail on every node at once. ECS then stops all tasks, and with them all data that
+could be recovered. These checks are in the ``voters`` group, so they never block ``install``.
 """
 
 from __future__ import annotations
 
-import re
+from collections.abc import Iterator
+from typing import NamedTuple
 
+from quorumshift.doctor import traffic
 from quorumshift.doctor.checks import Checklist, PendingStacks, check
 from quorumshift.doctor.expected import Expected
-from quorumshift.doctor.queries import Facts
-from quorumshift.doctor.service import read_definition
+from quorumshift.doctor.queries import Aws, Facts, query
+from quorumshift.doctor.service import read_definition, read_service
+from quorumshift.domain.cluster.outage_risks import describe_health_check_risk
+from quorumshift.servers.etcd.health_checks import (
+    find_failing_outages,
+    suggest_command,
+    suggest_path,
+    suggest_setting,
+)
+from quorumshift.updates.outage_risks import list_health_checks
 
-_LOCAL_HEALTH_MARKERS = ("serializable=true", "/livez")
-"""Parts of the paths at which etcd reports its own health, without a quorum. etcd 3.5.1 accepts
-``serializable=true`` and still needs a quorum."""
+_CHECK_NAMES = {"service.health_path": "health check", "service.health_command": "health command"}
+
+
+class TargetCheck(NamedTuple):
+    """The request with which the target group called ``group`` checks each task."""
+
+    group: str
+    port: int
+    path: str
+
+    @property
+    def url(self) -> str:
+        return f":{self.port}{self.path}"
+
+
+@query("elasticloadbalancing:DescribeTargetGroups", per_service=True)
+def read_own_target_checks(aws: Aws) -> tuple[TargetCheck, ...]:
+    """Read the health checks of the target groups that a guarded service's owner has attached."""
+    service = aws[read_service].value
+    if aws.expected.has_load_balancer or service is None:
+        return ()
+    ports = {
+        balancer["targetGroupArn"]: balancer["containerPort"]
+        for balancer in service.described.get("loadBalancers") or ()
+        if balancer.get("targetGroupArn")
+    }
+    if not ports:
+        return ()
+    groups = aws("elbv2").describe_target_groups(TargetGroupArns=[*ports])["TargetGroups"]
+    return tuple(
+        TargetCheck(
+            group["TargetGroupName"],
+            _resolve_port(group["HealthCheckPort"], ports[group["TargetGroupArn"]]),
+            group["HealthCheckPath"],
+        )
+        for group in groups
+        if group.get("HealthCheckPath")  # a TCP check has none
+    )
+
+
+def _resolve_port(health_port: str, traffic_port: int) -> int:
+    return int(health_port) if health_port.isdigit() else traffic_port
 
 
 @check("voters")
-def check_health_path(
+def check_configured_health_checks(
     checks: Checklist, expected: Expected, facts: Facts, _: PendingStacks
 ) -> None:
-    """Check that the health path works without a quorum, if it's requested on etcd's own port."""
-    port, path = expected.service.health
-    target_group_advice = (
-        " and both target groups' health check paths" if expected.adopt.blue_target_group else ""
-    )
-    # A service that is guarded in place keeps its own health checks, so this path is unused.
-    if expected.raft.port == port and not expected.in_place:
-        checks.require(
-            any(marker in path for marker in _LOCAL_HEALTH_MARKERS),
-            "health check",
-            path,
-            f"set service.health_path{target_group_advice} to /health?serializable=true (etcd "
-            "3.5.3 or later). If the quorum is lost, the current path fails on every node, so ECS "
-            "stops all tasks and their data is lost",
-        )
+    """Check the health checks that ``quorumshift.toml`` sets, if they ask etcd."""
+    configuration = expected.configuration
+    for key, health_check in list_health_checks(configuration).items():
+        outages = find_failing_outages(configuration, health_check)
+        if outages is not None:
+            # A command isn't printed, because it may contain a password.
+            seen = expected.service.health_path if key == "service.health_path" else key
+            checks.require(
+                not outages,
+                _CHECK_NAMES[key],
+                seen,
+                f"{suggest_setting(configuration, key)}. The current check "
+                f"{describe_health_check_risk(outages)}",
+            )
+
+
+@check("voters")
+def check_target_groups(
+    checks: Checklist, expected: Expected, facts: Facts, _: PendingStacks
+) -> None:
+    """Fail if a target group has an unsafe health check that ``quorumshift.toml`` doesn't set."""
+    configuration = expected.configuration
+    if reason := facts[read_own_target_checks].unknown:
+        checks.skip(reason, "health check of the target groups")
+    for target in _list_target_checks(expected, facts):
+        outages = find_failing_outages(configuration, target.url)
+        if outages and target.url not in list_health_checks(configuration).values():
+            fix = f"change its health check path to {suggest_path(configuration, target.port)}"
+            if expected.adopt.blue_target_group:
+                fix += ". If service.health_path has the old path, change that too"
+            elif expected.has_load_balancer:
+                fix = f"fix service.health_path if necessary, and {checks.redeploy}"
+            checks.fail(
+                f"health check of {target.group}",
+                f"{target.path} {describe_health_check_risk(outages)}",
+                fix,
+            )
+
+
+def _list_target_checks(expected: Expected, facts: Facts) -> Iterator[TargetCheck]:
+    yield from facts[read_own_target_checks].value or ()
+    for group in facts[traffic.read_targets].value or ():
+        if group.protocol != "GRPC":
+            port = _resolve_port(group.health_port, expected.service.port)
+            yield TargetCheck(group.name, port, group.health_path)
 
 
 @check("voters")
 def check_health_commands(
     checks: Checklist, expected: Expected, facts: Facts, _: PendingStacks
 ) -> None:
-    """Fail if an essential container of an adopted service has a health check that needs a quorum.
-    For example, ``etcdctl endpoint health`` does, because it reads a key."""
+    """Fail if an essential container of the serving revision has an unsafe health check."""
+    configuration = expected.configuration
     definition = facts[read_definition].value
-    if not (expected.adopt.service and definition):
-        return
-    needs_quorum = re.compile(rf"endpoint\W+health|:{expected.raft.port}/(health|readyz)\b")
-    for container in definition.containers:
-        command = container.health_command
-        is_local = any(marker in command for marker in _LOCAL_HEALTH_MARKERS)
-        if needs_quorum.search(command) and not (is_local or container.optional):
+    fix = (
+        f"register and deploy a revision whose health check {suggest_command(configuration)}"
+        if expected.adopt.service
+        else "fix the health check in quorumshift.toml if necessary, update the stacks, and run "
+        "`quorumshift deploy --apply-settings`"
+    )
+    for container in definition.containers if definition else ():
+        outages = find_failing_outages(configuration, container.health_command)
+        if outages and not container.optional:
             checks.fail(
                 f"health check of {container.name}",
-                "if the quorum is lost, this check fails on every node and ECS stops all tasks",
-                "register and deploy a revision whose health check runs `etcdctl endpoint status` "
-                "or requests /health?serializable=true",
+                f"this check {describe_health_check_risk(outages)}",
+                fix,
             )

@@ -17,6 +17,7 @@ if TYPE_CHECKING:
     from quorumshift.adapters.access import Access
     from quorumshift.config.configuration import Configuration
     from quorumshift.config.settings import Settings
+    from quorumshift.domain.cluster.outage_risks import Outage
     from quorumshift.ports.raft import CheckedRaft, RaftControl
     from quorumshift.probe.nodes import Nodes
     from quorumshift.servers.base import AwsClients
@@ -65,6 +66,19 @@ class Nats(ServerKind):
 
     def needs_libraries(self, configuration: Configuration) -> bool:
         return True
+
+    def find_failing_outages(
+        self, configuration: Configuration, check: str
+    ) -> frozenset[Outage] | None:
+        from quorumshift.domain.cluster.outage_risks import Outage
+        from quorumshift.servers.nats.health_checks import needs_quorum
+
+        return frozenset({Outage.NO_QUORUM}) if needs_quorum(check) else None
+
+    def suggest_health_check(self, configuration: Configuration, key: str) -> str:
+        from quorumshift.servers.nats.health_checks import SAFE_PATH
+
+        return f"make {key} request {SAFE_PATH}"
 
     # Doctor, probe and adoption
 

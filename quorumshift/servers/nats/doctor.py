@@ -9,10 +9,8 @@ from quorumshift.doctor.checks import Checklist, PendingStacks, check
 from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.queries import Facts
 from quorumshift.doctor.service import read_definition
+from quorumshift.servers.nats.health_checks import SAFE_PATH, needs_quorum
 
-_NEEDS_QUORUM = re.compile(r"/healthz(?!\S*js-enabled)")
-"""Matches health checks that need a meta leader, as even ``js-server-only`` does in 2.9 and
-2.10."""
 _FIXED_NAME = re.compile(r"(?:^| )--?(?:n|name|server_name)[ =]+[\w.-]+(?: |$)")
 
 
@@ -24,12 +22,12 @@ def check_containers(checks: Checklist, expected: Expected, facts: Facts, _: Pen
     if definition is None:
         return
     for container in definition.containers:
-        if _NEEDS_QUORUM.search(container.health_command) and expected.raft.port in container.ports:
+        if needs_quorum(container.health_command) and expected.raft.port in container.ports:
             checks.fail(
                 f"health check of {container.name}",
                 "this check fails while a stream catches up, and fails on every node if the "
                 "quorum is lost. ECS then stops the tasks even if they are locked",
-                "deploy a revision whose health check requests /healthz?js-enabled-only=true",
+                f"deploy a revision whose health check requests {SAFE_PATH}",
             )
     for container in definition.described.get("containerDefinitions") or ():
         command = " ".join((*container.get("entryPoint", ()), *container.get("command", ())))
