@@ -10,6 +10,7 @@ from quorumshift.domain.handover.steps import HandoverInput
 from quorumshift.domain.recovery.gaps import should_have_run_hooks
 from quorumshift.domain.releases import VERSION, StackRelease
 from quorumshift.domain.serialization import from_json, to_json
+from quorumshift.domain.upgrades import explain_upgrade_in_members
 from quorumshift.names import REVISIONS_IN_USE, TRY_HEALTH_CHECK, VARIABLES
 from quorumshift.usecases.handover import apply_degraded_override, excuse_accepted_alarms
 from tasks.wiring import answers_ping, evidence, wiring
@@ -32,6 +33,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     state = app.handover.observe(handover_input.deployment or None)
     if handover_input.deployment and app.engine.hooks:
         state = apply_degraded_override(state, handover_input.deployment, evidence())
+        state = _flag_unmarked_upgrade(state, handover_input.deployment)
     if handover_input.goal is None:  # the caller is the CLI, not a handover
         state = _add_details_for_cli(state, handover_input.deployment)
     else:
@@ -40,6 +42,17 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     if event.get(COMPARE) and not app.settings.observe_only:
         state = replace(state, copies=app.observer.compare(state.cluster))
     return dict(to_json(state))
+
+
+def _flag_unmarked_upgrade(state: ClusterState, deployment: str) -> ClusterState:
+    """Set ``unmarked_upgrade`` if green's release rules out a rollback that the deployment allows.
+    The deployment is read only if there is such an upgrade."""
+    app = wiring()
+    upgrades = app.server_kind.find_irreversible_upgrades(app.settings)
+    reason = explain_upgrade_in_members(upgrades, state.cluster) if upgrades else ""
+    if not reason or state.stopped or app.deployments.describe_briefly(deployment).irreversible:
+        return state
+    return replace(state, unmarked_upgrade=reason)
 
 
 def _inspect_tasks(event: dict[str, Any]) -> dict[str, Any]:

@@ -18,12 +18,17 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
 
     Raises ``InvalidRequest`` if the image or the revision does not exist, if ECS could not start
     the image, if its nodes would vote by themselves, or if an irreversible deployment lies between
-    the revision and now. Also raises it if a new image would skip its pre-deploy steps.
+    the revision and now. Also raises it if a new image would skip its pre-deploy steps, or if its
+    tag shows an irreversible upgrade that a blue/green request doesn't mark.
     """
     app = wiring()
     state = DeployState.read(event)
+    # Only blue/green has hooks. A guard treats these upgrades as irreversible without being told.
+    upgrades = (
+        app.server_kind.find_irreversible_upgrades(app.settings) if app.engine.hooks else None
+    )
     change = register_revision(
-        RevisionChooser(app.definitions, app.images), state.request, state.build.image
+        RevisionChooser(app.definitions, app.images, upgrades), state.request, state.build.image
     )
     if state.pre_deploy or state.request.must_keep_image:
         serving_image = app.definitions.image(change["from"])

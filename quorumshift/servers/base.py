@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from quorumshift.domain.cluster.outage_risks import Outage
     from quorumshift.domain.cluster.policy import Capabilities, Finding
     from quorumshift.domain.handover.steps import StepKind
-    from quorumshift.guard.model.versions import IrreversibleUpgrades
+    from quorumshift.domain.upgrades import IrreversibleUpgrades
     from quorumshift.ports.raft import CheckedRaft, RaftControl, SnapshotSource
     from quorumshift.probe.nodes import Nodes
 

@@ -30,6 +30,7 @@ from quorumshift.domain.request.preview import diff_revisions
 from quorumshift.domain.request.provenance import revision_number
 from quorumshift.domain.request.request import CURRENT, PREVIOUS, SCHEDULE, Request
 from quorumshift.domain.text import comma_list
+from quorumshift.domain.upgrades import IrreversibleUpgrades, explain_upgrade_in_images
 from quorumshift.ports.tasks import ImageResolver, TaskDefinitions
 from quorumshift.usecases.stack_settings import (
     MAX_REVISIONS_FOR_ADVICE,
@@ -74,10 +75,14 @@ class RevisionChoice:
 
 @dataclass(frozen=True, slots=True)
 class RevisionChooser:
-    """Chooses among the revisions of one service."""
+    """Chooses among the revisions of one service.
+
+    ``refused_upgrades``: the upgrades that a request must mark as irreversible, if there are any.
+    """
 
     definitions: TaskDefinitions
     images: ImageResolver
+    refused_upgrades: IrreversibleUpgrades | None = None
 
     def choose(self, request: Request, built: str | None = None) -> RevisionChoice:
         """Choose the task definition revision and image to deploy, with any warnings and refusals.
@@ -129,6 +134,8 @@ class RevisionChooser:
                 f"{arn_suffix(base)} was deregistered, so this deployment uses a copy of it"
             )
         contents = self.render(choice, choice.image)
+        if refusal := self.explain_unmarked_upgrade(request, live, contents):
+            return replace(choice, refusals=(*choice.refusals, refusal))
         if image:
             warnings += warn_of_old_sidecars(contents, image, request.image)
         warnings += self.warn_of_mutable_tags(contents)
@@ -139,6 +146,16 @@ class RevisionChooser:
         return set_image(
             self.definitions.contents(choice.base, image), choice.image_containers, image
         )
+
+    def explain_unmarked_upgrade(
+        self, request: Request, live: str, contents: Mapping[str, Any]
+    ) -> str:
+        """Return a refusal if the image tags in ``contents`` show an irreversible upgrade that the
+        request doesn't mark as one, or an empty string."""
+        if self.refused_upgrades is None or request.irreversible:
+            return ""
+        old, new = _list_images(self.definitions.contents(live)), _list_images(contents)
+        return explain_upgrade_in_images(self.refused_upgrades, old, new)
 
     def _choose_containers(self, choice: RevisionChoice, request: Request) -> RevisionChoice:
         """Choose the containers that get the new image. Raises ``InvalidRequest`` if a container
@@ -193,10 +210,7 @@ class RevisionChooser:
 
     def warn_of_mutable_tags(self, contents: Mapping[str, Any]) -> list[str]:
         """Return a warning if any container in this task definition uses a mutable image tag."""
-        images = {
-            str(container.get("image") or "") for container in contents["containerDefinitions"]
-        }
-        images.discard(PENDING_IMAGE)
+        images = {*_list_images(contents)} - {PENDING_IMAGE}
         mutable = sorted(
             image for image in images if not digest_of(image) and self.images.has_mutable_tag(image)
         )
@@ -418,6 +432,10 @@ class RevisionChooser:
         return replace(
             choice, refusals=(f"{same_image_text}, so this deployment would change nothing. {fix}",)
         )
+
+
+def _list_images(contents: Mapping[str, Any]) -> list[str]:
+    return [str(container.get("image") or "") for container in contents["containerDefinitions"]]
 
 
 def register_revision(

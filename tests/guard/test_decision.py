@@ -27,6 +27,7 @@ from quorumshift.domain.deployment.poll import DeploymentDecision
 from quorumshift.domain.deployment.progress import Alarm, EndedBy, HookResult, TaskFailure
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift.domain.rules import Phase, Rule
+from quorumshift.domain.upgrades import MINOR, IrreversibleUpgrades
 from quorumshift.guard.decisions import node_history, verdict
 from quorumshift.guard.decisions.decision import decide
 from quorumshift.guard.decisions.rules import describe_approval_point
@@ -41,7 +42,6 @@ from quorumshift.guard.model.poll_state import (
 from quorumshift.guard.model.record import RecordStatus
 from quorumshift.guard.model.state import GuardState
 from quorumshift.guard.model.unlocking import Unlock
-from quorumshift.guard.model.versions import MINOR, IrreversibleUpgrades
 from tests.guard.observations import (
     AS_LEARNER,
     DEAD,

@@ -20,6 +20,7 @@ import pytest
 
 from quorumshift.domain.deployment.progress import EndedBy
 from quorumshift.domain.rules import Rule
+from quorumshift.domain.upgrades import MINOR, IrreversibleUpgrades
 from quorumshift.guard.decisions.change.transitions import apply_event
 from quorumshift.guard.model.events import (
     AtRest,
@@ -38,7 +39,6 @@ from quorumshift.guard.model.events import (
 )
 from quorumshift.guard.model.state import Watch
 from quorumshift.guard.model.unlocking import Unlock
-from quorumshift.guard.model.versions import MINOR, IrreversibleUpgrades
 from tests.guard.sample_analyses import build_analysis
 from tests.guard.sample_events import (
     CRASHED,

@@ -11,11 +11,9 @@ from dataclasses import replace
 
 import pytest
 
+from quorumshift.domain.upgrades import MINOR, PATCH, IrreversibleUpgrades
 from quorumshift.guard.model.versions import (
-    MINOR,
-    PATCH,
     Image,
-    IrreversibleUpgrades,
     Version,
     versions_differ,
 )
@@ -103,4 +101,5 @@ def test_irreversible_upgrade_is_detected_from_the_version_in_the_image_tag(
     numbers, old, new, covered
 ):
     old, new = (with_images(SIDECAR, Image("app", name)) for name in (old, new))
-    assert IrreversibleUpgrades(("etcd",), numbers, at_first_start=True).covers(old, new) is covered
+    upgrades = IrreversibleUpgrades(("etcd",), numbers, at_first_start=True)
+    assert upgrades.covers_images(old.image_names, new.image_names) is covered

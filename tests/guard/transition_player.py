@@ -8,6 +8,7 @@ ECS deploys ``new1``, and service s1 runs one old task. The time defaults to sec
 from dataclasses import replace
 
 from quorumshift.domain.request.request import Request
+from quorumshift.domain.upgrades import MINOR, IrreversibleUpgrades
 from quorumshift.guard.decisions.change.transitions import apply_event
 from quorumshift.guard.model.events import (
     Completed,
@@ -19,7 +20,6 @@ from quorumshift.guard.model.events import (
     Stuck,
 )
 from quorumshift.guard.model.state import GuardState
-from quorumshift.guard.model.versions import MINOR, IrreversibleUpgrades
 from tests.guard.situations import build_follow_event, build_transition_context
 
 SKETCHES = {

@@ -6,6 +6,7 @@ import json
 from types import SimpleNamespace
 from typing import get_type_hints
 
+from quorumshift import registry
 from quorumshift.adapters.aws.client import Client
 from quorumshift.adapters.aws.ecr import EcrImages
 from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
@@ -20,6 +21,7 @@ from quorumshift.domain.serialization import to_json
 from quorumshift.usecases.stack_settings import MAX_REVISIONS_FOR_ADVICE, StackSettings
 from tasks import register_task_definition
 from tests.adapters.aws.loopback import get_shared_session
+from tests.sample import SETTINGS
 
 OWN_REPOSITORY = "123456789012.dkr.ecr.us-east-1.amazonaws.com/app"
 MANIFEST = "application/vnd.oci.image.manifest.v1+json"
@@ -32,6 +34,10 @@ class Account:
     ``live``, ``runs``: the ARN of the serving revision, and the digest of the serving image.
     ``deployed``: the successful deployments, newest first.
     """
+
+    engine = registry.engine("codedeploy")
+    server_kind = registry.server_kind("etcd")
+    settings = SETTINGS
 
     def __init__(self, tag="latest"):
         self.ecs, self.ecr = (

@@ -119,6 +119,8 @@ class MemberStatus:
     """A checksum of each data directory's place on its volume, if the server reports them."""
     must_keep_places: bool = False
     """Whether its data directories hold unreplicated data, which its replacement must find."""
+    release: tuple[int, ...] = ()
+    """The server's major, minor and patch version, if it reports them."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -24,9 +24,10 @@ class Outage(StrEnum):
 
 def describe_health_check_risk(outages: Collection[Outage]) -> str:
     """Say what follows from a health check that fails in these outages, without a subject."""
-    when = " or ".join(outage for outage in Outage if outage in outages)
-    if {*outages} == {Outage.NO_MEMBER}:
-        return f"fails on every task {when}, so ECS would stop the tasks that a recovery needs"
+    with_data = [outage for outage in (Outage.NO_QUORUM, Outage.FULL) if outage in outages]
+    if not with_data:
+        return f"fails {Outage.NO_MEMBER}, so ECS would stop the tasks that a recovery needs"
+    when = " or ".join(with_data)
     return f"fails on every task {when}, so ECS would stop them all and could lose their data"
 
 

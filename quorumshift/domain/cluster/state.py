@@ -114,6 +114,8 @@ class ClusterState:
     """The duration of a guard's locks, or ``None`` for a 0.2.0 guard and for blue/green."""
     allows_degraded: bool = False
     """Whether the named deployment was requested with ``allowDegraded``."""
+    unmarked_upgrade: str = ""
+    """Why the named deployment had to be marked irreversible, if it wasn't."""
 
     @property
     def goal(self) -> Colour:

@@ -11,6 +11,8 @@ The handover applies these safety rules:
   task within ``settle_deadline_seconds``, the handover is reversed.
 - It doesn't add voters or let blue stop while the cluster rejects writes, for example because of
   etcd's ``NOSPACE`` alarm.
+- It's reversed if green runs a release from which the cluster couldn't return, unless the
+  deployment is marked irreversible.
 
 A *reverse handover* moves the votes back to blue. There's nothing to fall back to if it fails, so
 it works around problems where it can. For example, it skips a step that the cluster rejects. If it
@@ -159,6 +161,9 @@ def next_iteration(
     course = current_course(requested_colour, last, stopped=state.stopped)
     if veto:
         course = replace(course, colour=Colour.BLUE, rollback_reason=veto)
+    # A green member reports its release once it's a learner, which is before it gets a vote.
+    if state.unmarked_upgrade and course.colour is Colour.GREEN:
+        course = replace(course, colour=Colour.BLUE, rollback_reason=state.unmarked_upgrade)
     # The last step found that the members' data differs. ``refused`` has the explanation.
     if last_result and last_result.copies_differ and course.colour is Colour.GREEN:
         course = replace(course, colour=Colour.BLUE, rollback_reason=last_result.refused)

@@ -8,10 +8,10 @@ from dataclasses import dataclass, field
 from quorumshift.domain.handover.cluster_analysis import ClusterAnalysis
 from quorumshift.domain.request.request import Request
 from quorumshift.domain.rules import ReplacementReason, Rule
+from quorumshift.domain.upgrades import IrreversibleUpgrades
 from quorumshift.guard.model.services import EcsDeploymentRef, Services, may_have_twins
 from quorumshift.guard.model.state import GuardState
 from quorumshift.guard.model.unlocking import Unlock
-from quorumshift.guard.model.versions import IrreversibleUpgrades
 
 
 @dataclass(frozen=True, slots=True)

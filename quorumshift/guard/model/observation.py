@@ -17,12 +17,12 @@ from quorumshift.domain.handover.cluster_analysis import ClusterAnalysis
 from quorumshift.domain.handover.locks import has_our_lock
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift.domain.text import and_list, as_sentence
+from quorumshift.domain.upgrades import IrreversibleUpgrades
 from quorumshift.guard.model.events import TransitionContext
 from quorumshift.guard.model.record import DeploymentRecord
 from quorumshift.guard.model.services import ListedTask, Services, ServiceState, ServiceTasks
 from quorumshift.guard.model.state import GuardState
 from quorumshift.guard.model.unlocking import Unlock
-from quorumshift.guard.model.versions import IrreversibleUpgrades
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,17 +8,10 @@ resolution"). A tag's digest is unknown until a task has pulled it, so :meth:`Ve
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
-from typing import NamedTuple
 
 from quorumshift.domain.serialization import KeepsUnknownKeys
-
-_IMAGE_WITH_RELEASE = re.compile(r"(?:.*/)?([^/:]+):v?(\d+)\.(\d+)(?:\.(\d+))?")
-"""Captures the name and release numbers in a reference such as ``quay.io/coreos/etcd:v3.5.21``."""
-MAJOR, MINOR, PATCH = 1, 2, 3
-"""How many leading components of a release number to compare."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,6 +55,11 @@ class Version(KeepsUnknownKeys):
     def is_complete(self) -> bool:
         """Whether the revision has been read, and every digest is known."""
         return bool(self.settings) and all(image.digest for image in self.images)
+
+    @property
+    def image_names(self) -> list[str]:
+        """The image references in the team's revision."""
+        return [image.name for image in self.images]
 
     @property
     def is_pinned(self) -> bool:
@@ -143,31 +141,3 @@ def fingerprint(*texts: str) -> str:
     import hashlib  # only here: it loads OpenSSL, which is slow
 
     return hashlib.sha256("\n".join(texts).encode()).hexdigest()[:16]
-
-
-class IrreversibleUpgrades(NamedTuple):
-    """Describes the upgrades of a server after which downgrading isn't supported."""
-
-    images: tuple[str, ...]
-    """The names, without a registry or path, of images that are tagged with the server's
-    release."""
-    numbers: int
-    """``MAJOR``, ``MINOR`` or ``PATCH``: the smallest kind of upgrade that is irreversible."""
-    at_first_start: bool
-    """Whether a node converts its volume on startup. If not, a rollback is possible until the last
-    old node has left."""
-    external_data: bool = False
-    """The data is in an external database, so even a node without a volume converts it."""
-
-    def covers(self, old: Version, new: Version) -> bool:
-        """Whether upgrading from ``old`` to ``new`` is known to be irreversible."""
-        before = self._parse_release(old)
-        after = self._parse_release(new)
-        return bool(before and after) and after[: self.numbers] > before[: self.numbers]
-
-    def _parse_release(self, version: Version) -> tuple[int, ...]:
-        """Parse (major, minor, patch) from the server's image tag, or return an empty tuple."""
-        for image in version.images:
-            if (match := _IMAGE_WITH_RELEASE.match(image.name)) and match[1] in self.images:
-                return tuple(int(number or 0) for number in match.groups()[1:])
-        return ()

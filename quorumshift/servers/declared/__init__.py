@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from quorumshift.config.settings import Settings
     from quorumshift.doctor.checks import Group
     from quorumshift.domain.handover.steps import StepKind
-    from quorumshift.guard.model.versions import IrreversibleUpgrades
+    from quorumshift.domain.upgrades import IrreversibleUpgrades
     from quorumshift.ports.raft import RaftControl
     from quorumshift.probe.nodes import Nodes
     from quorumshift.servers.base import AwsClients

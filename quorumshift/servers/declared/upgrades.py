@@ -6,7 +6,7 @@ release generated. For other servers, users set ``deployment.irreversible``.
 
 from __future__ import annotations
 
-from quorumshift.guard.model.versions import MAJOR, MINOR, PATCH, IrreversibleUpgrades
+from quorumshift.domain.upgrades import MAJOR, MINOR, PATCH, IrreversibleUpgrades
 from quorumshift.servers.declared.config import Declaration
 
 IRREVERSIBLE_UPGRADES = {

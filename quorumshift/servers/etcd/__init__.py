@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from quorumshift.config.configuration import Configuration
     from quorumshift.config.settings import Settings
     from quorumshift.domain.cluster.outage_risks import Outage
-    from quorumshift.guard.model.versions import IrreversibleUpgrades
+    from quorumshift.domain.upgrades import IrreversibleUpgrades
     from quorumshift.ports.raft import CheckedRaft, RaftControl, SnapshotSource
     from quorumshift.probe.nodes import Nodes
     from quorumshift.servers.base import AwsClients
@@ -57,7 +57,7 @@ class Etcd(ServerKind):
     def find_irreversible_upgrades(self, settings: Settings) -> IrreversibleUpgrades:
         """Return the rule that a minor upgrade is irreversible once every member runs the new
         version (see "Upgrade etcd from v3.5 to v3.6")."""
-        from quorumshift.guard.model.versions import MINOR, IrreversibleUpgrades
+        from quorumshift.domain.upgrades import MINOR, IrreversibleUpgrades
 
         return IrreversibleUpgrades((self.name,), MINOR, at_first_start=False)
 

@@ -76,6 +76,7 @@ def parse_status(
         raise ValueError("the response is not a valid etcd status")
     leader = parse_int64(status.get("leader"))
     own_id = str(parse_int64(header["member_id"]))
+    version = str(status.get("version") or "")[:LONGEST_TEXT]
     report = MemberStatus(
         raft_id=own_id,
         term=parse_int64(status.get("raftTerm")),
@@ -90,8 +91,8 @@ def parse_status(
         if own_id in _list_member_ids_with_alarm(status.get("errors"), "NOSPACE")
         else "",
         cluster=str(parse_int64(header.get("cluster_id"))),
+        release=parse_version(version),
     )
-    version = str(status.get("version") or "")[:LONGEST_TEXT]
     return EtcdStatus(address, report.cluster, report, members, version, refusal)
 
 

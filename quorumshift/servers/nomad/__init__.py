@@ -5,7 +5,7 @@ from __future__ import annotations
 from types import MappingProxyType
 from typing import TYPE_CHECKING
 
-from quorumshift.guard.model.versions import MINOR, IrreversibleUpgrades
+from quorumshift.domain.upgrades import MINOR, IrreversibleUpgrades
 from quorumshift.servers.autopilot import AutopilotKind, Table
 
 if TYPE_CHECKING:

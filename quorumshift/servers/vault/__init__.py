@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
     from quorumshift.adapters.access import Access
     from quorumshift.config.settings import Settings
-    from quorumshift.guard.model.versions import IrreversibleUpgrades
+    from quorumshift.domain.upgrades import IrreversibleUpgrades
     from quorumshift.ports.raft import CheckedRaft, RaftControl, SnapshotSource
     from quorumshift.probe.nodes import Nodes
     from quorumshift.servers.base import AwsClients
@@ -45,7 +45,7 @@ class Vault(ServerKind):
     def find_irreversible_upgrades(self, settings: Settings) -> IrreversibleUpgrades:
         """Declare even patch upgrades irreversible, because Vault must not fail over to an older
         release. Starting a newer standby is still reversible, since a standby converts no data."""
-        from quorumshift.guard.model.versions import PATCH, IrreversibleUpgrades
+        from quorumshift.domain.upgrades import PATCH, IrreversibleUpgrades
 
         return IrreversibleUpgrades((self.name,), PATCH, at_first_start=False)
 

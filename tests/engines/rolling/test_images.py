@@ -9,7 +9,6 @@ import pytest
 from quorumshift import registry
 from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
 from quorumshift.guard.aws.images import Pinner, parse_version, with_pulled_digests
-from quorumshift.guard.model.versions import Image, Version
 from tests.adapters.aws.conftest import client
 from tests.crash.rolling.declared import DECLARATION
 from tests.sample import SETTINGS
@@ -101,9 +100,8 @@ def test_revision_pinned_to_digests_is_the_same_version_and_can_be_unpinned(clie
     ],
 )
 def test_dialect_detects_irreversible_upgrades_from_image_tags(kind, old, new, one_way):
-    before, after = (Version("", (Image("app", name),)) for name in (old, new))
     assert (
-        registry.server_kind(kind).find_irreversible_upgrades(SETTINGS).covers(before, after)
+        registry.server_kind(kind).find_irreversible_upgrades(SETTINGS).covers_images([old], [new])
         is one_way
     )
 
@@ -119,4 +117,4 @@ def test_a_preset_declares_which_upgrades_are_irreversible(server, old, new):
     settings = replace(SETTINGS, raft_options=replace(DECLARATION, server=server))
     rule = registry.server_kind("declared").find_irreversible_upgrades(settings)
     assert rule.at_first_start  # irreversible as soon as the first new node starts
-    assert rule.covers(*(Version("", (Image("app", name),)) for name in (old, new)))
+    assert rule.covers_images([old], [new])

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from quorumshift.domain.upgrades import IrreversibleUpgrades
 from quorumshift.guard.model.events import TransitionContext
 from quorumshift.guard.model.record import DeploymentRecord
 from quorumshift.guard.model.services import ServiceState
-from quorumshift.guard.model.versions import IrreversibleUpgrades
 
 _REVERSIBLE = IrreversibleUpgrades(images=(), numbers=0, at_first_start=False)
 
@@ -25,7 +25,8 @@ def is_irreversible(
     good = record.get_good_version(service.name)
     version = service.version
     is_new = good.differs(replace(version, setup=""))
-    return is_new and (record.irreversible or _get_upgrade_rule(context).covers(good, version))
+    is_covered = _get_upgrade_rule(context).covers_images(good.image_names, version.image_names)
+    return is_new and (record.irreversible or is_covered)
 
 
 def converts_data_on_start(

@@ -1,0 +1,58 @@
+"""Tests that blue/green deploys etcd's next minor version only if it's marked irreversible.
+
+Otherwise, a late rollback would start old tasks that can never join. The image's name doesn't show
+the version here, so only the members' reports do.
+"""
+
+from dataclasses import replace
+
+import pytest
+
+from tests.crash.scripted import BLUE, GREEN, IMAGE, Scripted
+
+pytestmark = [pytest.mark.extended, pytest.mark.parametrize("engine", ["codedeploy", "ecs"])]
+
+
+class Upgrade(Scripted):
+    """The blue members run etcd 3.5.30, and all others run ``new_release``."""
+
+    def __init__(self, engine, new_release, **request):
+        super().__init__(engine=engine, strict=True)
+        self.new_release = new_release
+        self.request = {"image": IMAGE, **request}
+        self.voters_seen = set()
+
+    def _observe(self, addresses):
+        view = super()._observe(addresses)
+        self.voters_seen.add(frozenset(self.voters))
+        reports = {
+            address: replace(report, release=(3, 5, 30) if address in BLUE else self.new_release)
+            for address, report in view.reports.items()
+        }
+        return replace(view, reports=reports)
+
+    def run_to_end(self):
+        """Check the invariants, and return the execution's last state. ``deployed`` is the check
+        that expects a success when there are no faults."""
+        result = self.run()
+        assert set(result.kinds) <= {"deployed"}, result.wrong
+        return self.end[0]
+
+
+def test_an_unmarked_minor_upgrade_is_rolled_back_before_any_vote_moves(engine):
+    world = Upgrade(engine, (3, 6, 1))
+    assert world.run_to_end() == "RolledBack"
+    assert world.voters_seen == {frozenset(BLUE)}
+    assert "from 3.5.30 to 3.6.1" in world.cause
+    assert "--irreversible" in world.cause
+    assert "--irreversible" in world.messages[-1]
+
+
+def test_a_minor_upgrade_that_is_marked_irreversible_is_deployed(engine):
+    world = Upgrade(engine, (3, 6, 1), irreversible=True)
+    assert (world.run_to_end(), world.voters) == ("Deployed", {*GREEN})
+
+
+def test_a_patch_upgrade_needs_no_mark(engine):
+    world = Upgrade(engine, (3, 5, 37))
+    assert (world.run_to_end(), world.voters) == ("Deployed", {*GREEN})
