@@ -8,17 +8,20 @@ service if ECS has cancelled it there and kept the old tasks.
 from __future__ import annotations
 
 import contextlib
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import Any
 
 from quorumshift.domain.errors import DeploymentHeld, Transient
 from quorumshift.domain.execution_state import DeployState
+from quorumshift.domain.messages.notice import Notification
 from quorumshift.domain.serialization import to_json
 from quorumshift.domain.text import and_list
 from quorumshift.guard.decisions import endings
 from quorumshift.guard.decisions.endings import FailureOutcome
 from quorumshift.guard.deployments import RollingDeployments
+from quorumshift.guard.executor import Executor
 from quorumshift.guard.model.actions import StopBuild
+from quorumshift.guard.model.notifications import Publish
 from quorumshift.guard.model.payload_compaction import pack_cache, unpack_last_cache
 from quorumshift.guard.model.poll_state import PollState
 from quorumshift.guard.model.record import DeploymentRecord, RecordStatus, derive_record_id
@@ -104,6 +107,19 @@ def roll_back_or_hold(
     return endings.get_recorded_outcome(record, deployment_id), record
 
 
+@dataclass(frozen=True, slots=True)
+class _FailureNotifier:
+    """Sends a failed execution's last notification, which pages someone if ``is_urgent``."""
+
+    executor: Executor
+    is_urgent: bool
+
+    def notify(self, notification: Notification) -> None:
+        self.executor.execute(
+            Publish(notification, is_urgent=self.is_urgent, why=notification.subject)
+        )
+
+
 def end_failed_execution(deployments: RollingDeployments, data: DeployState) -> dict[str, Any]:
     """Roll back or hold a failed execution's deployment, and send the final notification. Never
     raises."""
@@ -132,7 +148,8 @@ def end_failed_execution(deployments: RollingDeployments, data: DeployState) -> 
         outcome = messages.held(data, text, hold_options)
     else:
         outcome = messages.failed(data, text, is_touched)
-    outcome = send_final_notification(outcome, deployments.executor, deployments.clock)
+    notifier = _FailureNotifier(deployments.executor, is_urgent=endings.is_rollback_stuck(data))
+    outcome = send_final_notification(outcome, notifier, deployments.clock)
     return {**to_json(outcome), "touched": is_touched, "held": end_state is FailureOutcome.HELD}
 
 

@@ -106,6 +106,7 @@ def _maintenance_due_for(*nodes):
         "a node is unlocked": ("not-guarded", with_state(HEALTHY, unlock=UNLOCK), {}, False),
         "the hold lasts": ("held", observe_sketch(ONE_REPLACED, HELD), {}, False),
         "the hold has ended": ("held", HEALTHY, {}, True),
+        "a stuck rollback has left a voter down": ("held", ONE_DOWN, {}, False),
         "a node is due": ("nodes-due", HEALTHY, _maintenance_due_for("n1"), False),
         "none is due": ("nodes-due", HEALTHY, _maintenance_due_for(), True),
     },

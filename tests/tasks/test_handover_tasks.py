@@ -26,6 +26,7 @@ from quorumshift.domain.handover.steps import HandoverInput
 from quorumshift.domain.serialization import to_json
 from tasks.wiring import evidence
 from tests.crash.scripted import (
+    ACCESS_DENIED,
     AFTER_BAKE,
     BLUE,
     BLUE_1,
@@ -241,12 +242,29 @@ def test_conclude_reports_the_first_cause_of_a_failed_handover(
     assert world.evidence[0]["consequence"] is consequence
 
 
-def test_a_blocked_handover_back_to_blue_notifies_once_and_keeps_the_green_voters_locked(world):
-    """Blue is down to two tasks, so it can't take all three votes back."""
+def block_rollback(world):
+    """Stop the deployment after the handover, while blue has two tasks for three votes."""
     start_handover(world)
     world.run_handover(until="AnswerSucceeded")
     world.service.primary.wanted = 2
     world.stop_deployment()
+
+
+@BOTH_ENGINES
+@pytest.mark.parametrize("sns_fails_once", [False, True])
+def test_the_first_alert_of_a_stuck_rollback_pages(world, monkeypatch, sns_fails_once):
+    monkeypatch.setattr("quorumshift.domain.handover.iteration.LONGEST_SECONDS", 60)
+    block_rollback(world)
+    if sns_fails_once:
+        world.fail_once("sns.publish", ACCESS_DENIED)
+    world.run_handover()
+    assert world.aws.attributes == [
+        {"event": "waits", "severity": "critical", "state": "open", "guard": "sample"}
+    ]
+
+
+def test_a_blocked_handover_back_to_blue_notifies_once_and_keeps_the_green_voters_locked(world):
+    block_rollback(world)
     ended = world.run_handover().ended
     assert ended.error == "HandoverBlocked"
     assert ended.state["plan"]["decision"] == "blocked"

@@ -501,11 +501,16 @@ def _count_unavoidable_refusals(context: _Context, route: _Route) -> int:
 
 
 def _is_rollback_stuck(context: _Context, route: _Route, ruling: _Ruling) -> bool:
-    """Whether an unfinished reverse handover has been stuck beyond the settle deadline."""
+    """Whether an unfinished reverse handover has been stuck beyond the settle deadline.
+
+    This pages someone, so last-resort mode first gets one step with which to resolve the problem.
+    """
     is_ending = ruling.decision in (IterationDecision.DONE, IterationDecision.BLOCKED)
+    was_last_resort = context.last is not None and context.last.last_resort
+    has_new_remedy = ruling.decision is IterationDecision.STEP and not was_last_resort
     return (
         route.course.colour is Colour.BLUE
-        and not is_ending
+        and not (is_ending or has_new_remedy)
         and _is_stuck_past_deadline(context, route)
     )
 

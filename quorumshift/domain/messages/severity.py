@@ -7,7 +7,14 @@ from __future__ import annotations
 
 from quorumshift.domain.messages.headlines import Event
 
-_CRITICAL = (Event.OUTAGE, Event.UNHEALTHY, Event.NOT_GUARDED, Event.MISROUTED, Event.UNFINISHED)
+_CRITICAL = (
+    Event.OUTAGE,
+    Event.UNHEALTHY,
+    Event.NOT_GUARDED,
+    Event.MISROUTED,
+    Event.UNFINISHED,
+    Event.WAITS,  # blue/green sends this only for a stuck rollback
+)
 _INFO = (Event.STARTED, Event.SUPERSEDED, Event.DEPLOYED)
 
 

@@ -42,8 +42,9 @@ def send(action: Publish, guard: str, topic: Topic, store: Store) -> None:
     kind = get_alert_kind(notification.event or classify_legacy_subject(notification.subject))
     is_resolved = notification.resolved
     can_wait = _has_only_warned(kind, store) if is_resolved else action.can_wait
-    is_critical = kind.severity is Severity.CRITICAL
-    severity = Severity.WARNING if is_critical and can_wait else kind.severity
+    severity = kind.severity
+    if severity is Severity.CRITICAL or (kind.may_page and (action.is_urgent or is_resolved)):
+        severity = Severity.WARNING if can_wait else Severity.CRITICAL
     attributes = {"severity": severity.value, "event": kind.event.value, "guard": guard}
     if kind.all_clear:
         attributes["state"] = "over" if is_resolved else "open"

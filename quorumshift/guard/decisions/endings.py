@@ -105,6 +105,13 @@ def has_been_held(data: DeployState) -> bool:
     return data.error is not None and data.error.name in (HELD, RollbackFailed.__name__)
 
 
+def is_rollback_stuck(data: DeployState) -> bool:
+    """Whether the execution fails because a rollback that it started can't finish."""
+    rolls_back = data.stop is not None and not data.stop.nothing_to_undo
+    has_failed = data.error is not None and data.error.name == RollbackFailed.__name__
+    return has_failed or (rolls_back and has_been_held(data))
+
+
 def find_outcome_without_record(
     data: DeployState, newest: DeploymentRecord | None
 ) -> FailureOutcome | None:

@@ -36,6 +36,8 @@ class AlertKind:
     that a recurring problem is reported again."""
     all_clear_if_observing: str = ""
     """The title to use in observe-only mode, if ``all_clear`` would promise protection."""
+    may_page: bool = False
+    """Whether an urgent message of this kind is critical, although ``severity`` is lower."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,7 +74,7 @@ NOT_GUARDED = AlertKind(
     causes=("cannot-observe-",),
     all_clear_if_observing="the cluster is observed",
 )
-HELD = AlertKind(Event.HELD, Severity.WARNING, all_clear="the hold has ended")
+HELD = AlertKind(Event.HELD, Severity.WARNING, all_clear="the hold has ended", may_page=True)
 NODES_DUE = AlertKind(Event.NODES_DUE, Severity.WARNING, all_clear="no voter is due")
 NO_SNAPSHOT = AlertKind(
     Event.NO_SNAPSHOT,

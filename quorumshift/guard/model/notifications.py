@@ -36,6 +36,8 @@ class Publish(Action):
     notification: Notification
     can_wait: bool = False
     """Whether to downgrade a critical message to a warning."""
+    is_urgent: bool = False
+    """Whether to make the message critical, if its kind allows that (``AlertKind.may_page``)."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -193,3 +193,17 @@ def test_a_canary_that_never_joins_pages_only_if_it_is_held(cluster, shape, endi
     cli.wait(1400)
     assert any(subject.startswith(ending) for subject in list_subjects(cli))
     assert list_alerts(cli) == pages
+
+
+def test_a_failed_rollback_pages_at_once_and_resolves_only_when_the_nodes_are_healthy(cluster):
+    """With ``decayed``, no new task of the old version can start."""
+    cli = cluster("static,outside", "decayed@0 bad:crashes@0")
+    cli.somebody_deploys()
+    cli.until(lambda: any("RollbackFailed" in subject for subject in list_subjects(cli)))
+    assert list_alerts(cli) == ["held open"]
+    cli.wait(700)
+    assert list_alerts(cli) == ["held open"]
+    assert list_alerts(cli, "warning") == []
+    cli.world.service.bad.clear()
+    cli.world.update_all(cli.world.register("fix"))
+    cli.until(lambda: "held over" in list_alerts(cli))

@@ -35,9 +35,13 @@ def _is_serving(context: LoopContext) -> bool:
 
 def _has_recovered_from_late_failure(context: LoopContext) -> bool:
     """Whether all voters are healthy, and the post-deployment failure has been cleared."""
+    has_failed_late = context.observation.state.has_failed_late
+    return _are_all_voters_healthy(context) and _is_serving(context) and not has_failed_late
+
+
+def _are_all_voters_healthy(context: LoopContext) -> bool:
     analysis = context.observation.analysis
-    all_healthy = len(analysis.health.healthy) >= analysis.observation.desired_voters
-    return all_healthy and _is_serving(context) and not context.observation.state.has_failed_late
+    return len(analysis.health.healthy) >= analysis.observation.desired_voters
 
 
 def _is_guarded(context: LoopContext) -> bool:
@@ -49,7 +53,15 @@ def _is_guarded(context: LoopContext) -> bool:
 
 def _hold_has_ended(context: LoopContext) -> bool:
     """Whether no deployment is held. A failed restart has nothing to undo and leaves no service
-    unfinished, but still counts as held until the next deployment."""
+    unfinished, but still counts as held until the next deployment.
+
+    A hold that paged someone was a stuck rollback, which isn't over while a voter is missing.
+    """
+    has_paged = any(
+        alert.event == alerts.HELD.event and alert.has_paged for alert in context.troubles
+    )
+    if has_paged and not _are_all_voters_healthy(context):
+        return False
     observation = context.observation
     record = observation.record
     awaits_fix = (
