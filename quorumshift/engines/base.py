@@ -83,6 +83,8 @@ class Engine(ABC):
     safety_probes: tuple[tuple[str, ...], ...] = ()
     """The probes that ``selftest --engine`` runs, in groups. At least one in each group must pass.
     Without any, the self-test tests the guard."""
+    outage_probe = ""
+    """The probe that ``selftest --engine`` runs last, which tests deploying while no task runs."""
     views = "quorumshift.cli.views"
     """The module whose ``VIEWS`` says what the commands show. Only a command loads it."""
 

@@ -23,8 +23,10 @@ from quorumshift.ports.system import Clock
 from quorumshift.probe.questions import (
     ALARMS,
     BAKE,
+    CODEDEPLOY_FROM_ZERO,
     CODEDEPLOY_PROTECTS,
     DETAILS,
+    FROM_ZERO,
     GUARDS,
     LATE_STOP,
     ORDER,
@@ -103,6 +105,8 @@ class AccountProbes:
             PROTECTS.name: self._probe_protects_in_rollback,
             PROTECTED.name: self._probe_protected_old_task,
             ROLLBACK.name: self._probe_rollback_order,
+            CODEDEPLOY_FROM_ZERO.name: self._probe_deploys_from_zero,
+            FROM_ZERO.name: self._probe_deploys_from_zero,
             ALARMS.name: self._probe_alarms_wait_for_hooks,
             BAKE.name: self._probe_bakes_for_alarms,
             SURVIVOR.name: self._probe_survivor,
@@ -227,6 +231,27 @@ class AccountProbes:
         self._sandbox.release_hook()
         self._wait_until(deployment, lambda state: state.has_ended)
         return "" if state.has_ended else infer_rollback_order(state)
+
+    def _probe_deploys_from_zero(self) -> str:
+        """Test whether a deployment finishes while the serving revision can't start a task."""
+        state = self._wait_until(self._sandbox.deploy_fragile(), lambda state: state.has_ended)
+        if state.status != SUCCESSFUL:
+            raise ObservationFailed(f"could not deploy the revision that the probe breaks: {state}")
+        self._sandbox.stop_tasks()
+        self._record("stopped the only task of a revision that can't start another")
+        deployment = self._sandbox.deploy()
+        self._record("started a deployment of a working revision")
+        state = self._poll_until(
+            deployment, lambda state: state.is_aborted or state.has_ended, STAGE_TIMEOUT_SECONDS
+        )
+        if state.status == SUCCESSFUL:
+            return "true" if state.new_count and state.new_traffic_percent == 100 else ""
+        if not state.is_aborted:
+            self._sandbox.stop(deployment)
+            self._record("stopped the deployment")
+        # A rollback may never end, because its revision can't start.
+        self._poll_until(deployment, lambda state: state.has_ended, REACTION_SECONDS)
+        return "false"
 
     def _probe_alarms_wait_for_hooks(self) -> str:
         """Fire the alarm while the hook is pending, and test whether ECS waits for the hook

@@ -227,6 +227,30 @@ ORDER = Question(
         ),
     ),
 )
+_FROM_ZERO_MATTERS = (
+    "If every task is gone and the serving revision can't start, `deploy --allow-degraded` has to "
+    "start another revision."
+)
+_FROM_ZERO_ANSWERS = (
+    Meaning("true", "You can deploy a fix while no task is running."),
+    Meaning(
+        "false",
+        "The quorum is not at risk. But after losing every task, you have to get the serving "
+        "revision to start again, or restore a snapshot into a new service.",
+    ),
+)
+CODEDEPLOY_FROM_ZERO = Question(
+    "codedeploy_from_zero",
+    "Does CodeDeploy finish a deployment while the old revision has no running task?",
+    _FROM_ZERO_MATTERS,
+    _FROM_ZERO_ANSWERS,
+)
+FROM_ZERO = Question(
+    "deploys_from_zero",
+    "Does ECS finish a blue/green deployment while the old revision has no running task?",
+    _FROM_ZERO_MATTERS,
+    _FROM_ZERO_ANSWERS,
+)
 SUPERSEDED = Question(
     "superseded",
     "If a second rolling deployment starts while a task from the first has scale-in protection, "
@@ -346,6 +370,8 @@ QUESTIONS = {
         PROTECTS,
         PROTECTED,
         ROLLBACK,
+        CODEDEPLOY_FROM_ZERO,
+        FROM_ZERO,
         ALARMS,
         BAKE,
         SURVIVOR,

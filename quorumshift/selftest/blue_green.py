@@ -1,4 +1,4 @@
-"""Runs a blue/green engine's safety probes as the steps of a self-test."""
+"""Runs a blue/green engine's probes as the steps of a self-test."""
 
 from __future__ import annotations
 
@@ -33,23 +33,29 @@ class BlueGreenSteps:
 
         The engine lists its probes in groups, and is safe if at least one in each group passes.
         """
-        probe_groups = registry.engine(self.sandbox.names.engine).safety_probes
+        engine = registry.engine(self.sandbox.names.engine)
+        probe_groups = engine.safety_probes
         first_probe = probe_groups[0][0]  # an engine's probes all need the same kind of service
         service = self.sandbox.build_blue_green(choose_sandbox_class(first_probe), network, image)
         probes = AccountProbes(service, self.clock, self._record_progress, timestamps=False)
         answers: dict[str, str] = {}
         for name in dict.fromkeys(chain(*probe_groups)):
-            self._record_progress(
-                f"running the {name} probe; pauses of up to ten minutes are normal"
-            )
             before = self.observer.observe()
-            answers[name] = probes.run_probe(name).answer
+            answers[name] = self._run_probe(probes, name)
             after = self.observer.observe()  # raises if the time limit has scaled the service in
             step = safeguards.grade_probe(name, answers, probe_groups)
             if step.grade is not Grade.OK:
                 # The result is inconclusive if something other than a deployment stopped a task.
                 step = assertions.discount_if_disturbed(step, before, after)
             yield step
+        # This comes last, because it may leave the service without a task.
+        answer = self._run_probe(probes, engine.outage_probe)
+        self.observer.observe()  # raises if the time limit has scaled the service in
+        yield safeguards.grade_outage_probe(engine.outage_probe, answer)
+
+    def _run_probe(self, probes: AccountProbes, name: str) -> str:
+        self._record_progress(f"running the {name} probe; pauses of up to ten minutes are normal")
+        return probes.run_probe(name).answer
 
     def _record_progress(self, text: str) -> None:
         """Save a line of a probe's progress for the report, and show it to the user."""

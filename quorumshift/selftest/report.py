@@ -62,6 +62,7 @@ def describe_planned_run(names: RunNames, network: Network, image: str, clean_co
             "a blue/green service with up to two small Fargate tasks, an internal load balancer, a "
             "Lambda function, an alarm, a schedule"
         )
+        estimate = "an hour and less than $0.25"
         if_killed = "The load balancer costs about $16 a month until you delete it."
     elif names.quick:
         resources = "a service with one small Fargate task, a schedule"

@@ -1,13 +1,22 @@
-"""Grades the probes that a blue/green engine's safety depends on. This module does no I/O."""
+"""Grades the probes of a blue/green engine. This module does no I/O."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
-from quorumshift.probe.questions import CODEDEPLOY_PROTECTS, GUARDS, PROTECTED, PROTECTS, ROLLBACK
+from quorumshift.probe.questions import (
+    CODEDEPLOY_PROTECTS,
+    GUARDS,
+    PROTECTED,
+    PROTECTS,
+    QUESTIONS,
+    ROLLBACK,
+)
 from quorumshift.selftest.assertions import RUN_AGAIN
 from quorumshift.selftest.result import Grade, StepResult
+
+_UNRECOGNIZED = "The deployment behaved in a way that this probe doesn't recognize."
 
 
 class Safeguard(NamedTuple):
@@ -53,8 +62,7 @@ def grade_probe(
     """Grade a probe, given all answers so far. The engine needs one working safeguard in each of
     ``groups``, so a missing one is only a warning until its whole group is missing."""
     if not answers[probe]:
-        observed = "The deployment behaved in a way that this probe doesn't recognize."
-        return StepResult(probe, Grade.UNKNOWN, observed, RUN_AGAIN)
+        return StepResult(probe, Grade.UNKNOWN, _UNRECOGNIZED, RUN_AGAIN)
     safeguard = SAFEGUARDS[probe]
     missing = {name for name, answer in answers.items() if answer == SAFEGUARDS[name].unsafe_answer}
     if probe not in missing:
@@ -70,3 +78,14 @@ def grade_probe(
         "safeguards works in this account and region."
     )
     return StepResult(probe, Grade.WARN, safeguard.fails, follows)
+
+
+def grade_outage_probe(probe: str, answer: str) -> StepResult:
+    """Grade whether the engine deploys while no task runs. If it doesn't, that's only a warning,
+    because it limits the ways out of an outage but can't cause one."""
+    if not answer:
+        return StepResult(probe, Grade.UNKNOWN, _UNRECOGNIZED, RUN_AGAIN)
+    if answer == "true":
+        return StepResult(probe, Grade.OK, "A deployment finished while no old task was running.")
+    observed = "A deployment didn't finish while no old task was running."
+    return StepResult(probe, Grade.WARN, observed, QUESTIONS[probe].explain_answer(answer))

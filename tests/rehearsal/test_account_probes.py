@@ -97,19 +97,19 @@ def account(aws: EmbeddedAws, world: World, monkeypatch: pytest.MonkeyPatch) -> 
     return Account(world, engine.deployments.uncertain, "probed", ids)
 
 
-CODEDEPLOY_PROBE = "codedeploy_protects"
+CODEDEPLOY_PROBES = ("codedeploy_protects", "codedeploy_from_zero")
 PARALLEL_PROBE_GROUPS = (
     ("protected", "stops_in_clean_up", "protects_in_rollback"),
     ("survivor", "bakes_for_alarms", "asks_before_shift"),
     ("rollback", "shows_hook_details", "guards_rollback"),
-    ("alarms_wait_for_hooks",),
+    ("alarms_wait_for_hooks", "deploys_from_zero"),
 )
 """Each group gets its own service, because probes mostly wait. No setting affects another group's
 probes."""
 
 
 def test_each_probe_detects_every_value_of_its_simulator_setting(account: Account) -> None:
-    assert sorted(itertools.chain(*PARALLEL_PROBE_GROUPS, [CODEDEPLOY_PROBE], ROLLING)) == sorted(
+    assert sorted(itertools.chain(*PARALLEL_PROBE_GROUPS, CODEDEPLOY_PROBES, ROLLING)) == sorted(
         QUESTIONS
     )
     with ThreadPoolExecutor() as pool:
@@ -247,16 +247,18 @@ def test_probe_command_runs_the_rolling_hooks_probe(
     assert parse_validated_json("probe", capsys.readouterr().out)["answer"] == "none"
 
 
-@pytest.mark.parametrize("spared", [True, False])
-def test_probe_command_detects_whether_codedeploy_spares_protected_tasks(
+@pytest.mark.parametrize("setting", [True, False])
+@pytest.mark.parametrize("name", CODEDEPLOY_PROBES)
+def test_probe_command_detects_each_behaviour_of_codedeploy(
     account: Account,
     monkeypatch: pytest.MonkeyPatch,
     capsys: pytest.CaptureFixture[str],
-    spared: bool,
+    name: str,
+    setting: bool,
 ) -> None:
-    account.uncertain.codedeploy_protects = spared
-    assert run_probe_command(account, monkeypatch, FastClock(), CODEDEPLOY_PROBE) == 0
-    assert parse_validated_json("probe", capsys.readouterr().out)["answer"] == str(spared).lower()
+    setattr(account.uncertain, name, setting)
+    assert run_probe_command(account, monkeypatch, FastClock(), name) == 0
+    assert parse_validated_json("probe", capsys.readouterr().out)["answer"] == str(setting).lower()
     assert account.left() == []
 
 

@@ -58,9 +58,12 @@ def test_the_selftest_passes_with_the_output_shown_in_the_manual(selftest, engin
         ("ecs", {"protected": "end"}, 5, "ok warn ok fail"),
         # A rollback skips the test traffic hook, and also stops locked tasks.
         ("ecs", {"guards_rollback": False, "protects_in_rollback": False}, 5, "warn fail"),
-        ("ecs", {"protects_in_rollback": False}, 0, "ok warn ok ok"),
+        ("ecs", {"protects_in_rollback": False}, 0, "ok warn ok ok ok"),
         # A rollback shifts the traffic and stops the green tasks before it calls the hooks.
-        ("ecs", {"rollback": "move-end-ask"}, 0, "warn ok warn ok"),
+        ("ecs", {"rollback": "move-end-ask"}, 0, "warn ok warn ok ok"),
+        # The last step only warns if the engine needs a running task to deploy.
+        ("codedeploy", {"codedeploy_from_zero": False}, 0, "ok warn"),
+        ("ecs", {"deploys_from_zero": False}, 0, "ok ok ok ok warn"),
     ],
 )
 def test_the_selftest_fails_if_aws_ignores_locks_or_nothing_keeps_voters_in_a_rollback(

@@ -32,6 +32,8 @@ SANDBOX_STATES = {
     "bakes": SandboxState("IN_PROGRESS", "BAKE_TIME", 1, 1, 100),
     "cleans": SandboxState("IN_PROGRESS", "CLEAN_UP", 1, 1, 100),
     "old-gone": SandboxState("IN_PROGRESS", "", 0, 1, 100),
+    "stalls": SandboxState("IN_PROGRESS", "SCALE_UP", 0, 0, 0),
+    "unshifted": SandboxState("SUCCESSFUL", "", 0, 1, 0),
     "done": SandboxState("SUCCESSFUL", "", 0, 1, 100),
     "old-left": SandboxState("SUCCESSFUL", "", 1, 1, 100),
     "turns": SandboxState("ROLLBACK_REQUESTED", "", 1, 1, 100),
@@ -84,6 +86,14 @@ class ScriptedSandbox:
         self._do("DEPLOY", *held, f"{bake_minutes=}", f"{alarmed=}")
         return f"d-{self.deployments}"
 
+    def deploy_fragile(self) -> str:
+        self.deployments += 1
+        self._do("FRAGILE")
+        return f"d-{self.deployments}"
+
+    def stop_tasks(self) -> None:
+        self._do("KILL")
+
     def release_hook(self) -> None:
         self._do("RELEASE")
 
@@ -125,7 +135,15 @@ class ScriptedSandbox:
         return awaited
 
 
+FROM_ZERO_COURSES = {
+    "FRAGILE starts done KILL DEPLOY stalls old-gone done": "true",
+    "FRAGILE done KILL DEPLOY stalls STOP turns failed": "false",
+    "FRAGILE done KILL DEPLOY stalls turns failed": "false",
+    "FRAGILE done KILL DEPLOY unshifted": "",
+}
 COURSES = {
+    "codedeploy_from_zero": FROM_ZERO_COURSES,
+    "deploys_from_zero": FROM_ZERO_COURSES,
     "codedeploy_protects": {
         "starts bakes STOP turns moved UNPROTECT new-gone back": "true",
         "bakes STOP new-left UNPROTECT new-left back": "true",
@@ -294,3 +312,8 @@ def test_probe_fails_if_the_deployment_ends_early_or_a_wait_times_out(
 def test_codedeploy_probe_fails_if_the_deployment_never_reaches_its_bake(course: str) -> None:
     with pytest.raises(ObservationFailed, match="finished before the probe could run"):
         ScriptedSandbox(course).ask("codedeploy_protects")
+
+
+def test_the_probe_of_a_total_outage_gives_no_answer_if_it_cannot_set_one_up() -> None:
+    with pytest.raises(ObservationFailed, match="could not deploy"):
+        ScriptedSandbox("FRAGILE starts back").ask("deploys_from_zero")

@@ -34,6 +34,7 @@ class CodeDeploy(BlueGreen):
     start_calls = ("codedeploy:CreateDeployment", "codedeploy:PutLifecycleEventHookExecutionStatus")
     has_async_hooks = True
     safety_probes = (("codedeploy_protects",),)
+    outage_probe = "codedeploy_from_zero"
 
     @property
     def own_keys(self) -> ConfigExtension:

@@ -30,6 +30,7 @@ class Ecs(BlueGreen):
         ("rollback", "protected"),
         ("protects_in_rollback", "protected"),  # if both fail, ECS ignores locks altogether
     )
+    outage_probe = "deploys_from_zero"
 
     @property
     def own_keys(self) -> ConfigExtension:

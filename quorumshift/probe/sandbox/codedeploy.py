@@ -14,7 +14,12 @@ from quorumshift.adapters.aws.ecs import service as active_service
 from quorumshift.adapters.aws.listeners import group_name, parse_weights
 from quorumshift.domain.deployment.appspec import Blueprint, build_app_spec
 from quorumshift.domain.deployment.strategy import BAKE_TIME
-from quorumshift.probe.questions import CODEDEPLOY_PROTECTS, ROLLED_BACK, SUCCESSFUL
+from quorumshift.probe.questions import (
+    CODEDEPLOY_FROM_ZERO,
+    CODEDEPLOY_PROTECTS,
+    ROLLED_BACK,
+    SUCCESSFUL,
+)
 from quorumshift.probe.sandbox.infrastructure import CONTAINER, PORT
 from quorumshift.probe.sandbox.service import PAUSE_SECONDS, START_SECONDS, EcsSandbox
 
@@ -35,7 +40,7 @@ _ROLLBACK_STATUSES = {
 
 class CodeDeploySandbox(EcsSandbox):
     """Implements ``port.Sandbox`` without the hook and the alarm. A deployment is described in
-    ECS's terms, and stays in ``BAKE_TIME`` until it is stopped.
+    ECS's terms, and stays in ``BAKE_TIME`` until it is stopped, except after ``deploy_fragile``.
 
     It uses these attributes of ``EcsSandbox``:
 
@@ -58,17 +63,32 @@ class CodeDeploySandbox(EcsSandbox):
             if self._clock.now() > deadline:
                 raise self._not_up("its task set never reached a steady state.")
             self._clock.sleep(PAUSE_SECONDS)
-        self._create_deployment_group()
+        self._create_application()
+        self._create_deployment_group(WAIT_MINUTES)
 
     def deploy(self, *held: str, bake_minutes: int = 0, alarmed: bool = False) -> str:
-        """Redeploy the current revision, and return the CodeDeploy deployment's ID.
+        """Deploy the original revision, and return the CodeDeploy deployment's ID.
 
         The arguments belong to the ``Sandbox`` interface, and are ignored here.
         """
+        return self._deploy_revision(self._around.definition)
+
+    def deploy_fragile(self) -> str:
+        """Replace the deployment group with one whose deployments finish, and then deploy."""
+        self._ask("codedeploy").delete_deployment_group(
+            applicationName=self._name, deploymentGroupName=self._name
+        )
+        self._deployment = ""  # it was deleted with its group
+        self._create_deployment_group(wait_minutes=0)
+        return super().deploy_fragile()
+
+    def _deploy_revision(
+        self, revision: str, bake_minutes: int = 0, *, alarmed: bool = False
+    ) -> str:
         self._old = self._tasks()
         self._idle = self._without_traffic()
         spec = build_app_spec(
-            self._around.definition,
+            revision,
             Blueprint(CONTAINER, PORT, platform_version=None, network=None, capacity=()),
             hooks={},
         )
@@ -104,12 +124,9 @@ class CodeDeploySandbox(EcsSandbox):
             for task_set in task_sets
         )
 
-    def _create_deployment_group(self) -> None:
-        """Create the CodeDeploy application and its deployment group. Only the application is
-        registered for cleanup, because deleting it also deletes the group."""
+    def _create_application(self) -> None:
         codedeploy = self._ask("codedeploy")
         name = self._name
-        resources = self._around
 
         def remove() -> None:
             if self._deployment:
@@ -124,12 +141,17 @@ class CodeDeploySandbox(EcsSandbox):
                 codedeploy.create_application, applicationName=name, computePlatform="ECS"
             ),
         )
+
+    def _create_deployment_group(self, wait_minutes: int) -> None:
+        """Create the deployment group, which is deleted together with its application."""
+        name = self._name
+        resources = self._around
         target_group_pair = {
             "targetGroups": [{"name": group_name(arn)} for arn in resources.groups],
             "prodTrafficRoute": {"listenerArns": [resources.rule]},
             "testTrafficRoute": {"listenerArns": [resources.test_rule]},
         }
-        codedeploy.create_deployment_group(
+        self._ask("codedeploy").create_deployment_group(
             applicationName=name,
             deploymentGroupName=name,
             serviceRoleArn=resources.role,
@@ -144,7 +166,7 @@ class CodeDeploySandbox(EcsSandbox):
                 "deploymentReadyOption": {"actionOnTimeout": "CONTINUE_DEPLOYMENT"},
                 "terminateBlueInstancesOnDeploymentSuccess": {
                     "action": "TERMINATE",
-                    "terminationWaitTimeInMinutes": WAIT_MINUTES,
+                    "terminationWaitTimeInMinutes": wait_minutes,
                 },
             },
             autoRollbackConfiguration={"enabled": True, "events": ["DEPLOYMENT_STOP_ON_REQUEST"]},
@@ -183,7 +205,8 @@ class CodeDeploySandbox(EcsSandbox):
 
 def choose_sandbox_class(probe: str) -> type[EcsSandbox]:
     """Return the sandbox class that the named blue/green probe needs."""
-    return CodeDeploySandbox if probe == CODEDEPLOY_PROTECTS.name else EcsSandbox
+    tests_codedeploy = probe in (CODEDEPLOY_PROTECTS.name, CODEDEPLOY_FROM_ZERO.name)
+    return CodeDeploySandbox if tests_codedeploy else EcsSandbox
 
 
 def delete_application(codedeploy: Any, name: str) -> None:

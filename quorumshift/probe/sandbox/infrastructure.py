@@ -326,6 +326,7 @@ def read_hook_invocations(logs: Any, log_group: str) -> set[tuple[str, str]]:
 
 IMAGE = "public.ecr.aws/docker/library/busybox:stable"
 CONTAINER = "httpd"
+_HTTPD = ("httpd", "-f", "-p", str(PORT))
 NAMESPACE = "quorumshift/probe"
 """The CloudWatch namespace of the alarm's metric."""
 ROLE_PROPAGATION_SECONDS = 60.0
@@ -566,23 +567,33 @@ class Builder:
 
     def _register_task_definition(self) -> str:
         """Register a Fargate task definition for a minimal web server, and return its ARN."""
-        ecs = self._get_client("ecs")
         name = self._name
-        remove = functools.partial(delete_family, ecs, name)
+        remove = functools.partial(delete_family, self._get_client("ecs"), name)
         command = (
             f"aws ecs deregister-task-definition --task-definition {name}:1; "
             f"aws ecs delete-task-definitions --task-definitions {name}:1"
         )
+        return self._removals.create_and_track(
+            f"the task definition {name}", command, remove, lambda: self._register(_HTTPD)
+        )
+
+    def register_fragile_revision(self, address: str) -> str:
+        """Register a revision whose container exits at once unless the task at ``address`` is
+        listening, and return its ARN. It's deleted together with the first revision."""
+        script = f"nc -z -w 5 {address} {PORT} && exec {' '.join(_HTTPD)}"
+        return self._register(("sh", "-c", script))
+
+    def _register(self, command: Sequence[str]) -> str:
         container = {
             "name": CONTAINER,
             "image": self._workload.image,
-            "command": ["httpd", "-f", "-p", str(PORT)],
+            "command": list(command),
             "portMappings": [{"containerPort": PORT}],
             "stopTimeout": 2,
         }
         create = functools.partial(
-            ecs.register_task_definition,
-            family=name,
+            self._get_client("ecs").register_task_definition,
+            family=self._name,
             networkMode="awsvpc",
             requiresCompatibilities=["FARGATE"],
             cpu="256",
@@ -591,10 +602,7 @@ class Builder:
         )
         if self._workload.execution_role:
             create = functools.partial(create, executionRoleArn=self._workload.execution_role)
-        response = self._removals.create_and_track(
-            f"the task definition {name}", command, remove, create
-        )
-        return str(response["taskDefinition"]["taskDefinitionArn"])
+        return str(create()["taskDefinition"]["taskDefinitionArn"])
 
 
 def retry_until_role_propagates(call: Callable[[], T], clock: Clock) -> T:

@@ -20,11 +20,19 @@ class Sandbox(Protocol):
     running when a probe begins or ends."""
 
     def deploy(self, *held: str, bake_minutes: int = 0, alarmed: bool = False) -> str:
-        """Redeploy the same revision, and return the deployment's ARN.
+        """Deploy the original revision, and return the deployment's ARN.
 
         The lifecycle hook stays pending at the stages or pseudo-stages in ``held``. If ``alarmed``
         is set, the sandbox's alarm can roll the deployment back.
         """
+
+    def deploy_fragile(self) -> str:
+        """Deploy a revision that can start a task only while the current task is running, and
+        return the deployment's ARN. From now on, no deployment waits before it stops the old task.
+        """
+
+    def stop_tasks(self) -> None:
+        """Stop the current tasks, and wait until they have stopped. ECS tries to replace them."""
 
     def release_hook(self) -> None:
         """Make the lifecycle hook succeed from now on, so that a waiting deployment continues."""

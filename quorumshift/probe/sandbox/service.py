@@ -64,6 +64,10 @@ class EcsSandbox:
         self._port = port
         self._workload = workload or Workload()
         self._old: set[str] = set()
+        self._fragile = ""
+        """The ARN of the revision that ``deploy_fragile`` registered last."""
+        self._broken = ""
+        """The same ARN, once that revision can no longer start a task."""
         self._deployment = ""
         self._idle = ""
         """The target group that gets no traffic when a deployment begins."""
@@ -132,10 +136,50 @@ class EcsSandbox:
     def deploy(self, *held: str, bake_minutes: int = 0, alarmed: bool = False) -> str:
         """See ``ports.Sandbox``."""
         self._hold(*held)
+        return self._deploy_revision(self._around.definition, bake_minutes, alarmed=alarmed)
+
+    def deploy_fragile(self) -> str:
+        """See ``ports.Sandbox``."""
+        running = [
+            task for task in self._describe_tasks(self._tasks()) if task["lastStatus"] == "RUNNING"
+        ]
+        if not running:
+            raise ObservationFailed(f"the service {self._name} has no running task")
+        address = active_service.own_address(running[0])
+        self._fragile = self._builder().register_fragile_revision(address)
+        return self._deploy_revision(self._fragile)
+
+    def stop_tasks(self) -> None:
+        """See ``ports.Sandbox``."""
+        # The previous revision's task may still be draining, and would let a replacement start.
+        self._await_stop(self._tasks("STOPPED"))
+        wanted = self._tasks()
+        for arn in wanted:
+            self._ecs.stop_task(cluster=self._which["cluster"], task=arn)
+        self._await_stop(wanted)
+        self._broken = self._fragile
+
+    def _await_stop(self, tasks: Set[str]) -> None:
+        deadline = self._clock.now() + START_SECONDS
+        while any(task["lastStatus"] != "STOPPED" for task in self._describe_tasks(tasks)):
+            if self._clock.now() > deadline:
+                raise ObservationFailed(f"a task of {self._name} didn't stop")
+            self._clock.sleep(PAUSE_SECONDS)
+
+    def _describe_tasks(self, tasks: Set[str]) -> list[dict[str, Any]]:
+        if not tasks:
+            return []
+        arns = sorted(tasks)[:MOST_DESCRIBED]
+        return list(self._ecs.describe_tasks(cluster=self._which["cluster"], tasks=arns)["tasks"])
+
+    def _deploy_revision(
+        self, revision: str, bake_minutes: int = 0, *, alarmed: bool = False
+    ) -> str:
         self._old, self._idle = self._tasks(), self._without_traffic()
         before = self._deployment
         self._ecs.update_service(
             **self._which,
+            taskDefinition=revision,
             forceNewDeployment=True,
             deploymentConfiguration=self._configuration(bake_minutes, alarmed=alarmed),
         )
@@ -149,6 +193,11 @@ class EcsSandbox:
         """See ``ports.Sandbox``."""
         found = self._described(deployment)
         tasks, weights = self._tasks(), self._weights()
+        if self._broken:  # ECS keeps starting tasks of that revision, which aren't the new ones
+            described = self._describe_tasks(tasks)
+            tasks -= {
+                one["taskArn"] for one in described if one["taskDefinitionArn"] == self._broken
+            }
         return SandboxState(
             str(found["status"]),
             str(found.get("lifecycleStage") or ""),

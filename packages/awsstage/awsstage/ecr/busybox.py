@@ -1,7 +1,9 @@
-"""A minimal BusyBox image. It supports only ``httpd -f -p PORT``, which always returns 404."""
+"""A minimal BusyBox image. It supports only ``httpd -f -p PORT``, which always returns 404, and a
+shell command that first checks a port: ``nc -z -w SECONDS HOST PORT && exec httpd …``."""
 
 from __future__ import annotations
 
+import socket
 import sys
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
@@ -25,6 +27,14 @@ def main(arguments: list[str]) -> int:
     match arguments:
         case ["httpd", "-f", "-p", port]:
             ThreadingHTTPServer((own_address(), int(port)), Handler).serve_forever()
+        case ["sh", "-c", script]:
+            return main(script.split())
+        case ["nc", "-z", "-w", seconds, host, port, "&&", "exec", *command]:
+            try:
+                socket.create_connection((host, int(port)), float(seconds)).close()
+            except OSError:
+                return 1
+            return main(command)
     print(f"{' '.join(arguments)}: not supported by the simulated BusyBox; see {__name__}")
     return 127
 
