@@ -45,12 +45,12 @@ from quorumshift.domain.cluster.observation import (
     MemberListSource,
     quorum,
 )
-from quorumshift.domain.cluster.outage_risks import count_voters, quorum_depends_on_spot
 from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.deployment.appspec import SPOT
 from quorumshift.domain.errors import ObservationFailed
 from quorumshift.domain.handover.steps import PlanDecision
+from quorumshift.domain.outage_risks import count_voters, quorum_depends_on_spot
 from quorumshift.domain.recovery.gaps import (
     MEMBERSHIP_UNKNOWN,
     QUORUM_LOST,

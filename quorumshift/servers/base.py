@@ -20,9 +20,9 @@ if TYPE_CHECKING:
     from quorumshift.adapters.aws.client import Client
     from quorumshift.config.configuration import Configuration
     from quorumshift.config.settings import Settings
-    from quorumshift.domain.cluster.outage_risks import Outage
     from quorumshift.domain.cluster.policy import Capabilities, Finding
     from quorumshift.domain.handover.steps import StepKind
+    from quorumshift.domain.outage_risks import Outage
     from quorumshift.domain.upgrades import IrreversibleUpgrades
     from quorumshift.ports.raft import CheckedRaft, RaftControl, SnapshotSource
     from quorumshift.probe.nodes import Nodes

@@ -10,7 +10,7 @@ from dataclasses import replace
 
 from quorumshift import registry
 from quorumshift.config import Configuration
-from quorumshift.domain.cluster.outage_risks import (
+from quorumshift.domain.outage_risks import (
     Outage,
     count_voters,
     describe_health_check_risk,

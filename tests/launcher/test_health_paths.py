@@ -3,7 +3,7 @@
 import pytest
 
 from quorumshift.config import load
-from quorumshift.domain.cluster.outage_risks import Outage
+from quorumshift.domain.outage_risks import Outage
 from quorumshift.servers.etcd.health_checks import SAFE_PATH, find_failing_outages
 from tests.launcher.tasks import launch_fleet, request_json
 from tests.synthesized import ROOT

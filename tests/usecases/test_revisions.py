@@ -16,6 +16,7 @@ from __future__ import annotations
 import pytest
 from moto import mock_aws
 
+from quorumshift import registry
 from quorumshift.adapters.aws.ecr import EcrImages
 from quorumshift.domain.deployment.serving import SuccessfulDeployment
 from quorumshift.domain.errors import InvalidRequest
@@ -218,3 +219,14 @@ def test_a_retirement_keeps_the_serving_image_when_its_tag_has_moved(account):
     account.push("unreleased")
     account.deploy(initiator="AWS")
     assert account.runs == account.old
+
+
+def test_only_blue_green_refuses_an_unmarked_upgrade_because_a_guard_marks_it_itself(account):
+    etcd = "quay.io/coreos/etcd"
+    account.images = EcrImages(account.ecr, OWN_REPOSITORY, (etcd,), any_tag=True)
+    account.live = account.register(f"{etcd}:v3.5.30")
+    with pytest.raises(InvalidRequest, match="--irreversible"):
+        account.deploy(image=f"{etcd}:v3.6.1")
+    account.engine = registry.engine("rolling")
+    account.deploy(image=f"{etcd}:v3.6.1")
+    assert account.definitions.image(account.live) == f"{etcd}:v3.6.1"

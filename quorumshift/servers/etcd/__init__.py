@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from quorumshift.adapters.access import Access
     from quorumshift.config.configuration import Configuration
     from quorumshift.config.settings import Settings
-    from quorumshift.domain.cluster.outage_risks import Outage
+    from quorumshift.domain.outage_risks import Outage
     from quorumshift.domain.upgrades import IrreversibleUpgrades
     from quorumshift.ports.raft import CheckedRaft, RaftControl, SnapshotSource
     from quorumshift.probe.nodes import Nodes

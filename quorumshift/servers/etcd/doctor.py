@@ -14,7 +14,7 @@ from quorumshift.doctor.checks import Checklist, PendingStacks, check
 from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.queries import Aws, Facts, query
 from quorumshift.doctor.service import read_definition, read_service
-from quorumshift.domain.cluster.outage_risks import describe_health_check_risk
+from quorumshift.domain.outage_risks import describe_health_check_risk
 from quorumshift.servers.etcd.health_checks import (
     find_failing_outages,
     suggest_command,

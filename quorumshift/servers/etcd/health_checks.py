@@ -10,7 +10,7 @@ import re
 from typing import TYPE_CHECKING
 from urllib.parse import parse_qs
 
-from quorumshift.domain.cluster.outage_risks import Outage
+from quorumshift.domain.outage_risks import Outage
 
 if TYPE_CHECKING:
     from quorumshift.config.configuration import Configuration

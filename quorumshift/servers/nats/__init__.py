@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from quorumshift.adapters.access import Access
     from quorumshift.config.configuration import Configuration
     from quorumshift.config.settings import Settings
-    from quorumshift.domain.cluster.outage_risks import Outage
+    from quorumshift.domain.outage_risks import Outage
     from quorumshift.ports.raft import CheckedRaft, RaftControl
     from quorumshift.probe.nodes import Nodes
     from quorumshift.servers.base import AwsClients
@@ -70,7 +70,7 @@ class Nats(ServerKind):
     def find_failing_outages(
         self, configuration: Configuration, check: str
     ) -> frozenset[Outage] | None:
-        from quorumshift.domain.cluster.outage_risks import Outage
+        from quorumshift.domain.outage_risks import Outage
         from quorumshift.servers.nats.health_checks import needs_quorum
 
         return frozenset({Outage.NO_QUORUM}) if needs_quorum(check) else None

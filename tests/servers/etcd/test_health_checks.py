@@ -9,7 +9,7 @@ import pytest
 
 from quorumshift.adapters.http import post
 from quorumshift.config import load
-from quorumshift.domain.cluster.outage_risks import Outage
+from quorumshift.domain.outage_risks import Outage
 from quorumshift.servers.etcd.health_checks import SAFE_PATH, find_failing_outages
 from quorumshift.servers.etcd.view import parse_version
 from tests.servers.bench import until
