@@ -15,19 +15,24 @@ from quorumshift.domain.deployment.appspec import SPOT
 
 class Outage(StrEnum):
     """A state of the whole cluster that a health check must survive, because ECS stops a task that
-    fails its check even if the task is locked. Each value completes "The check fails …"."""
+    fails its check even if the task is locked."""
 
-    NO_QUORUM = "without a quorum"
-    FULL = "when the database is full"
-    NO_MEMBER = "when no member is running"
+    NO_QUORUM = "noQuorum"
+    FULL = "full"
+    NO_MEMBER = "noMember"
+
+
+_OUTAGES_WITH_DATA = {
+    Outage.NO_QUORUM: "without a quorum",
+    Outage.FULL: "when the database is full",
+}
 
 
 def describe_health_check_risk(outages: Collection[Outage]) -> str:
     """Say what follows from a health check that fails in these outages, without a subject."""
-    with_data = [outage for outage in (Outage.NO_QUORUM, Outage.FULL) if outage in outages]
-    if not with_data:
-        return f"fails {Outage.NO_MEMBER}, so ECS would stop the tasks that a recovery needs"
-    when = " or ".join(with_data)
+    when = " or ".join(text for outage, text in _OUTAGES_WITH_DATA.items() if outage in outages)
+    if not when:
+        return "fails when no member is running, so ECS would stop the tasks that a recovery needs"
     return f"fails on every task {when}, so ECS would stop them all and could lose their data"
 
 
