@@ -7,7 +7,7 @@ import pytest
 
 from quorumshift.doctor.checks import CheckState, QueryResult
 from quorumshift.doctor.diagnose import diagnose_group, find_pending_stacks
-from quorumshift.doctor.risks import classify_failures
+from quorumshift.doctor.risks import classify_failures, list_blue_green_blockers
 from quorumshift.servers.etcd.doctor import TargetCheck, read_own_target_checks
 from tests.doctor.accounts import EXPECTED, SERVICE, build_expected, fit
 from tests.doctor.broken_accounts import override_container, override_target_group
@@ -65,6 +65,7 @@ def test_a_check_that_fails_when_the_database_is_full_is_a_risk_that_blocks_noth
     (failure,) = (check for check in group.checks if check.state is CheckState.FAIL)
     assert "when the database is full" in failure.seen + failure.fix
     assert classify_failures([group], skipped=()) == ([], [failure.name])
+    assert list_blue_green_blockers([group], skipped=()) == []
     assert diagnose_voters(*PLACES[place](SAFE)).state is CheckState.OK
 
 
