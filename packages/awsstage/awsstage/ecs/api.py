@@ -529,6 +529,10 @@ class Responses(DeploymentResponses):
                 f"{MOST_TASK_SETS} deployments exist on the service. Unable to create new TaskSet"
                 " since this exceeds the maximum limit.",
             )
+        if not self.scheduler.deployments.uncertain.codedeploy_from_zero and any(
+            one.status == PRIMARY and not one.settled(service.desired) for one in service.task_sets
+        ):
+            raise refuse("InvalidParameterException", "The primary task set has no healthy task.")
         platform = {"platformVersion": self._get_param("platformVersion") or "1.4.0"}
         task_set = service.add_task_set(
             self._get_param("taskDefinition"),

@@ -35,6 +35,9 @@ class Uncertain:
     ``codedeploy_protects``: whether the newest task set's protected tasks keep running when the
     task set is deleted, as in a CodeDeploy rollback.
 
+    ``deploys_from_zero``, ``codedeploy_from_zero``: whether ECS's blue/green deployments, or
+    CodeDeploy's, proceed while the serving revision has no healthy task. If not, they fail.
+
     ``survivor``: the revision that's kept for a rollback when a deployment begins during another.
     It's the one with the most production traffic (``serving``), or the last one that was deployed
     successfully (``completed``).
@@ -131,6 +134,8 @@ class Uncertain:
     tells_failed_hooks: bool = True
     resets_weights: bool = True
     codedeploy_protects: bool = True
+    deploys_from_zero: bool = True
+    codedeploy_from_zero: bool = True
     stops_released: ReleaseTiming = "at-once"
     counts_stopping: bool = True
     rolling_hooks: RollingHooks = "none"

@@ -79,6 +79,9 @@ class Lifecycle(DeploymentRunner):
         self._start()
         if deployment.others and deployment.source is not None:
             self._reconcile(deployment.source)
+        source = deployment.source
+        if not deployment.uncertain.deploys_from_zero and source and not source.is_steady():
+            raise build_failure("the source revision has no healthy task.", rollback=False)
         self._assign_target_group()
         deployment.watch.start(self._handle_alarms)
         self._run_hook_stage("PRE_SCALE_UP")
