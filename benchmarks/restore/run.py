@@ -11,6 +11,7 @@ import tempfile
 import threading
 import time
 from collections.abc import Iterator
+from concurrent.futures import ProcessPoolExecutor
 from itertools import pairwise
 from pathlib import Path
 from typing import NamedTuple
@@ -57,7 +58,9 @@ class Run(NamedTuple):
 
 def measure(command: str) -> Section:
     """Run the benchmark for each size."""
-    small, large = runs = [_run_once(megabytes) for megabytes in MEGABYTES]
+    # A process can start the simulated AWS only once.
+    with ProcessPoolExecutor(1, max_tasks_per_child=1) as processes:
+        small, large = runs = list(processes.map(_run_once, MEGABYTES))
     columns = [_format_column(run) for run in runs]
     rows = [(label, *(column[label] for column in columns)) for label in columns[0]]
     head = (f"etcd {find_etcd().version}", *(f"{run.size / 1e6:,.0f} MB" for run in runs))
@@ -113,7 +116,7 @@ def _run_once(megabytes: int) -> Run:
 def _fill(address: str, megabytes: int) -> None:
     value = os.urandom(_VALUE_BYTES // 2).hex()
     for number in range(megabytes * 1_000_000 // _VALUE_BYTES):
-        if (status := put_key(address, f"large/{number}", value)) != 200:
+        if (status := put_key(address, f"large/{number}", value, port=2379)) != 200:
             raise RuntimeError(f"a write to {address} failed with status {status}")
 
 
