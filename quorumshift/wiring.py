@@ -41,6 +41,7 @@ if TYPE_CHECKING:
     from quorumshift.domain.deployment.stop_records import StopRequest
     from quorumshift.domain.maintenance.plan import DuePlan
     from quorumshift.domain.messages.outcome import Messages
+    from quorumshift.domain.upgrades import IrreversibleUpgrades
     from quorumshift.engines.blue_green import BlueGreen, HandoverPorts
     from quorumshift.engines.blue_green.backups import BackupLog, DailySnapshots
     from quorumshift.ports.deployments import (
@@ -133,6 +134,13 @@ class Wiring:
     @property
     def server_kind(self) -> ServerKind:
         return registry.server_kind(self.settings.dialect)
+
+    @property
+    def upgrades_to_refuse(self) -> IrreversibleUpgrades | None:
+        """The server upgrades that a request has to mark as irreversible. This applies only to
+        blue/green, which has hooks. A guard treats them as irreversible without being told."""
+        has_hooks = self.engine.hooks
+        return self.server_kind.find_irreversible_upgrades(self.settings) if has_hooks else None
 
     @cached_property
     def raft(self) -> RaftControl:

@@ -40,11 +40,11 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         starts_empty=state.starts_empty,
     )
     # Without a cluster, a gradual shift would only prolong the outage.
-    default_shift = app.blue_green.all_at_once if state.starts_empty else None
+    shift = app.blue_green.all_at_once if state.starts_empty else request.deployment_config
     app.ownership.begin_creation(state)
     started = app.starter.start(
         revision.new,
-        request.deployment_config or default_shift,
+        shift,
         request.description,
         mark,
         execution.start_time,

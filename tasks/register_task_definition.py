@@ -23,13 +23,8 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """
     app = wiring()
     state = DeployState.read(event)
-    # Only blue/green has hooks. A guard treats these upgrades as irreversible without being told.
-    upgrades = (
-        app.server_kind.find_irreversible_upgrades(app.settings) if app.engine.hooks else None
-    )
-    change = register_revision(
-        RevisionChooser(app.definitions, app.images, upgrades), state.request, state.build.image
-    )
+    chooser = RevisionChooser(app.definitions, app.images, app.upgrades_to_refuse)
+    change = register_revision(chooser, state.request, state.build.image)
     if state.pre_deploy or state.request.must_keep_image:
         serving_image = app.definitions.image(change["from"])
         if is_serving_image(app.images, change["image"], serving_image, change.get("serves", "")):

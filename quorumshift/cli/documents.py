@@ -245,6 +245,7 @@ class _OptionalInRecord(TypedDict, total=False):
     nodeByNode: NodeProgress
     ignoredAlarms: list[str]
     problem: RemainingProblem
+    startedEmpty: bool
     ranPreDeploy: bool
     overrodeFreeze: bool
     summary: str
@@ -274,6 +275,7 @@ class Record(_OptionalInRecord):
     ``ignoredAlarms``: the alarms that ``ignoreFiringAlarms`` or ``allowDegraded`` applied to.
     ``summary``: a heading that names the versions involved, for example after a rollback.
     ``problem``: present if the cluster still has no data or rejects writes.
+    ``startedEmpty``: present if no task had any data when the deployment started.
     ``ranPreDeploy``: present if a pre-deploy step has run, or may have.
     ``overrodeFreeze``: only if the request has ``overrideFreeze``: whether there was a freeze.
     """

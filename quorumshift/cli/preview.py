@@ -97,7 +97,7 @@ def build_preview(
     approval, shift = request.approval, request.deployment_config
     if forecast and forecast.may_start_empty:
         firing_alarms, approval = (), move_approval_before_traffic(approval)
-        shift = shift or service.blue_green.all_at_once
+        shift = service.blue_green.all_at_once
     elif request.allow_degraded:
         ignored = [] if active else service.find_blue_alarms()
         firing_alarms = tuple(alarm for alarm in firing_alarms if alarm.name not in ignored)
@@ -253,7 +253,7 @@ def _resolve_request(
     The differences are ``None`` if the only change is a server image that has yet to be built.
     """
     definitions = service.definitions
-    revisions = RevisionChooser(definitions, service.images)
+    revisions = RevisionChooser(definitions, service.images, service.upgrades_to_refuse)
     choice = revisions.choose(request)
     if request.task_definition in (None, CURRENT) and not request.apply_settings:
         choice = replace(

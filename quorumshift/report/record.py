@@ -272,6 +272,8 @@ def describe_record_fields(document: Document) -> dict[str, str]:
     ignored = ", ".join(document.get("ignoredAlarms") or ())
     # After a rollback, the cause already includes the remaining problem.
     warning = "" if document["cause"] else get_mapping(document, "problem").get("text")
+    # A rolling deployment's view omits the traffic-shifting strategy.
+    strategy = choose_view(document).get_request_options().get("deploymentConfig")
     rows = {
         "warning": warning,
         "request": describe_request(request),
@@ -285,8 +287,7 @@ def describe_record_fields(document: Document) -> dict[str, str]:
         "from": arn_suffix(revision.get("from")),
         "to": arn_suffix(revision.get("to")),
         "image": "" if hides_image else image,
-        # The traffic-shifting strategy, which a rolling deployment's view omits.
-        "traffic": choose_view(document).get_request_options().get("deploymentConfig"),
+        "traffic": "all at once" if document.get("startedEmpty") else strategy,
         "deployment": document["deployment"],
         "rollback": document["rollback"],
         "state": document["state"] if is_running else "",
@@ -328,6 +329,7 @@ def build_execution_record(execution: Execution, position: Position, now: float)
         "next": suggest_next_command(execution, position).line,
         **({"ignoredAlarms": list(state.ignored_alarms)} if state.ignored_alarms else {}),
         **({"problem": to_json(state.outcome.problem)} if state.outcome.problem else {}),
+        **({"startedEmpty": True} if state.starts_empty else {}),
         **({"ranPreDeploy": True} if state.may_have_run_pre_deploy else {}),
         **({"overrodeFreeze": document["overrodeFreeze"]} if "overrodeFreeze" in document else {}),
         **view.build_record_extras(execution, position),

@@ -18,11 +18,11 @@ from tests.crash.scripted import BLUE, BLUE_1, BLUE_2, BLUE_3
 from tests.engines.rolling.terminal import terminal
 
 
-def build_preview(deployment_config="config", **options):
+def build_preview(**options):
     """Preview a deployment of image v2, with these request options."""
     wired = wiring()
     shared = ("alarms", "definitions", "images", "deployments", "find_blue_alarms")
-    shared += ("dialect", "policy", "routing_check")
+    shared += ("dialect", "policy", "routing_check", "upgrades_to_refuse")
     service = Mock(engine=wired.engine, **{name: getattr(wired, name) for name in shared})
     raft = Mock(policy=wired.policy, dialect="etcd", without=())
     service.configuration = Mock(deployment=Deployment(), checks=(), raft=raft)
@@ -31,7 +31,7 @@ def build_preview(deployment_config="config", **options):
     service.observe.observe = wired.handover.observe
     service.views = Views(service)
     service.blue_green.all_at_once = "all at once"
-    return preview.build_preview(service, Request(deployment_config, image="v2", **options))
+    return preview.build_preview(service, Request("config", image="v2", **options))
 
 
 def test_with_a_voter_down_the_preview_suggests_and_accepts_allow_degraded(world):
@@ -52,9 +52,7 @@ def test_without_any_task_the_preview_suggests_and_accepts_allow_degraded(world)
     world.lose(*BLUE)
     assert "--allow-degraded" in build_preview().refusals[0]
     world.aws.alarms.add(ALARM)  # the alarm fires
-    shown = build_preview(
-        allow_degraded=True, approval=("before-handover",), deployment_config=None
-    )
+    shown = build_preview(allow_degraded=True, approval=("before-handover",))
     assert shown.refusals == ()
     assert "`quorumshift recover`" in shown.warnings[-1]
     assert shown.approve == ("before-traffic",)

@@ -38,14 +38,15 @@ def test_a_request_that_needs_a_copy_of_a_revision_is_refused_only_by_old_stacks
     assert ("--task-definition FILE.json" in why) is refused
 
 
-def build_preview(monkeypatch, other=None, freeze=(), **request):
-    """Preview a deployment of image v2. ``other`` is the data of another running execution."""
+def build_preview(monkeypatch, other=None, freeze=(), image="v2", **request):
+    """Preview a deployment of an image. ``other`` is the data of another running execution."""
     monkeypatch.setattr(Views, "forecast_deployment", lambda *_: DeploymentForecast())
     wired = wiring()
     service = Mock(
         alarms=wired.alarms,
         definitions=wired.definitions,
         images=wired.images,
+        upgrades_to_refuse=wired.upgrades_to_refuse,
         deployments=wired.deployments,
     )
     service.configuration.deployment = Deployment(freeze=freeze)
@@ -56,7 +57,16 @@ def build_preview(monkeypatch, other=None, freeze=(), **request):
     )
     service.executions.read_position.return_value.document = other
     service.views = Views(service)
-    return preview.build_preview(service, Request("config", image="v2", **request))
+    return preview.build_preview(service, Request("config", image=image, **request))
+
+
+def test_an_unmarked_minor_upgrade_of_etcd_is_refused_before_the_question(world, monkeypatch):
+    etcd = "quay.io/coreos/etcd"
+    world.configure(images_allow=(etcd,))
+    world.aws.source.revisions[world.service.primary.revision] = f"{etcd}:v3.5.30@{DIGEST}"
+    upgrade = f"{etcd}:v3.6.1@sha256:{'4' * 64}"
+    assert "--irreversible" in build_preview(monkeypatch, image=upgrade).refusals[0]
+    assert build_preview(monkeypatch, image=upgrade, irreversible=True).refusals == ()
 
 
 def test_a_freeze_blocks_the_deployment_unless_it_is_overridden(world, monkeypatch):

@@ -456,6 +456,8 @@ def _format_details(state: DeployState, without: Collection[str]) -> list[str]:
     and the labels in ``without`` are left out."""
     request = state.known_request
     ignored = ", ".join(state.ignored_alarms)
+    # The traffic strategy applies only once a deployment exists, and never without a cluster.
+    uses_strategy = state.deployment.id and not state.starts_empty
     rows = {
         "request": request and request.describe(),
         "description": request and request.description,
@@ -464,8 +466,7 @@ def _format_details(state: DeployState, without: Collection[str]) -> list[str]:
         "from": arn_suffix(state.revision.old),
         "to": arn_suffix(state.revision.new),
         "image": state.revision.image,
-        # The traffic strategy is shown only once a deployment exists.
-        "traffic": request and state.deployment.id and request.deployment_config,
+        "traffic": request and uses_strategy and request.deployment_config,
         "override": "the old nodes need only a quorum" if state.allows_degraded else "",
         "alarms": f"ignored: {ignored}" if ignored else "",
         "build": state.build.log,
