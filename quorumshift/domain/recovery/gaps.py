@@ -26,6 +26,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 
+from quorumshift.domain.cluster.degraded import has_members
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.state import ClusterState, find_lost_quorum
@@ -147,6 +148,8 @@ def _check_membership(cluster: ClusterObservation) -> ProtectionGap | None:
         return None
     why = " ".join(cluster.unknown).rstrip(". ") or "no node responded"
     fix = "run `quorumshift doctor` to check that the Lambda functions can reach the nodes"
+    if not has_members(cluster):
+        fix += ". If they can, the tasks may be empty, so run `quorumshift recover`"
     return ProtectionGap(MEMBERSHIP_UNKNOWN, f"Cannot read the member list: {why}", fix)
 
 
