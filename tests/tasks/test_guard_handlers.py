@@ -1,5 +1,7 @@
 """Tests the guard's handlers that an ordinary deployment or rollback doesn't invoke."""
 
+import json
+
 import pytest
 from greenlet import getcurrent
 
@@ -56,6 +58,23 @@ def test_recover_plans_nothing_for_a_healthy_cluster(tmp_path):
     """``double`` is a simulated, guarded service that may double its tasks during a deployment."""
     with terminal("double", tmp_path) as guard:
         assert invoke_handler(guard, recover, {})["plan"]["decision"] == "nothing"
+
+
+@pytest.mark.parametrize("overwrite", [True, False])
+def test_only_a_restore_onto_a_working_cluster_ends_the_watch_after_a_deployment(
+    overwrite, tmp_path
+):
+    """The watch would blame the deployment for the voters that the restore removes."""
+
+    def is_watching():
+        return bool(json.loads(guard.world.aws.tables.items["state"]["value"]["S"]).get("watch"))
+
+    with terminal("double", tmp_path) as guard:
+        guard.somebody_deploys()
+        guard.until_ended()
+        assert is_watching()
+        invoke_handler(guard, recover, {"way": "an outdated plan", "overwrite": overwrite})
+        assert is_watching() is not overwrite
 
 
 @pytest.mark.parametrize(
