@@ -23,8 +23,8 @@ If you write your own supervisor, it has to handle all the stages above. Watch o
   exact member list in ``--initial-cluster``. If etcd starts too early, it exits with ``member count
   is unequal``.
 - Don't use etcd's plain ``/health`` as the health check. It fails when the quorum is lost, so ECS
-  would stop the surviving members. Use ``/livez`` or ``/health?serializable=true`` on versions that
-  support them (3.5.1 ignores the parameter).
+  would stop the surviving members. Use ``/livez`` if your version has it, or
+  ``/health?serializable=true&exclude=NOSPACE`` on 3.5.3 or later.
 """
 
 from __future__ import annotations
