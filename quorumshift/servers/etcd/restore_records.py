@@ -77,7 +77,7 @@ def attach_restore(status: EtcdStatus, restore: UnfinishedRestore | None) -> Etc
     """Add the restore in a node's own member list to its status. If the list is fenced and has this
     node as its voter, the node is the holder."""
     if restore and restore.fence:
-        is_holder = status.report.voters == {status.report.raft_id}
+        is_holder = status.report.voters == frozenset({status.report.raft_id})
         fence = replace(restore.fence, holder=status.address, holder_id=status.report.raft_id)
         restore = replace(restore, fence=fence if is_holder else None)
     return replace(status, restore=restore)
