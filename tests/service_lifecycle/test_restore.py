@@ -139,7 +139,8 @@ def main(scenario, engine, folder):
         terminal.run("quorumshift init --server etcd")
         terminal.edit_configuration(SETTINGS | {"deployment.engine": engine})
     with EmptyAccount(terminal) as service:
-        terminal.run("aws ecr create-repository --repository-name orders")
+        ecr = service.world.client("ecr")
+        ecr.create_repository(repositoryName="orders", imageTagMutability="IMMUTABLE")
         service.push_image("v1")
         terminal.update_stacks()
         wait_for(lambda: list(service.list_tasks().values()) == [True] * 3)

@@ -19,6 +19,7 @@ from quorumshift.domain.request.provenance import RECORD_LABEL, STACK_TAG, name_
 from quorumshift.domain.request.request import parse_request
 from quorumshift.domain.serialization import to_json
 from quorumshift.usecases.stack_settings import MAX_REVISIONS_FOR_ADVICE, StackSettings
+from quorumshift.wiring import Wiring
 from tasks import register_task_definition
 from tests.adapters.aws.loopback import get_shared_session
 from tests.sample import SETTINGS
@@ -38,6 +39,7 @@ class Account:
     engine = registry.engine("codedeploy")
     server_kind = registry.server_kind("etcd")
     settings = SETTINGS
+    upgrades_to_refuse = Wiring.upgrades_to_refuse
 
     def __init__(self, tag="latest"):
         self.ecs, self.ecr = (

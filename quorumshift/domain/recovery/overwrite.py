@@ -19,7 +19,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from enum import Enum, auto
+from enum import Enum
 
 from quorumshift.domain.cluster.health import evaluate_health
 from quorumshift.domain.cluster.observation import (
@@ -42,10 +42,10 @@ HasData = Mapping[str, bool | None]
 class ShrinkAction(Enum):
     """What to do next before the cluster is fenced."""
 
-    WAIT = auto()
-    MARK = auto()
-    REMOVE = auto()
-    FENCE = auto()
+    WAIT = "wait"
+    MARK = "mark"
+    REMOVE = "remove"
+    FENCE = "fence"
 
 
 @dataclass(frozen=True, slots=True)
