@@ -6,7 +6,7 @@ process can hold only one simulated AWS. Pass ``-s`` to pytest to follow the tra
 Some bugs appear only once a service has a history, so one cluster goes through all these steps:
 
 1. Create the service with quorumshift 0.6.0, deploy v2, and upgrade quorumshift.
-2. Move the health check, first to a path that the tasks don't serve.
+2. Move the health check, first to a path that the tasks don't serve, and one that needs a quorum.
 3. Switch a secret, and lose a node before the change is applied.
 4. Change an environment variable and apply it.
 5. Deploy v3 with a migration, while a scheduled deployment starts.
@@ -116,9 +116,10 @@ def upgrade_quorumshift(service, terminal):
 def move_the_health_check(service, terminal):
     tasks = service.list_tasks()
     assert "returned 404" in terminal.expect_refusal({"service.health_path": "/healthz"})
+    assert "quorum" in terminal.expect_refusal({"service.health_path": "/health"})
     assert service.list_health_paths() == {"/livez"}
-    terminal.update_stacks({"service.health_path": "/version"})
-    assert service.list_health_paths() == {"/version"}
+    terminal.update_stacks({"service.health_path": "/livez?moved"})
+    assert service.list_health_paths() == {"/livez?moved"}
     assert service.list_tasks() == tasks
 
 
