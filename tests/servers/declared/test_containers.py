@@ -17,7 +17,6 @@ from quorumshift.config import load
 from quorumshift.config.reading import as_stored, from_stored
 from quorumshift.doctor.liveness import is_liveness_command
 from quorumshift.domain.cluster.observation import Colour, Task
-from quorumshift.guard.model.versions import Image, Version
 from quorumshift.selftest import program
 from quorumshift.servers.declared import KIND
 from quorumshift.servers.declared.config import Declaration
@@ -195,8 +194,7 @@ def test_leader_container_key_is_stored_only_if_the_preset_uses_it(file, image, 
 )
 def test_irreversible_upgrades_are_recognized_from_image_tags(server, before, after, one_way):
     """Minor upgrades are irreversible for Redis and MongoDB, but only major ones for Valkey."""
-    versions = (Version("", (Image("app", image),)) for image in (before, after))
-    assert IRREVERSIBLE_UPGRADES[server].covers(*versions) is one_way
+    assert IRREVERSIBLE_UPGRADES[server].covers_images([before], [after]) is one_way
 
 
 @pytest.mark.parametrize("version", program.Version)

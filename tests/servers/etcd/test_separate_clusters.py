@@ -33,6 +33,7 @@ from quorumshift.domain.handover.steps import PlanDecision
 from quorumshift.servers.etcd import KIND
 from quorumshift.servers.etcd.client import EtcdClient
 from quorumshift.servers.etcd.nodes import EtcdNodes
+from quorumshift.servers.etcd.restore_records import MemberList
 from quorumshift.servers.etcd.view import EtcdStatus
 from quorumshift.servers.statuses import UnreachableReason
 from quorumshift.usecases.handover import _list_members_to_contact
@@ -99,13 +100,11 @@ class Told(EtcdNodes):
             members.append(RaftMember("1@admitted", self.listed, RaftRole.LEARNER))
         return tuple(members)
 
-    def _fetch_members(
-        self, address: str, seconds: float, linearizable: bool
-    ) -> tuple[RaftMember, ...] | None:
+    def _fetch_members(self, address: str, seconds: float, linearizable: bool) -> MemberList | None:
         status = self.fetch_status(address)
         if isinstance(status, UnreachableReason) or (linearizable and status.report.leader is None):
             return None
-        return self.members_of(status.cluster)
+        return MemberList(self.members_of(status.cluster))
 
 
 def observe_cluster(fake_etcd: Told) -> ClusterObservation:
