@@ -103,8 +103,9 @@ def test_pager_filter_passes_only_urgent_blue_green_notifications(client):
     pages = subscribe_queue(client, topic, read_documented_filters()[0])
     for event in ("", *Event):
         SnsNotifier(sns, topic, "node").notify(Notification(event or "old", "Text.", event))
-    # These are the critical events. "old", which has no event type, doesn't page.
-    assert pages() == ["outage", "unhealthy", "not-guarded", "misrouted", "unfinished"]
+    # These are the critical events, of which "waits" is a stuck rollback. "old", which has no event
+    # type, doesn't page.
+    assert pages() == ["outage", "unhealthy", "not-guarded", "waits", "misrouted", "unfinished"]
 
 
 def test_the_documented_test_page_passes_the_pager_filter(client):
