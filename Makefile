@@ -90,10 +90,10 @@ soak:
 	@sh scripts/setup.sh rehearsal infra workflows dev
 	$(RUN)/python -m tests.crash $(ARGS)
 
-# Test the etcd adapter and the launcher with etcd from these Debian releases (docs/servers/etcd.md).
+# Test the etcd adapter and the launcher with these minor versions of etcd (docs/servers/etcd.md).
 etcds:
 	@sh scripts/setup.sh rehearsal infra workflows dev
-	bash scripts/etcds.sh $(or $(ARGS),bookworm trixie sid)
+	bash scripts/etcds.sh $(or $(ARGS),3.4 3.5 3.6 3.7)
 
 # Test the Go example with hashicorp/raft from these Debian releases (docs/servers/your-own-raft.md).
 hashicorps:

@@ -155,15 +155,34 @@ ensure_java() {
     version_at_least 17 java --version || program=java from_conda openjdk 21
 }
 
-[ $# -gt 0 ] || set -- etcdutl zookeeper nats consul nomad vault rabbitmq opensearch kafka patroni \
-    valkey mongodb hazelcast keycloak
+ensure_go() { # VERSION
+    version_at_least "$1" go version || program=go from_conda go-nocgo 1.26
+}
+
+# Builds etcd, etcdctl and etcdutl from the Go modules that scripts/etcd/MINOR pins. They aren't
+# linked into bin/, so that `make test` and `make rehearse` use the same etcd on every machine.
+build_etcd() { # MINOR
+    local module=scripts/etcd/$1 version install_dir
+    version=$(sed -n 's|.*go.etcd.io/etcd/server/v3 v\([0-9.]*\).*|\1|p' "$module/go.mod")
+    install_dir=$servers_dir/etcd-$version
+    [ -d "$install_dir" ] && return
+    ensure_go 1.26
+    echo "quorumshift: building etcd $version"
+    CGO_ENABLED=0 go -C "$module" build -buildvcs=false -o "$install_dir.partial/bin/" tool
+    mv "$install_dir.partial/bin/server" "$install_dir.partial/bin/etcd"
+    mv "$install_dir.partial" "$install_dir"
+}
+
+[ $# -gt 0 ] || set -- etcd-3.5 etcd-3.6 etcd-3.7 zookeeper nats consul nomad vault rabbitmq opensearch \
+    kafka patroni valkey mongodb hazelcast keycloak
 for requested in "$@"; do
     case $requested in
     zookeeper)
         [ -e /usr/share/zookeeper/bin/zkServer.sh ] || apt_install zookeeper
         extract_from_deb libzookeeper-java trixie 'usr/share/java/zookeeper*.jar' "$servers_dir/zookeeper-trixie"
         ;;
-    etcdutl) extract_from_deb etcd-server trixie usr/bin/etcdutl "$servers_dir/etcdutl-trixie" ;;
+    etcd-3.4) extract_from_deb etcd-server bookworm usr/bin/etcd "$servers_dir/etcd-3.4/bin" ;; # has no Go module
+    etcd-*) build_etcd "${requested#etcd-}" ;;
     nats) from_debian nats-server bookworm trixie sid ;;
     consul) from_conda consul 1.7.3 ;;
     nomad) from_conda nomad 1.7.7 1.9.7 1.11.3 ;;
@@ -203,7 +222,7 @@ for requested in "$@"; do
         cargo build --quiet --locked --manifest-path examples/http/openraft/Cargo.toml --target-dir .tools/cargo
         ;;
     go)
-        version_at_least 1.21 go version || program=go from_conda go-nocgo 1.26
+        ensure_go 1.21
         CGO_ENABLED=0 go -C examples/http/hashicorp build -buildvcs=false -o /dev/null
         ;;
     buildah) command -v buildah >/dev/null || apt_install buildah ;;

@@ -4,6 +4,8 @@ import subprocess
 
 import pytest
 
+from quorumshift_rehearsal.programs.etcd import find_etcd
+
 
 @pytest.fixture
 def authority(tmp_path):
@@ -14,9 +16,10 @@ def authority(tmp_path):
     subprocess.run(
         f"{command} {output_options}".split(), cwd=tmp_path, check=True, capture_output=True
     )
+    prefix = "ETCD_EXPERIMENTAL" if find_etcd().version.startswith("3.5.") else "ETCD"
     return {
         "QUORUMSHIFT_TLS_CA": (tmp_path / "ca.pem").read_text(),
         "QUORUMSHIFT_TLS_CA_KEY": (tmp_path / "ca.key").read_text(),
         # On loopback every peer comes from 127.0.0.1, which no certificate names.
-        "ETCD_EXPERIMENTAL_PEER_SKIP_CLIENT_SAN_VERIFICATION": "true",
+        f"{prefix}_PEER_SKIP_CLIENT_SAN_VERIFICATION": "true",
     }

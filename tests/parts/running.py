@@ -15,9 +15,10 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from tests.etcd_releases import build_path
 from tests.parts.machine import free_seconds, next_job
 from tests.parts.plugin import OUTCOMES, WANTED
-from tests.parts.table import BACKGROUND, Case, Job
+from tests.parts.table import BACKGROUND, CURRENT_ETCD, PARTS, Case, Job
 
 PYTEST = (
     *(sys.executable, "-m", "pytest", "-p", "tests.parts.plugin", "-p", "no:cacheprovider"),
@@ -65,10 +66,13 @@ class _Process:
         (self._folder / OUTCOMES).touch()
         program = _BACKGROUND_PYTEST if job.cores == BACKGROUND else PYTEST
         files = dict.fromkeys(case.file for case in job.cases)
+        environment = {**os.environ, "TMPDIR": str(self._folder)}
+        if CURRENT_ETCD in PARTS.get(job.part, ()):
+            environment["PATH"] = build_path()
         with (self._folder / OUTPUT).open("w") as output:
             self.child = subprocess.Popen(
                 [*program, "-rfE", f"--job={self._folder}", *files],
-                env={**os.environ, "TMPDIR": str(self._folder)},
+                env=environment,
                 stdin=subprocess.DEVNULL,
                 stdout=output,
                 stderr=output,

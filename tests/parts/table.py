@@ -7,17 +7,19 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import NamedTuple
 
+from tests.etcd_releases import CURRENT
 from tests.suites import suite_of
 
+CURRENT_ETCD = f"etcd-{CURRENT}"
 PARTS = {
     "unit": (),
     "simulation": (),
     "models": (),
     "aws": (),
     "packages": ("chromium",),
-    "etcd": (),
-    "blue-green": ("chromium", "aws-cdk"),
-    "rolling": ("etcdutl", "aws-cdk"),
+    "etcd": (CURRENT_ETCD,),
+    "blue-green": (CURRENT_ETCD, "chromium", "aws-cdk"),
+    "rolling": (CURRENT_ETCD, "aws-cdk"),
     "build": ("buildah", "docker-registry"),
     "snaketron": (),
     "opentofu": ("opentofu", "zookeeper", "ecs-deploy"),
@@ -37,7 +39,8 @@ PARTS = {
     "rust": ("rust",),
     "go": ("go",),
 }
-"""What ``scripts/servers.sh`` installs for each part. etcd and PostgreSQL come with ``.venv``."""
+"""What ``scripts/servers.sh`` installs for each part. A part that lists ``CURRENT_ETCD`` has it on
+its PATH. PostgreSQL and the etcd of the other parts come with ``.venv``."""
 
 BACKGROUND = 0.0
 """The share for a job on a simulated clock, which uses whatever CPU the other jobs leave."""

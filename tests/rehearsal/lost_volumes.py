@@ -26,11 +26,10 @@ from quorumshift_rehearsal.run import Rehearsal
 from quorumshift_rehearsal.samples import ETCD
 from quorumshift_rehearsal.views.live import live_view
 from quorumshift_rehearsal.waiting import wait_for
+from tests.etcd_releases import find_folder
 
 KEYS = {f"key/{number}": f"value-{number}" for number in range(30)}
 SECONDS = 180
-ETCDUTL = Path(os.environ.get("QUORUMSHIFT_TEST_SERVERS", "/nonexistent"), "etcdutl-trixie")
-"""The directory of an ``etcdutl`` that is new enough for the recovery steps."""
 
 
 def build_task_shell_command(etc, volume, script):
@@ -102,10 +101,10 @@ class RecoveryRehearsal(Rehearsal):
         (folder,) = (self.world.directory / "volumes").iterdir()
         return folder
 
-    def shell(self, script, code=0, etcdutl=ETCDUTL):
+    def shell(self, script, code=0, etcdutl=None):
         """Run a script with the tools on the PATH and no configuration file. Assert its exit code,
         and return stdout."""
-        tools = (etcdutl, Path(sys.executable).parent, os.defpath)
+        tools = (etcdutl or find_folder(), Path(sys.executable).parent, os.defpath)
         variables = {
             "PATH": os.pathsep.join(map(str, tools)),
             "HOME": str(self.world.directory),
@@ -150,7 +149,6 @@ def extract_step_scripts(printed):
 
 
 def run_scenario():
-    assert ETCDUTL.exists(), "run scripts/servers.sh etcdutl"
     options = DailyOptions(3, 20, 50, 10, None, ETCD.file(), engine=ROLLING, shape=SERVICE_PER_NODE)
     with RecoveryRehearsal(options) as team, live_view(team, sys.stderr):
         team.bring_up()

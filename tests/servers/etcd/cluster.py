@@ -23,7 +23,7 @@ from quorumshift.adapters.connection import NoReply, NotSent
 from quorumshift.servers.etcd.client import EtcdClient
 from quorumshift.servers.etcd.control import EtcdRaft
 from quorumshift_rehearsal.faults.damage import claim_applied
-from quorumshift_rehearsal.programs.etcd import BUNDLED
+from quorumshift_rehearsal.programs.etcd import find_etcd
 from tests.servers.bench import find_agreed_leader, until
 from tests.servers.etcd.fake_servers import (
     build_lossy_grpc_proxy,
@@ -33,8 +33,8 @@ from tests.servers.etcd.fake_servers import (
 
 CLIENT, PEER = 2379, 2380
 ROOT = Path(__file__).parents[3]
-ETCD = os.environ.get("QUORUMSHIFT_TEST_ETCD") or str(BUNDLED / "etcd")
-"""The etcd binary under test. ``make etcds`` selects other versions."""
+ETCD = os.environ.get("QUORUMSHIFT_TEST_ETCD") or str(find_etcd().files["etcd"])
+"""The etcd binary under test. The variable can select one that's too old for a rehearsal."""
 ROOT_USER = {"username": "root", "password": "not-a-secret"}
 """Credentials that exist only in test clusters."""
 

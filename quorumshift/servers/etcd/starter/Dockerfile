@@ -1,5 +1,5 @@
-# Unmodified etcd, started by quorumshift's launcher. To upgrade, change this tag.
-FROM gcr.io/etcd-development/etcd:v3.5.37 AS etcd
+# Unmodified etcd, started by quorumshift's launcher. Before you change this tag, read `quorumshift manual etcd#upgrade`.
+FROM gcr.io/etcd-development/etcd:v3.7.5 AS etcd
 
 # The launcher needs Python 3.11 or later, and openssl for TLS.
 FROM public.ecr.aws/docker/library/python:3.13-slim
