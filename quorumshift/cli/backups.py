@@ -158,8 +158,8 @@ def build_restore_steps(service: Service, snapshot: SavedSnapshot) -> tuple[Manu
     target = RestoreTarget(
         _read_static_containers(service),
         stop=ManualStep(
-            "Stop all nodes.",
-            (*commands_if_guarded("unlock --all --reason restore --yes"), *scale_commands(0)),
+            "Stop all nodes. Run one command at a time.",
+            (*commands_if_guarded("unlock --all --reason restore"), *scale_commands(0)),
         ),
         start=ManualStep("Start all nodes.", (*scale_commands(1), *commands_if_guarded("resume"))),
         stamp=format_snapshot_timestamp(service.clock.now()),
@@ -168,8 +168,8 @@ def build_restore_steps(service: Service, snapshot: SavedSnapshot) -> tuple[Manu
         download,
         *import_module(f"{SERVERS[service.settings.dialect]}.restore").steps(target),
         ManualStep(
-            "Check the restored data, then run the following to finish.",
-            (*commands_if_guarded("resume --accept-cluster --yes"), quorumshift_command("verify")),
+            "Check the restored data, then run these commands one at a time to finish.",
+            (*commands_if_guarded("resume --accept-cluster"), quorumshift_command("verify")),
         ),
     )
 

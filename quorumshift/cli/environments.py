@@ -38,6 +38,9 @@ _STACK_COMMANDS = ("install", "uninstall")
 _URGENT_COMMANDS = ("stop", "rollback", "unlock", "replace", "recover", "pause", "reject")
 """These may be needed in an incident, so their refusal includes a command that works at once."""
 _DEPLOYING_COMMANDS = ("deploy", "approve", "resume", "wait", "probe")
+_DROPPED_FLAGS = ("--yes", "--overwrite")
+_DROPPED_OPTIONS = ("--config", "--region", "--confirm")
+"""The command in a refusal omits these flags, and these options with their values."""
 
 
 class Service(Protocol):
@@ -141,16 +144,20 @@ def _build_refusal(
 
 
 def replace_file_with_name(arguments: Sequence[str], name: str, region: str) -> list[str]:
-    """Return a command's arguments with ``--name`` and ``--region`` in place of ``--config``."""
+    """Return a command's arguments with ``--name`` and ``--region`` in place of ``--config``.
+
+    The options that skip a confirmation are dropped too, because the operator gave them with
+    another environment in mind.
+    """
     command, *rest = arguments
     kept = []
     words = iter(rest)
     for word in words:
         if word == "--":  # the rest is positional
             kept += [word, *words]
-        elif word in ("--config", "--region"):
+        elif word in _DROPPED_OPTIONS:
             next(words)
-        elif not word.startswith(("--config=", "--region=")):
+        elif word.partition("=")[0] not in _DROPPED_FLAGS + _DROPPED_OPTIONS:
             kept.append(word)
     return [command, "--name", name, "--region", region, *kept]
 

@@ -105,19 +105,11 @@ _EQUIVALENT_COMMANDS = {
 """A command of other tools (Argo Rollouts, ecspresso, Terraform) → our equivalent."""
 _UNSAFE_OPTIONS = frozenset(
     {
-        *(
-            "--allow-degraded",
-            "--confirm",
-            "--delete-service",
-            "--force",
-            "--ignore-alarms",
-            "--ignore-firing-alarms",
-            "--no-approval",
-            "--no-irreversible",
-            "--no-snapshot",
-            "--skip-pre-deploy",
-        ),
-        *("--now", "--override-freeze", "--replace", "--skip", "--skip-check", "--yes"),
+        *("--accept-cluster", "--allow-degraded", "--allow-downgrade", "--confirm"),
+        *("--delete-service", "--force", "--ignore-alarms", "--ignore-firing-alarms"),
+        *("--no-approval", "--no-bake", "--no-irreversible", "--no-snapshot", "--now"),
+        *("--override-freeze", "--overwrite", "--replace", "--skip", "--skip-check"),
+        *("--skip-pre-deploy", "--skip-queue", "--yes"),
     }
 )
 """Options that turn off a safeguard. They're never suggested, since people paste suggestions

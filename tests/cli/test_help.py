@@ -93,6 +93,10 @@ def test_the_list_of_commands_fits_80_columns(monkeypatch: pytest.MonkeyPatch) -
         ("watch --otput=json", "unknown option --otput. Did you mean --output?"),
         ("rehearse --falt stop", "unknown option --falt. Did you mean --fault?"),
         ("deploy --auto-approve", "unknown option --auto-approve. Run `quorumshift deploy --help`"),
+        ("recover --overwrit", "unknown option --overwrit. Run `quorumshift recover --help`"),
+        ("install --downgrade", "unknown option --downgrade. Run `quorumshift install --help`"),
+        ("rollback --bake", "unknown option --bake. Run `quorumshift rollback --help`"),
+        ("resume --cluster", "unknown option --cluster. Run `quorumshift resume --help`"),
         ("rollback --alarms", "unknown option --alarms. Run `quorumshift rollback --help`"),
         ("rollback --snapshot", "unknown option --snapshot. Run `quorumshift rollback --help`"),
         (

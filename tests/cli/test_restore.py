@@ -97,9 +97,11 @@ def test_confirm_needs_overwrite_in_a_terminal_too(bench, monkeypatch):
     assert bench.read_keys() == OLD
 
 
-def test_the_printed_commands_restore_the_snapshot_and_undo_that(bench, capsys):
+def test_the_printed_commands_restore_the_snapshot_and_undo_that(bench, monkeypatch, capsys):
     main(SCRIPT)
     (restore,) = list_commands(capsys.readouterr().out)
+    assert (main(restore), bench.read_keys()) == (4, OLD)  # it must be confirmed again
+    simulate_terminal_input(monkeypatch, "y\norders\n" * 2)
     assert (main(restore), bench.read_keys()) == (0, RESTORED)
     output = capsys.readouterr().out
     assert "It would miss every write since the safety snapshot (2026-12-21 04:00 UTC)" in output
@@ -171,7 +173,7 @@ def test_a_snapshot_from_elsewhere_is_copied_first(bench, tmp_path, capsys, sour
     assert copy[2].endswith(source)
     assert re.fullmatch(r"s3://kept/2[\d-]+/copied/[\w.-]+", copy[3])
     bench.bucket.saved[copy[3]] = bench.bucket.saved.pop(GOOD)
-    assert (main(restore), bench.read_keys()) == (0, RESTORED)
+    assert (main([*restore, "--confirm", "orders"]), bench.read_keys()) == (0, RESTORED)
     assert "All writes after the original snapshot was taken" in capsys.readouterr().err
 
 
@@ -207,5 +209,5 @@ def test_stacks_that_cannot_overwrite_are_upgraded_first(bench, monkeypatch, cap
     assert main([*SCRIPT, "--overwrite"]) == 4
     assert list_commands(capsys.readouterr().out) == [
         ["install"],
-        [*SCRIPT[:3], "--overwrite", *SCRIPT[3:]],
+        [*SCRIPT[:3], "--overwrite"],
     ]

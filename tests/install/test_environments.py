@@ -21,7 +21,7 @@ from quorumshift.config.reading import as_stored
 from quorumshift.install.service_stacks import InstalledStack
 from quorumshift.updates.aws import AwsRunningService
 from tests.adapters.aws.api import make_client_error
-from tests.cli.running import run_in_account
+from tests.cli.running import run_in_account, simulate_terminal_input
 from tests.install.account import GuardedAccount
 from tests.install.miniature import REFUSED, miniature
 
@@ -166,10 +166,12 @@ def test_an_urgent_commands_refusal_prints_a_command_that_needs_no_file(
         lambda _, service, *more: guard.account.api(service),
     )
     words = shlex.split(stderr.partition("run: quorumshift ")[2])
+    simulate_terminal_input(monkeypatch, "")
     main(words)
     (service,) = started
     assert (service.names.root, service.configuration.environment.name) == ("db", "prod")
-    assert set(shlex.split(line)) <= set(words)
+    assert set(shlex.split(line)) - set(words) <= {"--yes", "--confirm"}
+    assert {"--yes", "--confirm"}.isdisjoint(words)
 
 
 @pytest.mark.extended
@@ -224,8 +226,11 @@ def test_deploy_asks_the_observe_function_if_the_template_cannot_be_read(
         ("stop --config a.toml --profile prod --region us-west-2", "--profile prod"),
         ("stop --config=a.toml --region=us-west-2 --no-wait", "--no-wait"),
         ("stop --config a.toml -- --config", "-- --config"),
+        ("unlock --all --yes", "--all"),
+        ("recover --snapshot s3://a/b --overwrite --confirm db", "--snapshot s3://a/b"),
+        ("recover --confirm=db --debug", "--debug"),
     ],
 )
-def test_the_printed_command_keeps_every_option_but_the_file(line, rest):
+def test_the_printed_command_keeps_every_option_but_the_file_and_confirmations(line, rest):
     words = replace_file_with_name(line.split(), "db", "eu-west-1")
-    assert words == f"stop --name db --region eu-west-1 {rest}".split()
+    assert words == f"{line.split()[0]} --name db --region eu-west-1 {rest}".split()

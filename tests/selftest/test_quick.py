@@ -191,11 +191,11 @@ def test_a_leftover_service_keeps_its_time_limit_until_the_suggested_cleanup_suc
     assert any(
         kind == "list_schedules" and PREFIX in name for kind, name in list_account_resources(world)
     )
-    assert "could not be removed" in typed(find_suggested_command(printed), 1)
+    assert "could not be removed" in typed(find_suggested_command(printed) + " --yes", 1)
     deny_action(world, "none:None")
     # Another self-test's name doesn't match the leftovers.
     assert "nothing to remove" in typed(f"selftest --clean {PREFIX}bcdfghjk --yes")
-    assert typed(find_suggested_command(printed)).startswith("Removed")
+    assert typed(find_suggested_command(printed) + " --yes").startswith("Removed")
 
 
 def test_an_abandoned_locked_task_stops_at_the_time_limit(typed, ecs, world, monkeypatch):

@@ -21,7 +21,7 @@ TIMEOUT_SECONDS = 400
 _POLL_SECONDS = 0.5
 _WRITE_PAUSE_SECONDS = 0.1
 _requests = itertools.count()
-_RESTORE_COMMAND = r"quorumshift recover --snapshot \S+ --overwrite --confirm orders"
+_RESTORE_COMMAND = r"quorumshift recover --snapshot \S+ --overwrite"
 
 
 def wait_for(condition):
@@ -120,7 +120,7 @@ def restore_and_undo(service, terminal, deleted_key, nodes=3):
     assert deleted_key not in list_keys(service, deleted_key), "that needs --overwrite"
 
     with write_keys(service, "during/") as acknowledged:
-        output = terminal.run(re.search(_RESTORE_COMMAND, output)[0])
+        output = terminal.run(re.search(_RESTORE_COMMAND, output)[0] + " --confirm orders")
     assert deleted_key in list_keys(service, deleted_key)
     # The old cluster acknowledged the first writes, and none after the restored cluster's first.
     kept = list_keys(service, "during/")
@@ -129,7 +129,9 @@ def restore_and_undo(service, terminal, deleted_key, nodes=3):
     assert is_kept == sorted(is_kept)
     wait_until_whole(service, terminal, nodes)
 
-    terminal.run(re.search(_RESTORE_COMMAND, output.partition("To undo")[2])[0])
+    terminal.run(
+        re.search(_RESTORE_COMMAND, output.partition("To undo")[2])[0] + " --confirm orders"
+    )
     assert deleted_key not in list_keys(service, deleted_key)
     kept = list_keys(service, "during/")
     assert (acknowledged[0] in kept, acknowledged[-1] in kept) == (True, False)

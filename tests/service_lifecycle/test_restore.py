@@ -119,8 +119,9 @@ def restore_final_snapshot(service, terminal):
     output = terminal.run(
         f"quorumshift recover --snapshot {removal['snapshot']} --confirm orders", USAGE
     )
-    for command in re.search("(aws s3 cp .*) (quorumshift recover .*)", output).groups():
-        terminal.run(command)
+    copy, restore = re.search("(aws s3 cp .*) (quorumshift recover .*)", output).groups()
+    terminal.run(copy)
+    terminal.run(f"{restore} --confirm orders")
     assert list_keys(service, KEY) == {KEY}
 
 

@@ -247,7 +247,7 @@ def _remove_test_resources(account: Account, options: argparse.Namespace) -> int
 
 def _format_clean_command(names: RunNames, options: argparse.Namespace) -> str:
     """Return the command line that deletes this test's resources."""
-    return f"{command_line(COMMAND, options)} --clean {names.root}{' --yes' if options.yes else ''}"
+    return f"{command_line(COMMAND, options)} --clean {names.root}"
 
 
 def _build_progress_printer() -> Callable[[str], None]:

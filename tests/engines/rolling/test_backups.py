@@ -115,7 +115,10 @@ def test_last_snapshot_from_before_data_loss_does_not_expire(tmp_path, then):
         assert all(
             text in said for text in (empty, "may have been taken after data was lost", choice)
         )
-        assert f"aws s3 cp s3://snapshots/{good} snapshot.db" in cli.run(0, f"recover {choice}")
+        steps = cli.run(0, f"recover {choice}")
+        assert f"aws s3 cp s3://snapshots/{good} snapshot.db" in steps
+        assert "quorumshift resume --accept-cluster" in steps
+        assert "--yes" not in steps
 
 
 def test_observe_only_recover_offers_the_good_snapshot_and_only_allowed_commands(

@@ -15,11 +15,9 @@ _VERIFY_FIRST = "Do not deploy until `quorumshift verify` reports that the clust
 
 
 def build_restore_command(location: str, options: argparse.Namespace) -> str:
-    """Build the command that restores a snapshot over this service's data. It skips the prompts
-    only if this run did."""
+    """Build the command that restores a snapshot over this service's data. It never has
+    ``--confirm``, because this run's confirmation was for something else."""
     words = ["--snapshot", location, "--overwrite"]
-    if options.confirm:
-        words += ["--confirm", options.confirm]
     return f"{_build_recover_command(options)} {shlex.join(words)}"
 
 
