@@ -354,6 +354,7 @@ class _Stage(TypedDict):
 class _Held(TypedDict, total=False):
     environment: str
     hold: Hold | None
+    missingImage: str
     pendingSettings: str
     risk: str
     misrouted: ProtectionGap
@@ -390,6 +391,7 @@ class Status(_Held):
     ``trafficUnchecked``: only with blue/green: why the listener couldn't be read, if it couldn't.
     ``repair``: only with blue/green: the advice for a missing or hung voter or a lost quorum.
     ``hold``: only with rolling deployments: the one that is held.
+    ``missingImage``: only if the serving image is deleted or archived in ECR: its reference.
     ``pendingSettings``: only if a stack update left task settings pending: how to apply them.
     ``risk``: only with rolling deployments: what the file or the percentages risk, or empty.
     ``unlock``: only with rolling deployments: the nodes that the operator has released.
@@ -521,7 +523,7 @@ class Installed(_Keys):
     ``changes``: what CloudFormation has changed, or would change.
     ``nodes``: after an installation, the nodes with their locks.
     ``keys``: each key of the configuration that an update changes, with ``from`` and ``to``, and
-    for blue/green its ``effect``.
+    for blue/green its ``effect``. It has a ``warning`` if the edit deletes or silences something.
     ``address``: the URL of a blue/green service, or empty if its load balancer is adopted.
     ``obstacles``: why a blue/green command, or a downgrade of a guard, was refused.
     ``kept``: the resources that remain after the blue/green stacks were deleted.

@@ -54,6 +54,8 @@ _VERDICT_HEADINGS = {
     Decision.ABORT: "Not healthy",
 }
 
+_MISSING_IMAGE = "MISSING: deleted or archived in ECR, so ECS can't replace a task that stops"
+
 
 def format_verdict(
     verdict: Verdict,
@@ -104,6 +106,7 @@ def format_status_page(
     rows = [
         ("service", "" if has_several_services else status["service"]),
         ("revision", _describe_serving_revision(status["serving"])),
+        ("image", _MISSING_IMAGE if status.get("missingImage") else ""),
         *(_build_rolling_rows(status) if is_rolling else _build_blue_green_rows(status)),
         ("approval", _describe_pending_approval(status["deployment"] or {})),
         ("traffic", _format_traffic(status["deployment"])),

@@ -123,6 +123,11 @@ def _choose_advice(status: Status, quorum: bool | None) -> str:
         return str(status["hold"]["ways"])  # the options for ending the hold
     if deployment.get("waits"):
         return "run `quorumshift approve` or `quorumshift reject`"
+    if status.get("missingImage") and not (execution or deployment):  # a repair needs a new task
+        return (
+            "push the missing image again, or run `quorumshift deploy --image TAG` with another "
+            "one. Until then, don't stop any task"
+        )
     if status.get("repair") and not status.get("gaps"):
         return str(status["repair"])
     if execution:

@@ -69,6 +69,34 @@ def test_status_shows_image_tags_beside_the_digest_and_succeeds_if_ecr_denies_ac
         assert "Could not look up the image tags: your credentials lack" in cli.run(0, "status")
 
 
+@pytest.mark.extended
+@pytest.mark.parametrize("code", ["ImageNotFoundException", "RepositoryNotFoundException"])
+def test_status_reports_a_deleted_serving_image_with_the_next_step(tmp_path, code):
+    def not_found(**_):
+        raise make_client_error(code)
+
+    with terminal("static", tmp_path) as cli:
+        cli.run(0, "deploy --image v2 --yes")
+        assert "missingImage" not in cli.json(0, "status")
+        cli.world.aws.operations["ecr"]["describe_images"] = not_found
+        output, status = cli.run(0, "status"), cli.json(0, "status")
+    assert "MISSING: deleted or archived in ECR" in output
+    assert code not in output
+    assert status["missingImage"] == status["serving"]["image"]
+    assert status["nextCommand"] == "quorumshift deploy --image TAG"
+
+
+@pytest.mark.parametrize("reference", ["", ":v1", "@sha256:1", ":v1@sha256:1"])
+@pytest.mark.parametrize(
+    "response",
+    [make_client_error("ImageNotFoundException"), {"imageDetails": [{"imageStatus": "ARCHIVED"}]}],
+    ids=["deleted", "archived"],
+)
+def test_a_missing_image_is_detected_however_it_is_referenced(reference, response):
+    ecr = Api("ecr", describe_images=response)
+    assert fetch_image_tags(ecr, "us-east-1", REPOSITORY + reference) is None
+
+
 @pytest.mark.parametrize(
     "image",
     [
@@ -79,7 +107,7 @@ def test_status_shows_image_tags_beside_the_digest_and_succeeds_if_ecr_denies_ac
         "123456789012.dkr.ecr.eu-north-1.amazonaws.com/etcd@sha256:1",
     ],
 )
-def test_no_tags_are_fetched_for_a_tagged_image_or_one_outside_the_regions_ecr(image):
+def test_no_tags_are_listed_for_a_tagged_image_or_one_outside_the_regions_ecr(image):
     ecr = Api("ecr", describe_images={"imageDetails": [{"imageTags": ["v9"]}]})
     assert fetch_image_tags(ecr, "us-east-1", image) == []
 

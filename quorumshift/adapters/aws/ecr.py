@@ -12,6 +12,7 @@ from quorumshift.adapters.aws.client import aws_error_code
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.request.images import (
     is_allowed_on_hub,
+    is_archived,
     is_in_own_repository,
     is_mutable,
     parse_container_image,
@@ -30,21 +31,29 @@ _INDEX_MEDIA_TYPES = [
 ]
 
 
-def fetch_image_tags(ecr: Any, region: str, image: str) -> list[str]:
-    """Return the current tags of an image that's referenced only by digest. The list is empty for
-    other references, and for images outside this region's ECR."""
-    repository, _, digest = image.partition("@")
-    host, _, name = repository.partition("/")
+def fetch_image_tags(ecr: Any, region: str, image: str) -> list[str] | None:
+    """Return the current tags of an image that's referenced only by digest, or ``None`` if the
+    image is deleted or archived. The list is empty for a reference that has a tag, and for images
+    outside this region's ECR."""
+    repository, _, digest = with_default_tag(image).partition("@")
+    host, _, path = repository.partition("/")
+    name, _, tag = path.partition(":")
     registry = parse_ecr_host(host)
-    # A colon in the name means that the reference already has a tag.
-    if not digest or ":" in name or registry is None or registry.region != region:
+    if registry is None or registry.region != region:
         return []
-    response = ecr.describe_images(
-        registryId=registry.account, repositoryName=name, imageIds=[{"imageDigest": digest}]
-    )
-    return sorted(
-        tag for details in response["imageDetails"] for tag in details.get("imageTags", ())
-    )
+    image_id = {"imageDigest": digest} if digest else {"imageTag": tag}
+    try:
+        images = ecr.describe_images(
+            registryId=registry.account, repositoryName=name, imageIds=[image_id]
+        )["imageDetails"]
+    except ClientError as error:
+        if aws_error_code(error) in ("ImageNotFoundException", "RepositoryNotFoundException"):
+            return None
+        raise
+    if any(is_archived(details.get("imageStatus", "")) for details in images):
+        return None
+    current_tags = (entry for details in images for entry in details.get("imageTags", ()))
+    return [] if tag else sorted(current_tags)
 
 
 class EcrImages:

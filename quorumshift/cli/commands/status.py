@@ -64,16 +64,19 @@ def _status(service: Service, options: argparse.Namespace) -> int:
     record = _record(service, last)
     running = record if last is not None and last.running else None
     serving = service.serving(_healthy_tasks(cluster, nodes))
+    tags = _tags(service, serving["image"])
     found: dict[str, Any] = {
         "service": service.names.service,
         "environment": service.installed_environment,
-        "serving": {**serving, "imageTags": _tags(service, serving["image"])},
+        "serving": {**serving, "imageTags": tags or []},
         "deployment": _deployment(service, deployment),
         "execution": running,
         "last": None if running else record,
         "due": to_json(_due(service, nodes)),
         **cluster,
     }
+    if tags is None:
+        found["missingImage"] = serving["image"]
     if not (deployment or running) and (pending := service.describe_pending_settings()):
         found["pendingSettings"] = pending
     found, nodes = service.views.complete_status(found, nodes, hold)
@@ -93,9 +96,9 @@ def _without_old_advice(status: dict[str, Any]) -> dict[str, Any]:
     return {**status, "last": {**last, "cause": last["cause"].partition(" Next: ")[0]}}
 
 
-def _tags(service: Service, image: str) -> list[str]:
-    """Return the tags of an image that only a digest names. The rest of the status must show
-    without ECR."""
+def _tags(service: Service, image: str) -> list[str] | None:
+    """Return the tags of an image that only a digest names, or ``None`` if the image is missing.
+    The rest of the status must show without ECR."""
     from quorumshift.adapters.aws.account import readable_errors
     from quorumshift.adapters.aws.ecr import fetch_image_tags
 
