@@ -53,9 +53,9 @@ COMMANDS: Mapping[tuple[str, ...], CallerPermissions] = {
         "`lambda:GetFunction` on `<name>-save-snapshot` and `s3:ListBucket` on their bucket.",
     ),
     ("list",): CallerPermissions(
-        "cloudformation:DescribeStacks lambda:GetFunction InvokeFunction ecs:ListClusters "
-        "ListServices DescribeServices DescribeTaskDefinition ListTasks DescribeTasks "
-        "dynamodb:GetItem logs:GetLogEvents",
+        "cloudformation:DescribeStacks ListStacks lambda:GetFunction InvokeFunction "
+        "ecs:ListClusters ListServices DescribeServices DescribeTaskDefinition ListTasks "
+        "DescribeTasks dynamodb:GetItem logs:GetLogEvents",
         note="The only functions that `list` invokes are the `<name>-observe` functions. To show a "
         "pipeline's last result, it also needs the permissions for `watch`. A missing permission "
         "for a pipeline is reported, but doesn't change the exit code.",
@@ -123,10 +123,10 @@ COMMANDS: Mapping[tuple[str, ...], CallerPermissions] = {
         "action that was denied.",
     ),
     ("install", "uninstall"): CallerPermissions(
-        "cloudformation:DescribeStacks DescribeStackEvents ListStackResources CreateStack "
-        "CreateChangeSet DescribeChangeSet ExecuteChangeSet DeleteChangeSet DeleteStack "
-        "UpdateTerminationProtection GetTemplate s3:CreateBucket PutBucketTagging ListBucket "
-        "PutObject GetObject DeleteObject DeleteBucket logs:DescribeLogGroups "
+        "cloudformation:DescribeStacks ListStacks DescribeStackEvents ListStackResources "
+        "CreateStack CreateChangeSet DescribeChangeSet ExecuteChangeSet DeleteChangeSet "
+        "DeleteStack UpdateTerminationProtection GetTemplate s3:CreateBucket PutBucketTagging "
+        "ListBucket PutObject GetObject DeleteObject DeleteBucket logs:DescribeLogGroups "
         "cloudwatch:GetDashboard",
         ("doctor", "unlock"),
         "The Lambda packages are uploaded to the `<name>-guard-<account>-<region>` bucket. "

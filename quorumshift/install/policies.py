@@ -230,7 +230,7 @@ class Policies:
         yield allow(
             "ecs:Describe* List* GetTaskProtection ec2:DescribeInstances DescribeNatGateways "
             "DescribeRouteTables DescribeSecurityGroups DescribeSubnets DescribeVpc* "
-            "ecr:DescribeImages DescribeRepositories cloudformation:DescribeStacks "
+            "ecr:DescribeImages DescribeRepositories cloudformation:DescribeStacks ListStacks "
             "cloudwatch:DescribeAlarms lambda:GetAccountSettings logs:DescribeLogGroups "
             "application-autoscaling:Describe* iam:GetRole SimulatePrincipalPolicy "
             "GetAccountSummary ListOpenIDConnectProviders kms:DescribeKey GetKeyPolicy "

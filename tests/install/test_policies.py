@@ -11,12 +11,14 @@ from __future__ import annotations
 
 import fnmatch
 import json
+import tomllib
 
 import pytest
+import tomli_w
 from policy_sentry.shared.iam_data import get_service_prefix_data
 
 from infra.permissions.callers import ROLLING
-from quorumshift.config import load
+from quorumshift.config import load, override
 from quorumshift.guard.model import unlocking
 from quorumshift.install.kms_key import (
     build_creator_statements,
@@ -260,6 +262,18 @@ def test_policy_command_looks_up_the_tasks_log_streams_and_families(tmp_path):
     assert (
         "Could not look up the log groups" in run_in_account(account, file, "policy", "on-call")[2]
     )
+
+
+@pytest.mark.parametrize("kind", KINDS)
+def test_policy_command_says_if_the_policy_cannot_create_the_configured_service(tmp_path, kind):
+    account, file = GuardedAccount(), tmp_path / "quorumshift.toml"
+    account.draft(file)
+    assert "administrator" not in run_in_account(account, file, "policy", kind)[2]
+    tables = tomllib.loads(synthesized.SMALLEST.read_text())
+    override(tables, synthesized.CREATED_ROLLING)
+    file.write_text(tomli_w.dumps(tables))
+    code, _, stderr = run_in_account(account, file, "policy", kind)
+    assert (code, "administrator" in stderr) == (0, kind != "on-call")
 
 
 def test_policy_command_explains_how_to_attach_a_large_policy_in_parts(tmp_path):

@@ -257,6 +257,8 @@ def run_scenario(company):
         company.prepare(cluster)
         assert "3 of 3 voters are locked" in company.install(cluster)
     assert {cluster: company.tasks(cluster) for cluster in CLUSTERS} == first
+    listing = company.typed("prod", "quorumshift list", by="prod-on-call")
+    assert all(cluster in listing for cluster in CLUSTERS)
     kms, policy = (
         company.stage.client("kms"),
         company.typed("prod", "quorumshift policy cloudformation"),

@@ -154,3 +154,9 @@ def test_overriding_alarms_also_requires_the_update_deployment_group_permission(
     assert needed(create, b"{}") == (create,)
     assert needed(create, override) == (create, change)
     assert needed("codedeploy:ListDeployments", override) == ("codedeploy:ListDeployments",)
+
+
+def test_describing_all_stacks_also_needs_the_permission_to_list_them():
+    describe, request = "cloudformation:DescribeStacks", b"Action=DescribeStacks&Version=2010-05-15"
+    assert needed(describe, request) == (describe, "cloudformation:ListStacks")
+    assert needed(describe, request + b"&StackName=orders") == (describe,)

@@ -64,7 +64,7 @@ def _print_selftest_policy(options: argparse.Namespace) -> int:
 
 def _print_guard_policy(service: Service, options: argparse.Namespace) -> int:
     """Print the guard's policy of the chosen kind, with its resource names filled in."""
-    from quorumshift.install.policies import Policies
+    from quorumshift.install.policies import ON_CALL, Policies
 
     if service.configuration.is_blue_green:
         raise InvalidRequest(
@@ -75,6 +75,13 @@ def _print_guard_policy(service: Service, options: argparse.Namespace) -> int:
     policies = Policies(
         service.configuration, account_arn, _look_up_resources(service, options.kind)
     )
+    if options.kind != ON_CALL and not service.configuration.adopt.service:
+        _print_note(
+            "This policy covers only the guard's stack, and can't create, update or delete the ECS "
+            "service and network that your configuration also describes. For those, run `install` "
+            "with administrator credentials, or give environment.cloudformation_role more "
+            "permissions."
+        )
     return _print_policy(policies.build_document(options.kind), options)
 
 

@@ -44,7 +44,10 @@ def _role_of(function: str) -> str:
 
 def needed(action: str, body: bytes) -> tuple[str, ...]:
     """The actions that a request needs: its own, and what AWS asks for because of what it brings
-    along (AWS CodeDeploy API reference, CreateDeployment, ``overrideAlarmConfiguration``)."""
+    along (AWS CodeDeploy API reference, CreateDeployment, ``overrideAlarmConfiguration``; AWS
+    CloudFormation API reference, DescribeStacks)."""
+    if action == "cloudformation:DescribeStacks" and b"StackName=" not in body:
+        return (action, "cloudformation:ListStacks")
     if action == "codedeploy:CreateDeployment" and b'"overrideAlarmConfiguration"' in body:
         return (action, "codedeploy:UpdateDeploymentGroup")
     return () if action == "sts:GetCallerIdentity" else (action,)  # no policy can deny it
