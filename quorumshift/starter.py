@@ -88,7 +88,8 @@ def _get_starter_folder(server: str) -> Path:
 def build_launcher(server: str) -> bytes:
     """Return a server's launcher as a zip application (PEP 441). The same sources give the same
     bytes."""
-    module = registry.server_kind(server).launcher
+    kind = registry.server_kind(server)
+    module = kind.launcher
     server_launcher_folder = Path(*module.split(".")).parent
     sources = {"__main__.py": _MAIN.format(server=server, module=module).encode()}
     # Parent packages get an empty __init__.py, because the server's would import quorumshift.
@@ -98,6 +99,9 @@ def build_launcher(server: str) -> bytes:
     for folder in (Path("quorumshift", "launcher"), server_launcher_folder):
         for file in sorted((_SOURCES / folder).glob("*.py")):
             sources[(folder / file.name).as_posix()] = file.read_bytes()
+    for shared_module in kind.launcher_imports:
+        path = f"{shared_module.replace('.', '/')}.py"
+        sources[path] = (_SOURCES / path).read_bytes()
     sources |= _read_library_files("h11")  # the launcher's HTTP library
     buffer = io.BytesIO()
     buffer.write(b"#!/usr/bin/env python3\n")

@@ -19,11 +19,14 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     Raises ``InvalidRequest`` if the image or the revision does not exist, if ECS could not start
     the image, if its nodes would vote by themselves, or if an irreversible deployment lies between
     the revision and now. Also raises it if a new image would skip its pre-deploy steps, or if its
-    tag shows an irreversible upgrade that a blue/green request doesn't mark.
+    tag shows an upgrade that is unsupported, or irreversible and not marked by a blue/green
+    request.
     """
     app = wiring()
     state = DeployState.read(event)
-    chooser = RevisionChooser(app.definitions, app.images, app.upgrades_to_refuse)
+    chooser = RevisionChooser(
+        app.definitions, app.images, app.upgrades_to_refuse, app.server_kind.check_upgrade
+    )
     change = register_revision(chooser, state.request, state.build.image)
     if state.pre_deploy or state.request.must_keep_image:
         serving_image = app.definitions.image(change["from"])

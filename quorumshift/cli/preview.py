@@ -256,7 +256,9 @@ def _resolve_request(
     The differences are ``None`` if the only change is a server image that has yet to be built.
     """
     definitions = service.definitions
-    revisions = RevisionChooser(definitions, service.images, service.upgrades_to_refuse)
+    revisions = RevisionChooser(
+        definitions, service.images, service.upgrades_to_refuse, service.server_kind.check_upgrade
+    )
     choice = revisions.choose(request)
     if request.task_definition in (None, CURRENT) and not request.apply_settings:
         choice = replace(

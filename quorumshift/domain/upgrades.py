@@ -11,7 +11,7 @@ import re
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from quorumshift.domain.cluster.observation import ClusterObservation, Colour, RaftRole
+from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node
 
 _IMAGE_WITH_RELEASE = re.compile(r"(?:.*/)?([^/:]+):v?(\d+)\.(\d+)(?:\.(\d+))?")
 """Captures the name and release numbers in a reference such as ``quay.io/coreos/etcd:v3.5.21``."""
@@ -35,6 +35,8 @@ class IrreversibleUpgrades(NamedTuple):
     old node has left."""
     external_data: bool = False
     """The data is in an external database, so even a node without a volume converts it."""
+    may_skip_minor: bool = True
+    """If not, an upgrade has to go through each minor version in turn."""
 
     def covers(self, old: Release, new: Release) -> bool:
         """Whether upgrading from ``old`` to ``new`` is known to be irreversible."""
@@ -43,6 +45,16 @@ class IrreversibleUpgrades(NamedTuple):
     def covers_images(self, old: Iterable[str], new: Iterable[str]) -> bool:
         """Whether the image tags of two revisions show an irreversible upgrade."""
         return self.covers(self.parse_release(old), self.parse_release(new))
+
+    def explain_skipped_minor(self, old: Release, new: Release) -> str:
+        """Return why ``old`` can't be upgraded directly to ``new``, or an empty string."""
+        if self.may_skip_minor or not (old and new) or old[0] != new[0] or new[1] <= old[1] + 1:
+            return ""
+        return (
+            f"upgrading the server from {_format(old)} to {_format(new)} would skip a minor "
+            f"version, which it does not support. Deploy the latest {old[0]}.{old[1] + 1} release "
+            "first"
+        )
 
     def parse_release(self, images: Iterable[str]) -> Release:
         """Parse the release from the tag of the server's image, if that's among ``images``."""
@@ -62,26 +74,37 @@ def explain_upgrade_in_images(
 
 def explain_upgrade_in_members(upgrades: IrreversibleUpgrades, cluster: ClusterObservation) -> str:
     """Return why a blue/green deployment must be marked irreversible, judging by the releases that
-    the nodes report, or an empty string.
+    the nodes report, or an empty string."""
+    return _explain(upgrades, *compare_releases(cluster))
 
-    The result is empty once the last blue voter has left, because it's too late to go back then.
+
+def compare_releases(
+    cluster: ClusterObservation, new_nodes: Iterable[Node] | None = None
+) -> tuple[Release, Release]:
+    """Return the oldest release that a voter reports, and the newest among ``new_nodes``, which
+    default to the green nodes.
+
+    They show no upgrade once the last old voter has left, when it's too late to go back.
     """
-    reports = [(node, node.report.release) for node in cluster.nodes if node.report]
-    old = [
-        release
-        for node, release in reports
-        if release and node.colour is Colour.BLUE and node.role is RaftRole.VOTER
-    ]
-    new = [release for node, release in reports if node.colour is Colour.GREEN]
-    return _explain(upgrades, min(old, default=()), max(new, default=()))
+    if new_nodes is None:
+        new_nodes = (node for node in cluster.nodes if node.colour is Colour.GREEN)
+    old, new = _list_releases(cluster.voters), _list_releases(new_nodes)
+    return min(old, default=()), max(new, default=())
+
+
+def _list_releases(nodes: Iterable[Node]) -> list[Release]:
+    return [node.report.release for node in nodes if node.report and node.report.release]
+
+
+def _format(release: Release) -> str:
+    return ".".join(map(str, release))
 
 
 def _explain(upgrades: IrreversibleUpgrades, old: Release, new: Release) -> str:
     if not upgrades.covers(old, new):
         return ""
-    before, after = (".".join(map(str, release)) for release in (old, new))
     return (
-        f"upgrading the server from {before} to {after} cannot be rolled back once the last old "
-        "voter has left. To upgrade, deploy with --irreversible, or with irreversible: true in "
-        "a request or the GitHub action"
+        f"upgrading the server from {_format(old)} to {_format(new)} cannot be rolled back once "
+        "the last old voter has left. To upgrade, deploy with --irreversible, or with "
+        "irreversible: true in a request or the GitHub action"
     )

@@ -101,9 +101,9 @@ def check_service_requirements(
     if definition and (definition.get("networkMode") or "bridge") != "awsvpc":
         findings += _check_host_ports(settings, service, definition)
     if node:
-        findings += kind.check_container(
-            node, _find_node_container(settings, serving or {}) or node
-        )
+        serving_node = _find_node_container(settings, serving or {}) or node
+        findings += kind.check_container(node, serving_node)
+        findings += kind.check_upgrade(node, serving_node)
     return tuple(findings)
 
 

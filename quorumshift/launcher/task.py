@@ -163,13 +163,15 @@ async def spawn(command: Sequence[str], **streams: Any) -> asyncio.subprocess.Pr
 async def run_tool(*command: str) -> str:
     """Run a command, and return its combined stdout and stderr.
 
-    Raises :class:`LaunchError` with the last line of output if the command fails.
+    Raises :class:`LaunchError` with the last line of output if the command fails. If the output
+    ends with the usage text, that's the last line before it.
     """
     tool = await spawn(command, stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT)
     stdout, _ = await tool.communicate()
     printed = stdout.decode(errors="replace").strip()
     if tool.returncode:
-        last_line = printed.rpartition("\n")[2] or "no output"
+        before_usage = printed.partition("\nUsage:")[0].rstrip()
+        last_line = before_usage.rpartition("\n")[2] or "no output"
         raise LaunchError(
             f"`{' '.join(command[:2])}` {describe_exit(tool.returncode)}: {last_line}"
         )

@@ -133,6 +133,13 @@ class ServerKind:
         """Return the upgrades that the server's vendor says cannot be rolled back, if any."""
         return None
 
+    def check_upgrade(
+        self, container: Mapping[str, Any], serving: Mapping[str, Any]
+    ) -> Iterable[Finding]:
+        """Check whether the server supports the change from the ``serving`` ECS container
+        definition to ``container``. Both modes call this, and it may be given a sidecar."""
+        return ()
+
     def snapshots(self, settings: Settings, access: Access) -> SnapshotSource:
         """Return the source of the cluster's snapshots. Only a kind that accepts
         ``raft.snapshot_days`` needs one."""
@@ -144,6 +151,9 @@ class ServerKind:
     """The module whose ``launch(options, health_socket)`` runs the unmodified server as a task's
     main process, or an empty string. The module is in the kind's ``launcher`` package. The kind's
     ``starter`` folder holds the other files that ``init --server`` writes."""
+    launcher_imports: tuple[str, ...] = ()
+    """The kind's other modules that the launcher imports. Lambda's package has no launcher, so code
+    that both need can't be in the ``launcher`` package."""
 
     gossips = False
     """Whether the tasks also use :meth:`more_peer_ports` with UDP."""

@@ -12,11 +12,12 @@ points now. The stack *owns the settings* unless the team deploys its own task d
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
 from quorumshift.domain.arns import arn_suffix
+from quorumshift.domain.cluster.policy import Finding
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.releases import UPGRADE
 from quorumshift.domain.request.containers import (
@@ -78,11 +79,13 @@ class RevisionChooser:
     """Chooses among the revisions of one service.
 
     ``refused_upgrades``: the upgrades that a request must mark as irreversible, if there are any.
+    ``check_upgrade``: the server's check of a container against the one that it replaces.
     """
 
     definitions: TaskDefinitions
     images: ImageResolver
     refused_upgrades: IrreversibleUpgrades | None = None
+    check_upgrade: Callable[[Mapping[str, Any], Mapping[str, Any]], Iterable[Finding]] | None = None
 
     def choose(self, request: Request, built: str | None = None) -> RevisionChoice:
         """Choose the task definition revision and image to deploy, with any warnings and refusals.
@@ -134,8 +137,11 @@ class RevisionChooser:
                 f"{arn_suffix(base)} was deregistered, so this deployment uses a copy of it"
             )
         contents = self.render(choice, choice.image)
-        if refusal := self.explain_unmarked_upgrade(request, live, contents):
+        findings = self._check_upgrades(live, contents)
+        refusal = next((finding.fix for finding in findings if finding.blocks_deployment), "")
+        if refusal := refusal or self.explain_unmarked_upgrade(request, live, contents):
             return replace(choice, refusals=(*choice.refusals, refusal))
+        warnings += (finding.fix for finding in findings)
         if image:
             warnings += warn_of_old_sidecars(contents, image, request.image)
         warnings += self.warn_of_mutable_tags(contents)
@@ -156,6 +162,19 @@ class RevisionChooser:
             return ""
         old, new = _list_images(self.definitions.contents(live)), _list_images(contents)
         return explain_upgrade_in_images(self.refused_upgrades, old, new)
+
+    def _check_upgrades(self, live: str, contents: Mapping[str, Any]) -> list[Finding]:
+        """Return the server's findings about the containers whose image changes."""
+        if self.check_upgrade is None:
+            return []
+        live_containers = self.definitions.contents(live)["containerDefinitions"]
+        return [
+            finding
+            for container in contents["containerDefinitions"]
+            for serving in live_containers
+            if serving["name"] == container["name"] and serving["image"] != container.get("image")
+            for finding in self.check_upgrade(container, serving)
+        ]
 
     def _choose_containers(self, choice: RevisionChoice, request: Request) -> RevisionChoice:
         """Choose the containers that get the new image. Raises ``InvalidRequest`` if a container

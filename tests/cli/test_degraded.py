@@ -22,7 +22,7 @@ def build_preview(**options):
     """Preview a deployment of image v2, with these request options."""
     wired = wiring()
     shared = ("alarms", "definitions", "images", "deployments", "find_blue_alarms")
-    shared += ("dialect", "policy", "routing_check", "upgrades_to_refuse")
+    shared += ("dialect", "policy", "routing_check", "upgrades_to_refuse", "server_kind")
     service = Mock(engine=wired.engine, **{name: getattr(wired, name) for name in shared})
     raft = Mock(policy=wired.policy, dialect="etcd", without=())
     service.configuration = Mock(deployment=Deployment(), checks=(), raft=raft)

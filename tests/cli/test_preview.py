@@ -47,6 +47,7 @@ def build_preview(monkeypatch, other=None, freeze=(), image="v2", **request):
         definitions=wired.definitions,
         images=wired.images,
         upgrades_to_refuse=wired.upgrades_to_refuse,
+        server_kind=wired.server_kind,
         deployments=wired.deployments,
     )
     service.configuration.deployment = Deployment(freeze=freeze)

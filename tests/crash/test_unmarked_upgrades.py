@@ -56,3 +56,12 @@ def test_a_minor_upgrade_that_is_marked_irreversible_is_deployed(engine):
 def test_a_patch_upgrade_needs_no_mark(engine):
     world = Upgrade(engine, (3, 5, 37))
     assert (world.run_to_end(), world.voters) == ("Deployed", {*GREEN})
+
+
+@pytest.mark.parametrize("irreversible", [False, True])
+def test_an_upgrade_that_skips_a_minor_version_is_rolled_back_even_if_marked(engine, irreversible):
+    world = Upgrade(engine, (3, 7, 5), irreversible=irreversible)
+    assert world.run_to_end() == "RolledBack"
+    assert world.voters_seen == {frozenset(BLUE)}
+    assert "Deploy the latest 3.6 release first" in world.cause
+    assert "--irreversible" not in world.cause

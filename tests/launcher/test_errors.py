@@ -45,6 +45,17 @@ def test_launcher_reports_a_missing_broken_or_outdated_etcd_binary(tmp_path, scr
         assert says in wait_for_failure(fleet, fleet.start(PATH=str(etcd.parent)))
 
 
+def test_launcher_refuses_a_variable_that_its_etcd_would_ignore(tmp_path):
+    etcd = tmp_path / "bin" / "etcd"
+    etcd.parent.mkdir()
+    etcd.write_text(f"#!/bin/sh\n{VERSION_SCRIPT % '3.7.5'}\n")
+    etcd.chmod(0o755)
+    with launch_fleet(tmp_path, 0) as fleet:
+        address = fleet.start(PATH=str(etcd.parent), ETCD_EXPERIMENTAL_CORRUPT_CHECK_TIME="1h")
+        log = wait_for_failure(fleet, address)
+    assert "rename ETCD_EXPERIMENTAL_CORRUPT_CHECK_TIME to ETCD_CORRUPT_CHECK_TIME" in log
+
+
 def test_launcher_reports_why_etcd_exited_during_startup(tmp_path):
     with launch_fleet(tmp_path, 0) as fleet:
         address = fleet.start(ETCD_ELECTION_TIMEOUT="1")
@@ -72,7 +83,8 @@ def test_port_in_use_is_reported_with_its_configuration_key(tmp_path, port, key)
     [
         ([], {"ETCD_INITIAL_CLUSTER_STATE": "new"}, "ETCD_INITIAL_CLUSTER_STATE is managed by"),
         (["--force-new-cluster"], {}, "--force-new-cluster is managed by the launcher"),
-        (["--no-such-option"], {}, "no-such-option"),
+        (["--no-such-option"], {}, "flag provided but not defined: -no-such-option"),
+        (["--snapshot-count=x"], {}, 'invalid value "x" for flag -snapshot-count'),
         ([], {"QUORUMSHIFT_PEERS": ""}, "The stack sets it when [discovery] cloud_map"),
         (
             [],

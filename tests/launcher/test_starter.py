@@ -15,6 +15,7 @@ from quorumshift import starter
 from quorumshift.cli.main import main
 from quorumshift.config import LoadBalancer, load
 from quorumshift.servers.etcd.launcher.proxy import HEALTH_PATH
+from tests.etcd_releases import read_pinned_version
 
 FILES = ["Dockerfile", "launcher.pyz", "quorumshift.toml"]
 
@@ -75,6 +76,11 @@ def test_init_rejects_an_engine_without_a_server_or_a_template(folder, options, 
 def test_any_name_gives_a_configuration_that_loads(folder, name):
     assert main(["init", "--server", "etcd", "--name", name]) == 0
     assert load(folder / "quorumshift.toml").peers_name.endswith(".internal")
+
+
+def test_the_dockerfile_pins_the_etcd_release_that_ci_runs():
+    dockerfile = starter.build_files("etcd", "orders")["Dockerfile"].decode()
+    assert f"/etcd:v{read_pinned_version()} AS etcd" in dockerfile
 
 
 def test_the_dockerfile_passes_hadolint(folder):

@@ -67,7 +67,7 @@ class _Process:
         program = _BACKGROUND_PYTEST if job.cores == BACKGROUND else PYTEST
         files = dict.fromkeys(case.file for case in job.cases)
         environment = {**os.environ, "TMPDIR": str(self._folder)}
-        if CURRENT_ETCD in PARTS.get(job.part, ()):
+        if CURRENT_ETCD in PARTS[job.part]:
             environment["PATH"] = build_path()
         with (self._folder / OUTPUT).open("w") as output:
             self.child = subprocess.Popen(

@@ -5,12 +5,14 @@ A job reserves a number of cores, except for a ``BACKGROUND`` job, which runs at
 """
 
 import math
+from dataclasses import replace
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 from tests.config.files import ROOT
+from tests.etcd_releases import read_pinned_version
 from tests.parts.machine import free_seconds, next_job
 from tests.parts.running import OUTPUT, run
 from tests.parts.table import BACKGROUND, Case, Job
@@ -77,6 +79,7 @@ def test_mended(): pass
 def test_ends_its_process(): os._exit(0)
 def test_fails_afterwards(request): request.addfinalizer(lambda: 1 / 0)
 def test_gives_way(): assert os.nice(0) >= 12
+def test_has_built_etcd(): assert "/built/etcd-" in os.get_exec_path()[0]
 """
 
 
@@ -95,8 +98,8 @@ def result_of(tmp_path, monkeypatch):
     monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
     monkeypatch.setenv("PYTEST_PLUGINS", "pytest_timeout")
 
-    def run_one(cores, *names):
-        (result,) = run([make_job(cores, *names)], 1, tmp_path / "logs")
+    def run_one(cores, *names, part="unit"):
+        (result,) = run([replace(make_job(cores, *names), part=part)], 1, tmp_path / "logs")
         return result
 
     return run_one
@@ -123,3 +126,12 @@ def test_a_failure_keeps_the_logs_of_its_servers(result_of):
     logs = result_of(1, "test_fails").logs
     assert "ZeroDivisionError" in (logs / OUTPUT).read_text()
     assert [one.read_text() for one in logs.rglob("node.log")] == ["last words"]
+
+
+@pytest.mark.parametrize(("part", "outcome"), [("etcd", "passed"), ("unit", "failed")])
+def test_only_a_part_that_needs_etcd_gets_the_pinned_one(
+    result_of, tmp_path, monkeypatch, part, outcome
+):
+    (tmp_path / "built" / f"etcd-{read_pinned_version()}" / "bin").mkdir(parents=True)
+    monkeypatch.setenv("QUORUMSHIFT_TEST_SERVERS", str(tmp_path / "built"))
+    assert result_of(1, "test_has_built_etcd", part=part).outcomes == {outcome: 1}

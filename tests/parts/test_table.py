@@ -10,7 +10,7 @@ import pytest
 
 from quorumshift.registry import ENGINES, SERVERS
 from tests.parts.running import collect
-from tests.parts.table import OTHERS, PARTS, UNIT, jobs_of, row_of
+from tests.parts.table import CURRENT_ETCD, OTHERS, PARTS, UNIT, jobs_of, row_of
 from tests.source_files import list_source_files
 from tests.suites import EXTENDED, QUICK, SLOW
 
@@ -57,6 +57,14 @@ def test_ci_runs_the_schedules_that_found_bugs_and_both_deployment_modes(cases):
     assert bad_days
     assert set(bad_days) <= set(in_ci)
     assert {row_of(case).part for case in in_ci} >= {"blue-green", "rolling"}
+
+
+def test_ci_runs_a_deployment_and_a_restore_on_the_etcd_that_new_starters_pin(cases):
+    on_current_etcd = [
+        case for case in cases if case.suite != SLOW and CURRENT_ETCD in PARTS[row_of(case).part]
+    ]
+    assert any("seam:starter" in case.marks for case in on_current_etcd)
+    assert any("seam:etcd" in case.marks and "/restore/" in case.file for case in on_current_etcd)
 
 
 def test_the_quick_suite_has_one_end_to_end_deployment(cases):

@@ -20,6 +20,7 @@ from quorumshift_rehearsal.options import Options
 from quorumshift_rehearsal.programs.dockerfile import read_dockerfile
 from quorumshift_rehearsal.programs.etcd import BUNDLED, find_etcd
 from quorumshift_rehearsal.samples import ETCD, HTTP
+from tests.etcd_releases import build_path, read_pinned_version
 from tests.rehearsal.command_runner import COMMAND
 from tests.rehearsal.quick_config import write_quick_config
 from tests.synthesized import ETCD as OWN_SUPERVISOR
@@ -49,6 +50,20 @@ def test_project_from_init_is_rehearsed_without_a_stand_in_or_overrides(started)
     rehearsal_options = make_options(started, "stop@promote-2")
     assert not rehearsal_options.program.stand_in
     assert rehearsal_options.overrides == {}
+
+
+def test_rehearsal_says_if_its_etcd_has_another_minor_version_than_the_dockerfile(started):
+    dockerfile = started.with_name(starter.DOCKERFILE)
+    original = dockerfile.read_text().replace("FROM ", "FROM --platform=linux/amd64 ")
+
+    def describe_with(version):
+        dockerfile.write_text(original.replace(read_pinned_version(), version))
+        return str(make_options(started).program)
+
+    assert "The Dockerfile has etcd 3.99.1, so this rehearsal can't" in describe_with("3.99.1")
+    assert "releases/tag/v3.99.1" in describe_with("3.99.1")
+    another_patch = f"{find_etcd().version.rpartition('.')[0]}.99"
+    assert "The Dockerfile has" not in describe_with(another_patch)
 
 
 @pytest.mark.parametrize(
@@ -168,3 +183,16 @@ def test_custom_command_is_deployed_without_measuring_writes(tmp_path):
     assert (result["standIn"], result["versionServed"]) == (False, "2")
     assert (result["writes"]["measured"], result["quorum"]["measured"]) == (False, True)
     assert (result["requests"]["failed"], result["quorum"]["lostSeconds"]) == (0, 0), process.stderr
+
+
+@pytest.mark.slow
+@pytest.mark.seam("starter")
+def test_a_new_starter_is_deployed_without_losses_on_the_etcd_that_it_pins(started, monkeypatch):
+    monkeypatch.setenv("PATH", build_path())
+    arguments = ["--rate", "20", "--config", str(started)]
+    process = subprocess.run([*COMMAND, *arguments], capture_output=True, text=True)
+    assert process.returncode == 0, process.stderr[-4000:]
+    result = json.loads(process.stdout)
+    assert f"with etcd {read_pinned_version()}, from " in result["program"]
+    assert (result["standIn"], result["versionServed"]) == (False, "2")
+    assert (result["writes"]["lost"], result["quorum"]["lostSeconds"]) == (0, 0), process.stderr

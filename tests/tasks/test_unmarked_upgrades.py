@@ -28,3 +28,9 @@ def test_an_unmarked_minor_upgrade_is_refused_before_a_revision_is_registered(wo
 @pytest.mark.parametrize(("tag", "irreversible"), [("v3.6.1", True), ("v3.5.37", False)])
 def test_a_marked_upgrade_or_a_patch_release_is_accepted(world, tag, irreversible):
     assert tag in register(world, tag, irreversible=irreversible)
+
+
+@pytest.mark.parametrize("irreversible", [False, True])
+def test_an_upgrade_that_skips_a_minor_version_is_refused_even_if_marked(world, irreversible):
+    with pytest.raises(InvalidRequest, match=r"skip a minor version.* latest 3\.6 release first"):
+        register(world, "v3.7.5", irreversible=irreversible)

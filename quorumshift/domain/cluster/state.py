@@ -115,7 +115,8 @@ class ClusterState:
     allows_degraded: bool = False
     """Whether the named deployment was requested with ``allowDegraded``."""
     unmarked_upgrade: str = ""
-    """Why the named deployment had to be marked irreversible, if it wasn't."""
+    """Why the named deployment's upgrade is refused: it skips a minor version, or it had to be
+    marked irreversible."""
 
     @property
     def goal(self) -> Colour:

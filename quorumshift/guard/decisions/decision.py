@@ -13,6 +13,7 @@ from dataclasses import replace
 
 from quorumshift.domain.rules import Gate, Phase, Rule
 from quorumshift.domain.text import and_list
+from quorumshift.domain.upgrades import compare_releases
 from quorumshift.guard.decisions import completion, evidence, labels, unblocking, verdict, waits
 from quorumshift.guard.decisions.availability import why_no_quorum
 from quorumshift.guard.decisions.change.follow import mark_superseded
@@ -48,9 +49,11 @@ def decide(observation: Observation, last_poll: PollState, settings: GuardSettin
     elif record.status is expected_status:
         is_down = verdict.is_old_version_down(poll.history, observation, record)
         event = Observed(record.id, poll.history.targets, observation.unguardable_reason, is_down)
-        state = apply_event(
-            state, event, settings.build_transition_context(observation.services, observation.at)
-        ).state
+        context = replace(
+            settings.build_transition_context(observation.services, observation.at),
+            releases=compare_releases(observation.analysis.observation),
+        )
+        state = apply_event(state, event, context).state
         record = state.record or record
     # If the record has just ended, the evidence must still explain why.
     poll = evidence.collect(observation, poll, replace(record, status=expected_status))

@@ -32,6 +32,7 @@ from quorumshift.domain.handover.cluster_analysis import ClusterAnalysis
 from quorumshift.domain.handover.locks import has_our_lock
 from quorumshift.domain.rules import Rule
 from quorumshift.domain.text import and_list, comma_list
+from quorumshift.domain.upgrades import compare_releases
 from quorumshift.guard.decisions.availability import find_static_outage
 from quorumshift.guard.decisions.copies import get_valid_comparison
 from quorumshift.guard.decisions.node_history import (
@@ -171,6 +172,10 @@ def _find_version_faults(
     # The remaining faults don't apply if this deployment is itself restoring the good version.
     if not record.has_rollback_target(observation.services):
         return
+    releases = compare_releases(analysis.observation, new_nodes(observation, record, history))
+    upgrades = settings.irreversible_upgrades
+    if upgrades and (skipped := upgrades.explain_skipped_minor(*releases)):
+        yield build_fault("ClusterUnsupported", skipped)
     yield from _find_new_node_faults(poll, observation, record)
     yield from _find_moved_data_faults(history, observation)
     yield from _find_replica_faults(history, observation, record)

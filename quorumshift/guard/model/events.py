@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from quorumshift.domain.handover.cluster_analysis import ClusterAnalysis
 from quorumshift.domain.request.request import Request
 from quorumshift.domain.rules import ReplacementReason, Rule
-from quorumshift.domain.upgrades import IrreversibleUpgrades
+from quorumshift.domain.upgrades import IrreversibleUpgrades, Release
 from quorumshift.guard.model.services import EcsDeploymentRef, Services, may_have_twins
 from quorumshift.guard.model.state import GuardState
 from quorumshift.guard.model.unlocking import Unlock
@@ -187,6 +187,8 @@ class TransitionContext:
     image_gone: str = ""
     """Why an image of the good version cannot be pulled."""
     bake_seconds: int = 0
+    releases: tuple[Release, Release] = ((), ())
+    """The old and the new release that the nodes report, if they were asked."""
 
     @property
     def has_twins(self) -> bool:

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Mapping
 from types import ModuleType
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from quorumshift.config.keys import ConfigExtension
-from quorumshift.domain.cluster.policy import Capabilities
+from quorumshift.domain.cluster.policy import Capabilities, Finding
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.servers.base import NodeApi, ServerKind
 
@@ -55,11 +56,16 @@ class Etcd(ServerKind):
     )
 
     def find_irreversible_upgrades(self, settings: Settings) -> IrreversibleUpgrades:
-        """Return the rule that a minor upgrade is irreversible once every member runs the new
-        version (see "Upgrade etcd from v3.5 to v3.6")."""
-        from quorumshift.domain.upgrades import MINOR, IrreversibleUpgrades
+        from quorumshift.servers.etcd.upgrades import UPGRADES
 
-        return IrreversibleUpgrades((self.name,), MINOR, at_first_start=False)
+        return UPGRADES
+
+    def check_upgrade(
+        self, container: Mapping[str, Any], serving: Mapping[str, Any]
+    ) -> Iterable[Finding]:
+        from quorumshift.servers.etcd.upgrades import check_upgrade
+
+        return check_upgrade(container, serving)
 
     def client(self, settings: Settings, access: Access, aws: AwsClients) -> RaftControl:
         from quorumshift.servers.etcd.client import EtcdClient
@@ -79,6 +85,7 @@ class Etcd(ServerKind):
     # Provisioning
 
     launcher = f"{__name__}.launcher.member"
+    launcher_imports = (f"{__name__}.experimental",)
 
     def needs_libraries(self, configuration: Configuration) -> bool:
         return configuration.raft.grpc

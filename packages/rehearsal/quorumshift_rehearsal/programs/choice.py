@@ -22,8 +22,8 @@ from quorumshift.config import Configuration
 from quorumshift.config.inheritance import find_folder_with, read_config_file
 from quorumshift_rehearsal.counting.protocols import ETCD_JSON, GET, KV
 from quorumshift_rehearsal.programs import images
-from quorumshift_rehearsal.programs.dockerfile import read_dockerfile
-from quorumshift_rehearsal.programs.etcd import find_etcd
+from quorumshift_rehearsal.programs.dockerfile import list_base_images, read_dockerfile
+from quorumshift_rehearsal.programs.etcd import find_etcd, warn_of_other_minor_version
 from quorumshift_rehearsal.samples import Sample, sample_of
 from quorumshift_rehearsal.service.node import CLIENT_PORT, HTTP_PORT, PEER_PORT, RECOVERY_PORT
 from quorumshift_rehearsal.stock import stock_server
@@ -92,7 +92,9 @@ class Program:
             )
         etcd = f"etcd {self.etcd_version}, {find_etcd().origin}" if self.etcd_version else ""
         if self.dockerfile:
-            return f"the files from {self.dockerfile}, with {etcd}"
+            files = f"the files from {self.dockerfile}, with {etcd}"
+            warning = warn_of_other_minor_version(list_base_images(self.dockerfile))
+            return f"{files}. {warning}" if warning else files
         if self.stock:
             return f"a sample cluster of unmodified {etcd}, using EFS and Cloud Map"
         etcd_note = f" It uses {etcd}." if etcd else ""

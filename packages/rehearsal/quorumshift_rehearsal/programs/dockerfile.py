@@ -8,6 +8,7 @@ stages.
 from __future__ import annotations
 
 import json
+import re
 import shlex
 import shutil
 from collections.abc import Iterator, Mapping
@@ -74,6 +75,12 @@ def read_dockerfile(file: Path, stage_files: Mapping[str, Path]) -> Layout:
     if not layout.entrypoint and not layout.command:
         raise CannotStart(f'{file} has no ENTRYPOINT; add ["quorumshift-launcher", "etcd"]')
     return layout
+
+
+def list_base_images(file: Path) -> list[str]:
+    """Return the image that each stage starts from. Raises ``CannotStart``."""
+    stages = (rest for _, instruction, rest in _read_instructions(file) if instruction == "FROM")
+    return [re.sub(r"--\S+\s+", "", stage).partition(" ")[0] for stage in stages]
 
 
 def _read_instructions(file: Path) -> Iterator[tuple[int, str, str]]:

@@ -25,8 +25,9 @@ def is_irreversible(
     good = record.get_good_version(service.name)
     version = service.version
     is_new = good.differs(replace(version, setup_fingerprint=""))
-    is_covered = _get_upgrade_rule(context).covers_images(good.image_names, version.image_names)
-    return is_new and (record.irreversible or is_covered)
+    rule = _get_upgrade_rule(context)
+    tags_show_it = rule.covers_images(good.image_names, version.image_names)
+    return is_new and (record.irreversible or tags_show_it or rule.covers(*context.releases))
 
 
 def converts_data_on_start(

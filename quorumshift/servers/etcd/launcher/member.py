@@ -54,6 +54,7 @@ from quorumshift.launcher.task import (
     spawn,
     stop_process,
 )
+from quorumshift.servers.etcd import experimental
 from quorumshift.servers.etcd.launcher.client import (
     USER,
     WATCHFUL_SECONDS,
@@ -113,7 +114,7 @@ async def check_etcd_setup(
     """Check the etcd binary and the user's settings, and return etcd's version.
 
     Raises :class:`LaunchError` if etcd can't run or is too old, or if the user sets an option that
-    the launcher manages.
+    the launcher manages or etcd would ignore.
     """
     option_by_spelling = {
         flag: flag.lstrip("-").partition("=")[0] for flag in options if flag.startswith("-")
@@ -131,8 +132,13 @@ async def check_etcd_setup(
     version = parse_version_output(await run_tool("etcd", *options, "--version"))
     version_text = ".".join(map(str, version)) or "(unknown version)"
     if version < MIN_VERSION:
+        raise LaunchError(f"etcd {version_text} is too old. Use 3.5 or later in the image")
+    ignored = experimental.list_experimental(environment)
+    if ignored and version >= experimental.REMOVED_IN:
+        replacements = "; ".join(map(experimental.describe_replacement, ignored))
         raise LaunchError(
-            f"etcd {version_text} is too old. Use the latest 3.5 release in the image"
+            f"etcd {version_text} ignores experimental variables. In the container's settings, "
+            + replacements
         )
     return version_text
 
