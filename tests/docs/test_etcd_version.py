@@ -1,16 +1,26 @@
-"""The etcd version that ``init`` pins agrees with the manual's advice."""
+"""Tests that the manual's etcd versions are the ones that the tests run and ``init`` pins."""
 
 import re
 
-from tests.docs.blocks import ROOT
+import pytest
+
+from tests.docs.pages import ROOT
+from tests.etcd_releases import read_pinned_version
+
+PAGE = (ROOT / "docs/servers/etcd.md").read_text()
 
 
-def read_version_after(prefix, file):
-    match = re.search(rf"{prefix}(\d+)\.(\d+)\.(\d+)", (ROOT / file).read_text(encoding="utf-8"))
-    return tuple(map(int, match.groups()))
+def parse(version):
+    return tuple(map(int, version.split(".")))
 
 
-def test_init_pins_an_etcd_without_the_bugs_that_the_manual_lists():
-    pinned = read_version_after("etcd:v", "quorumshift/servers/etcd/starter/Dockerfile")
-    assert pinned >= read_version_after("you need ", "docs/servers/etcd.md")
-    assert pinned == read_version_after("Dockerfile pins ", "docs/servers/etcd.md")
+@pytest.mark.parametrize("minor", ["3.5", "3.6", "3.7"])
+def test_the_manual_lists_the_tested_release_and_it_has_none_of_the_listed_bugs(minor):
+    tested, minimum = re.search(rf"\| {minor} \| (\S+) \| (\S+) \|", PAGE).groups()
+    assert tested == read_pinned_version(minor)
+    assert parse(tested) >= parse(minimum)
+    assert tested in (ROOT / "README.md").read_text()
+
+
+def test_the_manual_names_the_release_that_init_pins():
+    assert f"Dockerfile pins {read_pinned_version()}," in PAGE
