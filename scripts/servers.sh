@@ -181,6 +181,10 @@ for requested in "$@"; do
         [ -e /usr/share/zookeeper/bin/zkServer.sh ] || apt_install zookeeper
         extract_from_deb libzookeeper-java trixie 'usr/share/java/zookeeper*.jar' "$servers_dir/zookeeper-trixie"
         ;;
+    etcd-clients)
+        ensure_go 1.26
+        CGO_ENABLED=0 go -C tests/etcd_clients build -buildvcs=false -o "$servers_dir/bin/etcd-clients"
+        ;;
     etcd-3.4) extract_from_deb etcd-server bookworm usr/bin/etcd "$servers_dir/etcd-3.4/bin" ;; # has no Go module
     etcd-*) build_etcd "${requested#etcd-}" ;;
     nats) from_debian nats-server bookworm trixie sid ;;

@@ -20,6 +20,7 @@ jobs:
           - etcd
           - blue-green
           - rolling
+          - etcd-clients
           - build
           - snaketron
           - opentofu

@@ -17,9 +17,9 @@ def run_cargo(*arguments):
     subprocess.run(["cargo", *arguments], cwd=OPENRAFT, env=environment, check=True)
 
 
-def run_go(*arguments):
+def run_go(*arguments, folder=HASHICORP):
     environment = {**os.environ, "CGO_ENABLED": "0"}
-    subprocess.run(["go", *arguments], cwd=HASHICORP, env=environment, check=True)
+    subprocess.run(["go", *arguments], cwd=folder, env=environment, check=True)
 
 
 @functools.cache
