@@ -7,7 +7,7 @@ Every module is imported where it is used, so a function compiles only what it r
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import cached_property, partial
 from typing import TYPE_CHECKING, cast
 
@@ -41,6 +41,7 @@ if TYPE_CHECKING:
     from quorumshift.domain.deployment.stop_records import StopRequest
     from quorumshift.domain.maintenance.plan import DuePlan
     from quorumshift.domain.messages.outcome import Messages
+    from quorumshift.domain.recovery.launchers import Launchers
     from quorumshift.domain.upgrades import IrreversibleUpgrades
     from quorumshift.engines.blue_green import BlueGreen, HandoverPorts
     from quorumshift.engines.blue_green.backups import BackupLog, DailySnapshots
@@ -72,6 +73,7 @@ if TYPE_CHECKING:
     from quorumshift.usecases.pre_deploy import PreDeploySteps
     from quorumshift.usecases.reconciling import NodeReplacer, Reconciler
     from quorumshift.usecases.recovering import QuorumRecovery
+    from quorumshift.usecases.restore_checks import RestoreChecks
     from quorumshift.usecases.routing import RoutingCheck
     from quorumshift.usecases.snapshots import SnapshotSaver
     from quorumshift.usecases.starting import Preflight
@@ -683,7 +685,25 @@ class Wiring:
             find_empty_deployment=partial(find_running_empty_deployment, self.deployments)
             if self.engine.hooks
             else None,
+            checks=self._restore_checks,
+            saver=self.snapshots if self.settings.snapshots else None,
         )
+
+    @property
+    def fetch_launchers(self) -> Callable[[Sequence[str]], Launchers] | None:
+        """Asks the tasks' launchers for their versions, or is ``None`` if the image has none."""
+        from quorumshift.adapters.control_port import RecoveryPort
+
+        port = self.settings.recovery_port or self.settings.bootstrap_port
+        return RecoveryPort(port).fetch_launchers if port and self.settings.launcher else None
+
+    @property
+    def _restore_checks(self) -> RestoreChecks | None:
+        from quorumshift.usecases.restore_checks import RestoreChecks
+
+        if not (self.settings.snapshots and hasattr(self.raft, "fence")):
+            return None
+        return RestoreChecks(cast("Fencing", self.raft), self._saved, self.fetch_launchers)
 
     @property
     def _overwriter(self) -> Overwriter | None:
@@ -705,6 +725,7 @@ class Wiring:
             ),
             clock=self.clock,
             policy=self.policy,
+            fetch_launchers=self.fetch_launchers,
         )
 
     @cached_property

@@ -19,6 +19,7 @@ from quorumshift import registry
 from quorumshift.config import Configuration
 from quorumshift.config.keys import TRANSFER
 from quorumshift.config.settings import Settings
+from quorumshift.domain.recovery.occasions import RESTORED_FOLDER
 from quorumshift.domain.recovery.periodic import RECONCILER_INTERVAL_SECONDS
 from quorumshift.domain.recovery.retention import DAILY
 from quorumshift.function_specs import (
@@ -264,6 +265,12 @@ class Functions(Construct):
             for verb in _SNAPSHOTS.get(spec.name, ()):
                 what = arns.bucket(bucket) if verb == "ListBucket" else arns.objects(bucket)
                 statements.append(allow(f"s3:{verb}", what) | {"Condition": ours})
+            if spec.name == RECOVER:  # it saves the restored data, and can't overwrite the others
+                restored = arns.objects(bucket, f"*/{RESTORED_FOLDER}/")
+                statements += [
+                    allow(f"s3:{verb}", restored) | {"Condition": ours}
+                    for verb in _SNAPSHOTS[SAVE_SNAPSHOT]
+                ]
             if spec.name == SAVE_SNAPSHOT and configuration.raft.snapshot_daily:
                 statements += [
                     allow("s3:ListBucket", arns.bucket(bucket)) | {"Condition": ours},

@@ -2,20 +2,20 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Mapping, Sequence
 
 from quorumshift.adapters.connection import CallFailed, TimedOut, in_parallel
 from quorumshift.adapters.http import SUCCESS, Upload, post
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.domain.recovery.bootstrap import BootstrapRecord, Statuses, TaskStatus
+from quorumshift.domain.recovery.launchers import Launcher, Launchers
 from quorumshift.domain.recovery.snapshot_memory import TIMEOUT_ADVICE
 from quorumshift.domain.serialization import to_json
 
 _TIMEOUT_SECONDS = 5.0
 _RESTART_SECONDS = 60.0
 _MAX_NODE_ID_LENGTH = 200
-_NO_MEMBER = "0"
-_OWN_MEMBER_IS_SILENT = "etcd in this task did not respond"
 
 
 class BootstrapPort:
@@ -83,12 +83,16 @@ class RecoveryPort:
         return dict(zip(addresses, in_parallel(self._has_data, addresses), strict=True))
 
     def _has_data(self, address: str) -> bool | None:
+        body = self._fetch_member(address)
+        return None if body is None else bool(body["data"])
+
+    def _fetch_member(self, address: str) -> Mapping[str, object] | None:
         try:
             response = post(address, self._port, "/member", {}, _TIMEOUT_SECONDS)
         except CallFailed:
             return None
-        data = response.body.get("data") if response.status in SUCCESS else None
-        return data if isinstance(data, bool) else None
+        is_valid = response.status in SUCCESS and isinstance(response.body.get("data"), bool)
+        return response.body if is_valid else None
 
     def restart_alone(self, address: str, raft_id: str) -> None:
         """Ask the task to restart its member as a single-node cluster, keeping its data."""
@@ -102,18 +106,14 @@ class RecoveryPort:
         error_prefix = f"Cannot start {address} from the snapshot"
         self._post_once(error_prefix, address, "/restore", Upload(size, pieces), seconds)
 
-    def reaches_own_member(self, address: str) -> bool:
-        """Return ``False`` if the task reports that its own server doesn't respond to it.
+    def fetch_launchers(self, addresses: Sequence[str]) -> Launchers:
+        """Return what each task's launcher reports, or ``None`` without a valid response."""
+        return dict(zip(addresses, in_parallel(self._fetch_launcher, addresses), strict=True))
 
-        No request asks for that, but the launcher says so when it refuses to restart a member. The
-        member that this names doesn't exist, so the request changes nothing.
-        """
-        try:
-            body = {"raftId": _NO_MEMBER}
-            response = post(address, self._port, "/restart-alone", body, _RESTART_SECONDS)
-        except CallFailed:
-            return True
-        return not response.message.startswith(_OWN_MEMBER_IS_SILENT)
+    def _fetch_launcher(self, address: str) -> Launcher | None:
+        if (body := self._fetch_member(address)) is None:
+            return None
+        return Launcher(_parse_version(body.get("launcher")), _parse_version(body.get("server")))
 
     def _post_once(
         self,
@@ -134,3 +134,8 @@ class RecoveryPort:
             raise ChangeRefused(
                 f"{error_prefix}: the node returned {response}. Check the task's logs."
             )
+
+
+def _parse_version(value: object) -> tuple[int, ...]:
+    match = re.match(r"(\d{1,9})\.(\d{1,9})\.(\d{1,9})", str(value))
+    return tuple(map(int, match.groups())) if match else ()

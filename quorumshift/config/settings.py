@@ -77,6 +77,7 @@ class Settings:
     raft_peer_port: int = _copy_from("raft.peer_port", 2380)
     recovery_port: int = _copy_from("raft.recovery_port", 0)
     bootstrap_port: int = _copy_from("raft.bootstrap_port", 0)
+    launcher: bool = _copy_from("raft.launcher", default=False)
     daily_snapshot_days: int = _copy_from("raft.daily_snapshot_days", 0)
     raft_grpc: bool = _copy_from("raft.grpc", default=False)
     raft_max_learners: int = _copy_from("raft.max_learners", 1)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Protocol
 
 from quorumshift.domain.cluster.observation import RaftView, Task
@@ -100,6 +100,20 @@ class Fencing(RaftControl, Protocol):
     def is_intact(self, pieces: Iterable[bytes]) -> bool:
         """Whether these are the pieces of a complete snapshot, according to its own hash."""
 
+    def read_snapshot_version(self, read: Callable[[int, int], bytes]) -> tuple[int, ...]:
+        """Return the oldest major and minor version that can open a snapshot, or an empty tuple if
+        the snapshot names none. ``read`` takes an offset and a size."""
+
+    def fetch_quota(self, address: str) -> int | None:
+        """Return the database size in bytes at which the member rejects writes, if it's known."""
+
+    def try_write(self, address: str) -> str:
+        """Make a write that changes no key, and return its error or an empty string. A member that
+        is over its quota raises its alarm only then."""
+
+    def requires_login(self, address: str) -> bool:
+        """Whether a launcher may need a login token to find the cluster's leader."""
+
 
 class MemberRestart(Protocol):
     """Restarts a member after the quorum is lost (docs/reference/recovery.md)."""
@@ -114,9 +128,6 @@ class MemberRestart(Protocol):
     def restore(self, address: str, size: int, pieces: Iterable[bytes], seconds: float) -> None:
         """Have this task start a cluster of its own from a snapshot of ``size`` bytes. Returns when
         it starts. Raises ``ChangeRefused``, and ``Transient``, also after ``seconds``."""
-
-    def reaches_own_member(self, address: str) -> bool:
-        """Return ``False`` if the task reports that its own server doesn't respond to it."""
 
 
 class SnapshotSource(Protocol):
@@ -143,6 +154,9 @@ class SnapshotStore(Protocol):
 
     def read(self, location: str) -> Iterator[bytes]:
         """Stream the snapshot at this location. Raises ``SnapshotFailed`` and ``Transient``."""
+
+    def read_range(self, location: str, start: int, size: int) -> bytes:
+        """Return up to ``size`` bytes of a snapshot. Raises like :meth:`read`."""
 
 
 class BootstrapStore(Protocol):

@@ -11,6 +11,7 @@ from quorumshift.domain.recovery.occasions import (
     Occasion,
     get_snapshot_name,
     list_default_candidates,
+    list_since_last_restore,
 )
 from quorumshift.domain.recovery.quorum_recovery import ManualRestore
 from quorumshift.domain.recovery.retention import (
@@ -28,6 +29,7 @@ _OCCASIONS = {
     Occasion.FINAL: "before uninstall",
     Occasion.RECOVERY: "before a quorum recovery",
     Occasion.SAFETY: "before a restore (safety snapshot)",
+    Occasion.RESTORED: "after a restore",
     Occasion.COPY: "copied at this time from elsewhere",
 }
 
@@ -76,8 +78,9 @@ def choose_snapshot(snapshots: Sequence[SavedSnapshot], *, daily: bool) -> Saved
     """Choose the snapshot to restore by default, which is the newest that may be a default.
 
     With ``daily``, prefer the newest daily snapshot (only those have a series), because no other
-    kind is known to come from the guarded cluster.
+    kind is known to come from the guarded cluster. Never go back past a restore.
     """
+    snapshots = list_since_last_restore(snapshots)
     newest = next(iter(list_default_candidates(snapshots)), None)
     return next(filter(parse_series, snapshots), newest) if daily else newest
 

@@ -7,13 +7,14 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from quorumshift.domain.cluster.observation import ClusterObservation, MemberListSource
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.unfinished_restore import Fence
 from quorumshift.domain.errors import ChangeRefused, SnapshotFailed, Transient
+from quorumshift.domain.recovery.launchers import Launchers
 from quorumshift.domain.recovery.overwrite import (
     HasData,
     Overwritten,
@@ -35,8 +36,6 @@ _SLOWEST_START_BYTES_PER_SECOND = 10_000_000
 _TASK_STOP_SECONDS = 480.0
 """How long a stopped task may run: the load balancer's default deregistration delay of five
 minutes, ECS's longest stop timeout of two, and a minute for ECS to report it."""
-_LOGIN_PROBES = 3
-"""A launcher that can't reach etcd takes four seconds to say so, and needs as long to log in."""
 _STOP_REASON = "quorumshift recover: {}"
 
 
@@ -51,6 +50,7 @@ class Overwriter:
     ``stop_task``: stops an ECS task, given its ARN and a reason.
     ``why_busy``: describes a deployment or execution in progress, or returns an empty string.
     ``before_new_cluster``: is called just before a new cluster may start.
+    ``fetch_launchers``: takes the tasks' addresses, and is ``None`` without our launcher.
     """
 
     observer: Observer
@@ -63,6 +63,7 @@ class Overwriter:
     clock: Clock
     policy: Policy
     before_new_cluster: Callable[[], None] | None = None
+    fetch_launchers: Callable[[Sequence[str]], Launchers] | None = None
 
     def why_unusable(self, snapshot: SavedSnapshot) -> str:
         """Read the whole snapshot, and return why it can't be restored, or an empty string."""
@@ -97,8 +98,7 @@ class Overwriter:
         except RestoreFailed as failure:
             self._bring_old_data_back(fence, str(failure), may_stop_target=may_stop_target)
             raise
-        probes = (self.tasks.reaches_own_member(fence.target) for _ in range(_LOGIN_PROBES))
-        result = Overwritten(fence, launchers_are_locked_out=not any(probes))
+        result = Overwritten(fence, launchers_are_locked_out=self._may_be_locked_out(fence.target))
         self._stop_old_tasks(result)
         return result
 
@@ -191,6 +191,14 @@ class Overwriter:
             if self._is_empty(target) or self.clock.now() >= deadline:
                 raise RestoreFailed(problem or f"{why} Check the logs of the task at {target}.")
             self.clock.sleep(PAUSE)
+
+    def _may_be_locked_out(self, target: str) -> bool:
+        """Whether the launchers may be unable to log in to the restored cluster. One that doesn't
+        respond counts as too old."""
+        if self.fetch_launchers is None:
+            return False
+        launcher = self.fetch_launchers([target])[target]
+        return not (launcher and launcher.version) and self.raft.requires_login(target)
 
     def _stop_old_tasks(self, result: Overwritten) -> None:
         """Stop the holder, and wait until ECS shows that, so that the reconciler can begin."""

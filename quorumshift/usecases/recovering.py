@@ -14,8 +14,11 @@ from quorumshift.domain.cluster.degraded import explain_rejected_writes, suggest
 from quorumshift.domain.cluster.observation import ClusterObservation, MemberListSource
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment.progress import DeploymentStatus
-from quorumshift.domain.errors import Transient
-from quorumshift.domain.recovery.occasions import list_default_candidates
+from quorumshift.domain.errors import ChangeRefused, SnapshotFailed, Transient
+from quorumshift.domain.recovery.occasions import (
+    build_restored_snapshot_key,
+    list_default_candidates,
+)
 from quorumshift.domain.recovery.overwrite import (
     HasData,
     plan_continuation,
@@ -38,6 +41,8 @@ from quorumshift.usecases.bootstrap import Bootstrapper
 from quorumshift.usecases.observer import PAUSE, Observer, retry_until
 from quorumshift.usecases.overwriting import Overwriter, RestoreFailed
 from quorumshift.usecases.reconciling import Reconciler
+from quorumshift.usecases.restore_checks import RestoreChecks
+from quorumshift.usecases.snapshots import SnapshotSaver
 
 _AFTER_RESTORE_SECONDS = 30.0
 """Seconds reserved after a restore, to check that the member leads and have the others join."""
@@ -53,6 +58,9 @@ class QuorumRecovery:
     ``overwriter``: ``None`` if a snapshot can't replace the data of a working cluster.
     ``find_empty_deployment``: returns the ID of a running deployment that started without a
     cluster, if any. It's ``None`` for an engine that has no such deployments.
+    ``checks``: ``None`` unless the service can restore snapshots of etcd.
+    ``saver``: saves the restored data, or is ``None`` if the service saves no snapshots.
+    ``before_change``: is called with the confirmed plan, once nothing can refuse it.
     """
 
     observer: Observer
@@ -64,6 +72,9 @@ class QuorumRecovery:
     bootstrapper: Bootstrapper | None = None
     overwriter: Overwriter | None = None
     find_empty_deployment: Callable[[], str] | None = None
+    checks: RestoreChecks | None = None
+    saver: SnapshotSaver | None = None
+    before_change: Callable[[RecoveryPlan], None] | None = None
     snapshot_location: str = ""
     """The location of the snapshot to restore. If it's empty, the default snapshot is used."""
     may_overwrite: bool = False
@@ -85,6 +96,8 @@ class QuorumRecovery:
         while True:
             cluster = self.observer.observe(deployment=None)
             plan = self._plan_from(cluster)
+            if self.checks:
+                plan = self.checks.review(plan, cluster, is_default=not self.snapshot_location)
             if plan.decision is RecoveryDecision.NOTHING:
                 return Recovered(plan, rejects_writes=explain_rejected_writes(cluster))
             if not plan.starting or self.clock.now() >= deadline:
@@ -160,10 +173,14 @@ class QuorumRecovery:
         plan = self.plan()
         if plan.confirmation_key != confirmation_key:
             return Recovered(plan)
+        if self.before_change:
+            self.before_change(plan)
         if self.bootstrapper and plan.decision is RecoveryDecision.BOOTSTRAP:
             self.bootstrapper.start_over(plan)
         elif self.restart:
             self._start_single_node_cluster(self.restart, plan, restore_deadline)
+        if plan.snapshot:
+            return self._finish_restore(Recovered(plan, done=True), restore_deadline)
         return self._regrow(Recovered(plan, done=True))
 
     def _overwrite(
@@ -174,12 +191,40 @@ class QuorumRecovery:
             return Recovered(refuse_overwrite("No safety snapshot of the current data exists."))
         if plan.unfinished is None and (why := overwriter.why_unusable(snapshot)):
             return Recovered(refuse_overwrite(why))
+        if self.before_change:
+            self.before_change(plan)
         try:
             restored = overwriter.overwrite(snapshot, self.undo_location, deadline)
         except RestoreFailed as failure:
             return self._regrow(Recovered(plan, failure=str(failure)))
-        result = self._regrow(Recovered(replace(plan, address=restored.fence.target), done=True))
-        return replace(result, undo=self._find(restored.fence.undo), caution=restored.caution)
+        result = Recovered(
+            replace(plan, address=restored.fence.target),
+            done=True,
+            undo=self._find(restored.fence.undo),
+            caution=restored.caution,
+        )
+        return self._finish_restore(result, deadline)
+
+    def _finish_restore(self, result: Recovered, deadline: float) -> Recovered:
+        """Test a write, and have the other tasks join. If the operator chose the snapshot, save the
+        restored data too, so that the latest snapshot isn't the data that they discarded."""
+        address = result.plan.address
+        write_error = self.checks.raft.try_write(address) if self.checks else ""
+        result = self._regrow(result)
+        if write_error and not result.rejects_writes:
+            text = f"A test write to {address} failed ({write_error}). Check the task's logs."
+            result = replace(result, rejects_writes=text)
+        if self.saver and self.snapshot_location:
+            now = self.clock.now()
+            try:
+                self.saver.save(build_restored_snapshot_key(now), deadline - now, address)
+            except (SnapshotFailed, Transient) as error:
+                text = (
+                    "If every task is lost before the next snapshot, pass the same --snapshot "
+                    f"again, because the restored data could not be saved: {error}."
+                )
+                result = replace(result, caution=f"{result.caution} {text}".strip())
+        return result
 
     def _regrow(self, result: Recovered) -> Recovered:
         """Have the other tasks join, and add how they will and whether writes are rejected."""
@@ -202,11 +247,11 @@ class QuorumRecovery:
             seconds_left = restore_deadline - self.clock.now()
             restart.restore(plan.address, plan.snapshot.size, chunks, seconds_left)
         # This retries AWS errors itself: a second invocation would find a quorum and do nothing.
-        self._wait_until_only_voter(plan)
+        self._wait_until_only_voter(restart, plan)
 
-    def _wait_until_only_voter(self, plan: RecoveryPlan) -> None:
+    def _wait_until_only_voter(self, restart: MemberRestart, plan: RecoveryPlan) -> None:
         """Wait until the restarted node is the only voter. Raises ``Transient`` after the
-        deadline."""
+        deadline, and ``ChangeRefused`` if the task has given up on the snapshot."""
         deadline = self.clock.now() + self.policy.settle_deadline_seconds
         while True:
             cluster = retry_until(
@@ -214,6 +259,11 @@ class QuorumRecovery:
             )
             if _is_only_voter(cluster, plan.address):
                 return
+            if plan.snapshot and restart.have_data([plan.address])[plan.address] is False:
+                raise ChangeRefused(
+                    f"{plan.address} could not start from {plan.snapshot.location}, and is empty "
+                    "again. Check the task's logs, or choose another snapshot with --snapshot"
+                )
             if self.clock.now() >= deadline:
                 raise Transient(
                     f"{plan.address} is restarting as a single-node cluster but has not become the "

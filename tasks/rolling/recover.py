@@ -6,6 +6,7 @@ from dataclasses import replace
 from typing import Any
 
 from quorumshift.domain.recovery.identity import Identity
+from quorumshift.domain.recovery.quorum_recovery import RecoveryPlan
 from quorumshift.guard.model.actions import Append, Overrule
 from quorumshift.guard.model.events import WatchEnded
 from quorumshift.guard.model.journals import Journal
@@ -16,19 +17,22 @@ from tasks.wiring import answers_ping, wiring
 
 @answers_ping
 def handler(event: dict[str, Any], context: Any) -> dict[str, Any]:
-    """Plan or run a recovery like ``tasks/recover.py``. Before running one, clear the stored
-    cluster identity so that the guard accepts the recovered cluster, and log the operator's
-    override."""
-    if event.get("way"):  # first, because the function may die when the new cluster is up
-        _forget_cluster_identity()
-        deployments("operator").executor.execute(Overrule("recover"))
-        if event.get("overwrite"):  # the watch would blame the last deployment for the lost voters
-            deployments().apply(WatchEnded())
-    recovery = wiring().recovery
+    """Plan or run a recovery like ``tasks/recover.py``, and prepare the guard for it."""
+    recovery = replace(wiring().recovery, before_change=_prepare_guard)
     if recovery.overwriter:  # the guard stores a working cluster's identity again until it's marked
         overwriter = replace(recovery.overwriter, before_new_cluster=_forget_cluster_identity)
         recovery = replace(recovery, overwriter=overwriter)
     return run_recovery(recovery, event, context)
+
+
+def _prepare_guard(plan: RecoveryPlan) -> None:
+    """Clear the stored cluster identity so that the guard accepts the recovered cluster, and log
+    the operator's override. This comes first, because the function may die once that cluster is
+    up."""
+    _forget_cluster_identity()
+    deployments("operator").executor.execute(Overrule("recover"))
+    if plan.overwrites:  # the watch would blame the last deployment for the lost voters
+        deployments().apply(WatchEnded())
 
 
 def _forget_cluster_identity() -> None:

@@ -11,6 +11,9 @@ from dataclasses import replace
 import pytest
 
 from quorumshift.adapters.aws.snapshot_bucket import SnapshotBucket
+from quorumshift.domain.cluster.unfinished_restore import UnfinishedRestore
+from quorumshift.domain.recovery.backups import POSTPONED
+from quorumshift.usecases.observer import Observer
 from tasks.wiring import wiring
 from tests.crash.scripted import ACCESS_DENIED, AFTER_BAKE, BLUE
 from tests.engines.rolling.daily_snapshots import DAYS_KEPT, HOUR, FakeSnapshots
@@ -103,6 +106,18 @@ def test_a_cluster_that_is_still_starting_is_not_shown_as_a_failure(world, bucke
     fire_schedule(world)
     assert bucket.files == {}
     assert wiring().backup_log.describe_failure() == ""
+
+
+def test_a_restore_postpones_the_snapshot(world, bucket, monkeypatch):
+    observe, restore = Observer.observe, UnfinishedRestore("s3://snapshots/release-7.db")
+    with monkeypatch.context() as patch:
+        patch.setattr(
+            Observer, "observe", lambda *a, **k: replace(observe(*a, **k), restore=restore)
+        )
+        fire_schedule(world)
+    assert (bucket.files, wiring().backup_log.read().error) == ({}, POSTPONED)
+    fire_schedule(world, after=HOUR)
+    assert len(bucket.files) == 1
 
 
 def test_a_deployment_postpones_the_snapshot(world, bucket):

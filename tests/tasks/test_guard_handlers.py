@@ -1,12 +1,16 @@
 """Tests the guard's handlers that an ordinary deployment or rollback doesn't invoke."""
 
 import json
+from types import SimpleNamespace
 
 import pytest
 from greenlet import getcurrent
 
+from quorumshift.domain.recovery.quorum_recovery import Recovered, RecoveryDecision, RecoveryPlan
+from quorumshift.usecases.recovering import QuorumRecovery
 from tasks import release_locks
 from tasks.rolling import recover
+from tasks.rolling.wiring import deployments
 from tests.crash.functions import Context, Invocation
 from tests.crash.rolling.runs import ends
 from tests.engines.rolling.daily_snapshots import open_terminal_with_snapshots
@@ -60,21 +64,36 @@ def test_recover_plans_nothing_for_a_healthy_cluster(tmp_path):
         assert invoke_handler(guard, recover, {})["plan"]["decision"] == "nothing"
 
 
-@pytest.mark.parametrize("overwrite", [True, False])
-def test_only_a_restore_onto_a_working_cluster_ends_the_watch_after_a_deployment(
-    overwrite, tmp_path
+@pytest.mark.parametrize(
+    ("outcome", "keeps_identity", "keeps_watch"),
+    [("refused", True, True), ("restart", False, True), ("overwrite", False, False)],
+)
+def test_the_guard_forgets_its_cluster_only_once_a_recovery_changes_it(
+    outcome, keeps_identity, keeps_watch, tmp_path, monkeypatch
 ):
-    """The watch would blame the deployment for the voters that the restore removes."""
+    """After an overwrite, the watch would blame the deployment for the removed voters."""
+
+    def change_nothing_else(recovery, *_):
+        plan = RecoveryPlan(RecoveryDecision.RESTORE, "", overwrites=outcome == "overwrite")
+        recovery.before_change(plan)
+        return Recovered(plan, done=True)
+
+    def invoke(event, context):
+        recover.handler(event, context)
+        return deployments().store.identity.read()
 
     def is_watching():
         return bool(json.loads(guard.world.aws.tables.items["state"]["value"]["S"]).get("watch"))
 
+    if outcome != "refused":
+        monkeypatch.setattr(QuorumRecovery, "recover", change_nothing_else)
     with terminal("double", tmp_path) as guard:
         guard.somebody_deploys()
         guard.until_ended()
         assert is_watching()
-        invoke_handler(guard, recover, {"way": "an outdated plan", "overwrite": overwrite})
-        assert is_watching() is not overwrite
+        event = {"way": "an outdated plan", "overwrite": True}
+        identity = invoke_handler(guard, SimpleNamespace(handler=invoke), event)
+        assert (bool(identity.members), is_watching()) == (keeps_identity, keeps_watch)
 
 
 @pytest.mark.parametrize(

@@ -74,3 +74,6 @@ class MemorySnapshots:
 
     def read(self, location: str) -> Iterator[bytes]:
         yield self.saved[location]
+
+    def read_range(self, location: str, start: int, size: int) -> bytes:
+        return self.saved[location][start : start + size]

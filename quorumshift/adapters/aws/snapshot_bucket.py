@@ -81,9 +81,16 @@ class SnapshotBucket:
 
     def read(self, location: str) -> Iterator[bytes]:
         """Stream the snapshot at an ``s3://`` URL."""
+        return self._download(location)
+
+    def read_range(self, location: str, start: int, size: int) -> bytes:
+        """Return up to ``size`` bytes of the snapshot at an ``s3://`` URL."""
+        return b"".join(self._download(location, Range=f"bytes={start}-{start + size - 1}"))
+
+    def _download(self, location: str, **options: str) -> Iterator[bytes]:
         name = location.removeprefix(f"s3://{self._bucket}/")
         try:
-            body = self._s3.get_object(Bucket=self._bucket, Key=name)["Body"]
+            body = self._s3.get_object(Bucket=self._bucket, Key=name, **options)["Body"]
         except ClientError as error:
             raise _build_read_error(location, error) from error
         try:

@@ -58,6 +58,8 @@ def has_series_ended(last: Backup, analysis: ClusterAnalysis, guarded: Identity)
 
 def next_backup(last: Backup, analysis: ClusterAnalysis, guarded: Identity) -> Backup:
     """Return the snapshot to save now, or else the last one with an ``error``."""
+    if analysis.observation.restore:  # until it ends, either cluster's data may be discarded
+        return replace(last, error=last.error or POSTPONED)
     if why := why_different_cluster(analysis, guarded):
         return replace(last, series="", error=why)
     if (identity := identity_by_leader(analysis)) is None:
@@ -99,7 +101,7 @@ def next_alert(earlier: Sequence[SentAlert], cause: str, now: float) -> SentAler
 def why_overdue(last: Backup) -> str:
     """Return why no snapshot was saved in the last day."""
     if last.error == POSTPONED:
-        return "A deployment delayed it. It will be saved within an hour after the deployment ends"
+        return "A deployment or a restore delayed it. It will be saved within an hour after that"
     return last.error or OVERDUE
 
 

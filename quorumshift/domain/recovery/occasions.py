@@ -9,12 +9,15 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass
+from datetime import UTC, datetime
 from enum import StrEnum
+from itertools import filterfalse
 
 from quorumshift.domain.recovery.retention import DAILY, SavedSnapshot, find_last_before_losses
 
 _COPIES_FOLDER = "copied"
 _SAFETY_FOLDER = "before-restore"
+RESTORED_FOLDER = "after-restore"
 _MAX_RECENT = 10
 
 
@@ -23,7 +26,8 @@ class Occasion(StrEnum):
 
     ``DEPLOYMENT``: saved before a deployment. ``DAILY``: saved by the schedule. ``FINAL``: saved by
     ``uninstall``. ``RECOVERY``: a surviving voter's data, saved before it restarted alone.
-    ``SAFETY``: the data that a restore was about to replace. ``COPY``: copied from elsewhere.
+    ``SAFETY``: the data that a restore was about to replace. ``RESTORED``: saved right after a
+    restore. ``COPY``: copied from elsewhere.
     """
 
     DEPLOYMENT = "deployment"
@@ -31,6 +35,7 @@ class Occasion(StrEnum):
     FINAL = "final"
     RECOVERY = "recovery"
     SAFETY = "safety"
+    RESTORED = "restored"
     COPY = "copy"
 
 
@@ -56,6 +61,12 @@ def build_safety_snapshot_name(time: str) -> str:
     return f"{_SAFETY_FOLDER}/{time}"
 
 
+def build_restored_snapshot_key(at: float) -> str:
+    """Return the key of the snapshot that is saved after a restore, at these epoch seconds."""
+    time = datetime.fromtimestamp(at, UTC)
+    return f"{time:%Y-%m-%d}/{RESTORED_FOLDER}/{time:%H%M%S}.db"
+
+
 def build_copy_location(bucket: str, day: str, source: str) -> str:
     """Return where in ``bucket`` to copy a snapshot from another bucket or a file."""
     name = re.sub(r"[^\w.-]+", "-", _strip_bucket(source), flags=re.ASCII).strip("-.")
@@ -79,6 +90,8 @@ def find_occasion(snapshot: SavedSnapshot) -> Occasion:
         return Occasion.COPY
     if _SAFETY_FOLDER in folders:
         return Occasion.SAFETY
+    if RESTORED_FOLDER in folders:
+        return Occasion.RESTORED
     if DAILY in folders:
         return Occasion.DAILY
     if re.fullmatch(build_recovery_snapshot_name("[0-9]{6}", ".+"), name):
@@ -96,14 +109,38 @@ def list_default_candidates(snapshots: Sequence[SavedSnapshot]) -> list[SavedSna
     return [snapshot for snapshot in snapshots if find_occasion(snapshot) not in excluded]
 
 
+def list_since_last_restore(snapshots: Sequence[SavedSnapshot]) -> Sequence[SavedSnapshot]:
+    """Return the snapshots back to the newest one that a restore saved, including that one. Older
+    ones may have the data that the operator discarded. Both lists are newest first."""
+    last_restore = next(filter(_is_saved_by_restore, snapshots), None)
+    return snapshots[: snapshots.index(last_restore) + 1] if last_restore else snapshots
+
+
+def find_unsettled_safety_snapshot(snapshots: Sequence[SavedSnapshot]) -> SavedSnapshot | None:
+    """Return the last restore's safety snapshot, unless the cluster has been saved since. Without a
+    later snapshot, nothing shows whether that restore replaced the data."""
+    recent = list_since_last_restore(snapshots)
+    if list_default_candidates(recent):
+        return None
+    return next(filter(_is_saved_by_restore, recent), None)
+
+
+def _is_saved_by_restore(snapshot: SavedSnapshot) -> bool:
+    return find_occasion(snapshot) in (Occasion.SAFETY, Occasion.RESTORED)
+
+
 def list_recent_snapshots(snapshots: Sequence[SavedSnapshot]) -> tuple[ListedSnapshot, ...]:
     """Return the newest snapshots, and any older one that may be the last before a data loss.
-    Both lists are newest first."""
+    Both lists are newest first. Those that restores saved are counted separately, so that repeated
+    attempts don't hide the snapshot that the operator is looking for."""
     before_losses = find_last_before_losses(snapshots)
+    from_restores = list(filter(_is_saved_by_restore, snapshots))
+    others = list(filterfalse(_is_saved_by_restore, snapshots))
+    listed = {*from_restores[:_MAX_RECENT], *others[:_MAX_RECENT], *before_losses}
     return tuple(
         ListedSnapshot(snapshot, find_occasion(snapshot), snapshot in before_losses)
-        for position, snapshot in enumerate(snapshots)
-        if position < _MAX_RECENT or snapshot in before_losses
+        for snapshot in snapshots
+        if snapshot in listed
     )
 
 
@@ -114,6 +151,7 @@ def describe_origin(snapshot: SavedSnapshot) -> str:
         Occasion.FINAL: "It was saved by `quorumshift uninstall`.",
         Occasion.RECOVERY: "It was saved by an earlier `quorumshift recover`.",
         Occasion.SAFETY: "It has the data that an earlier restore replaced.",
+        Occasion.RESTORED: "It was saved right after an earlier restore.",
         Occasion.COPY: "It is a copy, so its data is older than that.",
         Occasion.DEPLOYMENT: (
             f"It was saved before execution {get_snapshot_name(snapshot)} deployed anything. If "

@@ -65,9 +65,9 @@ class ShrinkStep:
 class Overwritten:
     """The result of a restore.
 
-    ``launchers_are_locked_out``: the launchers still use a login token of the old cluster, which
-    the restored one never answers. That happens with etcd 3.5.28 or later, authentication, and a
-    launcher from 0.8.0 or earlier. Only a new task gets a new token.
+    ``launchers_are_locked_out``: the launchers may still use a login token of the old cluster,
+    which the restored one never answers. That's possible with etcd 3.5.28 or later, authentication,
+    and a launcher that reports no version. Only a new task gets a new token.
     """
 
     fence: Fence
@@ -79,10 +79,10 @@ class Overwritten:
         if not self.launchers_are_locked_out:
             return ""
         return (
-            "This image's launcher can't log in to a restored cluster, so ECS is replacing the "
-            f"other tasks, and requests through {self.fence.target} FAIL. As soon as `quorumshift "
-            f"verify` passes, run `quorumshift replace {self.fence.target}`. Rebuild the image "
-            "with the current launcher to avoid this."
+            "This image's launcher may be too old to log in to a restored cluster, so ECS is "
+            f"replacing the other tasks, and requests through {self.fence.target} may FAIL. As "
+            f"soon as `quorumshift verify` passes, run `quorumshift replace {self.fence.target}`. "
+            "Rebuild the image with the current launcher to avoid this."
         )
 
 

@@ -78,6 +78,8 @@ class RecoveryPlan:
     """For ``NOTHING``: whether a snapshot could replace the cluster's data on request."""
     unfinished: UnfinishedRestore | None = None
     """An earlier restore that is still running, or was interrupted."""
+    needs_choice: bool = False
+    """For ``WAIT``: whether the snapshot was refused, so that the operator may choose another."""
 
     @property
     def confirmation_key(self) -> str:

@@ -46,6 +46,7 @@ _SIGN_IN, _RANGE = "/v3/auth/authenticate", "/v3/kv/range"
 _LOCAL_READS = ("/v3/maintenance/status", _RANGE)
 _ANY_KEY = {"key": "AA==", "limit": "1", "serializable": True, "count_only": True}
 _ROLES = "/v3/auth/role/list"
+_MAX_METRICS_BYTES = 4 << 20
 _ROOT_SECONDS = 300.0
 """How long a successful check for the role root is cached."""
 _SIGNS_IN_SECONDS = 3.0
@@ -131,6 +132,12 @@ class EtcdClient:
         """See :func:`~quorumshift.adapters.http.stream`."""
         self.refusal(address, _SIGNS_IN_SECONDS)  # signs in if etcd wants that
         yield from self._wire.stream(address, self.port, path, seconds, self._access.security)
+
+    def read_metrics(self, address: str, seconds: float) -> str:
+        """Return the node's Prometheus metrics. Raises ``NotSent`` or ``NoReply``."""
+        request = (address, self.port, "/metrics", {}, seconds, self._access.security)
+        with json_http.request(*request, method="GET") as page:
+            return page.read(_MAX_METRICS_BYTES).decode(errors="replace")
 
     def could_speak_grpc(self, address: str, seconds: float) -> bool:
         """Whether we call the JSON gateway, and the node would take gRPC."""

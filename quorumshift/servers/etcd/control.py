@@ -23,10 +23,11 @@ extra election.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+import re
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
 
-from quorumshift.adapters.connection import endpoint, has_port, url_host
+from quorumshift.adapters.connection import NoReply, NotSent, endpoint, has_port, url_host
 from quorumshift.adapters.http import JsonResponse
 from quorumshift.domain.cluster.observation import MemberListSource, RaftRole, RaftView
 from quorumshift.domain.cluster.replica_consistency import Comparison
@@ -46,6 +47,7 @@ from quorumshift.servers.etcd.config import ETCD_PEER_PORT, ETCD_PORT
 from quorumshift.servers.etcd.copies import EtcdCopies
 from quorumshift.servers.etcd.nodes import EtcdNodes
 from quorumshift.servers.etcd.restore_records import build_fence_request, build_mark_request
+from quorumshift.servers.etcd.snapshot_file import read_storage_version
 from quorumshift.servers.etcd.view import EtcdStatus, Peers, parse_members
 from quorumshift.servers.statuses import UnreachableReason, voters_of
 
@@ -53,6 +55,9 @@ _TRANSFER = "/v3/maintenance/transfer-leadership"
 _ADD = "/v3/cluster/member/add"
 _PROMOTE = "/v3/cluster/member/promote"
 _REMOVE = "/v3/cluster/member/remove"
+_QUOTA_METRIC = re.compile(r"^etcd_server_quota_backend_bytes (\d+(?:\.\d+)?(?:e\+\d\d)?)$", re.M)
+_STATUS_NEEDS_LOGIN_SINCE = (3, 5, 28)
+_RESTORE_CHECK_SECONDS = 10.0
 
 
 class EtcdRaft(HttpMembershipClient):
@@ -84,6 +89,7 @@ class EtcdRaft(HttpMembershipClient):
         self.dialect = replace(KIND.full_capabilities, learners_in_all=max_learners)
         peers: Peers = {(endpoint(spare)[0], peer_port): spare} if has_port(spare) else {}
         client = client or EtcdClient(ETCD_PORT)
+        self._client = client
         self._nodes = EtcdNodes(client, timeout, peers)
         self._copies = EtcdCopies(client)
         self._peer_port = peer_port
@@ -176,6 +182,38 @@ class EtcdRaft(HttpMembershipClient):
         for piece in pieces:
             trailer.update(piece)
         return trailer.matches
+
+    def read_snapshot_version(self, read: Callable[[int, int], bytes]) -> tuple[int, ...]:
+        """See ``ports.Fencing``."""
+        return read_storage_version(read)
+
+    def fetch_quota(self, address: str) -> int | None:
+        """See ``ports.Fencing``. etcd 3.5 reports its quota only as a metric."""
+        try:
+            match = _QUOTA_METRIC.search(self._client.read_metrics(address, _RESTORE_CHECK_SECONDS))
+        except (NotSent, NoReply):
+            return None
+        return int(float(match[1])) if match else None
+
+    def try_write(self, address: str) -> str:
+        """See ``ports.Fencing``. This grants a lease with the shortest TTL, which etcd checks
+        against the quota like a put (``server/etcdserver/api/v3rpc/quota.go``)."""
+        try:
+            response = self._nodes.post(address, "/v3/lease/grant", {}, _RESTORE_CHECK_SECONDS)
+        except (NotSent, NoReply) as error:
+            return str(error)
+        return "" if response.ok else f"etcd returned {response}"
+
+    def requires_login(self, address: str) -> bool:
+        """See ``ports.Fencing``. Without an answer, assume that it does."""
+        status = self._nodes.fetch_status(address)
+        if isinstance(status, EtcdStatus) and status.report.release < _STATUS_NEEDS_LOGIN_SINCE:
+            return False
+        try:
+            response = self._nodes.post(address, "/v3/auth/status", {}, _RESTORE_CHECK_SECONDS)
+        except (NotSent, NoReply):
+            return True
+        return not response.ok or bool(response.body.get("enabled"))
 
     def _fetch_status(self, address: str) -> EtcdStatus | UnreachableReason:
         return self._nodes.fetch_status(address)

@@ -16,11 +16,13 @@ from quorumshift.servers.etcd import wire_pb2 as wire
 _CALLS: Mapping[str, tuple[str, Any, Any]] = {
     "/v3/auth/authenticate": ("Auth/Authenticate", wire.User, wire.Token),
     "/v3/auth/role/list": ("Auth/RoleList", wire.Nothing, wire.Nothing),
+    "/v3/auth/status": ("Auth/AuthStatus", wire.Nothing, wire.AuthStatus),
     "/v3/cluster/member/add": ("Cluster/MemberAdd", wire.Admission, wire.Admitted),
     "/v3/cluster/member/list": ("Cluster/MemberList", wire.Listing, wire.Members),
     "/v3/cluster/member/promote": ("Cluster/MemberPromote", wire.Member, wire.Members),
     "/v3/cluster/member/remove": ("Cluster/MemberRemove", wire.Member, wire.Members),
     "/v3/kv/range": ("KV/Range", wire.Read, wire.Counted),
+    "/v3/lease/grant": ("Lease/LeaseGrant", wire.Nothing, wire.Nothing),
     "/v3/maintenance/hashkv": ("Maintenance/HashKV", wire.Hashing, wire.Hashed),
     "/v3/maintenance/snapshot": ("Maintenance/Snapshot", wire.Nothing, wire.Piece),
     "/v3/maintenance/status": ("Maintenance/Status", wire.Nothing, wire.Status),

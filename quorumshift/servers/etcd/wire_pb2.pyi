@@ -138,6 +138,12 @@ class Token(_message.Message):
     token: str
     def __init__(self, token: _Optional[str] = ...) -> None: ...
 
+class AuthStatus(_message.Message):
+    __slots__ = ("enabled",)
+    ENABLED_FIELD_NUMBER: _ClassVar[int]
+    enabled: bool
+    def __init__(self, enabled: _Optional[bool] = ...) -> None: ...
+
 class Piece(_message.Message):
     __slots__ = ("remaining_bytes", "blob")
     REMAINING_BYTES_FIELD_NUMBER: _ClassVar[int]

@@ -46,7 +46,7 @@ def test_snapshot_bucket_is_private_encrypted_retained_and_expires_old_snapshots
     assert "BucketName" not in bucket, "a stack that is made again needs another one"
 
 
-def test_only_save_snapshot_may_write_to_the_bucket_and_only_recover_may_read(
+def test_only_recover_may_read_snapshots_and_it_may_write_only_those_after_a_restore(
     saving: Template,
 ) -> None:
     may = {
@@ -58,7 +58,10 @@ def test_only_save_snapshot_may_write_to_the_bucket_and_only_recover_may_read(
     where_it_is = list(where)
     assert set(may.pop(SAVE_SNAPSHOT)) == {"s3:AbortMultipartUpload", "s3:PutObject"}
     assert re.search(r":s3:::.*SnapshotBucket.*/\*$", where[0])
+    after_restore = [each.replace("/*", "/*/after-restore/*") for each in where_it_is]
     assert may.pop(RECOVER) == {
+        "s3:AbortMultipartUpload": after_restore,
+        "s3:PutObject": after_restore,
         "s3:GetObject": where_it_is,
         "s3:ListBucket": [each.removesuffix("/*") for each in where_it_is],
     }

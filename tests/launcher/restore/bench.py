@@ -19,6 +19,8 @@ from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.overwriting import Overwriter
 from quorumshift.usecases.reconciling import ReconcileResult
 from quorumshift.usecases.recovering import QuorumRecovery
+from quorumshift.usecases.restore_checks import RestoreChecks
+from quorumshift.usecases.snapshots import SnapshotSaver
 from tests.usecases.recovery import MemorySnapshots
 
 GOOD = "s3://kept/2027-01-15/release-7.db"
@@ -35,6 +37,10 @@ class Killed(BaseException):
 
 class Bucket(MemorySnapshots):
     """Reads a snapshot in several pieces, as S3 does."""
+
+    def save(self, name, pieces):
+        self.saved.pop(f"s3://kept/{name}", None)  # an overwritten object becomes the newest
+        return super().save(f"s3://kept/{name}", pieces)
 
     def read(self, location):
         if location not in self.saved:
@@ -67,8 +73,8 @@ class Watched:
 
 class Bench:
     """A subclass sets ``clock`` and ``port`` (the recovery port), and implements ``connect``,
-    ``list_running``, ``put``, ``read_keys``, ``delete``, ``take_snapshot``, ``regrow`` and
-    ``end_task``.
+    ``connect_to_snapshots``, ``list_running``, ``put``, ``read_keys``, ``delete``,
+    ``take_snapshot``, ``regrow`` and ``end_task``.
 
     ``stopping``: the addresses of the tasks that were told to stop, and still run.
     ``busy``: what to report as the deployment in progress.
@@ -128,10 +134,13 @@ class Bench:
             ecs.why_busy,
             self.clock,
             self.policy,
+            fetch_launchers=tasks.fetch_launchers,
         )
         reconciler = SimpleNamespace(reconcile=lambda: ReconcileResult("", "They will join."))
         recovery = QuorumRecovery(observer, tasks, self.bucket, reconciler, self.clock, self.policy)
-        return replace(recovery, overwriter=overwriter, **choices)
+        checks = RestoreChecks(raft, self.bucket, tasks.fetch_launchers)
+        saver = SnapshotSaver(observer, self.connect_to_snapshots(), self.bucket, self.policy)
+        return replace(recovery, overwriter=overwriter, checks=checks, saver=saver, **choices)
 
     def run_command(self, location=GOOD):
         """Do what the command does: plan, save a safety snapshot, and confirm the plan."""

@@ -14,6 +14,7 @@ from dataclasses import dataclass, field
 from quorumshift.adapters.connection import NotSent
 from quorumshift.adapters.http import JsonResponse
 from quorumshift.domain.errors import ChangeRefused, Transient
+from quorumshift.domain.recovery.launchers import OLDEST_SUPPORTED, Launcher
 from quorumshift.servers.etcd.client import EtcdClient
 from quorumshift.servers.etcd.control import EtcdRaft
 from tests.launcher.restore.bench import Bench
@@ -41,6 +42,11 @@ class Disk:
     is_up: bool = True
 
 
+def _encode_snapshot(keys):
+    content = json.dumps(sorted(keys)).encode()
+    return content + hashlib.sha256(content).digest()
+
+
 class ModelClient(EtcdClient):
     def __init__(self, model):
         super().__init__(2379)
@@ -49,16 +55,22 @@ class ModelClient(EtcdClient):
     def _send(self, address, path, body, *_):
         return self._model.respond(address, path, body)
 
+    def read_metrics(self, address, seconds):
+        return f"etcd_server_quota_backend_bytes {self._model.quota_bytes}"
+
 
 class ModelBench(Bench):
     """``disks`` maps each task's address to its data, or to ``None`` if it's empty.
 
     ``unreachable``: the addresses of the tasks that run, and don't respond.
     ``restored_member_starts``: whether etcd starts after a restore.
-    ``launchers_are_locked_out``: whether they can't log in to a restored cluster.
+    ``launcher``: what every launcher reports about itself.
+    ``has_users``: whether etcd's authentication is on.
     """
 
-    launchers_are_locked_out = False
+    launcher = Launcher(OLDEST_SUPPORTED, (3, 5, 30))
+    has_users = False
+    quota_bytes = 2**31
 
     def __init__(self, size=3):
         super().__init__()
@@ -101,6 +113,15 @@ class ModelBench(Bench):
     def connect(self):
         return EtcdRaft(ModelClient(self))
 
+    def connect_to_snapshots(self):
+        return self
+
+    def snapshot(self, address, seconds):
+        disk = self.disks.get(address)
+        if disk is None or address in self.unreachable:
+            raise Transient(f"no snapshot was saved: {address} did not respond")
+        yield _encode_snapshot(disk.cluster.keys)
+
     def working_cluster(self):
         (cluster,) = self._list_working_clusters()
         return cluster
@@ -118,8 +139,7 @@ class ModelBench(Bench):
         return set(self.working_cluster().keys)
 
     def take_snapshot(self):
-        content = json.dumps(sorted(self.read_keys())).encode()
-        return content + hashlib.sha256(content).digest()
+        return _encode_snapshot(self.read_keys())
 
     def regrow(self):
         """Replace each stopped task and add every empty one, but leave stopping tasks running."""
@@ -138,8 +158,9 @@ class ModelBench(Bench):
             for address in addresses
         }
 
-    def reaches_own_member(self, address):
-        return not self.launchers_are_locked_out
+    def fetch_launchers(self, addresses):
+        responses = self.have_data(addresses).items()
+        return {address: None if data is None else self.launcher for address, data in responses}
 
     def restart_alone(self, address, raft_id):
         disk = self.disks.get(address)
@@ -169,8 +190,10 @@ class ModelBench(Bench):
             raise NotSent("connection refused")
         cluster, leader = disk.cluster, self._find_leader(disk.cluster)
         header = {"cluster_id": str(cluster.id), "member_id": disk.raft_id}
+        if path == "/v3/auth/status":
+            return JsonResponse(200, {"enabled": self.has_users})
         if path.endswith("/status"):
-            status = {"version": "3.5.1", "leader": leader, "raftTerm": "2", "raftIndex": "9"}
+            status = {"version": "3.5.30", "leader": leader, "raftTerm": "2", "raftIndex": "9"}
             return JsonResponse(200, {"header": header, **status, "errors": cluster.alarms})
         needs_quorum = path.endswith(("/add", "/remove")) or body.get("linearizable")
         error = "no leader" if needs_quorum and not leader else self._change(cluster, path, body)

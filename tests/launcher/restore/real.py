@@ -43,6 +43,9 @@ class RealBench(Bench):
     def connect(self):
         return EtcdRaft(self.build_client())
 
+    def connect_to_snapshots(self):
+        return EtcdSnapshots(self.build_client())
+
     def list_running(self):
         return list(self.fleet.tasks)
 
@@ -73,7 +76,7 @@ class RealBench(Bench):
         return {base64.b64decode(entry["key"]).decode() for entry in entries}
 
     def take_snapshot(self):
-        return b"".join(EtcdSnapshots(self.build_client()).snapshot(self.find_leader(), 60))
+        return b"".join(self.connect_to_snapshots().snapshot(self.find_leader(), 60))
 
     def regrow(self):
         """Start a task for each one that is stopping, and make every running task a voter."""

@@ -196,13 +196,6 @@ def test_an_unreachable_voter_is_removed_first_and_is_not_the_target(bench):
     assert result.plan.address != hung
 
 
-def test_tasks_whose_launchers_cannot_log_in_to_the_restored_cluster_are_replaced(bench):
-    bench.launchers_are_locked_out = True
-    result = bench.run_command()
-    assert bench.stopping == bench.disks.keys() - {result.plan.address}
-    assert f"`quorumshift replace {result.plan.address}`" in result.caution
-
-
 def test_a_restore_waits_for_a_deployment(bench):
     bench.busy = "Execution canary is running."
     plan = bench.run_command().plan

@@ -69,7 +69,9 @@ def show_instructions(
     plan = result.plan
     # A plan that waits has its own advice, which restore steps would contradict.
     is_waiting = plan.decision is RecoveryDecision.WAIT and (plan.unfinished or options.snapshot)
-    if not is_waiting:
+    if plan.needs_choice:
+        result = replace(result, snapshots=list_recent_snapshots(snapshots))
+    elif not is_waiting:
         result = replace(
             result,
             by_hand=_build_manual_restore(service, plan, snapshots, options),

@@ -1,0 +1,55 @@
+"""Explains why a snapshot won't be restored. Each function returns an empty string if it may be."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterable, Sequence
+
+from quorumshift.domain.recovery.occasions import (
+    Occasion,
+    find_occasion,
+    find_unsettled_safety_snapshot,
+)
+from quorumshift.domain.recovery.retention import SavedSnapshot
+
+
+def why_too_new(
+    snapshot: SavedSnapshot, saved_by: tuple[int, ...], running: Iterable[tuple[int, ...]]
+) -> str:
+    """Refuse a snapshot from a newer minor version than a task runs. An unknown version is
+    empty."""
+    oldest = min(filter(None, running), default=())[:2]
+    if not oldest or saved_by <= oldest:
+        return ""
+    newer, older = (".".join(map(str, version)) for version in (saved_by, oldest))
+    return (
+        f"{snapshot.location} was saved by etcd {newer}, and the tasks run etcd {older}, which "
+        f"can't open it. Deploy an image with etcd {newer} first, or choose a snapshot from before "
+        "the upgrade."
+    )
+
+
+def why_over_quota(snapshot: SavedSnapshot, quota_bytes: int | None) -> str:
+    """Refuse to replace a working cluster with one that would reject every write. A safety snapshot
+    is exempt, so that the restore of a full cluster can be undone."""
+    if not quota_bytes or snapshot.size < quota_bytes or find_occasion(snapshot) is Occasion.SAFETY:
+        return ""
+    return (
+        f"{snapshot.location} has {snapshot.size:,} bytes, and etcd's quota is {quota_bytes:,} "
+        "bytes, so the restored cluster would reject every write. Raise ETCD_QUOTA_BACKEND_BYTES "
+        "and deploy that setting first, or choose a smaller snapshot."
+    )
+
+
+def why_no_default(snapshots: Sequence[SavedSnapshot]) -> str:
+    """Refuse to choose among the snapshots (newest first) if the latest ones may have the data that
+    the operator discarded."""
+    safety = find_unsettled_safety_snapshot(snapshots)
+    if safety is None:
+        return ""
+    return (
+        f"A restore began at {safety.saved_at}, and no snapshot was saved after it, so you have to "
+        "choose one. To get the data from just before that restore, run `quorumshift recover "
+        f"--snapshot {shlex.quote(safety.location)}`. If you meant to discard that data, pass the "
+        "snapshot that you were restoring instead."
+    )

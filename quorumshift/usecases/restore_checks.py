@@ -1,0 +1,66 @@
+"""Checks that a restore can work, before anything changes."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, replace
+
+from quorumshift.domain.cluster.observation import ClusterObservation
+from quorumshift.domain.errors import SnapshotFailed
+from quorumshift.domain.recovery.launchers import REBUILD_ADVICE, Launchers, describe_outdated
+from quorumshift.domain.recovery.overwrite import refuse_overwrite
+from quorumshift.domain.recovery.quorum_recovery import RecoveryPlan
+from quorumshift.domain.recovery.retention import SavedSnapshot
+from quorumshift.domain.recovery.snapshot_refusals import (
+    why_no_default,
+    why_over_quota,
+    why_too_new,
+)
+from quorumshift.domain.text import as_sentence
+from quorumshift.ports.raft import Fencing, SnapshotStore
+
+
+@dataclass(frozen=True, slots=True)
+class RestoreChecks:
+    """``fetch_launchers`` takes the tasks' addresses. It's ``None`` for an image without our
+    launcher."""
+
+    raft: Fencing
+    snapshots: SnapshotStore
+    fetch_launchers: Callable[[Sequence[str]], Launchers] | None = None
+
+    def review(
+        self, plan: RecoveryPlan, cluster: ClusterObservation, *, is_default: bool
+    ) -> RecoveryPlan:
+        """Return a refusal if the plan's snapshot can't work, or else the plan with any warning
+        about the launchers. ``is_default`` means that the operator didn't name the snapshot."""
+        if plan.snapshot is None or plan.unfinished:  # an unfinished restore has to end either way
+            return plan
+        addresses = [node.address for node in cluster.nodes if node.task]
+        launchers = self.fetch_launchers(addresses) if self.fetch_launchers else {}
+        versions = [node.report.release for node in cluster.nodes if node.report]
+        versions += [launcher.server_version for launcher in launchers.values() if launcher]
+        try:
+            why = why_no_default(self.snapshots.newest_first()) if is_default else ""
+            why = why or why_too_new(plan.snapshot, self._read_version(plan.snapshot), versions)
+        except SnapshotFailed as error:
+            why = as_sentence(str(error))
+        if plan.overwrites:  # after a total loss, a cluster that only serves reads beats none
+            why = why or why_over_quota(plan.snapshot, self.raft.fetch_quota(plan.address))
+        if why:
+            return replace(refuse_overwrite(why), all_lost=plan.all_lost, needs_choice=True)
+        if outdated := describe_outdated(launchers):
+            warning = (
+                f"Note that {outdated}. It may repeat an earlier restore's revisions and cluster "
+                "ID, and it can't back out of a snapshot that etcd can't open. The restore doesn't "
+                f"require an update. To update it, {REBUILD_ADVICE.format(server='etcd')}."
+            )
+            return replace(plan, reason=f"{plan.reason} {warning}")
+        return plan
+
+    def _read_version(self, snapshot: SavedSnapshot) -> tuple[int, ...]:
+        def read(start: int, size: int) -> bytes:
+            is_in_file = size > 0 and start < snapshot.size
+            return self.snapshots.read_range(snapshot.location, start, size) if is_in_file else b""
+
+        return self.raft.read_snapshot_version(read)

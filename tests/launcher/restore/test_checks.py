@@ -1,0 +1,167 @@
+"""Tests what is checked before a restore and saved after it, on the model. The keys are those of
+test_overwrite.py."""
+
+from __future__ import annotations
+
+import pytest
+
+from quorumshift.domain.errors import ChangeRefused, SnapshotFailed
+from quorumshift.domain.recovery.launchers import Launcher
+from quorumshift.servers.etcd.control import EtcdRaft
+from tests.launcher.restore.bench import AFTER, BEFORE, GOOD, LAMBDA_SECONDS, Killed
+from tests.launcher.restore.model import ModelBench
+
+OLD, RESTORED = {"later"}, {"precious"}
+DISCARDED = "s3://kept/2027-01-15/release-8.db"
+
+
+@pytest.fixture
+def bench():
+    model = ModelBench()
+    model.delete_a_key_after_a_snapshot()
+    return model
+
+
+def lose_every_task(bench):
+    for address in bench.list_running():
+        bench.end_task(address)
+    for _ in range(bench.size):
+        bench.start_task()
+
+
+def recover(bench, **choices):
+    recovery = bench.build_recovery(**choices)
+    return recovery.recover(recovery.plan().confirmation_key, LAMBDA_SECONDS)
+
+
+@pytest.mark.parametrize("is_lost", [False, True], ids=["working", "lost"])
+@pytest.mark.parametrize(("saved_by", "is_refused"), [((), False), ((3, 5), False), ((3, 6), True)])
+def test_only_a_snapshot_from_a_newer_minor_version_is_refused(
+    bench, monkeypatch, is_lost, saved_by, is_refused
+):
+    monkeypatch.setattr(EtcdRaft, "read_snapshot_version", lambda *_: saved_by)
+    if is_lost:
+        lose_every_task(bench)
+    else:
+        bench.launcher = Launcher()  # the members report their version too
+    result = bench.run_command()
+    assert (result.done, result.plan.needs_choice) == (not is_refused, is_refused)
+    if is_refused:
+        assert "saved by etcd 3.6, and the tasks run etcd 3.5" in result.plan.reason
+        assert list(bench.bucket.saved) == [GOOD]
+
+
+def test_a_snapshot_that_cannot_be_read_is_refused(bench):
+    def deny(*_):
+        raise SnapshotFailed("AccessDenied")
+
+    bench.bucket.read_range = deny
+    assert bench.run_command().plan.reason == "The snapshot was not restored. AccessDenied."
+
+
+def test_a_snapshot_over_the_quota_is_refused_only_while_the_cluster_works(bench):
+    bench.quota_bytes = len(bench.bucket.saved[GOOD])
+    assert "would reject every write" in bench.run_command().plan.reason
+    assert bench.read_keys() == OLD
+    lose_every_task(bench)
+    assert bench.run_command().done
+
+
+def test_a_restored_cluster_that_fails_a_test_write_is_not_called_writable(bench, monkeypatch):
+    monkeypatch.setattr(EtcdRaft, "try_write", lambda *_: "timed out")
+    assert "failed (timed out)" in bench.run_command().rejects_writes
+
+
+def test_a_task_that_gives_up_on_the_snapshot_is_reported_at_once(bench):
+    def empty_the_disks(*call):
+        if call == ("restore", AFTER):
+            bench.disks = dict.fromkeys(bench.disks)
+
+    lose_every_task(bench)
+    bench.on_call = empty_the_disks
+    with pytest.raises(ChangeRefused, match=f"could not start from {GOOD}"):
+        recover(bench)
+
+
+@pytest.mark.parametrize("is_lost", [False, True], ids=["working", "lost"])
+def test_a_total_loss_after_a_restore_does_not_bring_the_discarded_data_back(bench, is_lost):
+    bench.save(DISCARDED)
+    if is_lost:
+        lose_every_task(bench)
+    assert bench.run_command().done
+    lose_every_task(bench)
+    assert recover(bench).done
+    assert bench.read_keys() == RESTORED
+
+
+@pytest.mark.parametrize(("choice", "keys"), [("safety", OLD), ("same", RESTORED)])
+def test_the_operator_has_to_choose_if_the_function_died_before_it_saved_the_restored_data(
+    bench, choice, keys
+):
+    bench.save(DISCARDED)
+    bench.fail_once("try_write", BEFORE, Killed())
+    with pytest.raises(Killed):
+        bench.run_command()
+    safety = bench.bucket.newest_first()[0].location
+    lose_every_task(bench)
+
+    refused = recover(bench)
+    assert (refused.done, refused.plan.needs_choice) == (False, True)
+    assert f"`quorumshift recover --snapshot {safety}`" in refused.plan.reason
+    assert recover(bench, snapshot_location=safety if choice == "safety" else GOOD).done
+    assert bench.read_keys() == keys
+
+
+def test_a_restore_succeeds_with_a_caution_if_the_restored_data_cannot_be_saved(bench):
+    def deny(*_):
+        raise SnapshotFailed("AccessDenied")
+
+    bench.bucket.save = deny
+    result = bench.run_command()
+    assert result.done
+    assert "pass the same --snapshot again" in result.caution
+
+
+@pytest.mark.parametrize("is_lost", [False, True], ids=["working", "lost"])
+def test_the_change_is_announced_once_and_only_if_nothing_refuses_it(bench, is_lost):
+    announced = []
+    choices = {"snapshot_location": GOOD, "may_overwrite": True, "before_change": announced.append}
+    assert "No safety snapshot" in recover(bench, **choices).plan.reason
+    damaged = bench.save(DISCARDED)
+    bench.bucket.saved[damaged] += b"!"
+    refused = recover(bench, **choices | {"snapshot_location": damaged}, undo_location=GOOD)
+    assert "doesn't end with the hash" in refused.plan.reason
+    assert not announced
+
+    if is_lost:
+        lose_every_task(bench)
+    assert recover(bench, **choices, undo_location=GOOD).done
+    assert [plan.overwrites for plan in announced] == [not is_lost]
+
+
+@pytest.mark.parametrize(
+    ("version", "is_outdated"), [((), True), ((0, 8, 9), True), ((0, 10, 0), False)]
+)
+def test_the_plan_says_when_the_launcher_is_too_old(bench, version, is_outdated):
+    bench.launcher = Launcher(version)
+    result = bench.run_command()
+    assert result.done
+    assert ("is too old" in result.plan.reason) is is_outdated
+
+
+@pytest.mark.parametrize(
+    ("launcher", "has_users", "is_replaced"),
+    [
+        pytest.param(Launcher(), True, True, id="old"),
+        pytest.param(None, True, True, id="no response"),
+        pytest.param(Launcher(), False, False, id="old without authentication"),
+        pytest.param(ModelBench.launcher, True, False, id="current"),
+    ],
+)
+def test_tasks_are_replaced_if_their_launcher_may_be_locked_out_of_the_restored_cluster(
+    bench, launcher, has_users, is_replaced
+):
+    bench.launcher, bench.has_users = launcher, has_users
+    result = bench.run_command()
+    assert len(bench.stopping) == (2 if is_replaced else 1)
+    assert (f"`quorumshift replace {result.plan.address}`" in result.caution) is is_replaced
