@@ -49,9 +49,9 @@ def describe_interruption(plan: RecoveryPlan, saved: str, options: argparse.Name
         )
     fence = plan.unfinished.fence if plan.unfinished else None
     return (
-        "The restore runs in a Lambda function, and may continue after this command exits. Leave "
-        f"all tasks running. {check}, and repeat this command if the restore has not finished. "
-        "To undo a restore that has finished:\n"
+        "The restore runs in a Lambda function, and may continue after this command exits. Stop a "
+        f"task only if quorumshift names it. {check} and the next step. To undo a restore that "
+        "has finished:\n"
         f"  {build_restore_command(fence.undo if fence else saved, options)}"
     )
 
