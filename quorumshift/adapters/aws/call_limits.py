@@ -46,7 +46,6 @@ class CallLimits:
             retries={"mode": "standard", "total_max_attempts": self.tries},
             connect_timeout=self.connect,
             read_timeout=self.read,
-            tcp_keepalive=self.read > 60,  # a pre-deploy step can be silent for minutes
         )
 
 

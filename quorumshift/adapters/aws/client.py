@@ -18,6 +18,7 @@ import botocore.exceptions
 import botocore.parsers
 
 from quorumshift.adapters.aws import newer_fields
+from quorumshift.adapters.aws.keepalive import enable_keepalive
 from quorumshift.domain.errors import Transient
 
 if TYPE_CHECKING:
@@ -169,6 +170,7 @@ class Client:
     def __getattr__(self, name: str) -> Any:
         if self._made is None:
             sdk_client = self._make()
+            enable_keepalive(sdk_client)
             self._register_handlers(
                 sdk_client.meta.events, sdk_client.meta.service_model.service_id.hyphenize()
             )
