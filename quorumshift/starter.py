@@ -99,7 +99,8 @@ def build_launcher(server: str) -> bytes:
     for folder in (Path("quorumshift", "launcher"), server_launcher_folder):
         for file in sorted((_SOURCES / folder).glob("*.py")):
             sources[(folder / file.name).as_posix()] = file.read_bytes()
-    for shared_module in kind.launcher_imports:
+    sources["quorumshift/domain/__init__.py"] = b""
+    for shared_module in ("quorumshift.domain.releases", *kind.launcher_imports):
         path = f"{shared_module.replace('.', '/')}.py"
         sources[path] = (_SOURCES / path).read_bytes()
     sources |= _read_library_files("h11")  # the launcher's HTTP library

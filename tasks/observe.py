@@ -11,7 +11,7 @@ from quorumshift.domain.recovery.gaps import should_have_run_hooks
 from quorumshift.domain.releases import VERSION, StackRelease
 from quorumshift.domain.serialization import from_json, to_json
 from quorumshift.domain.upgrades import compare_releases, explain_upgrade_in_members
-from quorumshift.names import REVISIONS_IN_USE, TRY_HEALTH_CHECK, VARIABLES
+from quorumshift.names import LAUNCHERS, REVISIONS_IN_USE, TRY_HEALTH_CHECK, VARIABLES
 from quorumshift.usecases.handover import apply_degraded_override, excuse_accepted_alarms
 from tasks.wiring import answers_ping, evidence, wiring
 
@@ -26,6 +26,8 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """
     if event.get(VARIABLES):  # none of them is a secret
         return {VARIABLES: wiring().settings.environment()}
+    if event.get(LAUNCHERS):
+        return _report_launchers()
     if REVISIONS_IN_USE in event or TRY_HEALTH_CHECK in event:
         return _inspect_tasks(event)
     app = wiring()
@@ -57,6 +59,15 @@ def _flag_unmarked_upgrade(state: ClusterState, deployment: str) -> ClusterState
     if not reason or app.deployments.describe_briefly(deployment).irreversible:
         return state
     return replace(state, unmarked_upgrade=reason)
+
+
+def _report_launchers() -> dict[str, Any]:
+    """Answer ``doctor``'s question about the launchers, unless the stacks expect none."""
+    app = wiring()
+    if app.fetch_launchers is None:
+        return {}
+    addresses = [task.address for task in app.service.roster(None).tasks]
+    return {LAUNCHERS: to_json(app.fetch_launchers(addresses))}
 
 
 def _inspect_tasks(event: dict[str, Any]) -> dict[str, Any]:

@@ -3,8 +3,8 @@
 This package has what every server needs: ``task`` (variables, process and certificate), ``control``
 (the port for bootstrap and recovery) and ``wire`` (HTTP/1.1). The rest is in a server kind's own
 package ``launcher``. ``quorumshift/starter.py`` packs the two into one file for the image, so they
-import only each other, the standard library, and h11, which is packed too. They need no AWS
-permission.
+import only each other, the standard library, and what is packed with them: h11, the release's
+version, and a server kind's ``launcher_imports``. They need no AWS permission.
 
 The launcher runs alongside the server, because a stock server can't forward requests until it is a
 member. An init container would wait forever, since only a healthy task is admitted. ECS can't

@@ -18,6 +18,7 @@ from collections.abc import AsyncIterator, Mapping
 from dataclasses import dataclass
 from typing import Any, Protocol
 
+from quorumshift.domain.releases import VERSION
 from quorumshift.launcher import wire
 from quorumshift.launcher.task import Task
 
@@ -59,9 +60,13 @@ class ControlledMember(Protocol):
 
 
 class ControlPort:
-    """Answers ``POST`` of ``/member``, ``/bootstrap``, ``/restart-alone`` and ``/restore``."""
+    """Answers ``POST`` of ``/member``, ``/bootstrap``, ``/restart-alone`` and ``/restore``.
 
-    def __init__(self, task: Task, member: ControlledMember) -> None:
+    ``server_version``: the version of the server in the image, if the launcher knows it.
+    """
+
+    def __init__(self, task: Task, member: ControlledMember, server_version: str = "") -> None:
+        self._versions = {"launcher": VERSION, "server": server_version}
         self._task = task
         self._member = member
         self._accepted_clusters: set[str] = set()
@@ -103,7 +108,8 @@ class ControlPort:
             return 202, {"restores": True}
         body = json.loads(await client.body(_MAX_BODY_BYTES) or b"{}")
         if path == "/member":
-            return 200, {"data": member.has_data, "fresh": member.fresh, "node": self._task.node}
+            state = {"data": member.has_data, "fresh": member.fresh, "node": self._task.node}
+            return 200, state | self._versions
         if path == "/bootstrap":
             self._bootstrap(_parse_bootstrap(body))
             return 202, {"bootstraps": body["cluster"]}

@@ -9,6 +9,7 @@ import pytest
 from quorumshift.adapters import control_port as bootstrap_port
 from quorumshift.adapters.http import JsonResponse
 from quorumshift.domain.recovery.bootstrap import TaskStatus
+from quorumshift.domain.recovery.launchers import Launcher
 
 
 @pytest.mark.parametrize(
@@ -31,3 +32,22 @@ def test_valid_task_status_is_parsed_and_invalid_status_becomes_none(
 ):
     monkeypatch.setattr(bootstrap_port, "post", lambda *_: JsonResponse(status, body))
     assert bootstrap_port.BootstrapPort(2381).statuses(["a"]) == {"a": expected}
+
+
+@pytest.mark.parametrize(
+    ("status", "body", "expected"),
+    [
+        (
+            200,
+            {"data": True, "launcher": "0.10.0", "server": "3.7.5"},
+            Launcher((0, 10, 0), (3, 7, 5)),
+        ),
+        (200, {"data": True}, Launcher()),
+        (200, {"data": True, "launcher": ["0.10.0"], "server": "unknown"}, Launcher()),
+        (200, {"launcher": "0.10.0"}, None),
+        (500, {"data": True, "launcher": "0.10.0"}, None),
+    ],
+)
+def test_a_launcher_without_a_valid_version_is_an_old_one(monkeypatch, status, body, expected):
+    monkeypatch.setattr(bootstrap_port, "post", lambda *_: JsonResponse(status, body))
+    assert bootstrap_port.RecoveryPort(2381).fetch_launchers(["a"]) == {"a": expected}

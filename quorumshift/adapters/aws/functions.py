@@ -22,6 +22,7 @@ from quorumshift.config.settings import VARIABLES_REQUEST
 from quorumshift.domain.cluster.state import COMPARE, ClusterState, parse_cluster_state
 from quorumshift.domain.errors import ObservationFailed
 from quorumshift.domain.handover.steps import HandoverInput
+from quorumshift.domain.recovery.launchers import Launcher, Launchers
 from quorumshift.domain.recovery.occasions import (
     build_recovery_snapshot_name,
     build_safety_snapshot_name,
@@ -30,7 +31,7 @@ from quorumshift.domain.recovery.quorum_recovery import Recovered
 from quorumshift.domain.recovery.snapshot_memory import TIMEOUT_ADVICE
 from quorumshift.domain.releases import StackRelease, infer_early_release
 from quorumshift.domain.serialization import from_json, get_mapping
-from quorumshift.names import RECOVER, VARIABLES, Names
+from quorumshift.names import LAUNCHERS, RECOVER, VARIABLES, Names
 from quorumshift.ports.deployments import DeploymentReader
 from quorumshift.states import OBSERVE, SAVE_SNAPSHOT
 
@@ -162,6 +163,17 @@ class ObserveFunction:
         """Return the function's settings, which are empty for stacks up to 0.6.0. Raises
         ``ObservationFailed``."""
         return dict(get_mapping(self._call(VARIABLES_REQUEST), VARIABLES))
+
+    def read_launchers(self) -> Launchers | None:
+        """Return each task's launcher, or ``None`` if the stacks are too old to report them. Raises
+        ``ObservationFailed``."""
+        launchers = self._call(json.dumps({LAUNCHERS: True})).get(LAUNCHERS)
+        if launchers is None:
+            return None
+        return {
+            address: None if launcher is None else from_json(Launcher, launcher)
+            for address, launcher in launchers.items()
+        }
 
     def _call(self, request: str) -> Any:
         if self._tell is None:

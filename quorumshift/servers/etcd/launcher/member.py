@@ -1,7 +1,8 @@
 """Runs one task's etcd: as a non-member, admitted, removed, and perhaps admitted again.
 
 etcd starts on an empty disk in two cases only: the task is named as a bootstrap node, or the leader
-lists a new learner at its address. The disk is wiped only when a quorum confirms the removal.
+lists a new learner at its address. The disk is wiped only when a quorum confirms the removal, or
+when etcd can't start from a snapshot.
 
 The launcher handles these stages:
 
@@ -64,13 +65,14 @@ from quorumshift.servers.etcd.launcher.client import (
     View,
 )
 from quorumshift.servers.etcd.launcher.proxy import Proxy
+from quorumshift.servers.etcd.launcher.revisions import build_revision_flags
 
 MIN_VERSION = (3, 5)
 """The first version in which a quorum confirms the member list."""
 _STOP_SECONDS = 1.0
 """The time allowed for etcd to transfer its leadership on shutdown, which takes a tenth of this."""
-_REVISIONS_AHEAD = 1_000_000_000
-"""Added by a restore, so that watchers list again and miss nothing (etcd-io/etcd issue 16028)."""
+_LOG_START_BYTES = 65536
+"""How much of the log to compare. A restored log is far shorter, so any new entry lands in this."""
 _RESERVED_OPTIONS = re.compile(
     "name|(data|wal)-dir|listen-(client|peer)-urls|advertise-client-urls|initial-advertise-peer-urls"
     r"|initial-cluster.*|force-new-cluster|config-file|discovery.*|enable-grpc-gateway|proxy"
@@ -160,6 +162,7 @@ class Etcd:
         self._program = program
         self._directory = task.directory / "etcd"
         self._process: asyncio.subprocess.Process | None = None
+        self._restored_log = b""
 
     @property
     def is_running(self) -> bool:
@@ -170,6 +173,20 @@ class Etcd:
     def has_data(self) -> bool:
         """Whether etcd has written a log, so that it may have voted or acknowledged a write."""
         return (self._directory / "member" / "wal").exists()
+
+    @property
+    def has_only_snapshot(self) -> bool:
+        """Whether etcd has added nothing to the log that a restore wrote. It logs its own election
+        before it accepts a write, so it has then never served."""
+        return bool(self._restored_log) and self._read_log_start() == self._restored_log
+
+    def _read_log_start(self) -> bytes:
+        """Return the start of the newest log file, without the zeros that etcd preallocates."""
+        try:
+            with max((self._directory / "member" / "wal").glob("*.wal")).open("rb") as log_file:
+                return log_file.read(_LOG_START_BYTES).rstrip(b"\0")
+        except (OSError, ValueError):  # ValueError: there is no log file
+            return b""
 
     async def run(self, start: InitialCluster, *, alone: bool = False) -> int:
         """Run etcd until it exits, and return its exit code, which is negative for a signal.
@@ -187,19 +204,19 @@ class Etcd:
     async def restore(self, snapshot: Path, start: InitialCluster) -> None:
         """Write the data directory from a snapshot. Raises :class:`LaunchError`."""
         self.wipe()
-        tool = ("etcdutl", "snapshot", "restore")
         flags = _format_flags(self._build_identity_options(start))
         try:
-            if "--bump-revision" in await run_tool(*tool, "--help"):
-                flags += [f"--bump-revision={_REVISIONS_AHEAD}", "--mark-compacted"]
-            await run_tool(*tool, str(snapshot), *flags)
+            flags += await build_revision_flags(snapshot)
+            await run_tool("etcdutl", "snapshot", "restore", str(snapshot), *flags)
         except LaunchError:
             self.wipe()
             raise
+        self._restored_log = self._read_log_start()
 
     def wipe(self) -> None:
         """Delete the data."""
         shutil.rmtree(self._directory, ignore_errors=True)
+        self._restored_log = b""
 
     async def wait_for_exit(self) -> None:
         if self._process is not None:
@@ -343,8 +360,8 @@ class Membership:
     async def _run_until_removed(self, start: InitialCluster) -> int | None:
         """Run etcd, and restart it after each crash.
 
-        Once a quorum confirms the member's removal, wipe the data and return ``None``. If etcd
-        exits before writing any data, return its exit code.
+        Once a quorum confirms the member's removal, or etcd fails to start from a snapshot, wipe
+        the data and return ``None``. If etcd exits before writing any data, return its exit code.
         """
         clock = asyncio.get_running_loop().time
         log.info("starting etcd with members %s", ", ".join(start.members))
@@ -358,6 +375,14 @@ class Membership:
                 continue
             if not self.etcd.has_data:
                 return exit_code
+            if self.etcd.has_only_snapshot:  # keeping it would block the restore of another one
+                self.etcd.wipe()
+                log.error(
+                    "etcd %s before it started from the snapshot, so the restored data has been "
+                    "deleted. See its log above",
+                    describe_exit(exit_code),
+                )
+                return None
             members = await self.fetch_confirmed_members()
             if members is not None and not self._is_listed(start, members):
                 self._removed.add(start.raft_id)
@@ -431,7 +456,8 @@ class Membership:
             raise Conflict("this task already has cluster data")
         task = self._task
         self._restoring = True
-        start = InitialCluster({task.address: self.etcd.name}, f"restored-{task.node}")
+        # etcd derives the cluster and member IDs from the token, and this task may restore again.
+        start = InitialCluster({task.address: self.etcd.name}, f"restored-{os.urandom(8).hex()}")
         file = task.directory / "snapshot.db"
         try:
             with file.open("wb") as stream:
@@ -486,7 +512,7 @@ async def _run_launcher(task: Task, options: Sequence[str], health_socket: str) 
     proxy = Proxy(task, view, certificate)
     if task.service_port != task.raft_port:  # else users connect to etcd itself
         await proxy.listen()
-    await ControlPort(task, membership).listen()
+    await ControlPort(task, membership, version).listen()
     # The container's health check only tests that this socket accepts a connection.
     await asyncio.start_unix_server(lambda _, writer: writer.close(), health_socket)
     log.info("using etcd %s, client endpoint %s:%d", version, task.address, task.service_port)
