@@ -21,7 +21,7 @@ def enable_keepalive(sdk_client: Any) -> None:
     botocore has no setting for this, so it extends the options that the client's connection pools
     share. A version of botocore that stores them elsewhere sends no probes, but still works.
     """
-    session = getattr(getattr(sdk_client, "_endpoint", None), "http_session", None)
+    session = getattr(vars(sdk_client).get("_endpoint"), "http_session", None)
     options = getattr(session, "_socket_options", [])
     timers = (getattr(socket, name) for name in _TIMERS if hasattr(socket, name))
     wanted = [(socket.IPPROTO_TCP, timer, PROBE_SECONDS) for timer in timers]
