@@ -41,6 +41,7 @@ from quorumshift.domain.errors import (
 )
 from quorumshift.domain.messages.failure import RISK_OF_HOLDS
 from quorumshift.domain.recovery.gaps import QUORUM_LOST
+from quorumshift.domain.recovery.repair import advise_on_full_database
 from quorumshift.domain.request.request import PREVIOUS
 from quorumshift.domain.rules import Rule
 from quorumshift.domain.serialization import get_mapping, to_json
@@ -205,7 +206,7 @@ class GuardViews(Views):
         return self._deployments.read_active_unlock()
 
     def recommend_repair(self, observation: ClusterObservation) -> str:
-        return ""  # the guard's advice comes from `describe_health`
+        return advise_on_full_database(observation)  # other advice comes from `describe_health`
 
     def check_traffic(self, observation: ClusterObservation) -> tuple[ProtectionGap | None, str]:
         return None, ""  # the guard doesn't manage a listener

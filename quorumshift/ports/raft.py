@@ -88,8 +88,9 @@ class Fencing(RaftControl, Protocol):
     ``domain/recovery/overwrite.py`` for the terms. Changes raise ``ChangeRefused`` or
     ``Transient``, and ``snapshot`` is an S3 location."""
 
-    def mark_restore(self, snapshot: str, leader: str) -> None:
-        """Record the restore in the member list, so that every view reports it."""
+    def mark_restore(self, snapshot: str, leader: str, at: int = 0) -> None:
+        """Record the restore in the member list, so that every view reports it. ``at`` is the time
+        in epoch seconds."""
 
     def fence(self, snapshot: str, fence: Fence, leader: str) -> None:
         """Take the quorum from a single-node cluster until it's restarted alone."""

@@ -5,10 +5,12 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from itertools import takewhile
 
 from quorumshift.domain.recovery.occasions import (
     ListedSnapshot,
     Occasion,
+    find_occasion,
     get_snapshot_name,
     list_default_candidates,
     list_since_last_restore,
@@ -89,7 +91,27 @@ def list_restore_cautions(
     chosen: SavedSnapshot, snapshots: Sequence[SavedSnapshot]
 ) -> tuple[str, ...]:
     """List the reasons why an older or newer snapshot may be better to restore than ``chosen``."""
-    snapshots = list_default_candidates(snapshots)
+    return (
+        *_name_newer_safety_snapshot(chosen, snapshots),
+        *_compare_with_history(chosen, list_default_candidates(snapshots)),
+    )
+
+
+def _name_newer_safety_snapshot(
+    chosen: SavedSnapshot, snapshots: Sequence[SavedSnapshot]
+) -> tuple[str, ...]:
+    """Name the latest safety snapshot if it's newer, because it may have the only copy of the
+    writes since ``chosen``."""
+    newer = takewhile(lambda snapshot: snapshot != chosen, snapshots)
+    safety = next((one for one in newer if find_occasion(one) is Occasion.SAFETY), None)
+    if safety is None:
+        return ()
+    return (f"The newer data from just before a restore is in {_describe_alternative(safety)}",)
+
+
+def _compare_with_history(
+    chosen: SavedSnapshot, snapshots: Sequence[SavedSnapshot]
+) -> tuple[str, ...]:
     if chosen not in snapshots:  # a copy or a safety snapshot isn't part of the cluster's history
         return ()
     older = snapshots[snapshots.index(chosen) + 1 :]
@@ -134,7 +156,7 @@ def _describe_alternative(snapshot: SavedSnapshot) -> str:
 
 def format_snapshot_list(snapshots: Sequence[ListedSnapshot], command: str) -> str:
     """Format the snapshots that the operator can choose from, and how to restore one with
-    ``command``. Each location has its own line, so that it can be copied."""
+    ``command`` unless that's empty. Each location has its own line, so that it can be copied."""
     if not snapshots:
         return ""
     width = max(len(f"{listed.snapshot.size:,}") for listed in snapshots)
@@ -146,14 +168,17 @@ def format_snapshot_list(snapshots: Sequence[ListedSnapshot], command: str) -> s
             occasion += " (data may have been lost after it)"
         lines.append(f"  {snapshot.saved_at}  {snapshot.size:>{width},} bytes  {occasion}")
         lines.append(f"    {snapshot.location}")
+    if not command:
+        return "\n".join(lines)
     advice = (
         f"If data was lost, choose one from before that, and run `{command} --snapshot s3://…`."
     )
     return "\n".join((*lines, "", *wrap_with_prefix("", advice)))
 
 
-def format_restore_page(restore: ManualRestore) -> str:
-    """Format the instructions for restoring a snapshot. Commands are never wrapped."""
+def format_restore_page(restore: ManualRestore, *, must_wait: bool = False) -> str:
+    """Format the instructions for restoring a snapshot. Commands are never wrapped. ``must_wait``
+    means that ``recover`` would refuse to show the steps now."""
     snapshot = restore.snapshot
     lines = [
         f"Snapshot to restore (taken {snapshot.saved_at}, {snapshot.size:,} bytes):",
@@ -162,7 +187,7 @@ def format_restore_page(restore: ManualRestore) -> str:
     ]
     for caution in restore.cautions:
         lines += wrap_with_prefix("CAUTION: ", caution)
-    if not restore.steps:
+    if not (restore.steps or must_wait):
         lines += wrap_with_prefix(
             "", f"If data was lost, add --snapshot {snapshot.location} to see the restore steps."
         )

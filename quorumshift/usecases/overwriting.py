@@ -10,7 +10,7 @@ import contextlib
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
-from quorumshift.domain.cluster.observation import ClusterObservation, MemberListSource
+from quorumshift.domain.cluster.observation import ClusterObservation, MemberListSource, Node
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.unfinished_restore import Fence
 from quorumshift.domain.errors import ChangeRefused, SnapshotFailed, Transient
@@ -20,6 +20,7 @@ from quorumshift.domain.recovery.overwrite import (
     Overwritten,
     ShrinkAction,
     choose_shrink_step,
+    is_quorum_gone,
     list_old_tasks,
     why_not_leading,
 )
@@ -37,6 +38,7 @@ _TASK_STOP_SECONDS = 480.0
 """How long a stopped task may run: the load balancer's default deregistration delay of five
 minutes, ECS's longest stop timeout of two, and a minute for ECS to report it."""
 _STOP_REASON = "quorumshift recover: {}"
+_LOST_WRITES = " Any writes that the restored cluster at {} had acknowledged are lost."
 
 
 class RestoreFailed(Exception):
@@ -96,8 +98,8 @@ class Overwriter:
                 problem = self._upload(fence.target, snapshot.size, pieces, deadline)
             self._wait_until_target_leads(fence.target, snapshot, problem)
         except RestoreFailed as failure:
-            self._bring_old_data_back(fence, str(failure), may_stop_target=may_stop_target)
-            raise
+            why = self._bring_old_data_back(fence, str(failure), may_stop_target=may_stop_target)
+            raise RestoreFailed(why) from None
         result = Overwritten(fence, launchers_are_locked_out=self._may_be_locked_out(fence.target))
         self._stop_old_tasks(result)
         return result
@@ -131,8 +133,12 @@ class Overwriter:
         leader and the target."""
         deadline = self.clock.now() + 2 * self.policy.settle_deadline_seconds
         is_exclusive = False
+        voters: Sequence[Node] = ()
         while True:
             cluster = self._observe()
+            voters = cluster.voters or voters
+            if is_quorum_gone(cluster, voters):  # waiting would only delay its recovery
+                raise Transient("The quorum was lost before the snapshot could be restored")
             # Look for deployments after the mark exists, because any later one sees the mark.
             if cluster.restore and not is_exclusive:
                 if why := retry_until(self.why_busy, self.clock, deadline):
@@ -144,7 +150,7 @@ class Overwriter:
                 if step.action is ShrinkAction.FENCE:
                     return step.leader, step.subject
                 if step.action is ShrinkAction.MARK:
-                    self.raft.mark_restore(location, step.leader)
+                    self.raft.mark_restore(location, step.leader, int(self.clock.now()))
                 elif step.action is ShrinkAction.REMOVE:
                     self.raft.remove(step.subject, [step.leader])
             except (ChangeRefused, Transient) as error:
@@ -204,6 +210,8 @@ class Overwriter:
         """Stop the holder, and wait until ECS shows that, so that the reconciler can begin."""
         deadline = self.clock.now() + self.policy.settle_deadline_seconds
         cluster = self._observe()
+        if why := why_not_leading(cluster, result.fence.target, self.policy):
+            raise Transient(f"{why} The previous data is still on {result.fence.holder}")
         reason = _STOP_REASON.format("its data was replaced with a snapshot")
         for task in list_old_tasks(cluster, self._read_data(cluster), result):
             self._stop(task, reason)
@@ -212,15 +220,19 @@ class Overwriter:
                 raise Transient(f"ECS has not begun to stop the task at {result.fence.holder}")
             self.clock.sleep(PAUSE)
 
-    def _bring_old_data_back(self, fence: Fence | None, why: str, *, may_stop_target: bool) -> None:
-        """Undo the fence and the mark, as far as they exist. ``why`` says what has failed."""
+    def _bring_old_data_back(self, fence: Fence | None, why: str, *, may_stop_target: bool) -> str:
+        """Undo the fence and the mark, as far as they exist. ``why`` says what has failed. Return
+        it together with what was lost."""
         try:
             if fence := fence or _get_fence(self._observe()):
                 self._end_target(fence.target, may_stop=may_stop_target)
+                if not self._is_empty(fence.target):  # nothing shows whether it served clients
+                    why += _LOST_WRITES.format(fence.target)
                 self.tasks.restart_alone(fence.holder, fence.holder_id)
-            self._remove_mark()
+            self.remove_mark()
         except (ChangeRefused, Transient) as error:
             raise Transient(f"{why} The previous data is not back yet: {error}") from None
+        return why
 
     def _end_target(self, target: str, *, may_stop: bool) -> None:
         """Wait until no cluster can run at the target's address, stopping its task if necessary."""
@@ -243,8 +255,8 @@ class Overwriter:
                 raise Transient(f"the task at {target} has not stopped")
             self.clock.sleep(PAUSE)
 
-    def _remove_mark(self) -> None:
-        """Wait until the old cluster has a quorum, and remove the mark."""
+    def remove_mark(self) -> None:
+        """Wait until the old cluster has a quorum, and remove the mark if it has one."""
         deadline = self.clock.now() + self.policy.settle_deadline_seconds
         while True:
             cluster = self._observe()

@@ -97,6 +97,9 @@ class Reconciler:
         )
         if iteration.decision is IterationDecision.DONE:
             return ReconcileResult(started="", reason=iteration.reason)
+        if iteration.plan.decision is PlanDecision.BLOCKED and state.cluster.restore:
+            # That is intended. If the restore is overdue, the periodic reconciler reports a gap.
+            return ReconcileResult(started="", reason=iteration.reason)
         # ``unsupported`` lists the reasons why no change can be made, however long we wait.
         if iteration.plan.decision is PlanDecision.BLOCKED and not find_lost_quorum(state.cluster):
             needs_alert = bool(list_voters_without_task(state.cluster) or state.cluster.unsupported)

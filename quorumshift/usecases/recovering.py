@@ -109,7 +109,8 @@ class QuorumRecovery:
         voter's data, then a snapshot, and then an empty cluster."""
         if restore := cluster.restore:
             if not (self.may_overwrite and self.snapshot_location == restore.snapshot):
-                return RecoveryPlan(RecoveryDecision.WAIT, restore.sentence, unfinished=restore)
+                text = restore.explain(restore.advice)
+                return RecoveryPlan(RecoveryDecision.WAIT, text, unfinished=restore)
             # If the snapshot has been deleted, the restore fails and brings the old data back.
             deleted = SavedSnapshot(restore.snapshot, saved_at="an unknown time", size=0)
             return plan_continuation(cluster, self._find(restore.snapshot) or deleted, self.policy)
@@ -181,6 +182,8 @@ class QuorumRecovery:
             self._start_single_node_cluster(self.restart, plan, restore_deadline)
         if plan.snapshot:
             return self._finish_restore(Recovered(plan, done=True), restore_deadline)
+        if self.overwriter and plan.decision is RecoveryDecision.RESTART:
+            self.overwriter.remove_mark()  # of a restore during which the quorum was lost
         return self._regrow(Recovered(plan, done=True))
 
     def _overwrite(
@@ -219,6 +222,8 @@ class QuorumRecovery:
             try:
                 self.saver.save(build_restored_snapshot_key(now), deadline - now, address)
             except (SnapshotFailed, Transient) as error:
+                settled_by = self.clock.now() + self.policy.settle_deadline_seconds
+                retry_until(self._observe_quorum, self.clock, settled_by)  # that may be the cause
                 text = (
                     "If every task is lost before the next snapshot, pass the same --snapshot "
                     f"again, because the restored data could not be saved: {error}."
@@ -230,10 +235,20 @@ class QuorumRecovery:
         """Have the other tasks join, and add how they will and whether writes are rejected."""
         deadline = self.clock.now() + self.policy.settle_deadline_seconds
         reconcile_result = retry_until(self.reconciler.reconcile, self.clock, deadline)
-        cluster = retry_until(lambda: self.observer.observe(deployment=None), self.clock, deadline)
+        cluster = retry_until(self._observe_quorum, self.clock, deadline)
         return replace(
             result, next=reconcile_result.reason, rejects_writes=explain_rejected_writes(cluster)
         )
+
+    def _observe_quorum(self) -> ClusterObservation:
+        """Observe the recovered cluster. Raises ``Transient`` unless it still has its quorum."""
+        cluster = self.observer.observe(deployment=None)
+        if cluster.membership_unknown:
+            raise Transient(
+                "The cluster started, but no longer responds. Any writes that it had acknowledged "
+                "may be lost"
+            )
+        return cluster
 
     def _start_single_node_cluster(
         self, restart: MemberRestart, plan: RecoveryPlan, restore_deadline: float

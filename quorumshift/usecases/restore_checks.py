@@ -9,7 +9,7 @@ from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.errors import SnapshotFailed
 from quorumshift.domain.recovery.launchers import REBUILD_ADVICE, Launchers, describe_outdated
 from quorumshift.domain.recovery.overwrite import refuse_overwrite
-from quorumshift.domain.recovery.quorum_recovery import RecoveryPlan
+from quorumshift.domain.recovery.quorum_recovery import RecoveryDecision, RecoveryPlan
 from quorumshift.domain.recovery.retention import SavedSnapshot
 from quorumshift.domain.recovery.snapshot_refusals import (
     why_no_default,
@@ -34,6 +34,10 @@ class RestoreChecks:
     ) -> RecoveryPlan:
         """Return a refusal if the plan's snapshot can't work, or else the plan with any warning
         about the launchers. ``is_default`` means that the operator didn't name the snapshot."""
+        if is_default and plan.all_lost and plan.decision is RecoveryDecision.WAIT:
+            # Before stopping a task, the operator should know which copy will be left.
+            choice = why_no_default(self.snapshots.newest_first())
+            return replace(plan, reason=f"{plan.reason} {choice}".strip())
         if plan.snapshot is None or plan.unfinished:  # an unfinished restore has to end either way
             return plan
         addresses = [node.address for node in cluster.nodes if node.task]

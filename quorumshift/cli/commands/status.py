@@ -172,7 +172,11 @@ def look_at_cluster(
     """Return the cluster's state, its nodes, and a deployment that has started since the last
     call."""
     from quorumshift.cli.service import Cluster
-    from quorumshift.domain.recovery.gaps import apply_deployed_lock_minutes, find_gaps
+    from quorumshift.domain.recovery.gaps import (
+        RESTORE_UNFINISHED,
+        apply_deployed_lock_minutes,
+        find_gaps,
+    )
     from quorumshift.domain.serialization import to_json
 
     try:
@@ -199,6 +203,9 @@ def look_at_cluster(
         found["cluster"]["reasons"] = [f"{seen.restore.cause}."]
         found.pop("nextCommand", None)
         found["next"] = seen.restore.advice
+        for gap in found["gaps"]:
+            if gap["code"] == RESTORE_UNFINISHED:
+                gap["fix"] = seen.restore.advice
         if seen.restore.blocks_writes:
             found["quorum"] = False
     return found, nodes, look.busy

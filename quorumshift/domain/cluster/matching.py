@@ -19,6 +19,7 @@ from dataclasses import replace
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
+    MemberListSource,
     MemberStatus,
     Node,
     RaftMember,
@@ -28,6 +29,7 @@ from quorumshift.domain.cluster.observation import (
     Task,
 )
 from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.cluster.state import find_lost_quorum
 from quorumshift.domain.cluster.unfinished_restore import UnfinishedRestore
 from quorumshift.domain.text import and_list
 
@@ -66,6 +68,7 @@ def build_cluster_observation(
     because its users may stay connected after its vote has gone.
     """
     all_tasks = tuple(tasks)
+    view = _ignore_stopping_holder(view, stopping)
     task_at = {task.address: task for task in all_tasks}
     members = {member.raft_id: member for member in view.members}
     # A ``successor`` is a task that has a stopped task's address, and has never been locked.
@@ -100,30 +103,45 @@ def build_cluster_observation(
         *_check_duplicate_task_addresses(all_tasks),
         *_check_cluster_identity(nodes),
     )
-    restore = _find_unfinished_restore(view, task_at)
-    return ClusterObservation(
+    cluster = ClusterObservation(
         at=at,
         nodes=tuple(nodes),
         desired=desired,
         membership=view.membership,
         unknown=(*unknown, *view.unknown, *contradictions),
-        unsupported=(restore.sentence, *view.unsupported) if restore else view.unsupported,
+        unsupported=view.unsupported,
         wanted_voters=wanted_voters,
         replacement=replacement,
         read_replicas=tuple(replicas),
         incomplete=view.incomplete,
         warnings=view.warnings,
-        restore=restore,
     )
+    if view.restore is None or not _can_finish(view.restore, cluster):
+        return cluster
+    unsupported = (view.restore.sentence, *view.unsupported)
+    return replace(cluster, unsupported=unsupported, restore=view.restore)
 
 
-def _find_unfinished_restore(view: RaftView, running: Collection[str]) -> UnfinishedRestore | None:
-    """Return the view's restore, unless its last step is done: the restored member responds, and
-    the old member's task is no longer among the ``running`` addresses."""
-    restore = view.restore
-    if restore and restore.fence and restore.has_new_cluster:
-        return restore if restore.fence.holder in running else None
-    return restore
+def _can_finish(restore: UnfinishedRestore, cluster: ClusterObservation) -> bool:
+    """Whether the restore has a step left that it can take.
+
+    Before the fence, its steps need a quorum. If that is lost, it's an ordinary loss, which a mark
+    must not hide. After the fence, the last step is to stop the holder's task.
+    """
+    if restore.fence is None:
+        return find_lost_quorum(cluster) is None
+    holder = cluster.node(restore.fence.holder)
+    return not restore.has_new_cluster or bool(holder and holder.task)
+
+
+def _ignore_stopping_holder(view: RaftView, stopping: Collection[str]) -> RaftView:
+    """Return a view without members if all that responds is a restore's holder, and its task is
+    stopping. Bringing it back would only acknowledge writes that are about to be lost."""
+    fence = view.restore.fence if view.restore and view.restore.blocks_writes else None
+    if fence is None or fence.holder not in stopping:
+        return view
+    why = f"Only {fence.holder} responded, with the data from before a restore, and it is stopping."
+    return RaftView((), MemberListSource.UNKNOWN, {}, unknown=(why,))
 
 
 def _check_learner_slots(replicas: Sequence[str], learner_limit: int | None) -> list[str]:

@@ -10,6 +10,13 @@ from __future__ import annotations
 import shlex
 from dataclasses import dataclass
 
+LASTING_ADVICE = "leave all tasks running, and run `quorumshift status` to see how to finish it"
+"""The advice in alerts and in the results of deployments."""
+_LONGEST_RUN_SECONDS = 900
+"""Lambda's time limit for the function that runs a restore."""
+_EXPECTED_OUTAGE_SECONDS = 120
+"""Several times as long as a large snapshot takes to load (``benchmarks/README.md``)."""
+
 
 @dataclass(frozen=True, slots=True)
 class Fence:
@@ -37,6 +44,14 @@ class UnfinishedRestore:
     """``None`` while the old cluster still accepts writes."""
     has_new_cluster: bool = False
     """Whether the restored member responds. The observation then describes its cluster."""
+    began: int = 0
+    """When the cluster was marked, in epoch seconds, or 0 if the mark doesn't say."""
+
+    def is_overdue(self, now: float) -> bool:
+        """Whether a restore that was going well would be past this step by now."""
+        if self.fence:
+            return now >= self.fence.at + _EXPECTED_OUTAGE_SECONDS
+        return now >= self.began + _LONGEST_RUN_SECONDS
 
     @property
     def blocks_writes(self) -> bool:
@@ -51,11 +66,16 @@ class UnfinishedRestore:
 
     @property
     def advice(self) -> str:
-        """What the operator should do. Every command and alert gives this same advice."""
+        """What the operator should do now. This is only for commands that have just observed the
+        cluster, because it would restore the snapshot again once the restore has finished."""
         command = f"quorumshift recover --snapshot {shlex.quote(self.snapshot)} --overwrite"
         return f"leave all tasks running. Unless the restore is still running, run `{command}`"
 
     @property
     def sentence(self) -> str:
-        """The cause and the advice."""
-        return f"{self.cause}. {self.advice[0].upper()}{self.advice[1:]}."
+        """The cause, and advice that is still harmless if it's read much later."""
+        return self.explain(LASTING_ADVICE)
+
+    def explain(self, advice: str) -> str:
+        """Return the cause and this advice as sentences."""
+        return f"{self.cause}. {advice[0].upper()}{advice[1:]}."

@@ -6,7 +6,7 @@ The periodic reconciler notifies the operator of them and counts them for an ala
 The alarm fires for these causes, listed by mode:
 
 - Both: The quorum is lost, or no node returns the member list
-- Both: A restore has begun to replace the data, and hasn't finished
+- Both: A restore has begun to replace the data, and should have finished by now
 - Both: The desired count is below ``raft.minimum_voters``
 - Both: A voter can't be locked, because something else is using task protection in the service
 - Both: A tag that records a lock or a node replacement can't be read
@@ -30,6 +30,7 @@ from quorumshift.domain.cluster.degraded import has_members
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.state import ClusterState, find_lost_quorum
+from quorumshift.domain.cluster.unfinished_restore import LASTING_ADVICE
 from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus
 from quorumshift.domain.handover.lock_record import MAX_PROTECTION_MINUTES
 from quorumshift.domain.handover.locks import (
@@ -135,10 +136,11 @@ def apply_deployed_lock_minutes(policy: Policy, state: ClusterState) -> Policy:
 
 
 def _check_membership(cluster: ClusterObservation) -> ProtectionGap | None:
-    """Report an unfinished restore, a lost quorum, or a member list that can't be read even though
-    a task is ready."""
-    if cluster.restore:
-        return ProtectionGap(RESTORE_UNFINISHED, cluster.restore.cause, cluster.restore.advice)
+    """Report an overdue restore, a lost quorum, or a member list that can't be read even though a
+    task is ready."""
+    if restore := cluster.restore:
+        gap = ProtectionGap(RESTORE_UNFINISHED, restore.cause, LASTING_ADVICE)
+        return gap if restore.is_overdue(cluster.at) else None
     if lost := find_lost_quorum(cluster):
         cause = f"Quorum lost: only {len(lost.answering)} of {lost.voters} voters responded"
         return ProtectionGap(

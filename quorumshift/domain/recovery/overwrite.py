@@ -17,7 +17,7 @@ The mark and the fence are the only stored state, so a second run continues wher
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from enum import Enum
 
@@ -27,6 +27,7 @@ from quorumshift.domain.cluster.observation import (
     MemberListSource,
     Node,
     RaftRole,
+    quorum,
 )
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.unfinished_restore import Fence
@@ -206,31 +207,43 @@ def choose_shrink_step(cluster: ClusterObservation, data: HasData, policy: Polic
     return ShrinkStep(ShrinkAction.FENCE, min(empty, key=_rank_target).address, leader.address)
 
 
+def is_quorum_gone(cluster: ClusterObservation, voters: Sequence[Node]) -> bool:
+    """Whether too few of the last known ``voters`` still have a task to ever form a quorum."""
+    running = {node.address for node in cluster.nodes if node.task or node.stopping}
+    return bool(voters) and sum(node.address in running for node in voters) < quorum(len(voters))
+
+
 def _rank_target(node: Node) -> tuple[bool, bool, bool, str]:
     """Return a sort key that prefers the tasks that neither ECS nor AWS is likely to stop."""
     return node.locked_until is None, node.spot, not node.ready, node.address
 
 
 def why_not_leading(cluster: ClusterObservation, target: str, policy: Policy) -> str:
-    """Return why the target doesn't lead a cluster that we can manage, or an empty string."""
+    """Return why the target doesn't lead a cluster that we can manage, or an empty string.
+
+    While the holder doesn't respond, nothing shows the restore, and the reconciler adds voters to
+    the restored cluster. Any of them may lead by the time the holder is back.
+    """
     if cluster.restore and cluster.restore.blocks_writes:
         return (
             f"{target} did not start from the snapshot, or rejected the credentials in raft.secret."
         )
     if obstacle := _find_obstacle(cluster, policy):
         return obstacle
-    leads = [node.address for node in cluster.voters] == [target]
-    return "" if leads else f"{target} is not the only voter."
+    is_alone = [node.address for node in cluster.voters] == [target]
+    has_grown = cluster.restore is not None and cluster.restore.has_new_cluster
+    return "" if is_alone or has_grown else f"{target} is not the only voter."
 
 
 def list_old_tasks(cluster: ClusterObservation, data: HasData, result: Overwritten) -> list[str]:
     """Return the ARNs of the tasks to stop once the restored member leads, because they could never
-    join. These are the holder's, any other with leftover data, and those that are locked out."""
+    join. These are the holder's, any other that may have leftover data, and those that are locked
+    out."""
     return [
         node.task
         for node in cluster.nodes
         if node.task and not node.report and node.address != result.fence.target
         if node.address == result.fence.holder
-        or data.get(node.address)
+        or data.get(node.address) is not False
         or result.launchers_are_locked_out
     ]

@@ -10,7 +10,7 @@ without a leader.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum
 
@@ -27,6 +27,11 @@ from quorumshift.domain.text import and_list
 
 RECOVERY_PAGE = "docs/reference/recovery.md"
 """The manual's page on the requirements for recovery, and on manual recovery."""
+_WHY_DATA_IS_UNREACHABLE = (
+    "A member that a restore has removed never responds again, but a working one looks the same if "
+    "the Lambda functions can't reach it, which `quorumshift doctor` checks. To copy the data, see "
+    f"{RECOVERY_PAGE}#by-hand."
+)
 
 
 class RecoveryDecision(StrEnum):
@@ -157,9 +162,12 @@ def plan_recovery(
         text = f"The cluster has a quorum: {answering} of {len(cluster.voters)} voters responded."
         return RecoveryPlan(RecoveryDecision.NOTHING, text)
     if lost.may_come_back:  # enough voters still have a task to form a quorum
-        return RecoveryPlan(
-            RecoveryDecision.WAIT, _explain_quorum_may_return(lost.unreachable), lost
+        # A non-member with data would be the next obstacle, so name it at the same time.
+        others = (
+            node for node in cluster.nodes if not node.raft_id and (data or {}).get(node.address)
         )
+        text = _explain_quorum_may_return((*lost.unreachable, *others))
+        return RecoveryPlan(RecoveryDecision.WAIT, text, lost)
     if not lost.answering:
         return RecoveryPlan(
             RecoveryDecision.BY_HAND, _explain_all_voters_lost(), lost, all_lost=True
@@ -224,26 +232,34 @@ def plan_restore(
     respond. Nothing is restored while a task may have data, which could be newer than the snapshot.
     """
     running = [node for node in cluster.nodes if node.task or node.stopping]
-    holders = [node.address for node in running if data.get(node.address)]
-    unreachable = [node.address for node in running if data.get(node.address) is None]
+    holders = [node for node in running if data.get(node.address)]
+    unreachable = [node for node in running if data.get(node.address) is None]
+    # If no task is empty, or the nodes reject us, the cluster may well be working.
+    may_be_working = bool(cluster.unsupported) or len(holders) + len(unreachable) == len(running)
     candidates = sorted(
         (node for node in running if not node.stopping), key=_rank_restore_candidate
     )
     if holders:
         verb, pronoun = ("has", "it") if len(holders) == 1 else ("have", "them")
         text = (
-            f"{plan.reason} {and_list(holders)} still {verb} Raft data that may be newer than any "
-            f"snapshot. Do not stop {pronoun}."
+            f"{plan.reason} {_list_addresses(holders)} still {verb} Raft data that may be newer "
+            "than any snapshot."
         )
-        return replace(plan, reason=text)
+        if may_be_working:
+            return replace(plan, reason=f"{text} Do not stop {pronoun}.")
+        advice = _advise_stopping([*holders, *unreachable])
+        text = f"{text} {_WHY_DATA_IS_UNREACHABLE} {advice}"
+        return replace(plan, decision=RecoveryDecision.WAIT, reason=text)
     if snapshot is None or not candidates:
         return plan
     if unreachable:
         does = "does" if len(unreachable) == 1 else "do"
         text = (
-            f"{plan.reason} {and_list(unreachable)} {does} not report whether any Raft data is "
-            "left."
+            f"{plan.reason} {_list_addresses(unreachable)} {does} not report whether any Raft data "
+            "is left."
         )
+        if not may_be_working:
+            text = f"{text} {_advise_stopping(unreachable)}"
         return replace(plan, decision=RecoveryDecision.WAIT, reason=text, starting=True)
     chosen = candidates[0].address
     text = (
@@ -330,15 +346,28 @@ def _get_log_position(node: Node) -> tuple[int, int]:
     return (node.report.term, node.report.last_index) if node.report else (0, 0)
 
 
-def _explain_quorum_may_return(nodes: tuple[Node, ...] | list[Node]) -> str:
-    addresses = and_list([node.address for node in nodes])
-    is_single = len(nodes) == 1
+def _explain_quorum_may_return(nodes: Sequence[Node]) -> str:
     return (
-        f"The quorum may be intact, or may recover without data loss: {addresses} "
-        f"{'is' if is_single else 'are'} still running but not responding. Find out why. Only if "
-        f"{'it' if is_single else 'they'} cannot be recovered, stop "
-        f"{'that task' if is_single else 'those tasks'} and try again."
+        f"The quorum may be intact, or may recover without data loss: {_list_addresses(nodes)} "
+        f"{'is' if len(nodes) == 1 else 'are'} still running but not responding. "
+        f"{_advise_stopping(nodes)}"
     )
+
+
+def _advise_stopping(nodes: Sequence[Node]) -> str:
+    """Say how to get past tasks that may have data, and whose servers don't respond."""
+    tasks = [f"task {node.task}" for node in nodes if node.task]
+    it, its = ("it", "its") if len(tasks or nodes) == 1 else ("they", "their")
+    if not tasks:
+        return f"ECS is stopping {_list_addresses(nodes)}. Wait for that, and try again."
+    return (
+        f"Check {its} logs. Only if {it} cannot be recovered, stop "
+        f"{and_list(tasks)} in ECS, which deletes {its} data. Wait for that, and try again."
+    )
+
+
+def _list_addresses(nodes: Sequence[Node]) -> str:
+    return and_list([node.address for node in nodes])
 
 
 def _explain_all_voters_lost() -> str:

@@ -4,7 +4,12 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from quorumshift.domain.cluster.degraded import is_degraded, may_need_another_revision
+from quorumshift.domain.cluster.alarms import AlarmKind, find_alarm_kinds
+from quorumshift.domain.cluster.degraded import (
+    FULL_DATABASE_MANUAL,
+    is_degraded,
+    may_need_another_revision,
+)
 from quorumshift.domain.cluster.health import evaluate_health
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, RaftRole
 from quorumshift.domain.cluster.policy import Capabilities, Policy
@@ -19,7 +24,8 @@ from quorumshift.domain.recovery.gaps import RECOVER_ADVICE
 def recommend_repair(
     cluster: ClusterObservation, capabilities: Capabilities, policy: Policy
 ) -> str:
-    """Return the advice for a lost quorum or a hung voter, or nothing if no command would help."""
+    """Return the advice for a lost quorum, a hung voter or a full database, or nothing if no
+    command would help."""
     if find_lost_quorum(cluster):
         return RECOVER_ADVICE
     if cluster.membership_unknown or evaluate_health(cluster, policy).leader is None:
@@ -33,10 +39,22 @@ def recommend_repair(
             "several voters are unresponsive, so follow the steps in "
             "`quorumshift manual blue-green/operations#a-node-is-hung`"
         )
-    if not hung or why_not_replaceable(cluster, hung[0], capabilities, policy):
+    if not hung:
+        return advise_on_full_database(cluster)
+    if why_not_replaceable(cluster, hung[0], capabilities, policy):
         return ""
     address = hung[0].address
     return f"if {address} stays unresponsive, run `quorumshift replace {address}`"
+
+
+def advise_on_full_database(cluster: ClusterObservation) -> str:
+    """Return the advice for a cluster whose only alarm is a full database, or nothing."""
+    if find_alarm_kinds(cluster) != {AlarmKind.NO_SPACE}:
+        return ""
+    return (
+        "free space or deploy a larger quota, and then disarm the NOSPACE alarm; see "
+        f"`{FULL_DATABASE_MANUAL}`"
+    )
 
 
 def recommend_hotfix(cluster: ClusterObservation, policy: Policy) -> str:
@@ -64,6 +82,8 @@ def why_not_replaceable(
     A member can be replaced if the planner finds at least one step for the simulated replacement.
     (A path's first row is the current state.) A non-member needs no steps.
     """
+    if cluster.restore:  # each would wait for the other
+        return cluster.restore.sentence
     if node.task is None:
         return (
             f"{node.address} has no running task, so it will be removed from the member list "

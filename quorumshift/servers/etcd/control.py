@@ -151,9 +151,9 @@ class EtcdRaft(HttpMembershipClient):
         """Move leadership to this voter, and check that it leads."""
         self._move_leadership(raft_id, via, _TRANSFER, {"targetID": raft_id})
 
-    def mark_restore(self, snapshot: str, leader: str) -> None:
+    def mark_restore(self, snapshot: str, leader: str, at: int = 0) -> None:
         """See ``ports.Fencing``."""
-        body = build_mark_request(self._nodes.fetch_peer_scheme([leader]), snapshot)
+        body = build_mark_request(self._nodes.fetch_peer_scheme([leader]), snapshot, at)
         change = Change("record the restore", _ADD, body, lambda view: view.restore is not None)
         self._apply_change(change, [leader])
 

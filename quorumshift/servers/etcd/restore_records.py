@@ -39,9 +39,9 @@ class MemberList:
     record_ids: tuple[str, ...] = ()
 
 
-def build_mark_request(scheme: str, snapshot: str) -> dict[str, object]:
-    """Build the body of the request that adds the mark."""
-    query = urlencode({_SNAPSHOT_KEY: snapshot})
+def build_mark_request(scheme: str, snapshot: str, at: int) -> dict[str, object]:
+    """Build the body of the request that adds the mark. ``at`` is the time in epoch seconds."""
+    query = urlencode({_SNAPSHOT_KEY: snapshot, "began": at})
     return {"peerURLs": [f"{scheme}://{_HOST}:1?{query}"], "isLearner": True}
 
 
@@ -55,7 +55,7 @@ def parse_member_list(body: Mapping[str, Any], peers: Peers | None = None) -> Me
     """Parse a member list, and separate a restore's entries from the real members. Raises
     ``ValueError``."""
     members, record_ids = [], []
-    snapshot, fence = "", None
+    snapshot, fence, began = "", None, 0
     for member, entry in zip(parse_members(body, peers), body["members"], strict=True):
         details = dict(parse_qsl(urlsplit(str(entry["peerURLs"][0])).query))
         if _SNAPSHOT_KEY not in details:
@@ -63,13 +63,14 @@ def parse_member_list(body: Mapping[str, Any], peers: Peers | None = None) -> Me
             continue
         snapshot = details[_SNAPSHOT_KEY]
         record_ids.append(member.raft_id)
+        began = int(details.get("began", began))
         if "target" in details:
             fence = Fence(details["target"], details.get("undo", ""), int(details.get("at", 0)))
     if not snapshot:
         return MemberList(tuple(members))
     # With a second real voter, the cluster could still have a quorum, so it isn't fenced.
     is_fenced = fence is not None and len(voters_of(members)) == 1
-    restore = UnfinishedRestore(snapshot, fence if is_fenced else None)
+    restore = UnfinishedRestore(snapshot, fence if is_fenced else None, began=began)
     return MemberList(tuple(members), restore, tuple(record_ids))
 
 

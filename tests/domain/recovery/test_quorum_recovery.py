@@ -242,10 +242,27 @@ def test_a_snapshot_is_not_restored_while_a_task_still_has_data() -> None:
         plan_with_snapshot(seen, b4=True, b5=True),
         plan_with_snapshot(b5=True, newest=None),
     ):
-        assert (found.decision, found.confirmation_key) == (RecoveryDecision.BY_HAND, "")
+        assert found.confirmation_key == ""
         assert "still ha" in found.reason  # "has" or "have"
-        assert "Do not stop" in found.reason
     assert "No secret." in plan_with_snapshot(seen, b4=True).reason
+
+
+@pytest.mark.parametrize("has_data", [True, None])
+def test_a_task_that_blocks_a_restore_is_named_as_the_last_resort(has_data: bool | None) -> None:
+    found = plan_with_snapshot(b5=has_data)
+    assert found.decision is RecoveryDecision.WAIT
+    assert "Only if it cannot be recovered, stop task task/b5 in ECS" in found.reason
+
+
+def test_no_task_is_named_for_stopping_if_the_fault_is_likely_ours() -> None:
+    rejected = replace(ALL_LOST, unsupported=("b5 rejected the credentials.",))
+    for found in (
+        plan_with_snapshot(rejected, b5=True),
+        plan_with_snapshot(b4=True, b5=True),
+        plan_with_snapshot(b4=True, b5=None),
+        plan_with_snapshot(b4=None, b5=None),
+    ):
+        assert (found.confirmation_key, "stop task" in found.reason) == ("", False)
 
 
 def test_a_snapshot_is_restored_on_a_blue_task_in_preference_to_a_green_task() -> None:
@@ -276,7 +293,9 @@ def test_a_stopping_task_with_data_still_prevents_a_restart_or_restore() -> None
         is RecoveryDecision.WAIT
     )
     ending = change_node(ALL_LOST, "b5", task=None, stopping=True)
-    assert plan_with_snapshot(ending, b5=True).decision is RecoveryDecision.BY_HAND
+    found = plan_with_snapshot(ending, b5=True)
+    assert found.decision is RecoveryDecision.WAIT
+    assert "ECS is stopping b5. Wait for that" in found.reason
 
 
 def test_plan_reports_starting_tasks_only_if_no_member_is_unresponsive() -> None:
@@ -321,7 +340,7 @@ def test_plan_reason_describes_the_nodes_in_the_correct_singular_or_plural() -> 
         (plan_with_data(LOST, b6=None), "b6 is still running but not responding."),
         (plan_with_data(LOST, b6=None, b7=None), "b6 and b7 are still running but not responding."),
         (plan_with_snapshot(b4=None, b5=None), "b4 and b5 do not report"),
-        (plan_with_snapshot(b5=True), "Do not stop it."),
+        (plan_with_snapshot(b4=None, b5=True), "Do not stop it."),
         (plan_with_snapshot(b4=True, b5=True), "Do not stop them."),
     ):
         assert says in found.reason

@@ -9,7 +9,6 @@ from __future__ import annotations
 import pytest
 
 from quorumshift.domain.cluster.health import Decision, assess_health
-from quorumshift.domain.recovery.gaps import find_gaps
 from quorumshift.domain.recovery.quorum_recovery import RecoveryDecision
 from tests.launcher.restore.bench import AFTER, BEFORE, GARBAGE, GOOD, Killed
 from tests.launcher.restore.model import ModelBench
@@ -64,11 +63,10 @@ def test_after_an_interruption_the_advice_is_the_same_command_and_it_finishes(
         assert len(bench.list_clusters_with_quorum()) == int(accepts_writes)
 
     cluster = bench.observe()
-    (gap,) = find_gaps(cluster, bench.policy)
     plain = bench.build_recovery().plan()
-    assert f"`quorumshift recover --snapshot {GOOD} --overwrite`" in gap.fix
+    assert f"`quorumshift recover --snapshot {GOOD} --overwrite`" in plain.reason
     assert plain.decision is RecoveryDecision.WAIT
-    assert plain.reason.lower().endswith(f"{gap.fix}.".lower())
+    assert plain.reason.lower().endswith(f"{cluster.restore.advice}.".lower())
     assert assess_health(cluster, bench.policy).decision is Decision.ABORT
 
     result = bench.run_command()

@@ -12,6 +12,9 @@ from quorumshift.report.backups import format_restore_page, format_snapshot_list
 from quorumshift.report.pages import format_recovery_page
 
 _VERIFY_FIRST = "Do not deploy until `quorumshift verify` reports that the cluster is healthy."
+_RESTART_CLIENTS = (
+    "Restart your clients, because their watches, locks and logins belong to the previous cluster."
+)
 
 
 def build_restore_command(location: str, options: argparse.Namespace) -> str:
@@ -68,7 +71,11 @@ def _format_result(result: Recovered, options: argparse.Namespace) -> str:
             f"The other tasks will join again one at a time. {_VERIFY_FIRST}",
         ]
     elif result.done:
-        paragraphs = [_describe_recovered_cluster(result), _describe_undo(result, options)]
+        paragraphs = [
+            _describe_recovered_cluster(result),
+            _RESTART_CLIENTS,
+            _describe_undo(result, options),
+        ]
     else:
         paragraphs = [format_recovery_page(result.plan), _format_choices(result, options)]
     first, *others = paragraphs
@@ -101,7 +108,9 @@ def _describe_undo(result: Recovered, options: argparse.Namespace) -> str:
 
 def _format_choices(result: Recovered, options: argparse.Namespace) -> str:
     """Format the steps that restore one snapshot, or else the list to choose from."""
-    restore = result.by_hand
-    if restore and (restore.steps or result.plan.decision is not RecoveryDecision.NOTHING):
-        return format_restore_page(restore)
-    return format_snapshot_list(result.snapshots, _build_recover_command(options))
+    plan, restore = result.plan, result.by_hand
+    must_wait = plan.decision is RecoveryDecision.WAIT and not plan.needs_choice
+    if restore and (restore.steps or plan.decision is not RecoveryDecision.NOTHING):
+        return format_restore_page(restore, must_wait=must_wait)
+    command = "" if must_wait else _build_recover_command(options)
+    return format_snapshot_list(result.snapshots, command)
