@@ -788,6 +788,8 @@ class Wiring:
             route=self.blue_green.test_route(self.context),
             clock=self.clock,
             policy=self.policy,
+            upgrades=self.upgrades_to_refuse,
+            fetch_launchers=self.fetch_launchers,
             addresses=ServiceEndpoints(
                 health_url=settings.health_url,
                 test_url=settings.test_url,

@@ -10,7 +10,7 @@ from quorumshift.domain.handover.steps import HandoverInput
 from quorumshift.domain.recovery.gaps import should_have_run_hooks
 from quorumshift.domain.releases import VERSION, StackRelease
 from quorumshift.domain.serialization import from_json, to_json
-from quorumshift.domain.upgrades import compare_releases, explain_upgrade_in_members
+from quorumshift.domain.upgrades import compare_releases, explain_refused_upgrade
 from quorumshift.names import LAUNCHERS, REVISIONS_IN_USE, TRY_HEALTH_CHECK, VARIABLES
 from quorumshift.usecases.handover import apply_degraded_override, excuse_accepted_alarms
 from tasks.wiring import answers_ping, evidence, wiring
@@ -51,13 +51,11 @@ def _flag_unmarked_upgrade(state: ClusterState, deployment: str) -> ClusterState
     that the deployment allows. The deployment is read only if there is such an upgrade."""
     app = wiring()
     upgrades = app.server_kind.find_irreversible_upgrades(app.settings)
-    if upgrades is None or state.stopped:
+    old, new = compare_releases(state.cluster)
+    if upgrades is None or state.stopped or not upgrades.covers(old, new):
         return state
-    if skipped := upgrades.explain_skipped_minor(*compare_releases(state.cluster)):
-        return replace(state, unmarked_upgrade=skipped)
-    reason = explain_upgrade_in_members(upgrades, state.cluster)
-    if not reason or app.deployments.describe_briefly(deployment).irreversible:
-        return state
+    is_marked = app.deployments.describe_briefly(deployment).irreversible
+    reason = explain_refused_upgrade(upgrades, old, new, is_marked=is_marked)
     return replace(state, unmarked_upgrade=reason)
 
 

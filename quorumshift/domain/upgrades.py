@@ -72,10 +72,13 @@ def explain_upgrade_in_images(
     return _explain(upgrades, upgrades.parse_release(old), upgrades.parse_release(new))
 
 
-def explain_upgrade_in_members(upgrades: IrreversibleUpgrades, cluster: ClusterObservation) -> str:
-    """Return why a blue/green deployment must be marked irreversible, judging by the releases that
-    the nodes report, or an empty string."""
-    return _explain(upgrades, *compare_releases(cluster))
+def explain_refused_upgrade(
+    upgrades: IrreversibleUpgrades, old: Release, new: Release, *, is_marked: bool
+) -> str:
+    """Return why a blue/green deployment from ``old`` to ``new`` must roll back, or an empty
+    string. ``is_marked`` says whether the deployment is marked irreversible."""
+    skipped = upgrades.explain_skipped_minor(old, new)
+    return skipped or ("" if is_marked else _explain(upgrades, old, new))
 
 
 def compare_releases(

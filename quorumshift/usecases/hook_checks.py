@@ -7,6 +7,7 @@ certificate for the users' host name, so it finds an expired certificate before 
 from __future__ import annotations
 
 import contextlib
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
@@ -18,7 +19,13 @@ from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment.checks import are_checks_due
 from quorumshift.domain.deployment.progress import HookResult
 from quorumshift.domain.errors import ChangeRefused
+from quorumshift.domain.recovery.launchers import Launchers
 from quorumshift.domain.serialization import to_json
+from quorumshift.domain.upgrades import (
+    IrreversibleUpgrades,
+    compare_releases,
+    explain_refused_upgrade,
+)
 from quorumshift.ports.deployments import DeploymentReader
 from quorumshift.ports.system import Clock
 from quorumshift.ports.tasks import ImageResolver, TaskDefinitions, TaskDiscovery
@@ -88,6 +95,8 @@ class HookChecks:
     load_test: LoadTestSettings = LoadTestSettings()
     custom_checks: CustomCheckRunner | None = None
     allows_degraded: bool = False
+    upgrades: IrreversibleUpgrades | None = None
+    fetch_launchers: Callable[[Sequence[str]], Launchers] | None = None
 
     def allow_degraded(self, allowed: bool) -> HookChecks:
         """Return checks that, if ``allowed``, require only a quorum of the old nodes and accept a
@@ -112,7 +121,7 @@ class HookChecks:
 
     def after_install(self, deployment: str) -> HookResult:
         """Wait until every green task is running, stable and healthy. Fail at once if one is a
-        voter."""
+        voter, and afterwards if their image is an upgrade that must be refused."""
         deadline = self.clock.now() + self.policy.settle_deadline_seconds
         while True:
             cluster = self.observer.observe(deployment)
@@ -129,6 +138,7 @@ class HookChecks:
             self.clock.sleep(PAUSE)
         if voting:
             self._try_to_lock_quorum(deployment)
+        problem = problem or self._explain_refused_upgrade(deployment, cluster)
         green = _list_green_nodes(cluster)
         success_message = (
             f"{len(green)} green tasks are stable and healthy, and none is a voter yet."
@@ -307,6 +317,17 @@ class HookChecks:
             if not reply.ok:
                 return reply.text
         return ""
+
+    def _explain_refused_upgrade(self, deployment: str, cluster: ClusterObservation) -> str:
+        """Compare the voters' release with the one that green's launchers report. If they don't
+        report one, the handover compares the members' releases later."""
+        if not (self.upgrades and self.fetch_launchers):
+            return ""
+        launchers = self.fetch_launchers([node.address for node in _list_green_nodes(cluster)])
+        new = max((found.server_version for found in launchers.values() if found), default=())
+        old, _ = compare_releases(cluster)
+        is_marked = self.deployments.describe_briefly(deployment).irreversible
+        return explain_refused_upgrade(self.upgrades, old, new, is_marked=is_marked)
 
     def _wait_for_targets(self, green: frozenset[str]) -> frozenset[str]:
         """Wait until the test listener's healthy targets are exactly the green tasks, or the

@@ -8,6 +8,8 @@ from dataclasses import replace
 
 import pytest
 
+from quorumshift.domain.recovery.launchers import Launcher
+from quorumshift.wiring import Wiring
 from tests.crash.scripted import BLUE, GREEN, IMAGE, Scripted
 
 pytestmark = [pytest.mark.extended, pytest.mark.parametrize("engine", ["codedeploy", "ecs"])]
@@ -65,3 +67,29 @@ def test_an_upgrade_that_skips_a_minor_version_is_rolled_back_even_if_marked(eng
     assert world.voters_seen == {frozenset(BLUE)}
     assert "Deploy the latest 3.6 release first" in world.cause
     assert "--irreversible" not in world.cause
+
+
+def report_through_launchers(monkeypatch, release):
+    def fetch_launchers(_, addresses):
+        return dict.fromkeys(addresses, Launcher((0, 10, 0), release))
+
+    monkeypatch.setattr(Wiring, "fetch_launchers", fetch_launchers)
+
+
+@pytest.mark.parametrize(
+    ("release", "irreversible", "advice"),
+    [((3, 6, 1), False, "--irreversible"), ((3, 7, 5), True, "latest 3.6 release first")],
+)
+def test_a_release_that_the_launchers_report_is_refused_before_traffic_shifts(
+    engine, monkeypatch, release, irreversible, advice
+):
+    report_through_launchers(monkeypatch, release)
+    world = Upgrade(engine, release, irreversible=irreversible)
+    assert world.run_to_end() == "RolledBack"
+    assert "AfterInstall failed" in world.cause
+    assert advice in world.cause
+
+
+def test_a_marked_minor_upgrade_that_the_launchers_report_is_deployed(engine, monkeypatch):
+    report_through_launchers(monkeypatch, (3, 6, 1))
+    assert Upgrade(engine, (3, 6, 1), irreversible=True).run_to_end() == "Deployed"

@@ -4,7 +4,12 @@ from dataclasses import replace
 
 import pytest
 
-from quorumshift.domain.upgrades import MINOR, IrreversibleUpgrades, explain_upgrade_in_members
+from quorumshift.domain.upgrades import (
+    MINOR,
+    IrreversibleUpgrades,
+    compare_releases,
+    explain_refused_upgrade,
+)
 from tests.domain.cluster_builder import cluster
 
 ETCD = IrreversibleUpgrades(("etcd",), MINOR, at_first_start=False)
@@ -20,7 +25,8 @@ def explain(releases, voters=("b1", "b2", "b3")):
         replace(node, report=replace(report, release=by_address[node.address]))
         for node in seen.nodes
     )
-    return explain_upgrade_in_members(ETCD, replace(seen, nodes=nodes))
+    old, new = compare_releases(replace(seen, nodes=nodes))
+    return explain_refused_upgrade(ETCD, old, new, is_marked=False)
 
 
 @pytest.mark.parametrize(
