@@ -177,18 +177,36 @@ def test_a_snapshot_from_elsewhere_is_copied_first(bench, tmp_path, capsys, sour
     assert "All writes after the original snapshot was taken" in capsys.readouterr().err
 
 
-@pytest.mark.parametrize("folder", ["copied", "before-restore"])
-def test_after_a_total_loss_a_copy_or_safety_snapshot_is_never_the_default(bench, capsys, folder):
+@pytest.mark.parametrize(("folder", "default"), [("copied", GOOD), ("before-restore", None)])
+def test_after_a_total_loss_a_copy_or_safety_snapshot_is_never_the_default(
+    bench, capsys, folder, default
+):
+    """A snapshot from before the safety snapshot may have the discarded data too."""
     excluded = bench.save(f"s3://kept/2027-01-15/{folder}/120000.db")
     bench.disks = dict.fromkeys(bench.disks)
     assert main(["recover", "--output", "json"]) == 4
-    assert json.loads(capsys.readouterr().out)["plan"]["snapshot"]["location"] == GOOD
+    chosen = parse_validated_json("recover", capsys.readouterr().out)["plan"]["snapshot"]
+    assert (chosen and chosen["location"]) == default
 
     del bench.bucket.saved[GOOD]
     assert main(["recover", "--confirm", "orders"]) == 4
     assert excluded in capsys.readouterr().out
     assert main(["recover", "--confirm", "orders", "--snapshot", excluded]) == 0
     assert bench.read_keys() == OLD
+
+
+@pytest.mark.parametrize("may_list", [True, False])
+def test_a_refused_snapshot_changes_nothing_and_the_others_are_listed(
+    bench, monkeypatch, capsys, may_list
+):
+    bench.quota_bytes = 1
+    if not may_list:
+        empty = SimpleNamespace(newest_first=list)
+        monkeypatch.setattr("quorumshift.cli.backups.SnapshotBucket", lambda *_: empty)
+    assert (main([*SCRIPT, "--overwrite"]), list(bench.bucket.saved)) == (4, [GOOD])
+    output = " ".join(capsys.readouterr().out.split())
+    assert "would reject every write" in output
+    assert ("Recent snapshots" in output) is may_list
 
 
 def test_recover_does_not_claim_that_a_full_cluster_accepts_writes(bench, capsys):
@@ -201,11 +219,12 @@ def test_recover_does_not_claim_that_a_full_cluster_accepts_writes(bench, capsys
         assert main(arguments) == 0
         output = capsys.readouterr().out
         assert "accepts writes" not in output
+        assert "Do not deploy" not in " ".join(output.split())
         assert "`quorumshift manual recovery#the-database-is-full`" in output
 
 
 def test_stacks_that_cannot_overwrite_are_upgraded_first(bench, monkeypatch, capsys):
-    monkeypatch.setattr("tests.launcher.restore.bench.Overwriter", lambda *_: None)
+    monkeypatch.setattr("tests.launcher.restore.bench.Overwriter", lambda *_, **__: None)
     assert main([*SCRIPT, "--overwrite"]) == 4
     assert list_commands(capsys.readouterr().out) == [
         ["install"],

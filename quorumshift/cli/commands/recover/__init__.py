@@ -113,7 +113,8 @@ def _plan_and_recover(service: Service, options: argparse.Namespace) -> int:
     result = function.plan()
     chosen = result.plan.snapshot.location if result.plan.snapshot else ""
     # The function can restore a snapshot that the operator isn't allowed to list.
-    if is_unlisted and chosen != options.snapshot and not result.plan.unfinished:
+    was_found = chosen == options.snapshot or result.plan.unfinished or result.plan.needs_choice
+    if is_unlisted and not was_found:
         raise choice.build_not_found_error(service, options.snapshot)
     if not result.plan.confirmation_key:  # an automatic recovery is unnecessary or impossible
         return manual.show_instructions(service, result, snapshots, options)

@@ -88,10 +88,12 @@ def _describe_recovered_cluster(result: Recovered) -> str:
         return f"A new, empty cluster is running and accepting writes. {_VERIFY_FIRST}"
     restored = f"Restored {plan.snapshot.location}. " if plan.snapshot else ""
     writes = "" if result.rejects_writes or result.caution else " that accepts writes"
+    # A full database may need a deployment that raises its quota.
+    verify_first = "" if result.rejects_writes else f" {_VERIFY_FIRST}"
     return (
         f"{restored}{plan.address} is now the leader of a single-node cluster{writes}. The other "
-        "tasks will join one at a time. Run `quorumshift plan` to check their progress. "
-        f"{_VERIFY_FIRST}"
+        "tasks will join one at a time. Run `quorumshift plan` to check their progress."
+        f"{verify_first}"
     )
 
 
