@@ -62,6 +62,11 @@ from quorumshift.guard.model.state import Watch
 _CHECK_CONNECTIVITY = (
     "run `quorumshift doctor` to check that the Lambda functions can reach the nodes"
 )
+_FIX_FORWARD = (
+    "This deployment is irreversible and cannot be rolled back, so deploy a fix without waiting "
+    "for it to end. If you use quorumshift for that, add --replace to `deploy`, or --skip-queue to "
+    "`wait`"
+)
 READ_LOGS = "leave all tasks running and check the node logs"
 WITHOUT_SNAPSHOT = (
     "fix the snapshot error, and the deployment will continue automatically. To continue without "
@@ -162,10 +167,14 @@ def _advise_while_unlocked(observation: Observation, settings: GuardSettings) ->
 
 def _advise_on_missing_tasks(observation: Observation) -> str:
     if names := list_crashing_services(observation):
-        return (
+        advice = (
             "leave all tasks running and check the logs to see why tasks keep failing in "
             f"{and_list(names)}"
         )
+        record = observation.record
+        if record and record.is_open and record.is_past_rollback(observation.services):
+            return f"{advice}. {_FIX_FORWARD}"
+        return advice
     if names := list_services_missing_tasks(observation):
         verb = "is missing" if len(names) == 1 else "are missing"
         return (

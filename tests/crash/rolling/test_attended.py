@@ -85,6 +85,11 @@ def test_rolling_good_nodes_back_loses_the_quorum_only_if_both_versions_fail(fau
     assert world.cluster.has_quorum() is not bool(exception)
 
 
+def test_operator_fixes_a_last_node_that_keeps_crashing_in_an_irreversible_deployment():
+    world, result = day("static,outside,one-way", "values@0#2 bad:crashes@0+60")  # seed 3110422
+    assert (result.wrong, result.forced, world.operator.typed) == ((), "", ["a fix"])
+
+
 UNREACHABLE_LEADER = "leader@0#2 unreachable@0+600 anonymous@0 bad:hangs@0+200 chain@0+20"
 FAILURE_SCENARIOS = {
     "only the guard can't reach the leader": ("static,outside", 3, UNREACHABLE_LEADER),

@@ -176,6 +176,10 @@ def continue_change(
         for service in settled
         if previous.failed_deployment_ids and service.primary.id in previous.suspect_deployment_ids
     ]
+    if previous.is_past_rollback(services):
+        # Its tasks were left to fail, and the fix may not have reached their service yet.
+        unreached = deployment_ids(previous.targets.values())
+        to_reassess += [service for service in services if service.primary.id in unreached]
     active_ids = {target.id for service in services for target in service.active_deployments}
     return replace(
         record,
