@@ -58,9 +58,8 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
-      - name: Choose what a push deploys
+      - name: Choose the configuration file, and what a push deploys
         id: push
-        if: github.event_name == 'push'
         env:
           # The path of this environment's configuration file, such as production.toml. If this is
           # empty, the workflow uses ./quorumshift.toml if it exists.
@@ -76,6 +75,9 @@ jobs:
           if [ -e quorumshift.toml ] || [ -n "$CONFIG" ]; then
             echo "config=${CONFIG:-quorumshift.toml}"
           fi >>"$GITHUB_OUTPUT"
+          if [ "$GITHUB_EVENT_NAME" = workflow_dispatch ]; then
+            exit 0 # a manual run deploys its own inputs
+          fi
           file=${TASK_DEFINITION:-task-definition.json}
           if [ -e "$file" ] || [ -n "$TASK_DEFINITION" ] || [ "$PINNED_IMAGE" = true ]; then
             echo "task-definition=$file"

@@ -9,7 +9,7 @@ have ``:`` and ``,`` escaped, because they would end it.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from datetime import UTC, datetime
 from itertools import pairwise
 from typing import TextIO
@@ -36,10 +36,12 @@ from quorumshift.report.views import choose_view
 
 
 class JobLog:
-    """Writes timeline entries to a job's log, in one collapsible group for each chapter."""
+    """Writes timeline entries to a job's log, in one collapsible group for each chapter.
+    ``rewrite`` is applied to every line."""
 
-    def __init__(self, stream: TextIO) -> None:
+    def __init__(self, stream: TextIO, rewrite: Callable[[str], str] = str) -> None:
         self._stream = stream
+        self._rewrite = rewrite
         self._chapter = ""
 
     def show(self, entries: Iterable[TimelineEntry], chapter: str) -> None:
@@ -92,7 +94,7 @@ class JobLog:
         self._chapter = chapter
 
     def _write(self, text: str) -> None:
-        print(escape_control_characters(text), file=self._stream, flush=True)
+        print(escape_control_characters(self._rewrite(text)), file=self._stream, flush=True)
 
 
 MAX_SUMMARY_CHARACTERS = 1_000_000

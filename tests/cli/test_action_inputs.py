@@ -7,6 +7,7 @@ import json
 import pytest
 
 from quorumshift.cli.action.request import BadInput, asked
+from quorumshift.cli.action.rerun import list_names
 from quorumshift.config import load
 from quorumshift.domain.request.containers import PENDING_IMAGE
 from tests.rehearsal.action_runner import ROOT
@@ -70,8 +71,9 @@ def test_overrides_are_only_sent_when_they_are_set():
 
 def test_attempts_have_distinct_names_even_with_a_long_job_id():
     """Step Functions limits an execution name to 80 characters."""
-    names = {read_inputs("j" * 100).for_attempt(attempt).name for attempt in (1, 2, 3)}
-    assert [len(name) for name in names] == [80] * 3
+    inputs = read_inputs("j" * 100)
+    names = {name for attempt in (1, 2, 3) for name in list_names(inputs, attempt)}
+    assert [len(name) for name in names] == [80] * 6
 
 
 def test_the_root_configuration_matches_the_workflow(tmp_path):

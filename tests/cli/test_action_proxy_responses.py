@@ -105,6 +105,6 @@ def test_the_summary_warns_that_the_execution_may_have_started_if_every_call_get
         monkeypatch.setenv("AWS_ENDPOINT_URL", url)
         assert action.main() == ExitCode.BROKEN
     summary = (runner / "summary").read_text()
-    assert "reported success for start-execution but printed nothing" in summary
+    assert "reported success for describe-execution but printed nothing" in summary
     assert "Could not confirm whether the execution started." in summary
     assert f"quorumshift stop {EXECUTION.rpartition(':')[2]}" in summary

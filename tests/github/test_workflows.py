@@ -38,3 +38,11 @@ def test_deploy_workflow_passes_the_commit_and_the_files_that_exist(tmp_path):
     (tmp_path / "task-definition.json").touch()
     expected |= {"task-definition": "task-definition.json", "every-node": "true"}
     assert compute_push_inputs(tmp_path, "0a1b2c3") == expected
+
+
+def test_a_manual_run_passes_only_the_configuration_file(tmp_path):
+    step = next(s for s in load_workflow_jobs("deploy")["deploy"]["steps"] if s.get("id") == "push")
+    assert "if" not in step
+    (tmp_path / "task-definition.json").touch()
+    variables = {"GITHUB_EVENT_NAME": "workflow_dispatch", "CONFIG": "production.toml"}
+    assert compute_push_inputs(tmp_path, "0a1b2c3", **variables) == {"config": "production.toml"}

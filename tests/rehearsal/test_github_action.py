@@ -168,29 +168,12 @@ def test_missing_safeguards_are_reported_once_and_required_only_with_the_config_
     assert ("requireSafeguards" in request) is bool(config)
 
 
-@pytest.mark.parametrize(
-    ("validated", "is_required"),
-    [
-        pytest.param({"request": {}, "safeguards": {}}, True, id="since 0.8.0"),
-        pytest.param({"request": {}}, False, id="older"),
-    ],
-)
-def test_a_guard_gets_the_files_environment_unless_an_earlier_run_shows_that_it_is_too_old(
-    runner, world, machine, validated, is_required
-):
+def test_a_guard_gets_the_files_environment(runner, world, good):
     file = runner.folder / "quorumshift.toml"
     file.write_bytes((ROOT / "tests/testdata/rolling.toml").read_bytes())
-    definition = make_states({"Type": "Succeed"}, "Deployed")
-    for state in ("VerifyRaft", "CreateDeployment"):
-        definition[state]["Result"] = {**CREATED, **validated}
-    arn = machine(definition)
-    assert runner.run(arn, image="v2") == 0
-    runner.run_id = "4712"
-    assert runner.run(arn, image="v3", config=file.name) == 0
+    assert runner.run(good, image="v3", config=file.name) == 0
     request = json.loads(wait_for_execution(world, runner.outputs["execution-arn"])["input"])
-    assert request.get("requireSafeguards", {}).get("environment") == (
-        "prod" if is_required else None
-    )
+    assert request["requireSafeguards"]["environment"] == "prod"
     assert "Check the config input::quorumshift.toml describes the service" in runner.told
 
 
@@ -252,14 +235,20 @@ def test_re_run_reattaches_to_the_running_execution(
     assert len(list_executions(world, arn)) == 1
 
 
-def test_different_input_is_rejected_in_the_same_job_but_deployed_in_another(
-    runner: Runner, world: World, good: str
-) -> None:
-    assert runner.run(good, image="v2") == 0
-    assert runner.run(good, image="v3") == 2
-    assert "with different input" in runner.told
-    assert Runner(runner.folder, world, job="another").run(good, image="v3") == 0
-    assert len(list_executions(world, good)) == 2
+def test_two_versions_of_a_file_in_one_job_each_keep_their_own_execution(runner, world, good):
+    def deploy_file(image):
+        containers = [{"name": "app", "image": image, "memory": 64}]
+        file = {"family": "twice", "containerDefinitions": containers}
+        (runner.folder / "app.json").write_text(json.dumps(file), encoding="utf-8")
+        runner.run(good, **{"task-definition": "app.json"})
+        return runner.outputs["execution-arn"]
+
+    first = [deploy_file("app:v2"), deploy_file("app:v3")]
+    set_run_attempt(runner, 2)
+    assert [deploy_file("app:v2"), deploy_file("app:v3")] == first
+    assert len(list_executions(world, good)) == len(set(first)) == 2
+    revisions = world.client("ecs").list_task_definitions(familyPrefix="twice")
+    assert len(revisions["taskDefinitionArns"]) == 2
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
@@ -277,7 +266,7 @@ def test_cancelled_job_leaves_the_deployment_running_and_prints_the_stop_command
     assert execution["status"] == "RUNNING"
     for where in (runner.told, runner.summary):
         assert "The deployment is still running." in where
-        assert f"quorumshift stop {execution['name']}" in where
+        assert f"quorumshift stop {execution['name']} --name " in where
     world.client("stepfunctions").stop_execution(executionArn=execution["executionArn"])
 
 

@@ -184,6 +184,15 @@ class HistoryReader:
         self._execution = execution
         self._last_event_id = 0
 
+    def read_end(self) -> list[Event]:
+        """Return enough of the last events, oldest first, to include the execution's latest data.
+        Raises ``CallFailed``."""
+        response = call_aws(
+            "get-execution-history", execution_arn=self._execution, reverse_order="", max_items="20"
+        )
+        events = [event for event in map(read_event, reversed(response["events"])) if event]
+        return events if any(event.document for event in events) else self.read()
+
     def read(self) -> list[Event]:
         """Return the new events, oldest first. Raises ``CallFailed``.
 

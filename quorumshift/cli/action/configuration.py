@@ -40,6 +40,8 @@ class FileSafeguards:
     """Whether the file is a guard's, whose other differences only cause a warning."""
     other_service: str = ""
     """The file's ``service.name``, if the state machine is another service's."""
+    allows_old_stacks: bool = False
+    """Whether the job continues with a warning if the stacks are too old to check the file."""
 
     def add_to_request(self, inputs: Asked) -> Asked:
         """Return the inputs, with the safeguards in their request if they must be enforced."""
@@ -84,12 +86,12 @@ def read_safeguards(inputs: Asked) -> FileSafeguards | None:
         return None
     path = inputs.config or _DEFAULT_FILE
     request = json.loads(inputs.input)
+    is_new_version = inputs.definition or request.keys() & {"image", "source", "applySettings"}
     try:
         configuration = load_for_comparison(Path(path))
         # A safeguard that the request overrides isn't required of the stacks.
         safeguards = safeguards_of_configuration(configuration).without_overrides(request)
     except Exception as error:  # noqa: BLE001 # no mistake in the file may block a rollback
-        is_new_version = inputs.definition or request.keys() & {"image", "source", "applySettings"}
         if inputs.config and is_new_version:
             raise BadInput(f"config: {error}") from None
         return FileSafeguards(path, error=str(error))
@@ -105,6 +107,7 @@ def read_safeguards(inputs: Asked) -> FileSafeguards | None:
         is_required=bool(inputs.config) and not is_rollback,
         checks_only_environment=not configuration.is_blue_green,
         other_service="" if is_same_service or not inputs.config else configuration.service.name,
+        allows_old_stacks=not (configuration.is_blue_green and is_new_version),
     )
 
 

@@ -1,10 +1,9 @@
-"""Starts or reattaches to an execution of ``deploy``, and follows it in a GitHub job's log.
+"""Follows an execution of ``deploy`` in a GitHub job's log, and reports its result.
 
-An execution's *record* is the JSON summary of its progress and result. An *attempt* is one try of a
-workflow run: each "Re-run job" increases the attempt number.
+An execution's *record* is the JSON summary of its progress and result.
 
-``Asked`` holds the action's inputs: the ARNs ``machine`` and ``execution``, the execution's
-``name`` and JSON ``input``, its ``console`` link, and the contents of any task ``definition`` file.
+``Asked`` holds the action's inputs: the ARNs ``machine`` and ``execution``, and the execution's
+``name``, JSON ``input`` and ``console`` link.
 """
 
 from __future__ import annotations
@@ -14,7 +13,6 @@ import json
 import time
 from collections.abc import Callable, Mapping
 from pathlib import Path
-from typing import Any
 
 from quorumshift.adapters.aws.stepfunctions.history import read_execution
 from quorumshift.cli.action.aws_cli import (
@@ -22,15 +20,13 @@ from quorumshift.cli.action.aws_cli import (
     CallFailed,
     HistoryReader,
     call_aws,
-    register_task_definition,
-    retry_transient_failures,
 )
-from quorumshift.cli.action.configuration import FileSafeguards, explain_old_stacks, read_safeguards
+from quorumshift.cli.action.commands import address_command
+from quorumshift.cli.action.configuration import FileSafeguards, explain_old_stacks
 from quorumshift.cli.action.images import build_image_outputs, explain_refusal
 from quorumshift.cli.action.job import add_to_summary, set_output
-from quorumshift.cli.action.request import Asked, BadInput
-from quorumshift.cli.action.rerun import RETRYABLE_RESULTS, choose_attempt_to_follow
-from quorumshift.cli.action.stack_age import accepts_safeguards
+from quorumshift.cli.action.request import Asked
+from quorumshift.cli.action.rerun import RETRYABLE_RESULTS
 from quorumshift.cli.errors import ExitCode, exit_code_for
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.messages.execution import Event, Execution, ExecutionResult
@@ -44,17 +40,6 @@ from quorumshift.report.timeline import Timeline
 from quorumshift.report.views import choose_view
 from quorumshift.report.web.page import PageModel, render_html
 
-_REATTACHED_MESSAGE = (
-    "This workflow run already started an execution. Instead of deploying again, this re-run "
-    "follows that execution"
-)
-_EMPTY_INPUTS_WARNING = (
-    "The image, source and task-definition inputs are all empty, so the current revision will be "
-    "redeployed. If you intended that, set task-definition: current. If the image comes from an "
-    "earlier job, pass only the tag or digest, because GitHub drops job outputs that contain a "
-    "secret, such as a masked account ID."
-)
-
 
 def read_poll_seconds(environment: Mapping[str, str]) -> float:
     """Return the pause between two polls."""
@@ -62,9 +47,16 @@ def read_poll_seconds(environment: Mapping[str, str]) -> float:
 
 
 class ExecutionFollower:
-    """Follows one execution from its start to the job summary."""
+    """Follows one execution from its start to the job summary. ``file`` is compared with the
+    safeguards that the execution reports."""
 
-    def __init__(self, inputs: Asked, environment: Mapping[str, str], log: JobLog) -> None:
+    def __init__(
+        self,
+        inputs: Asked,
+        environment: Mapping[str, str],
+        log: JobLog,
+        file: FileSafeguards | None = None,
+    ) -> None:
         self._inputs = inputs
         self._environment = environment
         self._log = log
@@ -72,97 +64,7 @@ class ExecutionFollower:
         self._timeline = Timeline()
         self._events: list[Event] = []
         self._execution: Execution | None = None
-        self._file_to_compare: FileSafeguards | None = None
-
-    def start(self) -> None:
-        """Start the execution, or find the one that this run has started already.
-
-        Raises ``CallFailed``, and ``BadInput`` if the configuration file is invalid or the existing
-        execution has a different input.
-        """
-        if self._inputs.names_nothing:
-            self._log.warning("Redeploying the current revision", _EMPTY_INPUTS_WARNING)
-        for warning in self._inputs.warnings:
-            self._log.warning("Check the task definition", warning)
-        self._file_to_compare = read_safeguards(self._inputs)
-        if self._file_to_compare:
-            self._require_safeguards(self._file_to_compare)
-        current_attempt = int(self._environment.get("GITHUB_RUN_ATTEMPT") or 1)
-        attempt = choose_attempt_to_follow(self._inputs, current_attempt, self._poll_seconds)
-        self._inputs = self._inputs.for_attempt(attempt)
-        if attempt == current_attempt > 1:
-            self._log.write_line(
-                "The previous attempt created no deployment, so this re-run tries again."
-            )
-        if definition := self._inputs.definition:
-            revision = self._find_registered_revision(attempt) or register_task_definition(
-                definition
-            )
-            self._inputs = self._inputs.naming(revision)  # puts the revision in the request
-        try:
-            self._call_with_retries(
-                "start-execution",  # idempotent for the same name and input
-                state_machine_arn=self._inputs.machine,
-                name=self._inputs.name,
-                input=self._inputs.input,
-            )
-        except CallFailed as error:
-            if error.code != "ExecutionAlreadyExists":
-                raise
-            existing = self._call_with_retries(
-                "describe-execution", execution_arn=self._inputs.execution
-            )
-            if existing["input"] != self._inputs.input:
-                raise BadInput(
-                    f"this job already started execution {self._inputs.name} with different input: "
-                    f"{existing['input']}. A job can deploy only once, so move this step to "
-                    "another job"
-                ) from None
-            self._log.write_line(f"{_REATTACHED_MESSAGE}, whose status is {existing['status']}.")
-        self._set_output("execution-arn", self._inputs.execution)
-        self._log.write_line(f"execution: {self._inputs.execution}")
-        if self._inputs.console:
-            self._log.write_line(f"console: {self._inputs.console}")
-
-    def _require_safeguards(self, file: FileSafeguards) -> None:
-        """Add the file's safeguards to the request, unless an older guard would reject them."""
-        if file.other_service:
-            self._log.warning(
-                "Check the config input",
-                f"{file.path} describes the service {file.other_service}, but the state machine "
-                f"is {self._inputs.machine}.",
-            )
-        is_for_guard = file.is_required and file.checks_only_environment
-        if not is_for_guard or retry_transient_failures(
-            lambda: accepts_safeguards(self._inputs), self._poll_seconds
-        ):
-            self._inputs = file.add_to_request(self._inputs)
-
-    def _find_registered_revision(self, attempt: int) -> str:
-        """Return the revision that ``attempt``'s execution deploys, so that a re-run reuses it.
-
-        Returns an empty string if the execution doesn't exist. Raises ``BadInput`` if another step
-        of the current attempt started it.
-        """
-        try:
-            existing = self._call_with_retries(
-                "describe-execution", execution_arn=self._inputs.execution
-            )
-        except CallFailed as error:
-            if error.code != "ExecutionDoesNotExist":
-                raise
-            return ""
-        if self._environment.get("GITHUB_RUN_ATTEMPT") == str(attempt):
-            raise BadInput(
-                f"this job has already started the execution {self._inputs.name}; a job can "
-                "deploy only once, so move this step to another job"
-            )
-        return str(json.loads(existing["input"]).get("taskDefinition") or "current")
-
-    def _call_with_retries(self, operation: str, **parameters: str) -> dict[str, Any]:
-        return retry_transient_failures(
-            lambda: call_aws(operation, **parameters), self._poll_seconds
-        )
+        self._file_to_compare = file
 
     def follow(self, until: Callable[[Document], bool] = lambda _: False) -> Document:
         """Log the execution until it ends or its data satisfies ``until``, and return its record.
@@ -287,13 +189,16 @@ class ExecutionFollower:
             else "If the execution started, it is still running"
         )
         effect = choose_view(self._timeline.document).stop_effect
-        return f"{status}. To stop it and {effect}, run: quorumshift stop {self._inputs.name}"
+        return f"{status}. To stop it and {effect}, run `quorumshift stop {self._inputs.name}`."
 
     def _write_summary(self, footer: str) -> None:
         """Write the job summary, which is only ``footer`` if the execution was never read."""
         page = footer
         if self._execution:
-            execution_record = self._build_record(self._execution)
+            execution_record = dict(self._build_record(self._execution))
+            execution_record["next"] = address_command(
+                execution_record["next"], self._inputs.machine
+            )
             page = format_job_summary(
                 execution_record, self._timeline, self._inputs.console, footer
             )
@@ -304,27 +209,3 @@ class ExecutionFollower:
 
     def _set_output(self, name: str, value: str) -> None:
         set_output(self._environment, name, value)
-
-
-def deploy(inputs: Asked, environment: Mapping[str, str], log: JobLog) -> int:
-    """Start a deployment, follow it to its end, and return the exit code. Raises ``BadInput``."""
-    follower = ExecutionFollower(inputs, environment, log)
-    try:
-        follower.start()
-    except CallFailed as error:
-        if error.passing:
-            follower.report_detached(f"{error}. Could not confirm whether the execution started.")
-        else:
-            log.error("Deployment not started", str(error))
-        return ExitCode.BROKEN
-    except KeyboardInterrupt:
-        follower.report_detached("The job was cancelled.")
-        return ExitCode.INTERRUPTED
-    try:
-        return follower.finish(follower.follow())
-    except CallFailed as error:
-        follower.report_detached(f"{error}.")
-        return ExitCode.BROKEN
-    except KeyboardInterrupt:
-        follower.report_detached("The job was cancelled.")
-        return ExitCode.INTERRUPTED

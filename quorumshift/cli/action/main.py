@@ -12,7 +12,8 @@ import signal
 import sys
 from types import FrameType
 
-from quorumshift.cli.action.follow import deploy
+from quorumshift.cli.action.commands import address_quoted_commands
+from quorumshift.cli.action.deploy import deploy
 from quorumshift.cli.action.request import BadInput, asked
 from quorumshift.cli.action.wait import wait
 from quorumshift.cli.errors import ExitCode, install_traceback_escaping
@@ -28,6 +29,7 @@ def main() -> int:
     log = JobLog(sys.stdout)
     try:
         inputs = asked(os.environ)  # parses and validates the action's inputs
+        log = JobLog(sys.stdout, lambda text: address_quoted_commands(text, inputs.machine))
         step = wait if inputs.wait else deploy
         return step(inputs, os.environ, log)
     except BadInput as error:

@@ -23,7 +23,7 @@ from quorumshift.files import BadFile
 
 _MACHINE = re.compile(r"arn:aws[a-z-]*:states:[a-z0-9-]+:\d{12}:stateMachine:[\w-]{1,80}", re.ASCII)
 _SOURCE = re.compile(r"(?P<repository>[^@\s]+)@(?P<commit>[0-9a-f]{7,40})")
-_LONGEST_NAME = 80
+LONGEST_NAME = 80
 BEFORE, AFTER = "before", "after"
 SUCCESS = "success"
 _OUTCOMES = (SUCCESS, "failure", "cancelled", "skipped")
@@ -64,15 +64,6 @@ class Asked:
         request = json.loads(self.input) | {"taskDefinition": revision}
         return replace(self, input=json.dumps(request, sort_keys=True), definition=None)
 
-    def for_attempt(self, attempt: int) -> Asked:
-        """Return the inputs with the name of the execution that this attempt of the run starts."""
-        if attempt == 1:
-            return self
-        # A job's ID can't begin with a digit, so this can't be the name of another job's execution.
-        prefix, run, job = self.name.split("-", 2)
-        renamed = replace(self, name=f"{prefix}-{run}-{attempt}-{job}"[:_LONGEST_NAME])
-        return replace(renamed, console=link_to_execution(renamed.execution))
-
     @property
     def names_nothing(self) -> bool:
         """Whether no input says what to deploy."""
@@ -99,7 +90,7 @@ class Asked:
 def asked(environment: Mapping[str, str]) -> Asked:
     """Read the inputs from the environment. Raises ``BadInput``.
 
-    The name is that of the run's first attempt. ``rerun.py`` decides whether a re-run keeps it.
+    The name is that of the job's first execution. ``rerun.py`` decides whether this step keeps it.
     """
     machine = environment.get("QUORUMSHIFT_STATE_MACHINE", "")
     if not _MACHINE.fullmatch(machine):
@@ -186,7 +177,7 @@ def _name(environment: Mapping[str, str]) -> str:
     run, job = environment.get("GITHUB_RUN_ID", ""), environment.get("GITHUB_JOB", "")
     if not run:
         raise BadInput("GITHUB_RUN_ID is not set; this action must run in a GitHub Actions job")
-    return re.sub(r"[^A-Za-z0-9_-]", "-", f"github-{run}-{job}")[:_LONGEST_NAME]
+    return re.sub(r"[^A-Za-z0-9_-]", "-", f"github-{run}-{job}")[:LONGEST_NAME]
 
 
 def _request(environment: Mapping[str, str]) -> dict[str, object]:

@@ -33,6 +33,7 @@ from greenlet import getcurrent
 from quorumshift.cli.main import main
 from quorumshift.cli.service import Service
 from quorumshift.config import load
+from quorumshift.domain.serialization import to_json
 from tests.adapters.aws.api import Api, make_client_error
 from tests.crash.aws import ALARM, when
 from tests.crash.faults import read
@@ -85,7 +86,7 @@ class _History(list):
 
     def append(self, name: str) -> None:
         if self:
-            left = {"name": self[-1], "output": json.dumps(self._one.data)}
+            left = {"name": self[-1], "output": json.dumps(self._one.data, default=to_json)}
             self._add("TaskStateExited", stateExitedEventDetails=left)
         self._add("TaskStateEntered", stateEnteredEventDetails={"name": name})
         super().append(name)
@@ -93,6 +94,30 @@ class _History(list):
     def _add(self, kind: str, **details: Any) -> None:
         number = len(self.events) + 1
         self.events.append({"id": number, "type": kind, "timestamp": self._now(), **details})
+
+
+def record_histories(world: Any) -> dict[str, _History]:
+    """Make the simulation answer GetExecutionHistory. Return the histories by execution ARN."""
+    histories: dict[str, _History] = {}
+    start, steps = world.machines.start, world.aws.operations["stepfunctions"]
+    describe = steps["describe_execution"]
+
+    def started(machine: str, name: str, execution_input: str) -> Execution | None:
+        execution = start(machine, name, execution_input)
+        if execution and execution.arn not in histories:
+            execution.states = histories[execution.arn] = _History(execution, lambda: world.hub.now)
+        return execution
+
+    def described(executionArn: str) -> dict[str, Any]:
+        description, end = describe(executionArn), world.machines.named(executionArn).ended
+        return description | ({"error": end.error, "cause": end.cause} if end else {})
+
+    world.machines.start = started
+    steps["describe_execution"] = described
+    steps["get_execution_history"] = lambda executionArn, **_: {
+        "events": histories[executionArn].events[::-1]
+    }
+    return histories
 
 
 class _Stream(io.StringIO):
@@ -129,21 +154,7 @@ class Terminal:
             text += _PER_NODE.format(services=json.dumps(services), membership=membership)
         self._configuration = folder / "quorumshift.toml"
         self._configuration.write_text(text, encoding="utf-8")
-        self._histories: dict[str, _History] = {}
-        start, steps = world.machines.start, world.aws.operations["stepfunctions"]
-        describe = steps["describe_execution"]
-
-        def started(machine: str, name: str, execution_input: str) -> Execution | None:
-            execution = start(machine, name, execution_input)
-            if execution and execution.arn not in self._histories:
-                execution.states = self._histories[execution.arn] = _History(
-                    execution, lambda: world.hub.now
-                )
-            return execution
-
-        def described(executionArn: str) -> dict[str, Any]:
-            description, end = describe(executionArn), world.machines.named(executionArn).ended
-            return description | ({"error": end.error, "cause": end.cause} if end else {})
+        self._histories = record_histories(world)
 
         def invoke(FunctionName: str, Payload: bytes, InvocationType: str = "") -> dict[str, Any]:
             if (FunctionName, InvocationType) == ("sample-reconcile", "Event"):
@@ -153,12 +164,7 @@ class Terminal:
             response = world.functions.call("Observe", json.loads(Payload))
             return {"Payload": io.BytesIO(json.dumps(response).encode())}
 
-        world.machines.start = started
         world.aws.operations["lambda"] = {"invoke": invoke}
-        steps["describe_execution"] = described
-        steps["get_execution_history"] = lambda executionArn, **_: {
-            "events": self._histories[executionArn].events[::-1]
-        }
 
     def run(self, code: int, line: str) -> str:
         """Run a command that must exit with ``code``. Return its stderr and stdout, joined into one
