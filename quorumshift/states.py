@@ -99,8 +99,7 @@ DEPLOY = (
     State(
         "ValidateRequest",
         StateType.TASK,
-        "Validates the request before making any changes. The state machine's comment describes "
-        "each input key.",
+        "Validates the request before making any changes. An error lists the allowed input keys.",
         _REQUEST,
     ),
     State(

@@ -19,33 +19,13 @@ TIMEOUT_SECONDS = 12 * 24 * 3600
 """The execution's timeout. It exceeds the longest deployment: a build, 120 h to deploy and 120 h to
 roll back. The deadline that operators configure is checked at each poll."""
 
-_COMMENT = (
-    "Runs a blue/green deployment without losing Raft quorum. New (green) tasks start next to the "
-    "old (blue) ones and take over the traffic, then the votes, before blue stops. Any failure "
-    "before then triggers a rollback. Start an execution with {} to redeploy the current revision, "
-    'or with a request such as {"image": "v2", "description": "why"}. Choose what to deploy with '
-    'at most one of: image (a tag or digest); source ({"repository": "owner/name", "commit": '
-    '"0a1b2c3"}, which is built first); taskDefinition (current, previous, family:revision or an '
-    "ARN; the last two can be combined with image or source). Options: updateSidecars (true: "
-    "with taskDefinition, sidecars that share the service's image also get the new one); "
-    "asServed (true: use the digest that "
-    "the revision originally ran, even if its tag has moved); deploymentConfig (the CodeDeploy "
-    "configuration or ECS strategy for shifting traffic); whenBusy (if another deployment is in "
-    "progress: fail, skip this one, or replace the other one); ignoreFiringAlarms (true: ignore "
-    "alarms that are already firing, to deploy a fix); allowDegraded (true: for blue/green, "
-    "require only a quorum of the old nodes, accept a full database, and start without a cluster "
-    "if no task has data); ignoreAlarms (true: ignore all alarms; "
-    "rollbacks only); skipSnapshot (true: do not take a snapshot first; rollbacks only); skipBake "
-    "(true: roll back a rolling deployment without a bake); everyNode (for clusters with one "
-    "service per node); applySettings (true: deploy the task settings from a stack update); "
-    "skipPreDeploy (true: skip the pre-deploy steps; only if the image is unchanged); "
-    "requireSafeguards (set by the GitHub action); "
-    "irreversible (true: the old version cannot read the new version's data); "
-    "approval (true to require manual approval, or a list of before-traffic and/or "
-    "before-handover); overrideFreeze (the reason for deploying during a freeze); description; "
-    "initiator (who requested the deployment). To cancel a deployment, run `quorumshift stop`, or "
-    "stop and roll it back in the console. This execution then monitors the rollback."
+HOW_TO_START = (
+    'Start an execution with {"image": "v2"} to deploy an image, {"taskDefinition": "previous"} to '
+    "undo the last successful deployment, or {} to redeploy the current revision. To cancel a "
+    "deployment, run `quorumshift stop` instead of stopping its execution. For the other input "
+    "keys, run `quorumshift manual operations#without-the-cli`."
 )
+_COMMENT = f"Runs a blue/green deployment without losing the Raft quorum. {HOW_TO_START}"
 """Shown in the AWS console, also to somebody who sees the state machine for the first time."""
 
 POLL_SECONDS = 120

@@ -14,14 +14,8 @@ from quorumshift.states import ROLLING_COMMENTS
 from workflows import deploy, sdk
 
 _COMMENT = (
-    "Guards one rolling deployment so that the Raft cluster keeps its quorum. Every voter is "
-    "locked, and the next one is unlocked only when ECS can safely stop it. Deployments started by "
-    'other tools automatically get an execution with the input {"follow": true}. To deploy from '
-    "here, start an execution with {} to redeploy the current revision, or with a request such as "
-    '{"image": "v2", "description": "why"}. The request options match those of `quorumshift '
-    'deploy`. If each node has its own service, {"taskDefinition": "node-1:7", "everyNode": true} '
-    "applies that revision's changes to every node. To cancel a deployment, run `quorumshift "
-    "stop`. This execution then monitors the rollback."
+    "Guards a rolling deployment without losing the Raft quorum. Deployments from other tools get "
+    f"an execution automatically. {deploy.HOW_TO_START}"
 )
 _REPAIR_COMMENT = (
     "Keeps the Raft voters in sync with the running tasks when no deployment is doing so: after a "

@@ -13,6 +13,7 @@ from moto.stepfunctions.parser.asl.parse.asl_parser import AmazonStateLanguagePa
 from statelint.config import Config
 from statelint.linter import Linter
 
+from quorumshift.cli.main import main
 from quorumshift.domain.request.request import KEYS, parse_request
 from quorumshift.domain.rules import Phase
 from tests.workflows.event_costs import list_next_states
@@ -220,15 +221,18 @@ def test_every_choice_has_a_default_and_every_wait_reads_its_duration_from_the_i
         assert state["SecondsPath"].startswith("$.")
 
 
-def test_the_state_machines_comment_lists_every_request_key_and_has_valid_examples() -> None:
-    comment = machine("deploy")["Comment"]
-    for key in KEYS:
-        assert re.search(rf"\b{key}\b", comment), key
+@pytest.mark.parametrize("name", ["deploy", "guard"])
+def test_the_comment_has_valid_examples_and_points_to_every_request_key(name, capsys) -> None:
+    comment = machine(name)["Comment"]
+    assert len(comment.split()) < 80
     examples = [json.loads(text) for text in re.findall(r"\{[^{}]*\}", comment)]
     assert len(examples) == 3
     for example in examples:
-        request = {"source": example} if "repository" in example else example
-        assert parse_request(request, "Default")
+        assert parse_request(example, "Default")
+    assert main(re.search(r"`quorumshift (manual \S+)`", comment)[1].split()) == 0
+    section = capsys.readouterr().out
+    for key in KEYS:
+        assert re.search(rf"\b{key}\b", section), key
 
 
 def test_each_deploy_state_catches_errors_into_cleanup_and_notification_errors_are_skipped() -> (
