@@ -60,6 +60,19 @@ func (c *client) waitForElection(running context.Context, rival int) {
 	}
 }
 
+// waitForRival returns once the rival has queued behind this client, which takes a write.
+func (c *client) waitForRival(name string) {
+	ctx, cancel := context.WithTimeout(context.Background(), checkTimeout)
+	defer cancel()
+	for {
+		queue, err := c.etcd.Get(ctx, name+"/", clientv3.WithPrefix(), clientv3.WithCountOnly())
+		must(err, "find the rival for "+name)
+		if queue.Count > 1 {
+			return
+		}
+	}
+}
+
 // checkOwnership checks that the client has had its lease, lock and election all along. A key that
 // was lost and created again would have another creation revision.
 func (c *client) checkOwnership(ctx context.Context) {

@@ -88,6 +88,10 @@ func main() {
 		workers.Go(func() { c.waitForElection(running, rival) })
 		workers.Go(func() { c.makeCalls(running) })
 	}
+	for _, c := range clients {
+		c.waitForRival(lockName(c.id))
+		c.waitForRival(electionName(c.id))
+	}
 	fmt.Println("ready")
 
 	io.Copy(io.Discard, os.Stdin)

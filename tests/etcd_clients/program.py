@@ -49,7 +49,10 @@ class EtcdClients:
 
     def __enter__(self):
         pipe = subprocess.PIPE
-        self._process = subprocess.Popen(self._command, stdin=pipe, stdout=pipe, text=True)
+        quiet = {"ETCD_CLIENT_DEBUG": "error"}  # the report lists the failed calls
+        self._process = subprocess.Popen(
+            self._command, stdin=pipe, stdout=pipe, text=True, env=quiet
+        )
         assert self._process.stdout
         if self._process.stdout.readline() != "ready\n":
             self._process.communicate()

@@ -40,7 +40,7 @@ def test_init_writes_a_dockerfile_the_launcher_and_a_matching_configuration(fold
     assert f"--endpoints {written.peers_name}:{written.service.port}" in text
 
 
-def test_the_rolling_cluster_has_no_load_balancer_and_sends_clients_to_etcd_itself(folder):
+def test_the_rolling_cluster_has_no_load_balancer_and_sends_clients_to_the_launcher(folder):
     """``usual`` is the blue/green starter. The rolling one locks tasks for ECS's maximum of 48
     hours."""
     assert main(["init", "--server", "etcd", "--engine", "rolling", "--name", "orders"]) == 0
@@ -50,8 +50,8 @@ def test_the_rolling_cluster_has_no_load_balancer_and_sends_clients_to_etcd_itse
     )
     written, usual = load(folder / "quorumshift.toml"), load(folder / "usual.toml")
     assert (written.deployment.engine, written.load_balancer) == ("rolling", LoadBalancer())
-    assert written.service == replace(usual.service, trial_path="", port=usual.raft.port)
-    assert f"--endpoints {written.peers_name}:2379 " in (folder / "quorumshift.toml").read_text()
+    assert written.service == replace(usual.service, trial_path="")
+    assert f"--endpoints {written.peers_name}:23790 " in (folder / "quorumshift.toml").read_text()
     assert written.raft == replace(usual.raft, lock_minutes=48 * 60, snapshot_daily=None)
     assert written.discovery == usual.discovery
 
