@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import re
 from collections.abc import Iterable, Mapping, Sequence
 
@@ -14,8 +15,16 @@ from quorumshift.domain.recovery.snapshot_memory import TIMEOUT_ADVICE
 from quorumshift.domain.serialization import to_json
 
 _TIMEOUT_SECONDS = 5.0
+_REDIRECT_SECONDS = 1.0
 _RESTART_SECONDS = 60.0
 _MAX_NODE_ID_LENGTH = 200
+
+
+def redirect_clients(address: str, port: int) -> None:
+    """Ask a task to move its clients off its member. Only etcd's launcher can do that, and a
+    removal must not depend on it, so any failure is ignored."""
+    with contextlib.suppress(CallFailed):
+        post(address, port, "/redirect-clients", {}, _REDIRECT_SECONDS)
 
 
 class BootstrapPort:

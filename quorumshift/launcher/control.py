@@ -14,7 +14,7 @@ import asyncio
 import json
 import logging
 import re
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator, Callable, Mapping
 from dataclasses import dataclass
 from typing import Any, Protocol
 
@@ -63,12 +63,20 @@ class ControlPort:
     """Answers ``POST`` of ``/member``, ``/bootstrap``, ``/restart-alone`` and ``/restore``.
 
     ``server_version``: the version of the server in the image, if the launcher knows it.
+    ``redirect_clients``: handles ``/redirect-clients``, which announces the member's removal.
     """
 
-    def __init__(self, task: Task, member: ControlledMember, server_version: str = "") -> None:
+    def __init__(
+        self,
+        task: Task,
+        member: ControlledMember,
+        server_version: str = "",
+        redirect_clients: Callable[[], None] | None = None,
+    ) -> None:
         self._versions = {"launcher": VERSION, "server": server_version}
         self._task = task
         self._member = member
+        self._redirect_clients = redirect_clients
         self._accepted_clusters: set[str] = set()
         self._warned_clusters: set[str] = set()
 
@@ -116,6 +124,10 @@ class ControlPort:
         if path == "/restart-alone":
             await member.restart_alone(str(body["raftId"]))
             return 202, {"restarts": body["raftId"]}
+        if path == "/redirect-clients" and self._redirect_clients:
+            log.info("this member is about to be removed; sending gRPC clients to the leader")
+            self._redirect_clients()
+            return 200, {"redirected": True}
         return 404, {"error": "POST to /member, /bootstrap, /restart-alone or /restore"}
 
     def _bootstrap(self, record: Bootstrap) -> None:

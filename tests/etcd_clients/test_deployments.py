@@ -5,6 +5,7 @@ because a process can hold only one simulated AWS. Pass ``-s`` to pytest to see 
 """
 
 import os
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -19,6 +20,8 @@ from tests.service_lifecycle.restoring import observe_cluster, wait_for, wait_un
 from tests.service_lifecycle.terminal import Terminal
 
 ROLLED_BACK = 3
+LEADER_CHANGE = re.compile("raft proposal dropped|etcdserver: (request timed out|leader changed)")
+"""The errors of the writes that etcd drops while it transfers the leadership."""
 
 
 @pytest.mark.slow
@@ -86,7 +89,10 @@ def run_scenarios(service, terminal):
         with EtcdClients.of(service) as clients:
             scenario(service, terminal)
             wait_until_whole(service, terminal, nodes=3)
-        clients.report.check(node_was_killed=scenario is kill_the_leader_during_a_deployment)
+        node_was_killed = scenario is kill_the_leader_during_a_deployment
+        clients.report.check(node_was_killed)
+        if not node_was_killed:
+            assert all(map(LEADER_CHANGE.search, clients.report.failed_calls))
 
 
 def main(engine, folder):

@@ -32,7 +32,9 @@ from tests.launcher.tasks import (
     build_etcdctl_command,
     get_key,
     launch_fleet,
+    open_http2_connection,
     put_key,
+    receives_graceful_goaway,
     request_json,
     run_command,
 )
@@ -159,24 +161,6 @@ def test_grpc_health_check_returns_unavailable_before_bootstrap_or_if_etcd_is_fr
         until(lambda: send_grpc_health_check(address) is Status.UNIMPLEMENTED)
         os.kill(fleet.etcd(address), signal.SIGSTOP)
         assert send_grpc_health_check(address) is Status.UNAVAILABLE
-
-
-def open_http2_connection(address):
-    """Connect to the proxy, wait for the first relayed frame, and return the stream of incoming
-    frames."""
-    with socket.create_connection((address, 8080), 60) as connection:
-        connection.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + b"\0\0\0\4\0\0\0\0\0")
-        frames = connection.makefile("rb")
-    frames.peek(9)
-    return frames
-
-
-def receives_graceful_goaway(frames):
-    """Read up to the next GOAWAY frame (type 7), and return whether it lets every running call
-    finish."""
-    while (head := frames.read(9))[3] != 7:
-        frames.read(int.from_bytes(head[:3]))
-    return frames.read(8) == b"\x7f\xff\xff\xff\0\0\0\0"
 
 
 def test_voter_serves_its_own_status_and_a_grpc_watch_survives_its_removal(tmp_path):

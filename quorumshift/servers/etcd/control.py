@@ -28,6 +28,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
 
 from quorumshift.adapters.connection import NoReply, NotSent, endpoint, has_port, url_host
+from quorumshift.adapters.control_port import redirect_clients
 from quorumshift.adapters.http import JsonResponse
 from quorumshift.domain.cluster.observation import MemberListSource, RaftRole, RaftView
 from quorumshift.domain.cluster.replica_consistency import Comparison
@@ -49,7 +50,7 @@ from quorumshift.servers.etcd.nodes import EtcdNodes
 from quorumshift.servers.etcd.restore_records import build_fence_request, build_mark_request
 from quorumshift.servers.etcd.snapshot_file import read_storage_version
 from quorumshift.servers.etcd.view import EtcdStatus, Peers, parse_members
-from quorumshift.servers.statuses import UnreachableReason, voters_of
+from quorumshift.servers.statuses import UnreachableReason, locate_member, voters_of
 
 _TRANSFER = "/v3/maintenance/transfer-leadership"
 _ADD = "/v3/cluster/member/add"
@@ -70,6 +71,7 @@ class EtcdRaft(HttpMembershipClient):
     afterwards.
     ``peer_port``: the peer port, which is the same on every node.
     ``max_learners``: how many learners the cluster accepts, which etcd doesn't report.
+    ``control_port``: the launcher's control port, or 0 if the tasks have none.
     ``spare``: the address of a node that will be admitted. If this includes a port, only
     ``peer_port`` distinguishes the node from other members on that host until it has started.
     ``spare_host``: the host in the spare's peer URL. etcd won't join as ``localhost`` if it was
@@ -83,6 +85,7 @@ class EtcdRaft(HttpMembershipClient):
         *,
         peer_port: int = ETCD_PEER_PORT,
         max_learners: int = 1,
+        control_port: int = 0,
         spare: str = "",
         spare_host: str = "",
     ) -> None:
@@ -93,6 +96,7 @@ class EtcdRaft(HttpMembershipClient):
         self._nodes = EtcdNodes(client, timeout, peers)
         self._copies = EtcdCopies(client)
         self._peer_port = peer_port
+        self._control_port = control_port
         self._hosts = {spare: spare_host}
 
     def observe(self, addresses: Sequence[str]) -> RaftView:
@@ -134,7 +138,7 @@ class EtcdRaft(HttpMembershipClient):
 
     def remove(self, raft_id: str, via: Sequence[str]) -> None:
         """Remove a member, or raise if it's the leader. The member's process exits a moment
-        later."""
+        later, which fails the calls in progress, so its launcher first moves the clients away."""
         change = Change(
             what=f"remove member {raft_id}",
             path=_REMOVE,
@@ -144,7 +148,12 @@ class EtcdRaft(HttpMembershipClient):
             ),
             already=("member not found",),
         )
-        refuse_if_leader(change.what, raft_id, self.observe(via))
+        view = self.observe(via)
+        refuse_if_leader(change.what, raft_id, view)
+        is_running, address = locate_member(raft_id, view)
+        if is_running and self._control_port:
+            redirect_clients(address, self._control_port)
+            refuse_if_leader(change.what, raft_id, self.observe(via))  # that may have taken a while
         self._apply_change(change, via)
 
     def transfer(self, raft_id: str, via: Sequence[str]) -> None:

@@ -304,6 +304,7 @@ class View:
         self._listed_anew = asyncio.Event()
         self._confirmed_at = float("-inf")
         self._asking: dict[str, asyncio.Task[None]] = {}
+        self._promoted: set[str] = set()
 
     @property
     def leader(self) -> Leader | None:
@@ -327,6 +328,19 @@ class View:
     def votes(self, address: str) -> bool:
         """Whether a voter is listed at this address."""
         return any(one.address == address and not one.learner for one in self.members)
+
+    async def is_still_learner(self, address: str) -> bool:
+        """Whether a listed voter reports being a learner, because it has yet to apply its own
+        promotion. Until it has, it rejects calls, and from etcd 3.6 on that ends a watch."""
+        if any(one.address == address and one.raft_id in self._promoted for one in self.members):
+            return False
+        try:
+            status = await self._gateway.status(address, _ASK_SECONDS)
+        except NoAnswer:
+            return False  # a voter that can't sign us in without a quorum must still be reachable
+        if not status.learner:
+            self._promoted.add(status.raft_id)
+        return status.learner
 
     async def vote_changes(self, address: str, votes: bool) -> None:
         """Return as soon as :meth:`votes` gives another answer than ``votes``."""

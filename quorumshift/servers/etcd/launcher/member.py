@@ -512,7 +512,7 @@ async def _run_launcher(task: Task, options: Sequence[str], health_socket: str) 
     proxy = Proxy(task, view, certificate)
     if task.service_port != task.raft_port:  # else users connect to etcd itself
         await proxy.listen()
-    await ControlPort(task, membership, version).listen()
+    await ControlPort(task, membership, version, proxy.redirect_clients).listen()
     # The container's health check only tests that this socket accepts a connection.
     await asyncio.start_unix_server(lambda _, writer: writer.close(), health_socket)
     log.info("using etcd %s, client endpoint %s:%d", version, task.address, task.service_port)

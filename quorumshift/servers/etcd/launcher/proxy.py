@@ -6,7 +6,8 @@ of a connection say what it is:
 - JSON requests are routed one by one: to the leader, unless they concern this task's member.
 - A gRPC connection is relayed whole, and its calls are not read. So it goes to this task's member
   if that votes, where ``defrag`` and ``endpoint status`` belong, and else to the leader. It gets a
-  GOAWAY when that choice changes: its client then sends new calls over a new connection.
+  GOAWAY when that choice changes, or when the member is about to be removed: its client then sends
+  new calls over a new connection.
 - A TLS connection goes the same way, unread, so etcd itself checks the client's certificate.
 
 JSON goes to the leader because a follower silently loses a write when leadership moves. etcd's own
@@ -54,6 +55,8 @@ _OF_A_VOTER = re.compile(r"/(health|readyz|version)|/v3\w*/maintenance/snapshot"
 _LEADER_SECONDS = 2.5
 _GREETING_SECONDS = 1.5
 """With the wait for a leader, less than a load balancer gives its gRPC health check."""
+_REMOVAL_SECONDS = 10.0
+"""How long an announced removal may take. If it fails, the member then gets connections again."""
 _NO_MEMBER = "no etcd member responded"
 
 
@@ -86,6 +89,8 @@ class Proxy:
         self._http2 = wire.Connections(task.raft_port, tls2)
         self._forwarder = Forwarder(view)
         self._draining = asyncio.Event()
+        self._announced = asyncio.Event()
+        self._avoid_member_until = float("-inf")
         self._requests = 0
         self._held = 0
 
@@ -100,6 +105,13 @@ class Proxy:
             await asyncio.sleep(CALM_SECONDS)
             if not self._requests:
                 return
+
+    def redirect_clients(self) -> None:
+        """Send gRPC clients to the leader, because this task's member is about to be removed. The
+        calls that are in progress at a member fail when it learns of its removal."""
+        self._avoid_member_until = asyncio.get_running_loop().time() + _REMOVAL_SECONDS
+        self._announced.set()
+        self._announced = asyncio.Event()
 
     async def _serve(self, reader: wire.Reader, writer: wire.Writer) -> None:
         first = await reader.readexactly(2)
@@ -188,9 +200,15 @@ class Proxy:
     async def _to_voter(self, connections: wire.Connections) -> _Upstream | None:
         """A connection to this task's member if that votes and runs, or else to the leader."""
         own = self._task.address
-        votes = self._view.votes(own) or self._view.locked_out  # then no learner can have joined
-        upstream = await _open(connections, own) if votes else None
+        upstream = await _open(connections, own) if await self._can_member_serve() else None
         return upstream or await self._to_leader(connections)
+
+    async def _can_member_serve(self) -> bool:
+        view, own = self._view, self._task.address
+        if view.locked_out:  # then no learner can have joined
+            return True
+        is_leaving = asyncio.get_running_loop().time() < self._avoid_member_until
+        return view.votes(own) and not is_leaving and not await view.is_still_learner(own)
 
     async def _to_leader(self, connections: wire.Connections) -> _Upstream | None:
         """A connection to the leader, or else to any voter; ``None``: nobody takes one."""
@@ -215,7 +233,7 @@ class Proxy:
 
     async def _grpc(self, preface: bytes, reader: wire.Reader, writer: wire.Writer) -> None:
         view, own = self._view, self._task.address
-        votes = view.votes(own)
+        votes, announced = view.votes(own), self._announced
         if (upstream := await self._to_voter(self._http2)) is None:
             return await refuse(reader, writer, _NO_MEMBER)
         relay = Relay(writer)
@@ -227,6 +245,8 @@ class Proxy:
                 reasons.append(upstream.leader.superseded.wait())
             elif upstream.address != own:
                 reasons.append(view.find_leader(None))
+            if upstream.address == own:
+                reasons.append(announced.wait())
             if not self._draining.is_set():  # a client that comes later would only come back
                 reasons.append(self._draining.wait())
             await _first_of(*reasons, asyncio.Event().wait())
