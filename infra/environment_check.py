@@ -8,15 +8,22 @@ protection, which the CDK CLI changes before it executes the change set.
 
 from __future__ import annotations
 
-from aws_cdk import Acknowledgment, CfnParameter, Stack, Validations
+from aws_cdk import Acknowledgment, CfnOutput, CfnParameter, Stack, Validations
 
 from quorumshift.config import Configuration
-from quorumshift.domain.environments import ENVIRONMENT_KEY, explain_how_to_rename
+from quorumshift.domain.environments import (
+    ENVIRONMENT_KEY,
+    STATED_NAME_OUTPUT,
+    explain_how_to_rename,
+)
 
 
 def add_environment_check(stack: Stack, configuration: Configuration) -> None:
-    """Add the parameter, unless the configuration forces a rename."""
+    """Add the parameter, unless the configuration forces a rename. Also record whether the
+    configuration states its name, which ``install`` and ``uninstall`` check."""
     environment = configuration.environment
+    if environment.is_name_stated:
+        CfnOutput(stack, STATED_NAME_OUTPUT, value=environment.name)
     if ENVIRONMENT_KEY in environment.force_changes:
         return
     CfnParameter(

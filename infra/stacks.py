@@ -7,6 +7,7 @@ A stack is left out if everything in it is *adopted*: it already exists, and is 
 
 from __future__ import annotations
 
+import json
 import tempfile
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
@@ -122,7 +123,16 @@ def synthesize(
             artifacts = Artifacts(code, workflows, lambda_packages.build_layer(configuration))
             add_stacks(app, configuration, artifacts)
         app.synth()
+    _escape_non_ascii(output)
     return output
+
+
+def _escape_non_ascii(assembly: Path) -> None:
+    """Rewrite the templates with JSON escapes. The CDK writes non-ASCII characters as they are, and
+    CloudFormation's GetTemplate would return ``?`` for them."""
+    for file in assembly.glob("*.template.json"):
+        if not (content := file.read_bytes()).isascii():
+            file.write_text(json.dumps(json.loads(content), indent=1), encoding="ascii")
 
 
 class LambdaPackages:

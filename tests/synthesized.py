@@ -186,6 +186,7 @@ IN_A_COMPANY = {
 _DECLARED = {"raft.dialect": "declared", "raft.http": {}, "raft.without": []}
 READY_BY_HTTP = {**_DECLARED, "raft.declared.ready": "/ready"}
 OBSERVES = {"cluster.membership": "managed", "deployment.observe_only": True}
+STATED_PRODUCTION = {"environment.name": "prod", "environment.tags": {"site": "München"}}
 TEAM_TOPIC = {
     **NINE_SERVICE_GUARD,
     "notifications.topic": "platform-alerts",
@@ -259,6 +260,7 @@ def _variants() -> list[ConfigInput]:
         *((ROLLING, overrides) for overrides in (NAMED_AFTER_A_SERVICE, IN_A_COMPANY)),
         (ROLLING, TEAM_TOPIC),
         (ROLLING, OBSERVES),
+        (ROLLING, STATED_PRODUCTION),
         (SMALLEST, CREATED_ROLLING),
     ]
 

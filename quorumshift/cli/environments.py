@@ -56,15 +56,18 @@ class Service(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class InstalledEnvironment:
-    """The ``environment.name`` and ``environment.force_changes`` of the installed stacks."""
+    """The ``environment.name`` and ``environment.force_changes`` of the installed stacks, and
+    whether their configuration file stated that name."""
 
     name: str
     forced_keys: Collection[str] = ()
+    is_stated: bool = False
 
     @classmethod
-    def of(cls, configuration: Configuration) -> InstalledEnvironment:
+    def of(cls, configuration: Configuration, *, is_stated: bool) -> InstalledEnvironment:
         """Take both keys from the stacks' configuration."""
-        return cls(configuration.environment.name, configuration.environment.force_changes)
+        environment = configuration.environment
+        return cls(environment.name, environment.force_changes, is_stated)
 
 
 def find_environment(
@@ -75,14 +78,15 @@ def find_environment(
     ``is_unreadable``: the template couldn't be read, which older IAM policies don't allow.
     """
     command = service.options.verb
+    is_stated = bool(stack and stack.states_environment)
     if stored := find_stored_configuration(stack, of_any_mode=True):
-        return InstalledEnvironment.of(stored)
+        return InstalledEnvironment.of(stored, is_stated=is_stated)
     name = ""
     if stack and command in _STACK_COMMANDS:
         name = stack.tagged_environment
     elif is_unreadable and command in _DEPLOYING_COMMANDS:
         name = _ask_observe_function(service)
-    return InstalledEnvironment(name) if name else None
+    return InstalledEnvironment(name, is_stated=is_stated) if name else None
 
 
 def _ask_observe_function(service: Service) -> str:
@@ -101,6 +105,19 @@ def check_environment(
     ``WrongEnvironment`` if they differ and the command must not continue."""
     command, file = service.options.verb, service.options.config
     name, forced_keys = written.environment.name, written.environment.force_changes
+    if installed.is_stated and not written.environment.is_name_stated:
+        unnamed = (
+            f"{file} doesn't set environment.name, but {service.names.root} in "
+            f"{_describe_account(service)} was installed from a file for {installed.name}"
+        )
+        if command in _STACK_COMMANDS:
+            raise WrongEnvironment(
+                f"{unnamed}. Nothing was changed. If this is a base file, pass the file for "
+                f'{installed.name} with --config. Otherwise, add name = "{installed.name}" to '
+                "[environment]"
+            )
+        if name == installed.name:
+            return f"WARNING: {unnamed}."
     if name == installed.name:
         if ENVIRONMENT_KEY in forced_keys:
             return (

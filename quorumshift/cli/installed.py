@@ -13,6 +13,7 @@ from typing import Any
 from quorumshift.adapters.aws.account import Account, readable_errors
 from quorumshift.adapters.aws.guards import InstalledGuard, has_services, read_guard
 from quorumshift.config import Configuration
+from quorumshift.config.edit_warnings import warn_of_edit
 from quorumshift.config.reading import differences, from_stored
 from quorumshift.domain.errors import InvalidConfiguration, InvalidRequest
 from quorumshift.domain.releases import UPGRADE
@@ -88,17 +89,25 @@ def find_stored_configuration(
 def find_changed_keys(
     installed: Configuration | None, local_configuration: Configuration
 ) -> dict[str, Any]:
-    """Return each key that the file would change, with both values."""
+    """Return each key that the file would change, with both values and any warning."""
     changes = differences(installed, local_configuration) if installed else {}
-    return {key: {"from": old, "to": new} for key, (old, new) in changes.items()}
+    keys = {}
+    for key, (old, new) in changes.items():
+        warning = warn_of_edit(key, old, new)
+        keys[key] = {"from": old, "to": new} | ({"warning": warning} if warning else {})
+    return keys
 
 
 def format_changed_keys(changed: Mapping[str, Any]) -> Iterator[str]:
-    """Yield a ``key: old → new`` line for each changed key, with the change's effect if known."""
+    """Yield a ``key: old → new`` line for each changed key, with the change's effect if known. An
+    edit that has a warning is never called safe."""
 
     def format_value(value: Any) -> str:
         return "not set" if value is None else json.dumps(value, ensure_ascii=False)
 
     for key, values in changed.items():
-        effect = f" ({values['effect']})" if "effect" in values else ""
+        warning = values.get("warning")
+        effect = f" ({values['effect']})" if "effect" in values and not warning else ""
         yield f"  {key}: {format_value(values['from'])} → {format_value(values['to'])}{effect}"
+        if warning:
+            yield f"    WARNING: {warning}"

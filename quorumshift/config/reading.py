@@ -75,7 +75,9 @@ def load(path: Path | str, overrides: Mapping[str, Any] | None = None) -> Config
     _add_defaults(tables)
     configuration = _with_absolute_paths(read_tables(Configuration, tables, origin), origin)
     _check(configuration, origin)
-    return configuration
+    is_name_stated = "name" in tables.get("environment", {})
+    environment = replace(configuration.environment, is_name_stated=is_name_stated)
+    return replace(configuration, environment=environment)
 
 
 def load_for_comparison(path: Path) -> Configuration:

@@ -9,7 +9,7 @@ from __future__ import annotations
 import ipaddress
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from quorumshift.config import choices
@@ -308,6 +308,9 @@ class Environment:
     """Keys to change even though the stacks would refuse: fixed keys, connection settings, or keys
     that put the data at risk in an outage. An entry counts only for the update that adds or removes
     it. **A forced change can stop every task and lose its data.** See docs/reference/changes.md."""
+
+    is_name_stated: bool = field(default=False, kw_only=True, compare=False)
+    """Whether ``name`` came from a configuration file, and not from its default."""
 
     def gateways(self, zones: int) -> int:
         """Return the number of NAT gateways for a VPC with this many zones.

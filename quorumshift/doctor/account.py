@@ -31,6 +31,7 @@ from quorumshift.doctor.deployment import read_functions
 from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.fix_snippets import build_secret_fix
 from quorumshift.doctor.queries import Aws, Facts, look_up, query, query_each, read_identity
+from quorumshift.doctor.resource_types import SECRET, describe_resource, is_scheduled_for_deletion
 from quorumshift.doctor.service import read_service
 from quorumshift.domain.deleted_resources import REPLACE_SECRET
 from quorumshift.domain.request.safeguards import UPDATE_STACKS
@@ -86,12 +87,12 @@ def read_secrets(aws: Aws) -> Mapping[str, QueryResult[bool]]:
 def fetch_secret_usability(aws: Aws, secret_id: str) -> QueryResult[bool]:
     """Look up a secret by name or ARN. The value is false if the secret is scheduled for
     deletion."""
-    return look_up(
-        lambda: (
-            aws("secretsmanager").describe_secret(SecretId=secret_id).get("DeletedDate") is None
-        ),
-        "ResourceNotFoundException",
-    )
+
+    def read() -> bool | None:
+        secret = describe_resource(aws, SECRET, secret_id)
+        return None if secret is None else not is_scheduled_for_deletion(SECRET, secret)
+
+    return look_up(read)
 
 
 @query_each("servicequotas:GetServiceQuota")

@@ -33,6 +33,7 @@ from quorumshift.doctor.checks import (
 )
 from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.queries import Aws, Facts, look_up, query, query_each, read_identity
+from quorumshift.doctor.resource_types import FUNCTION, STATE_MACHINE, describe_resource
 from quorumshift.doctor.service import Placement
 from quorumshift.domain.deleted_resources import RESTORE
 
@@ -136,12 +137,13 @@ def read_own_functions(aws: Aws) -> Mapping[str, QueryResult[Function]]:
 
 
 def fetch_function(aws: Aws, name: str) -> QueryResult[Function]:
-    """Read one Lambda function. This uses GetFunction, which Lambda allows 100 times a second,
-    against 15 for its other calls (AWS Lambda Developer Guide, "Lambda quotas")."""
-    return look_up(
-        lambda: _parse_function(aws("lambda").get_function(FunctionName=name)["Configuration"]),
-        "ResourceNotFoundException",
-    )
+    """Read one Lambda function."""
+
+    def read() -> Function | None:
+        configuration = describe_resource(aws, FUNCTION, name)
+        return None if configuration is None else _parse_function(configuration)
+
+    return look_up(read)
 
 
 def _parse_function(configuration: Mapping[str, Any]) -> Function:
@@ -174,10 +176,7 @@ def read_machines(aws: Aws) -> Mapping[str, QueryResult[str]]:
 
 def _fetch_machine_status(aws: Aws, machine: str) -> QueryResult[str]:
     arn = aws[read_identity].required.arn_of("states", f"stateMachine:{machine}")
-    return look_up(
-        lambda: str(aws("stepfunctions").describe_state_machine(stateMachineArn=arn)["status"]),
-        "StateMachineDoesNotExist",
-    )
+    return look_up(lambda: (describe_resource(aws, STATE_MACHINE, arn) or {}).get("status"))
 
 
 def check_alarms(

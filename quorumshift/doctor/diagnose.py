@@ -16,6 +16,7 @@ from quorumshift.adapters.aws.account import Account
 from quorumshift.adapters.aws.functions import ObserveFunction
 from quorumshift.doctor import (
     account,
+    deletions,
     deployment,
     images,
     keys,
@@ -45,7 +46,7 @@ T = TypeVar("T")
 
 SUBJECTS = (
     *(account, keys, vpc, network, service, deployment, roles, role_quota, images),
-    *(notifications, raft),
+    *(notifications, raft, deletions),
 )
 GROUPS = (
     *("configuration", "account", "network", "service", "voters", "traffic", "deployment", "roles"),

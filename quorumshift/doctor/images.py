@@ -33,6 +33,7 @@ from quorumshift.config.keys import ARM64, X86_64
 from quorumshift.doctor.checks import Checklist, PendingStacks, Unknown, because, check
 from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.queries import Aws, Facts, query, read_identity
+from quorumshift.doctor.resource_types import PROJECT, describe_resource
 from quorumshift.doctor.service import Definition, read_definition, read_service
 from quorumshift.domain.deployment.appspec import ON_DEMAND, SPOT
 from quorumshift.domain.errors import InvalidConfiguration, InvalidRequest
@@ -142,11 +143,10 @@ def read_project(aws: Aws) -> Project | None:
     """Read the build project, if one is configured."""
     if not aws.expected.configuration.build.repository:
         return None
-    projects = aws("codebuild").batch_get_projects(names=[aws.expected.names.project])["projects"]
-    if not projects:
+    if (project := describe_resource(aws, PROJECT, aws.expected.names.project)) is None:
         return None
-    is_arm = projects[0].get("environment", {}).get("type", "").startswith("ARM_")
-    return Project(str(projects[0]["source"].get("location") or ""), ARM64 if is_arm else X86_64)
+    is_arm = project.get("environment", {}).get("type", "").startswith("ARM_")
+    return Project(str(project["source"].get("location") or ""), ARM64 if is_arm else X86_64)
 
 
 @check("images")

@@ -19,6 +19,7 @@ from quorumshift.adapters.aws.client import paginate
 from quorumshift.doctor.checks import Checklist, PendingStacks, because, check
 from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.queries import Aws, Facts, query, read_identity
+from quorumshift.doctor.resource_types import SCHEDULE, TOPIC, describe_resource
 
 _NO_RECIPIENT_WARNING = "no one would be alerted to a rollback or a lost quorum in production"
 _ADD_RECIPIENT = (
@@ -44,17 +45,15 @@ class Canary:
     target: str
 
 
-@query(
-    "sns:GetTopicAttributes",
-    "sns:ListSubscriptionsByTopic",
-    absent=["NotFound", "NotFoundException"],
-)
-def read_topic(aws: Aws) -> Topic:
+@query("sns:GetTopicAttributes", "sns:ListSubscriptionsByTopic")
+def read_topic(aws: Aws) -> Topic | None:
     """Read the topic's KMS key and count its subscriptions. A subscription has no ARN until it's
     confirmed (Amazon SNS API Reference, "ListSubscriptionsByTopic")."""
     sns = aws("sns")
     arn = aws[read_identity].required.arn_of("sns", aws.expected.names.topic)
-    key = sns.get_topic_attributes(TopicArn=arn).get("Attributes", {}).get("KmsMasterKeyId", "")
+    if (topic := describe_resource(aws, TOPIC, arn)) is None:
+        return None
+    key = topic.get("Attributes", {}).get("KmsMasterKeyId", "")
     subscriptions = paginate(
         sns.list_subscriptions_by_topic, "Subscriptions", "NextToken", TopicArn=arn
     )
@@ -64,12 +63,13 @@ def read_topic(aws: Aws) -> Topic:
     return Topic(confirmed.count(True), confirmed.count(False), key)
 
 
-@query("scheduler:GetSchedule", absent=["ResourceNotFoundException"])
+@query("scheduler:GetSchedule")
 def read_schedule(aws: Aws) -> Canary | None:
     """Read the canary's schedule, if it is configured."""
     if not aws.expected.configuration.schedule.enabled:
         return None
-    response = aws("scheduler").get_schedule(Name=aws.expected.names.canary)
+    if (response := describe_resource(aws, SCHEDULE, aws.expected.names.canary)) is None:
+        return None
     enabled = response["State"] == "ENABLED"
     return Canary(enabled, str(response["ScheduleExpression"]), response["Target"]["Arn"])
 

@@ -28,15 +28,14 @@ from collections.abc import Mapping
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
-from botocore.exceptions import ClientError
-
 from quorumshift import registry
-from quorumshift.adapters.aws.client import aws_error_code, paginate
+from quorumshift.adapters.aws.client import paginate
 from quorumshift.adapters.aws.ecs.scaling import ServiceScaling
 from quorumshift.doctor.checks import Checklist, PendingStacks, because, check, join_sorted
 from quorumshift.doctor.deployment import read_active, read_functions
 from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.queries import Aws, Facts, query
+from quorumshift.doctor.resource_types import BUCKET, describe_resource
 from quorumshift.doctor.service import ServiceFacts, read_service
 from quorumshift.domain.cluster.health import Decision, assess_health
 from quorumshift.domain.cluster.observation import (
@@ -101,7 +100,7 @@ def read_failure(aws: Aws) -> str | None:
     return state_or_error if isinstance(state_or_error, str) else None
 
 
-@query("s3:GetBucketPublicAccessBlock", absent=["NoSuchBucket"])
+@query("s3:GetBucketPublicAccessBlock")
 def read_snapshots(aws: Aws) -> bool | None:
     """Read whether the snapshot bucket blocks all public access.
 
@@ -111,13 +110,8 @@ def read_snapshots(aws: Aws) -> bool | None:
     observe = aws[read_functions][aws.expected.observe].unwrap()
     if observe is None or not observe.snapshots:
         return None
-    try:
-        response = aws("s3").get_public_access_block(Bucket=observe.snapshots)
-    except ClientError as error:
-        if aws_error_code(error) == "NoSuchPublicAccessBlockConfiguration":
-            return False
-        raise
-    return all(response["PublicAccessBlockConfiguration"].values())
+    blocks = describe_resource(aws, BUCKET, observe.snapshots)
+    return None if blocks is None else bool(blocks) and all(blocks.values())
 
 
 @query("application-autoscaling:DescribeScalableTargets", per_service=True)

@@ -39,6 +39,7 @@ from quorumshift.doctor.checks import (
 from quorumshift.doctor.deployment import DeploymentSetup, read_functions, read_setup
 from quorumshift.doctor.expected import EngineNeeds, Expected
 from quorumshift.doctor.queries import Aws, Facts, Identity, look_up, query_each, read_identity
+from quorumshift.doctor.resource_types import ROLE, describe_resource
 from quorumshift.doctor.service import Definition, read_definition
 from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.deleted_resources import RECREATE_ROLE, RESTORE
@@ -138,11 +139,12 @@ def find_hook_roles(
 
 def fetch_role(aws: Aws, arn: str) -> QueryResult[Role]:
 
-    def read() -> Role:
-        role = aws("iam").get_role(RoleName=arn_suffix(arn))["Role"]
+    def read() -> Role | None:
+        if (role := describe_resource(aws, ROLE, arn_suffix(arn))) is None:
+            return None
         return Role(str(role["RoleName"]), str(role["Arn"]), _parse_trusted_services(role))
 
-    return look_up(read, *_NOT_FOUND_CODES)
+    return look_up(read)
 
 
 def _parse_trusted_services(role: Mapping[str, Any]) -> frozenset[str]:

@@ -6,6 +6,8 @@ import re
 from collections.abc import Collection
 
 ENVIRONMENT_KEY = "environment.name"
+STATED_NAME_OUTPUT = "StatedEnvironment"
+"""A stack has this output if its configuration stated that key, and didn't use the default."""
 _PRODUCTION = frozenset({"prod", "production", "prd", "live"})
 _DISPOSABLE = frozenset({"staging", "stage", "dev", "development", "test", "qa", "sandbox"})
 

@@ -158,6 +158,10 @@ class Policies:
         others = () if self.configuration.adopt.service else ("network", "service")
         return [self._names.stack, *(f"{self._names.root}-{part}" for part in others)]
 
+    @property
+    def _stack_arns(self) -> list[str]:
+        return self._arns.build("cloudformation", "stack/{}/*", *self._stack_names)
+
     def _allow_installing(self) -> Iterator[Json]:
         """Yield the installer's statements. Without a CloudFormation role, the installer also needs
         the permissions for the stack's resources."""
@@ -169,9 +173,7 @@ class Policies:
         else:
             yield from self._allow_managing_stack()
         yield from self._allow_upload_key("kms:GenerateDataKey Decrypt")
-        yield allow(
-            "cloudformation:*", arns.build("cloudformation", "stack/{}/*", *self._stack_names)
-        )
+        yield allow("cloudformation:*", self._stack_arns)
         yield allow(
             "s3:CreateBucket PutBucketTagging ListBucket PutObject GetObject DeleteObject "
             "DeleteBucket",
@@ -191,14 +193,14 @@ class Policies:
         yield self._allow_tagging()
         yield allow(
             "ecs:UpdateService StopServiceDeployment "
-            "states:StartExecution StopExecution cloudformation:GetTemplate ecr:BatchGetImage "
-            "logs:GetLogEvents",
+            "states:StartExecution StopExecution cloudformation:GetTemplate ListStackResources "
+            "ecr:BatchGetImage logs:GetLogEvents",
             [
                 *arns.services(),
                 *arns.services("service-deployment/{}/*"),
                 *arns.build("states", "stateMachine:{}", names.deploy, names.handover),
                 *arns.executions(),
-                *arns.build("cloudformation", "stack/{}/*", names.stack),
+                *self._stack_arns,
                 *arns.build("ecr", "repository/{}", names.repository),
                 *arns.build("logs", "log-group:{}", *self._looked_up.streams),
             ],
@@ -234,8 +236,8 @@ class Policies:
             "cloudwatch:DescribeAlarms lambda:GetAccountSettings logs:DescribeLogGroups "
             "application-autoscaling:Describe* iam:GetRole SimulatePrincipalPolicy "
             "GetAccountSummary ListOpenIDConnectProviders kms:DescribeKey GetKeyPolicy "
-            "secretsmanager:DescribeSecret "
-            "servicequotas:GetServiceQuota elasticloadbalancing:Describe*",
+            "secretsmanager:DescribeSecret dynamodb:DescribeTable events:DescribeRule "
+            "sqs:GetQueueAttributes servicequotas:GetServiceQuota elasticloadbalancing:Describe*",
             _ANY,
         )
         # The CLI discovers other guards through their Observe functions.

@@ -4,26 +4,29 @@ CloudFormation creates a resource only when it's new in the template. So one upd
 deleted resources from the deployed template, and a second update returns to that template. In the
 first, references to them become the values that they already had. CloudFormation therefore leaves
 the other resources alone. Reverting all drift instead would reset the listeners' weights.
+
+The first update's template also stores the complete one, so that a rerun can finish the work.
 """
 
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Collection, Iterator, Sequence
+from dataclasses import replace
 from typing import Any
 
-from quorumshift.domain.deleted_resources import REBUILD, RECREATE_ROLE, REPLACE_SECRET, RESTORE
-from quorumshift.domain.text import and_list
-from quorumshift.install import deleted as types
-from quorumshift.install.assembly import Json
-from quorumshift.install.deleted import StackResource
-
-_KEEP_THEIR_ARN = (
-    *(types.ALARM, types.APPLICATION, types.DEPLOYMENT_GROUP, types.FUNCTION, types.PROJECT),
-    *(types.SCHEDULE, types.STATE_MACHINE, types.TOPIC),
+from quorumshift.doctor.inventory import (
+    StackResource,
+    build_recreation_record,
+    list_references,
+    parse_reference,
 )
-"""The templates name these resources, so nothing that refers to them has to change."""
-_GET_A_NEW_NAME = (types.BUCKET, types.ROLE)
+from quorumshift.doctor.resource_types import RESOURCE_TYPES
+from quorumshift.install.assembly import Json, Stack, packed
+from quorumshift.install.changes import Action, ResourceChange
+
+_JSON_STRING = re.compile(r'"(?:[^"\\]|\\.)*"')
 _OWNER_PROPERTIES = {
     "AWS::IAM::Policy": "Roles",
     "AWS::Lambda::EventInvokeConfig": "FunctionName",
@@ -31,64 +34,62 @@ _OWNER_PROPERTIES = {
     "AWS::S3::BucketPolicy": "Bucket",
     "AWS::SNS::Subscription": "TopicArn",
     "AWS::SNS::TopicPolicy": "Topics",
+    "AWS::SQS::QueuePolicy": "Queues",
 }
 """Types that AWS deletes together with another resource → the property that refers to it."""
-_ARN_FORMATS = {
-    types.ALARM: "arn:{partition}:cloudwatch:{region}:{account}:alarm:{name}",
-    types.BUCKET: "arn:{partition}:s3:::{name}",
-    types.FUNCTION: "arn:{partition}:lambda:{region}:{account}:function:{name}",
-    types.PROJECT: "arn:{partition}:codebuild:{region}:{account}:project/{name}",
-    types.ROLE: "arn:{partition}:iam::{account}:role{path}{name}",
-    types.SCHEDULE: "arn:{partition}:scheduler:{region}:{account}:schedule/default/{name}",
-}
-"""The other types' physical ID is their ARN."""
 
 
-def can_restore(resource: StackResource, template: Json) -> bool:
-    """Whether the resource can be recreated without affecting the tasks or their traffic.
+def with_template(stack: Stack, template: Json) -> Stack:
+    """Return a deployed stack with another template, which needs no new packages."""
+    key, text = packed(template)
+    return replace(stack, template=template, key=key, objects={key: text})
 
-    A new name must not reach the ECS service or its task definition, which would start a
-    deployment. Nor may it reach an export, because an export that is in use can't change.
+
+def repair_non_ascii(template: Json, stored_configuration: str) -> Json:
+    """Put the configuration's non-ASCII values back into a template that GetTemplate returned.
+
+    GetTemplate returns ``?`` for each such character, unless the template was uploaded with JSON
+    escapes (aws-cloudformation/cloudformation-coverage-roadmap, issue 1220). The stored
+    configuration always has escapes. The result is a guess, which a change set must confirm.
     """
-    if resource.type not in _GET_A_NEW_NAME:
-        return resource.type in _KEEP_THEIR_ARN
-    fixed = [
-        *(item for item in template["Resources"].values() if item["Type"].startswith("AWS::ECS::")),
-        *(output for output in template.get("Outputs", {}).values() if "Export" in output),
-    ]
-    return resource.logical_id not in _list_references(fixed)
+    text = json.dumps(template)
+    for literal in _JSON_STRING.findall(stored_configuration):
+        garbled = json.dumps(json.loads(literal).encode("ascii", "replace").decode())
+        text = text.replace(garbled, literal)
+    repaired: Json = json.loads(text)
+    return repaired
 
 
-def advise(resource: StackResource, template: Json) -> str:
-    """Say how to get a deleted resource back."""
-    if can_restore(resource, template):
-        return RESTORE
-    return {types.ROLE: RECREATE_ROLE, types.SECRET: REPLACE_SECRET}.get(resource.type, REBUILD)
+def list_unexplained(changes: Sequence[ResourceChange], old: Json, new: Json) -> list[str]:
+    """Return the logical IDs that a change set modifies, although neither their definition nor
+    anything that they refer to differs between the templates."""
+
+    def is_edited(name: str) -> bool:
+        definition = new["Resources"].get(name)
+        return definition != old["Resources"].get(name) or any(
+            map(is_edited, {*list_references(definition)})
+        )
+
+    return [change.resource for change in changes if not is_edited(change.resource)]
 
 
-def describe_deleted(resources: Sequence[StackResource], templates: dict[str, Json]) -> str:
-    """Name the deleted resources, grouped by their advice. ``templates`` is keyed by stack."""
-    by_advice: dict[str, list[str]] = {}
-    for resource in resources:
-        advice = advise(resource, templates[resource.stack])
-        by_advice.setdefault(advice, []).append(resource.describe())
-    return " ".join(
-        f"Deleted outside CloudFormation: {and_list(names)}. To fix that, {advice}."
-        for advice, names in by_advice.items()
-    )
+def list_needed(changes: Sequence[ResourceChange], template: Json) -> set[str]:
+    """Return the logical IDs of the resources that an update to ``template`` expects to exist:
+    those that it modifies in place, and those that a changed resource refers to."""
+    needed = {change.resource for change in changes if change.action is Action.MODIFY}
+    for change in changes:
+        needed.update(list_references(template["Resources"].get(change.resource)))
+    return needed - {change.resource for change in changes if change.action is not Action.MODIFY}
 
 
-def remove_from_template(template: Json, resources: Sequence[StackResource], stack_id: str) -> Json:
+def remove_from_template(template: Json, resources: Sequence[StackResource]) -> Json:
     """Return the template without these resources, and without those that AWS deleted with them."""
     by_id = {resource.logical_id: resource for resource in resources}
     removed = {*by_id, *_list_owned(template, by_id)}
 
     def replace_reference(value: Json) -> Any:
-        logical_id, attribute = _parse_reference(value)
-        if logical_id not in by_id:
-            return value
-        path = template["Resources"][logical_id].get("Properties", {}).get("Path", "/")
-        return _get_attribute(by_id[logical_id], attribute, stack_id, path)
+        logical_id, attribute = parse_reference(value)
+        return _get_attribute(by_id[logical_id], attribute) if logical_id in by_id else value
 
     result: Json = json.loads(json.dumps(template), object_hook=replace_reference)
     for logical_id in removed:
@@ -98,6 +99,7 @@ def remove_from_template(template: Json, resources: Sequence[StackResource], sta
         dependencies = [dependencies] if isinstance(dependencies, str) else dependencies
         if remaining := [name for name in dependencies if name not in removed]:
             definition["DependsOn"] = remaining
+    result.setdefault("Metadata", {}).update(build_recreation_record(template, resources))
     return result
 
 
@@ -105,41 +107,23 @@ def _list_owned(template: Json, owners: Collection[str]) -> Iterator[str]:
     """Yield the logical IDs of the policies and subscriptions that belong to these resources."""
     for logical_id, definition in template["Resources"].items():
         if key := _OWNER_PROPERTIES.get(definition["Type"]):
-            references = _list_references(definition["Properties"].get(key))
+            references = list_references(definition["Properties"].get(key))
             if any(name in owners for name in references):
                 yield logical_id
 
 
-def _get_attribute(resource: StackResource, attribute: str, stack_id: str, path: str) -> str:
+def _get_attribute(resource: StackResource, attribute: str) -> str:
     """Return the value that ``Ref`` (an empty ``attribute``) or ``Fn::GetAtt`` had."""
-    if not attribute:
-        return resource.physical_id
-    if attribute in ("Name", "TopicName"):
-        return resource.physical_id.rpartition(":")[2]
-    if attribute not in ("Arn", "TopicArn"):
+    name = resource.physical_id
+    basename = re.split("[:/]", name)[-1]  # of an ARN or a queue's URL
+    if attribute in ("Name", "QueueName", "TopicName"):
+        return basename
+    if attribute not in ("", "Arn", "TopicArn"):
         raise ValueError(f"cannot work out the {attribute} attribute of {resource.describe()}")
-    _, partition, _, region, account, *_ = stack_id.split(":")
-    return _ARN_FORMATS.get(resource.type, "{name}").format(
-        partition=partition, region=region, account=account, path=path, name=resource.physical_id
+    if not (attribute and (arn := RESOURCE_TYPES[resource.type].arn)):
+        return name
+    _, partition, _, region, account, *_ = resource.stack_id.split(":")
+    path = resource.properties.get("Path", "/")
+    return f"arn:{partition}:" + arn.format(
+        region=region, account=account, path=path, name=name, basename=basename
     )
-
-
-def _parse_reference(value: Json) -> tuple[str, str]:
-    """Return the logical ID and the attribute in a ``Ref`` or ``Fn::GetAtt``, or empty strings."""
-    if value.keys() == {"Ref"}:
-        return value["Ref"], ""
-    if value.keys() == {"Fn::GetAtt"}:
-        logical_id, attribute = value["Fn::GetAtt"]
-        return logical_id, attribute
-    return "", ""
-
-
-def _list_references(value: Any) -> Iterator[str]:
-    """Yield the logical IDs that a part of a template refers to."""
-    if isinstance(value, dict):
-        if logical_id := _parse_reference(value)[0]:
-            yield logical_id
-        value = list(value.values())
-    if isinstance(value, list):
-        for item in value:
-            yield from _list_references(item)

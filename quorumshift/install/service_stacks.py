@@ -27,11 +27,6 @@ LOAD_BALANCER = "AWS::ElasticLoadBalancingV2::LoadBalancer"
 DELETION_PROTECTION = "deletion_protection.enabled"
 
 
-def list_stack_names(service_name: str) -> list[str]:
-    """Return the names of the stacks that a service can have, in the order of their creation."""
-    return [f"{service_name}-{part}" for part in ("network", "service", "deployment")]
-
-
 def list_properties(template: Json, resource_type: str) -> list[Json]:
     """Return the properties of each of a template's resources of this type."""
     resources = template["Resources"].values()

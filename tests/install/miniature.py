@@ -23,6 +23,7 @@ from quorumshift.config import load, override
 from quorumshift.config.reading import as_stored
 from quorumshift.config.settings import Settings
 from quorumshift.domain.cluster.observation import RaftRole
+from quorumshift.domain.environments import STATED_NAME_OUTPUT
 from quorumshift.install.assembly import BUCKET, Stack, packed
 from quorumshift.names import BLUE_GREEN_CONFIG_KEY, BLUE_GREEN_DESCRIPTION_SUFFIX
 from quorumshift.report.nodes import NodeRow
@@ -44,6 +45,11 @@ def build_resource(kind, **properties):
 
 def build_ssm_parameter(value):
     return build_resource("SSM::Parameter", Type="String", Value=value)
+
+
+def build_environment_output(configuration):
+    environment = configuration.environment
+    return {STATED_NAME_OUTPUT: {"Value": environment.name}} if environment.is_name_stated else {}
 
 
 class Miniature:
@@ -146,7 +152,7 @@ class Miniature:
                 "Description": f"Service {self.name}: {description}",
                 "Parameters": {BUCKET: {"Type": "String"}},
                 "Resources": resources | (self._pipeline(configuration) if is_pipeline else {}),
-                "Outputs": self.outputs[part],
+                "Outputs": self.outputs[part] | build_environment_output(configuration),
             }
             key, text = packed(template)
             objects = {key: text, "code.zip": FAILING_CODE}
@@ -199,7 +205,7 @@ def miniature(world, engine, role, tmp_path, capsys, monkeypatch):
     monkeypatch.setenv("AWS_ENDPOINT_URL", service.world.endpoint)
     monkeypatch.setenv("AWS_ACCESS_KEY_ID", "test")
     monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "test")
-    monkeypatch.setattr(installer.Installer, "synthesize", lambda _: (0, stacks.synthesize()))
+    monkeypatch.setattr(installer.Installer, "synthesize", lambda *_: (0, stacks.synthesize()))
     monkeypatch.setattr(blue_green.doctor, "run_checks", lambda _: stacks.doctor_groups)
     monkeypatch.setattr(blue_green, "wait_for_cluster", stacks.wait_for_cluster)
     monkeypatch.setattr(Service, "describe_pending_settings", lambda _: "")

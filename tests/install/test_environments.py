@@ -6,12 +6,14 @@ refused.
 
 import io
 import json
+import re
 import shlex
 
 import pytest
 
 from awsstage.core.world import ACCOUNT, REGION
 from awsstage.testing.service import engine
+from quorumshift.adapters.aws.guards import parse_guard_template
 from quorumshift.cli.environments import replace_file_with_name
 from quorumshift.cli.main import main
 from quorumshift.cli.service import Service
@@ -23,7 +25,9 @@ from quorumshift.updates.aws import AwsRunningService
 from tests.adapters.aws.api import make_client_error
 from tests.cli.running import run_in_account, simulate_terminal_input
 from tests.install.account import GuardedAccount
+from tests.install.guard_stack import synthesize_guard_stack
 from tests.install.miniature import REFUSED, miniature
+from tests.synthesized import STATED_PRODUCTION
 
 __all__ = ["engine", "miniature"]
 
@@ -68,6 +72,41 @@ def test_production_file_operates_staging_but_does_not_change_its_stacks(miniatu
     assert "has no executions yet" in output
 
 
+def remove_environment_name(miniature):
+    text = miniature.file.read_text()
+    miniature.file.write_text(re.sub(r'name = "(prod|dev)"\n', "", text))
+
+
+def test_a_base_file_without_a_name_cannot_change_production(miniature):
+    miniature.edit({"environment.name": "prod"})
+    miniature.run(INSTALL)
+    remove_environment_name(miniature)
+    for command in (INSTALL, f"uninstall --yes --delete-service {miniature.name}"):
+        assert "doesn't set environment.name" in miniature.refuse(command)
+    assert "WARNING" in miniature.run("history")
+
+    base = miniature.file.rename(miniature.file.with_name("base.toml"))
+    miniature.file.write_text(f'extends = "{base.name}"\n[environment]\nname = "prod"\n')
+    assert "WARNING" not in miniature.run(INSTALL)
+
+
+def test_a_team_that_never_stated_a_name_is_unaffected_until_it_does(miniature):
+    remove_environment_name(miniature)
+    miniature.run(INSTALL)
+    assert "WARNING" not in miniature.run(INSTALL)
+    miniature.edit({"environment.name": "prod"})
+    miniature.run(INSTALL)
+    remove_environment_name(miniature)
+    miniature.refuse(INSTALL)
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize(("keys", "is_stated"), [({}, False), (STATED_PRODUCTION, True)])
+def test_the_real_template_records_whether_the_name_was_stated(keys, is_stated):
+    guard = parse_guard_template(synthesize_guard_stack(keys).template, "keeper")
+    assert guard.states_environment is is_stated
+
+
 def test_a_partial_installation_is_protected_too(miniature, monkeypatch):
     miniature.edit({"environment.name": "prod"})
     miniature.run(INSTALL)
@@ -79,7 +118,11 @@ def test_a_partial_installation_is_protected_too(miniature, monkeypatch):
     client.delete_stack(StackName=stack)
     client.get_waiter("stack_delete_complete").wait(StackName=stack, WaiterConfig={"Delay": 0.1})
     miniature.edit({"environment.name": "staging"})
-    assert "is prod" in miniature.refuse(f"uninstall --yes --delete-service {miniature.name}")
+    uninstall = f"uninstall --yes --delete-service {miniature.name}"
+    assert "is prod" in miniature.refuse(uninstall)
+    miniature.edit({"environment.name": "prod"})
+    remove_environment_name(miniature)
+    assert "doesn't set environment.name" in miniature.refuse(uninstall)
 
 
 def test_a_rename_needs_force_changes_and_a_leftover_entry_is_reported(miniature, monkeypatch):

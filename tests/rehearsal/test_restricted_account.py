@@ -236,7 +236,7 @@ class Writer(threading.Thread):
         return self.acknowledged - {base64.b64decode(entry["key"]).decode() for entry in stored}
 
 
-def restore_deleted_resources(company):
+def recreate_deleted_resources(company):
     """Delete parts of staging's guard, and follow the advice with the installer's IAM policy."""
     client, names = company.stage.client, load(company.folder / "staging/quorumshift.toml").names
     client("cloudwatch").delete_alarms(AlarmNames=[names.unguarded])
@@ -289,7 +289,7 @@ def run_scenario(company):
         "Healthy"
     )
 
-    restore_deleted_resources(company)
+    recreate_deleted_resources(company)
 
     output = company.typed("staging", "quorumshift uninstall --yes", by="staging-install")
     assert output.index("Released 3 locks") < output.index("DELETE_IN_PROGRESS")

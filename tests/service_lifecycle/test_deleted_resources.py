@@ -4,6 +4,7 @@ The test runs this module as a program, like ``test_acceptance.py``.
 """
 
 import json
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -14,7 +15,7 @@ from tests.service_lifecycle.terminal import Terminal
 
 FAILED, REFUSED = 1, 4
 INSTALL = "quorumshift install --yes"
-RESTORE = "quorumshift install --restore-deleted"
+RECREATE = "quorumshift install --restore-deleted"
 ALARM = "orders-green-response-time"
 
 
@@ -59,10 +60,10 @@ def deploy_without_an_alarm(account, terminal):
     assert "--ignore-firing-alarms" in terminal.run("quorumshift deploy --image v2 --yes", REFUSED)
     result = terminal.run_for_json("quorumshift deploy --image v2 --ignore-firing-alarms --yes")
     assert result["ignoredAlarms"] == [ALARM]
-    assert RESTORE in terminal.run(INSTALL, FAILED)
+    assert RECREATE in terminal.run(INSTALL, FAILED)
 
 
-def restore_while_green_serves(account, terminal, engine):
+def recreate_while_green_serves(account, terminal, engine):
     client = account.world.client
     client("lambda").delete_function(FunctionName="orders-before-install")
     client("stepfunctions").delete_state_machine(
@@ -70,6 +71,8 @@ def restore_while_green_serves(account, terminal, engine):
     )
     client("sns").delete_topic(TopicArn=find_id(account, "NotificationsTopicA"))
     client("scheduler").delete_schedule(Name=account.configuration.names.canary)
+    client("dynamodb").delete_table(TableName=find_id(account, "OwnerTable"))
+    client("logs").delete_log_group(logGroupName=find_id(account, "WorkflowsDeployLogs"))
     bucket = find_id(account, "SnapshotBucketE")
     for item in client("s3").list_objects_v2(Bucket=bucket).get("Contents", ()):
         client("s3").delete_object(Bucket=bucket, Key=item["Key"])
@@ -81,8 +84,8 @@ def restore_while_green_serves(account, terminal, engine):
 
     failures = [failure for failure in list_failures(terminal) if "not found" in failure["seen"]]
     assert len(failures) >= 5, failures
-    assert all(RESTORE in failure["fix"] for failure in failures), failures
-    terminal.run(f"{RESTORE} --yes")
+    assert all(RECREATE in failure["fix"] for failure in failures), failures
+    terminal.run(f"{RECREATE} --yes")
 
     assert (account.list_tasks(), read_routes(account)) == before
     terminal.run("quorumshift doctor")
@@ -93,10 +96,17 @@ def recreate_the_execution_role(account, terminal):
     iam, name = account.world.client("iam"), find_id(account, "ServiceTaskDefinitionExecutionRole5")
     trust, policies = delete_role(iam, name)
     assert "create a role with the same name" in list_failures(terminal)[0]["fix"]
-    assert "create a role with the same name" in terminal.run(f"{RESTORE} --yes", FAILED)
+    assert "create a role with the same name" in terminal.run(f"{RECREATE} --yes", FAILED)
     iam.create_role(RoleName=name, AssumeRolePolicyDocument=json.dumps(trust))
     for policy, document in policies.items():
         iam.put_role_policy(RoleName=name, PolicyName=policy, PolicyDocument=json.dumps(document))
+
+
+def recreate_the_tasks_log_group(account, terminal):
+    account.world.client("logs").delete_log_group(logGroupName="/ecs/orders")
+    *_, failure = list_failures(terminal)
+    assert "/ecs/orders" in failure["seen"]
+    terminal.run("\n".join(re.findall("`(.+?)`", failure["fix"])))
 
 
 def replace_the_secret(account, terminal):
@@ -142,8 +152,9 @@ def main(engine, folder):
             account.push_image(tag)
         terminal.run(INSTALL)
         deploy_without_an_alarm(account, terminal)
-        restore_while_green_serves(account, terminal, engine)
+        recreate_while_green_serves(account, terminal, engine)
         recreate_the_execution_role(account, terminal)
+        recreate_the_tasks_log_group(account, terminal)
         replace_the_secret(account, terminal)
         reinstall_without_a_listener(account, terminal)
 

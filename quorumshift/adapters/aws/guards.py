@@ -17,6 +17,7 @@ from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws.client import aws_error_code, chunks, paginate
 from quorumshift.config.settings import PREFIX
+from quorumshift.domain.environments import STATED_NAME_OUTPUT
 from quorumshift.domain.serialization import get_mapping
 from quorumshift.names import (
     BLUE_GREEN_CONFIG_KEY,
@@ -46,6 +47,7 @@ class InstalledGuard:
     ``stored_blue_green``: the configuration, if this is a blue/green stack instead.
     ``tagged_environment``: its ``environment`` tag, unless the team's app may have replaced ours.
     ``snapshot_memory``: the megabytes of the function that saves snapshots, or 0 if there is none.
+    ``states_environment``: its configuration file stated ``environment.name``.
     """
 
     name: str
@@ -56,6 +58,7 @@ class InstalledGuard:
     stored_blue_green: str = ""
     tagged_environment: str = ""
     snapshot_memory: int = 0
+    states_environment: bool = False
 
     @property
     def cluster(self) -> str:
@@ -134,6 +137,7 @@ def parse_guard_template(template: Json, name: str) -> InstalledGuard | None:
         stored_blue_green=next((value for value in blue_green if isinstance(value, str)), ""),
         tagged_environment="" if in_own_app else _find_environment_tag(function),
         snapshot_memory=(find_function(SAVE_SNAPSHOT) or {}).get("MemorySize", 0),
+        states_environment=STATED_NAME_OUTPUT in get_mapping(template, "Outputs"),
     )
 
 

@@ -1,15 +1,16 @@
-"""Corrects the outputs, resources and parameters that moto reports for a stack."""
+"""Corrects the outputs, resources, parameters and template that moto reports for a stack."""
 
 from __future__ import annotations
 
 from typing import Any
 
 from awsstage.cloudformation.template import Json, parameter_values
+from awsstage.core.wrapping import wrap_moto_method
 
 
 def install() -> None:
     """Replace the properties of moto's ``Stack``."""
-    from moto.cloudformation.models import Stack
+    from moto.cloudformation.models import CloudFormationBackend, Stack
 
     def list_outputs(stack: Any) -> Any:
         """Return the outputs once ``exports.publish`` has stored them in a dictionary. Before
@@ -21,6 +22,13 @@ def install() -> None:
     stack_class.outputs = property(list_outputs)
     stack_class.stack_resources = property(_list_resources)
     stack_class.parameter_list = property(_list_parameters)
+    wrap_moto_method(CloudFormationBackend, "get_template", "self name_or_stack_id", _get_template)
+
+
+def _get_template(original: Any, _: Any, name_or_stack_id: str) -> str:
+    """Like AWS, return ``?`` for each character that isn't ASCII
+    (aws-cloudformation/cloudformation-coverage-roadmap, issue 1220)."""
+    return str(original(name_or_stack_id)).encode("ascii", "replace").decode()
 
 
 def _list_resources(stack: Any) -> list[Any]:

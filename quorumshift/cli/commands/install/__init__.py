@@ -131,7 +131,7 @@ def _run_install(service: Service) -> int:
     if service.options.restore_deleted:
         if service.options.apply_settings:
             raise InvalidRequest("--restore-deleted can't be combined with --apply-settings")
-        return restore.restore_deleted(service)
+        return restore.recreate_deleted(service)
     # An adopted service is one that existed already, and that the stacks didn't create.
     if service.options.apply_settings and service.configuration.adopt.service:
         raise InvalidRequest(

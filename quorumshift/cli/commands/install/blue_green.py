@@ -170,7 +170,7 @@ class _Installation:
                 if obstacles := self._check_listeners(changes):
                     installer.show_changes(changes)
                     return installer.refuse(obstacles)
-                if reason := explain_doomed_update(installer, changes):
+                if reason := explain_doomed_update(installer, plans):
                     return installer.refuse([Obstacle(reason)])
                 if ending := self._preview_and_ask(changes, failed_creations):
                     return installer.print_result(ending, changes, "Nothing was changed.")

@@ -8,8 +8,10 @@ from quorumshift.cli.commands.install.installer import Installer
 from quorumshift.cli.environments import InstalledEnvironment, check_environment
 from quorumshift.cli.service import Service, command_line, tell
 from quorumshift.config.effects import read_checked_keys
+from quorumshift.doctor.inventory import list_stack_names
+from quorumshift.domain.environments import STATED_NAME_OUTPUT
 from quorumshift.install.changes import Obstacle
-from quorumshift.install.service_stacks import InstalledStack, ServiceStacks, list_stack_names
+from quorumshift.install.service_stacks import InstalledStack, ServiceStacks
 
 
 def read_stacks(installer: Installer) -> ServiceStacks:
@@ -26,7 +28,8 @@ def read_stacks(installer: Installer) -> ServiceStacks:
     # The command has checked the deployment stack, but that one is created last and deleted first.
     checked_keys = next(filter(None, (stack.checked_keys for stack in stacks)), "")
     if checked_keys and not service.installed_environment:
-        environment = InstalledEnvironment.of(read_checked_keys(checked_keys))
+        is_stated = any(STATED_NAME_OUTPUT in stack.summary.outputs for stack in stacks)
+        environment = InstalledEnvironment.of(read_checked_keys(checked_keys), is_stated=is_stated)
         service.installed_environment = environment.name
         if warning := check_environment(service, service.configuration, environment):
             tell(warning)

@@ -236,7 +236,7 @@ def _change_stacks(
         )
         plans = [plan for plan in all_plans if plan]
         changes = [change for plan in plans for change in plan.changes]
-        if refusal := explain_doomed_update(installer, changes):
+        if refusal := explain_doomed_update(installer, plans):
             return StackEnding.REFUSED, changes, f"Nothing was installed. {refusal}"
         ending = installer.preview_and_ask(changes) if plans else StackEnding.UNCHANGED
         if ending:
@@ -253,7 +253,7 @@ def _change_stacks(
         previous_stacks = []
         if reachable_tasks:  # save the current templates, for a rollback
             existing = (installer.find_stack(plan.stack.name) for plan in plans)
-            previous_stacks = [installer.stacks.as_it_is(stack) for stack in existing if stack]
+            previous_stacks = [installer.read_exactly(stack) for stack in existing if stack]
         if not guard_stack:  # an interrupted `uninstall` may have left unlock tags
             build_overruler(installer.service).remove_unlock_tags()
         elif installer.starts_guarding:  # end any unlock left from the switch to observe-only mode
@@ -276,9 +276,15 @@ def _change_stacks(
         reason = reachability.wait_until_reachable(
             observe_cluster, reachable_tasks, clock.SystemClock()
         )
+    if reason and None in previous_stacks:
+        raise StackFailed(
+            f"the update was applied, but {reason}. It wasn't rolled back, because CloudFormation "
+            "didn't return the previous template exactly, which happens if it has characters that "
+            "aren't ASCII. Undo your edit, and run `quorumshift install` again"
+        )
     if reason:
         tell(f"Rolling back the update because {reason}.")
-        for stack in reversed(previous_stacks):
+        for stack in filter(None, reversed(previous_stacks)):
             with installer.stacks.prepared(stack, installer.find_stack(stack.name)) as rollback:
                 if rollback:
                     installer.stacks.apply(rollback)

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any
 
 from quorumshift.adapters import clock
+from quorumshift.adapters.aws.guards import read_guard
 from quorumshift.cli.commands.deploy import ask_yes_no
 from quorumshift.cli.commands.install.task_watcher import TaskWatcher
 from quorumshift.cli.errors import ExitCode
@@ -27,6 +28,7 @@ from quorumshift.install.assembly import Stack, stacks_of
 from quorumshift.install.bucket import PackageBucket
 from quorumshift.install.changes import Obstacle, ResourceChange, StackEnding, format_stack_changes
 from quorumshift.install.first_tasks import compute_creation_minutes
+from quorumshift.install.restoring import repair_non_ascii, with_template
 from quorumshift.install.service_stacks import (
     ECS_SERVICE,
     InstalledStack,
@@ -182,6 +184,16 @@ class Installer:
                 "updates its resources without any safety check."
             )
         return replace(stack, tags=tags)
+
+    def read_exactly(self, existing: Existing) -> Stack | None:
+        """Return a stack as it's deployed, or ``None`` if its template can't be read back exactly.
+        The proof is a change set that finds nothing to change."""
+        stack = self.stacks.as_it_is(existing)
+        if guard := read_guard(self.service.client("cloudformation"), self.name):
+            stored = guard.stored or guard.stored_blue_green
+            stack = with_template(stack, repair_non_ascii(stack.template, stored))
+        with self.stacks.prepared(stack, existing) as plan:
+            return None if plan else stack
 
     def prune_packages(self, stacks: Sequence[Stack], old_keys: Collection[str]) -> None:
         """Delete the objects that a successful update has made obsolete.

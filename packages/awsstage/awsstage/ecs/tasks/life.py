@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import shutil
 import subprocess
 import threading
@@ -215,6 +216,7 @@ class TaskLife:
         world, task = self._world, self.task
         self._disk.mkdir(parents=True)
         try:
+            _check_log_groups(world, task)
             image = task.pull(world, task.container)
             variables = environment.environment(
                 world, self._host, task, image, self._disk, self._instances
@@ -309,6 +311,26 @@ class TaskLife:
 
 MAX_LOG_LINES = 200
 """Only the last lines are delivered, because tasks write more than anybody reads."""
+
+
+def _check_log_groups(world: World, task: TaskRecord) -> None:
+    """Raise ``_CannotStart`` if a log group is missing, unless the driver creates it."""
+    logs = world.client("logs")
+    for container in task.task_definition["containerDefinitions"]:
+        configuration = container.get("logConfiguration") or {}
+        if configuration.get("logDriver") != "awslogs":
+            continue
+        name = configuration["options"]["awslogs-group"]
+        if configuration["options"].get("awslogs-create-group") == "true":
+            with contextlib.suppress(logs.exceptions.ResourceAlreadyExistsException):
+                logs.create_log_group(logGroupName=name)
+        groups = logs.describe_log_groups(logGroupNamePrefix=name)["logGroups"]
+        if all(group["logGroupName"] != name for group in groups):
+            raise _CannotStart(
+                "ResourceInitializationError: failed to validate logger args: create stream has "
+                "been retried 1 times: failed to create Cloudwatch log stream: "
+                "ResourceNotFoundException: The specified log group does not exist."
+            )
 
 
 def deliver_logs(world: World, task: TaskRecord, output: Path) -> None:
