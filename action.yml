@@ -25,7 +25,8 @@ inputs:
   task-definition:
     description: >-
       The task definition to deploy: current, previous, family:revision, a revision's ARN, or the
-      path of a JSON file to register.
+      path of a JSON file to register. With previous, the step is skipped if this run's release
+      isn't serving.
     default: ""
   pinned-image:
     description: >-

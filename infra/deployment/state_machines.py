@@ -279,7 +279,7 @@ def _list_github_statements(arns: Arns, names: Names) -> list[dict[str, object]]
     executions = arns.executions(names.deploy)
     return [
         allow("states:StartExecution", arns.state_machine(names.deploy)),
-        # For an earlier job step that checks for a running deployment, and to tell a guard's age.
+        # For an earlier job step that checks for a running deployment, and to tell what is serving.
         allow("states:ListExecutions", arns.state_machine(names.deploy)),
         allow("states:DescribeExecution", executions),
         allow("states:GetExecutionHistory", executions, arns.executions(names.handover)),

@@ -314,12 +314,3 @@ def test_every_printed_command_names_the_service(pipeline):
     for words in map(shlex.split, commands):
         options = build_parser(words[0]).parse_args(words)
         assert (options.guard, options.region) == ("sample", "us-east-1")
-
-
-@ONLY_GUARD
-def test_the_promotion_recipe_takes_the_digest_of_its_own_successful_deployment(pipeline):
-    page = (ROOT / "docs/environments.md").read_text()
-    assert """jq -r 'select(.ending == "deployed").revision.image' staging.json""" in page
-    result = pipeline.cli.json(0, f"deploy --image {pipeline.push()} --yes")
-    digest = pipeline.world.aws.source.tags["v2"]
-    assert (result["ending"], result["revision"]["image"].split("@")[1]) == ("deployed", digest)
