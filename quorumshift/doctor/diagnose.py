@@ -20,6 +20,7 @@ from quorumshift.doctor import (
     deployment,
     images,
     keys,
+    launcher,
     network,
     notifications,
     raft,
@@ -46,7 +47,7 @@ T = TypeVar("T")
 
 SUBJECTS = (
     *(account, keys, vpc, network, service, deployment, roles, role_quota, images),
-    *(notifications, raft, deletions),
+    *(notifications, raft, launcher, deletions),
 )
 GROUPS = (
     *("configuration", "account", "network", "service", "voters", "traffic", "deployment", "roles"),
