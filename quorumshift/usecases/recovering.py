@@ -17,6 +17,7 @@ from quorumshift.domain.deployment.progress import DeploymentStatus
 from quorumshift.domain.errors import ChangeRefused, SnapshotFailed, Transient
 from quorumshift.domain.recovery.occasions import (
     build_restored_snapshot_key,
+    find_unsettled_safety_snapshot,
     list_default_candidates,
 )
 from quorumshift.domain.recovery.overwrite import (
@@ -144,7 +145,9 @@ class QuorumRecovery:
         if self.snapshots and data is not None:
             named = [snapshot for snapshot in saved if snapshot.location == self.snapshot_location]
             candidates = named if self.snapshot_location else list_default_candidates(saved)
-            plan = plan_restore(plan, cluster, data, next(iter(candidates), None))
+            snapshot = next(iter(candidates), None)
+            was_restoring = find_unsettled_safety_snapshot(saved) is not None
+            plan = plan_restore(plan, cluster, data, snapshot, was_restoring=was_restoring)
         if self.bootstrapper is None:
             return plan
         return self.bootstrapper.plan(plan, cluster, has_snapshot=bool(saved))

@@ -225,17 +225,21 @@ def plan_restore(
     cluster: ClusterObservation,
     data: Mapping[str, bool | None],
     snapshot: SavedSnapshot | None,
+    *,
+    was_restoring: bool = False,
 ) -> RecoveryPlan:
     """Amend the plan for a cluster that has lost all voters, to restore the snapshot, if any.
 
     ``data`` maps each task's address to whether it has Raft data, or to ``None`` if it didn't
     respond. Nothing is restored while a task may have data, which could be newer than the snapshot.
+    ``was_restoring``: a restore has begun and isn't known to have ended.
     """
     running = [node for node in cluster.nodes if node.task or node.stopping]
     holders = [node for node in running if data.get(node.address)]
     unreachable = [node for node in running if data.get(node.address) is None]
-    # If no task is empty, or the nodes reject us, the cluster may well be working.
-    may_be_working = bool(cluster.unsupported) or len(holders) + len(unreachable) == len(running)
+    # Without a sign of lost members, the cluster is probably working and we just can't read it.
+    has_empty_task = any(data.get(node.address) is False for node in running)
+    may_be_working = cluster.unsupported or not (has_empty_task or (holders and was_restoring))
     candidates = sorted(
         (node for node in running if not node.stopping), key=_rank_restore_candidate
     )

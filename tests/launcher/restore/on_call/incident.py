@@ -77,7 +77,8 @@ class Incident:
             self._wake_victim()
             self._check_outcome()
         if self._problems:
-            raise Violation("\n\n".join((f"{self.run}: {self._problems[0]}", self.transcript)))
+            problems = "; ".join(dict.fromkeys(self._problems))
+            raise Violation(f"{self.run}: {problems}\n\n{self.transcript}")
         return self
 
     @property
@@ -223,8 +224,9 @@ class Incident:
     def _check_outcome(self):
         written = len(self._acknowledged)
         self._write()
-        if len(self._acknowledged) == written or self._problems:
+        if len(self._acknowledged) == written:
             self._problems.append("the cluster doesn't accept writes")
+        if self._problems:  # there may not be exactly one cluster to read
             return
         keys = self.bench.read_keys()
         if not keys & {"precious", "later"}:

@@ -39,6 +39,9 @@ def test_the_operator_gets_out(situation, tmp_path):
     with launch_faulty_tasks(tmp_path, run.size) as bench:
         if situation == REMOVED_MEMBER:
             delay_last_launcher(bench)
-        transcript = Incident(bench, run).play().transcript
-    print(transcript)
-    assert re.search(expected, flatten(transcript))
+        incident = Incident(bench, run)
+        try:
+            incident.play()
+        finally:
+            print(incident.transcript)
+    assert re.search(expected, flatten(incident.transcript))

@@ -13,7 +13,7 @@ from quorumshift.report import backups
 from quorumshift.usecases import overwriting, recovering, restore_checks
 from tests.launcher.restore.on_call.faults import Operation, Run
 from tests.launcher.restore.on_call.incident import Violation, list_runs, play_on_model
-from tests.launcher.restore.on_call.reading import flatten
+from tests.launcher.restore.on_call.reading import flatten, list_tasks_to_stop
 
 SAMPLE_STRIDE = 61
 """A prime, so that the sample has every fault and every task."""
@@ -73,6 +73,12 @@ def test_the_operator_gets_out_of_every_fault(operation, size):
         play_on_model(run)
 
 
+@pytest.mark.extended
+def test_the_operator_gets_out_if_the_leader_hangs_before_any_removed_member_is_empty():
+    transcript = play_on_model(Run.parse("restore:3:hang:0:roster:8:function-lives")).transcript
+    assert len(list_tasks_to_stop(transcript)) == 3
+
+
 def let_a_mark_hide_a_lost_quorum(monkeypatch):
     monkeypatch.setattr(matching, "find_lost_quorum", lambda cluster: None)
 
@@ -95,9 +101,9 @@ def hide_the_safety_snapshot(monkeypatch):
 def restore_beside_a_silent_task(monkeypatch):
     plan_restore = recovering.plan_restore
 
-    def assume_empty(plan, cluster, data, snapshot):
+    def assume_empty(plan, cluster, data, snapshot, **keywords):
         nodes = tuple(node for node in cluster.nodes if data.get(node.address) is False)
-        return plan_restore(plan, replace(cluster, nodes=nodes), data, snapshot)
+        return plan_restore(plan, replace(cluster, nodes=nodes), data, snapshot, **keywords)
 
     monkeypatch.setattr(recovering, "plan_restore", assume_empty)
 
