@@ -119,7 +119,7 @@ def build_recreatable(miniature):
         ),
         "Topic": build_resource("SNS::Topic", TopicName=name),
     }
-    referred_to = ("Queue", "Rule", "Table", "Project", "Schedule", "Keep", "Alarm")
+    referred_to = ("Logs", "Queue", "Rule", "Table", "Project", "Schedule", "Keep", "Alarm")
     return resources | {f"ArnOf{item}": build_ssm_parameter(arn(item)) for item in referred_to}
 
 

@@ -1,4 +1,4 @@
-"""Corrects the outputs, resources, parameters and template that moto reports for a stack."""
+"""Corrects the outputs, resources, parameters, template and attributes that moto reports."""
 
 from __future__ import annotations
 
@@ -11,6 +11,7 @@ from awsstage.core.wrapping import wrap_moto_method
 def install() -> None:
     """Replace the properties of moto's ``Stack``."""
     from moto.cloudformation.models import CloudFormationBackend, Stack
+    from moto.logs.models import LogGroup
 
     def list_outputs(stack: Any) -> Any:
         """Return the outputs once ``exports.publish`` has stored them in a dictionary. Before
@@ -23,6 +24,13 @@ def install() -> None:
     stack_class.stack_resources = property(_list_resources)
     stack_class.parameter_list = property(_list_parameters)
     wrap_moto_method(CloudFormationBackend, "get_template", "self name_or_stack_id", _get_template)
+    wrap_moto_method(LogGroup, "get_cfn_attribute", "self attribute_name", _get_log_group_arn)
+
+
+def _get_log_group_arn(original: Any, _: Any, attribute_name: str) -> str:
+    """Like AWS, end the only attribute, ``Arn``, with ``:*``
+    (aws-cloudformation/cloudformation-coverage-roadmap, issue 206)."""
+    return f"{original(attribute_name)}:*"
 
 
 def _get_template(original: Any, _: Any, name_or_stack_id: str) -> str:
