@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import TYPE_CHECKING, Generic, TypeVar
 
-from quorumshift.domain.deleted_resources import RESTORE
+from quorumshift.domain.deleted_resources import RECREATE
 
 if TYPE_CHECKING:
     from quorumshift.doctor.expected import Expected
@@ -153,7 +153,7 @@ class Checklist:
         self._group = group
         self._checks: list[Check] = []
 
-    def advise_if_missing(self, if_deleted: str = RESTORE) -> str:
+    def advise_if_missing(self, if_deleted: str = RECREATE) -> str:
         """Return the fix for a stack's missing resource. A stack update adds a resource that is new
         in the configuration, but doesn't recreate one that was deleted."""
         return f"if it was deleted, {if_deleted}. If the stacks never had it, {self.redeploy}"

@@ -35,7 +35,7 @@ from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.queries import Aws, Facts, look_up, query, query_each, read_identity
 from quorumshift.doctor.resource_types import FUNCTION, STATE_MACHINE, describe_resource
 from quorumshift.doctor.service import Placement
-from quorumshift.domain.deleted_resources import RESTORE
+from quorumshift.domain.deleted_resources import RECREATE
 
 _INVOCABLE_STATES = ("Active", "Inactive")
 """States in which a function can be called. Inactive means that nobody has called it for weeks (AWS
@@ -221,7 +221,7 @@ def check_named_alarms(
     missing = set(names) - states.keys()
     firing = [name for name in names if states.get(name) == "ALARM"]
     if missing:
-        fixes = [RESTORE] if missing.intersection(built_in) else []
+        fixes = [RECREATE] if missing.intersection(built_in) else []
         if own := missing.difference(built_in):
             fixes.append(
                 f"create {join_sorted(own)}, or else remove your alarm from `[alarms] own` and "
@@ -311,7 +311,7 @@ def check_machines(
             fact, label, "state machine not found", checks.advise_if_missing(), pending_reason
         )
         if status is not None:
-            fix = f"wait for the deletion to finish, then {RESTORE}"
+            fix = f"wait for the deletion to finish, then {RECREATE}"
             checks.require(status == "ACTIVE", label, status, fix)
 
 

@@ -23,7 +23,7 @@ from quorumshift.doctor import resource_types as types
 from quorumshift.doctor.checks import QueryResult
 from quorumshift.doctor.queries import look_up
 from quorumshift.doctor.resource_types import RESOURCE_TYPES, Recreation
-from quorumshift.domain.deleted_resources import REBUILD, RECREATE_ROLE, REPLACE_SECRET, RESTORE
+from quorumshift.domain.deleted_resources import REBUILD, RECREATE, RECREATE_ROLE, REPLACE_SECRET
 from quorumshift.domain.text import and_list, format_count
 
 Json = dict[str, Any]
@@ -208,7 +208,7 @@ def group_by_advice(resources: Sequence[StackResource], profile: str | None) -> 
 
 def _advise(resource: StackResource, profile: str | None) -> str:
     if resource.can_be_recreated:
-        return RESTORE
+        return RECREATE
     commands: Sequence[str] = ()
     if resource.is_scheduled:
         commands = RESOURCE_TYPES[resource.type].cancel_deletion

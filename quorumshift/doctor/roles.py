@@ -42,7 +42,7 @@ from quorumshift.doctor.queries import Aws, Facts, Identity, look_up, query_each
 from quorumshift.doctor.resource_types import ROLE, describe_resource
 from quorumshift.doctor.service import Definition, read_definition
 from quorumshift.domain.arns import arn_suffix
-from quorumshift.domain.deleted_resources import RECREATE_ROLE, RESTORE
+from quorumshift.domain.deleted_resources import RECREATE, RECREATE_ROLE
 from quorumshift.domain.request.images import parse_ecr_host, repository_of
 
 _ECS_TASKS_PRINCIPAL = "ecs-tasks.amazonaws.com"
@@ -316,8 +316,10 @@ def check_roles(
             )
             continue
         is_used_by_ecs = service in (_ECS_TASKS_PRINCIPAL, EngineNeeds.principal)
-        is_restorable = not (is_used_by_ecs or expected.adopt.deployment_group)
-        fix = f"correct [adopt]. If it was deleted, {RESTORE if is_restorable else RECREATE_ROLE}"
+        can_be_recreated = not (is_used_by_ecs or expected.adopt.deployment_group)
+        fix = (
+            f"correct [adopt]. If it was deleted, {RECREATE if can_be_recreated else RECREATE_ROLE}"
+        )
         role = checks.require_value(facts[read_roles][kind], name, "IAM role not found", fix)
         if role is not None:
             checks.require(

@@ -2,7 +2,7 @@
 
 _MANUAL = "`quorumshift manual troubleshooting`"
 
-RESTORE = "run `quorumshift install --restore-deleted`"
+RECREATE = "run `quorumshift install --restore-deleted`"
 RECREATE_ROLE = f"create a role with the same name and policies (see {_MANUAL})"
 REPLACE_SECRET = (
     "give the secret a new name in [service.secrets], add its old full name to "

@@ -11,7 +11,7 @@ from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws.client import aws_error_code, aws_error_message, paginate
 from quorumshift.adapters.aws.log_tail import read_log_tail
-from quorumshift.domain.deleted_resources import RESTORE
+from quorumshift.domain.deleted_resources import RECREATE
 from quorumshift.domain.errors import BuildFailed, InvalidRequest
 from quorumshift.domain.log_excerpt import keep_last_lines
 from quorumshift.domain.messages.console import link_to_build
@@ -152,7 +152,7 @@ class CodeBuilds:
         self.require_project()
         projects = self._codebuild.batch_get_projects(names=[self._project])["projects"]
         if not projects:
-            raise BuildFailed(f"CodeBuild project {self._project} was not found; {RESTORE}")
+            raise BuildFailed(f"CodeBuild project {self._project} was not found; {RECREATE}")
         location = str((projects[0].get("source") or {}).get("location") or "")
         repository_url = location.removesuffix("/").removesuffix(".git")
         if not repository_url.lower().endswith("/" + source.repository.lower()):

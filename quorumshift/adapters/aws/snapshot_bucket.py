@@ -12,7 +12,7 @@ from typing import Any
 from botocore.exceptions import BotoCoreError, ClientError
 
 from quorumshift.adapters.aws.client import aws_error_code, aws_error_message, paginate
-from quorumshift.domain.deleted_resources import RESTORE
+from quorumshift.domain.deleted_resources import RECREATE
 from quorumshift.domain.errors import QuorumshiftError, SnapshotFailed, Transient
 from quorumshift.domain.recovery.retention import SavedSnapshot
 
@@ -132,7 +132,7 @@ def _build_read_error(location: str, error: ClientError) -> SnapshotFailed:
 
 def _advise(error: ClientError) -> str:
     if aws_error_code(error) == "NoSuchBucket":
-        return f"To create a new, empty bucket, {RESTORE}"
+        return f"To create a new, empty bucket, {RECREATE}"
     return "Check that the location is right, and that no policy denies access to it"
 
 
