@@ -7,6 +7,7 @@ import os
 import signal
 
 from quorumshift.adapters.connection import CallFailed, in_parallel
+from quorumshift.domain.cluster.health import evaluate_health
 from quorumshift.domain.cluster.observation import RaftRole
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.errors import Transient
@@ -58,15 +59,12 @@ class FaultyTasks(RealBench):
             until(self._reconcile, 180)
 
     def _reconcile(self):
-        """Take one step towards making each responsive task a voter. Return whether they are."""
+        """Take one step towards making each responsive task a healthy voter. Return if all are."""
         cluster = self.observe()
-        waiting = [
-            node
-            for node in cluster.nodes
-            if node.role is not RaftRole.VOTER and node.address not in self._suspended
-        ]
+        nodes = [node for node in cluster.nodes if node.address not in self._suspended]
+        waiting = [node for node in nodes if node.role is not RaftRole.VOTER]
         if not waiting:
-            return True
+            return len(evaluate_health(cluster, self.policy).healthy) == len(nodes)
         node, via = min(waiting, key=lambda node: node.raft_id is None), [self.find_leader()]
         with contextlib.suppress(Transient):
             if node.raft_id:
