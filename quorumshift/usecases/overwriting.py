@@ -96,12 +96,15 @@ class Overwriter:
             elif may_stop_target:
                 pieces = self.snapshots.read(snapshot.location)
                 problem = self._upload(fence.target, snapshot.size, pieces, deadline)
+            cluster = self._wait_until_target_leads(fence.target, snapshot, problem)
+            result = Overwritten(fence, self._may_be_locked_out(fence.target))
+            old_tasks = list_old_tasks(cluster, self._read_data(cluster), result)
+            # Those calls can take seconds, and stopping the holder can't be undone.
             self._wait_until_target_leads(fence.target, snapshot, problem)
         except RestoreFailed as failure:
             why = self._bring_old_data_back(fence, str(failure), may_stop_target=may_stop_target)
             raise RestoreFailed(why) from None
-        result = Overwritten(fence, launchers_are_locked_out=self._may_be_locked_out(fence.target))
-        self._stop_old_tasks(result)
+        self._stop_old_tasks(old_tasks, fence.holder)
         return result
 
     def _fence_and_upload(
@@ -183,14 +186,17 @@ class Overwriter:
             return as_sentence(str(error).strip())
         return ""
 
-    def _wait_until_target_leads(self, target: str, snapshot: SavedSnapshot, problem: str) -> None:
-        """Wait for the restored member. ``problem`` is the upload's error, if there was one."""
+    def _wait_until_target_leads(
+        self, target: str, snapshot: SavedSnapshot, problem: str
+    ) -> ClusterObservation:
+        """Wait for the restored member, and return its cluster. ``problem`` is the upload's error,
+        if there was one."""
         start_seconds = snapshot.size / _SLOWEST_START_BYTES_PER_SECOND
         deadline = self.clock.now() + self.policy.settle_deadline_seconds + start_seconds
         while True:
             cluster = self._observe()
             if not (why := why_not_leading(cluster, target, self.policy)):
-                return
+                return cluster
             node = cluster.node(target)
             if not (node and node.task):
                 raise RestoreFailed(f"The task at {target} stopped while it loaded the snapshot.")
@@ -206,18 +212,15 @@ class Overwriter:
         launcher = self.fetch_launchers([target])[target]
         return not (launcher and launcher.version) and self.raft.requires_login(target)
 
-    def _stop_old_tasks(self, result: Overwritten) -> None:
+    def _stop_old_tasks(self, tasks: Sequence[str], holder: str) -> None:
         """Stop the holder, and wait until ECS shows that, so that the reconciler can begin."""
         deadline = self.clock.now() + self.policy.settle_deadline_seconds
-        cluster = self._observe()
-        if why := why_not_leading(cluster, result.fence.target, self.policy):
-            raise Transient(f"{why} The previous data is still on {result.fence.holder}")
         reason = _STOP_REASON.format("its data was replaced with a snapshot")
-        for task in list_old_tasks(cluster, self._read_data(cluster), result):
+        for task in tasks:
             self._stop(task, reason)
         while self._observe().restore:
             if self.clock.now() >= deadline:
-                raise Transient(f"ECS has not begun to stop the task at {result.fence.holder}")
+                raise Transient(f"ECS has not begun to stop the task at {holder}")
             self.clock.sleep(PAUSE)
 
     def _bring_old_data_back(self, fence: Fence | None, why: str, *, may_stop_target: bool) -> str:

@@ -242,7 +242,7 @@ def list_old_tasks(cluster: ClusterObservation, data: HasData, result: Overwritt
     return [
         node.task
         for node in cluster.nodes
-        if node.task and not node.report and node.address != result.fence.target
+        if node.task and not node.raft_id and node.address != result.fence.target
         if node.address == result.fence.holder
         or data.get(node.address) is not False
         or result.launchers_are_locked_out
