@@ -5,6 +5,7 @@ module as a program.
 """
 
 import contextlib
+import json
 import re
 import subprocess
 import sys
@@ -33,6 +34,8 @@ pytestmark = [pytest.mark.slow, pytest.mark.timeout(3600)]
 
 USAGE, REFUSED = 2, 4
 KEY = "precious"
+QUOTA = "service.environment.ETCD_QUOTA_BACKEND_BYTES"
+ALARMS = "/v3/maintenance/alarm"
 
 
 def run_as_program(scenario, engine, folder):
@@ -51,6 +54,73 @@ def test_an_interrupted_restore_is_left_alone_until_the_advised_command_runs(eng
 
 def test_the_final_snapshot_is_restored_after_a_new_install_without_daily_snapshots(tmp_path):
     run_as_program(restore_final_snapshot, "codedeploy", tmp_path)
+
+
+@pytest.mark.parametrize("engine", ["codedeploy", "rolling"])
+def test_a_total_loss_after_a_restore_brings_the_restored_data_back(engine, tmp_path):
+    run_as_program(lose_every_task_after_a_restore, engine, tmp_path)
+
+
+def test_a_snapshot_over_the_quota_is_restored_after_a_total_loss_and_its_advice_works(tmp_path):
+    run_as_program(restore_snapshot_over_the_quota, "codedeploy", tmp_path)
+
+
+def save_snapshot(service, name):
+    """Save a snapshot of the leader as ``recover`` does, under a deployment's name."""
+    view = observe_cluster(service)
+    _, leader = locate_member(leader_of(view), view)
+    event = {"execution": {"name": name, "startTime": "2027-01-01T00:00:00Z"}, "address": leader}
+    function = service.configuration.names.function("SaveSnapshot")
+    response = service.world.client("lambda").invoke(
+        FunctionName=function, Payload=json.dumps(event)
+    )
+    return json.load(response["Payload"])["location"]
+
+
+def lose_every_task(service):
+    lost = set(service.list_tasks())
+    for task in lost:
+        service.ecs.kill(task)
+    wait_for(lambda: len(tasks := set(service.list_tasks())) == 3 and not tasks & lost)
+
+
+def lose_every_task_after_a_restore(service, terminal):
+    call_etcd(service, "put", KEY)
+    location = save_snapshot(service, "good")
+    call_etcd(service, "deleterange", KEY)
+    save_snapshot(service, "discarded")
+    output = terminal.run(f"quorumshift recover --snapshot {location} --overwrite --confirm orders")
+    assert "too old" not in output
+    wait_until_whole(service, terminal, nodes=3)
+    assert "launcher is recent enough" in terminal.run("quorumshift doctor --output json || true")
+
+    lose_every_task(service)
+    terminal.run("quorumshift recover --confirm orders")
+    assert list_keys(service, KEY) == {KEY}
+    wait_until_whole(service, terminal, nodes=3)
+
+
+def restore_snapshot_over_the_quota(service, terminal):
+    deploy = "quorumshift deploy --apply-settings --allow-degraded --yes"
+    for number in range(8):
+        call_etcd(service, "put", f"large/{number}", value="eHh4" * 100_000)
+    restore = f"quorumshift recover --snapshot {save_snapshot(service, 'large')} --confirm orders"
+    terminal.update_stacks({QUOTA: "2000000"})
+    lose_every_task(service)
+    terminal.run(deploy)
+    output = terminal.run(restore)
+    assert "accepts writes" not in output
+    assert "recovery#the-database-is-full" in output
+    wait_for(lambda: list(service.list_tasks().values()) == [True] * 3)
+    assert "NOSPACE" in terminal.run("quorumshift status")
+
+    terminal.update_stacks({QUOTA: "80000000"})
+    terminal.run(deploy)
+    client, address = EtcdClient(2379), observe_cluster(service).members[0].address
+    for alarm in client.post(address, ALARMS, {"action": "GET"}, 10).body["alarms"]:
+        assert client.post(address, ALARMS, alarm | {"action": "DEACTIVATE"}, 10).ok
+    call_etcd(service, "put", KEY)
+    assert len(list_keys(service, "large/")) == 8
 
 
 def delete_a_key_after_a_deployment(service, terminal):
