@@ -1,16 +1,21 @@
 """Tests where the launcher sends gRPC clients while its member is promoted or removed."""
 
 import asyncio
+import contextlib
 import json
+from dataclasses import replace
 
 import pytest
 
+from quorumshift import starter
+from quorumshift.adapters.access import Access
 from quorumshift.adapters.control_port import redirect_clients
-from quorumshift.domain.errors import ChangeRefused
+from quorumshift.config import load
+from quorumshift.config.settings import Settings
+from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.launcher import wire
 from quorumshift.launcher.task import Task
-from quorumshift.servers.etcd.client import EtcdClient
-from quorumshift.servers.etcd.control import EtcdRaft
+from quorumshift.servers.etcd import KIND
 from quorumshift.servers.etcd.launcher.client import Gateway, Leader, Member, View
 from quorumshift.servers.etcd.launcher.proxy import Proxy
 from tests.launcher.tasks import (
@@ -34,8 +39,11 @@ def find_serving_member(address):
     return str(json.loads(output)[0]["Status"]["header"]["member_id"])
 
 
-def build_raft(control_port):
-    return EtcdRaft(EtcdClient(2379), timeout=10, control_port=control_port)
+def build_raft(folder, **changes):
+    """Return the client that the Lambda functions of the etcd starter use."""
+    file = folder / starter.CONFIGURATION
+    file.write_bytes(starter.build_files("etcd", "orders")[file.name])
+    return KIND.client(replace(Settings.unprovisioned(load(file)), **changes), Access(), None)
 
 
 def test_a_member_that_has_not_applied_its_promotion_gets_no_clients(tmp_path):
@@ -78,24 +86,43 @@ def test_a_member_that_has_not_applied_its_promotion_gets_no_clients(tmp_path):
 
 
 @pytest.mark.slow
-def test_clients_leave_a_member_before_its_removal_and_return_if_it_stays(tmp_path):
-    with launch_fleet(tmp_path, 3) as fleet:
+def test_clients_leave_a_member_whose_removal_is_announced_and_return_if_it_stays(tmp_path):
+    with launch_fleet(tmp_path, 2) as fleet:
         ids = {address: get_etcd_status(address).raft_id for address in fleet.tasks}
         leader = until(lambda: find_etcd_leader(list(ids)))
-        first, second = set(ids) - {leader}
+        (follower,) = set(ids) - {leader}
 
-        until(lambda: find_serving_member(first) == ids[first])
-        with open_http2_connection(first) as frames:
-            redirect_clients(first, CONTROL_PORT)
+        until(lambda: find_serving_member(follower) == ids[follower])
+        with open_http2_connection(follower) as frames:
+            redirect_clients(follower, CONTROL_PORT)
             assert receives_graceful_goaway(frames)
-        assert find_serving_member(first) == ids[leader]
-        until(lambda: find_serving_member(first) == ids[first])
+        assert find_serving_member(follower) == ids[leader]
+        until(lambda: find_serving_member(follower) == ids[follower])
+
+
+@pytest.mark.slow
+def test_a_removal_is_announced_only_to_a_launcher_and_does_not_depend_on_it(tmp_path):
+    with launch_fleet(tmp_path, 4) as fleet:
+        ids = {address: get_etcd_status(address).raft_id for address in fleet.tasks}
+        leader = until(lambda: find_etcd_leader(list(ids)))
+        followers = iter(set(ids) - {leader})
+
+        def is_removal_announced(**changes):
+            address = next(followers)
+
+            def is_removed():
+                with contextlib.suppress(Transient):  # etcd refuses for 5 s after it starts
+                    build_raft(tmp_path, **changes).remove(ids[address], [leader, address])
+                    return True
+
+            until(is_removed)
+            return REDIRECTED in fleet.log(address).read_text()
 
         with pytest.raises(ChangeRefused, match="is now the leader"):
-            build_raft(CONTROL_PORT).remove(ids[leader], list(ids))
+            build_raft(tmp_path).remove(ids[leader], list(ids))
         assert REDIRECTED not in fleet.log(leader).read_text()
 
-        build_raft(CONTROL_PORT).remove(ids[second], list(ids))
-        fleet.says(second, REDIRECTED)
-        build_raft(CLOSED_PORT).remove(ids[first], [leader, first])  # doesn't need the launcher
+        assert is_removal_announced()
+        assert not is_removal_announced(launcher=False)
+        assert not is_removal_announced(bootstrap_port=CLOSED_PORT)
         assert list(list_etcd_members(leader)) == [leader]

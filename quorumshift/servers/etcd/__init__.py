@@ -75,7 +75,7 @@ class Etcd(ServerKind):
             EtcdClient(settings.raft_port, access, grpc=settings.raft_grpc),
             peer_port=settings.raft_peer_port,
             max_learners=settings.raft_max_learners,
-            control_port=settings.bootstrap_port,
+            control_port=settings.bootstrap_port if settings.launcher else 0,
         )
 
     def snapshots(self, settings: Settings, access: Access) -> SnapshotSource:
