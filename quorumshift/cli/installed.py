@@ -18,6 +18,7 @@ from quorumshift.config.reading import differences, from_stored
 from quorumshift.domain.errors import InvalidConfiguration, InvalidRequest
 from quorumshift.domain.releases import UPGRADE
 from quorumshift.names import Names
+from quorumshift.report.wrapping import get_page_width, wrap_with_prefix
 
 READ_SECONDS = 5
 
@@ -110,4 +111,4 @@ def format_changed_keys(changed: Mapping[str, Any]) -> Iterator[str]:
         effect = f" ({values['effect']})" if "effect" in values and not warning else ""
         yield f"  {key}: {format_value(values['from'])} → {format_value(values['to'])}{effect}"
         if warning:
-            yield f"    WARNING: {warning}"
+            yield from wrap_with_prefix("    WARNING: ", warning, get_page_width())

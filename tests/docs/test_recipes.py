@@ -76,6 +76,7 @@ NOT_RUN_HERE = {
     "aws secretsmanager restore-secret": "the page only names the command",
     **dict.fromkeys(
         (
+            "aws logs create-log-group",
             "quorumshift install --restore-deleted",
             "quorumshift install --apply-settings",
             "quorumshift uninstall --delete-service NAME",
