@@ -23,6 +23,7 @@ from quorumshift.domain.handover.memory import Iteration, StepResult
 from quorumshift.domain.maintenance.notices import Retirement
 from quorumshift.domain.messages.outcome import Outcome
 from quorumshift.domain.recovery.bootstrap import BootstrapRecord
+from quorumshift.domain.recovery.launchers import Launcher
 from quorumshift.domain.request.request import Request
 from quorumshift.domain.serialization import aliases, key_of, stored_fields
 from quorumshift.guard.aws.setup_backup import SetupBackup
@@ -64,6 +65,7 @@ ROOT_TYPES = {
     "guard/repair": RepairLoopState,
     "lambda/keep": PeriodicResult,
     "lambda/health-check": HealthCheck,
+    "lambda/launchers": Launcher,
     "settings/checks": OwnCheck,
     "settings/policy": Policy,
     "settings/existing": ExistingService,
