@@ -186,7 +186,8 @@ IN_A_COMPANY = {
 _DECLARED = {"raft.dialect": "declared", "raft.http": {}, "raft.without": []}
 READY_BY_HTTP = {**_DECLARED, "raft.declared.ready": "/ready"}
 OBSERVES = {"cluster.membership": "managed", "deployment.observe_only": True}
-STATED_PRODUCTION = {"environment.name": "prod", "environment.tags": {"site": "München"}}
+STATED_PRODUCTION = {"environment.name": "prod"}
+NON_ASCII = {"service.environment.SITE": "München"}
 TEAM_TOPIC = {
     **NINE_SERVICE_GUARD,
     "notifications.topic": "platform-alerts",
@@ -262,6 +263,7 @@ def _variants() -> list[ConfigInput]:
         (ROLLING, OBSERVES),
         (ROLLING, STATED_PRODUCTION),
         (SMALLEST, CREATED_ROLLING),
+        (SMALLEST, NON_ASCII),
     ]
 
 

@@ -19,7 +19,7 @@ from quorumshift.names import (
     GUARD_DESCRIPTION_SUFFIX,
 )
 from tests.install.miniature import build_ssm_parameter, miniature
-from tests.synthesized import ROLLING, STATED_PRODUCTION, synthesized
+from tests.synthesized import NON_ASCII, SMALLEST, synthesized
 
 __all__ = ["engine", "miniature"]
 
@@ -107,7 +107,7 @@ def test_a_guards_update_is_rolled_back_only_to_the_exact_template(
 
 @pytest.mark.extended
 def test_synth_writes_non_ascii_characters_as_escapes():
-    assembly = synthesized(ROLLING, STATED_PRODUCTION)
+    assembly = synthesized(SMALLEST, NON_ASCII)
     templates = [file.read_text(encoding="utf-8") for file in assembly.glob("*.template.json")]
     assert all(text.isascii() for text in templates)
     assert any(CONFIGURED in json.dumps(json.loads(text), ensure_ascii=False) for text in templates)
