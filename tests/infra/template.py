@@ -7,6 +7,8 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
+from quorumshift.domain.environments import STATED_NAME_OUTPUT
+
 PSEUDO_PARAMETERS = {
     "AWS::AccountId": "123456789012",
     "AWS::Partition": "aws",
@@ -34,7 +36,8 @@ def merge_stacks(assembly: Path) -> dict[str, Any]:
     for document in documents:
         for section, entries in combined.items():
             added = _resolve_imports(document.get(section, {}), exported)
-            assert not entries.keys() & added.keys(), "two stacks have a logical id in common"
+            shared = (entries.keys() & added.keys()) - {STATED_NAME_OUTPUT}  # every stack has it
+            assert not shared, "two stacks have a logical id in common"
             entries.update(added)
     return combined
 
