@@ -150,14 +150,16 @@ def finish_interrupted_restore(service, terminal):
             change(*arguments)
             return True
 
-    wait_for(lambda: succeeds(raft.mark_restore, location, leader))
-    for member in others:
-        wait_for(lambda member=member: succeeds(raft.remove, member.raft_id, [leader]))
-    for function in ("Reconcile", "Keep"):
-        name = service.configuration.names.function(function)
-        response = service.world.client("lambda").invoke(FunctionName=name, Payload="{}")
-        assert "FunctionError" not in response
+    wait_for(lambda: succeeds(raft.mark_restore, location, leader, int(time.time())))
+    with service.expect_no_notification():  # the restore isn't overdue
+        for member in others:
+            wait_for(lambda member=member: succeeds(raft.remove, member.raft_id, [leader]))
+        for function in ("Reconcile", "Keep"):
+            name = service.configuration.names.function(function)
+            response = service.world.client("lambda").invoke(FunctionName=name, Payload="{}")
+            assert "FunctionError" not in response
     assert "has not finished" in terminal.run("quorumshift deploy --yes", REFUSED)
+    terminal.run(f"quorumshift replace {others[0].address} --yes", REFUSED)
     assert len(raft.observe([leader]).members) == 1
     read_advice(terminal, has_quorum=True)
 
