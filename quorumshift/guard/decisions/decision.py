@@ -49,9 +49,11 @@ def decide(observation: Observation, last_poll: PollState, settings: GuardSettin
     elif record.status is expected_status:
         is_down = verdict.is_old_version_down(poll.history, observation, record)
         event = Observed(record.id, poll.history.targets, observation.unguardable_reason, is_down)
+        old_release, new_release = compare_releases(observation.analysis.observation)
         context = replace(
             settings.build_transition_context(observation.services, observation.at),
-            releases=compare_releases(observation.analysis.observation),
+            old_release=old_release,
+            new_release=new_release,
         )
         state = apply_event(state, event, context).state
         record = state.record or record

@@ -187,8 +187,10 @@ class TransitionContext:
     image_gone: str = ""
     """Why an image of the good version cannot be pulled."""
     bake_seconds: int = 0
-    releases: tuple[Release, Release] = ((), ())
-    """The old and the new release that the nodes report, if they were asked."""
+    old_release: Release = ()
+    """The oldest release that a voter reports, if the nodes were asked."""
+    new_release: Release = ()
+    """The newest release that an up-to-date task reports."""
 
     @property
     def has_twins(self) -> bool:

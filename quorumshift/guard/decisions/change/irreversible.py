@@ -27,7 +27,8 @@ def is_irreversible(
     is_new = good.differs(replace(version, setup_fingerprint=""))
     rule = _get_upgrade_rule(context)
     tags_show_it = rule.covers_images(good.image_names, version.image_names)
-    return is_new and (record.irreversible or tags_show_it or rule.covers(*context.releases))
+    members_show_it = rule.covers(context.old_release, context.new_release)
+    return is_new and (record.irreversible or tags_show_it or members_show_it)
 
 
 def converts_data_on_start(
