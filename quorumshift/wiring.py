@@ -62,24 +62,24 @@ if TYPE_CHECKING:
     from quorumshift.usecases.bootstrap import Bootstrapper
     from quorumshift.usecases.command_steps import CommandSteps
     from quorumshift.usecases.custom_checks import CustomCheckRunner, MetricAnalyzer
+    from quorumshift.usecases.deployment_stopper import DeploymentStopper
     from quorumshift.usecases.ending import Finalizer, TrafficMeter
     from quorumshift.usecases.handover import Handover
     from quorumshift.usecases.hook_checks import HookChecks
     from quorumshift.usecases.maintenance import Maintainer
     from quorumshift.usecases.observer import Observer
-    from quorumshift.usecases.overwriting import Overwriter
+    from quorumshift.usecases.overwriter import Overwriter
     from quorumshift.usecases.ownership import Ownership
     from quorumshift.usecases.periodic import Alerter, PeriodicReconciler
+    from quorumshift.usecases.poll_deployment import DeploymentMonitor
     from quorumshift.usecases.pre_deploy import PreDeploySteps
-    from quorumshift.usecases.reconciling import NodeReplacer, Reconciler
-    from quorumshift.usecases.recovering import QuorumRecovery
+    from quorumshift.usecases.preflight import Preflight
+    from quorumshift.usecases.reconcile import NodeReplacer, Reconciler
+    from quorumshift.usecases.recover import QuorumRecovery
     from quorumshift.usecases.restore_checks import RestoreChecks
-    from quorumshift.usecases.routing import RoutingCheck
+    from quorumshift.usecases.routing_check import RoutingCheck
     from quorumshift.usecases.snapshots import SnapshotSaver
-    from quorumshift.usecases.starting import Preflight
-    from quorumshift.usecases.stopping import DeploymentStopper
     from quorumshift.usecases.vote_locks import VoteLocks
-    from quorumshift.usecases.watching import DeploymentMonitor
 
 _STOP_SECONDS = 3
 """How long a stop waits for each response of the log that records who requested it."""
@@ -338,13 +338,13 @@ class Wiring:
     @cached_property
     def replacer(self) -> NodeReplacer:
         from quorumshift.adapters.aws.ecs.service import EcsServiceSize
-        from quorumshift.usecases.reconciling import NodeReplacer
+        from quorumshift.usecases.reconcile import NodeReplacer
 
         return NodeReplacer(EcsServiceSize(*self.context.ecs_service), self.scaling)
 
     @cached_property
     def preflight(self) -> Preflight:
-        from quorumshift.usecases.starting import Preflight
+        from quorumshift.usecases.preflight import Preflight
 
         return Preflight(self.deployments, self.handovers, self.clock)
 
@@ -391,7 +391,7 @@ class Wiring:
 
     @cached_property
     def monitor(self) -> DeploymentMonitor:
-        from quorumshift.usecases.watching import DeploymentMonitor
+        from quorumshift.usecases.poll_deployment import DeploymentMonitor
 
         return DeploymentMonitor(
             observer=self.observer,
@@ -578,7 +578,7 @@ class Wiring:
     @cached_property
     def routing_check(self) -> RoutingCheck:
         from quorumshift.adapters.aws.ecs.service import describe
-        from quorumshift.usecases.routing import RoutingCheck
+        from quorumshift.usecases.routing_check import RoutingCheck
 
         return RoutingCheck(
             lambda: self._production_listener.read_routings(describe(*self.context.ecs_service)),
@@ -593,7 +593,7 @@ class Wiring:
             return ""
         from quorumshift.adapters.aws.ecs.service import describe
         from quorumshift.adapters.aws.listeners import find_green_groups
-        from quorumshift.usecases.routing import ShiftCheck
+        from quorumshift.usecases.routing_check import ShiftCheck
 
         return ShiftCheck(
             lambda: self._production_listener.read_routings({}),
@@ -623,7 +623,7 @@ class Wiring:
         )
 
     def _reconciler(self) -> Reconciler:
-        from quorumshift.usecases.reconciling import Reconciler
+        from quorumshift.usecases.reconcile import Reconciler
 
         return Reconciler(self.handover, self.handovers, self.dialect, self.policy)
 
@@ -671,7 +671,7 @@ class Wiring:
 
     @cached_property
     def recovery(self) -> QuorumRecovery:
-        from quorumshift.usecases.recovering import QuorumRecovery, find_running_empty_deployment
+        from quorumshift.usecases.recover import QuorumRecovery, find_running_empty_deployment
 
         return QuorumRecovery(
             observer=self.observer,
@@ -708,7 +708,7 @@ class Wiring:
     @property
     def _overwriter(self) -> Overwriter | None:
         from quorumshift.adapters.aws.ecs.service import EcsServiceSize
-        from quorumshift.usecases.overwriting import Overwriter, describe_deployment_activity
+        from quorumshift.usecases.overwriter import Overwriter, describe_deployment_activity
 
         tasks = self.recovery_port
         if not (tasks and self.settings.snapshots and hasattr(self.raft, "fence")):
@@ -830,7 +830,7 @@ class Wiring:
         observe: Callable[[str], ClusterObservation],
         notify: Callable[[str], None],
     ) -> DeploymentStopper:
-        from quorumshift.usecases.stopping import DeploymentStopper
+        from quorumshift.usecases.deployment_stopper import DeploymentStopper
 
         impatient = self.context._replace(client=lambda name, *_: self.client(name, _STOP_SECONDS))
         return (self.engine.stopper_class() or DeploymentStopper)(

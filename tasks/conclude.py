@@ -11,7 +11,7 @@ from quorumshift.domain.execution_state import HandoverState
 from quorumshift.domain.handover.steps import HandoverInput, awaits_answer
 from quorumshift.logs import logger
 from quorumshift.usecases.hooks import HookInvocation, send_result
-from quorumshift.usecases.planning import Conclusion, build_hook_failure, conclude_handover
+from quorumshift.usecases.plan import Conclusion, build_hook_failure, conclude_handover
 from tasks.wiring import answers_ping, evidence, hook_answers, retry_budget, wiring
 
 

@@ -13,7 +13,7 @@ from quorumshift.domain.deployment.poll import (
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.serialization import to_json
 from quorumshift.logs import emit_metrics, logger
-from quorumshift.usecases.watching import PollIntervals
+from quorumshift.usecases.poll_deployment import PollIntervals
 from tasks.wiring import answers_ping, wiring
 
 

@@ -7,7 +7,7 @@ from typing import Any
 
 from quorumshift.domain.serialization import to_json
 from quorumshift.logs import logger
-from quorumshift.usecases.recovering import QuorumRecovery
+from quorumshift.usecases.recover import QuorumRecovery
 from tasks.wiring import answers_ping, wiring
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from quorumshift.usecases.validating import RequestValidator
+from quorumshift.usecases.validate_request import RequestValidator
 from tasks.wiring import answers_ping, wiring
 
 

@@ -6,7 +6,7 @@ from typing import Any
 
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.usecases.required_safeguards import require_safeguards_for_revision
-from quorumshift.usecases.verifying import RaftVerifier
+from quorumshift.usecases.verify_raft import RaftVerifier
 from tasks.wiring import answers_ping, data_search, wiring
 
 

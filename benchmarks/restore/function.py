@@ -28,7 +28,7 @@ from quorumshift.servers.etcd.client import EtcdClient, EtcdSnapshots
 from quorumshift.servers.etcd.config import ETCD_PORT
 from quorumshift.servers.etcd.control import EtcdRaft
 from quorumshift.usecases.observer import Observer
-from quorumshift.usecases.overwriting import Overwriter
+from quorumshift.usecases.overwriter import Overwriter
 from quorumshift.usecases.snapshots import SnapshotSaver
 
 BUCKET = "snapshots"

@@ -45,7 +45,7 @@ from quorumshift.report.forecast import PlanPreview
 from quorumshift.report.nodes import NodeRow
 from quorumshift.report.timeline import TimelineEntry
 from quorumshift.selftest.result import SelftestCleaning, SelftestResult
-from quorumshift.usecases.stopping import StopResult
+from quorumshift.usecases.deployment_stopper import StopResult
 
 DIALECT = "https://json-schema.org/draft/2020-12/schema"
 _PLAIN = {str: "string", int: "integer", float: "number", bool: "boolean", type(None): "null"}

@@ -48,7 +48,7 @@ if TYPE_CHECKING:
     from quorumshift.domain.messages.execution import Execution
     from quorumshift.domain.releases import StackRelease
     from quorumshift.engines.base import Context
-    from quorumshift.usecases.stopping import DeploymentStopper
+    from quorumshift.usecases.deployment_stopper import DeploymentStopper
 
 
 CODES = (

@@ -148,7 +148,7 @@ class CommandStep:
 @dataclass(frozen=True, slots=True)
 class Preempted:
     """The result of ``MakeRoom``, which stops a running ``deployment`` (an ID) in favour of this
-    one. ``stopped``: this execution stopped it. See ``usecases.starting.Preemption``."""
+    one. ``stopped``: this execution stopped it. See ``usecases.make_room.Preemption``."""
 
     decision: str = ""
     deployment: str = ""

@@ -15,7 +15,8 @@ Begin with ``loop``, and then read ``decisions.routines``, which lists all that 
 ``ports``        the adapters that the guard shares with the other engines
 ===============  ===========================================================================
 
-``registering``, ``starting`` and ``ending`` are the states of an execution around its polls.
+``register_task_definition``, ``create_deployment`` and ``stop_deployment`` implement the states of
+an execution around its polls.
 ``other_nodes`` passes the edit of the first service's task definition on to the others.
 ``commands`` serves ``status``, ``plan`` and ``stop``, through the interface in ``command_ports``.
 ``operator_overrides`` serves ``unlock`` and ``pause``.

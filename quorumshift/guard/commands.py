@@ -49,7 +49,7 @@ from quorumshift.guard.service_requirements import (
     check_service_requirements,
     describe_risk_without_guard,
 )
-from quorumshift.usecases.stopping import (
+from quorumshift.usecases.deployment_stopper import (
     CREATION_TIMEOUT_SECONDS,
     POLL_PAUSE_SECONDS,
     DeploymentStopper,

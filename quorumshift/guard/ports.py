@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from quorumshift.usecases.handover import Handover
     from quorumshift.usecases.maintenance import Maintainer
     from quorumshift.usecases.observer import Observer
-    from quorumshift.usecases.reconciling import NodeReplacer
+    from quorumshift.usecases.reconcile import NodeReplacer
     from quorumshift.usecases.snapshots import SnapshotSaver
 
 

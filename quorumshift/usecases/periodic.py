@@ -56,9 +56,9 @@ from quorumshift.usecases.ending import Finalizer
 from quorumshift.usecases.hooks import HookInvocation, send_result
 from quorumshift.usecases.missing_rollback import is_left_on_green
 from quorumshift.usecases.observer import Observer
-from quorumshift.usecases.reconciling import NodeReplacer, Reconciler
+from quorumshift.usecases.reconcile import NodeReplacer, Reconciler
 from quorumshift.usecases.retries import RetryBudget, find_other_deployment
-from quorumshift.usecases.routing import RoutingCheck
+from quorumshift.usecases.routing_check import RoutingCheck
 from quorumshift.usecases.vote_locks import VoteLocks
 
 _MAX_PAUSE_SECONDS = 30.0

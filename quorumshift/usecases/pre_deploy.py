@@ -21,7 +21,7 @@ from quorumshift.ports.deployments import AlarmReader, DeploymentReader
 from quorumshift.ports.system import Clock
 from quorumshift.ports.traffic import CheckFunctions
 from quorumshift.usecases.ownership import Ownership
-from quorumshift.usecases.starting import Preflight
+from quorumshift.usecases.preflight import Preflight
 
 _RETRY_SECONDS = 2.0
 

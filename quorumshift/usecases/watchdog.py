@@ -31,7 +31,7 @@ from quorumshift.domain.request.request import parse_request
 from quorumshift.domain.serialization import to_json
 from quorumshift.names import HOOKS, to_kebab_case
 from quorumshift.usecases.hooks import HookInvocation
-from quorumshift.usecases.reconciling import HandoverResumer
+from quorumshift.usecases.reconcile import HandoverResumer
 from quorumshift.usecases.retries import find_deployment
 
 if TYPE_CHECKING:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from quorumshift.domain.execution_state import DeployState
-from quorumshift.guard.starting import create_deployment
+from quorumshift.guard.create_deployment import create_deployment
 from tasks.rolling.wiring import deployments
 from tasks.wiring import answers_ping
 

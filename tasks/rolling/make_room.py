@@ -6,7 +6,7 @@ from typing import Any
 
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.serialization import to_json
-from quorumshift.guard.starting import preempt_open_deployment
+from quorumshift.guard.create_deployment import preempt_open_deployment
 from tasks.rolling.wiring import deployments
 from tasks.wiring import answers_ping
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from quorumshift.domain.execution_state import DeployState
-from quorumshift.guard.ending import end_failed_execution
+from quorumshift.guard.stop_deployment import end_failed_execution
 from tasks.rolling.wiring import deployments
 from tasks.wiring import answers_ping
 

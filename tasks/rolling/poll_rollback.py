@@ -10,10 +10,10 @@ from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.recovery.rollback import RollbackDecision
 from quorumshift.domain.rules import Phase
 from quorumshift.domain.serialization import from_json, get_mapping, to_json
-from quorumshift.guard.ending import hold_if_stuck
 from quorumshift.guard.model.payload_compaction import pack_poll
 from quorumshift.guard.model.poll_state import WAIT, PollState
-from quorumshift.usecases.watching import RollbackStatus
+from quorumshift.guard.stop_deployment import hold_if_stuck
+from quorumshift.usecases.poll_deployment import RollbackStatus
 from tasks.rolling.wiring import advance_deployment, deployments
 from tasks.wiring import answers_ping, wiring
 

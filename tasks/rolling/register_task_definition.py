@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from quorumshift.domain.execution_state import DeployState
-from quorumshift.guard.registering import Registrar
+from quorumshift.guard.register_task_definition import Registrar
 from tasks.register_task_definition import handler as register_for_one_service
 from tasks.rolling.wiring import deployments
 from tasks.wiring import answers_ping, wiring

@@ -7,7 +7,7 @@ from typing import Any
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.recovery.retention import DAILY
 from quorumshift.guard.backups import save_if_due
-from quorumshift.guard.starting import save_snapshot
+from quorumshift.guard.create_deployment import save_snapshot
 from tasks.rolling.wiring import deployments
 from tasks.save_snapshot import CLEANUP_SECONDS
 from tasks.save_snapshot import handler as save

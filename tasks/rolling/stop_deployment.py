@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from quorumshift.domain.execution_state import DeployState
-from quorumshift.guard.ending import stop_deployment
+from quorumshift.guard.stop_deployment import stop_deployment
 from tasks.rolling.wiring import deployments
 from tasks.wiring import answers_ping
 

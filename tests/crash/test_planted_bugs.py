@@ -31,9 +31,9 @@ import quorumshift.domain.recovery.rollback
 import quorumshift.engines.codedeploy.groups
 import quorumshift.usecases.handover
 import quorumshift.usecases.hooks
-import quorumshift.usecases.validating
+import quorumshift.usecases.poll_deployment
+import quorumshift.usecases.validate_request
 import quorumshift.usecases.watchdog
-import quorumshift.usecases.watching
 import tasks.hooks
 import tasks.notify_rolling_back
 import tests.crash.calls
@@ -124,14 +124,14 @@ def nothing_asks_how_it_ended(patch: Patch) -> None:
             return RollbackAssessment(RollbackDecision.REVERSE_HANDOVER, "its votes are astray")
         return original(observation)
 
-    patch.setattr("quorumshift.usecases.watching.assess_rollback", judge)
-    stop = quorumshift.usecases.watching.DeploymentMonitor.stop
+    patch.setattr("quorumshift.usecases.poll_deployment.assess_rollback", judge)
+    stop = quorumshift.usecases.poll_deployment.DeploymentMonitor.stop
 
     def always_stopped(*args: Any) -> Any:
         was_running, rollout = stop(*args)
         return was_running, replace(rollout, progress=DeploymentStatus.STOPPED)
 
-    patch.setattr("quorumshift.usecases.watching.DeploymentMonitor.stop", always_stopped)
+    patch.setattr("quorumshift.usecases.poll_deployment.DeploymentMonitor.stop", always_stopped)
 
 
 def what_passes_is_not_waited_for(patch: Patch) -> None:
@@ -141,7 +141,7 @@ def what_passes_is_not_waited_for(patch: Patch) -> None:
     patch.setattr(
         machines, "definition", lambda name: definition if name == "deploy" else _definition(name)
     )
-    original = quorumshift.usecases.watching.DeploymentMonitor._observe_deployment
+    original = quorumshift.usecases.poll_deployment.DeploymentMonitor._observe_deployment
 
     def observe_without_retry(self: Any, *args: Any) -> Any:
         try:
@@ -150,7 +150,8 @@ def what_passes_is_not_waited_for(patch: Patch) -> None:
             raise OSError(str(error)) from error
 
     patch.setattr(
-        "quorumshift.usecases.watching.DeploymentMonitor._observe_deployment", observe_without_retry
+        "quorumshift.usecases.poll_deployment.DeploymentMonitor._observe_deployment",
+        observe_without_retry,
     )
 
 
@@ -278,7 +279,9 @@ def skipping_is_asked_for_once(patch: Patch) -> None:
 
 def the_pace_forgets_the_history(patch: Patch) -> None:
     """Poll every second, so that a long deployment exceeds the execution history quota."""
-    patch.setattr(quorumshift.usecases.validating, "choose_poll_seconds", lambda asked, loops: 1)
+    patch.setattr(
+        quorumshift.usecases.validate_request, "choose_poll_seconds", lambda asked, loops: 1
+    )
 
 
 def alarms_that_are_off_ring(patch: Patch) -> None:

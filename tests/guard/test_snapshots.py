@@ -18,6 +18,7 @@ from quorumshift.domain.errors import SnapshotFailed
 from quorumshift.domain.execution_state import SavedSnapshot
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift.domain.rules import Rule
+from quorumshift.guard.create_deployment import save_snapshot
 from quorumshift.guard.decisions import snapshots
 from quorumshift.guard.decisions.duties.deployment import outdate_snapshot, store_snapshot_result
 from quorumshift.guard.model.actions import Result, SaveSnapshot
@@ -25,7 +26,6 @@ from quorumshift.guard.model.duty_result import DutyResult
 from quorumshift.guard.model.events import SnapshotOutdated, SnapshotTried
 from quorumshift.guard.model.record import RecordStatus
 from quorumshift.guard.model.state import GuardState, Watch
-from quorumshift.guard.starting import save_snapshot
 from tests.guard.contexts import (
     HELD,
     NONE_REPLACED,

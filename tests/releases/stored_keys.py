@@ -34,9 +34,9 @@ from quorumshift.guard.model.poll_state import PollState, RepairLoopState
 from quorumshift.guard.model.state import GuardState
 from quorumshift.ports.deployments import StartedDeployment
 from quorumshift.updates.model import HealthCheck
+from quorumshift.usecases.make_room import Preemption
 from quorumshift.usecases.periodic import PeriodicResult
-from quorumshift.usecases.starting import Preemption
-from quorumshift.usecases.watching import RollbackStatus
+from quorumshift.usecases.poll_deployment import RollbackStatus
 from quorumshift_rehearsal.result import Result
 
 COMMITTED_LIST = Path(__file__).with_suffix(".txt")

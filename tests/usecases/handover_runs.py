@@ -14,7 +14,7 @@ from quorumshift.domain.handover.iteration import next_iteration
 from quorumshift.domain.handover.memory import Iteration, IterationDecision, StepResult
 from quorumshift.usecases.handover import Handover
 from quorumshift.usecases.observer import Observer
-from quorumshift.usecases.reconciling import NodeReplacer
+from quorumshift.usecases.reconcile import NodeReplacer
 from quorumshift.usecases.vote_locks import VoteLocks
 from tests.servers.memory_cluster import MemoryNode
 from tests.usecases.service import MemoryService

@@ -14,7 +14,7 @@ from quorumshift.domain.deployment.progress import (
 )
 from quorumshift.domain.deployment.stop_records import StopRequest
 from quorumshift.domain.messages.execution import Execution, Position
-from quorumshift.usecases.stopping import (
+from quorumshift.usecases.deployment_stopper import (
     DeploymentStopper,
     StopResult,
 )

@@ -23,7 +23,7 @@ from quorumshift.domain.handover.iteration import next_iteration
 from quorumshift.domain.handover.memory import IterationDecision
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift.usecases.observer import Observer
-from quorumshift.usecases.reconciling import Reconciler, ReconcileResult
+from quorumshift.usecases.reconcile import Reconciler, ReconcileResult
 from quorumshift.usecases.vote_locks import VoteLocks
 from tests.usecases.handover_runs import (
     POLICY,

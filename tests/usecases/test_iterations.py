@@ -35,8 +35,8 @@ from quorumshift.domain.handover.steps import LONGEST_SECONDS, Step, StepKind
 from quorumshift.domain.recovery.rollback import RollbackDecision
 from quorumshift.domain.serialization import from_json, to_json
 from quorumshift.usecases.observer import Observer
+from quorumshift.usecases.poll_deployment import PollIntervals, RollbackStatus
 from quorumshift.usecases.vote_locks import VoteLocks
-from quorumshift.usecases.watching import PollIntervals, RollbackStatus
 from tests.domain.strategies import NO_LEARNERS, NO_TRANSFER
 from tests.usecases.handover_runs import POLICY, build_handover
 from tests.usecases.service import DEPLOYMENT, MemoryService

@@ -11,7 +11,7 @@ from collections.abc import Sequence
 import pytest
 
 from quorumshift.domain.errors import DeploymentActive, Transient
-from quorumshift.usecases.starting import HANDOVER_WAIT_SECONDS, Preflight
+from quorumshift.usecases.preflight import HANDOVER_WAIT_SECONDS, Preflight
 
 
 class FakeExecutions:

@@ -16,7 +16,7 @@ from quorumshift.domain.cluster.observation import Replacement, quorum
 from quorumshift.domain.cluster.replacement import REPLACEMENT_TIMEOUT_SECONDS, ReplacementProgress
 from quorumshift.domain.handover.memory import IterationDecision
 from quorumshift.usecases.observer import Observer
-from quorumshift.usecases.reconciling import NodeReplacer
+from quorumshift.usecases.reconcile import NodeReplacer
 from tests.adapters.aws.ecs.fake_scalable_target import FakeScalableTarget
 from tests.usecases.handover_runs import (
     POLICY,

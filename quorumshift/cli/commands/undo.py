@@ -31,7 +31,7 @@ from quorumshift.domain.request.request import FOR_ROLLBACK, PREVIOUS
 if TYPE_CHECKING:
     from quorumshift.domain.messages.execution import Execution
     from quorumshift.guard.command_ports import RollingServices
-    from quorumshift.usecases.stopping import StopResult
+    from quorumshift.usecases.deployment_stopper import StopResult
 
 _EXECUTION_START_TIMEOUT_SECONDS = 660
 """How long to wait for a rollback's execution. An event normally starts it in seconds, and
@@ -79,7 +79,7 @@ def _run_stop(service: Service, options: argparse.Namespace) -> int:
     starts a new execution for the rollback, whose success is reported as ``ROLLED_BACK``.
     """
     from quorumshift.domain.serialization import to_json
-    from quorumshift.usecases.stopping import StopEffect
+    from quorumshift.usecases.deployment_stopper import StopEffect
 
     execution = service.execution(options.execution)
     rolling = service.node_by_node
@@ -135,7 +135,7 @@ def _warn_if_still_deploying(service: Service, result: StopResult) -> StopResult
     """Add a warning to ``result`` if no deployment was stopped, but another one is in progress or
     held. A rollback doesn't count, and neither does a deployment that the execution preempted."""
     from quorumshift.adapters.aws.account import readable_errors
-    from quorumshift.usecases.stopping import StopEffect
+    from quorumshift.usecases.deployment_stopper import StopEffect
 
     if result.effect is StopEffect.STOPPED_DEPLOYMENT:
         return result

@@ -16,9 +16,9 @@ from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.errors import SnapshotFailed
 from quorumshift.ports.tasks import Roster
 from quorumshift.usecases.observer import Observer
-from quorumshift.usecases.overwriting import Overwriter
-from quorumshift.usecases.reconciling import ReconcileResult
-from quorumshift.usecases.recovering import QuorumRecovery
+from quorumshift.usecases.overwriter import Overwriter
+from quorumshift.usecases.reconcile import ReconcileResult
+from quorumshift.usecases.recover import QuorumRecovery
 from quorumshift.usecases.restore_checks import RestoreChecks
 from quorumshift.usecases.snapshots import SnapshotSaver
 from tests.usecases.recovery import MemorySnapshots

@@ -10,7 +10,7 @@ import pytest
 
 from quorumshift.domain.cluster import matching
 from quorumshift.report import backups
-from quorumshift.usecases import overwriting, recovering, restore_checks
+from quorumshift.usecases import overwriter, recover, restore_checks
 from tests.launcher.restore.on_call.faults import Operation, Run
 from tests.launcher.restore.on_call.incident import Violation, list_runs, play_on_model
 from tests.launcher.restore.on_call.reading import flatten, list_tasks_to_stop
@@ -90,7 +90,7 @@ def never_name_a_task_to_stop(monkeypatch):
 
 
 def hide_the_targets_writes(monkeypatch):
-    monkeypatch.setattr(overwriting, "_LOST_WRITES", "")
+    monkeypatch.setattr(overwriter, "_LOST_WRITES", "")
 
 
 def hide_the_safety_snapshot(monkeypatch):
@@ -99,13 +99,13 @@ def hide_the_safety_snapshot(monkeypatch):
 
 
 def restore_beside_a_silent_task(monkeypatch):
-    plan_restore = recovering.plan_restore
+    plan_restore = recover.plan_restore
 
     def assume_empty(plan, cluster, data, snapshot, **keywords):
         nodes = tuple(node for node in cluster.nodes if data.get(node.address) is False)
         return plan_restore(plan, replace(cluster, nodes=nodes), data, snapshot, **keywords)
 
-    monkeypatch.setattr(recovering, "plan_restore", assume_empty)
+    monkeypatch.setattr(recover, "plan_restore", assume_empty)
 
 
 PLANTED = {

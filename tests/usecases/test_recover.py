@@ -23,8 +23,8 @@ from quorumshift.domain.handover.memory import IterationDecision
 from quorumshift.domain.recovery.quorum_recovery import RecoveryDecision
 from quorumshift.ports.tasks import Roster
 from quorumshift.usecases.observer import Observer
-from quorumshift.usecases.reconciling import Reconciler
-from quorumshift.usecases.recovering import QuorumRecovery
+from quorumshift.usecases.reconcile import Reconciler
+from quorumshift.usecases.recover import QuorumRecovery
 from tasks import recover
 from tests.usecases.handover_runs import (
     POLICY,

@@ -1,4 +1,4 @@
-"""Implements the Step Functions states that stop a deployment or clean up after a failure.
+"""Implements ``StopDeployment`` and the states that clean up after a failure.
 
 Each gets an event from ``decisions.endings`` and applies it. ``data`` is the execution's data, and
 its *cache* is the execution's copy of the deployment record. A deployment is *withdrawn* from a
@@ -16,6 +16,7 @@ from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.messages.notice import Notification
 from quorumshift.domain.serialization import to_json
 from quorumshift.domain.text import and_list
+from quorumshift.guard.create_deployment import read_alarms, record_request
 from quorumshift.guard.decisions import endings
 from quorumshift.guard.decisions.endings import FailureOutcome
 from quorumshift.guard.deployments import RollingDeployments
@@ -25,7 +26,6 @@ from quorumshift.guard.model.notifications import Publish
 from quorumshift.guard.model.payload_compaction import pack_cache, unpack_last_cache
 from quorumshift.guard.model.poll_state import PollState
 from quorumshift.guard.model.record import DeploymentRecord, RecordStatus, derive_record_id
-from quorumshift.guard.starting import read_alarms, record_request
 from quorumshift.guard.views.messages import (
     GuardMessages,
     build_sender,

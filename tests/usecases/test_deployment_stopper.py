@@ -21,12 +21,12 @@ from quorumshift.domain.deployment.progress import (
     StageStatus,
 )
 from quorumshift.domain.errors import ObservationFailed
-from quorumshift.usecases.retries import IN_FLIGHT_SECONDS
-from quorumshift.usecases.stopping import (
+from quorumshift.usecases.deployment_stopper import (
     CREATION_TIMEOUT_SECONDS,
     StopEffect,
     StopResult,
 )
+from quorumshift.usecases.retries import IN_FLIGHT_SECONDS
 from tests.usecases.stop_account import FAILED, STOP_REQUEST, Account, run_stop
 
 

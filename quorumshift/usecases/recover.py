@@ -40,8 +40,8 @@ from quorumshift.ports.raft import MemberRestart, SnapshotStore
 from quorumshift.ports.system import Clock
 from quorumshift.usecases.bootstrap import Bootstrapper
 from quorumshift.usecases.observer import PAUSE, Observer, retry_until
-from quorumshift.usecases.overwriting import Overwriter, RestoreFailed
-from quorumshift.usecases.reconciling import Reconciler
+from quorumshift.usecases.overwriter import Overwriter, RestoreFailed
+from quorumshift.usecases.reconcile import Reconciler
 from quorumshift.usecases.restore_checks import RestoreChecks
 from quorumshift.usecases.snapshots import SnapshotSaver
 

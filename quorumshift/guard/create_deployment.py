@@ -1,4 +1,4 @@
-"""Implements the Step Functions states that run before a deployment's first poll.
+"""Implements ``CreateDeployment`` and the other states that run before a deployment's first poll.
 
 ``data`` is always the execution's data. A *record* is the stored data of one deployment. It's
 *open* while the deployment or its rollback is in progress, and *orphaned* if its execution has
@@ -25,7 +25,7 @@ from quorumshift.guard.model.events import Orphaned, Stopped, Updated
 from quorumshift.guard.model.payload_compaction import pack_cache
 from quorumshift.guard.model.record import DeploymentRecord, derive_record_id
 from quorumshift.guard.model.services import EcsDeploymentRef, Services, primary_revisions
-from quorumshift.usecases.starting import Preemption, PreemptionDecision
+from quorumshift.usecases.make_room import Preemption, PreemptionDecision
 
 
 def preempt_open_deployment(deployments: RollingDeployments, data: DeployState) -> Preemption:
