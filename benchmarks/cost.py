@@ -12,7 +12,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from benchmarks.page import Section, format_caption, format_table
-from quorumshift.domain.recovery.periodic import RECONCILER_INTERVAL_SECONDS
+from quorumshift.domain.reconciler.periodic import RECONCILER_INTERVAL_SECONDS
 from quorumshift.guard.model.state import WATCH_SECONDS
 from tests.crash.recording import Invocation
 from tests.crash.rolling.world import FIRST, RollingWorld

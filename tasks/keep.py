@@ -8,7 +8,7 @@ from typing import Any
 from quorumshift.domain.deployment.poll import build_embedded_metrics
 from quorumshift.domain.errors import MissingResource
 from quorumshift.domain.messages.notice import build_periodic_cleanup_notice
-from quorumshift.domain.recovery.gaps import (
+from quorumshift.domain.reconciler.gaps import (
     GAPS_METRIC,
     ProtectionGap,
     build_reconciler_failure_gap,

@@ -8,7 +8,7 @@ from typing import Any
 from quorumshift.domain.errors import TrafficAstray
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.messages.outcome import may_still_be_created
-from quorumshift.domain.recovery.repair import recommend_repair
+from quorumshift.domain.reconciler.repair import recommend_repair
 from quorumshift.domain.serialization import to_json
 from quorumshift.logs import logger
 from quorumshift.usecases.retries import find_deployment, send_final_notification

@@ -7,7 +7,7 @@ from typing import Any
 
 from quorumshift.domain.cluster.state import COMPARE, ClusterState
 from quorumshift.domain.handover.steps import HandoverInput
-from quorumshift.domain.recovery.gaps import should_have_run_hooks
+from quorumshift.domain.reconciler.gaps import should_have_run_hooks
 from quorumshift.domain.releases import VERSION, StackRelease
 from quorumshift.domain.serialization import from_json, to_json
 from quorumshift.domain.upgrades import compare_releases, explain_refused_upgrade

@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import Any
 
 from quorumshift.domain.execution_state import DeployState
-from quorumshift.domain.recovery.retention import DAILY
+from quorumshift.domain.snapshots.retention import DAILY
 from tasks.wiring import answers_ping, wiring
 
 CLEANUP_SECONDS = 30

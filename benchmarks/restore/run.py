@@ -20,7 +20,7 @@ from awsstage.server import EmbeddedAws
 from benchmarks.page import ROOT, Section, format_caption, format_table
 from benchmarks.restore.function import BUCKET, connect_to_s3
 from benchmarks.restore.throttle import wait_throttled
-from quorumshift.domain.recovery.snapshot_memory import DEFAULT_MEGABYTES
+from quorumshift.domain.snapshots.memory import DEFAULT_MEGABYTES
 from quorumshift_rehearsal.programs.etcd import find_etcd
 from tests.launcher.tasks import launch_fleet, put_key
 from tests.rehearsal.fleet import find_etcd_leader, until

@@ -8,7 +8,7 @@ import subprocess
 import time
 from pathlib import Path
 
-from quorumshift.domain.recovery.snapshot_memory import ONE_VCPU_MEGABYTES
+from quorumshift.domain.snapshots.memory import ONE_VCPU_MEGABYTES
 
 _PERIOD_SECONDS = 0.02
 

@@ -23,9 +23,9 @@ from constructs import Construct
 
 from quorumshift.config import Configuration
 from quorumshift.domain.maintenance.notices import DRAINING, HEALTH, INSTANCE_CHANGED, RETIREMENT
-from quorumshift.domain.recovery.periodic import RECONCILER_INTERVAL_SECONDS
-from quorumshift.domain.recovery.retention import DAILY
+from quorumshift.domain.reconciler.periodic import RECONCILER_INTERVAL_SECONDS
 from quorumshift.domain.request.request import SCHEDULE
+from quorumshift.domain.snapshots.retention import DAILY
 from quorumshift.names import KEEP, Names
 from quorumshift.states import SAVE_SNAPSHOT
 

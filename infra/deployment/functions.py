@@ -19,9 +19,9 @@ from quorumshift import registry
 from quorumshift.config import Configuration
 from quorumshift.config.keys import TRANSFER
 from quorumshift.config.settings import Settings
-from quorumshift.domain.recovery.occasions import RESTORED_FOLDER
-from quorumshift.domain.recovery.periodic import RECONCILER_INTERVAL_SECONDS
-from quorumshift.domain.recovery.retention import DAILY
+from quorumshift.domain.reconciler.periodic import RECONCILER_INTERVAL_SECONDS
+from quorumshift.domain.snapshots.occasions import RESTORED_FOLDER
+from quorumshift.domain.snapshots.retention import DAILY
 from quorumshift.function_specs import (
     BOOTSTRAP,
     COMMAND_STEPS,

@@ -23,8 +23,8 @@ from quorumshift.config import Configuration
 from quorumshift.config.settings import evidence_group
 from quorumshift.domain.deployment import poll
 from quorumshift.domain.deployment.poll import DIMENSION, NAMESPACE
-from quorumshift.domain.recovery.gaps import GAPS_METRIC
-from quorumshift.domain.recovery.periodic import RECONCILER_INTERVAL_SECONDS
+from quorumshift.domain.reconciler.gaps import GAPS_METRIC
+from quorumshift.domain.reconciler.periodic import RECONCILER_INTERVAL_SECONDS
 from quorumshift.names import KEEP, Names
 
 from ..permissions.grants import Arns

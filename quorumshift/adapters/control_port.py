@@ -9,10 +9,10 @@ from collections.abc import Iterable, Mapping, Sequence
 from quorumshift.adapters.connection import CallFailed, TimedOut, in_parallel
 from quorumshift.adapters.http import SUCCESS, Upload, post
 from quorumshift.domain.errors import ChangeRefused, Transient
-from quorumshift.domain.recovery.bootstrap import BootstrapRecord, Statuses, TaskStatus
+from quorumshift.domain.reconciler.bootstrap import BootstrapRecord, Statuses, TaskStatus
 from quorumshift.domain.recovery.launchers import Launcher, Launchers
-from quorumshift.domain.recovery.snapshot_memory import TIMEOUT_ADVICE
 from quorumshift.domain.serialization import to_json
+from quorumshift.domain.snapshots.memory import TIMEOUT_ADVICE
 
 _TIMEOUT_SECONDS = 5.0
 _REDIRECT_SECONDS = 1.0

@@ -17,10 +17,10 @@ from quorumshift.cli.service import Service, tell
 from quorumshift.config.choices import SERVERS
 from quorumshift.config.settings import PREFIX
 from quorumshift.domain.errors import ObservationFailed, QuorumshiftError, SnapshotFailed
-from quorumshift.domain.recovery.backups import why_missing
-from quorumshift.domain.recovery.occasions import list_default_candidates
 from quorumshift.domain.recovery.quorum_recovery import ManualStep
-from quorumshift.domain.recovery.retention import (
+from quorumshift.domain.snapshots.backups import why_missing
+from quorumshift.domain.snapshots.occasions import list_default_candidates
+from quorumshift.domain.snapshots.retention import (
     SavedSnapshot,
     compute_snapshot_age,
     find_last_before_losses,

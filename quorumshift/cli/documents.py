@@ -31,7 +31,7 @@ from quorumshift.domain.logged_action import LoggedAction
 from quorumshift.domain.maintenance.plan import DuePlan
 from quorumshift.domain.messages.execution import ExecutionResult
 from quorumshift.domain.overview import GuardRow, PipelineRow, Unguarded
-from quorumshift.domain.recovery.gaps import ProtectionGap
+from quorumshift.domain.reconciler.gaps import ProtectionGap
 from quorumshift.domain.recovery.quorum_recovery import Recovered
 from quorumshift.domain.request.preview import Preview
 from quorumshift.domain.rules import DueNode, Phase, Rule

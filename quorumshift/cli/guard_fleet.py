@@ -17,8 +17,8 @@ from quorumshift.domain.cluster.observation import ClusterObservation, RaftRole
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.errors import ObservationFailed, Transient
 from quorumshift.domain.handover.cluster_analysis import analyse_cluster
-from quorumshift.domain.recovery.gaps import ProtectionGap, apply_deployed_lock_minutes
-from quorumshift.domain.recovery.identity import Identity
+from quorumshift.domain.identity import Identity
+from quorumshift.domain.reconciler.gaps import ProtectionGap, apply_deployed_lock_minutes
 from quorumshift.guard.aws.alerts import build_gap_for_error
 from quorumshift.guard.aws.store import STATE
 from quorumshift.guard.command_ports import RollingServices

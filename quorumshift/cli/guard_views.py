@@ -40,8 +40,8 @@ from quorumshift.domain.errors import (
     ObservationFailed,
 )
 from quorumshift.domain.messages.failure import RISK_OF_HOLDS
-from quorumshift.domain.recovery.gaps import QUORUM_LOST
-from quorumshift.domain.recovery.repair import advise_on_full_database
+from quorumshift.domain.reconciler.gaps import QUORUM_LOST
+from quorumshift.domain.reconciler.repair import advise_on_full_database
 from quorumshift.domain.request.request import PREVIOUS
 from quorumshift.domain.rules import Rule
 from quorumshift.domain.serialization import get_mapping, to_json
@@ -73,10 +73,10 @@ if TYPE_CHECKING:
     from quorumshift.domain.cluster.observation import ClusterObservation, Node
     from quorumshift.domain.cluster.policy import Policy
     from quorumshift.domain.logged_action import LoggedAction
-    from quorumshift.domain.recovery.gaps import ProtectionGap
-    from quorumshift.domain.recovery.retention import SavedSnapshot
+    from quorumshift.domain.reconciler.gaps import ProtectionGap
     from quorumshift.domain.request.preview import Preview
     from quorumshift.domain.request.request import Request
+    from quorumshift.domain.snapshots.retention import SavedSnapshot
     from quorumshift.guard.command_ports import Hold, RollingServices
     from quorumshift.guard.deployments import RollingDeployments
     from quorumshift.guard.model.services import ServiceTasks

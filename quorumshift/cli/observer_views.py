@@ -25,7 +25,7 @@ from quorumshift.guard.model.journals import Journal
 
 if TYPE_CHECKING:
     from quorumshift.domain.cluster.observation import ClusterObservation
-    from quorumshift.domain.recovery.gaps import ProtectionGap
+    from quorumshift.domain.reconciler.gaps import ProtectionGap
     from quorumshift.guard.command_ports import Hold
     from quorumshift.report.nodes import NodeRow
 

@@ -30,9 +30,9 @@ if TYPE_CHECKING:
     from quorumshift.domain.cluster.policy import Policy
     from quorumshift.domain.cluster.state import ClusterState
     from quorumshift.domain.logged_action import LoggedAction
-    from quorumshift.domain.recovery.gaps import ProtectionGap
-    from quorumshift.domain.recovery.retention import SavedSnapshot
+    from quorumshift.domain.reconciler.gaps import ProtectionGap
     from quorumshift.domain.request.preview import Preview
+    from quorumshift.domain.snapshots.retention import SavedSnapshot
     from quorumshift.guard.command_ports import Hold
     from quorumshift.report.forecast import Change, PlanPreview
     from quorumshift.report.nodes import NodeRow
@@ -140,7 +140,7 @@ class Views:
 
     def recommend_repair(self, observation: ClusterObservation) -> str:
         """Return the advice for an unhealthy cluster between deployments, if there is any."""
-        from quorumshift.domain.recovery.repair import recommend_hotfix, recommend_repair
+        from quorumshift.domain.reconciler.repair import recommend_hotfix, recommend_repair
 
         dialect, policy = self.service.dialect, self.service.policy
         return recommend_repair(observation, dialect, policy) or recommend_hotfix(
@@ -250,7 +250,7 @@ class Views:
 
         This never adds a refusal, because the deployment may be the fix for an outage.
         """
-        from quorumshift.domain.recovery.repair import recommend_repair
+        from quorumshift.domain.reconciler.repair import recommend_repair
 
         problem, check_error = self.check_traffic(observation)
         refusals = list(forecast.refusals)

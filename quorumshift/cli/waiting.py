@@ -17,7 +17,7 @@ from quorumshift.cli.errors import ExitCode, exit_code_for
 from quorumshift.domain.deployment.poll import REPLACED
 from quorumshift.domain.maintenance.plan import DUE
 from quorumshift.domain.messages.execution import ExecutionResult
-from quorumshift.domain.recovery.periodic import RECONCILER_INTERVAL_SECONDS
+from quorumshift.domain.reconciler.periodic import RECONCILER_INTERVAL_SECONDS
 from quorumshift.domain.request.request import PREVIOUS
 from quorumshift.domain.serialization import get_mapping
 from quorumshift.report.execution_data import Document

@@ -26,8 +26,8 @@ from quorumshift.config.schema import correct_case
 from quorumshift.config.service import looks_secret
 from quorumshift.domain.deployment.approval import APPROVALS
 from quorumshift.domain.deployment.strategy import MAX_HOOK_MINUTES, get_shift_minutes
-from quorumshift.domain.recovery.snapshot_memory import DEFAULT_MEGABYTES
 from quorumshift.domain.request.freeze import normalize_freeze, parse_freeze
+from quorumshift.domain.snapshots.memory import DEFAULT_MEGABYTES
 
 if TYPE_CHECKING:
     from quorumshift.config.configuration import Configuration

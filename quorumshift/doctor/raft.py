@@ -50,7 +50,7 @@ from quorumshift.domain.deployment.appspec import SPOT
 from quorumshift.domain.errors import ObservationFailed
 from quorumshift.domain.handover.steps import PlanDecision
 from quorumshift.domain.outage_risks import count_voters, quorum_depends_on_spot
-from quorumshift.domain.recovery.gaps import (
+from quorumshift.domain.reconciler.gaps import (
     MEMBERSHIP_UNKNOWN,
     QUORUM_LOST,
     apply_deployed_lock_minutes,

@@ -5,7 +5,8 @@ from __future__ import annotations
 from dataclasses import replace
 
 from quorumshift.domain.handover.cluster_analysis import analyse_cluster
-from quorumshift.domain.recovery.backups import (
+from quorumshift.domain.identity import Identity
+from quorumshift.domain.snapshots.backups import (
     POSTPONED,
     Backup,
     file_name,
@@ -13,8 +14,7 @@ from quorumshift.domain.recovery.backups import (
     next_backup,
     record_failed_backup,
 )
-from quorumshift.domain.recovery.identity import Identity
-from quorumshift.domain.recovery.retention import list_expired_snapshots
+from quorumshift.domain.snapshots.retention import list_expired_snapshots
 from quorumshift.guard.executor import Executor
 from quorumshift.guard.model.actions import Append, DeleteSnapshot, SaveSnapshot
 from quorumshift.guard.model.journals import Journal

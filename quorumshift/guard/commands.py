@@ -17,8 +17,8 @@ from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.deployment.percentages import list_percentage_problems
 from quorumshift.domain.errors import ObservationFailed
+from quorumshift.domain.identity import Identity
 from quorumshift.domain.messages.execution import Execution
-from quorumshift.domain.recovery.identity import Identity
 from quorumshift.domain.request.request import PREVIOUS, Request
 from quorumshift.domain.text import and_list, one_line
 from quorumshift.guard.command_ports import Hold

@@ -15,7 +15,7 @@ from quorumshift.domain.deployment.budgets import PREEMPTION_TIMEOUT_SECONDS
 from quorumshift.domain.deployment.stop_records import build_preemption_record as preempted_by
 from quorumshift.domain.errors import DeploymentActive
 from quorumshift.domain.execution_state import DeployState
-from quorumshift.domain.recovery.identity import Identity
+from quorumshift.domain.identity import Identity
 from quorumshift.guard.aws.fleet import AlarmsAtStart, NamedAlarms
 from quorumshift.guard.decisions import endings, requests, revisions, snapshots
 from quorumshift.guard.deployments import RollingDeployments

@@ -19,8 +19,8 @@ from typing import TYPE_CHECKING, Any
 from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus
 from quorumshift.domain.deployment.serving import SuccessfulDeployment
 from quorumshift.domain.errors import DeploymentRefused, Transient
+from quorumshift.domain.identity import Identity
 from quorumshift.domain.last_execution import LastExecution
-from quorumshift.domain.recovery.identity import Identity
 from quorumshift.domain.text import one_line
 from quorumshift.guard.aws.fleet import Fleet
 from quorumshift.guard.decisions import rollbacks

@@ -18,7 +18,7 @@ from quorumshift.config.settings import Settings
 from quorumshift.domain.deployment.metadata import hash_execution_id
 from quorumshift.domain.errors import ChangeRefused, SnapshotFailed, Transient
 from quorumshift.domain.observe_only_text import REFUSAL
-from quorumshift.domain.recovery.bootstrap import BootstrapRecord
+from quorumshift.domain.reconciler.bootstrap import BootstrapRecord
 from quorumshift.guard.aws import alerts
 from quorumshift.guard.aws.action_log import ActionLog
 from quorumshift.guard.aws.fleet import Fleet, is_deployment_limit_error

@@ -21,14 +21,14 @@ from quorumshift.domain.cluster.matching import delay_votes_after_scale_in
 from quorumshift.domain.deployment.progress import Alarm, HookResult
 from quorumshift.domain.errors import Transient
 from quorumshift.domain.handover.cluster_analysis import analyse_cluster
+from quorumshift.domain.identity import Identity
 from quorumshift.domain.last_execution import LastExecution
 from quorumshift.domain.maintenance.plan import DuePlan
-from quorumshift.domain.recovery.backups import Backup
-from quorumshift.domain.recovery.identity import Identity
-from quorumshift.domain.recovery.periodic import RENEW_BELOW
+from quorumshift.domain.reconciler.periodic import RENEW_BELOW
 from quorumshift.domain.reminders import SentAlert
 from quorumshift.domain.request.freeze import why_frozen
 from quorumshift.domain.rules import Phase, Rule
+from quorumshift.domain.snapshots.backups import Backup
 from quorumshift.guard.aws import alerts, older_commands
 from quorumshift.guard.aws.fleet import Listings
 from quorumshift.guard.decisions import pacing, replacements

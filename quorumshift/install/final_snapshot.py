@@ -13,7 +13,7 @@ from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws.snapshot_bucket import SnapshotBucket
 from quorumshift.domain.errors import SnapshotFailed, Transient
-from quorumshift.domain.recovery.retention import SavedSnapshot, compute_snapshot_age
+from quorumshift.domain.snapshots.retention import SavedSnapshot, compute_snapshot_age
 from quorumshift.install.bucket import PackageBucket
 
 _PREFIX = "final-snapshot/"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from quorumshift.adapters.aws.guards import InstalledGuard
 from quorumshift.config import Configuration
-from quorumshift.domain.recovery.snapshot_memory import DEFAULT_MEGABYTES, KEY
+from quorumshift.domain.snapshots.memory import DEFAULT_MEGABYTES, KEY
 
 
 def warn_of_less_memory(installed: InstalledGuard | None, configuration: Configuration) -> str:

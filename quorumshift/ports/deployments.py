@@ -18,10 +18,10 @@ if TYPE_CHECKING:
         TargetGroups,
         TrafficStep,
     )
+    from quorumshift.domain.deployment.rollback import ReverseHandovers
     from quorumshift.domain.deployment.serving import SuccessfulDeployment
     from quorumshift.domain.last_execution import LastExecution
     from quorumshift.domain.messages.execution import Execution, Position
-    from quorumshift.domain.recovery.rollback import ReverseHandovers
 
 RECONCILE = "reconcile-"
 """The name of a handover that belongs to no deployment begins with this."""

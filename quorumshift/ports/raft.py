@@ -11,8 +11,8 @@ from quorumshift.domain.cluster.policy import Capabilities
 if TYPE_CHECKING:
     from quorumshift.domain.cluster.replica_consistency import Comparison
     from quorumshift.domain.cluster.unfinished_restore import Fence
-    from quorumshift.domain.recovery.bootstrap import BootstrapRecord, Statuses
-    from quorumshift.domain.recovery.retention import SavedSnapshot
+    from quorumshift.domain.reconciler.bootstrap import BootstrapRecord, Statuses
+    from quorumshift.domain.snapshots.retention import SavedSnapshot
 
 
 class RaftControl(Protocol):

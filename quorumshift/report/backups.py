@@ -7,7 +7,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from itertools import takewhile
 
-from quorumshift.domain.recovery.occasions import (
+from quorumshift.domain.recovery.quorum_recovery import ManualRestore
+from quorumshift.domain.snapshots.occasions import (
     ListedSnapshot,
     Occasion,
     find_occasion,
@@ -15,8 +16,7 @@ from quorumshift.domain.recovery.occasions import (
     list_default_candidates,
     list_since_last_restore,
 )
-from quorumshift.domain.recovery.quorum_recovery import ManualRestore
-from quorumshift.domain.recovery.retention import (
+from quorumshift.domain.snapshots.retention import (
     DAY_SECONDS,
     SavedSnapshot,
     find_last_before_losses,

@@ -30,7 +30,7 @@ from quorumshift.domain.maintenance.plan import DUE, DuePlan
 from quorumshift.domain.messages.console import link_to_execution
 from quorumshift.domain.messages.execution import ExecutionResult
 from quorumshift.domain.messages.notice import describe_voters
-from quorumshift.domain.recovery.gaps import ProtectionGap
+from quorumshift.domain.reconciler.gaps import ProtectionGap
 from quorumshift.domain.recovery.quorum_recovery import RecoveryPlan
 from quorumshift.domain.request.preview import Change, Preview
 from quorumshift.domain.serialization import from_json, get_mapping, to_json

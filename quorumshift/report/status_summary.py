@@ -14,8 +14,8 @@ from typing import Any
 
 from quorumshift.domain.cluster.health import Decision
 from quorumshift.domain.observe_only_text import NOT_GUARDED
-from quorumshift.domain.recovery.gaps import QUORUM_LOST, RECOVER_ADVICE
-from quorumshift.domain.recovery.routing import MISROUTED
+from quorumshift.domain.reconciler.gaps import QUORUM_LOST, RECOVER_ADVICE
+from quorumshift.domain.reconciler.routing import MISROUTED
 from quorumshift.domain.serialization import from_json, get_mapping
 from quorumshift.domain.text import and_list, nodes_are
 from quorumshift.guard.model.unlocking import Unlock

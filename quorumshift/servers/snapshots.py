@@ -8,7 +8,7 @@ from collections.abc import Iterator
 
 from quorumshift.adapters.connection import CallFailed, TimedOut
 from quorumshift.domain.errors import SnapshotFailed, Transient
-from quorumshift.domain.recovery.snapshot_memory import TIMEOUT_ADVICE
+from quorumshift.domain.snapshots.memory import TIMEOUT_ADVICE
 
 CHUNK_BYTES = 1 << 16
 """How many bytes are read at a time."""

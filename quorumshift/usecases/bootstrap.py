@@ -1,4 +1,4 @@
-"""Bootstraps a service's Raft cluster once (``domain/recovery/bootstrap.py`` has the rules).
+"""Bootstraps a service's Raft cluster once (``domain/reconciler/bootstrap.py`` has the rules).
 
 The *record* is a stored, versioned item that lists the tasks chosen to start the cluster.
 
@@ -15,7 +15,7 @@ from quorumshift.domain.cluster.state import SAME_PROBLEM_SECONDS
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.domain.messages.guard import Sender
 from quorumshift.domain.messages.notice import build_no_cluster_notice
-from quorumshift.domain.recovery.bootstrap import (
+from quorumshift.domain.reconciler.bootstrap import (
     BootstrapRecord,
     BootstrapState,
     BootstrapStep,

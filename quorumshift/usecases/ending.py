@@ -16,13 +16,13 @@ from quorumshift.domain.deployment.approval import is_unsafe_to_stop, may_be_pas
 from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
 from quorumshift.domain.deployment.metadata import hash_execution_id
 from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus, StageStatus
+from quorumshift.domain.deployment.rollback import (
+    list_non_blue_members,
+)
 from quorumshift.domain.deployment.serving import Serving, summarize_serving
 from quorumshift.domain.errors import ClusterUnsafe, TrafficAstray
 from quorumshift.domain.handover.locks import list_locked_nodes, list_unneeded_locks
-from quorumshift.domain.recovery.rollback import (
-    has_leftover_members_or_locks,
-    list_non_blue_members,
-)
+from quorumshift.domain.reconciler.periodic import has_leftover_members_or_locks
 from quorumshift.ports.deployments import Deployments
 from quorumshift.ports.system import Clock
 from quorumshift.ports.tasks import AutoScaling, Builds, TaskDiscovery

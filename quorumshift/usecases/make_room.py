@@ -13,9 +13,9 @@ from quorumshift.domain.deployment.budgets import (
     PREEMPTION_TIMEOUT_SECONDS,
 )
 from quorumshift.domain.deployment.progress import DeploymentStatus, HookResult
+from quorumshift.domain.deployment.rollback import RollbackDecision
 from quorumshift.domain.deployment.stop_records import DEGRADED_ROLLBACK
 from quorumshift.domain.errors import DeploymentActive, Transient
-from quorumshift.domain.recovery.rollback import RollbackDecision
 from quorumshift.domain.serialization import stored_as
 from quorumshift.logs import logger
 from quorumshift.ports.deployments import Deployments

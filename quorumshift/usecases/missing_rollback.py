@@ -7,7 +7,7 @@ primary, moving the votes back to blue would only make the reconciler move them 
 from __future__ import annotations
 
 from quorumshift.domain.deployment.progress import Deployment
-from quorumshift.domain.recovery.rollback import ROLLBACK_VISIBLE_SECONDS, lacks_rollback
+from quorumshift.domain.deployment.rollback import ROLLBACK_VISIBLE_SECONDS, lacks_rollback
 from quorumshift.ports.deployments import DeploymentReader
 from quorumshift.ports.system import Clock
 from quorumshift.usecases.observer import Observer

@@ -24,7 +24,7 @@ from quorumshift.domain.recovery.overwrite import (
     list_old_tasks,
     why_not_leading,
 )
-from quorumshift.domain.recovery.retention import SavedSnapshot
+from quorumshift.domain.snapshots.retention import SavedSnapshot
 from quorumshift.domain.text import as_sentence
 from quorumshift.ports.deployments import Deployments, ExecutionSequence
 from quorumshift.ports.raft import Fencing, MemberRestart, SnapshotStore

@@ -18,6 +18,7 @@ from quorumshift.domain.cluster.state import SAME_PROBLEM_SECONDS, find_lost_quo
 from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
 from quorumshift.domain.deployment.budgets import MAX_EXECUTION_SECONDS
 from quorumshift.domain.deployment.progress import DeploymentStatus, HookResult
+from quorumshift.domain.deployment.rollback import ROLLBACK_VISIBLE_SECONDS
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.domain.messages.guard import Sender
 from quorumshift.domain.messages.notice import (
@@ -28,13 +29,13 @@ from quorumshift.domain.messages.notice import (
     build_unreconciled_notice,
     describe_replacement_timeout,
 )
-from quorumshift.domain.recovery.gaps import (
+from quorumshift.domain.reconciler.gaps import (
     MEMBERSHIP_UNKNOWN,
     QUORUM_LOST,
     ProtectionGap,
     should_have_run_hooks,
 )
-from quorumshift.domain.recovery.periodic import (
+from quorumshift.domain.reconciler.periodic import (
     WATCHDOG_GRACE_SECONDS,
     PeriodicAction,
     PeriodicObservation,
@@ -45,8 +46,7 @@ from quorumshift.domain.recovery.periodic import (
     list_releasable_locks,
     needs_renewal,
 )
-from quorumshift.domain.recovery.rollback import ROLLBACK_VISIBLE_SECONDS
-from quorumshift.domain.recovery.routing import MISROUTED
+from quorumshift.domain.reconciler.routing import MISROUTED
 from quorumshift.domain.serialization import stored_as
 from quorumshift.ports.deployments import Deployments, Evidence, Followers, Handovers, HookAnswers
 from quorumshift.ports.system import Clock, Notifier, SentMessages

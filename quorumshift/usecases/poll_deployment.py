@@ -29,15 +29,15 @@ from quorumshift.domain.deployment.progress import (
     TargetGroups,
     select_effective_results,
 )
-from quorumshift.domain.errors import CannotRollBack, ChangeRefused, RollbackFailed, Transient
-from quorumshift.domain.execution_state import DeployState
-from quorumshift.domain.handover.locks import RENEWALS_PER_LOCK, describe_external_protection
-from quorumshift.domain.recovery.rollback import (
+from quorumshift.domain.deployment.rollback import (
     RollbackAssessment,
     RollbackDecision,
     RollbackObservation,
     assess_rollback,
 )
+from quorumshift.domain.errors import CannotRollBack, ChangeRefused, RollbackFailed, Transient
+from quorumshift.domain.execution_state import DeployState
+from quorumshift.domain.handover.locks import RENEWALS_PER_LOCK, describe_external_protection
 from quorumshift.domain.serialization import stored_as
 from quorumshift.logs import logger
 from quorumshift.ports.deployments import (

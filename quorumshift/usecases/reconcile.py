@@ -25,10 +25,10 @@ from quorumshift.domain.cluster.state import (
     find_lost_quorum,
     fingerprint,
 )
+from quorumshift.domain.deployment.rollback import EndedHandover, Recovery, choose_handover_recovery
 from quorumshift.domain.handover.between_deployments import votes_belong_to
 from quorumshift.domain.handover.memory import IterationDecision
 from quorumshift.domain.handover.steps import LONGEST_SECONDS, PlanDecision
-from quorumshift.domain.recovery.rollback import EndedHandover, Recovery, choose_handover_recovery
 from quorumshift.logs import logger
 from quorumshift.ports.deployments import DeploymentReader, Handovers
 from quorumshift.ports.tasks import AutoScaling, ServiceSize

@@ -15,11 +15,6 @@ from quorumshift.domain.cluster.observation import ClusterObservation, MemberLis
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment.progress import DeploymentStatus
 from quorumshift.domain.errors import ChangeRefused, SnapshotFailed, Transient
-from quorumshift.domain.recovery.occasions import (
-    build_restored_snapshot_key,
-    find_unsettled_safety_snapshot,
-    list_default_candidates,
-)
 from quorumshift.domain.recovery.overwrite import (
     HasData,
     plan_continuation,
@@ -34,7 +29,12 @@ from quorumshift.domain.recovery.quorum_recovery import (
     plan_restore,
     wait_for_empty_deployment,
 )
-from quorumshift.domain.recovery.retention import SavedSnapshot
+from quorumshift.domain.snapshots.occasions import (
+    build_restored_snapshot_key,
+    find_unsettled_safety_snapshot,
+    list_default_candidates,
+)
+from quorumshift.domain.snapshots.retention import SavedSnapshot
 from quorumshift.ports.deployments import Deployments
 from quorumshift.ports.raft import MemberRestart, SnapshotStore
 from quorumshift.ports.system import Clock

@@ -10,12 +10,12 @@ from quorumshift.domain.errors import SnapshotFailed
 from quorumshift.domain.recovery.launchers import REBUILD_ADVICE, Launchers, describe_outdated
 from quorumshift.domain.recovery.overwrite import refuse_overwrite
 from quorumshift.domain.recovery.quorum_recovery import RecoveryDecision, RecoveryPlan
-from quorumshift.domain.recovery.retention import SavedSnapshot
-from quorumshift.domain.recovery.snapshot_refusals import (
+from quorumshift.domain.snapshots.refusals import (
     why_no_default,
     why_over_quota,
     why_too_new,
 )
+from quorumshift.domain.snapshots.retention import SavedSnapshot
 from quorumshift.domain.text import as_sentence
 from quorumshift.ports.raft import Fencing, SnapshotStore
 

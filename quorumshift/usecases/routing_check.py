@@ -9,8 +9,8 @@ from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.deployment.serving import Routing
 from quorumshift.domain.deployment.traffic_shift import UNSHIFTED, find_unshifted_traffic
 from quorumshift.domain.errors import Transient
-from quorumshift.domain.recovery.gaps import ProtectionGap
-from quorumshift.domain.recovery.routing import find_misrouting
+from quorumshift.domain.reconciler.gaps import ProtectionGap
+from quorumshift.domain.reconciler.routing import find_misrouting
 from quorumshift.logs import logger
 from quorumshift.ports.deployments import Deployments
 from quorumshift.ports.system import Clock

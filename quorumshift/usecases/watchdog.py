@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING
 
 from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
 from quorumshift.domain.deployment.progress import DeploymentStatus, HookResult
+from quorumshift.domain.deployment.rollback import EndedHandover, Recovery
 from quorumshift.domain.errors import InvalidRequest, Transient, without_retry_hint
 from quorumshift.domain.execution_state import CaughtError, DeploymentRef, DeployState, ExecutionRef
 from quorumshift.domain.handover.steps import HandoverInput, awaits_answer
@@ -26,7 +27,6 @@ from quorumshift.domain.messages.notice import (
     build_watchdog_cleanup_notice,
 )
 from quorumshift.domain.messages.outcome import Messages
-from quorumshift.domain.recovery.rollback import EndedHandover, Recovery
 from quorumshift.domain.request.request import parse_request
 from quorumshift.domain.serialization import to_json
 from quorumshift.names import HOOKS, to_kebab_case

@@ -14,8 +14,8 @@ from quorumshift.domain.cluster.state import (
 from quorumshift.domain.errors import Transient
 from quorumshift.domain.handover.cluster_analysis import analyse_cluster
 from quorumshift.domain.handover.steps import HandoverInput
+from quorumshift.domain.identity import Identity
 from quorumshift.domain.observe_only_text import REFUSAL
-from quorumshift.domain.recovery.identity import Identity
 from quorumshift.domain.releases import VERSION, StackRelease
 from quorumshift.domain.request.request import KEYS
 from quorumshift.domain.serialization import to_json

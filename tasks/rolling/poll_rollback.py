@@ -6,8 +6,8 @@ from dataclasses import replace
 from typing import Any
 
 from quorumshift.domain.cluster.observation import Colour
+from quorumshift.domain.deployment.rollback import RollbackDecision
 from quorumshift.domain.execution_state import DeployState
-from quorumshift.domain.recovery.rollback import RollbackDecision
 from quorumshift.domain.rules import Phase
 from quorumshift.domain.serialization import from_json, get_mapping, to_json
 from quorumshift.guard.model.payload_compaction import pack_poll

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
-from quorumshift.domain.recovery.identity import Identity
+from quorumshift.domain.identity import Identity
 from quorumshift.domain.recovery.quorum_recovery import RecoveryPlan
 from quorumshift.guard.model.actions import Append, Overrule
 from quorumshift.guard.model.events import WatchEnded

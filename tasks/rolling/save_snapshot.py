@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from quorumshift.domain.execution_state import DeployState
-from quorumshift.domain.recovery.retention import DAILY
+from quorumshift.domain.snapshots.retention import DAILY
 from quorumshift.guard.backups import save_if_due
 from quorumshift.guard.create_deployment import save_snapshot
 from tasks.rolling.wiring import deployments

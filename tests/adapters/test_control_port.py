@@ -8,7 +8,7 @@ import pytest
 
 from quorumshift.adapters import control_port as bootstrap_port
 from quorumshift.adapters.http import JsonResponse
-from quorumshift.domain.recovery.bootstrap import TaskStatus
+from quorumshift.domain.reconciler.bootstrap import TaskStatus
 from quorumshift.domain.recovery.launchers import Launcher
 
 

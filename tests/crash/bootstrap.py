@@ -30,7 +30,7 @@ import botocore.exceptions
 from quorumshift.adapters.connection import NoReply, NotSent
 from quorumshift.adapters.http import JsonResponse
 from quorumshift.domain.cluster.observation import RaftRole
-from quorumshift.domain.recovery.periodic import RECONCILER_INTERVAL_SECONDS
+from quorumshift.domain.reconciler.periodic import RECONCILER_INTERVAL_SECONDS
 from quorumshift.domain.recovery.quorum_recovery import Recovered
 from quorumshift.domain.serialization import from_json
 from quorumshift_rehearsal import CODEDEPLOY

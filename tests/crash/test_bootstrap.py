@@ -10,7 +10,7 @@ from dataclasses import replace
 
 import pytest
 
-from quorumshift.domain.recovery import bootstrap as rules
+from quorumshift.domain.reconciler import bootstrap as rules
 from quorumshift.usecases import bootstrap as usecase
 from tests.crash.bootstrap import (
     KINDS,

@@ -24,10 +24,10 @@ import pytest
 import quorumshift.adapters.aws.client
 import quorumshift.adapters.aws.logs
 import quorumshift.domain.cluster.matching
+import quorumshift.domain.deployment.rollback
 import quorumshift.domain.handover.iteration
 import quorumshift.domain.handover.locks
 import quorumshift.domain.handover.search.space
-import quorumshift.domain.recovery.rollback
 import quorumshift.engines.codedeploy.groups
 import quorumshift.usecases.handover
 import quorumshift.usecases.hooks
@@ -42,9 +42,9 @@ from quorumshift.adapters.aws.alarms import AlarmConfiguration
 from quorumshift.adapters.aws.ecs.scaling import ServiceScaling
 from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.deployment.progress import DeploymentStatus, HookResult
+from quorumshift.domain.deployment.rollback import RollbackAssessment, RollbackDecision
 from quorumshift.domain.errors import DeploymentActive, Transient
 from quorumshift.domain.handover.steps import LockCover
-from quorumshift.domain.recovery.rollback import RollbackAssessment, RollbackDecision
 from quorumshift.engines.codedeploy.starter import CodeDeployStarter
 from quorumshift.usecases.ending import Finalizer, TrafficMeter
 from quorumshift.usecases.periodic import PeriodicReconciler
@@ -117,7 +117,7 @@ def nothing_asks_how_it_ended(patch: Patch) -> None:
     """Roll back a deployment that has succeeded, even if another one has started."""
     patch.setattr("quorumshift.usecases.retries.find_other_deployment", lambda *_: "")
     patch.setattr("quorumshift.usecases.retries.explain_lost_control", lambda *_: "")
-    original = quorumshift.domain.recovery.rollback.assess_rollback
+    original = quorumshift.domain.deployment.rollback.assess_rollback
 
     def judge(observation: Any) -> RollbackAssessment:
         if observation.deployment.progress is DeploymentStatus.SUCCEEDED:

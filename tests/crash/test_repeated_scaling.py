@@ -6,7 +6,7 @@ from collections import Counter
 
 import pytest
 
-from quorumshift.domain.recovery.periodic import RECONCILER_INTERVAL_SECONDS
+from quorumshift.domain.reconciler.periodic import RECONCILER_INTERVAL_SECONDS
 from tests.crash.world import FIRST, LONGEST_SECONDS, World
 
 pytestmark = pytest.mark.slow

@@ -16,7 +16,7 @@ import tasks.wiring
 from quorumshift.config.settings import Settings
 from quorumshift.domain.cluster.observation import MemberStatus, RaftView
 from quorumshift.domain.deployment.approval import PAUSES
-from quorumshift.domain.recovery.periodic import RECONCILER_INTERVAL_SECONDS
+from quorumshift.domain.reconciler.periodic import RECONCILER_INTERVAL_SECONDS
 from quorumshift_rehearsal import CODEDEPLOY, ECS
 from tests.crash.alike import outcome
 from tests.crash.aws import Aws

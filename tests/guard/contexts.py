@@ -16,8 +16,8 @@ from quorumshift.domain.cluster.observation import MemberListSource
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.handover.steps import Step
+from quorumshift.domain.identity import Identity
 from quorumshift.domain.last_execution import LastExecution
-from quorumshift.domain.recovery.identity import Identity
 from quorumshift.domain.rules import Phase
 from quorumshift.guard.model.cache import Cache
 from quorumshift.guard.model.loop_context import Invocation, LazyInput, LoopContext

@@ -20,8 +20,8 @@ import pytest
 from quorumshift.domain import reminders
 from quorumshift.domain.cluster.observation import MemberListSource
 from quorumshift.domain.deployment.progress import EndedBy
-from quorumshift.domain.recovery.gaps import QUORUM_LOST, ProtectionGap
-from quorumshift.domain.recovery.identity import Identity
+from quorumshift.domain.identity import Identity
+from quorumshift.domain.reconciler.gaps import QUORUM_LOST, ProtectionGap
 from quorumshift.guard.decisions.advice import WITHOUT_SNAPSHOT, next_step, with_advice
 from quorumshift.guard.decisions.availability import (
     can_deploy_while_unhealthy,

@@ -17,7 +17,7 @@ from dataclasses import replace
 from types import SimpleNamespace
 
 from quorumshift.domain.messages.headlines import Event
-from quorumshift.domain.recovery.gaps import ProtectionGap
+from quorumshift.domain.reconciler.gaps import ProtectionGap
 from quorumshift.guard.decisions.duties import all_clear, reports
 from quorumshift.guard.model import alerts
 from quorumshift.guard.model.actions import Rewrite

@@ -13,7 +13,7 @@ from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment.poll import assess_deployment
 from quorumshift.domain.deployment.progress import EndedBy
 from quorumshift.domain.deployment.stop_records import StopRequest
-from quorumshift.domain.recovery.identity import Identity
+from quorumshift.domain.identity import Identity
 from quorumshift.domain.rules import Phase, Rule
 from quorumshift.domain.serialization import to_json
 from quorumshift.guard.model.cache import Cache

@@ -18,9 +18,9 @@ from dataclasses import replace
 
 from quorumshift.domain.cluster.observation import Replacement
 from quorumshift.domain.handover.steps import StepKind
+from quorumshift.domain.identity import Identity
 from quorumshift.domain.last_execution import LastExecution
 from quorumshift.domain.maintenance.plan import DuePlan, DueVoter
-from quorumshift.domain.recovery.identity import Identity
 from quorumshift.domain.rules import ReplacementReason, Rule
 from quorumshift.guard.decisions.duties import reconciler
 from quorumshift.guard.model.actions import (

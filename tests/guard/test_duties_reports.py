@@ -18,8 +18,8 @@ from dataclasses import replace
 import pytest
 
 from quorumshift.domain.errors import MissingResource
+from quorumshift.domain.identity import Identity
 from quorumshift.domain.messages.failure import LOOK_OUTSIDE
-from quorumshift.domain.recovery.identity import Identity
 from quorumshift.domain.reminders import SentAlert
 from quorumshift.guard.decisions.duties import reports
 from quorumshift.guard.model.actions import Append, Rewrite

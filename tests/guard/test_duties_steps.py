@@ -14,7 +14,7 @@ from dataclasses import replace
 
 from quorumshift.domain.errors import Transient
 from quorumshift.domain.handover.steps import StepKind
-from quorumshift.domain.recovery.identity import Identity
+from quorumshift.domain.identity import Identity
 from quorumshift.domain.rules import Rule
 from quorumshift.guard.decisions.duties import steps
 from quorumshift.guard.decisions.results import record_action_result

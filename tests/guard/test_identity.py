@@ -15,7 +15,7 @@ from dataclasses import replace
 import pytest
 
 from quorumshift.domain.cluster.observation import MemberListSource
-from quorumshift.domain.recovery.identity import Identity
+from quorumshift.domain.identity import Identity
 from quorumshift.guard.decisions.identity import check_identity, identity_of
 from tests.domain.handover.model.worlds import ETCD
 from tests.guard.observations import AS_LEARNER, DOWN, build_observation, reporting

@@ -10,7 +10,7 @@ from quorumshift.domain.cluster.state import find_lost_quorum
 from quorumshift.domain.deployment import poll
 from quorumshift.domain.messages import guard, notice
 from quorumshift.domain.messages.outcome import stored_notification
-from quorumshift.domain.recovery.gaps import ProtectionGap
+from quorumshift.domain.reconciler.gaps import ProtectionGap
 from quorumshift.domain.serialization import to_json
 from quorumshift.guard.aws.alerts import send
 from quorumshift.guard.model import alerts

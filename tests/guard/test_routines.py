@@ -14,7 +14,7 @@ from pkgutil import iter_modules
 from quorumshift.domain.cluster.state import find_lost_quorum
 from quorumshift.domain.handover.steps import StepKind
 from quorumshift.domain.messages.headlines import Event, Headline
-from quorumshift.domain.recovery.gaps import ProtectionGap
+from quorumshift.domain.reconciler.gaps import ProtectionGap
 from quorumshift.guard.decisions import duties, routines
 from quorumshift.guard.decisions.duties import steps
 from quorumshift.guard.model import alerts

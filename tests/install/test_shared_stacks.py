@@ -17,8 +17,8 @@ from quorumshift.cli.commands.install import guard, installer, waiting
 from quorumshift.config import load
 from quorumshift.config.tags import build_stack_tags
 from quorumshift.domain.errors import ObservationFailed
-from quorumshift.domain.recovery.gaps import ProtectionGap
-from quorumshift.domain.recovery.routing import MISROUTED, TEST_MISROUTED
+from quorumshift.domain.reconciler.gaps import ProtectionGap
+from quorumshift.domain.reconciler.routing import MISROUTED, TEST_MISROUTED
 from quorumshift.domain.releases import VERSION
 from quorumshift.install import versions
 from quorumshift.install.assembly import Stack

@@ -15,7 +15,7 @@ import pytest
 
 from quorumshift.adapters.aws.bootstrap_table import BootstrapTable
 from quorumshift.config.settings import bootstrap_table
-from quorumshift.domain.recovery.bootstrap import BootstrapState
+from quorumshift.domain.reconciler.bootstrap import BootstrapState
 from quorumshift.function_specs import BOOTSTRAP
 from quorumshift.names import KEEP, RECONCILE, RECOVER, Names
 from tests.synthesized import BOOTSTRAPPED, BY_ECS, HTTP, ROOT, synthesized

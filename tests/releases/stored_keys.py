@@ -22,7 +22,7 @@ from quorumshift.domain.execution_state import DeployState, HandoverState
 from quorumshift.domain.handover.memory import Iteration, StepResult
 from quorumshift.domain.maintenance.notices import Retirement
 from quorumshift.domain.messages.outcome import Outcome
-from quorumshift.domain.recovery.bootstrap import BootstrapRecord
+from quorumshift.domain.reconciler.bootstrap import BootstrapRecord
 from quorumshift.domain.recovery.launchers import Launcher
 from quorumshift.domain.request.request import Request
 from quorumshift.domain.serialization import aliases, key_of, stored_fields

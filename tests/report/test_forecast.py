@@ -37,7 +37,7 @@ from quorumshift.domain.handover.memory import Iteration, IterationDecision
 from quorumshift.domain.handover.path import PlannerInput, build_current_row
 from quorumshift.domain.handover.planner import plan_handover
 from quorumshift.domain.handover.steps import LockCover, PathRow, PlanDecision, Step, StepKind
-from quorumshift.domain.recovery.repair import simulate_node_replacement
+from quorumshift.domain.reconciler.repair import simulate_node_replacement
 from quorumshift.domain.serialization import from_json
 from quorumshift.function_specs import STOP_LEADER
 from quorumshift.registry import server_kind

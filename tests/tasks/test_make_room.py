@@ -12,8 +12,8 @@ from typing import NamedTuple
 import pytest
 
 from quorumshift.domain.deployment.budgets import PREEMPTION_TIMEOUT_SECONDS
+from quorumshift.domain.deployment.rollback import ROLLBACK_START_SECONDS
 from quorumshift.domain.errors import DeploymentActive
-from quorumshift.domain.recovery.rollback import ROLLBACK_START_SECONDS
 from tests.crash.scripted import ACCESS_DENIED, DEPLOYMENT, HANDOVER_TO_GREEN, SERVER_ERROR
 from tests.sample import EXECUTION
 

@@ -20,7 +20,10 @@ from quorumshift.cli.commands import status
 from quorumshift.cli.views import Views
 from quorumshift.domain.cluster.state import parse_cluster_state
 from quorumshift.domain.errors import ChangeRefused, MissingResource, Transient
-from quorumshift.domain.recovery.periodic import RECONCILER_INTERVAL_SECONDS, WATCHDOG_GRACE_SECONDS
+from quorumshift.domain.reconciler.periodic import (
+    RECONCILER_INTERVAL_SECONDS,
+    WATCHDOG_GRACE_SECONDS,
+)
 from quorumshift.report.pages import format_status_page
 from tasks.wiring import wiring
 from tests.crash.scripted import (

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 
 from quorumshift.domain.cluster.observation import RaftRole
 from quorumshift.domain.errors import ChangeRefused
-from quorumshift.domain.recovery.retention import SavedSnapshot
+from quorumshift.domain.snapshots.retention import SavedSnapshot
 from tests.servers.memory_cluster import MemoryNode
 from tests.usecases.service import MemoryService
 

@@ -29,10 +29,10 @@ from quorumshift.domain.deployment.budgets import (
 )
 from quorumshift.domain.deployment.poll import DeploymentObservation
 from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus
+from quorumshift.domain.deployment.rollback import RollbackDecision
 from quorumshift.domain.handover.iteration import next_iteration
 from quorumshift.domain.handover.memory import Iteration, IterationDecision, StepResult
 from quorumshift.domain.handover.steps import LONGEST_SECONDS, Step, StepKind
-from quorumshift.domain.recovery.rollback import RollbackDecision
 from quorumshift.domain.serialization import from_json, to_json
 from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.poll_deployment import PollIntervals, RollbackStatus

@@ -28,9 +28,9 @@ from quorumshift.domain.deployment.budgets import (
     list_pre_deploy_loops,
 )
 from quorumshift.domain.deployment.ownership import MAX_FUNCTION_STEPS_SECONDS
+from quorumshift.domain.deployment.rollback import MAX_REVERSE_HANDOVERS
 from quorumshift.domain.deployment.step_task import ECS_DELAY_SECONDS
 from quorumshift.domain.handover.steps import LONGEST_SECONDS
-from quorumshift.domain.recovery.rollback import MAX_REVERSE_HANDOVERS
 from quorumshift.domain.request.request import BUILD_DEADLINE_SECONDS
 from tests.workflows.event_costs import (
     START_AND_END_EVENTS,

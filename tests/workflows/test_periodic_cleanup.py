@@ -7,7 +7,7 @@ import math
 import pytest
 
 from quorumshift.domain.cluster.observation import Replacement
-from quorumshift.domain.recovery.periodic import RECONCILER_INTERVAL_SECONDS
+from quorumshift.domain.reconciler.periodic import RECONCILER_INTERVAL_SECONDS
 from tasks.wiring import wiring
 from tests.crash.scripted import (
     BLUE,

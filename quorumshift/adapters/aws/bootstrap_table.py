@@ -9,7 +9,7 @@ from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws.client import aws_error_code, aws_error_message
 from quorumshift.domain.errors import Transient
-from quorumshift.domain.recovery.bootstrap import BootstrapRecord
+from quorumshift.domain.reconciler.bootstrap import BootstrapRecord
 from quorumshift.domain.serialization import from_json, to_json
 
 _KEY = {"id": {"S": "bootstrap"}}

@@ -23,14 +23,14 @@ from quorumshift.domain.cluster.state import COMPARE, ClusterState, parse_cluste
 from quorumshift.domain.errors import ObservationFailed
 from quorumshift.domain.handover.steps import HandoverInput
 from quorumshift.domain.recovery.launchers import Launcher, Launchers
-from quorumshift.domain.recovery.occasions import (
+from quorumshift.domain.recovery.quorum_recovery import Recovered
+from quorumshift.domain.releases import StackRelease, infer_early_release
+from quorumshift.domain.serialization import from_json, get_mapping
+from quorumshift.domain.snapshots.memory import TIMEOUT_ADVICE
+from quorumshift.domain.snapshots.occasions import (
     build_recovery_snapshot_name,
     build_safety_snapshot_name,
 )
-from quorumshift.domain.recovery.quorum_recovery import Recovered
-from quorumshift.domain.recovery.snapshot_memory import TIMEOUT_ADVICE
-from quorumshift.domain.releases import StackRelease, infer_early_release
-from quorumshift.domain.serialization import from_json, get_mapping
 from quorumshift.names import LAUNCHERS, RECOVER, VARIABLES, Names
 from quorumshift.ports.deployments import DeploymentReader
 from quorumshift.states import OBSERVE, SAVE_SNAPSHOT

@@ -14,7 +14,7 @@ from botocore.exceptions import BotoCoreError, ClientError
 from quorumshift.adapters.aws.client import aws_error_code, aws_error_message, paginate
 from quorumshift.domain.deleted_resources import RECREATE
 from quorumshift.domain.errors import QuorumshiftError, SnapshotFailed, Transient
-from quorumshift.domain.recovery.retention import SavedSnapshot
+from quorumshift.domain.snapshots.retention import SavedSnapshot
 
 PART_BYTES = 8 << 20
 """What is held in memory at a time. S3 takes 10,000 parts, of at least 5 MiB (Amazon S3 User Guide,

@@ -29,8 +29,8 @@ from quorumshift.cli.action.request import Asked
 from quorumshift.cli.action.rerun import RETRYABLE_RESULTS
 from quorumshift.cli.errors import ExitCode, exit_code_for
 from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.deployment.rollback import list_handover_names
 from quorumshift.domain.messages.execution import Event, Execution, ExecutionResult
-from quorumshift.domain.recovery.rollback import list_handover_names
 from quorumshift.domain.serialization import get_mapping
 from quorumshift.domain.text import escape_markdown
 from quorumshift.report.execution_data import Document, get_strings

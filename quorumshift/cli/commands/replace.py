@@ -305,7 +305,7 @@ def _find(seen: ClusterObservation, options: argparse.Namespace) -> Node:
 
 def _refusal(look: ClusterState, node: Node, cluster: Cluster) -> str:
     """Why the node cannot be replaced now; empty: it can."""
-    from quorumshift.domain.recovery.repair import why_not_replaceable
+    from quorumshift.domain.reconciler.repair import why_not_replaceable
 
     if look.busy:
         return f"deployment {look.busy} is in progress and will replace every node"

@@ -172,7 +172,7 @@ def look_at_cluster(
     """Return the cluster's state, its nodes, and a deployment that has started since the last
     call."""
     from quorumshift.cli.service import Cluster
-    from quorumshift.domain.recovery.gaps import (
+    from quorumshift.domain.reconciler.gaps import (
         RESTORE_UNFINISHED,
         apply_deployed_lock_minutes,
         find_gaps,

@@ -27,7 +27,7 @@ from quorumshift.domain.cluster.naming import replace_addresses_with_names
 from quorumshift.domain.cluster.observation import quorum
 from quorumshift.domain.handover.cluster_analysis import ClusterAnalysis
 from quorumshift.domain.maintenance.notices import Retirement, find_task_retirements
-from quorumshift.domain.recovery.periodic import RECONCILER_INTERVAL_SECONDS
+from quorumshift.domain.reconciler.periodic import RECONCILER_INTERVAL_SECONDS
 from quorumshift.domain.request.request import MAINTENANCE, MAX_DESCRIPTION_LENGTH
 from quorumshift.domain.rules import Gate, ReplacementReason, Rule
 from quorumshift.domain.text import and_list

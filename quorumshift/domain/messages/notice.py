@@ -22,6 +22,7 @@ from quorumshift.domain.deployment.approval import (
     TRAFFIC,
     ApprovalPoint,
 )
+from quorumshift.domain.deployment.rollback import STUCK_ROLLBACK_ADVICE
 from quorumshift.domain.execution_state import (
     DeploymentRef,
     DeployState,
@@ -38,7 +39,6 @@ from quorumshift.domain.messages.rollback import (
     shows_digest_of,
     without_repeated_digest,
 )
-from quorumshift.domain.recovery.rollback import STUCK_ROLLBACK_ADVICE
 from quorumshift.domain.text import escape_control_characters, one_line, pass_or_fail
 
 _MAX_SUBJECT_LENGTH = 99

@@ -38,8 +38,8 @@ from quorumshift.domain.messages.notice import (
     suggest_execution_command,
 )
 from quorumshift.domain.messages.rollback import name_versions_by_revision
-from quorumshift.domain.recovery.snapshot_memory import TIMEOUT_ADVICE
 from quorumshift.domain.request.request import CURRENT, REPLACE, SKIP
+from quorumshift.domain.snapshots.memory import TIMEOUT_ADVICE
 
 _NO_RESPONSE = ("Transient", "Lambda.", "Runtime.", "Sandbox.", "States.")
 _READ_LOG = "Check the Lambda function's logs in CloudWatch Logs."

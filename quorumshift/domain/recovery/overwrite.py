@@ -31,9 +31,9 @@ from quorumshift.domain.cluster.observation import (
 )
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.unfinished_restore import Fence
-from quorumshift.domain.recovery.occasions import describe_lost_writes, describe_origin
 from quorumshift.domain.recovery.quorum_recovery import RecoveryDecision, RecoveryPlan
-from quorumshift.domain.recovery.retention import SavedSnapshot
+from quorumshift.domain.snapshots.occasions import describe_lost_writes, describe_origin
+from quorumshift.domain.snapshots.retention import SavedSnapshot
 from quorumshift.domain.text import and_list
 
 HasData = Mapping[str, bool | None]

@@ -17,12 +17,12 @@ from enum import StrEnum
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, RaftRole
 from quorumshift.domain.cluster.state import LostQuorum, find_lost_quorum, format_log_position
 from quorumshift.domain.cluster.unfinished_restore import UnfinishedRestore
-from quorumshift.domain.recovery.occasions import (
+from quorumshift.domain.snapshots.occasions import (
     ListedSnapshot,
     describe_lost_writes,
     describe_origin,
 )
-from quorumshift.domain.recovery.retention import SavedSnapshot
+from quorumshift.domain.snapshots.retention import SavedSnapshot
 from quorumshift.domain.text import and_list
 
 RECOVERY_PAGE = "docs/reference/recovery.md"

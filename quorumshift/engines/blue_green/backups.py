@@ -12,17 +12,17 @@ from dataclasses import dataclass, replace
 from quorumshift.domain.cluster.policy import Capabilities
 from quorumshift.domain.errors import QuorumshiftError
 from quorumshift.domain.handover.cluster_analysis import analyse_cluster
+from quorumshift.domain.identity import Identity
 from quorumshift.domain.messages.guard import Sender
 from quorumshift.domain.messages.notice import build_snapshot_failure_notice
-from quorumshift.domain.recovery import backups
-from quorumshift.domain.recovery.backups import Backup
-from quorumshift.domain.recovery.identity import Identity
-from quorumshift.domain.recovery.retention import (
+from quorumshift.domain.reminders import SentAlert
+from quorumshift.domain.snapshots import backups
+from quorumshift.domain.snapshots.backups import Backup
+from quorumshift.domain.snapshots.retention import (
     DAY_SECONDS,
     format_snapshot_timestamp,
     list_expired_snapshots,
 )
-from quorumshift.domain.reminders import SentAlert
 from quorumshift.logs import logger
 from quorumshift.ports.deployments import Deployments
 from quorumshift.ports.system import Clock, Notifier, Storage

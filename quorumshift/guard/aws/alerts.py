@@ -13,7 +13,7 @@ from functools import reduce
 from quorumshift.adapters.aws.table import NoTable
 from quorumshift.config.settings import Settings, guard_table
 from quorumshift.domain.errors import Transient
-from quorumshift.domain.recovery.gaps import ProtectionGap, build_reconciler_failure_gap
+from quorumshift.domain.reconciler.gaps import ProtectionGap, build_reconciler_failure_gap
 from quorumshift.guard.aws.store import Store
 from quorumshift.guard.model.alerts import (
     AlertKind,

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from itertools import islice
 
-from quorumshift.domain.recovery.identity import Identity
+from quorumshift.domain.identity import Identity
 from quorumshift.guard.aws.store import Store
 from quorumshift.guard.decisions import legacy_records
 from quorumshift.guard.model.record import ECS_LAG_SECONDS, DeploymentRecord

@@ -13,7 +13,7 @@ from typing import Any, cast
 from quorumshift.adapters.aws.streams import Stream
 from quorumshift.adapters.aws.table import NoTable, TableDenied
 from quorumshift.domain.errors import Transient
-from quorumshift.domain.recovery.identity import Identity
+from quorumshift.domain.identity import Identity
 from quorumshift.guard.aws.store import STATE, Store
 from quorumshift.guard.decisions import legacy_records
 from quorumshift.guard.model.journals import Journal

@@ -44,6 +44,7 @@ from quorumshift.adapters.aws.logs import EvidenceLog, SentMessageLog
 from quorumshift.adapters.aws.streams import Stream
 from quorumshift.domain.deployment.progress import HookResult, select_effective_results
 from quorumshift.domain.errors import Transient
+from quorumshift.domain.identity import Identity
 from quorumshift.domain.maintenance.notices import (
     MAX_NOTICES,
     NOTICE_RETENTION_SECONDS,
@@ -51,10 +52,9 @@ from quorumshift.domain.maintenance.notices import (
     Retirement,
 )
 from quorumshift.domain.maintenance.plan import DuePlan
-from quorumshift.domain.recovery.backups import Backup
-from quorumshift.domain.recovery.identity import Identity
 from quorumshift.domain.reminders import SentAlert
 from quorumshift.domain.serialization import from_json, to_json
+from quorumshift.domain.snapshots.backups import Backup
 from quorumshift.domain.text import one_line
 from quorumshift.guard.aws.setup_backup import SetupBackup
 from quorumshift.guard.decisions import legacy_records

@@ -20,7 +20,7 @@ from quorumshift.domain.cluster.observation import Node, quorum
 from quorumshift.domain.cluster.state import LostQuorum, find_lost_quorum
 from quorumshift.domain.handover.locks import has_our_lock
 from quorumshift.domain.messages.failure import LOOK_OUTSIDE
-from quorumshift.domain.recovery.gaps import QUORUM_LOST, ProtectionGap
+from quorumshift.domain.reconciler.gaps import QUORUM_LOST, ProtectionGap
 from quorumshift.domain.recovery.quorum_recovery import RECOVERY_PAGE
 from quorumshift.domain.text import and_list
 from quorumshift.guard.decisions.absences import list_crashing_services, list_services_missing_tasks

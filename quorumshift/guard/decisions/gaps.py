@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from quorumshift.domain.recovery.gaps import ProtectionGap, find_first_lock_expiry, find_gaps
+from quorumshift.domain.reconciler.gaps import ProtectionGap, find_first_lock_expiry, find_gaps
 from quorumshift.domain.text import and_list
 from quorumshift.guard.decisions.advice import advise_operator, with_advice
 from quorumshift.guard.decisions.identity import UNGUARDED_VOTER_ADVICE

@@ -12,7 +12,7 @@ from dataclasses import replace
 
 from quorumshift.domain.cluster.observation import ClusterObservation, Node, RaftRole
 from quorumshift.domain.handover.cluster_analysis import ClusterAnalysis
-from quorumshift.domain.recovery.identity import Identity, identity_by_leader, why_different_cluster
+from quorumshift.domain.identity import Identity, identity_by_leader, why_different_cluster
 from quorumshift.domain.text import and_list
 from quorumshift.guard.model.services import Services, ServiceTasks, why_twins
 

@@ -20,7 +20,7 @@ from itertools import pairwise
 from quorumshift.domain.cluster.health import describe_server_alarms
 from quorumshift.domain.cluster.observation import Node, RaftRole, quorum
 from quorumshift.domain.cluster.state import find_lost_quorum
-from quorumshift.domain.recovery.identity import why_different_cluster
+from quorumshift.domain.identity import why_different_cluster
 from quorumshift.domain.text import and_list
 from quorumshift.guard.decisions.identity import identity_of
 from quorumshift.guard.decisions.outage import nodes_report_no_leader

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from quorumshift.domain.errors import ChangeRefused
-from quorumshift.domain.recovery.identity import Identity
+from quorumshift.domain.identity import Identity
 from quorumshift.domain.rules import Rule
 from quorumshift.guard.decisions import pacing
 from quorumshift.guard.model.actions import (

@@ -12,7 +12,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
-from quorumshift.domain.recovery.identity import Identity
+from quorumshift.domain.identity import Identity
 from quorumshift.guard.model.record import DeploymentRecord, RecordStatus
 from quorumshift.guard.model.services import Services
 from quorumshift.guard.model.state import GuardState

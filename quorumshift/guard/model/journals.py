@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from enum import StrEnum
 
-from quorumshift.domain.recovery.backups import ALERTS_JOURNAL, ATTEMPTS_JOURNAL
 from quorumshift.domain.serialization import stored_as
+from quorumshift.domain.snapshots.backups import ALERTS_JOURNAL, ATTEMPTS_JOURNAL
 
 
 class Journal(StrEnum):

@@ -18,12 +18,12 @@ from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment.progress import HookResult
 from quorumshift.domain.execution_state import SavedSnapshot
 from quorumshift.domain.handover.steps import Step, StepKind
+from quorumshift.domain.identity import Identity
 from quorumshift.domain.last_execution import LastExecution
 from quorumshift.domain.maintenance.plan import DuePlan
-from quorumshift.domain.recovery.backups import Backup
-from quorumshift.domain.recovery.gaps import ProtectionGap
-from quorumshift.domain.recovery.identity import Identity
+from quorumshift.domain.reconciler.gaps import ProtectionGap
 from quorumshift.domain.reminders import SentAlert
+from quorumshift.domain.snapshots.backups import Backup
 from quorumshift.guard.model.alerts import OpenAlert
 from quorumshift.guard.model.cache import AppliedChange, Cache
 from quorumshift.guard.model.journals import ReportedHealth

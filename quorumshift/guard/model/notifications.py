@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from quorumshift.domain.cluster.state import LostQuorum
 from quorumshift.domain.deployment.approval import ApprovalPoint
 from quorumshift.domain.messages.headlines import Headline
-from quorumshift.domain.recovery.gaps import ProtectionGap
+from quorumshift.domain.reconciler.gaps import ProtectionGap
 from quorumshift.guard.model.actions import Action
 from quorumshift.guard.model.alerts import AlertKind
 from quorumshift.guard.model.state import Watch

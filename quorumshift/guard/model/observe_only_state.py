@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
 
-from quorumshift.domain.recovery.identity import Identity
+from quorumshift.domain.identity import Identity
 
 
 class Condition(StrEnum):

@@ -30,7 +30,7 @@ from quorumshift.adapters.access import Access
 from quorumshift.adapters.connection import NoReply, NotSent, Security, TimedOut, speaks_http2
 from quorumshift.adapters.http import ConnectionPool, JsonResponse
 from quorumshift.domain.errors import SnapshotFailed, Transient
-from quorumshift.domain.recovery.snapshot_memory import TIMEOUT_ADVICE
+from quorumshift.domain.snapshots.memory import TIMEOUT_ADVICE
 
 _NO_USER = "user name is empty"
 _DENIED = ("permission denied", "user name not found")

@@ -9,7 +9,7 @@ import pytest
 
 from quorumshift.adapters.aws.bootstrap_table import BootstrapTable
 from quorumshift.domain.errors import Transient
-from quorumshift.domain.recovery.bootstrap import BootstrapRecord, BootstrapState
+from quorumshift.domain.reconciler.bootstrap import BootstrapRecord, BootstrapState
 
 
 @pytest.fixture

@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Any
 
 from quorumshift.domain.cluster.observation import quorum
-from quorumshift.domain.recovery.periodic import RECONCILER_INTERVAL_SECONDS
+from quorumshift.domain.reconciler.periodic import RECONCILER_INTERVAL_SECONDS
 from quorumshift.domain.rules import Rule
 from tests.crash.faults import Fault, Schedule
 from tests.crash.functions import LONGEST_PAUSE

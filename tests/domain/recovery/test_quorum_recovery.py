@@ -19,14 +19,14 @@ from quorumshift.domain.cluster.observation import (
     MemberListSource,
     MemberStatus,
 )
-from quorumshift.domain.recovery.occasions import build_recovery_snapshot_name
 from quorumshift.domain.recovery.quorum_recovery import (
     RecoveryDecision,
     RecoveryPlan,
     plan_recovery,
     plan_restore,
 )
-from quorumshift.domain.recovery.retention import SavedSnapshot
+from quorumshift.domain.snapshots.occasions import build_recovery_snapshot_name
+from quorumshift.domain.snapshots.retention import SavedSnapshot
 from tests.domain.cluster.lost_quorum import build_leaderless_cluster
 from tests.domain.strategies import fleet
 

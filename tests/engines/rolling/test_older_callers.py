@@ -18,7 +18,7 @@ from greenlet import getcurrent
 
 from quorumshift.cli.commands import resume
 from quorumshift.domain.deployment.progress import EndedBy
-from quorumshift.domain.recovery.identity import Identity
+from quorumshift.domain.identity import Identity
 from quorumshift.guard.decisions import legacy_records
 from quorumshift.guard.model.record import DeploymentRecord, RecordStatus
 from tests.adapters.aws.api import make_client_error

@@ -18,8 +18,8 @@ import pytest
 from quorumshift.adapters.aws.table import DynamoTable, NoTable
 from quorumshift.adapters.clock import SystemClock
 from quorumshift.domain.deployment.progress import HookResult
+from quorumshift.domain.identity import Identity
 from quorumshift.domain.maintenance.notices import NOTICES, Retirement
-from quorumshift.domain.recovery.identity import Identity
 from quorumshift.domain.serialization import KeepsUnknownKeys, to_json
 from quorumshift.guard.aws.older_store import with_log_fallback
 from quorumshift.guard.aws.store import Store

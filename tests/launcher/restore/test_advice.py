@@ -8,8 +8,8 @@ from types import SimpleNamespace
 import pytest
 
 from quorumshift.domain.cluster.state import ClusterState
-from quorumshift.domain.recovery.gaps import QUORUM_LOST, RESTORE_UNFINISHED, find_gaps
-from quorumshift.domain.recovery.repair import why_not_replaceable
+from quorumshift.domain.reconciler.gaps import QUORUM_LOST, RESTORE_UNFINISHED, find_gaps
+from quorumshift.domain.reconciler.repair import why_not_replaceable
 from quorumshift.usecases.reconcile import Reconciler
 from tests.launcher.restore.bench import AFTER, BEFORE, Killed
 from tests.launcher.restore.model import ModelBench

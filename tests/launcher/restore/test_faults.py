@@ -14,7 +14,7 @@ from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.errors import Transient
 from quorumshift.domain.handover.iteration import next_iteration
 from quorumshift.domain.handover.steps import StepKind
-from quorumshift.domain.recovery.periodic import PeriodicObservation, list_releasable_locks
+from quorumshift.domain.reconciler.periodic import PeriodicObservation, list_releasable_locks
 from quorumshift.domain.recovery.quorum_recovery import RecoveryDecision
 from tests.launcher.restore.bench import AFTER, BEFORE, GARBAGE, GOOD, LAMBDA_SECONDS, Killed
 from tests.launcher.restore.model import ModelBench

@@ -12,9 +12,9 @@ from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws.client import aws_error_code, paginate
 from quorumshift.adapters.aws.stepfunctions.history import read_event, read_execution
+from quorumshift.domain.deployment.rollback import list_handover_names
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.messages.execution import Event, EventType, Execution, Position
-from quorumshift.domain.recovery.rollback import list_handover_names
 
 LATEST = "latest"
 _PAGE_EVENTS = 200

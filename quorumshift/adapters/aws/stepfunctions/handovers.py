@@ -18,8 +18,8 @@ from quorumshift.adapters.aws.client import aws_error_code, paginate
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.deployment.budgets import build_wait_result
 from quorumshift.domain.deployment.metadata import build_metadata
+from quorumshift.domain.deployment.rollback import ReverseHandovers, list_handover_names
 from quorumshift.domain.handover.steps import HandoverInput
-from quorumshift.domain.recovery.rollback import ReverseHandovers, list_handover_names
 from quorumshift.ports.deployments import RECONCILE
 from quorumshift.ports.system import Clock
 

@@ -12,8 +12,8 @@ from quorumshift.cli.commands.status import look_at_cluster
 from quorumshift.cli.service import Service, tell
 from quorumshift.domain.cluster.observation import RaftRole, quorum
 from quorumshift.domain.errors import ObservationFailed
-from quorumshift.domain.recovery.gaps import ProtectionGap
-from quorumshift.domain.recovery.routing import MISROUTED, may_be_temporary
+from quorumshift.domain.reconciler.gaps import ProtectionGap
+from quorumshift.domain.reconciler.routing import MISROUTED, may_be_temporary
 from quorumshift.domain.serialization import from_json, get_mapping
 from quorumshift.names import KEEP
 from quorumshift.report.nodes import NodeRow

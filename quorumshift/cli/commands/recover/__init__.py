@@ -29,7 +29,7 @@ from quorumshift.domain.errors import InvalidRequest, ObservationFailed
 if TYPE_CHECKING:
     from quorumshift.adapters.aws.functions import RecoverFunction
     from quorumshift.domain.recovery.quorum_recovery import Recovered, RecoveryPlan
-    from quorumshift.domain.recovery.retention import SavedSnapshot
+    from quorumshift.domain.snapshots.retention import SavedSnapshot
 
 _MAX_LAMBDA_SECONDS = 900
 

@@ -15,7 +15,7 @@ from quorumshift.cli.backups import fetch_bucket_name
 from quorumshift.cli.commands.recover.output import build_restore_command
 from quorumshift.cli.service import Service, tell
 from quorumshift.domain.errors import InvalidRequest
-from quorumshift.domain.recovery.occasions import build_copy_location
+from quorumshift.domain.snapshots.occasions import build_copy_location
 
 
 def explain_copy(service: Service, options: argparse.Namespace) -> bool:

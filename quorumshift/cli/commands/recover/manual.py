@@ -12,7 +12,6 @@ from quorumshift.cli.errors import ExitCode
 from quorumshift.cli.service import Service, command_line
 from quorumshift.domain.cluster.health import evaluate_health
 from quorumshift.domain.errors import InvalidRequest, ObservationFailed
-from quorumshift.domain.recovery.occasions import list_recent_snapshots
 from quorumshift.domain.recovery.quorum_recovery import (
     ManualRestore,
     ManualStep,
@@ -20,7 +19,8 @@ from quorumshift.domain.recovery.quorum_recovery import (
     RecoveryDecision,
     RecoveryPlan,
 )
-from quorumshift.domain.recovery.retention import SavedSnapshot
+from quorumshift.domain.snapshots.occasions import list_recent_snapshots
+from quorumshift.domain.snapshots.retention import SavedSnapshot
 from quorumshift.report.backups import choose_snapshot, list_restore_cautions
 
 _LAST_RESORT_WARNING = (

@@ -7,14 +7,14 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from quorumshift.domain.recovery.backups import (
+from quorumshift.domain.identity import Identity
+from quorumshift.domain.snapshots.backups import (
     has_series_ended,
     is_overdue,
     next_alert,
     why_overdue,
 )
-from quorumshift.domain.recovery.identity import Identity
-from quorumshift.domain.recovery.retention import DAILY
+from quorumshift.domain.snapshots.retention import DAILY
 from quorumshift.guard.model.actions import Append, Rewrite
 from quorumshift.guard.model.duty_result import DutyResult
 from quorumshift.guard.model.journals import Journal

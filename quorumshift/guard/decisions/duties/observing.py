@@ -24,8 +24,8 @@ from dataclasses import replace
 
 from quorumshift.domain import reminders
 from quorumshift.domain.cluster.health import describe_server_alarms
+from quorumshift.domain.identity import Identity
 from quorumshift.domain.maintenance.plan import describe_due_voters
-from quorumshift.domain.recovery.identity import Identity
 from quorumshift.domain.rules import Rule
 from quorumshift.guard.decisions import observe_only_summary
 from quorumshift.guard.decisions.duties.backups import is_snapshot_missing

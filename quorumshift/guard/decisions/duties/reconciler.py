@@ -15,10 +15,10 @@ from dataclasses import replace
 
 from quorumshift.domain.cluster.replacement import ReplacementProgress, assess_replacement
 from quorumshift.domain.handover.steps import StepKind
+from quorumshift.domain.identity import Identity, why_different_cluster
 from quorumshift.domain.last_execution import LastExecution
 from quorumshift.domain.maintenance.plan import DUE, DuePlan, describe_due_voters
 from quorumshift.domain.messages import notice
-from quorumshift.domain.recovery.identity import Identity, why_different_cluster
 from quorumshift.domain.rules import ReplacementReason, Rule
 from quorumshift.guard.decisions.availability import find_static_outage
 from quorumshift.guard.decisions.change import transitions

@@ -22,13 +22,13 @@ from quorumshift.domain.cluster.health import describe_server_alarms
 from quorumshift.domain.cluster.state import SAME_PROBLEM_SECONDS, find_lost_quorum, fingerprint
 from quorumshift.domain.errors import MissingResource
 from quorumshift.domain.messages.failure import LOOK_OUTSIDE
-from quorumshift.domain.recovery.gaps import (
+from quorumshift.domain.reconciler.gaps import (
     MEMBERSHIP_UNKNOWN,
     QUORUM_LOST,
     ProtectionGap,
     find_first_lock_expiry,
 )
-from quorumshift.domain.recovery.periodic import RECONCILER_INTERVAL_SECONDS
+from quorumshift.domain.reconciler.periodic import RECONCILER_INTERVAL_SECONDS
 from quorumshift.domain.text import and_list
 from quorumshift.guard.decisions import single_messages
 from quorumshift.guard.decisions.absences import list_crashing_services

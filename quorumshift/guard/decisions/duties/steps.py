@@ -13,8 +13,8 @@ from dataclasses import replace
 from quorumshift.domain.cluster.naming import replace_addresses_with_names
 from quorumshift.domain.handover.locks import list_locked_voters, list_nodes_with_our_lock
 from quorumshift.domain.handover.steps import Step, StepKind
-from quorumshift.domain.recovery.identity import Identity
-from quorumshift.domain.recovery.periodic import RENEW_BELOW
+from quorumshift.domain.identity import Identity
+from quorumshift.domain.reconciler.periodic import RENEW_BELOW
 from quorumshift.domain.rules import Rule
 from quorumshift.guard.decisions import pacing
 from quorumshift.guard.decisions.decision import decide

@@ -19,7 +19,7 @@ from botocore.exceptions import ClientError
 from quorumshift.adapters.aws.client import Client
 from quorumshift.adapters.aws.stepfunctions.handovers import StepFunctionsHandovers
 from quorumshift.domain.cluster.observation import Colour
-from quorumshift.domain.recovery.rollback import MAX_REVERSE_HANDOVERS, ReverseHandovers
+from quorumshift.domain.deployment.rollback import MAX_REVERSE_HANDOVERS, ReverseHandovers
 from tests.adapters.aws.api import Api, make_client_error
 
 STATES = "arn:aws:states:us-east-1:123456789012:"

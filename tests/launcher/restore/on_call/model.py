@@ -13,7 +13,7 @@ from concurrent.futures import Executor, Future
 from quorumshift.adapters.connection import NotSent
 from quorumshift.domain.cluster.health import evaluate_health
 from quorumshift.domain.errors import ChangeRefused, Transient
-from quorumshift.domain.recovery.repair import why_not_replaceable
+from quorumshift.domain.reconciler.repair import why_not_replaceable
 from tests.launcher.restore.model import STOP_SECONDS, ModelBench
 from tests.launcher.restore.on_call.faults import Fault
 

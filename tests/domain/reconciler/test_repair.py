@@ -6,7 +6,7 @@ import pytest
 
 from quorumshift.domain.cluster.observation import MemberListSource
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.recovery.repair import recommend_repair
+from quorumshift.domain.reconciler.repair import recommend_repair
 from quorumshift.registry import server_kind
 from tests.domain.handover.sketch import fleet
 

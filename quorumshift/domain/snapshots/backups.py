@@ -14,9 +14,9 @@ from dataclasses import dataclass, field, replace
 
 from quorumshift.domain import reminders
 from quorumshift.domain.handover.cluster_analysis import ClusterAnalysis
-from quorumshift.domain.recovery.identity import Identity, identity_by_leader, why_different_cluster
-from quorumshift.domain.recovery.retention import DAILY, DAY_SECONDS, format_snapshot_timestamp
+from quorumshift.domain.identity import Identity, identity_by_leader, why_different_cluster
 from quorumshift.domain.reminders import SentAlert
+from quorumshift.domain.snapshots.retention import DAILY, DAY_SECONDS, format_snapshot_timestamp
 
 ATTEMPTS_JOURNAL = "backup"
 ALERTS_JOURNAL = "noBackup"

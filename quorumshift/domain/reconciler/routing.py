@@ -13,7 +13,7 @@ from typing import Any
 
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour
 from quorumshift.domain.deployment.serving import Routing, merge_groups, summarize_serving
-from quorumshift.domain.recovery.gaps import ProtectionGap
+from quorumshift.domain.reconciler.gaps import ProtectionGap
 
 MISROUTED = "misrouted"
 TEST_MISROUTED = "test-misrouted"

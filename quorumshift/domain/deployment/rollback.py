@@ -9,10 +9,8 @@ from enum import StrEnum
 from quorumshift.domain.cluster.degraded import has_members
 from quorumshift.domain.cluster.health import is_limited, list_claimed_leaders
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, RaftRole
-from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
 from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus, StageStatus
-from quorumshift.domain.handover.locks import list_unneeded_locks
 
 ROLLBACK_VISIBLE_SECONDS = 10
 """Seconds after which a rollback that the engine has started can be seen."""
@@ -182,12 +180,6 @@ def list_non_blue_members(cluster: ClusterObservation) -> tuple[str, ...]:
             or (node.role is RaftRole.LEARNER and not cannot_remove_learners)
         )
     )
-
-
-def has_leftover_members_or_locks(cluster: ClusterObservation, policy: Policy) -> bool:
-    """Whether a failed deployment that no execution tracks has left members outside blue, or
-    unneeded locks."""
-    return bool(list_non_blue_members(cluster) or list_unneeded_locks(cluster, policy))
 
 
 def _assess_empty_rollback(observation: RollbackObservation) -> RollbackAssessment:

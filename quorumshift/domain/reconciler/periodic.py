@@ -21,18 +21,18 @@ from quorumshift.domain.cluster.state import find_lost_quorum
 from quorumshift.domain.deployment.approval import is_unsafe_to_stop
 from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
 from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus, StageStatus
+from quorumshift.domain.deployment.rollback import (
+    MAX_REVERSE_HANDOVERS,
+    STUCK_ROLLBACK_ADVICE,
+    list_non_blue_members,
+)
 from quorumshift.domain.handover.between_deployments import votes_in_place
 from quorumshift.domain.handover.locks import (
     list_locked_voters,
     list_nodes_with_our_lock,
     list_unneeded_locks,
 )
-from quorumshift.domain.recovery.gaps import ProtectionGap, find_first_lock_expiry, find_gaps
-from quorumshift.domain.recovery.rollback import (
-    MAX_REVERSE_HANDOVERS,
-    STUCK_ROLLBACK_ADVICE,
-    list_non_blue_members,
-)
+from quorumshift.domain.reconciler.gaps import ProtectionGap, find_first_lock_expiry, find_gaps
 from quorumshift.domain.text import and_list
 
 RECONCILER_INTERVAL_SECONDS = 600
@@ -335,3 +335,9 @@ def _choose_membership_actions(
     )
     # Members on leftover tasks are dealt with even if ``raft.reconcile`` is off.
     return [PeriodicAction.RECONCILE] if policy.reconcile or has_running_non_blue else []
+
+
+def has_leftover_members_or_locks(cluster: ClusterObservation, policy: Policy) -> bool:
+    """Whether a failed deployment that no execution tracks has left members outside blue, or
+    unneeded locks."""
+    return bool(list_non_blue_members(cluster) or list_unneeded_locks(cluster, policy))

@@ -29,7 +29,8 @@ from quorumshift.domain.deployment.progress import (
     DeploymentStatus,
     StageStatus,
 )
-from quorumshift.domain.recovery.periodic import (
+from quorumshift.domain.deployment.rollback import MAX_REVERSE_HANDOVERS
+from quorumshift.domain.reconciler.periodic import (
     RECONCILER_INTERVAL_SECONDS,
     RENEW_BELOW,
     PeriodicAction,
@@ -38,7 +39,6 @@ from quorumshift.domain.recovery.periodic import (
     list_releasable_locks,
     needs_renewal,
 )
-from quorumshift.domain.recovery.rollback import MAX_REVERSE_HANDOVERS
 from tests.domain.cluster.lost_quorum import build_leaderless_cluster
 from tests.domain.strategies import LATER, fleet
 

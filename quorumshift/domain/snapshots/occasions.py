@@ -13,7 +13,7 @@ from datetime import UTC, datetime
 from enum import StrEnum
 from itertools import filterfalse
 
-from quorumshift.domain.recovery.retention import DAILY, SavedSnapshot, find_last_before_losses
+from quorumshift.domain.snapshots.retention import DAILY, SavedSnapshot, find_last_before_losses
 
 _COPIES_FOLDER = "copied"
 _SAFETY_FOLDER = "before-restore"

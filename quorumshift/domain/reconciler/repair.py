@@ -18,7 +18,7 @@ from quorumshift.domain.handover.degraded import lacks_old_nodes
 from quorumshift.domain.handover.goal import goal_for
 from quorumshift.domain.handover.planner import plan_handover
 from quorumshift.domain.handover.steps import PlanDecision
-from quorumshift.domain.recovery.gaps import RECOVER_ADVICE
+from quorumshift.domain.reconciler.gaps import RECOVER_ADVICE
 
 
 def recommend_repair(

@@ -18,7 +18,7 @@ from quorumshift.domain.cluster.observation import (
     Node,
     RaftRole,
 )
-from quorumshift.domain.recovery.bootstrap import (
+from quorumshift.domain.reconciler.bootstrap import (
     BootstrapRecord,
     BootstrapState,
     TaskStatus,

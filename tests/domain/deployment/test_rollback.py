@@ -21,7 +21,7 @@ from quorumshift.domain.deployment.progress import (
     DeploymentStatus,
     StageStatus,
 )
-from quorumshift.domain.recovery.rollback import (
+from quorumshift.domain.deployment.rollback import (
     MAX_REVERSE_HANDOVERS,
     ROLLBACK_START_SECONDS,
     EndedHandover,
@@ -31,10 +31,10 @@ from quorumshift.domain.recovery.rollback import (
     RollbackObservation,
     assess_rollback,
     choose_handover_recovery,
-    has_leftover_members_or_locks,
     list_handover_names,
     list_non_blue_members,
 )
+from quorumshift.domain.reconciler.periodic import has_leftover_members_or_locks
 from tests.domain.cluster_builder import cluster
 from tests.domain.strategies import fleet
 

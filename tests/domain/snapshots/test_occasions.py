@@ -2,9 +2,9 @@
 
 import pytest
 
-from quorumshift.domain.recovery.occasions import list_recent_snapshots
-from quorumshift.domain.recovery.retention import SavedSnapshot
-from quorumshift.domain.recovery.snapshot_refusals import why_no_default, why_over_quota
+from quorumshift.domain.snapshots.occasions import list_recent_snapshots
+from quorumshift.domain.snapshots.refusals import why_no_default, why_over_quota
+from quorumshift.domain.snapshots.retention import SavedSnapshot
 from quorumshift.report.backups import choose_snapshot
 
 

@@ -5,12 +5,12 @@ from __future__ import annotations
 import shlex
 from collections.abc import Iterable, Sequence
 
-from quorumshift.domain.recovery.occasions import (
+from quorumshift.domain.snapshots.occasions import (
     Occasion,
     find_occasion,
     find_unsettled_safety_snapshot,
 )
-from quorumshift.domain.recovery.retention import SavedSnapshot
+from quorumshift.domain.snapshots.retention import SavedSnapshot
 
 
 def why_too_new(

@@ -2,7 +2,11 @@
 
 import pytest
 
-from quorumshift.domain.recovery.retention import DAY_SECONDS, SavedSnapshot, list_expired_snapshots
+from quorumshift.domain.snapshots.retention import (
+    DAY_SECONDS,
+    SavedSnapshot,
+    list_expired_snapshots,
+)
 
 
 def parse_snapshots(text):

@@ -15,14 +15,14 @@ import pytest
 from quorumshift.domain.cluster.observation import ClusterObservation, MemberListSource
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus
-from quorumshift.domain.recovery.gaps import ProtectionGap, find_gaps, should_have_run_hooks
-from quorumshift.domain.recovery.periodic import (
+from quorumshift.domain.deployment.rollback import MAX_REVERSE_HANDOVERS
+from quorumshift.domain.reconciler.gaps import ProtectionGap, find_gaps, should_have_run_hooks
+from quorumshift.domain.reconciler.periodic import (
     PeriodicAction,
     PeriodicObservation,
     choose_periodic_actions,
     find_periodic_gaps,
 )
-from quorumshift.domain.recovery.rollback import MAX_REVERSE_HANDOVERS
 from tests.domain.cluster.lost_quorum import build_leaderless_cluster
 from tests.domain.strategies import NOW, fleet
 

@@ -14,7 +14,7 @@ from quorumshift.domain.cluster.observation import (
     RaftRole,
 )
 from quorumshift.domain.deployment.serving import ForwardedGroup, Routing
-from quorumshift.domain.recovery.routing import build_command, find_misrouting
+from quorumshift.domain.reconciler.routing import build_command, find_misrouting
 
 GROUP = "arn:aws:elasticloadbalancing:eu-west-1:1:targetgroup/{}/1"
 OLD, NEW = GROUP.format("old"), GROUP.format("new")
