@@ -19,7 +19,7 @@ from quorumshift.adapters.aws.client import (
 from quorumshift.adapters.aws.ecs.architecture import read_architecture
 from quorumshift.adapters.aws.ecs.instances import EcsInstances, host_ports
 from quorumshift.adapters.aws.ecs.service import capacity_of, on_demand_base
-from quorumshift.adapters.aws.guards import InstalledGuard, read_guard
+from quorumshift.adapters.aws.installed_services import InstalledService, read_installed_service
 from quorumshift.adapters.aws.listeners import (
     catches_all,
     group_name,
@@ -331,9 +331,9 @@ class ServiceReader:
                 return replace(seen, namesake=f"the CodeDeploy application {name}")
         return seen
 
-    def _guard(self, name: str) -> InstalledGuard | None:
+    def _guard(self, name: str) -> InstalledService | None:
         ask = self.ask("cloudformation")
-        return self.attempt(f"the guard {name}", lambda: read_guard(ask, name), None)
+        return self.attempt(f"the guard {name}", lambda: read_installed_service(ask, name), None)
 
     def attempt(self, what: str, do: Callable[[], T], otherwise: T) -> T:
         """Return the result of ``do``. If it fails, record that ``what`` could not be read."""

@@ -10,7 +10,7 @@ from itertools import chain
 from typing import Any
 
 from quorumshift.adapters.aws.client import chunks, paginate
-from quorumshift.adapters.aws.guards import WORKERS, InstalledGuard
+from quorumshift.adapters.aws.installed_services import WORKERS, InstalledService
 from quorumshift.adopt.recognition import parse_container, recognise_server
 from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.overview import Unguarded
@@ -19,7 +19,7 @@ Json = Mapping[str, Any]
 _MIN_NODES = 3
 
 
-def find_unguarded(ecs: Any, guards: Sequence[InstalledGuard]) -> list[Unguarded]:
+def find_unguarded(ecs: Any, guards: Sequence[InstalledService]) -> list[Unguarded]:
     """Return the unguarded clusters of at least three nodes, sorted by ECS cluster and service
     names.
 

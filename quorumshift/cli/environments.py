@@ -15,9 +15,9 @@ from typing import TYPE_CHECKING, Protocol
 
 from quorumshift.adapters.aws.account import Account, readable_errors
 from quorumshift.adapters.aws.functions import invoke_function
-from quorumshift.adapters.aws.guards import InstalledGuard
+from quorumshift.adapters.aws.installed_services import InstalledService
 from quorumshift.cli.errors import WrongEnvironment
-from quorumshift.cli.installed import READ_SECONDS, find_stored_configuration
+from quorumshift.cli.stored_configuration import READ_SECONDS, find_stored_configuration
 from quorumshift.config.settings import ENVIRONMENT_VARIABLE, VARIABLES_REQUEST
 from quorumshift.domain.environments import (
     ENVIRONMENT_KEY,
@@ -71,7 +71,7 @@ class InstalledEnvironment:
 
 
 def find_environment(
-    service: Service, stack: InstalledGuard | None, *, is_unreadable: bool
+    service: Service, stack: InstalledService | None, *, is_unreadable: bool
 ) -> InstalledEnvironment | None:
     """Return the environment of the deployment ``stack``, or ``None`` if it's unknown.
 

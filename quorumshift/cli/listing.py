@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, cast
 from quorumshift.adapters.aws.account import readable_errors
 from quorumshift.adapters.aws.client import Client
 from quorumshift.adapters.aws.functions import ObserveFunction, find_aws_error_code
-from quorumshift.adapters.aws.guards import InstalledGuard, fetch_variables
+from quorumshift.adapters.aws.installed_services import InstalledService, fetch_variables
 from quorumshift.cli.guard_fleet import find_table_gap
 from quorumshift.config.settings import ENVIRONMENT_VARIABLE, Settings
 from quorumshift.domain.cluster.health import assess_health
@@ -38,7 +38,7 @@ class _StackReader(Wiring):
     Each ``read_`` method returns some of the fields of its row.
     """
 
-    def __init__(self, guard: InstalledGuard, client: Callable[..., Client]) -> None:
+    def __init__(self, guard: InstalledService, client: Callable[..., Client]) -> None:
         super().__init__(Settings.read(guard.variables), client)
         self.names = Names(guard.name, guard.services[0])
         self._release = StackRelease(guard.release, request_keys=())
@@ -107,12 +107,12 @@ class _GuardReader(_StackReader):
 
 
 def read_guard_rows(
-    guards: Sequence[InstalledGuard], client: Callable[..., Client]
+    guards: Sequence[InstalledService], client: Callable[..., Client]
 ) -> tuple[GuardRow, ...]:
     """Read all guards in parallel. An error appears in its guard's row, and affects no other
     row."""
 
-    def read_row(guard: InstalledGuard) -> GuardRow:
+    def read_row(guard: InstalledService) -> GuardRow:
         row = GuardRow(guard.name, guard.cluster, guard.services, guard.release)
         if not guard.variables:
             return replace(
@@ -138,7 +138,7 @@ def read_guard_rows(
 
 
 def read_pipeline_rows(
-    pipelines: Sequence[InstalledGuard], client: Callable[..., Client]
+    pipelines: Sequence[InstalledService], client: Callable[..., Client]
 ) -> tuple[tuple[PipelineRow, ...], bool]:
     """Read all pipelines in parallel, and return their rows and whether any read failed.
 
@@ -147,7 +147,7 @@ def read_pipeline_rows(
     """
     failures: list[ObservationFailed] = []
 
-    def read_row(pipeline: InstalledGuard) -> PipelineRow:
+    def read_row(pipeline: InstalledService) -> PipelineRow:
         row = PipelineRow(pipeline.name, pipeline.tagged_environment, pipeline.release)
 
         def note(error: ObservationFailed) -> PipelineRow:

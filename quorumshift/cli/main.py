@@ -202,7 +202,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         print(wrap_for_terminal(line, sys.stderr), file=sys.stderr, flush=True)
         return ExitCode.USAGE
     if command == REHEARSE and _import_option_adder(REHEARSE) is None:
-        from quorumshift.cli.installation import why_no_rehearsals
+        from quorumshift.cli.missing_extras import why_no_rehearsals
 
         return report_exit(REHEARSE, why_no_rehearsals(), ExitCode.USAGE)
     top_parser = build_parser(command)
@@ -221,7 +221,7 @@ def _import_option_adder(command: str) -> Any:
             return getattr(import_module(f"quorumshift.cli.commands.{module}"), f"add_{command}")
     if command != REHEARSE:
         return import_module(f"quorumshift.cli.commands.{command}").add_to
-    from quorumshift.cli.installation import why_no_rehearsals
+    from quorumshift.cli.missing_extras import why_no_rehearsals
 
     return None if why_no_rehearsals() else import_module("quorumshift_rehearsal.cli").add_to
 

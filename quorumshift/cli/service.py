@@ -38,7 +38,7 @@ from quorumshift.wiring import Wiring
 if TYPE_CHECKING:
     from quorumshift.adapters.aws.account import Account
     from quorumshift.adapters.aws.functions import ObserveFunction
-    from quorumshift.adapters.aws.guards import InstalledGuard
+    from quorumshift.adapters.aws.installed_services import InstalledService
     from quorumshift.cli.views import Views
     from quorumshift.config import Configuration
     from quorumshift.config.drift import Drift
@@ -170,7 +170,7 @@ class Service(Wiring):
         from quorumshift.config.settings import RESOURCE_FIELDS, Settings
 
         self.options = options
-        self.installed: InstalledGuard | None = None
+        self.installed: InstalledService | None = None
         """The guard with the name in the file, if AWS has told."""
         self.drift: Drift | None = None
         """How the file differs from blue/green stacks, after ``use_deployed_configuration``."""
@@ -186,7 +186,7 @@ class Service(Wiring):
         """A guard's functions know only what is installed, so a command acts on that too."""
         options = self.options
         if name := getattr(options, "guard", None):
-            from quorumshift.cli.installed import read_named_configuration
+            from quorumshift.cli.stored_configuration import read_named_configuration
 
             self.names = Names(name)
             installed = read_named_configuration(self.account, name)
@@ -200,9 +200,9 @@ class Service(Wiring):
             self._check_environment(written, *self._read_deployment_stack())
         return written
 
-    def _read_deployment_stack(self) -> tuple[InstalledGuard | None, ObservationFailed | None]:
+    def _read_deployment_stack(self) -> tuple[InstalledService | None, ObservationFailed | None]:
         """Return the deployment stack, or why it couldn't be read."""
-        from quorumshift.cli.installed import read_deployment_stack
+        from quorumshift.cli.stored_configuration import read_deployment_stack
 
         try:
             return read_deployment_stack(lambda: self.account, self.names), None
@@ -212,7 +212,7 @@ class Service(Wiring):
     def _check_environment(
         self,
         written: Configuration,
-        stack: InstalledGuard | None,
+        stack: InstalledService | None,
         failure: ObservationFailed | None,
     ) -> None:
         """Warn or raise ``WrongEnvironment`` if the file is for another environment."""
@@ -233,7 +233,7 @@ class Service(Wiring):
         If neither matches, the profile may be wrong, or a second guard may need its own name. The
         error then explains both, and has the exit code for other services.
         """
-        from quorumshift.cli.installed import describe_other_services
+        from quorumshift.cli.stored_configuration import describe_other_services
 
         other_services = self.installed and describe_other_services(
             self.account, self.installed, written
@@ -252,7 +252,10 @@ class Service(Wiring):
         """Return the installed configuration, unless the command is about the file."""
         from quorumshift.adapters.aws.client import describe_organization_denial
         from quorumshift.adapters.aws.functions import find_aws_error_code
-        from quorumshift.cli.installed import find_changed_keys, find_stored_configuration
+        from quorumshift.cli.stored_configuration import (
+            find_changed_keys,
+            find_stored_configuration,
+        )
 
         options = self.options
         self.installed, failure = self._read_deployment_stack()
@@ -282,7 +285,7 @@ class Service(Wiring):
     def use_deployed_configuration(self) -> None:
         """Switch to the blue/green stacks' configuration, which is what the pipeline follows. Call
         this before using any adapter, because adapters keep the settings they were built with."""
-        from quorumshift.cli.deployed import read_drift
+        from quorumshift.cli.drift import read_drift
         from quorumshift.config.settings import RESOURCE_FIELDS, Settings
 
         self.drift = read_drift(self)

@@ -145,7 +145,7 @@ def _wait_for_verdict(
             was_unfinished = baseline.was_held or baseline.overtaken
             is_revert = (
                 was_unfinished
-                and _has_restored_good_version(record)
+                and _has_reverted_to_good_version(record)
                 and not (last_success or tool_failed)
             )
             if not (superseded_by_same_run or is_revert) and (failure := _find_failure(record)):
@@ -193,7 +193,7 @@ def _find_failure(record: Document) -> Outcome | None:
     ending = ExecutionResult(record["ending"])
     if ending is ExecutionResult.RUNNING:
         return Outcome(ExitCode.BROKEN, record, (_format_timeout(f"watch {record['execution']}"),))
-    if _has_restored_good_version(record):
+    if _has_reverted_to_good_version(record):
         return Outcome(ExitCode.ROLLED_BACK, record)
     if ending in (ExecutionResult.DEPLOYED, ExecutionResult.SKIPPED):
         return None
@@ -216,7 +216,7 @@ def _build_overtaken_outcome(record: Document, ecs_rollback_reason: str) -> Outc
     return replace(failure, errors=(*failure.errors, message))
 
 
-def _has_restored_good_version(record: Document) -> bool:
+def _has_reverted_to_good_version(record: Document) -> bool:
     """Whether this execution has brought the good version back after an unfinished deployment."""
     restores = get_mapping(record, "nodeByNode").get("restores")
     return bool(restores and record["ending"] == ExecutionResult.DEPLOYED)

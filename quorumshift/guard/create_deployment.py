@@ -138,8 +138,8 @@ def _update_services(
             targets[name] = deployment
         elif data.revision.setups:
             revision_differs = deployment.revision != running[name]
-            targets[name], omitted[name] = deployments.restore(
-                deployment, restores_revision=revision_differs
+            targets[name], omitted[name] = deployments.revert(
+                deployment, reverts_revision=revision_differs
             )
         else:
             targets[name] = deployments.executor.execute(deployment).value

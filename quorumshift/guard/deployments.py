@@ -381,18 +381,18 @@ class RollingDeployments:
             )
             return None
 
-    def restore(
-        self, action: Abandon | Deploy, *, restores_revision: bool
+    def revert(
+        self, action: Abandon | Deploy, *, reverts_revision: bool
     ) -> tuple[Any, tuple[str, ...]]:
         """Execute one service's rollback, leaving out service settings if ECS rejects them.
 
         Returns the action's value and the omitted settings. Raises ``DeploymentRefused``.
-        ``restores_revision`` means that the revision changes too, so the call is worth making even
+        ``reverts_revision`` means that the revision changes too, so the call is worth making even
         without any of the settings.
         """
         refusals = []
         for attempt, omitted in rollbacks.list_rollback_attempts(
-            action, restores_revision=restores_revision
+            action, reverts_revision=reverts_revision
         ):
             try:
                 return self.executor.execute(attempt).value, omitted
@@ -424,8 +424,8 @@ class RollingDeployments:
                 replace(service.version, setup_fingerprint="")
             )
             try:
-                target, omitted[service.name] = self.restore(
-                    action, restores_revision=revision_differs
+                target, omitted[service.name] = self.revert(
+                    action, reverts_revision=revision_differs
                 )
             except DeploymentRefused as refusal:
                 refusals.append(refusal)

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from quorumshift.adapters.aws.guards import InstalledGuard
+from quorumshift.adapters.aws.installed_services import InstalledService
 from quorumshift.config import Configuration
 from quorumshift.domain.snapshots.memory import DEFAULT_MEGABYTES, KEY
 
 
-def warn_of_less_memory(installed: InstalledGuard | None, configuration: Configuration) -> str:
+def warn_of_less_memory(installed: InstalledService | None, configuration: Configuration) -> str:
     """Return a warning if the update lowers the snapshot functions' memory to the default, as an
     upgrade from 0.8.0 does. Otherwise, return an empty string.
 

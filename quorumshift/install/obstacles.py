@@ -7,14 +7,16 @@ from typing import Any
 
 from botocore.exceptions import ClientError
 
-from quorumshift.adapters.aws.guards import InstalledGuard
+from quorumshift.adapters.aws.installed_services import InstalledService
 from quorumshift.config import Configuration
 from quorumshift.domain.errors import Transient
 from quorumshift.names import Names
 
 
 def find_guard_conflicts(
-    configuration: Configuration, existing: InstalledGuard | None, guards: Iterable[InstalledGuard]
+    configuration: Configuration,
+    existing: InstalledService | None,
+    guards: Iterable[InstalledService],
 ) -> Iterator[str]:
     """Yield a message for each conflict between the configuration and the installed ``guards``.
 

@@ -1,6 +1,6 @@
 """Describes the stacks of a blue/green service that exist in the account.
 
-The *pipeline* is the deployment stack. ``parse_guard_template`` reads it as it does a guard's
+The *pipeline* is the deployment stack. ``parse_deployment_template`` reads it as it does a guard's
 stack, and returns ``None`` for the other stacks.
 """
 
@@ -14,7 +14,7 @@ from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws.client import aws_error_code
 from quorumshift.adapters.aws.ecs import service as ecs_service
-from quorumshift.adapters.aws.guards import parse_guard_template
+from quorumshift.adapters.aws.installed_services import parse_deployment_template
 from quorumshift.config import Configuration
 from quorumshift.config.effects import read_checked_keys
 from quorumshift.install.assembly import Json
@@ -64,7 +64,7 @@ class InstalledStack:
         that construct's path into the logical IDs of security group rules and permissions."""
         if self.summary.bucket:  # `install` deployed it, not the CDK
             return False
-        if pipeline := parse_guard_template(self.template, service_name):
+        if pipeline := parse_deployment_template(self.template, service_name):
             return pipeline.in_own_app
         nested = re.compile(rf"from\w+{service_name.replace('-', '')}network")
         return any(map(nested.search, self.template["Resources"]))
@@ -126,7 +126,7 @@ class ServiceStacks:
         """The resource names, with the ECS cluster and service that the stacks were made for."""
         names = self.written.names
         for stack in reversed(self.stacks):
-            if pipeline := parse_guard_template(stack.template, names.root):
+            if pipeline := parse_deployment_template(stack.template, names.root):
                 return replace(names, cluster=pipeline.cluster, service=pipeline.services[0])
             if stack.checked_keys:
                 return read_checked_keys(stack.checked_keys).names

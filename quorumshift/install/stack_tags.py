@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from quorumshift.adapters.aws.guards import parse_guard_template
+from quorumshift.adapters.aws.installed_services import parse_deployment_template
 from quorumshift.config.effects import read_checked_keys
 from quorumshift.config.tags import build_stack_tags, find_case_conflict
 from quorumshift.install.service_stacks import InstalledStack
@@ -22,7 +22,7 @@ def read_configured_tags(stack: InstalledStack, service_name: str) -> Tags:
     """Return the tags of the configuration that the stack was last updated with. They're empty if
     the stack is too old to store that configuration, so none of its tags is removed."""
     stored = stack.checked_keys
-    if not stored and (deployed := parse_guard_template(stack.template, service_name)):
+    if not stored and (deployed := parse_deployment_template(stack.template, service_name)):
         stored = deployed.stored or deployed.stored_blue_green
     return build_stack_tags(read_checked_keys(stored)) if stored else {}
 

@@ -607,7 +607,7 @@ def preview_handover(
     if next_plan.decision is PlanDecision.STEP and not next_plan.path:
         # The next step only maintains locks, so show the path that follows it.
         next_plan = replace(
-            next_plan, path=_restore_current_locks(objective.plan(cluster).path, cluster)
+            next_plan, path=_apply_current_locks(objective.plan(cluster).path, cluster)
         )
     rows = next_plan.path
     reaches_goal = len(rows) > 1 or next_plan.decision is PlanDecision.DONE
@@ -632,7 +632,7 @@ def preview_handover(
     )
 
 
-def _restore_current_locks(
+def _apply_current_locks(
     path: tuple[PathRow, ...], observation: ClusterObservation
 ) -> tuple[PathRow, ...]:
     """Show the real locks in the first row of a path that was planned with simulated locks."""

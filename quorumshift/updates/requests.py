@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import Any
 
 from quorumshift.adapters.aws import custom_resource
-from quorumshift.adapters.aws.guards import read_guard
+from quorumshift.adapters.aws.installed_services import read_installed_service
 from quorumshift.config import Configuration
 from quorumshift.config.effects import read_checked_keys, read_previous_keys
 from quorumshift.config.settings import PREFIX
@@ -60,7 +60,7 @@ def read_configuration_before_upgrade(cloudformation: Any, new: Configuration) -
     stacks before 0.7.0 stored only the functions' settings, which include the ports and the health
     check. Their other keys have to count as unchanged, or the stacks could never be upgraded.
     """
-    deployed = read_guard(cloudformation, new.service.name)
+    deployed = read_installed_service(cloudformation, new.service.name)
     if deployed is None:
         return new
     if stored := deployed.stored or deployed.stored_blue_green:

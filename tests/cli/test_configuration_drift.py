@@ -9,7 +9,7 @@ import pytest
 from botocore.exceptions import ClientError
 
 from quorumshift.cli import preview
-from quorumshift.cli.deployed import read_drift
+from quorumshift.cli.drift import read_drift
 from quorumshift.config import load
 from quorumshift.config.drift import Drift
 from quorumshift.config.reading import as_stored

@@ -7,7 +7,7 @@ from importlib.metadata import PathDistribution
 import pytest
 
 from quorumshift.cli import extras
-from quorumshift.cli.installation import explain_how_to_install
+from quorumshift.cli.missing_extras import explain_how_to_install
 
 GIT = {"url": "https://example.com/q", "vcs_info": {"vcs": "git", "commit_id": "abc"}}
 WHEEL = {"url": "file://HOME/q.whl", "archive_info": {}}

@@ -2,7 +2,7 @@
 
 import pytest
 
-from quorumshift.cli.installed import find_changed_keys, format_changed_keys
+from quorumshift.cli.stored_configuration import find_changed_keys, format_changed_keys
 from quorumshift.config import edit_warnings, load
 from tests.synthesized import ETCD, ROLLING
 

@@ -245,7 +245,7 @@ def locks_of_others_are_given_back(patch: Patch) -> None:
     patch.setattr("quorumshift.adapters.aws.ecs.service.find_external_expiry", lambda *_: None)
     patch.setattr("quorumshift.domain.handover.lock_record.find_external_expiry", lambda *_: None)
     patch.setattr(
-        "quorumshift.adapters.aws.ecs.protection.minutes_to_restore",
+        "quorumshift.adapters.aws.ecs.protection.minutes_to_give_back",
         lambda record, locked_until, now: 0 if locked_until and locked_until > now else None,
     )
 

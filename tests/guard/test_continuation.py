@@ -67,7 +67,7 @@ OF_THE_LAST_EXECUTION = {
     "baked": ("proof",),
     "edits": ("cpu",),
     "skips": (Rule.BAKING,),
-    "not_restored": {"s0": ("volumeConfigurations",)},
+    "not_reverted": {"s0": ("volumeConfigurations",)},
 }
 OF_THE_CHANGE = {
     "paused": "kim",

@@ -110,7 +110,7 @@ def test_a_rollback_stops_aiming_for_a_setting_that_ecs_rejected():
     omitted = {"s0": ("volumeConfigurations",), "s1": ()}
     event = Updated("r-1", per_service(target, "good2 good2"), back=True, omitted=omitted)
     state = apply_to_record(two_service_record(), event, "good2 | good2").state
-    assert state.record.not_restored == {"s0": ("volumeConfigurations",)}
+    assert state.record.not_reverted == {"s0": ("volumeConfigurations",)}
     for versions in (state.good, state.record.versions):
         assert [bool(version.setup_fingerprint) for version in versions.values()] == [False, True]
 

@@ -80,7 +80,7 @@ WITHOUT_VOLUME = (replace(DEPLOY, parameters=SAFE), ("volumeConfigurations",))
 
 
 @parametrize_by_id(
-    "action, restores_revision, retries",
+    "action, reverts_revision, retries",
     {
         "ECS's own rollback": (ABANDON, True, []),
         "a deployment": (WITH_VOLUME, True, [WITHOUT_VOLUME]),
@@ -88,8 +88,8 @@ WITHOUT_VOLUME = (replace(DEPLOY, parameters=SAFE), ("volumeConfigurations",))
         "only the volume changed": (WITH_VOLUME, False, []),
     },
 )
-def test_a_rollback_is_retried_without_a_rejected_setting(action, restores_revision, retries):
-    assert list_rollback_attempts(action, restores_revision=restores_revision) == [
+def test_a_rollback_is_retried_without_a_rejected_setting(action, reverts_revision, retries):
+    assert list_rollback_attempts(action, reverts_revision=reverts_revision) == [
         (action, ()),
         *retries,
     ]

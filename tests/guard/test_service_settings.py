@@ -93,7 +93,7 @@ def test_a_setup_is_kept_while_a_stored_version_has_it(fields, parameters):
 
 
 @pytest.mark.parametrize(
-    ("names", "restores_revision", "omitted"),
+    ("names", "reverts_revision", "omitted"),
     [
         ("deploymentConfiguration", True, []),
         ("platformVersion", True, ["platformVersion"]),
@@ -106,9 +106,9 @@ def test_a_setup_is_kept_while_a_stored_version_has_it(fields, parameters):
         ),
     ],
 )
-def test_a_rejected_rollback_is_retried_with_fewer_settings(names, restores_revision, omitted):
+def test_a_rejected_rollback_is_retried_with_fewer_settings(names, reverts_revision, omitted):
     retries = service_settings.list_retry_omissions(
-        names.split(), restores_revision=restores_revision
+        names.split(), reverts_revision=reverts_revision
     )
     assert [" ".join(retry) for retry in retries] == omitted
 

@@ -13,7 +13,7 @@ import pytest
 
 from awsstage.core.world import ACCOUNT, REGION
 from awsstage.testing.service import engine
-from quorumshift.adapters.aws.guards import parse_guard_template
+from quorumshift.adapters.aws.installed_services import parse_deployment_template
 from quorumshift.cli.environments import replace_file_with_name
 from quorumshift.cli.main import main
 from quorumshift.cli.service import Service
@@ -103,7 +103,7 @@ def test_a_team_that_never_stated_a_name_is_unaffected_until_it_does(miniature):
 @pytest.mark.extended
 @pytest.mark.parametrize(("keys", "is_stated"), [({}, False), (STATED_PRODUCTION, True)])
 def test_the_real_template_records_whether_the_name_was_stated(keys, is_stated):
-    guard = parse_guard_template(synthesize_guard_stack(keys).template, "keeper")
+    guard = parse_deployment_template(synthesize_guard_stack(keys).template, "keeper")
     assert guard.states_environment is is_stated
 
 

@@ -19,7 +19,7 @@ from unittest import mock
 import pytest
 from greenlet import getcurrent
 
-from quorumshift.adapters.aws.guards import InstalledGuard
+from quorumshift.adapters.aws.installed_services import InstalledService
 from quorumshift.adopt.unguarded import find_unguarded
 from quorumshift.cli.listing import read_guard_rows
 from quorumshift.domain.overview import Unguarded
@@ -37,7 +37,7 @@ def read_rows(cli, *other_guards):
     """Return the rows of the simulated guard (as release 0.3.0) and ``other_guards``. The
     simulation has no threads, so they are read in sequence."""
     world, pool = cli.world, mock.Mock(map=map)
-    guards = [InstalledGuard("sample", world.settings.environment(), "0.3.0"), *other_guards]
+    guards = [InstalledService("sample", world.settings.environment(), "0.3.0"), *other_guards]
 
     def read():
         world.functions.running[id(getcurrent())] = Invocation("command", world.hub.now)
@@ -90,7 +90,7 @@ def test_missing_dynamodb_table_is_reported_unless_the_guard_predates_the_table(
             side_effect=make_client_error("ResourceNotFoundException")
         )
         old, new = read_rows(  # release 0.3.0 had no table
-            cli, InstalledGuard("sample", cli.world.settings.environment(), "0.4.0")
+            cli, InstalledService("sample", cli.world.settings.environment(), "0.4.0")
         )
         assert (old.trouble, new.trouble.startswith("The guard's DynamoDB table is missing")) == (
             "",
@@ -104,7 +104,7 @@ def test_a_lost_quorum_an_unlock_and_a_broken_guard_are_shown(tmp_path):
         cli.world.deeds.do(Fault(HANG, 0, which=2))
         cli.wait(20)
         cli.run(0, "unlock node-1 --yes")
-        own, broken = read_rows(cli, InstalledGuard("broken", {}))
+        own, broken = read_rows(cli, InstalledService("broken", {}))
         assert (own.quorum, own.phase, own.trouble) == (False, "unlocked", "")
         assert "Lambda functions were not found" in broken.trouble
         cli.world.watcher.wrong.clear()
@@ -131,7 +131,7 @@ def test_unguarded_clusters_are_found_across_all_pages_of_services():
 
     answers = {"list_clusters": {"clusterArns": ["arn:cluster/main"]}, "list_services": listed}
     ecs = Api("ecs", **account._answers() | answers)
-    guard = InstalledGuard("ours", {"QUORUMSHIFT_CLUSTER": "main", "QUORUMSHIFT_SERVICE": "ours"})
+    guard = InstalledService("ours", {"QUORUMSHIFT_CLUSTER": "main", "QUORUMSHIFT_SERVICE": "ours"})
     assert find_unguarded(ecs, [guard]) == [
         Unguarded("main", ("bus",), "nats", 5),
         Unguarded("main", ("db-1", "db-2", "db-3"), "etcd", 3),

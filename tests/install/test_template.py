@@ -14,8 +14,8 @@ from unittest.mock import Mock
 
 import pytest
 
-from quorumshift.adapters.aws.guards import parse_guard_template
-from quorumshift.cli.installed import (
+from quorumshift.adapters.aws.installed_services import parse_deployment_template
+from quorumshift.cli.stored_configuration import (
     find_changed_keys,
     find_stored_configuration,
     format_changed_keys,
@@ -46,7 +46,7 @@ NAME_PROPERTIES = (
 )
 def test_template_records_the_guarded_services_and_the_configuration(keys):
     written = load(ROLLING, keys)
-    guard = parse_guard_template(synthesize_guard_stack(keys).template, written.names.root)
+    guard = parse_deployment_template(synthesize_guard_stack(keys).template, written.names.root)
     assert (guard.cluster, guard.services) == (written.names.cluster, written.ecs_services)
     assert (guard.store, guard.in_own_app) == (written.names.store, False)
     assert find_stored_configuration(guard) == written
@@ -64,7 +64,7 @@ def test_logical_ids_reveal_a_users_cdk_app_in_a_template_without_metadata():
     text = json.dumps(synthesize_guard_stack({}).template).replace("quorumshift:", "unknown:")
     # Inside a CDK app, logical IDs include the parent construct's name, here `Orders`.
     nested = text.replace("fromkeeperdeployment", "fromOrderskeeperdeployment")
-    found = [parse_guard_template(json.loads(one), "keeper") for one in (text, nested)]
+    found = [parse_deployment_template(json.loads(one), "keeper") for one in (text, nested)]
     assert [(one.stored, one.in_own_app) for one in found] == [("", False), ("", True)]
 
 

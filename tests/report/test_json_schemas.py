@@ -123,7 +123,7 @@ def test_every_schema_property_has_a_description(
 def test_schema_rehearse_reports_that_the_rehearsal_extra_is_missing(
     capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("quorumshift.cli.installation.find_spec", lambda _: None)
+    monkeypatch.setattr("quorumshift.cli.missing_extras.find_spec", lambda _: None)
     assert main(["schema", "rehearse"]) == 2
     assert "the `rehearsal` extra is not installed" in capsys.readouterr().err
 

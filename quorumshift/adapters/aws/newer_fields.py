@@ -26,7 +26,9 @@ def register_raw_json_handlers(events: Any) -> None:
         events.register(
             f"before-parse.{operation}", _save_raw_response, unique_id=f"raw-{operation}"
         )
-    events.register(f"after-call.{_DEPLOYMENTS}", _restore_unknown_fields, unique_id="raw-complete")
+    events.register(
+        f"after-call.{_DEPLOYMENTS}", _reattach_unknown_fields, unique_id="raw-complete"
+    )
     for operation in _WRITTEN:
         take, send = f"raw-take-{operation}", f"raw-send-{operation}"
         events.register(f"before-parameter-build.{operation}", _stash_raw_request, unique_id=take)
@@ -85,7 +87,7 @@ def _save_raw_response(
         return  # client.py rejects a body that isn't JSON
 
 
-def _restore_unknown_fields(parsed: dict[str, Any], **_: Any) -> None:
+def _reattach_unknown_fields(parsed: dict[str, Any], **_: Any) -> None:
     _merge_missing(parsed, parsed.pop(RAW, {}))
 
 

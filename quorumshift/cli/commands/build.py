@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from quorumshift.cli.errors import ExitCode
-from quorumshift.cli.installation import BUILD_EXIT_CODES_HELP, run_module
+from quorumshift.cli.missing_extras import BUILD_EXIT_CODES_HELP, run_module
 from quorumshift.cli.output import print_wrapped
 from quorumshift.cli.service import default_configuration, tell
 from quorumshift.domain.text import and_list

@@ -73,8 +73,8 @@ def run_checks(service: Service) -> tuple[Group, ...]:
     ``install`` calls this too. With ``--name``, the configuration comes from the deployment
     stack instead of a file.
     """
-    from quorumshift.cli.deployed import read_drift
-    from quorumshift.cli.installed import find_stored_configuration
+    from quorumshift.cli.drift import read_drift
+    from quorumshift.cli.stored_configuration import find_stored_configuration
     from quorumshift.doctor.diagnose import diagnose
     from quorumshift.doctor.expected import Expected
     from quorumshift.doctor.raft import read_observation

@@ -48,7 +48,7 @@ def _run_list(options: argparse.Namespace) -> int:
     """
     from quorumshift.adapters.aws.account import Account, readable_errors
     from quorumshift.adapters.aws.ecs.paced import PacedEcs
-    from quorumshift.adapters.aws.guards import add_variables, list_deployment_stacks
+    from quorumshift.adapters.aws.installed_services import add_variables, list_deployment_stacks
     from quorumshift.adapters.clock import SystemClock
     from quorumshift.adopt.unguarded import find_unguarded
     from quorumshift.cli.listing import read_guard_rows, read_pipeline_rows

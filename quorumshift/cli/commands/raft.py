@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 from quorumshift import registry
 from quorumshift.cli.durations import parse_exact_seconds
 from quorumshift.cli.errors import ExitCode, add_debug, report_exit, run_reporting_errors
-from quorumshift.cli.installation import explain_how_to_install
+from quorumshift.cli.missing_extras import explain_how_to_install
 from quorumshift.cli.signals import install_signal_handler
 from quorumshift.config.keys import OPTIONAL, PEER_PORT
 from quorumshift.domain.cluster.policy import Policy

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any
 from quorumshift import registry
 from quorumshift.cli.commands.deploy import ask_yes_no
 from quorumshift.cli.errors import ExitCode, report_exit, run_reporting_errors
-from quorumshift.cli.installation import explain_how_to_install
+from quorumshift.cli.missing_extras import explain_how_to_install
 from quorumshift.cli.nested import run_nested
 from quorumshift.cli.service import add_account, add_output, command_line, put, tell
 from quorumshift.cli.signals import enable_interrupts

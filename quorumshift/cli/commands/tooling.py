@@ -37,7 +37,7 @@ def _print_schema(options: argparse.Namespace) -> int:
 
     Only ``rehearse`` can lack a schema, because it comes from an optional package.
     """
-    from quorumshift.cli.installation import why_no_rehearsals
+    from quorumshift.cli.missing_extras import why_no_rehearsals
 
     output_type = DOCUMENTS.get(options.of) or find_plugin_output_type(options.of)
     if output_type is None:

@@ -81,7 +81,7 @@ def build_lock_record(
     )
 
 
-def minutes_to_restore(
+def minutes_to_give_back(
     record: LockRecord | None, locked_until: float | None, now: float
 ) -> int | None:
     """Return how many minutes of external protection to restore when we release our lock.

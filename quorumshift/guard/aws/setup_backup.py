@@ -39,12 +39,12 @@ class SetupBackup:
         }
         return cls(state.setups, fingerprints)
 
-    def restore(self, text: str) -> str:
+    def refill(self, text: str) -> str:
         """Add the dropped keys back to the JSON text of a ``state`` item."""
-        state = json.loads(text, object_hook=self._restore_version)
+        state = json.loads(text, object_hook=self._refill_version)
         return json.dumps({**state, "setups": self.setups})
 
-    def _restore_version(self, value: dict[str, Any]) -> dict[str, Any]:
+    def _refill_version(self, value: dict[str, Any]) -> dict[str, Any]:
         """Add the ``setup`` key to a JSON object if it's a serialized ``Version``."""
         if value.keys() >= {"revision", "deployment"}:
             return {**value, "setup": self.fingerprints.get(value["deployment"], "")}

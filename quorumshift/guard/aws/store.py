@@ -166,7 +166,7 @@ class Store:
         """Parse the ``state`` item, restoring the service settings if 0.4.0 wrote it last."""
         state, has_setups = _parse_state(text)
         if not has_setups and (backup := self.table.get(_SETUPS).text):
-            state, _ = _parse_state(from_json(SetupBackup, json.loads(backup)).restore(text))
+            state, _ = _parse_state(from_json(SetupBackup, json.loads(backup)).refill(text))
         return state
 
     def initialize_state(self) -> None:

@@ -48,7 +48,7 @@ from quorumshift.guard.decisions.problem_nodes import (
     find_next_node_to_unlock,
     find_services_failing_after_rollback,
     find_services_stopped_by_circuit_breaker,
-    find_tasks_restored_by_rollback,
+    find_tasks_started_by_rollback,
     get_node_name,
     is_recent_replacement,
     list_blocking_nodes,
@@ -335,7 +335,7 @@ def advise_if_held(observation: Observation, settings: GuardSettings) -> str:
         nodes = [
             node
             for node in find_hung_nodes(observation, settings)
-            if node.task in find_tasks_restored_by_rollback(observation)
+            if node.task in find_tasks_started_by_rollback(observation)
         ]
         if nodes:
             return _advise_replacement(nodes[0], observation)

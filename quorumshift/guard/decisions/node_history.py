@@ -54,7 +54,7 @@ def new_nodes(
     return tuple(observation.nodes_of(tasks))
 
 
-def restored_nodes(
+def rollback_nodes(
     observation: Observation, record: DeploymentRecord, history: PollHistory
 ) -> tuple[Node, ...]:
     """Return the nodes that were started for a rollback, excluding the old tasks that ECS's
@@ -75,7 +75,7 @@ def started_nodes(
 ) -> tuple[Node, ...]:
     """Return the nodes that were started for this deployment or, if it's rolling back, for the
     rollback."""
-    find = restored_nodes if record.rolls_back else new_nodes
+    find = rollback_nodes if record.rolls_back else new_nodes
     return find(observation, record, history)
 
 

@@ -166,7 +166,7 @@ def is_recent_replacement(node: Node, observation: Observation) -> bool:
     )
 
 
-def find_tasks_restored_by_rollback(observation: Observation) -> set[str | None]:
+def find_tasks_started_by_rollback(observation: Observation) -> set[str | None]:
     """Return the tasks that a rollback has made current again: they are older than an outdated one,
     or the operator has unlocked them by name. ECS no longer stops such a task, and it has no
     lock."""
@@ -243,7 +243,7 @@ def find_hung_nodes(observation: Observation, settings: GuardSettings) -> list[N
     )
     current = {task for service in idle_services for task in service.current}
     past_startup = {node.task for node in stoppable if has_our_lock(node, cluster.at)}
-    past_startup |= find_tasks_restored_by_rollback(observation)
+    past_startup |= find_tasks_started_by_rollback(observation)
     startup_cutoff = observation.at - 2 * settings.node_seconds
     long_running = {task.arn for task in observation.all_tasks if task.created < startup_cutoff}
     if settings.managed:  # a successor doesn't respond while it waits for its turn to join

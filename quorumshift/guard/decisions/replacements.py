@@ -16,7 +16,7 @@ def list_revisions(services: Services, state: GuardState) -> list[str]:
     """Return the revisions whose storage :func:`mark_tasks` compares."""
     revisions = {service.primary.revision for service in services}
     revisions |= {task.version.revision for service in services for task in service.wanted_tasks}
-    revisions |= {_revision_to_restore(service, state.record) for service in services}
+    revisions |= {_revision_to_roll_back_to(service, state.record) for service in services}
     revisions |= {
         _previous_revision(service, state) for service in services if service.outdated_deployments
     }
@@ -50,7 +50,7 @@ def _find_storage_change(
     new = storage.get(service.primary.revision)
     if not (old and new):
         return None
-    if new == storage.get(_revision_to_restore(service, state.record)):
+    if new == storage.get(_revision_to_roll_back_to(service, state.record)):
         return StorageChange(old, old)  # the original data is there, so nothing may delay this
     # An image's default directory is unknown, which alone must not block a later rollback.
     may_be_same_place = not new.directories and {*old.mounts.values()} == {*new.mounts.values()}
@@ -66,7 +66,7 @@ def _previous_revision(service: ServiceState, state: GuardState) -> str:
     return next((revision for revision in revisions if revision != revisions[0]), "")
 
 
-def _revision_to_restore(service: ServiceState, record: DeploymentRecord | None) -> str:
+def _revision_to_roll_back_to(service: ServiceState, record: DeploymentRecord | None) -> str:
     """Return the revision that an unfinished deployment would roll back to, or an empty string."""
     return (
         record.get_good_version(service.name).revision if record and not record.is_finished else ""

@@ -60,7 +60,7 @@ def send_back(
 
 
 def list_rollback_attempts(
-    action: Abandon | Deploy, *, restores_revision: bool
+    action: Abandon | Deploy, *, reverts_revision: bool
 ) -> list[tuple[Abandon | Deploy, tuple[str, ...]]]:
     """Return a rollback's action and its fallbacks, each with the settings that it omits. ECS may
     refuse to restore some service settings, so the fallbacks deploy without them."""
@@ -69,7 +69,7 @@ def list_rollback_attempts(
         return [(action, ())]
     planned: list[tuple[Abandon | Deploy, tuple[str, ...]]] = [(action, ())]
     for omitted in service_settings.list_retry_omissions(
-        deploy.parameters, restores_revision=restores_revision
+        deploy.parameters, reverts_revision=reverts_revision
     ):
         parameters = {
             name: value for name, value in deploy.parameters.items() if name not in omitted

@@ -83,7 +83,7 @@ def _unpack_cache_before(data: Json, result_key: str) -> Json:
         partial = get_mapping(state_result, _PARTIAL_CACHE_KEY)
         if packed := partial or get_mapping(state_result, _FULL_CACHE_KEY):
             record = dict(packed["record"])
-            record |= {key: _restore_images(record[key]) for key in _VERSION_KEYS if key in record}
+            record |= {key: _expand_images(record[key]) for key in _VERSION_KEYS if key in record}
             record |= {key: cache["record"][key] for key in packed.get(_OMITTED_KEYS, ())}
             cache = {**packed, "record": record}
     return cache
@@ -102,7 +102,7 @@ def _share_images(versions: Json) -> Json:
     return shared
 
 
-def _restore_images(versions: Json) -> Json:
+def _expand_images(versions: Json) -> Json:
     """Replace each reference to another service with that service's image list."""
     restored = {service: dict(version) for service, version in versions.items()}
     for version in restored.values():

@@ -131,7 +131,9 @@ class DeploymentRecord(KeepsUnknownKeys):
     """Why the required snapshot is missing, or an empty string."""
     old_version_was_down: bool = False
     """The cluster was down on the old version, so a rollback to that version must bake."""
-    not_restored: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    not_reverted: Mapping[str, tuple[str, ...]] = field(
+        default_factory=dict, metadata=stored_as("notRestored")
+    )
     """The service settings that ECS refused to roll back."""
     initiator: str = ""
     """Who started the execution, if its request says."""

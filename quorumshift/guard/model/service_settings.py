@@ -57,17 +57,17 @@ def build_update_parameters(current: str, wanted: str) -> dict[str, Any]:
 
 
 def list_retry_omissions(
-    names: Collection[str], *, restores_revision: bool
+    names: Collection[str], *, reverts_revision: bool
 ) -> list[tuple[str, ...]]:
     """Return which of a rollback's parameters to leave out in each retry, fewest first.
 
     ECS rejects the whole call for a single setting, such as a deleted security group, or a volume
     whose role the guard may not pass. No retry is made that would restore nothing at all, so
-    every setting is omitted only if the call also ``restores_revision`` (changes the revision).
+    every setting is omitted only if the call also ``reverts_revision`` (changes the revision).
     """
     settings = tuple(name for name in _RESET_VALUES if name in names)
     fallbacks = dict.fromkeys([*((name,) for name in settings), settings])
-    if not (settings and restores_revision):
+    if not (settings and reverts_revision):
         del fallbacks[settings]
     return list(fallbacks)
 

@@ -358,21 +358,21 @@ def describe_what_runs(
     image's digest, because the user's own tool doesn't know them.
     """
     copies = {*state.revision.copies}
-    unrestored_note = ""
+    unreverted_note = ""
     if cache := unpack_last_cache(state.data):
         record = cache.record
         # ``before`` is the revision to roll back to. If it isn't the good one, it's our copy.
-        restored_from_copy = (
+        rolled_back_to_copy = (
             name
             for name in record.rollback_deployments
             if record.before.get(name) != record.get_good_version(name).revision
         )
-        copies |= {record.before[name] for name in restored_from_copy}
-        unrestored_note = _describe_unrestored_settings(record)
+        copies |= {record.before[name] for name in rolled_back_to_copy}
+        unreverted_note = _describe_unreverted_settings(record)
     sentences = (
         describe_running_versions(services, healthy),
         describe_copied_revisions(services, copies),
-        unrestored_note,
+        unreverted_note,
         _describe_skipped_services(state, services),
     )
     return ". ".join(filter(None, sentences))
@@ -387,9 +387,9 @@ def _describe_skipped_services(state: DeployState, services: Services) -> str:
     return f"This rollback skipped {and_list(names)}, which the last deployment did not change"
 
 
-def _describe_unrestored_settings(record: DeploymentRecord) -> str:
+def _describe_unreverted_settings(record: DeploymentRecord) -> str:
     """List the service settings that a rollback had to leave as they were."""
-    settings = [f"{and_list(names)} in {service}" for service, names in record.not_restored.items()]
+    settings = [f"{and_list(names)} in {service}" for service, names in record.not_reverted.items()]
     if not settings:
         return ""
     return (

@@ -46,7 +46,7 @@ def version_names(state: DeployState) -> VersionNames:
         old = _format_image_list(short_image(image.name) for image in images)
         is_edited = versions_differ(record.target_versions, record.versions)
         new = "a configuration change" if is_edited else "a redeployment"
-    if record.not_restored:
+    if record.not_reverted:
         old += ", except for some service settings"
     is_known = record.target_versions and all(
         version.images for version in record.target_versions.values()

@@ -3,7 +3,7 @@
 ``LockRecord(until, before)`` holds our lock's expiry and that of any earlier external protection.
 The functions under test take the record, the expiry that ECS reports, and the current time.
 
-``build_lock_record`` returns ``None`` if no lock is needed. ``minutes_to_restore`` returns the
+``build_lock_record`` returns ``None`` if no lock is needed. ``minutes_to_give_back`` returns the
 minutes of external protection to restore on release: 0 removes the protection, and ``None`` leaves
 the task alone because we hold no lock.
 """
@@ -21,7 +21,7 @@ from quorumshift.domain.handover.lock_record import (
     LockRecord,
     build_lock_record,
     find_external_expiry,
-    minutes_to_restore,
+    minutes_to_give_back,
     parse_lock_record,
 )
 
@@ -45,22 +45,22 @@ def test_a_record_can_be_read_back_from_its_tag(before: float | None) -> None:
 )
 def test_missing_or_malformed_lock_tag_is_ignored(text: str | None) -> None:
     assert parse_lock_record(text) is None
-    assert minutes_to_restore(parse_lock_record(text), NOW + 60, NOW) is None
+    assert minutes_to_give_back(parse_lock_record(text), NOW + 60, NOW) is None
 
 
 def test_release_removes_protection_from_a_previously_unprotected_task() -> None:
     record = build_lock_record(None, None, NOW, LOCK_MINUTES)
     assert record == LockRecord(NOW + TWO_HOURS)
     assert find_external_expiry(record, NOW + TWO_HOURS + 3) is None
-    assert minutes_to_restore(record, NOW + TWO_HOURS + 3, NOW + 600) == 0
+    assert minutes_to_give_back(record, NOW + TWO_HOURS + 3, NOW + 600) == 0
 
 
 def test_release_removes_a_lock_that_ecs_does_not_report_yet() -> None:
     """Otherwise only the record would be removed, and the lock would count as external protection
     for hours (seed 129028 of the crash matrix)."""
-    assert minutes_to_restore(LockRecord(NOW + TWO_HOURS), None, NOW) == 0
-    assert minutes_to_restore(LockRecord(NOW), None, NOW) is None
-    assert minutes_to_restore(None, None, NOW) is None
+    assert minutes_to_give_back(LockRecord(NOW + TWO_HOURS), None, NOW) == 0
+    assert minutes_to_give_back(LockRecord(NOW), None, NOW) is None
+    assert minutes_to_give_back(None, None, NOW) is None
 
 
 def test_shorter_external_protection_is_extended_and_restored_on_release() -> None:
@@ -68,18 +68,18 @@ def test_shorter_external_protection_is_extended_and_restored_on_release() -> No
     record = build_lock_record(None, theirs, NOW, LOCK_MINUTES)
     assert record == LockRecord(NOW + TWO_HOURS, theirs)
     assert find_external_expiry(record, NOW + TWO_HOURS) == theirs
-    assert minutes_to_restore(record, NOW + TWO_HOURS, NOW + 600) == 20  # 1800 - 600 s are left
-    assert minutes_to_restore(record, NOW + TWO_HOURS, NOW + 601) == 20, (
+    assert minutes_to_give_back(record, NOW + TWO_HOURS, NOW + 600) == 20  # 1800 - 600 s are left
+    assert minutes_to_give_back(record, NOW + TWO_HOURS, NOW + 601) == 20, (
         "never for less than it was"
     )
-    assert minutes_to_restore(record, NOW + TWO_HOURS, NOW + 1800) == 0
+    assert minutes_to_give_back(record, NOW + TWO_HOURS, NOW + 1800) == 0
 
 
 def test_longer_external_protection_is_left_alone() -> None:
     theirs = NOW + TWO_HOURS + 1
     assert build_lock_record(None, theirs, NOW, LOCK_MINUTES) is None
     assert build_lock_record(LockRecord(NOW + 60), theirs, NOW, LOCK_MINUTES) is None
-    assert minutes_to_restore(None, theirs, NOW) is None
+    assert minutes_to_give_back(None, theirs, NOW) is None
 
 
 def test_renewal_remembers_external_protection_that_has_not_expired() -> None:
@@ -93,7 +93,7 @@ def test_renewal_remembers_external_protection_that_has_not_expired() -> None:
 def test_a_task_that_protects_itself_during_a_lock_stays_protected() -> None:
     record, theirs = LockRecord(NOW + TWO_HOURS), NOW + TWO_HOURS + 600
     assert find_external_expiry(record, theirs) == theirs
-    assert minutes_to_restore(record, theirs, NOW + 600) is None
+    assert minutes_to_give_back(record, theirs, NOW + 600) is None
     assert build_lock_record(record, theirs, NOW + 3600, LOCK_MINUTES) == LockRecord(
         NOW + 3600 + TWO_HOURS, theirs
     )
@@ -101,7 +101,7 @@ def test_a_task_that_protects_itself_during_a_lock_stays_protected() -> None:
 
 def test_a_task_that_ends_its_protection_during_a_lock_is_locked_again() -> None:
     record = LockRecord(NOW + TWO_HOURS, NOW + 3600)
-    assert minutes_to_restore(record, None, NOW) is None
+    assert minutes_to_give_back(record, None, NOW) is None
     assert build_lock_record(record, None, NOW + 60, LOCK_MINUTES) == LockRecord(
         NOW + 60 + TWO_HOURS
     )
@@ -118,10 +118,10 @@ def test_expiry_within_two_minutes_of_a_recorded_time_matches_the_record() -> No
 
 def test_protection_that_expires_exactly_now_counts_as_expired() -> None:
     record = LockRecord(NOW + TWO_HOURS, NOW)
-    assert minutes_to_restore(record, NOW, NOW) is None
-    assert minutes_to_restore(LockRecord(NOW + TWO_HOURS), NOW, NOW) is None
-    assert minutes_to_restore(LockRecord(NOW), NOW - 1, NOW) is None
-    assert minutes_to_restore(record, NOW + TWO_HOURS, NOW) == 0
+    assert minutes_to_give_back(record, NOW, NOW) is None
+    assert minutes_to_give_back(LockRecord(NOW + TWO_HOURS), NOW, NOW) is None
+    assert minutes_to_give_back(LockRecord(NOW), NOW - 1, NOW) is None
+    assert minutes_to_give_back(record, NOW + TWO_HOURS, NOW) == 0
     assert build_lock_record(None, NOW, NOW, LOCK_MINUTES) == LockRecord(NOW + TWO_HOURS)
     assert build_lock_record(None, NOW + TWO_HOURS, NOW, LOCK_MINUTES) == LockRecord(
         NOW + TWO_HOURS, NOW + TWO_HOURS
@@ -131,9 +131,9 @@ def test_protection_that_expires_exactly_now_counts_as_expired() -> None:
 def test_restored_protection_is_capped_at_the_ecs_maximum() -> None:
     most = MAX_PROTECTION_MINUTES * 60
     record = LockRecord(NOW + most + TWO_HOURS, NOW + most + 600)
-    assert minutes_to_restore(record, NOW + most + TWO_HOURS, NOW) == MAX_PROTECTION_MINUTES
+    assert minutes_to_give_back(record, NOW + most + TWO_HOURS, NOW) == MAX_PROTECTION_MINUTES
     assert (
-        minutes_to_restore(record, NOW + most + TWO_HOURS, NOW + 1200)
+        minutes_to_give_back(record, NOW + most + TWO_HOURS, NOW + 1200)
         == MAX_PROTECTION_MINUTES - 10  # it expires 600 s short of the maximum
     )
 
@@ -155,7 +155,7 @@ def test_crash_between_tagging_and_protecting_a_task_preserves_external_protecti
     read = parse_lock_record(record.text())
     # After a crash before locking, there is nothing to restore, and a retry records the same.
     if theirs is not None:
-        assert minutes_to_restore(read, theirs, NOW) is None
+        assert minutes_to_give_back(read, theirs, NOW) is None
         again = build_lock_record(read, theirs, NOW, minutes)
         assert again is not None
         assert again.before == theirs
@@ -163,20 +163,20 @@ def test_crash_between_tagging_and_protecting_a_task_preserves_external_protecti
     until, then = NOW + delay + minutes * 60, NOW + later
     if until <= then:
         return
-    back = minutes_to_restore(read, until, then)
+    back = minutes_to_give_back(read, until, then)
     if theirs is None:
         assert back == 0
     elif back is not None:
         end = then + back * 60 if back else then
         assert max(theirs, then) - 1 <= end <= max(theirs, then) + 61
         # After a crash before the record is deleted, there is nothing more to restore.
-        assert back == 0 or minutes_to_restore(read, end, then) is None
+        assert back == 0 or minutes_to_give_back(read, end, then) is None
     else:
         assert until <= theirs + SLACK_SECONDS + 1
     # If a renewal crashes after writing its record, the old lock still counts as ours.
     renewed = build_lock_record(read, until, then, minutes)
     if renewed is not None and back == 0:
-        assert minutes_to_restore(parse_lock_record(renewed.text()), until, then) == 0
+        assert minutes_to_give_back(parse_lock_record(renewed.text()), until, then) == 0
 
 
 def test_the_tag_that_an_earlier_release_left_on_a_task_is_read() -> None:

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from quorumshift.adapters.aws.guards import parse_guard_template
+from quorumshift.adapters.aws.installed_services import parse_deployment_template
 from quorumshift.config import load
 from quorumshift.config.reading import as_stored, from_stored
 from quorumshift.function_specs import build_configured_specs
@@ -72,6 +72,6 @@ def test_an_update_warns_only_if_it_slows_down_snapshots(installed, keys, warns)
         state: {"Properties": {"FunctionName": names.function(state), "MemorySize": memory}}
         for state, memory in (("Observe", 256), ("SaveSnapshot", installed))
     }
-    stack = parse_guard_template({"Resources": resources}, names.root)
+    stack = parse_deployment_template({"Resources": resources}, names.root)
     warning = warn_of_less_memory(stack, configuration)
     assert ("set functions.snapshot_memory = 1769" in warning) if warns else not warning

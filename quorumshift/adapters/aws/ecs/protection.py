@@ -17,7 +17,7 @@ from quorumshift.domain.handover.lock_record import (
     LockRecord,
     build_lock_record,
     find_external_expiry,
-    minutes_to_restore,
+    minutes_to_give_back,
 )
 from quorumshift.domain.serialization import build_timestamped_key, select_record_tags
 from quorumshift.ports.system import Clock
@@ -94,13 +94,13 @@ class EcsTaskProtection:
         protections = self._read_protections(tasks)
         now = self._clock.now()
         # Minutes of earlier protection to restore: 0 if there is none, None if we hold no lock.
-        restore_minutes = {
-            task: minutes_to_restore(protection.record, protection.until, now)
+        minutes_by_task = {
+            task: minutes_to_give_back(protection.record, protection.until, now)
             for task, protection in protections.items()
         }
-        to_unprotect = [task for task, minutes in restore_minutes.items() if minutes == 0]
+        to_unprotect = [task for task, minutes in minutes_by_task.items() if minutes == 0]
         failures = self._update_protection(to_unprotect, protectionEnabled=False)
-        for task, minutes in restore_minutes.items():
+        for task, minutes in minutes_by_task.items():
             if minutes:
                 arguments: dict[str, Any] = {"protectionEnabled": True, "expiresInMinutes": minutes}
                 failures += self._update_protection([task], **arguments)

@@ -126,12 +126,12 @@ def _add_shared_options(command: Any, name: str, handler: Callable[[Service], in
 
 def _run_install(service: Service) -> int:
     """Reject options that don't apply, and install the blue/green stacks or the guard."""
-    from quorumshift.cli.commands.install import blue_green, guard, restore
+    from quorumshift.cli.commands.install import blue_green, guard, recreate
 
     if service.options.restore_deleted:
         if service.options.apply_settings:
             raise InvalidRequest("--restore-deleted can't be combined with --apply-settings")
-        return restore.recreate_deleted(service)
+        return recreate.recreate_deleted(service)
     # An adopted service is one that existed already, and that the stacks didn't create.
     if service.options.apply_settings and service.configuration.adopt.service:
         raise InvalidRequest(

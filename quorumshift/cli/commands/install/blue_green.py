@@ -11,7 +11,7 @@ import contextlib
 import shlex
 from collections.abc import Sequence
 
-from quorumshift.adapters.aws.guards import parse_guard_template
+from quorumshift.adapters.aws.installed_services import parse_deployment_template
 from quorumshift.adopt.cost import describe_installed_cost
 from quorumshift.cli.commands import doctor
 from quorumshift.cli.commands.build import warn_about_todo_comments
@@ -22,12 +22,12 @@ from quorumshift.cli.commands.install.blue_green_state import (
     read_stacks,
 )
 from quorumshift.cli.commands.install.installer import Installer
-from quorumshift.cli.commands.install.restore import describe_deleted, explain_doomed_update
+from quorumshift.cli.commands.install.recreate import describe_deleted, explain_doomed_update
 from quorumshift.cli.commands.install.settings import offer_pending_settings
 from quorumshift.cli.commands.install.waiting import ClusterStatus, wait_for_cluster
 from quorumshift.cli.errors import ExitCode
-from quorumshift.cli.installed import find_changed_keys
 from quorumshift.cli.service import Service, command_line, tell
+from quorumshift.cli.stored_configuration import find_changed_keys
 from quorumshift.config.effects import find_effect
 from quorumshift.doctor.report import format_problems
 from quorumshift.doctor.risks import list_blue_green_blockers
@@ -214,7 +214,7 @@ class _Installation:
         """
         self._installer.show_changes(changes)
         if pipeline := self._installed.pipeline:
-            installed = parse_guard_template(pipeline.template, self._installer.name)
+            installed = parse_deployment_template(pipeline.template, self._installer.name)
             if warning := warn_of_less_memory(installed, self._service.configuration):
                 tell(warning)
             return self._installer.confirm("Update the stacks?")

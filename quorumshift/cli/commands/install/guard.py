@@ -18,11 +18,11 @@ from quorumshift.adapters import clock
 from quorumshift.adapters.aws.account import readable_errors
 from quorumshift.adapters.aws.client import paginate
 from quorumshift.adapters.aws.functions import invoke_function
-from quorumshift.adapters.aws.guards import InstalledGuard, read_guard
+from quorumshift.adapters.aws.installed_services import InstalledService, read_installed_service
 from quorumshift.cli.commands.build import warn_about_todo_comments
 from quorumshift.cli.commands.install import guard_checks, unfinished
 from quorumshift.cli.commands.install.installer import SLOW_DELETION_NOTE, Installer
-from quorumshift.cli.commands.install.restore import describe_deleted, explain_doomed_update
+from quorumshift.cli.commands.install.recreate import describe_deleted, explain_doomed_update
 from quorumshift.cli.commands.install.settings import offer_pending_settings
 from quorumshift.cli.commands.install.switching import unlock_during_update, why_must_guard
 from quorumshift.cli.commands.install.waiting import wait_for_cluster
@@ -30,8 +30,8 @@ from quorumshift.cli.commands.overrule import build_overruler
 from quorumshift.cli.commands.status import look_at_cluster
 from quorumshift.cli.errors import ExitCode
 from quorumshift.cli.guard_fleet import estimate_deployment_time
-from quorumshift.cli.installed import find_changed_keys, find_stored_configuration
 from quorumshift.cli.service import Service, somebody, tell
+from quorumshift.cli.stored_configuration import find_changed_keys, find_stored_configuration
 from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.errors import ObservationFailed
 from quorumshift.domain.observe_only_text import NOT_GUARDED
@@ -100,7 +100,7 @@ class GuardInstaller(Installer):
             self.service.account, new_stacks, self.failed_creations
         )
 
-    def read_guard(self, stack: Existing | None) -> InstalledGuard | None:
+    def read_installed_service(self, stack: Existing | None) -> InstalledService | None:
         """Read the installed guard, or return ``None`` if its stack was never created successfully.
 
         Raises ``InvalidRequest`` if the user's own CDK app manages the stack. Only stacks that the
@@ -108,7 +108,7 @@ class GuardInstaller(Installer):
         """
         if not (stack and stack.works):
             return None
-        guard = read_guard(self.service.client("cloudformation"), self.name)
+        guard = read_installed_service(self.service.client("cloudformation"), self.name)
         if guard and guard.in_own_app and not stack.bucket:
             raise self.build_own_app_error(stack.name)
         return guard
@@ -130,7 +130,7 @@ def install(service: Service) -> int:
     """Install or update the guard, and return the exit code."""
     installer = GuardInstaller("install", service)
     stack = installer.find_stack(installer.stack_name)
-    guard = installer.read_guard(stack)
+    guard = installer.read_installed_service(stack)
     warn_about_todo_comments(service.options.config)
     if refusal := _find_refusal(installer, guard, has_stack=bool(stack)):
         return installer.print_result(StackEnding.REFUSED, (), f"Nothing was installed. {refusal}")
@@ -158,7 +158,7 @@ def install(service: Service) -> int:
 
 
 def _find_refusal(
-    installer: GuardInstaller, guard: InstalledGuard | None, *, has_stack: bool
+    installer: GuardInstaller, guard: InstalledService | None, *, has_stack: bool
 ) -> str:
     """Return the first reason not to install or update the guard, or an empty string.
 
@@ -371,7 +371,9 @@ def uninstall(service: Service) -> int:
         )
     try:
         with readable_errors(Names(installer.name)):
-            installer.read_guard(guard_stack)  # raises if the user's own CDK app manages it
+            installer.read_installed_service(
+                guard_stack
+            )  # raises if the user's own CDK app manages it
     except ObservationFailed as error:  # an earlier release's IAM policy doesn't allow the call
         tell(f"Could not determine which tool manages stack {guard_stack.name}: {error}")
     changes = installer.stacks.resources(guard_stack)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import shlex
 
-from quorumshift.adapters.aws.guards import InstalledGuard, list_guards
+from quorumshift.adapters.aws.installed_services import InstalledService, list_guards
 from quorumshift.cli.commands import doctor
 from quorumshift.cli.service import Service, tell
 from quorumshift.doctor.checks import CheckState
@@ -17,7 +17,7 @@ from quorumshift.install.policies import CLOUDFORMATION, INSTALL, Policies
 
 
 def find_conflicts(
-    service: Service, installed_guard: InstalledGuard | None, *, has_stack: bool
+    service: Service, installed_guard: InstalledService | None, *, has_stack: bool
 ) -> str:
     """Describe how the guard would conflict with other guards, or return an empty string.
 

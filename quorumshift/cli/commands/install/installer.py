@@ -11,14 +11,14 @@ from pathlib import Path
 from typing import Any
 
 from quorumshift.adapters import clock
-from quorumshift.adapters.aws.guards import read_guard
+from quorumshift.adapters.aws.installed_services import read_installed_service
 from quorumshift.cli.commands.deploy import ask_yes_no
 from quorumshift.cli.commands.install.task_watcher import TaskWatcher
 from quorumshift.cli.errors import ExitCode
-from quorumshift.cli.installation import run_module
-from quorumshift.cli.installed import format_changed_keys
+from quorumshift.cli.missing_extras import run_module
 from quorumshift.cli.prompts import format_prompt, show_environment
 from quorumshift.cli.service import Service, put, tell
+from quorumshift.cli.stored_configuration import format_changed_keys
 from quorumshift.domain.errors import InvalidRequest, Transient
 from quorumshift.domain.releases import VERSION
 from quorumshift.domain.serialization import to_json
@@ -28,7 +28,7 @@ from quorumshift.install.assembly import Stack, stacks_of
 from quorumshift.install.bucket import PackageBucket
 from quorumshift.install.changes import Obstacle, ResourceChange, StackEnding, format_stack_changes
 from quorumshift.install.first_tasks import compute_creation_minutes
-from quorumshift.install.restoring import repair_non_ascii, with_template
+from quorumshift.install.recreation import repair_non_ascii, with_template
 from quorumshift.install.service_stacks import (
     ECS_SERVICE,
     InstalledStack,
@@ -189,7 +189,7 @@ class Installer:
         """Return a stack as it's deployed, or ``None`` if its template can't be read back exactly.
         The proof is a change set that finds nothing to change."""
         stack = self.stacks.as_it_is(existing)
-        if guard := read_guard(self.service.client("cloudformation"), self.name):
+        if guard := read_installed_service(self.service.client("cloudformation"), self.name):
             stored = guard.stored or guard.stored_blue_green
             stack = with_template(stack, repair_non_ascii(stack.template, stored))
         with self.stacks.prepared(stack, existing) as plan:

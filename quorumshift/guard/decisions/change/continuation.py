@@ -161,7 +161,7 @@ def continue_change(
     if not (new.started_externally and previous.is_still_held(services)):
         record = replace(record, withdrawn={})  # a newer deployment takes their place
     if not previous.all_on_good_version(services):
-        record = replace(record, not_restored={})  # this isn't the same rollback any more
+        record = replace(record, not_reverted={})  # this isn't the same rollback any more
     # A failed deployment stays blocked unless the operator resumes it. Where ECS has already
     # completed it, it remains a target, and only its future failures count against a fix.
     settled = [service for service in services if not service.outdated_deployments]

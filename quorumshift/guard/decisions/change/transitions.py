@@ -130,7 +130,7 @@ def _on_updated(state: GuardState, record: DeploymentRecord, event: Updated) -> 
     """
     # The service settings that the rollback had to leave as they were.
     omitted = {name: settings for name, settings in event.omitted.items() if settings}
-    record = replace(record, not_restored={**record.not_restored, **omitted})
+    record = replace(record, not_reverted={**record.not_reverted, **omitted})
     if not event.back:
         targets = {**record.targets, **event.targets}
         return replace(state, record=replace(record, targets=targets, withdrawn={}))

@@ -5,8 +5,8 @@ from __future__ import annotations
 
 import pytest
 
-from quorumshift.cli.installation import why_no_rehearsals
 from quorumshift.cli.main import main
+from quorumshift.cli.missing_extras import why_no_rehearsals
 from quorumshift.domain.releases import VERSION
 
 

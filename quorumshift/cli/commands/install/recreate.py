@@ -18,7 +18,7 @@ from quorumshift.doctor.inventory import StackResource, find_deleted
 from quorumshift.doctor.resource_types import TOPIC
 from quorumshift.domain.errors import InvalidRequest, ObservationFailed, Transient
 from quorumshift.domain.text import and_list, format_count
-from quorumshift.install import restoring
+from quorumshift.install import recreation
 from quorumshift.install.changes import Action, ResourceChange, StackEnding
 from quorumshift.install.edits import updates_listeners
 from quorumshift.install.stacks import Existing, Prepared, StackFailed
@@ -48,7 +48,7 @@ def describe_deleted(installer: Installer, plans: Sequence[Prepared] | None = No
         return ""
     if plans is not None:
         needed = {
-            plan.stack.name: restoring.list_needed(plan.changes, plan.stack.template)
+            plan.stack.name: recreation.list_needed(plan.changes, plan.stack.template)
             for plan in plans
         }
         resources = [item for item in resources if item.logical_id in needed.get(item.stack, ())]
@@ -145,8 +145,8 @@ def _recreate_in_stack(
         )
     complete, _ = inventory.read_recreation_record(deployed.template)
     previous = deployed.template
-    for template in (restoring.remove_from_template(complete, resources), complete):
-        stack = restoring.with_template(deployed, template)
+    for template in (recreation.remove_from_template(complete, resources), complete):
+        stack = recreation.with_template(deployed, template)
         with installer.stacks.prepared(stack, existing) as plan:
             if plan is None:  # an interrupted run has made the first update
                 continue
@@ -155,7 +155,7 @@ def _recreate_in_stack(
                     f"updating stack {existing.name} would reset a listener, which can send all "
                     "traffic to an empty target group. Recreate the resources by hand"
                 )
-            if others := restoring.list_unexplained(plan.changes, previous, template):
+            if others := recreation.list_unexplained(plan.changes, previous, template):
                 raise StackFailed(
                     f"updating stack {existing.name} would also change {and_list(others)}. "
                     "Recreate the resources by hand"

@@ -12,8 +12,8 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from quorumshift.adapters.aws.account import readable_errors
-from quorumshift.adapters.aws.guards import read_guard
-from quorumshift.cli.installed import READ_SECONDS, find_stored_configuration
+from quorumshift.adapters.aws.installed_services import read_installed_service
+from quorumshift.cli.stored_configuration import READ_SECONDS, find_stored_configuration
 from quorumshift.config import Configuration
 from quorumshift.config.drift import Drift, apply_function_settings
 from quorumshift.config.settings import Settings
@@ -42,8 +42,9 @@ def _read_deployed_configuration(service: Service) -> Configuration | None:
     functions' variables. Return ``None`` if there is neither."""
     stack = None
     with contextlib.suppress(ObservationFailed), readable_errors(service.names):
-        # `read_guard` reads a blue/green stack too, whose configuration is `stored_blue_green`.
-        stack = read_guard(service.client("cloudformation", READ_SECONDS), service.names.root)
+        stack = read_installed_service(
+            service.client("cloudformation", READ_SECONDS), service.names.root
+        )
     if stack and (
         stored := find_stored_configuration(replace(stack, stored=stack.stored_blue_green))
     ):

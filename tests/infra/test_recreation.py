@@ -6,7 +6,7 @@ import pytest
 
 from quorumshift.doctor import inventory, resource_types
 from quorumshift.install.assembly import stacks_of
-from quorumshift.install.restoring import remove_from_template
+from quorumshift.install.recreation import remove_from_template
 from tests.synthesized import BY_ECS, ETCD, ROLLING, synthesized
 
 STACK_ID = "arn:aws:cloudformation:eu-west-3:123456789012:stack/sample-deployment/1"

@@ -1,8 +1,7 @@
-"""Finds the guards that are installed in a region, and reads which services they guard.
+"""Finds the guards and blue/green pipelines in a region, and reads which services they deploy.
 
 In every release, the Lambda functions' environment variables identify the services. Newer stacks
-also store the whole configuration in their template. A blue/green pipeline's stack is read in the
-same way.
+also store the whole configuration in their template.
 """
 
 from __future__ import annotations
@@ -36,15 +35,15 @@ _OUR_TAGS = {"service", "environment", "Name"}
 
 
 @dataclass(frozen=True, slots=True)
-class InstalledGuard:
-    """An installed guard. Which fields are set depends on the AWS call that found it.
+class InstalledService:
+    """An installed guard or pipeline. Which fields are set depends on the call that found it.
 
     ``name``: its ``service.name``.
     ``variables``: its Lambda functions' environment variables.
     ``release``: its version.
-    ``stored``: its configuration, as ``as_stored`` wrote it.
+    ``stored``: a guard's configuration, as ``as_stored`` wrote it.
     ``in_own_app``: it is a construct in the team's own CDK app.
-    ``stored_blue_green``: the configuration, if this is a blue/green stack instead.
+    ``stored_blue_green``: a pipeline's configuration.
     ``tagged_environment``: its ``environment`` tag, unless the team's app may have replaced ours.
     ``snapshot_memory``: the megabytes of the function that saves snapshots, or 0 if there is none.
     ``states_environment``: its configuration file stated ``environment.name``.
@@ -99,19 +98,19 @@ class InstalledGuard:
         return str(self.variables.get(PREFIX + name, ""))
 
 
-def read_guard(cloudformation: Any, name: str) -> InstalledGuard | None:
-    """Read a guard from its stack's template, or return ``None`` if we have no such stack."""
+def read_installed_service(cloudformation: Any, name: str) -> InstalledService | None:
+    """Read the deployment stack's template, or return ``None`` if we have no such stack."""
     try:
         template = cloudformation.get_template(StackName=Names(name).stack)["TemplateBody"]
     except ClientError as error:
         if aws_error_code(error) == "ValidationError":  # which means that there is none
             return None
         raise
-    return parse_guard_template(template, name) if isinstance(template, dict) else None
+    return parse_deployment_template(template, name) if isinstance(template, dict) else None
 
 
-def parse_guard_template(template: Json, name: str) -> InstalledGuard | None:
-    """Return the guard that a template describes, or ``None`` if it has no ``Observe`` function."""
+def parse_deployment_template(template: Json, name: str) -> InstalledService | None:
+    """Return what a template describes, or ``None`` if it has no ``Observe`` function."""
     resources = get_mapping(template, "Resources")
     properties = [get_mapping(resource, "Properties") for resource in resources.values()]
 
@@ -129,7 +128,7 @@ def parse_guard_template(template: Json, name: str) -> InstalledGuard | None:
     in_own_app = (
         "/" in config_metadata[CDK_PATH_KEY] if config_metadata else _looks_nested(resources, name)
     )
-    return InstalledGuard(
+    return InstalledService(
         name,
         get_mapping(get_mapping(function, "Environment"), "Variables"),
         stored=config_metadata[GUARD_CONFIG_KEY] if config_metadata else "",
@@ -156,7 +155,7 @@ def _looks_nested(resources: Json, name: str) -> bool:
     return any(map(nested.search, resources)) or bool(tags - _OUR_TAGS)
 
 
-def list_guards(cloudformation: Any, lambdas: Any) -> list[InstalledGuard]:
+def list_guards(cloudformation: Any, lambdas: Any) -> list[InstalledService]:
     """List the region's guards with their variables, sorted by name."""
     guards, _ = list_deployment_stacks(cloudformation)
     return add_variables(guards, lambdas)
@@ -164,21 +163,21 @@ def list_guards(cloudformation: Any, lambdas: Any) -> list[InstalledGuard]:
 
 def list_deployment_stacks(
     cloudformation: Any,
-) -> tuple[list[InstalledGuard], list[InstalledGuard]]:
+) -> tuple[list[InstalledService], list[InstalledService]]:
     """List the region's guards and its blue/green pipelines, each sorted by name. Their variables
     are empty."""
     stacks = list(paginate(cloudformation.describe_stacks, "Stacks", "NextToken"))
 
-    def select(suffix: str) -> list[InstalledGuard]:
+    def select(suffix: str) -> list[InstalledService]:
         ours = (stack for stack in stacks if stack.get("Description", "").endswith(f": {suffix}"))
         return sorted(map(_parse_stack_summary, ours), key=lambda stack: stack.name)
 
     return select(GUARD_DESCRIPTION_SUFFIX), select(BLUE_GREEN_DESCRIPTION_SUFFIX)
 
 
-def _parse_stack_summary(stack: Json) -> InstalledGuard:
+def _parse_stack_summary(stack: Json) -> InstalledService:
     outputs = {output["OutputKey"]: output["OutputValue"] for output in stack.get("Outputs", ())}
-    return InstalledGuard(
+    return InstalledService(
         # The stack name for an empty guard name is just the suffix that all of them have.
         stack["StackName"].removesuffix(Names("").stack),
         variables={},
@@ -187,10 +186,10 @@ def _parse_stack_summary(stack: Json) -> InstalledGuard:
     )
 
 
-def add_variables(guards: Iterable[InstalledGuard], lambdas: Any) -> list[InstalledGuard]:
+def add_variables(guards: Iterable[InstalledService], lambdas: Any) -> list[InstalledService]:
     """Return the guards with their variables, which are fetched in parallel."""
 
-    def read(guard: InstalledGuard) -> InstalledGuard:
+    def read(guard: InstalledService) -> InstalledService:
         return replace(guard, variables=fetch_variables(lambdas, guard.name))
 
     with ThreadPoolExecutor(WORKERS) as pool:
@@ -209,7 +208,7 @@ def fetch_variables(lambdas: Any, name: str) -> Json:
     return get_mapping(get_mapping(function, "Environment"), "Variables")
 
 
-def has_services(ecs: Any, guard: InstalledGuard) -> bool:
+def has_services(ecs: Any, guard: InstalledService) -> bool:
     """Whether any of the guard's services still exists. Assume so if ECS denies the request."""
     try:
         pages = (

@@ -11,7 +11,11 @@ from dataclasses import replace
 from typing import Any
 
 from quorumshift.adapters.aws.account import Account, readable_errors
-from quorumshift.adapters.aws.guards import InstalledGuard, has_services, read_guard
+from quorumshift.adapters.aws.installed_services import (
+    InstalledService,
+    has_services,
+    read_installed_service,
+)
 from quorumshift.config import Configuration
 from quorumshift.config.edit_warnings import warn_of_edit
 from quorumshift.config.reading import differences, from_stored
@@ -27,7 +31,7 @@ def read_named_configuration(account: Account, name: str) -> Configuration:
     """Return the configuration of the pipeline or guard that ``--name`` selects. Raises
     ``InvalidRequest``."""
     with readable_errors(Names(name)):
-        stack = read_guard(account.client("cloudformation"), name)
+        stack = read_installed_service(account.client("cloudformation"), name)
     if stack is None:
         raise InvalidRequest(
             f"no guard named {name!r} in {account.region}, and no pipeline either. Run "
@@ -41,7 +45,7 @@ def read_named_configuration(account: Account, name: str) -> Configuration:
     return _parse_stored_configuration(stack)
 
 
-def _parse_stored_configuration(stack: InstalledGuard) -> Configuration:
+def _parse_stored_configuration(stack: InstalledService) -> Configuration:
     """Parse a stack's stored configuration, taking ``names.by_region`` from the stack itself.
 
     That key isn't stored, because release 0.4.0 would refuse it. ``given_names`` is ``[names]``.
@@ -50,15 +54,15 @@ def _parse_stored_configuration(stack: InstalledGuard) -> Configuration:
     return replace(stored, given_names=replace(stored.given_names, by_region=stack.by_region))
 
 
-def read_deployment_stack(account: Callable[[], Account], names: Names) -> InstalledGuard | None:
+def read_deployment_stack(account: Callable[[], Account], names: Names) -> InstalledService | None:
     """Read the template of the deployment stack, or return ``None`` if there is no such stack.
     Raises ``ObservationFailed``."""
     with readable_errors(names):
-        return read_guard(account().client("cloudformation", READ_SECONDS), names.root)
+        return read_installed_service(account().client("cloudformation", READ_SECONDS), names.root)
 
 
 def describe_other_services(
-    account: Account, guard: InstalledGuard, local_configuration: Configuration
+    account: Account, guard: InstalledService, local_configuration: Configuration
 ) -> str:
     """Return an error message if the guard protects other ECS services that still exist, or else
     an empty string."""
@@ -75,7 +79,7 @@ def describe_other_services(
 
 
 def find_stored_configuration(
-    stack: InstalledGuard | None, *, of_any_mode: bool = False
+    stack: InstalledService | None, *, of_any_mode: bool = False
 ) -> Configuration | None:
     """Return a guard's stored configuration, or ``None`` if this release can't read one. With
     ``of_any_mode``, return a pipeline's too."""
