@@ -35,6 +35,10 @@ class EmptyStartChecks:
         result = self._check_old_tasks("BeforeAllowTraffic", deployment)
         return self.checks.add_image_check(deployment, result) if result.passed else result
 
+    def skip_handover(self) -> HookResult:
+        """Pass the last hook without a handover."""
+        return HookResult("AfterAllowTraffic", passed=True, reason="There are no votes to move.")
+
     def _check_old_tasks(self, hook_name: str, deployment: str) -> HookResult:
         obstacle = self.search.search_old_tasks(deployment).obstacle
         return HookResult(hook_name, not obstacle, obstacle or "No old task has any Raft data.")

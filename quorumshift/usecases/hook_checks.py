@@ -274,6 +274,10 @@ class HookChecks:
         result = self.add_image_check(deployment, result)
         return self._add_custom_checks(deployment, result, between_steps=True)
 
+    def skip_handover(self) -> HookResult | None:
+        """Return ``None``, because only the handover can pass the last hook."""
+        return None
+
     def add_image_check(self, deployment: str, result: HookResult) -> HookResult:
         """Add to a passing ``result`` whether green runs the requested revision and image."""
         problem, digests = self._check_green_images(deployment)

@@ -8,10 +8,28 @@ from typing import Any
 
 from quorumshift.domain.deployment.progress import WAS_STOPPED, DeploymentStatus, HookResult
 from quorumshift.engines.blue_green import Hook, require_blue_green
+from quorumshift.usecases.empty_start_checks import EmptyStartChecks
+from quorumshift.usecases.hook_checks import HookChecks
 from quorumshift.usecases.hooks import HookInvocation, record_result, run_hook
 from quorumshift.usecases.retries import describe_hook_deployment
 from quorumshift.wiring import Wiring
-from tasks.wiring import Handler, answers_ping, engine, evidence, hook_answers, retry_budget, wiring
+from tasks.wiring import (
+    Handler,
+    answers_ping,
+    data_search,
+    engine,
+    evidence,
+    hook_answers,
+    retry_budget,
+    wiring,
+)
+
+
+def choose_checks(app: Wiring, invocation: HookInvocation) -> HookChecks | EmptyStartChecks:
+    """Return the checks that fit the deployment: the ordinary, degraded or empty start's."""
+    if invocation.starts_empty:
+        return EmptyStartChecks(app.checks, data_search())
+    return app.checks.allow_degraded(invocation.allows_degraded)
 
 
 def build_hook_handler(

@@ -6,20 +6,16 @@ A deployment that needs an approval waits here, until the operator approves or r
 from __future__ import annotations
 
 from quorumshift.domain.deployment.progress import HookResult
-from quorumshift.usecases.empty_start_checks import EmptyStartChecks
 from quorumshift.usecases.hooks import HookInvocation
 from quorumshift.wiring import Wiring
-from tasks.hooks import build_hook_handler
-from tasks.wiring import data_search
+from tasks.hooks import build_hook_handler, choose_checks
 
 
 def _test_green_and_request_approval(app: Wiring, invocation: HookInvocation) -> HookResult | None:
     """Send test requests to green. Returns ``None`` while a required approval is pending."""
     gate = app.approval_gate
     deployment = app.deployments.describe(invocation.deployment)
-    check = app.checks.allow_degraded(invocation.allows_degraded).after_allow_test_traffic
-    if invocation.starts_empty:
-        check = EmptyStartChecks(app.checks, data_search()).after_allow_test_traffic
+    check = choose_checks(app, invocation).after_allow_test_traffic
     return gate.before_traffic(deployment, invocation.execution, check)
 
 

@@ -10,7 +10,7 @@ from quorumshift.domain.deployment.progress import HookResult
 from quorumshift.domain.errors import Transient
 from quorumshift.usecases.hooks import HookInvocation
 from quorumshift.wiring import Wiring
-from tasks.hooks import build_hook_handler
+from tasks.hooks import build_hook_handler, choose_checks
 
 
 def _start_handover(app: Wiring, invocation: HookInvocation) -> HookResult | None:
@@ -21,8 +21,8 @@ def _start_handover(app: Wiring, invocation: HookInvocation) -> HookResult | Non
     """
     if problem := app.find_unshifted_traffic(invocation.deployment):
         return HookResult("AfterAllowTraffic", passed=False, reason=problem)
-    if invocation.starts_empty:
-        return HookResult("AfterAllowTraffic", passed=True, reason="There are no votes to move.")
+    if result := choose_checks(app, invocation).skip_handover():
+        return result
     deployment = app.deployments.describe(invocation.deployment)
     if not app.votes_may_move(deployment):
         raise Transient("the metric checks have not yet passed with all traffic on green")

@@ -3,19 +3,14 @@
 from __future__ import annotations
 
 from quorumshift.domain.deployment.progress import HookResult
-from quorumshift.usecases.empty_start_checks import EmptyStartChecks
 from quorumshift.usecases.hooks import HookInvocation
 from quorumshift.wiring import Wiring
-from tasks.hooks import build_hook_handler
-from tasks.wiring import data_search
+from tasks.hooks import build_hook_handler, choose_checks
 
 
 def _check_and_lock_cluster(app: Wiring, invocation: HookInvocation) -> HookResult:
     """Check that the cluster is healthy and stable, then lock a quorum of its voters."""
-    if invocation.starts_empty:
-        return EmptyStartChecks(app.checks, data_search()).before_install(invocation.deployment)
-    checks = app.checks.allow_degraded(invocation.allows_degraded)
-    return checks.before_install(invocation.deployment)
+    return choose_checks(app, invocation).before_install(invocation.deployment)
 
 
 handler = build_hook_handler("BeforeInstall", _check_and_lock_cluster)
