@@ -15,7 +15,7 @@ Imports go from the top of this table to the bottom. ``scripts/imports.toml`` ha
 ``cli``       The command line and the GitHub action
 ``selftest``  Tests either mode in an AWS account, using temporary services
 ``adopt``     Drafts a ``quorumshift.toml`` for a new or existing service
-``install``   Installs and removes the guard
+``install``   Creates, updates and deletes the stacks of either mode
 ``probe``     Tests undocumented AWS behaviour, and users' own Raft servers
 ``doctor``    Checks the prerequisites for a deployment
 ``report``    Formats status, plans and deployment history
