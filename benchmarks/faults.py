@@ -1,7 +1,8 @@
 """Rehearses every fault at every injection point, and compares the outcome with the expected one.
 
-The test suite rehearses only a few (tests/rehearsal/test_rehearsal.py). This benchmark runs them
-all, including those too slow for the suite, and prints each row to standard error when it's ready.
+The test suite rehearses only a few (tests/rehearsal/blue_green/test_rehearsal.py). This benchmark
+runs them all, including those too slow for the suite, and prints each row to standard error when
+it's ready.
 
 A row's *name* is a fault followed by options for ``rehearse``: ``stop@remove-2 --engine ecs``.
 """

@@ -88,7 +88,7 @@ def read_rehearsal_actions(logs: Path) -> dict[str, list[str]]:
     """Read the IAM actions that each Lambda function used from a rehearsal's folder.
 
     The bootstrap's DynamoDB actions are left out, because not every template grants them.
-    tests/rehearsal/test_bootstrap.py checks that they are used.
+    tests/rehearsal/blue_green/test_bootstrap.py checks that they are used.
     """
     used = json.loads((logs / FILE).read_text(encoding="utf-8"))
     for state in used.keys() & BOOTSTRAP:

@@ -14,10 +14,10 @@ from awsstage.testing.isolation import isolate_from_aws
 from quorumshift.cli.signals import SIGNALS
 
 pytest.register_assert_rewrite(
-    "tests.rehearsal.blue_green_steps",
+    "tests.rehearsal.commands.blue_green_steps",
     "tests.rehearsal.command_runner",
-    "tests.rehearsal.rolling_steps",
-    "tests.rehearsal.stage",
+    "tests.rehearsal.commands.rolling_steps",
+    "tests.rehearsal.commands.stage",
 )
 
 # By default Hypothesis fails an example that takes 200 ms, as any may on a busy machine.

@@ -37,7 +37,7 @@ jobs:
         if: matrix.python != '3.11'
         run: |
           make test-seams ARGS=unit
-          make test ARGS="--suite extended -m seam tests/rehearsal/test_rolling.py"
+          make test ARGS="--suite extended -m seam tests/rehearsal/rolling/test_rolling.py"
       - uses: actions/upload-artifact@cf430e030ddbb5b0abf93d22962f4752f3646cd9 # v7.0.2
         if: failure()
         with:

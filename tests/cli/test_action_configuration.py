@@ -29,7 +29,7 @@ from tests.crash.aws import ALARM
 from tests.crash.machines import DEPLOY
 from tests.crash.world import FIRST
 from tests.engines.rolling.terminal import terminal
-from tests.rehearsal.push_workflow import evaluate_push_inputs
+from tests.rehearsal.action.push_workflow import evaluate_push_inputs
 from tests.service_lifecycle.simulation import SimulatedService
 
 COMMIT = "0a1b2c3"
@@ -48,7 +48,7 @@ trial = {requests = 0}
 def checkout(tmp_path, monkeypatch):
     """The commit adds the step "seed", which the simulated stacks don't have."""
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr("tests.rehearsal.push_workflow.ROOT", tmp_path)
+    monkeypatch.setattr("tests.rehearsal.action.push_workflow.ROOT", tmp_path)
     Path(FILE).write_text(CONFIGURATION + SEED_STEP)
 
 

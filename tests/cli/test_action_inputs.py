@@ -10,8 +10,8 @@ from quorumshift.cli.action.request import BadInput, asked
 from quorumshift.cli.action.rerun import list_names
 from quorumshift.config import load
 from quorumshift.domain.request.containers import PENDING_IMAGE
-from tests.rehearsal.action_runner import ROOT
-from tests.rehearsal.push_workflow import WORKFLOW, evaluate_push_inputs
+from tests.rehearsal.action.action_runner import ROOT
+from tests.rehearsal.action.push_workflow import WORKFLOW, evaluate_push_inputs
 
 URI = "123456789012.dkr.ecr.us-east-1.amazonaws.com/app:v2"
 PLACEHOLDER = "<IMAGE1_NAME>"

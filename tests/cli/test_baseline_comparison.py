@@ -1,7 +1,7 @@
 """Tests how ``rehearse --baseline`` combines the results of its two runs (*arms*).
 
 The baseline run deploys without quorumshift, and the other run deploys with it.
-tests/rehearsal/test_baseline.py tests the runs themselves.
+tests/rehearsal/blue_green/test_baseline.py tests the runs themselves.
 """
 
 from __future__ import annotations

@@ -23,7 +23,7 @@ from quorumshift.domain.request.containers import PENDING_IMAGE
 from quorumshift.domain.request.request import KEYS, parse_request
 from tasks import register_task_definition
 from tests.config.files import MINIMAL_TOML
-from tests.rehearsal.push_workflow import evaluate_push_inputs
+from tests.rehearsal.action.push_workflow import evaluate_push_inputs
 from tests.usecases.revision_account import OWN_REPOSITORY, Account
 
 BUILD = '[build]\nrepository = "https://github.com/team/app"\n'
@@ -35,7 +35,7 @@ FILE, STALE, ENVOY = "task-definition.json", f"{OWN_REPOSITORY}:deleted", "envoy
 @pytest.fixture(autouse=True)
 def checkout(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr("tests.rehearsal.push_workflow.ROOT", tmp_path)
+    monkeypatch.setattr("tests.rehearsal.action.push_workflow.ROOT", tmp_path)
 
 
 @pytest.fixture

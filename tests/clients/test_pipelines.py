@@ -27,7 +27,7 @@ from tests.clients.team import TIMEOUT_SECONDS, Team
 from tests.clients.tofu import TOFU_BINARY
 from tests.docs.blocks import iter_code_blocks
 from tests.github.push_inputs import compute_push_inputs
-from tests.rehearsal.action_runner import Runner
+from tests.rehearsal.action.action_runner import Runner
 
 COMMANDS_BY_HEADING = {
     block.heading: block.text

@@ -13,5 +13,5 @@ BLOCKS = {
 }
 INSTALLS = [BLOCKS.pop(key) for key in list(BLOCKS) if key[2] == "install"]
 LIST = BLOCKS.pop(("docs/reference/operations.md", "Work without a configuration file", "list"))
-"""``install`` and ``list`` need the embedded AWS, so tests/rehearsal/test_rolling_commands.py
-checks their output."""
+"""``install`` and ``list`` need the embedded AWS, so
+tests/rehearsal/commands/test_rolling_commands.py checks their output."""

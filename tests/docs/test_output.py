@@ -151,7 +151,7 @@ SITUATIONS = {
     ),
 }
 BLUE_GREEN = BLOCKS.pop(("docs/blue-green/getting-started.md", "4. Deploy", "deploy"))
-"""Compared in tests/rehearsal/test_documented_service.py."""
+"""Compared in tests/rehearsal/blue_green/test_documented_service.py."""
 GUARD_EXAMPLE = BLOCKS.pop(("docs/guard-example.md", "A deployment", "watch"))
 """Compared in test_guard_transcript.py."""
 SELFTESTS = [BLOCKS.pop(place) for place in list(BLOCKS) if place[2] == "selftest"]

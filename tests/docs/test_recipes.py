@@ -68,8 +68,8 @@ EVERY_LAYOUT = (*GUARDED, *BLUE_GREEN)
 ROLLED_BACK = 3
 
 NOT_RUN_HERE = {
-    "quorumshift install": "needs CloudFormation; tests/rehearsal/test_rolling_commands.py runs it",
-    "quorumshift probe protected": "creates a service; tests/rehearsal/test_every_verb.py runs it",
+    "quorumshift install": "needs CloudFormation; tests/rehearsal/commands runs it",
+    "quorumshift probe protected": "creates a service; tests/rehearsal/commands runs it",
     "aws ec2 create-default-subnet --availability-zone us-east-1c": "doesn't involve a cluster",
     "aws ecs register-task-definition": "the page only names the command",
     "aws login": "the page only names the command",

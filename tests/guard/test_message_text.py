@@ -8,8 +8,8 @@ import pytest
 from quorumshift.guard.decisions.gaps import find_hold_gaps
 from quorumshift.guard.model.services import describe_running_versions
 from tests.docs.playground import playground
-from tests.guard.sample_advice import HELD, find_gaps_by_code
-from tests.guard.sample_decisions import ONE_REPLACED, STATIC, three_service_record
+from tests.guard.decisions.sample_advice import HELD, find_gaps_by_code
+from tests.guard.decisions.sample_decisions import ONE_REPLACED, STATIC, three_service_record
 from tests.guard.situations import services
 
 

@@ -1,7 +1,8 @@
 """Tests the IAM policies that ``quorumshift policy`` prints.
 
 The sample guard is named ``keeper``, and protects ``zk-1`` to ``zk-3`` in the ECS cluster
-``shared``. ``tests/rehearsal/test_restricted_account.py`` runs commands under these policies.
+``shared``. ``tests/rehearsal/accounts/test_restricted_account.py`` runs commands under these
+policies.
 
 The nodes' own security group is ``sg-0123456789abcdef0``, and the guard's stack is
 ``keeper-deployment``. ``run_in_account`` returns the exit code, stdout and stderr.

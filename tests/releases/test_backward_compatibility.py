@@ -40,7 +40,7 @@ from quorumshift_rehearsal.faults.table import parse_fault
 from tests.crash import functions, machines
 from tests.crash.faults import read
 from tests.crash.world import FIRST, World
-from tests.guard.sample_states import flatten_json
+from tests.guard.decisions.change.sample_states import flatten_json
 from tests.releases import record
 from tests.releases.record import ROOT
 from tests.releases.recordings import RECORDS, load_recorded_data, load_recorded_interface

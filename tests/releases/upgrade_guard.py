@@ -25,7 +25,7 @@ from quorumshift_rehearsal.rolling.deploying import ExternalDeployment
 from quorumshift_rehearsal.rolling.shapes import SERVICE_PER_NODE
 from quorumshift_rehearsal.samples import ETCD
 from quorumshift_rehearsal.waiting import wait_for
-from tests.rehearsal.stock import LONGEST_SECONDS
+from tests.rehearsal.servers.stock import LONGEST_SECONDS
 from tests.releases.upgrade import Upgrade, read_release_version
 
 SPEED = 30.0

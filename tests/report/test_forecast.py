@@ -467,8 +467,9 @@ def test_preview_matches_the_real_plan_while_a_green_task_is_not_ready() -> None
     assert preview_handover(seen, Colour.GREEN, ETCD, Policy()).plan == expected
 
 
-# `plan` lists the API calls that the Lambda functions make. tests/rehearsal/test_every_verb.py
-# checks this against real processes, but without a build or auto scaling.
+# `plan` lists the API calls that the Lambda functions make.
+# tests/rehearsal/commands/test_every_verb.py checks this against real processes, but without a
+# build or auto scaling.
 
 
 @pytest.mark.parametrize("engine", ["codedeploy", "ecs"])

@@ -1,6 +1,6 @@
 """Tests the JSON schemas of the CLI's output, and that reports tolerate malformed data.
 
-tests/rehearsal/test_every_verb.py validates complete outputs against a running service.
+tests/rehearsal/commands/test_every_verb.py validates complete outputs against a running service.
 """
 
 from __future__ import annotations

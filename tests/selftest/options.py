@@ -1,6 +1,6 @@
 """The ``selftest`` command lines that these tests run.
 
-tests/rehearsal/test_every_verb.py imports them to check that every option is tested.
+tests/rehearsal/commands/test_every_verb.py imports them to check that every option is tested.
 """
 
 WITH_OPTIONS = (

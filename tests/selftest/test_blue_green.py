@@ -16,7 +16,7 @@ from awsstage.core.world import ACCOUNT
 from awsstage.ecr.images import push
 from quorumshift.probe.sandbox.service import EcsSandbox
 from quorumshift.selftest.removal import Remover
-from tests.rehearsal.fast_clock import SPEED, TIME_LIMIT_CONSTANTS, FastClock
+from tests.rehearsal.commands.fast_clock import SPEED, TIME_LIMIT_CONSTANTS, FastClock
 from tests.report.schema_validation import list_schema_errors
 from tests.selftest.account import deny_action, list_account_resources, read_selftest_report
 from tests.selftest.manual import matches_manual_output

@@ -21,7 +21,7 @@ from awsstage.server import EmbeddedAws
 from quorumshift.config import Configuration, load
 from quorumshift_rehearsal.programs import images
 from quorumshift_rehearsal.synthesis import get_assembly
-from tests.rehearsal.doctor_runner import run_doctor
+from tests.rehearsal.accounts.doctor_runner import run_doctor
 
 DATABASE_LOGIN = {"host": "127.0.0.1", "port": 9, "username": "u", "password": "p", "dbname": "d"}
 

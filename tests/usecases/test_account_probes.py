@@ -1,7 +1,8 @@
 """Tests what each ``quorumshift probe`` does and concludes for scripted sandbox deployments.
 
 ``ScriptedSandbox`` explains the scripts (*courses*). An empty answer means that the probe was
-inconclusive. ``tests/rehearsal/test_account_probes.py`` runs the probes against the simulated AWS.
+inconclusive. ``tests/rehearsal/commands/test_account_probes.py`` runs the probes against the
+simulated AWS.
 
 For ``protected``, ECS waits for a protected old task (``wait``), leaves it running (``leave``), or
 stops it (``end``). A ``rollback`` answer is the order in which ECS calls the hook (``ask``), moves

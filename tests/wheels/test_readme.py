@@ -2,7 +2,8 @@
 
 The fixtures in ``conftest.py`` run its installation commands: ``from_git`` has the ``rehearsal``
 extra, ``for_a_guard`` has only the ``cdk`` extra, and ``whole`` has all three wheels.
-``tests/rehearsal/test_every_verb.py`` runs the commands that need an account against simulated AWS.
+``tests/rehearsal/commands/test_every_verb.py`` runs the commands that need an account against
+simulated AWS.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Counts the events that Step Functions writes to an execution's history.
 
 See "HistoryEvent" in the Step Functions API reference. The embedded Step Functions counts the same
-way (``tests/rehearsal/test_step_functions_limits.py``).
+way (``tests/rehearsal/simulated_aws/test_step_functions_limits.py``).
 """
 
 from __future__ import annotations

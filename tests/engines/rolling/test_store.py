@@ -29,8 +29,8 @@ from quorumshift.guard.model.state import EarlierVersion, GuardState
 from tests.adapters.aws.api import Api, make_client_error
 from tests.adapters.aws.conftest import client
 from tests.engines.rolling.store_fixtures import store
+from tests.guard.decisions.change.transition_player import play_events
 from tests.guard.situations import version
-from tests.guard.transition_player import play_events
 
 __all__ = ["client", "store"]
 

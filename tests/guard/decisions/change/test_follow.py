@@ -1,0 +1,137 @@
+"""Tests how a record tracks outages, partial rollbacks and serial tools.
+
+A *serial* tool updates one service at a time. A *leftover* is an ECS deployment from an earlier,
+unfinished record.
+
+In a sketch such as ``good0 new1 > new1 | good0``, service s0 runs one old and one new task while
+ECS deploys ``new1``, and service s1 runs one old task. The time defaults to second 1000. See
+``situations`` for the notation and the version names.
+"""
+
+from dataclasses import replace
+
+import pytest
+
+from quorumshift.domain.deployment.progress import EndedBy
+from quorumshift.guard.decisions.change.transitions import apply_event
+from quorumshift.guard.model.events import Observed, Orphaned, Updated
+from quorumshift.guard.model.record import RecordStatus
+from quorumshift.guard.model.state import GuardState
+from tests.guard.decisions.change.sample_events import (
+    MIXED,
+    OBSERVED,
+    RESTORING,
+    apply_to_record,
+    record_after_event,
+    rolling_back_record,
+    two_service_record,
+)
+from tests.guard.situations import (
+    build_record,
+    build_transition_context,
+    per_service,
+    service,
+    services,
+    target,
+    with_deployment,
+)
+
+IN_OUTAGE = {"target_versions": "good1", "started_externally": True, "old_version_was_down": True}
+
+
+def test_a_poll_records_an_outage_an_unfit_service_and_the_edits():
+    event = Observed("r-1", unguardable_reason="it surges", old_version_is_down=True)
+    updated = record_after_event(build_record(), event, MIXED)
+    assert (updated.old_version_was_down, updated.unguardable_reason) == (True, "it surges")
+    assert updated.edits == ("image",)
+
+
+@pytest.mark.parametrize(
+    ("fields", "second", "status"),
+    [
+        ({}, "fix2", RecordStatus.RUNNING),
+        (RESTORING, "fix2", RecordStatus.SUPERSEDED),
+        (IN_OUTAGE, "fix2", RecordStatus.SUPERSEDED),
+        (IN_OUTAGE, "good2", RecordStatus.RUNNING),
+        (IN_OUTAGE | {"status": RecordStatus.ROLLING_BACK}, "fix2", RecordStatus.SUPERSEDED),
+        (IN_OUTAGE | {"status": RecordStatus.ROLLING_BACK}, "good2", RecordStatus.ROLLING_BACK),
+    ],
+)
+def test_a_fix_supersedes_a_rollback_or_a_restart_in_an_outage(fields, second, status):
+    assert (
+        record_after_event(
+            two_service_record("good1", **fields), OBSERVED, f"good1 | good0 > {second}"
+        ).status
+        is status
+    )
+
+
+@pytest.mark.parametrize(
+    ("text", "foreign", "rolls_back"),
+    [
+        ("good2 | new1", True, False),
+        ("good2 | new1 > good3", True, True),
+        ("good2 | new1 > fix3", True, False),
+        ("good2 | new1 > good3", False, False),
+        ("good0 | new1 > good3", True, False),  # ECS doesn't show the first target yet
+    ],
+)
+def test_a_serial_revert_becomes_a_rollback_at_its_last_service(text, foreign, rolls_back):
+    running = two_service_record(
+        "good2 new1",
+        target_versions="good2 new1",
+        leftover_deployment_ids=("new1",),
+        started_externally=foreign,
+        paused="kim",
+    )
+    updated = record_after_event(running, OBSERVED, text)
+    assert (updated.status, updated.rolls_back) == (RecordStatus.RUNNING, rolls_back)
+    assert updated.paused == ("" if rolls_back else "kim")
+
+
+def test_a_leftover_that_ecs_rolls_back_is_not_adopted():
+    running = two_service_record(
+        "fix2 new1", leftover_deployment_ids=("new1",), started_externally=True
+    )
+    assert (
+        record_after_event(running, OBSERVED, "fix2 | good0 new1 > good0").status
+        is RecordStatus.ROLLING_BACK
+    )
+
+
+@pytest.mark.parametrize(("second", "judged"), [("good2", ["s0"]), ("moved2", ["s0", "s1"])])
+def test_a_fix_is_not_judged_by_the_rollback_that_it_took_over(second, judged):
+    """``moved2`` has the good revision, but its tag now points to another image."""
+    running = two_service_record(f"fix3 {second}", rollback_deployments=f"- {second}")
+    assert list(running.find_targets_to_assess(services(f"fix3 | {second}"))) == judged
+
+
+def test_a_rollback_stops_aiming_for_a_setting_that_ecs_rejected():
+    omitted = {"s0": ("volumeConfigurations",), "s1": ()}
+    event = Updated("r-1", per_service(target, "good2 good2"), back=True, omitted=omitted)
+    state = apply_to_record(two_service_record(), event, "good2 | good2").state
+    assert state.record.not_reverted == {"s0": ("volumeConfigurations",)}
+    for versions in (state.good, state.record.versions):
+        assert [bool(version.setup_fingerprint) for version in versions.values()] == [False, True]
+
+
+@pytest.mark.parametrize(
+    ("fields", "settings", "is_resent"),
+    [
+        ({}, {"platformVersion": "1.4.0"}, True),
+        ({}, {}, False),
+        ({"rollback_deployments": ""}, {"platformVersion": "1.4.0"}, False),
+        ({"ended_by": EndedBy.ENGINE}, {"platformVersion": "1.4.0"}, False),
+    ],
+)
+def test_a_stop_that_only_restored_the_revision_is_completed(fields, settings, is_resent):
+    stopped = rolling_back_record(
+        **{"ended_by": EndedBy.REQUEST, "rollback_deployments": "good2"} | fields
+    )
+    shown = (with_deployment(service("new1 > good2"), "good2", **settings), service("good0", "s1"))
+    result = apply_event(
+        GuardState.from_record(stopped),
+        Orphaned("r-1"),
+        replace(build_transition_context(MIXED), services=shown),
+    )
+    assert result.rolls_back is is_resent

@@ -1,0 +1,346 @@
+"""Tests which versions the guard stores, and which ECS deployments need an execution.
+
+A *pin* is the guard's own deployment of a revision whose image is pinned to a digest.
+``build_guard_state`` takes the good version, followed by the earlier ones.
+
+In a sketch such as ``good0 new1 > new1 | good0``, service s0 runs one old and one new task while
+ECS deploys ``new1``, and service s1 runs one old task. The time defaults to second 1000. See
+``situations`` for the notation and the version names. ``known`` is the guard's stored state.
+
+``copy`` is identical to ``good`` (``arn/app:1``), ``tuned`` changes its settings, and ``moved`` is
+another image under its tag. ``repin`` is the team's edited copy of ``pin``, and ``newpin`` pins
+``new``. A ``-`` omits a service.
+"""
+
+import json
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from quorumshift.domain.serialization import from_json, to_json
+from quorumshift.guard.decisions.change.comparison import find_lagging_services
+from quorumshift.guard.decisions.change.history import accept_as_good
+from quorumshift.guard.decisions.change.transitions import apply_event
+from quorumshift.guard.model.events import Observed
+from quorumshift.guard.model.record import RecordStatus
+from quorumshift.guard.model.state import GuardState, Watch
+from quorumshift.guard.model.versions import Image, Version
+from tests.guard.decisions.change.sample_states import FAILED_WATCH, build_guard_state, flatten_json
+from tests.guard.situations import (
+    build_record,
+    build_task_version,
+    build_transition_context,
+    per_service,
+    service,
+    services,
+    target,
+    version,
+)
+
+
+def test_state_built_from_a_record_has_its_good_version():
+    assert GuardState.from_record(build_record()) == build_guard_state(
+        record=build_record(), serial=0
+    )
+
+
+@pytest.mark.parametrize(
+    ("text", "changed"),
+    [
+        ("good0 | copy1 | new1", "- - -"),  # of the third service nothing is known
+        ("good0 > copy1 | good0", "copy1 -"),
+        ("good0 copy1 > copy1 | good0", "copy1 -"),
+        ("good0 | moved1", "- moved1"),
+        ("good0 | good1:pending", "- good1"),
+    ],
+)
+def test_a_deployment_needs_an_execution_unless_it_is_done_and_good(text, changed):
+    assert build_guard_state("good0 good0").find_deployments_to_follow(
+        services(text)
+    ) == per_service(target, changed)
+
+
+def test_a_held_deployments_rollback_needs_an_execution_even_if_ecs_finished_it_at_once():
+    last = build_record(
+        "new1 -", status=RecordStatus.SUPERSEDED, primaries_when_held=("new1", "good0")
+    )
+
+    def changed(last, text="good2 | good0"):
+        return build_guard_state("good0 good0", record=last).find_deployments_to_follow(
+            services(text)
+        )
+
+    assert changed(last) == per_service(target, "good2 -")
+    assert changed(last, "good2 | fix3") == per_service(target, "- fix3")
+    assert (
+        changed(replace(last, primaries_when_held=()))
+        == changed(replace(last, status=RecordStatus.HELD))
+        == {}
+    )
+
+
+@pytest.mark.parametrize(
+    ("pins", "text", "asks"),
+    [
+        ("pin1", "pin1", False),
+        ("pin1", "pin2", True),
+        ("pin1", "repin2", True),
+        ("pin1", "newpin2", False),
+        ("newpin1", "newpin2", True),
+        ("pin1", "good2", False),
+        ("", "pin2", False),
+    ],
+)
+def test_external_redeployment_of_the_pinned_revision_needs_unpinning(pins, text, asks):
+    assert build_guard_state(pins=pins).needs_unpinning(service(text)) is asks
+    assert not asks or build_guard_state(pins=pins).find_deployments_to_follow(services(text))
+
+
+def test_unpinned_sidecar_does_not_prevent_unpinning():
+    found = service("repin2")
+    (task,) = found.tasks
+    images = (*task.version.images, Image("logs", "agent:1", "sha256:agent"))
+    found = replace(found, tasks=(replace(task, version=replace(task.version, images=images)),))
+    assert build_guard_state(pins="pin1").needs_unpinning(found)
+
+
+@pytest.mark.parametrize(
+    ("status", "later", "asks"),
+    [
+        (RecordStatus.ROLLING_BACK, 29, False),
+        (RecordStatus.ROLLING_BACK, 30, True),
+        (RecordStatus.HELD, 29, True),
+    ],
+)
+def test_pinned_deployment_within_30_seconds_of_a_rollback_is_not_unpinned(status, later, asks):
+    pins = {"s0": replace(target("pin1"), at=target("pin2").at - later)}
+    known = replace(build_guard_state(record=build_record(status=status)), pins=pins)
+    assert known.needs_unpinning(service("pin2")) is asks
+
+
+@pytest.mark.parametrize(("later", "ours"), [(29, "pin1"), (30, "pin2")])
+def test_a_deployment_that_closely_follows_the_guards_pinned_one_does_not_replace_the_pin(
+    later, ours
+):
+    pins = {"s0": replace(target("pin1"), at=target("pin2").at - later)}
+    known = replace(build_guard_state(record=build_record(rollback_deployments="pin2")), pins=pins)
+    assert known.with_good_versions(services("pin2")).pins["s0"].id == ours
+
+
+def test_rollback_versions_exclude_the_version_that_ecs_is_deploying():
+    def ways(known, text):
+        return [one["s0"].deployment for one in known.iter_rollback_versions(services(text))]
+
+    known = build_guard_state("good1", "older0")
+    assert (ways(known, "good1"), ways(known, "new2")) == (["older0"], ["good1", "older0"])
+    assert ways(known, "new2 | new2") == []
+    assert ways(replace(known, record=build_record()), "good1 > copy2") == ["older0"]
+    held = replace(
+        known, record=build_record(status=RecordStatus.HELD, primaries_when_held=("copy2",))
+    )
+    assert ways(held, "good1 > copy2") == ["good1", "older0"]
+    held = replace(
+        known, record=build_record(status=RecordStatus.HELD, primaries_when_held=("older2",))
+    )
+    assert ways(held, "good1 > older2") == ["good1"]
+
+
+@pytest.mark.parametrize(
+    ("before", "text", "after"),
+    [
+        (
+            build_guard_state(watch=FAILED_WATCH),
+            "copy1",
+            build_guard_state("copy1", watch=FAILED_WATCH),
+        ),
+        (build_guard_state(watch=FAILED_WATCH), "new1", build_guard_state("new1", "good0")),
+        (
+            build_guard_state("new2", "good1", "older0"),
+            "good3",
+            build_guard_state("good3", "new2", "older0"),
+        ),
+        (
+            build_guard_state("new2", "good1", "older0"),
+            "older3",
+            build_guard_state("older3", "new2", "good1"),
+        ),
+        (
+            build_guard_state("new2", "good1", watch=FAILED_WATCH),
+            "good3",
+            build_guard_state("good3"),
+        ),
+        (
+            build_guard_state("new2", "good1", watch=Watch("r-1", 0)),
+            "good3",
+            build_guard_state("good3", "new2"),
+        ),
+        (build_guard_state("good3", "new2"), "new4", build_guard_state("new4", "good3")),
+    ],
+    ids=[
+        "the same",
+        "a new one",
+        "a revert",
+        "two steps back",
+        "it had failed",
+        "it had not",
+        "forward again",
+    ],
+)
+def test_accepting_a_good_version_updates_the_earlier_versions(before, text, after):
+    assert accept_as_good(before, services(text)) == after
+
+
+def test_the_digests_stay_known_when_ecs_has_forgotten_the_tasks():
+    assert accept_as_good(build_guard_state(), services("> good0")).good == per_service(
+        version, "good0"
+    )
+    assert accept_as_good(build_guard_state(""), services("> good0")).good["s0"] == version(
+        "good0", pulled=False
+    )
+    assert accept_as_good(build_guard_state(), services("> new1")).good["s0"] == version(
+        "new1", pulled=False
+    )
+
+
+@pytest.mark.parametrize(("images", "kept"), [(0, 10), (50, 10), (100, 5), (501, 1)])
+def test_earlier_versions_are_trimmed_to_fit_a_dynamodb_item(images, kept):
+    """The limits are 10 versions and 500 images in total, but one version is always kept."""
+    found = service("new1")
+    (task,) = found.tasks
+    large = replace(task.version, images=task.version.images * images, settings="other")
+    found = replace(found, tasks=(replace(task, version=large),))
+    assert (
+        len(accept_as_good(build_guard_state("good0", *["older0"] * 20), [found]).earlier) == kept
+    )
+
+
+def infer_good_version(text, status=None, *, revision="good0", **fields):
+    """Return the good version for a guard that has no record, or one that only stores revisions."""
+    revision_only = {"s0": Version(version(revision).revision)}
+    last = status and replace(build_record(status=status, **fields), versions=revision_only)
+    return GuardState(last).with_good_versions(services(text)).good["s0"]
+
+
+def test_new_guard_adopts_the_serving_version_as_good():
+    assert infer_good_version("good0 new1 > new1") == build_task_version("good0")
+    assert infer_good_version(
+        "moved0:stopping good1:pending copy1:failed good2 > good2"
+    ) == version("good2")
+    assert infer_good_version("good0:stopping moved1:stopping > moved1") == build_task_version(
+        "good0"
+    )
+    assert infer_good_version("good0:pending") == version("good0", pulled=False)
+    assert infer_good_version("good0:pending > new1") == Version("arn/app:1")
+
+
+@pytest.mark.parametrize(
+    ("text", "status", "more", "good"),
+    [
+        ("good0:stopping new1 > new1", RecordStatus.RUNNING, {}, build_task_version("good0")),
+        (
+            "good0:stopping new1 > new1",
+            RecordStatus.HELD,
+            {"primaries_when_held": ("new1",)},
+            build_task_version("good0"),
+        ),
+        ("good0:stopping new1 > fix2", RecordStatus.SUPERSEDED, {}, build_task_version("good0")),
+        ("good0:stopping new1 > new1", RecordStatus.SUPERSEDED, {}, version("new1")),
+        ("good0:stopping new1 > fix2", RecordStatus.SUCCEEDED, {}, build_task_version("new1")),
+        (
+            "moved1 good0 > moved1",
+            RecordStatus.RUNNING,
+            {"targets": "moved1"},
+            build_task_version("good0"),
+        ),
+        ("moved1", RecordStatus.RUNNING, {"targets": "moved1"}, Version("arn/app:1")),
+    ],
+)
+def test_during_a_deployment_the_record_names_the_good_revision(text, status, more, good):
+    assert infer_good_version(text, status, **more) == good
+
+
+def test_stored_good_version_is_kept_until_a_task_supplies_missing_details():
+    stored = {"s0": Version("arn/app:1", (Image("", "", "sha256:good"),))}
+    assert GuardState(good=stored).with_good_versions(services("new1")).good == stored
+    assert GuardState(good=stored).with_good_versions(services("good0 new1 > new1")).good[
+        "s0"
+    ] == build_task_version("good0")
+    assert build_guard_state().with_good_versions(services("moved1")).good["s0"] == version("good0")
+
+
+def test_an_unfinished_record_learns_the_good_version_of_a_further_service():
+    def known(last):
+        return (
+            build_guard_state(record=last)
+            .with_good_versions(services("good0 > new1 | older0"))
+            .record
+        )
+
+    last = build_record(before={"s0": "arn/app:4"})
+    before, versions = {"s0": "arn/app:4", "s1": "arn/app:0"}, per_service(version, "good0 older0")
+    assert known(last) == replace(last, before=before, versions=versions)
+    assert known(done := replace(last, status=RecordStatus.SUCCEEDED)) == done
+    assert known(full := replace(last, versions=versions)) == full
+
+
+@pytest.mark.parametrize(
+    ("known", "text", "pins"),
+    [
+        (build_guard_state("pin1"), "pin1", "pin1"),
+        (build_guard_state(record=build_record(rollback_deployments="pin2")), "pin2", "pin2"),
+        (build_guard_state(record=build_record("pin2")), "pin2", "pin2"),
+        (build_guard_state(record=build_record("pin2", started_externally=True)), "pin2", ""),
+        (build_guard_state(pins="pin1"), "pin2", "pin1"),
+        (build_guard_state(pins="pin1"), "good2", ""),
+    ],
+)
+def test_only_the_guards_own_pinned_deployment_is_recorded_as_a_pin(known, text, pins):
+    assert known.with_good_versions(services(text)).pins == per_service(target, pins)
+
+
+@pytest.mark.parametrize(
+    ("known", "behind"),
+    [
+        (build_guard_state("new1 good0", "good0 good0"), "- new1"),
+        (build_guard_state("new1 fix1", "good0 good0"), ""),
+        (build_guard_state("new1 older0", "good0 older0"), ""),
+        (build_guard_state("tuned1 good0", "good0 good0"), ""),
+        (build_guard_state("new1 good0", "good0"), ""),
+        (build_guard_state("new1 good0"), ""),
+    ],
+)
+def test_a_service_is_left_behind_if_another_has_moved_on_from_its_images(known, behind):
+    assert find_lagging_services(known) == per_service(version, behind)
+
+
+@pytest.mark.parametrize(
+    ("text", "back"),
+    [("new1 | new2", "good0 good0"), ("new1 | fix2", "new1 good0"), ("fix2 | new2", "new1 good0")],
+)
+def test_a_rollback_undoes_a_service_that_caught_up_together_with_the_others(text, back):
+    known = accept_as_good(build_guard_state("new1 good0", "good0 good0"), services(text))
+    assert known.earlier[0].versions == per_service(version, back)
+
+
+@pytest.mark.parametrize(
+    ("text", "settings"), [("> good0", "settings"), ("good0 > new1", "settings"), ("new1", "stale")]
+)
+def test_a_stale_fingerprint_of_a_revision_is_no_change_and_is_renewed(text, settings):
+    stale = replace(version("good0"), settings="stale")
+    assert not stale.differs(version("good1"))
+    known = GuardState.from_record(build_record(versions={"s0": stale})).with_good_versions(
+        services(text)
+    )
+    assert known.good["s0"].settings == known.record.get_good_version("s0").settings == settings
+
+
+def test_a_state_of_0_4_0_is_read_and_written_back_whole():
+    """That release's own serializer has written the file."""
+    item = json.loads(Path(__file__).with_name("state-0.4.0.json").read_text())
+    assert flatten_json(item).keys() >= {"/record/bakes", "/record/earlier/0", "/earlier/0/undone"}
+    known = apply_event(
+        from_json(GuardState, item), Observed("r-1"), build_transition_context("good0 new1 > new1")
+    ).state
+    assert known.record.target_versions == per_service(version, "new1")
+    assert flatten_json(to_json(known)).items() >= flatten_json(item).items()
