@@ -113,6 +113,13 @@ def format_title(document: Document, heading: str = "") -> str:
 
     ``heading`` overrides the default. docs/reference/troubleshooting.md lists the error names.
     """
+    heading = heading or describe_result(document)
+    remarks = format_remarks(document)
+    return f"{heading} ({remarks})" if remarks else heading
+
+
+def format_remarks(document: Document) -> str:
+    """Return the error name and what the result means for the service, if there is either."""
     result = ExecutionResult(document["ending"])
     remark = _REMARKS.get(result) or get_mapping(document, "problem").get("summary")
     never_started = result in (ExecutionResult.REFUSED, ExecutionResult.SKIPPED)
@@ -122,9 +129,7 @@ def format_title(document: Document, heading: str = "") -> str:
         remark = f"deployment {document['replaces']} had already been preempted"
     if get_mapping(document, "nodeByNode").get("held"):
         remark = "the voters stay locked"
-    remarks = "; ".join(filter(None, (document.get("error"), remark)))
-    heading = heading or describe_result(document)
-    return f"{heading} ({remarks})" if remarks else heading
+    return "; ".join(filter(None, (document.get("error"), remark)))
 
 
 def describe_result(document: Document) -> str:

@@ -1,6 +1,8 @@
 """Words the heading of a finished deployment's page: its outcome and the cause, on one line.
 
-The page shows the versions and the error name above the heading, and the full cause below it.
+The heading comes first on the page, and the lines below it add to it without repeating it: the
+error name, and the details of the cause. The full title, which names the versions, is in the
+"Deployment" table.
 """
 
 from __future__ import annotations
@@ -67,6 +69,12 @@ def format_heading(record: Document, data: Document) -> str:
     if error == _ALARM_ERROR:
         cause = add_version_clause(cause, _find_alarm_version(data))
     return f"{describe_result(record)}: {cause}"
+
+
+def remove_repeated_cause(record: Document, cause: str) -> str:
+    """Remove an opening clause such as ``an alarm fired:`` if the heading already has it."""
+    clause = SHORT_CAUSES.get(str(record["error"]))
+    return cause.removeprefix(f"{clause}: ") if clause else cause
 
 
 def _find_alarm_version(data: Document) -> str:

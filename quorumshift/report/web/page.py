@@ -26,13 +26,14 @@ from quorumshift.report.record import (
     describe_record_fields,
     format_cause,
     format_full_title,
+    format_remarks,
     get_entry_label,
     get_failure,
     select_notable_entries,
 )
 from quorumshift.report.timeline import Timeline, TimelineEntry
 from quorumshift.report.views import choose_view
-from quorumshift.report.web.heading import format_heading
+from quorumshift.report.web.heading import format_heading, remove_repeated_cause
 from quorumshift.report.web.snapshots import SnapshotSeries
 
 if TYPE_CHECKING:
@@ -153,15 +154,18 @@ class PageModel(Timeline):
         # A held rolling deployment also fails its execution, but its result is known.
         is_held = get_mapping(execution_record, "nodeByNode").get("held")
         is_inconclusive = execution_record["ending"] in _INCONCLUSIVE_RESULTS and not is_held
+        title = format_full_title(execution_record)
+        heading = format_heading(execution_record, self.position.document)
+        cause = format_cause(execution_record, get_failure(execution, self.position).text("\n"))
+        is_shortened = heading != title
         page_data = {
             **choose_view(execution_record).build_page_extras(),
-            "title": format_full_title(execution_record),
-            "heading": format_heading(execution_record, self.position.document),
+            "title": title,
+            "heading": heading,
+            "remarks": format_remarks(execution_record) if is_shortened else "",
             "note": _LAST_KNOWN_STATE_NOTE if is_inconclusive else "",
             "ending": execution_record["ending"],
-            "cause": format_cause(
-                execution_record, get_failure(execution, self.position).text("\n")
-            ),
+            "cause": remove_repeated_cause(execution_record, cause),
             "execution": execution.name,
             **_parse_name_and_region(execution),
             "cluster": self._cluster,
@@ -170,7 +174,8 @@ class PageModel(Timeline):
             "began": execution.started,
             "ended": execution.stopped,
             "now": round(now if execution.stopped is None else execution.stopped, 2),
-            "facts": describe_record_fields(execution_record),
+            "facts": ({"summary": title} if is_shortened else {})
+            | describe_record_fields(execution_record),
             "checks": execution_record["checks"],
             "tasks": [
                 {"task": arn_suffix(failure["task"]), "reason": failure["reason"]}

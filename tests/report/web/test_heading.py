@@ -14,7 +14,7 @@ from quorumshift.domain.deployment.progress import (
 )
 from quorumshift.domain.messages.execution import ExecutionResult
 from quorumshift.domain.serialization import to_json
-from quorumshift.report.web.heading import SHORT_CAUSES, format_heading
+from quorumshift.report.web.heading import SHORT_CAUSES, format_heading, remove_repeated_cause
 
 TROUBLESHOOTING = Path(__file__).parents[3] / "docs" / "reference" / "troubleshooting.md"
 NEW, OLD, UNKNOWN = MeasuredVersion.NEW, MeasuredVersion.OLD, MeasuredVersion.UNKNOWN
@@ -50,6 +50,19 @@ def test_an_unreadable_poll_leaves_out_the_version():
 
 def test_an_unfamiliar_error_is_shown_by_name():
     assert format_rollback_heading("States.Timeout") == "Rolled back: States.Timeout"
+
+
+@pytest.mark.parametrize(
+    ("error", "cause", "shown"),
+    [
+        ("AlarmRang", "an alarm fired: slow (cleared).", "slow (cleared)."),
+        ("DeadlinePassed", "the deployment timed out twice", "the deployment timed out twice"),
+        ("States.Timeout", "an alarm fired: slow", "an alarm fired: slow"),
+    ],
+    ids=["the heading's clause", "a longer sentence", "a clause that the heading lacks"],
+)
+def test_the_cause_loses_only_a_clause_that_the_heading_has(error, cause, shown):
+    assert remove_repeated_cause({"error": error}, cause) == shown
 
 
 def test_every_documented_error_has_a_short_cause():

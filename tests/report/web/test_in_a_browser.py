@@ -168,9 +168,33 @@ def test_a_rollbacks_heading_is_one_line_with_the_outcome_and_its_cause(page: Pa
     page.set_viewport_size({"width": 768, "height": 800})
     page.set_content(render_html(data))
     assert get_visible_text(page, "says") == "Rolled back: an alarm fired"
-    assert get_visible_text(page, "title") == data["title"]
     count_lines = "h1 => h1.offsetHeight / parseFloat(getComputedStyle(h1).lineHeight)"
     assert round(page.locator("#says").evaluate(count_lines)) == 1
+
+
+def test_a_rollbacks_header_states_the_outcome_and_its_cause_once(page: Page, opened: Open) -> None:
+    data = build_report_data("alarm@60+30")
+    opened(data)
+    header = page.locator("header").inner_text()
+    assert (header.count("Rolled back"), header.count("an alarm fired")) == (1, 1)
+    assert "AlarmRang" in header
+    assert get_visible_text(page, "cause").startswith("sample-5xx (Threshold Crossed).")
+    assert data["title"] in get_visible_text(page, "facts")
+
+
+@pytest.mark.parametrize("seconds", [None, 30], ids=["at the end", "during a replay"])
+def test_the_heading_is_the_first_text_on_the_page(
+    page: Page, opened: Open, seconds: float | None
+) -> None:
+    opened({**build_report_data(ROLLED_BACK), "environment": "prod"}, seconds)
+    first, second, *_ = filter(None, page.locator("body").inner_text().splitlines())
+    assert (first, second) == (get_visible_text(page, "says"), "Environment: prod")
+
+
+def test_a_replay_still_shows_how_the_deployment_ended(page: Page, opened: Open) -> None:
+    data = build_report_data(ROLLED_BACK)
+    opened(data, 30)
+    assert get_visible_text(page, "title") == data["title"]
 
 
 class DisconnectingPage(LivePage):

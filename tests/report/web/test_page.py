@@ -11,6 +11,7 @@ import base64
 import hashlib
 import json
 import re
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -50,6 +51,16 @@ def test_report_identifies_the_guard_and_omits_the_advice_to_run_report(
     assert (report["name"], report["cluster"]) == ("sample", "main")
     assert "Next: Check the task's logs, then fix the image" in report["cause"]
     assert "quorumshift report" not in json.dumps(report)
+
+
+def test_the_remarks_keep_a_warning_that_the_short_heading_omits() -> None:
+    execution, deploy, _ = simulate_histories()
+    model = PageModel(Policy())
+    model.add_histories(deploy[: len(deploy) // 2], [])
+    failed = replace(execution, status="FAILED", error="States.Runtime")
+    data = model.build_full_data(failed, 0.0)
+    assert "result is unknown" not in data["heading"]
+    assert "result is unknown" in data["remarks"]
 
 
 def test_report_keeps_advice_to_run_other_commands() -> None:

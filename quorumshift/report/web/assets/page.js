@@ -6,7 +6,7 @@
 
 const deployment = {
   ...{ title: "", ending: "running", cause: "", execution: "", began: Date.now() / 1000, ended: null },
-  ...{ facts: {}, checks: [], tasks: [], next: "", frames: [], news: [], load: [], actions: [], note: "" },
+  ...{ facts: {}, checks: [], tasks: [], next: "", frames: [], news: [], load: [], actions: [], note: "", remarks: "" },
   ...JSON.parse(document.getElementById("data").textContent),
 };
 const $ = (id) => document.getElementById(id);
@@ -109,8 +109,8 @@ function render() {
       deployment.execution,
     ) || "Deployment";
   const heading = deployment.heading ?? deployment.title;
-  setText("title", showsResult && heading === deployment.title ? "" : deployment.title);
-  $("title").className = showsResult ? "dim" : "";
+  // While the heading describes a step, the line below it shows the state of the whole deployment.
+  setText("title", showsResult ? deployment.remarks : deployment.title);
   setText("clock", isOver() ? `took ${formatDuration(duration())}` : `running for ${formatDuration(duration())}`);
   setText("about", deployment.execution);
   setText("says", showsResult ? heading : (frame.says ?? "Starting"));
