@@ -109,9 +109,24 @@ def test_only_one_of_two_simultaneous_executions_reports_success(later: float) -
 @pytest.mark.parametrize(
     ("engine", "size", "faults"),
     [
-        ("ecs:again", 3, "protect@365.6+400#1 freeze@368.6+120#4"),
-        ("ecs:again", 4, "freeze@374.4+120#1 protect@374.6+400#2 alarm@374.8+400"),
-        ("ecs", 4, "stop:deploy@375.4#1 protect@375.6+10#2"),
+        pytest.param(
+            "ecs:again",
+            3,
+            "protect@365.6+400#1 freeze@368.6+120#4",
+            id="a task is protected and a voter stops responding",
+        ),
+        pytest.param(
+            "ecs:again",
+            4,
+            "freeze@374.4+120#1 protect@374.6+400#2 alarm@374.8+400",
+            id="a voter stops responding, a task is protected and an alarm fires",
+        ),
+        pytest.param(
+            "ecs",
+            4,
+            "stop:deploy@375.4#1 protect@375.6+10#2",
+            id="the execution is aborted and a task is protected",
+        ),
     ],
 )
 def test_reverse_handover_without_a_free_protection_slot_releases_no_green_voter(

@@ -177,7 +177,15 @@ def test_blue_voter_is_locked_if_a_green_voter_is_lost_while_a_lock_moves(releas
     assert locked_at - lost_at < 3, "the lock may wait for an election, but not for the lost voter"
 
 
-@pytest.mark.parametrize(("schedule", "size"), [("task@58.2", 3), ("slow@251 task@90.5#2", 4)])
+@pytest.mark.parametrize(
+    ("schedule", "size"),
+    [
+        pytest.param("task@58.2", 3, id="one of three nodes loses its task"),
+        pytest.param(
+            "slow@251 task@90.5#2", 4, id="one of four nodes loses its task and a call is slow"
+        ),
+    ],
+)
 def test_deployment_succeeds_if_a_task_is_lost_around_the_handover(
     schedule: str, size: int
 ) -> None:
@@ -249,7 +257,14 @@ def test_losing_a_task_while_the_nodes_are_unreachable_breaks_no_invariant(opera
     assert tally(iter(schedules)).wrong == []
 
 
-@pytest.mark.parametrize("stop", ["alarm@{}+60", "stop:deployment@{}", "outage:lambda@{}+4000"])
+@pytest.mark.parametrize(
+    "stop",
+    [
+        pytest.param("alarm@{}+60", id="an alarm fires"),
+        pytest.param("stop:deployment@{}", id="an operator stops the deployment"),
+        pytest.param("outage:lambda@{}+4000", id="Lambda is down"),
+    ],
+)
 @pytest.mark.parametrize("lost", [-0.5, 3])
 def test_rollback_and_a_lost_green_task_keep_the_quorum_during_connection_draining(
     stop: str, lost: float
@@ -265,9 +280,21 @@ def test_rollback_and_a_lost_green_task_keep_the_quorum_during_connection_draini
 @pytest.mark.parametrize(
     ("schedule", "engine"),
     [
-        ("events@0 freeze@69.9+10#5 alarm@72.9+120#5", CODEDEPLOY),
-        ("task@370.2#1 replace@370.4#4 freeze@371.4+400#4", "ecs:again,early"),
-        ("outage:lambda@70.2+4000 task@1800#3", CODEDEPLOY),
+        pytest.param(
+            "events@0 freeze@69.9+10#5 alarm@72.9+120#5",
+            CODEDEPLOY,
+            id="an alarm fires while a voter is unresponsive",
+        ),
+        pytest.param(
+            "task@370.2#1 replace@370.4#4 freeze@371.4+400#4",
+            "ecs:again,early",
+            id="a task is lost, a request replaces the deployment and a voter is unresponsive",
+        ),
+        pytest.param(
+            "outage:lambda@70.2+4000 task@1800#3",
+            CODEDEPLOY,
+            id="a task is lost during a long Lambda outage",
+        ),
     ],
 )
 def test_rollback_keeps_the_quorum_while_a_node_is_lost_or_unresponsive(
@@ -317,8 +344,20 @@ def test_rollback_stops_no_voter_if_an_operator_has_taken_a_protection_slot(afte
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("engine", [CODEDEPLOY, "ecs:early"])
-@pytest.mark.parametrize("stop", ["stop:deployment", "stop:deploy"])
+@pytest.mark.parametrize(
+    "engine",
+    [
+        pytest.param(CODEDEPLOY, id="CodeDeploy"),
+        pytest.param("ecs:early", id="ECS stops green before its hook"),
+    ],
+)
+@pytest.mark.parametrize(
+    "stop",
+    [
+        pytest.param("stop:deployment", id="an operator stops the deployment"),
+        pytest.param("stop:deploy", id="the execution is aborted"),
+    ],
+)
 @pytest.mark.parametrize("old_voters", [0, 1])
 def test_rollback_keeps_the_quorum_while_a_locked_green_voter_is_unresponsive(
     old_voters: int, stop: str, engine: str
@@ -383,14 +422,20 @@ def test_random_fault_schedules_break_no_invariant(
 @pytest.mark.parametrize(
     ("schedule", "size"),
     [
-        ("stale@300", 3),
-        ("killed@450", 3),
-        ("task@71.4#3 twice@400", 4),
-        ("outage:ecs@60.5+240", 3),
-        ("stop:handover@90 lost@380", 5),
-        ("alarm@80+30 refused@827", 3),
-        ("build@0 denied@60", 3),
-        ("twice@20 strange@95 ignored@30 outage:sns@20+30 outage:elbv2@10+300", 3),
+        pytest.param("stale@300", 3, id="a read is stale"),
+        pytest.param("killed@450", 3, id="a Lambda function dies"),
+        pytest.param("task@71.4#3 twice@400", 4, id="a task is lost and a call takes effect twice"),
+        pytest.param("outage:ecs@60.5+240", 3, id="ECS is down"),
+        pytest.param(
+            "stop:handover@90 lost@380", 5, id="the handover is aborted and a response is lost"
+        ),
+        pytest.param("alarm@80+30 refused@827", 3, id="an alarm fires and a connection is refused"),
+        pytest.param("build@0 denied@60", 3, id="a commit is built and a call is denied"),
+        pytest.param(
+            "twice@20 strange@95 ignored@30 outage:sns@20+30 outage:elbv2@10+300",
+            3,
+            id="three call faults and two API outages",
+        ),
     ],
 )
 def test_replaying_recorded_invocations_gives_the_same_result_as_a_full_run(

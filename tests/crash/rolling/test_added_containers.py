@@ -72,10 +72,12 @@ def by_containers(monkeypatch):
 @pytest.mark.parametrize(
     ("shape", "faults", "end"),
     [
-        ("static", "", "Deployed"),
-        ("pool", "", "Deployed"),
-        ("pool-beside", "", "Deployed"),
-        ("static", "bad:joins@0", "RolledBack"),
+        pytest.param("static", "", "Deployed", id="static nodes"),
+        pytest.param("pool", "", "Deployed", id="shared service that stops first"),
+        pytest.param("pool-beside", "", "Deployed", id="shared service that starts first"),
+        pytest.param(
+            "static", "bad:joins@0", "RolledBack", id="static nodes whose new version never joins"
+        ),
     ],
 )
 def test_check_containers_are_added_one_node_at_a_time_without_advice_to_unlock(shape, faults, end):

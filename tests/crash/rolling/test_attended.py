@@ -56,12 +56,33 @@ KNOWN_EXCEPTIONS = {15: NO_EVENTS, 35: SPOKEN_AGAINST, 47: SPOKEN_AGAINST}
 @pytest.mark.parametrize(
     ("engine", "faults", "typed"),
     [
-        ("static,outside", "late@60 hang@0#2", []),
-        ("static,outside", "late@60 hang@0#3", ["unlock node-1 node-2 node-3", "resume"]),
-        ("static", "late@60 hang@0#2", []),
-        ("static,outside", "late@60 hang@0#2 save@0 closed@0+900", []),
-        ("static", "late@60 hang@0#2 save@0", []),
-        ("static", "late@60 hang@0#3", ["unlock node-1 node-2 node-3", "resume"]),
+        pytest.param(
+            "static,outside", "late@60 hang@0#2", [], id="two voters hang and another tool deploys"
+        ),
+        pytest.param(
+            "static,outside",
+            "late@60 hang@0#3",
+            ["unlock node-1 node-2 node-3", "resume"],
+            id="all voters hang and another tool deploys",
+        ),
+        pytest.param(
+            "static", "late@60 hang@0#2", [], id="two voters hang and quorumshift deploys"
+        ),
+        pytest.param(
+            "static,outside",
+            "late@60 hang@0#2 save@0 closed@0+900",
+            [],
+            id="two voters hang during a freeze with snapshots enabled",
+        ),
+        pytest.param(
+            "static", "late@60 hang@0#2 save@0", [], id="two voters hang with snapshots enabled"
+        ),
+        pytest.param(
+            "static",
+            "late@60 hang@0#3",
+            ["unlock node-1 node-2 node-3", "resume"],
+            id="all voters hang and quorumshift deploys",
+        ),
     ],
 )
 def test_fix_is_deployed_after_hung_voters_have_lost_the_quorum(engine, faults, typed):
@@ -74,9 +95,13 @@ def test_fix_is_deployed_after_hung_voters_have_lost_the_quorum(engine, faults, 
 @pytest.mark.parametrize(
     ("faults", "exception"),
     [
-        ("decayed@0+240#2 values@0#2 bad:hangs@0+240", BOTH_VERSIONS_BAD),  # seed 2710407
-        ("decayed@0+240#2 values@0#2", ""),
-        ("values@0#2 bad:hangs@0+240", ""),
+        pytest.param(
+            "decayed@0+240#2 values@0#2 bad:hangs@0+240",
+            BOTH_VERSIONS_BAD,
+            id="restarted old tasks crash and the last node's new value hangs",
+        ),  # seed 2710407
+        pytest.param("decayed@0+240#2 values@0#2", "", id="only restarted old tasks crash"),
+        pytest.param("values@0#2 bad:hangs@0+240", "", id="only the last node's new value hangs"),
     ],
 )
 def test_rolling_good_nodes_back_loses_the_quorum_only_if_both_versions_fail(faults, exception):
@@ -178,7 +203,11 @@ def test_failure_scenario_ends_no_worse_than_without_a_guard(name):
 
 
 @pytest.mark.parametrize(
-    ("aborted", "function"), [("", "PollRollback"), ("stop:deploy@90", "PollDeployment")]
+    ("aborted", "function"),
+    [
+        pytest.param("", "PollRollback", id="the execution keeps running"),
+        pytest.param("stop:deploy@90", "PollDeployment", id="the execution is aborted"),
+    ],
 )
 def test_either_poll_function_can_stop_a_hung_old_task_after_an_ecs_rollback(aborted, function):
     """ECS rolls back at second 83, so it no longer intends to replace the hung old task. The
@@ -194,24 +223,96 @@ def test_either_poll_function_can_stop_a_hung_old_task_after_an_ecs_rollback(abo
 @pytest.mark.parametrize(
     ("engine", "faults"),
     [
-        ("static,declared,outside,older", "secret@0+1000#3 chain@0+5"),
-        ("static,outside,tagged,anew", "update@45.7 regroup@0"),
-        ("static,outside", "outage:dynamodb@252+600 chain@0+20"),
-        ("static,outside", "idle@0 retire@0+10800 secret@0+300#1 asleep@0"),
-        ("pool-beside,declared,outside", "late@60 hang@0#3 bad:crashes@60"),
-        ("static,outside", "outage:raft@267+1800"),
-        ("pool-beside,declared,outside,lone", "checks@0 stop:deploy@331.5#3 restart@0"),
-        ("static,outside,older,stingy", "late@60 hang@0#3 bad:crashes@60"),
-        ("pool,declared,outside,lone", "breaker@0 idle@0 secret@330.1+1200 notice@0 pace@0+180"),
-        ("static,outside,one-way", "hang@0#2 bad:joins@53.6 breaker@0"),
-        ("static,outside,tagged,anew", "replace@345.4#4 stop:deploy@345.6#3"),
-        ("static,declared,outside,lone", "flaky@0#1 bad:joins@0"),
-        ("static,declared,outside", "cut@0#3 flaky@0#63033 chain@0+5 pace@0+60"),
-        ("pool,declared,outside,wide", "cut@56.2#1 flaky@0#60313 silenced@399.1+120#1"),
-        ("static,outside,one-way", "cut@0#2 bad:voter@0+280"),
-        ("static,outside", "late@60 restart@0 zone@0+300"),
-        ("static,declared,outside", "idle@0 secret@0+1200#1 zone@0+300#2"),
-        ("static,declared,outside,older", "late@720 cut@0#2 revert@740.9 restart@0 chain@0+400#1"),
+        pytest.param(
+            "static,declared,outside,older",
+            "secret@0+1000#3 chain@0+5",
+            id="a broken secret hangs new voters in a serial deployment",
+        ),
+        pytest.param(
+            "static,outside,tagged,anew",
+            "update@45.7 regroup@0",
+            id="a security group change is followed by a new image under the same tag",
+        ),
+        pytest.param(
+            "static,outside",
+            "outage:dynamodb@252+600 chain@0+20",
+            id="DynamoDB is down during a serial deployment",
+        ),
+        pytest.param(
+            "static,outside",
+            "idle@0 retire@0+10800 secret@0+300#1 asleep@0",
+            id="tasks are retired while a secret is broken and the operator is asleep",
+        ),
+        pytest.param(
+            "pool-beside,declared,outside",
+            "late@60 hang@0#3 bad:crashes@60",
+            id="all nodes of a shared service hang and the fix crashes",
+        ),
+        pytest.param(
+            "static,outside",
+            "outage:raft@267+1800",
+            id="the nodes are unreachable for half an hour",
+        ),
+        pytest.param(
+            "pool-beside,declared,outside,lone",
+            "checks@0 stop:deploy@331.5#3 restart@0",
+            id="the execution of a restart with a custom check is aborted",
+        ),
+        pytest.param(
+            "static,outside,older,stingy",
+            "late@60 hang@0#3 bad:crashes@60",
+            id="all voters hang, the fix crashes and ECS won't renew locks",
+        ),
+        pytest.param(
+            "pool,declared,outside,lone",
+            "breaker@0 idle@0 secret@330.1+1200 notice@0 pace@0+180",
+            id="tasks are retired while a secret is broken and ECS is slow",
+        ),
+        pytest.param(
+            "static,outside,one-way",
+            "hang@0#2 bad:joins@53.6 breaker@0",
+            id="two voters hang and an irreversible upgrade never joins",
+        ),
+        pytest.param(
+            "static,outside,tagged,anew",
+            "replace@345.4#4 stop:deploy@345.6#3",
+            id="the execution is aborted just after a request to replace it",
+        ),
+        pytest.param(
+            "static,declared,outside,lone",
+            "flaky@0#1 bad:joins@0",
+            id="responses are lost and a node that never joins reports ready",
+        ),
+        pytest.param(
+            "static,declared,outside",
+            "cut@0#3 flaky@0#63033 chain@0+5 pace@0+60",
+            id="voters are partitioned and responses are lost in a serial deployment",
+        ),
+        pytest.param(
+            "pool,declared,outside,wide",
+            "cut@56.2#1 flaky@0#60313 silenced@399.1+120#1",
+            id="a partition and lost responses with cluster-wide readiness",
+        ),
+        pytest.param(
+            "static,outside,one-way",
+            "cut@0#2 bad:voter@0+280",
+            id="voters are partitioned and an irreversible upgrade crashes",
+        ),
+        pytest.param(
+            "static,outside",
+            "late@60 restart@0 zone@0+300",
+            id="a zone is lost just before a restart",
+        ),
+        pytest.param(
+            "static,declared,outside",
+            "idle@0 secret@0+1200#1 zone@0+300#2",
+            id="a zone is lost while a secret is broken",
+        ),
+        pytest.param(
+            "static,declared,outside,older",
+            "late@720 cut@0#2 revert@740.9 restart@0 chain@0+400#1",
+            id="a serial restart of partitioned voters is reverted",
+        ),
     ],
 )
 def test_a_scenario_that_once_exposed_a_bug_passes_every_invariant_check(engine, faults):

@@ -77,7 +77,11 @@ def test_a_bad_version_is_rolled_back(bad):
 
 @pytest.mark.parametrize(
     ("faults", "end"),
-    [("", "Deployed"), ("bad:joins@0", "Held"), ("bad:hangs@0+9", "RolledBack")],
+    [
+        pytest.param("", "Deployed", id="good version"),
+        pytest.param("bad:joins@0", "Held", id="the new version never joins"),
+        pytest.param("bad:hangs@0+9", "RolledBack", id="the new version hangs as a voter"),
+    ],
 )
 def test_spare_check_protects_the_quorum_if_nodes_report_ready_too_early(faults, end):
     assert ends(f"{OUTSIDE},early", faults) == [end]
@@ -89,7 +93,13 @@ def test_quorum_is_lost_without_a_spare_check_if_nodes_report_ready_too_early(mo
     assert "quorum" in list_violations(f"{OUTSIDE},early", "bad:joins@0")
 
 
-@pytest.mark.parametrize("faults", ["bad:joins@0", "stop:deploy@20"])
+@pytest.mark.parametrize(
+    "faults",
+    [
+        pytest.param("bad:joins@0", id="the new version never joins"),
+        pytest.param("stop:deploy@20", id="the execution is aborted"),
+    ],
+)
 def test_reconciler_sends_done_to_undo_a_drain_after_a_hold(faults, monkeypatch):
     """With ``older``, the guard holds instead of rolling back. The second run disables ``done``, to
     show that a leftover drain is detected as the ``astray`` violation."""
@@ -190,7 +200,14 @@ def test_rollback_notification_has_the_address_of_the_node_that_never_joined():
     assert re.search(r"(node-\d) is alone.* addresses: \1 at 10\.1\.", " ".join(text.split()))
 
 
-@pytest.mark.parametrize("bad", ["bad:crashes@0", "bad:hangs@0+20", "bad:alarm@0"])
+@pytest.mark.parametrize(
+    "bad",
+    [
+        pytest.param("bad:crashes@0", id="the new version crashes"),
+        pytest.param("bad:hangs@0+20", id="the new version hangs as a voter"),
+        pytest.param("bad:alarm@0", id="the new version triggers the alarm"),
+    ],
+)
 @pytest.mark.parametrize("shape", ["static", *POOLS])
 def test_bad_version_is_rolled_back_even_if_readiness_is_cluster_wide(shape, bad):
     assert ends(f"{shape},declared,outside,wide", bad) == ["RolledBack"]
@@ -199,16 +216,57 @@ def test_bad_version_is_rolled_back_even_if_readiness_is_cluster_wide(shape, bad
 @pytest.mark.parametrize(
     ("how", "faults", "size"),
     [
-        ("static,wide", "hang@0#1", 3),
-        ("pool,wide", "late@720 hang@0#1", 3),
-        ("pool-beside", "hang@0#2 checks@0", 5),
-        ("pool-beside,lone", "hang@0#1 bad:check@0", 3),
-        ("pool-beside,lone", "late@60 hang@0#1 bad:alarm@0", 3),
-        ("pool,early", "bad:joins@0", 3),
-        ("pool-beside,wide", "scaleIn@374.2#1", 5),
-        ("pool-beside", "hang@100#1 bad:voter@0+180", 3),
-        ("pool", "hang@174.5#1 checks@0 stop:deploy@344.7#2", 3),
-        ("pool,wide", "few@25.6+40#2", 3),
+        pytest.param(
+            "static,wide", "hang@0#1", 3, id="a static voter hangs with cluster-wide readiness"
+        ),
+        pytest.param(
+            "pool,wide",
+            "late@720 hang@0#1",
+            3,
+            id="a voter hangs long before the deployment with cluster-wide readiness",
+        ),
+        pytest.param(
+            "pool-beside", "hang@0#2 checks@0", 5, id="two of five voters hang with a custom check"
+        ),
+        pytest.param(
+            "pool-beside,lone",
+            "hang@0#1 bad:check@0",
+            3,
+            id="a voter hangs and the new version fails the custom check",
+        ),
+        pytest.param(
+            "pool-beside,lone",
+            "late@60 hang@0#1 bad:alarm@0",
+            3,
+            id="a voter hangs and the new version triggers the alarm",
+        ),
+        pytest.param(
+            "pool,early", "bad:joins@0", 3, id="the new version reports ready but never joins"
+        ),
+        pytest.param(
+            "pool-beside,wide",
+            "scaleIn@374.2#1",
+            5,
+            id="scale-in of five nodes with cluster-wide readiness",
+        ),
+        pytest.param(
+            "pool-beside",
+            "hang@100#1 bad:voter@0+180",
+            3,
+            id="an old voter hangs and the new version crashes as a voter",
+        ),
+        pytest.param(
+            "pool",
+            "hang@174.5#1 checks@0 stop:deploy@344.7#2",
+            3,
+            id="a voter hangs and the execution is aborted",
+        ),
+        pytest.param(
+            "pool,wide",
+            "few@25.6+40#2",
+            3,
+            id="the desired count drops to two with cluster-wide readiness",
+        ),
     ],
 )
 def test_failure_scenario_ends_no_worse_than_without_a_guard(how, faults, size):
@@ -218,7 +276,17 @@ def test_failure_scenario_ends_no_worse_than_without_a_guard(how, faults, size):
 
 @pytest.mark.parametrize(
     ("how", "faults", "why"),
-    [("pool,wide", "hang@361.5#1", FAILED_MIDWAY), ("static,early", "cut@0#3", ALL_SAY_YES)],
+    [
+        pytest.param(
+            "pool,wide",
+            "hang@361.5#1",
+            FAILED_MIDWAY,
+            id="an old node without a volume hangs mid-deployment",
+        ),
+        pytest.param(
+            "static,early", "cut@0#3", ALL_SAY_YES, id="partitioned nodes keep reporting ready"
+        ),
+    ],
 )
 def test_following_the_advice_loses_no_data_in_an_unrecoverable_scenario(how, faults, why):
     """Either an old node without a volume hangs mid-deployment, or partitioned nodes keep reporting

@@ -21,6 +21,7 @@ from quorumshift.guard.decisions import baking
 from tests.crash.campaign import tally_of_seeds
 from tests.crash.faults import read
 from tests.crash.rolling.invariants import INHERITED_ALARM
+from tests.crash.rolling.setup_names import describe_setup
 from tests.crash.rolling.world import KINDS, ROLLING_ENGINES, RollingWorld
 
 pytestmark = pytest.mark.extended
@@ -36,7 +37,7 @@ def simulate(engine, faults):
     return world, world.run()
 
 
-@pytest.mark.parametrize("engine", LAYOUTS)
+@pytest.mark.parametrize("engine", LAYOUTS, ids=describe_setup)
 def test_a_hotfix_keeps_the_quorum_while_two_old_nodes_hang_four_minutes_apart(engine):
     """``deeds.struck`` has the times at which voters hung, and ``is_lost`` refers to the quorum.
     ``first.ended.at`` is the first execution's final state."""
@@ -46,7 +47,7 @@ def test_a_hotfix_keeps_the_quorum_while_two_old_nodes_hang_four_minutes_apart(e
     assert world.first.ended.at == "Deployed"
 
 
-@pytest.mark.parametrize("engine", LAYOUTS)
+@pytest.mark.parametrize("engine", LAYOUTS, ids=describe_setup)
 def test_the_quorum_is_lost_if_a_hung_node_waits_for_the_bake(engine, monkeypatch):
     monkeypatch.setattr(baking, "find_broken_tasks", lambda *_: set())
     assert simulate(engine, TWO_HANGS)[1].kinds == ("quorum",)

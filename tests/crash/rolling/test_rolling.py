@@ -50,6 +50,7 @@ from tests.crash.rolling import roles
 from tests.crash.rolling.invariants import UNSEEN
 from tests.crash.rolling.runs import ends
 from tests.crash.rolling.scheduler import BAD, JOINING, SHAPES
+from tests.crash.rolling.setup_names import describe_setup
 from tests.crash.rolling.world import KINDS, ROLLING_ENGINES, RollingWorld
 from tests.crash.world import BEGAN
 from tests.releases.recordings import load_recorded_data
@@ -64,13 +65,15 @@ KNOWN_EXCEPTIONS = {
 """The seeds that lose the quorum where no guard could have kept it, and why."""
 
 
-@pytest.mark.parametrize("engine", ["double", "stop-first,outside", "static,outside,deaf", "each"])
+@pytest.mark.parametrize(
+    "engine", ["double", "stop-first,outside", "static,outside,deaf", "each"], ids=describe_setup
+)
 def test_deployment_without_faults_succeeds_in_a_single_execution(engine):
     assert ends(engine) == ["Deployed"]
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("engine", ROLLING_ENGINES)
+@pytest.mark.parametrize("engine", ROLLING_ENGINES, ids=describe_setup)
 def test_one_execution_deploys_every_service_layout_with_three_or_five_nodes(engine):
     assert ends(engine) == ends(engine, size=5) == ["Deployed"]
 
@@ -92,7 +95,13 @@ def test_version_that_crashes_at_any_point_in_the_bake_is_rolled_back(shape, sec
     assert ends(f"{shape},outside", f"bad:voter@0+{seconds} task@900#1") == ["RolledBack"]
 
 
-@pytest.mark.parametrize(("faults", "end"), [("", "Deployed"), ("bad:alarm@0", "RolledBack")])
+@pytest.mark.parametrize(
+    ("faults", "end"),
+    [
+        pytest.param("", "Deployed", id="good version"),
+        pytest.param("bad:alarm@0", "RolledBack", id="the new version triggers the alarm"),
+    ],
+)
 def test_state_machines_of_0_2_0_deploy_and_roll_back_with_the_current_handlers(
     faults, end, monkeypatch
 ):
@@ -129,39 +138,105 @@ def test_eight_hour_hold_keeps_the_quorum_while_the_member_list_is_unreadable(sh
 @pytest.mark.parametrize(
     ("engine", "faults", "expected"),
     [
-        ("static,outside", "bad:crashes@0", "RolledBack"),
-        ("one-more,same", "alarm@30+20", "Held"),
-        ("double", "approve@40", "Deployed"),
-        ("static", "build@0", "Deployed"),
+        pytest.param("static,outside", "bad:crashes@0", "RolledBack", id="the new version crashes"),
+        pytest.param(
+            "one-more,same",
+            "alarm@30+20",
+            "Held",
+            id="an alarm fires while the same revision is redeployed",
+        ),
+        pytest.param("double", "approve@40", "Deployed", id="the deployment needs approvals"),
+        pytest.param("static", "build@0", "Deployed", id="a commit has to be built"),
         # The tool updated further services after the rollback had begun.
-        ("static,outside", "twins@200", "Deployed RolledBack"),
+        pytest.param(
+            "static,outside",
+            "twins@200",
+            "Deployed RolledBack",
+            id="another tool deploys with ECS's default percentages",
+        ),
         # A hold that begins in the middle of a swap left a voter unlocked.
-        ("each,outside,older", "skip@46.9 stop:deploy@47.9", "ABORTED Skipped"),
-        ("each,outside,deaf,older", "alarm@10800+900 outage:all@75.4+10657.6", "Held"),
+        pytest.param(
+            "each,outside,older",
+            "skip@46.9 stop:deploy@47.9",
+            "ABORTED Skipped",
+            id="a request is skipped and the execution is aborted mid-swap",
+        ),
+        pytest.param(
+            "each,outside,deaf,older",
+            "alarm@10800+900 outage:all@75.4+10657.6",
+            "Held",
+            id="an alarm fires after a three-hour AWS outage",
+        ),
         # One refused call ended a deployment.
-        ("each,outside,deaf,older", "denied@904 outage:all@75.4+10657.6", "Deployed"),
+        pytest.param(
+            "each,outside,deaf,older",
+            "denied@904 outage:all@75.4+10657.6",
+            "Deployed",
+            id="a call is denied in a run with a three-hour AWS outage",
+        ),
         # ECS's rollback of one service was called a rollback of all.
-        ("static,outside,older", "stop:deployment@74.3", "Held"),
+        pytest.param(
+            "static,outside,older",
+            "stop:deployment@74.3",
+            "Held",
+            id="an operator stops the deployment of static nodes",
+        ),
         # Nodes were replaced while ECS protected too few tasks.
-        ("double,deaf", "few@19.1+152.2#1 scaleOut@36.8", "Deployed"),
+        pytest.param(
+            "double,deaf",
+            "few@19.1+152.2#1 scaleOut@36.8",
+            "Deployed",
+            id="the desired count drops to one before a scale-out",
+        ),
         # The execution that followed ECS's rollback named the bad revision as deployed.
-        (
+        pytest.param(
             "each-stop-first,outside,older",
             "bad:crashes@52.9 breaker@0 revert@152",
             "Held RolledBack",
+            id="the circuit breaker rolls back and the tool reverts",
         ),
         # A superseded deployment excused the alarm that its successor had caused.
-        ("double,deaf", "update@29 alarm@100+900", "Superseded RolledBack"),
+        pytest.param(
+            "double,deaf",
+            "update@29 alarm@100+900",
+            "Superseded RolledBack",
+            id="an alarm fires after a third revision is deployed",
+        ),
         # A request to replace a deployment waited an hour for the execution that had been stopped.
-        ("stop-first,deaf", "stop:deploy@50 replace@53", "ABORTED Deployed"),
+        pytest.param(
+            "stop-first,deaf",
+            "stop:deploy@50 replace@53",
+            "ABORTED Deployed",
+            id="a request replaces a deployment whose execution was aborted",
+        ),
         # Outdated tasks that were still starting were later followed as another deployment.
-        ("double,outside", "bad:alarm@0 stop:deployment@27.2", "RolledBack"),
+        pytest.param(
+            "double,outside",
+            "bad:alarm@0 stop:deployment@27.2",
+            "RolledBack",
+            id="an operator stops a version that triggers the alarm",
+        ),
         # A service that ECS had updated before the execution began was not checked.
-        ("static,outside", "update@72.2 checks@0", "Superseded Deployed"),
+        pytest.param(
+            "static,outside",
+            "update@72.2 checks@0",
+            "Superseded Deployed",
+            id="a third revision is deployed with a custom check",
+        ),
         # A new deployment during a rollback was held as the bad one.
-        ("stop-first", "bad:alarm@0 update@70", "Superseded Deployed"),
+        pytest.param(
+            "stop-first",
+            "bad:alarm@0 update@70",
+            "Superseded Deployed",
+            id="a third revision is deployed during a rollback",
+        ),
         # After a scale-out a rollback added a member before it removed the one that hung.
-        ("double,outside", "bad:hangs@0+25 alarm@32+10 scaleOut@32.2", "RolledBack"),
+        pytest.param(
+            "double,outside",
+            "bad:hangs@0+25 alarm@32+10 scaleOut@32.2",
+            "RolledBack",
+            id="a new voter hangs, an alarm fires and the service scales out",
+        ),
     ],
 )
 def test_fault_schedule_without_a_bake_ends_each_execution_in_the_expected_state(
@@ -174,83 +249,159 @@ def test_fault_schedule_without_a_bake_ends_each_execution_in_the_expected_state
 @pytest.mark.parametrize(
     ("engine", "faults", "size", "expected"),
     [
-        ("static", "checks@0", 3, "Deployed"),
-        ("each,outside", "checks@0 task@40", 3, "Deployed"),
-        ("double", "closed@0+120", 3, "Failed"),
-        ("double,outside", "closed@0+120", 3, "Deployed"),
-        ("double", "closed@60+900", 5, "Deployed"),
-        ("static,outside", "closed@60+900", 3, "Deployed"),
-        # The freeze outlasts the deadline, so the deployment is held until the freeze ends.
-        ("stop-first", "closed@60+14400", 3, "Held Deployed"),
-        # A freeze doesn't delay a rollback.
-        ("static", "bad:check@0 closed@60+14400", 3, "RolledBack"),
+        pytest.param("static", "checks@0", 3, "Deployed", id="a custom check passes"),
+        pytest.param(
+            "each,outside",
+            "checks@0 task@40",
+            3,
+            "Deployed",
+            id="a task is lost with a custom check",
+        ),
+        pytest.param(
+            "double", "closed@0+120", 3, "Failed", id="quorumshift deploys during a freeze"
+        ),
+        pytest.param(
+            "double,outside",
+            "closed@0+120",
+            3,
+            "Deployed",
+            id="another tool deploys during a freeze",
+        ),
+        pytest.param(
+            "double",
+            "closed@60+900",
+            5,
+            "Deployed",
+            id="a freeze begins while five nodes are deployed",
+        ),
+        pytest.param(
+            "static,outside",
+            "closed@60+900",
+            3,
+            "Deployed",
+            id="a freeze begins during another tool's deployment",
+        ),
+        pytest.param(
+            "stop-first",
+            "closed@60+14400",
+            3,
+            "Held Deployed",
+            id="the freeze outlasts the deadline, so the deployment is held until it ends",
+        ),
+        pytest.param(
+            "static",
+            "bad:check@0 closed@60+14400",
+            3,
+            "RolledBack",
+            id="a freeze doesn't delay a rollback",
+        ),
         # After a new voter had crashed, its successor let the next node begin.
-        ("static,outside", "bad:voter@0+25", 5, "RolledBack"),
+        pytest.param(
+            "static,outside", "bad:voter@0+25", 5, "RolledBack", id="one of five new voters crashes"
+        ),
         # ECS's rollback to a revision that only some services had was called a later deployment.
-        (
+        pytest.param(
             "each-stop-first,outside",
             "update@406 stop:deployment@434.8#3",
             3,
             "Superseded RolledBack",
+            id="an operator stops the deployment of a third revision",
         ),
         # A service that ECS had finished before the guard noticed kept the bad version.
-        ("static,outside,deaf", "bad:check@0 checks@0 task@5", 3, "RolledBack"),
+        pytest.param(
+            "static,outside,deaf",
+            "bad:check@0 checks@0 task@5",
+            3,
+            "RolledBack",
+            id="a task is lost and the new version fails the custom check",
+        ),
         # A skipped execution hid the running execution, so a duplicate was started.
-        (
+        pytest.param(
             "one-more",
             "bad:check@0 checks@0 second@286.2#5 skip@286.4",
             4,
             "RolledBack Deployed Skipped",
+            id="a second request and a skipped one follow a failed check",
         ),
         # All members were replaced while the log was down, and then taken for another cluster.
-        ("double,deaf", "nospace@39+10#2 outage:logs@40+400", 5, "RolledBack"),
+        pytest.param(
+            "double,deaf",
+            "nospace@39+10#2 outage:logs@40+400",
+            5,
+            "RolledBack",
+            id="a voter's disk is full and CloudWatch Logs is down",
+        ),
         # After a rollback was superseded, the first node of the next version did not bake.
-        (
+        pytest.param(
             "each-joining",
             "bad:voter@0+8 breaker@0 update@58.1 nospace@43.3+400",
             4,
             "Superseded Deployed",
+            id="a third revision follows a crashing version and a full disk",
         ),
         # A voter was removed for a desired count that was read before the log's timeout.
-        ("one-more", "outage:logs@200.6+400 few@208.1+9.2", 4, "Deployed"),
+        pytest.param(
+            "one-more",
+            "outage:logs@200.6+400 few@208.1+9.2",
+            4,
+            "Deployed",
+            id="the desired count drops while CloudWatch Logs is down",
+        ),
         # The rollback set percentages for a desired count of one, and five nodes joined at once.
-        ("joining,outside", "bad:hangs@0+180 few@195.8+157.3#1", 5, "RolledBack"),
+        pytest.param(
+            "joining,outside",
+            "bad:hangs@0+180 few@195.8+157.3#1",
+            5,
+            "RolledBack",
+            id="the desired count drops to one while a new voter hangs",
+        ),
         # The execution was stopped between a release and the removal of that member.
-        (
+        pytest.param(
             "each-joining,outside,deaf",
             "update@1049.1 checks@0 stop:deploy@946.7#3",
             3,
             "ABORTED Deployed",
+            id="the execution is aborted before a third revision is deployed",
         ),
         # One service stayed on the bad version, while the others continued to roll back.
-        (
+        pytest.param(
             "each-stop-first,outside",
             "bad:voter@0+60 revert@48.8 stop:deployment@54.6#5 stop:deploy@57.6#1",
             3,
             "ABORTED RolledBack",
+            id="a crashing version is reverted and stopped, and its execution is aborted",
         ),
         # After a stale answer of ECS, a second voter was released beside the first.
-        ("each-stop-first,outside,deaf", "stale@1083 replace@487.9", 4, "Deployed"),
+        pytest.param(
+            "each-stop-first,outside,deaf",
+            "stale@1083 replace@487.9",
+            4,
+            "Deployed",
+            id="a request replaces the deployment and a read is stale",
+        ),
         # Two successors had no lock when the version was reverted.
-        (
+        pytest.param(
             "static,outside,deaf",
             "bad:voter@0+25 revert@716.1 checks@0 stop:deploy@666.2#2 outage:raft@674.2+120",
             3,
             "ABORTED Deployed",
+            id="the execution is aborted and the tool reverts while nodes are unreachable",
         ),
         # A node of a superseded deployment was not checked.
-        (
+        pytest.param(
             "each-stop-first,outside",
             "bad:check@185.8 update@174.2 checks@0 throttled@1211",
             5,
             "Superseded Deployed",
+            id="a third revision supersedes a version that fails the custom check",
         ),
         # A voter crashed later than the stabilisation, and the next node was released.
-        (
+        pytest.param(
             "static,outside",
             "bad:voter@0+8 breaker@0 closed@60+60 outage:stepfunctions@66.8+96 refused@335",
             3,
             "RolledBack",
+            id="a new voter crashes around a freeze and a Step Functions outage",
         ),
     ],
 )
@@ -373,7 +524,13 @@ def test_failure_scenario_keeps_the_quorum_and_violates_no_invariant(day):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("faults", "expected"), [("", "Deployed"), ("task@20", "RolledBack")])
+@pytest.mark.parametrize(
+    ("faults", "expected"),
+    [
+        pytest.param("", "Deployed", id="no task is lost"),
+        pytest.param("task@20", "RolledBack", id="a task is lost"),
+    ],
+)
 def test_losing_a_task_with_the_only_copy_of_some_data_rolls_the_deployment_back(
     faults, expected, monkeypatch
 ):
@@ -397,10 +554,15 @@ def test_losing_a_task_with_the_only_copy_of_some_data_rolls_the_deployment_back
 @pytest.mark.parametrize(
     ("faults", "cause"),
     [
-        ("stop:deployment@12", "service sample was rolled back"),
-        (
+        pytest.param(
+            "stop:deployment@12",
+            "service sample was rolled back",
+            id="an operator stops the deployment",
+        ),
+        pytest.param(
             "bad:crashes@0 breaker@0 outage:lambda@11.5+200",
             "stopped (most recent reason: Essential",
+            id="the circuit breaker trips during a Lambda outage",
         ),
     ],
 )
@@ -414,8 +576,14 @@ def test_a_rollback_by_ecs_before_the_first_poll_is_reported_at_once_with_its_ca
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("fault", ["retire@{}+3600", "drain@{}+3600#2"])
-@pytest.mark.parametrize("engine", ROLLING_ENGINES)
+@pytest.mark.parametrize(
+    "fault",
+    [
+        pytest.param("retire@{}+3600", id="task retirement"),
+        pytest.param("drain@{}+3600#2", id="two instances drain"),
+    ],
+)
+@pytest.mark.parametrize("engine", ROLLING_ENGINES, ids=describe_setup)
 def test_tasks_are_replaced_before_the_deadline_of_a_retirement_or_instance_drain(engine, fault):
     """AWS gives an hour's notice, at a random time during or after the deployment."""
     at = round(random.Random(engine + fault).uniform(0, 700), 1)

@@ -84,7 +84,13 @@ def test_an_unlock_does_not_hide_an_outage_of_other_nodes(tmp_path):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("shape", ["pool,declared", "double"])
+@pytest.mark.parametrize(
+    "shape",
+    [
+        pytest.param("pool,declared", id="declared server in a shared service"),
+        pytest.param("double", id="shared service that doubles"),
+    ],
+)
 def test_an_observed_deployment_that_takes_most_nodes_out_is_a_warning(tmp_path, shape):
     with terminal(f"{shape},outside,observes", tmp_path) as cli:
         cli.wait(30)

@@ -57,7 +57,9 @@ def test_snapshots_are_saved_daily_and_do_not_expire_while_new_ones_fail(tmp_pat
         assert [*cli.world.service.staying] == tasks
 
 
-@pytest.mark.parametrize("shape", ["static", OBSERVED])
+@pytest.mark.parametrize(
+    "shape", [pytest.param("static", id="guarded"), pytest.param(OBSERVED, id="observe-only mode")]
+)
 def test_snapshot_failure_shows_in_status_alerts_after_two_attempts_and_resolves(tmp_path, shape):
     with open_terminal_with_snapshots(tmp_path, shape) as (cli, data):
         data.refuses = True

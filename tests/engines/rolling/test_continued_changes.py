@@ -98,7 +98,13 @@ def test_the_guards_own_rollback_needs_no_approval(tmp_path):
         assert "restored" in list_subjects(cli)
 
 
-@pytest.mark.parametrize(("ecs", "is_reported"), [("", True), (",anew", False)])
+@pytest.mark.parametrize(
+    ("ecs", "is_reported"),
+    [
+        pytest.param("", True, id="ECS keeps the old tasks"),
+        pytest.param(",anew", False, id="ECS's rollback replaces every task"),
+    ],
+)
 def test_a_withdrawal_is_only_reported_if_ecs_keeps_the_old_tasks(ecs, is_reported, tmp_path):
     """The guard withdraws the unapproved deployment from ECS before the locks expire. With
     ``anew``, ECS's own rollback replaces every task."""

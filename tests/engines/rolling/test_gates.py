@@ -47,14 +47,16 @@ def steps(monkeypatch):
 @pytest.mark.parametrize(
     ("rule", "how", "faults"),
     [
-        (Rule.NOT_FOLLOWED, "unbaked", ""),  # every external deployment meets these first two
-        (Rule.STABILISING, "unbaked", ""),
-        (Rule.CHECKS, "unbaked", "checks@0"),
-        (Rule.BAKING, "", ""),
-        (Rule.APPROVAL, "unbaked,asks", "approve@90"),
-        (Rule.FREEZE, "unbaked", "closed@0+120"),
-        (Rule.BAD_VERSION, "unbaked", "bad:alarm@0"),
-        (Rule.HELD, "unbaked,hold", "bad:alarm@0"),
+        pytest.param(
+            Rule.NOT_FOLLOWED, "unbaked", "", id="not followed yet"
+        ),  # every external deployment meets these first two
+        pytest.param(Rule.STABILISING, "unbaked", "", id="stabilising"),
+        pytest.param(Rule.CHECKS, "unbaked", "checks@0", id="custom check"),
+        pytest.param(Rule.BAKING, "", "", id="baking"),
+        pytest.param(Rule.APPROVAL, "unbaked,asks", "approve@90", id="approval"),
+        pytest.param(Rule.FREEZE, "unbaked", "closed@0+120", id="freeze"),
+        pytest.param(Rule.BAD_VERSION, "unbaked", "bad:alarm@0", id="bad version"),
+        pytest.param(Rule.HELD, "unbaked,hold", "bad:alarm@0", id="held"),
     ],
 )
 def test_no_node_is_released_while_a_gate_is_closed(steps, rule, how, faults):

@@ -63,7 +63,13 @@ def install_tool(cli, monkeypatch, deploy):
 # The bake
 
 
-@pytest.mark.parametrize("typo", ["bad:crashes@0+240", "bad:joins@0+240"])
+@pytest.mark.parametrize(
+    "typo",
+    [
+        pytest.param("bad:crashes@0+240", id="the last node's value crashes"),
+        pytest.param("bad:joins@0+240", id="the last node's value never joins"),
+    ],
+)
 def test_a_late_rollback_keeps_healthy_nodes_until_the_old_version_has_baked(typo, tmp_path):
     faults = f"decayed@0+240#3 values@0#2 {typo} chain@0+20"
     with terminal("static,outside", tmp_path, faults) as cli:
@@ -86,7 +92,14 @@ def test_a_rollback_bakes_if_the_cluster_was_down_on_the_old_version(tmp_path):
         assert cli.world.cluster.has_quorum()
 
 
-@pytest.mark.parametrize("tool", ["values@0#1 chain@0+400", "values@0#1 chain@0+20", "values@0#2"])
+@pytest.mark.parametrize(
+    "tool",
+    [
+        pytest.param("values@0#1 chain@0+400", id="slow serial deployment"),
+        pytest.param("values@0#1 chain@0+20", id="fast serial deployment"),
+        pytest.param("values@0#2", id="all services at once and only the last differs"),
+    ],
+)
 def test_different_environment_value_on_a_later_node_gets_its_own_bake(tool, tmp_path):
     with terminal("static,outside", tmp_path, f"{tool} bad:hangs@0+200") as cli:
         cli.world.deploy_as_team()
@@ -121,9 +134,14 @@ def test_rolled_back_environment_value_does_not_block_a_different_value(value, r
 @pytest.mark.parametrize(
     ("engine", "down", "first_command"),
     [
-        ("static,outside", 2, []),
-        ("static,outside", 1, ["a fix"]),
-        ("static,declared,outside", 2, ["unlock node-1"]),
+        pytest.param("static,outside", 2, [], id="two nodes hang"),
+        pytest.param("static,outside", 1, ["a fix"], id="one node hangs"),
+        pytest.param(
+            "static,declared,outside",
+            2,
+            ["unlock node-1"],
+            id="two nodes of a declared server hang",
+        ),
     ],
 )
 def test_serial_fix_completes_in_an_outage_even_if_it_starts_at_a_healthy_node(
@@ -160,7 +178,13 @@ def test_the_command_in_status_ends_a_bake_while_every_disk_is_full(tmp_path):
         del cli.world.watcher.wrong["unbaked"]  # the operator asked for that
 
 
-@pytest.mark.parametrize(("faults", "alerts"), [("", 0), ("bad:joins@0", 1)])
+@pytest.mark.parametrize(
+    ("faults", "alerts"),
+    [
+        pytest.param("", 0, id="good version"),
+        pytest.param("bad:joins@0", 1, id="the new version never joins"),
+    ],
+)
 def test_a_declared_cluster_without_a_ready_node_is_reported_promptly(faults, alerts, tmp_path):
     with terminal("static,declared,outside,wide", tmp_path, f"pace@0+120 {faults}") as cli:
         cli.somebody_deploys()
@@ -203,7 +227,13 @@ def test_wait_leaves_the_queue_in_an_outage(tmp_path, monkeypatch):
         world.watcher.wrong.clear()  # the outage came first
 
 
-@pytest.mark.parametrize(("faults", "code"), [("", 0), ("bad:crashes@0", 3)])
+@pytest.mark.parametrize(
+    ("faults", "code"),
+    [
+        pytest.param("", 0, id="good version"),
+        pytest.param("bad:crashes@0", 3, id="the new version crashes"),
+    ],
+)
 def test_wait_reports_the_execution_that_adopted_its_deployment(
     faults, code, tmp_path, monkeypatch
 ):
@@ -215,7 +245,13 @@ def test_wait_reports_the_execution_that_adopted_its_deployment(
         assert cli.json(code, "wait --skip-queue apply")["execution"] == cli.world.first.name
 
 
-@pytest.mark.parametrize(("faults", "skip"), [("decayed@0#1 hang@0#2", ""), ("", "true")])
+@pytest.mark.parametrize(
+    ("faults", "skip"),
+    [
+        pytest.param("decayed@0#1 hang@0#2", "", id="two voters hang"),
+        pytest.param("", "true", id="on request"),
+    ],
+)
 def test_github_action_skips_the_queue_in_an_outage_or_on_request(
     faults, skip, tmp_path, monkeypatch
 ):
@@ -259,9 +295,23 @@ def enlarge_volumes_and_deny_their_role(world):
 @pytest.mark.parametrize(
     ("shape", "faults", "command", "subject"),
     [
-        ("static,outside", "bad:voter@0+60", "", "rolled back"),
-        ("static,outside,hold", "bad:voter@0+60", "stop --no-wait", "restored"),
-        ("static,outside,unbaked", "", "rollback --yes --no-wait", "deployed"),
+        pytest.param(
+            "static,outside", "bad:voter@0+60", "", "rolled back", id="automatic rollback"
+        ),
+        pytest.param(
+            "static,outside,hold",
+            "bad:voter@0+60",
+            "stop --no-wait",
+            "restored",
+            id="stop after a hold",
+        ),
+        pytest.param(
+            "static,outside,unbaked",
+            "",
+            "rollback --yes --no-wait",
+            "deployed",
+            id="rollback command after a success",
+        ),
     ],
 )
 def test_a_rollback_restores_all_but_the_rejected_setting(

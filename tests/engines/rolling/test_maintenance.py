@@ -147,7 +147,14 @@ def test_a_retirement_replaces_each_node_once_although_its_notice_comes_again(cl
     assert cli.json(0, "status")["due"] is None
 
 
-@pytest.mark.parametrize("shape", ["static", "each", "static,deaf"])
+@pytest.mark.parametrize(
+    "shape",
+    [
+        pytest.param("static", id="static nodes"),
+        pytest.param("each", id="one service per node"),
+        pytest.param("static,deaf", id="static nodes with events lost"),
+    ],
+)
 def test_nodes_on_instances_that_drain_together_are_replaced_one_at_a_time(cluster, shape):
     cli = cluster(shape)
     *drained, stays = list_voters(cli)

@@ -169,7 +169,13 @@ def test_watch_and_the_notification_identify_the_crashed_node(tmp_path):
 
 
 @pytest.mark.parametrize("shape", ["static", "double"])
-@pytest.mark.parametrize(("faults", "code"), [("", 0), ("bad:voter@0+120", 3)])
+@pytest.mark.parametrize(
+    ("faults", "code"),
+    [
+        pytest.param("", 0, id="good version"),
+        pytest.param("bad:voter@0+120", 3, id="the new version crashes as a voter"),
+    ],
+)
 def test_the_timeline_calls_no_node_by_its_address(shape, faults, code, tmp_path):
     with terminal(shape, tmp_path, faults) as cli:
         watched = cli.run(code, f"deploy --image sha256:{'a' * 64} --yes")

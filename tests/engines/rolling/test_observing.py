@@ -110,14 +110,39 @@ def test_a_tool_that_goes_from_service_to_service_gets_one_report_without_an_out
 @pytest.mark.parametrize(
     ("shape", "faults", "said"),
     [
-        ("static", "bad:crashes@0", "has NOT stabilized"),
-        ("static", "outage:dynamodb@70+200", "s during the deployment"),  # a gap in the polls
-        ("static", "outage:sns@0+400", "NO QUORUM"),  # the usual report still arrives
-        ("static", "twins@30", "with the same member ID"),
-        ("static,declared", "", "does not report its quorum status"),
-        ("pool,declared", "", "does not report its quorum status"),
-        ("double", "", "has NOT stabilized"),
-        ("each-joining", "", "would have waited"),
+        pytest.param("static", "bad:crashes@0", "has NOT stabilized", id="the new version crashes"),
+        pytest.param(
+            "static",
+            "outage:dynamodb@70+200",
+            "s during the deployment",
+            id="a DynamoDB outage leaves a gap in the polls",
+        ),
+        pytest.param(
+            "static",
+            "outage:sns@0+400",
+            "NO QUORUM",
+            id="the usual report still arrives after an SNS outage",
+        ),
+        pytest.param(
+            "static",
+            "twins@30",
+            "with the same member ID",
+            id="another tool deploys with ECS's default percentages",
+        ),
+        pytest.param(
+            "static,declared",
+            "",
+            "does not report its quorum status",
+            id="declared server with static nodes",
+        ),
+        pytest.param(
+            "pool,declared",
+            "",
+            "does not report its quorum status",
+            id="declared server in a shared service",
+        ),
+        pytest.param("double", "", "has NOT stabilized", id="shared service that doubles"),
+        pytest.param("each-joining", "", "would have waited", id="new nodes vote automatically"),
     ],
 )
 def test_troubled_deployment_gets_one_report_and_the_guard_changes_nothing(shape, faults, said):

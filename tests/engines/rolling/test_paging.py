@@ -68,7 +68,13 @@ def read_metric_values(output, name):
     return [line[name] for line in lines if name in line]
 
 
-@pytest.mark.parametrize("fault", ["", CRASHES])
+@pytest.mark.parametrize(
+    "fault",
+    [
+        pytest.param("", id="good version"),
+        pytest.param(CRASHES, id="the new version crashes as a voter"),
+    ],
+)
 def test_a_deployment_pages_nobody_even_if_it_is_rolled_back(cluster, fault):
     cli = cluster("static,outside", fault)
     cli.somebody_deploys()
@@ -184,7 +190,12 @@ def test_deleted_dynamodb_table_is_reported_with_the_command_to_recreate_it(clus
 
 @pytest.mark.parametrize(
     ("shape", "ending", "pages"),
-    [("static,outside", "rolled back", []), ("static,outside,hold", "held", ["unhealthy open"])],
+    [
+        pytest.param("static,outside", "rolled back", [], id="the guard may roll back"),
+        pytest.param(
+            "static,outside,hold", "held", ["unhealthy open"], id="the guard may only hold"
+        ),
+    ],
 )
 def test_a_canary_that_never_joins_pages_only_if_it_is_held(cluster, shape, ending, pages):
     cli = cluster(shape, "bad:joins@0")

@@ -45,7 +45,13 @@ def test_thirty_deployments_stay_within_each_quota(shape):
     assert {calls: rate for calls, rate in rates.items() if not 0 < rate < QUOTAS[calls]} == {}
 
 
-@pytest.mark.parametrize(("faults", "end"), [("", "Deployed"), ("bad:voter@0+60", "RolledBack")])
+@pytest.mark.parametrize(
+    ("faults", "end"),
+    [
+        pytest.param("", "Deployed", id="good version"),
+        pytest.param("bad:voter@0+60", "RolledBack", id="the new version crashes as a voter"),
+    ],
+)
 def test_only_the_final_verification_reads_cloudwatch_logs(faults, end):
     world = RollingWorld(read(faults, KINDS), engine="rolling:static,outside")
     assert run_and_list_outcomes(world) == [end]

@@ -73,7 +73,16 @@ def deploy_then_fail_voter(cli, fail):
 # Tags
 
 
-@pytest.mark.parametrize("how", ["tagged", "forced", "forced,anew"])
+@pytest.mark.parametrize(
+    "how",
+    [
+        pytest.param("tagged", id="new revision"),
+        pytest.param("forced", id="forced deployment"),
+        pytest.param(
+            "forced,anew", id="forced deployment and ECS's rollback resolves the tag again"
+        ),
+    ],
+)
 @pytest.mark.parametrize("shape", ["double", "static", "each-joining"])
 def test_bad_image_under_the_same_tag_reaches_one_node_and_its_fix_reaches_all(cluster, shape, how):
     cli = cluster(f"{shape},outside,{how}", CRASHES)

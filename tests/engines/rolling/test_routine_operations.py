@@ -41,7 +41,13 @@ def deploy_and_count_new_tasks(cli, revision):
     return len(cli.world.service.created) - before
 
 
-@pytest.mark.parametrize("how", ["static,outside", "static,outside,forced"])
+@pytest.mark.parametrize(
+    "how",
+    [
+        pytest.param("static,outside", id="new revision"),
+        pytest.param("static,outside,forced", id="forced deployment under the same tag"),
+    ],
+)
 def test_version_that_was_rolled_back_twice_is_held_until_resume(tmp_path, how):
     with terminal(how, tmp_path, "bad:voter@0+8") as cli:
         bad = cli.world.register(FIRST)
@@ -58,7 +64,13 @@ def test_version_that_was_rolled_back_twice_is_held_until_resume(tmp_path, how):
         cli.world.watcher.wrong.clear()  # the invariants still treat this version as bad
 
 
-@pytest.mark.parametrize("how", ["static,outside", "static,outside,forced"])
+@pytest.mark.parametrize(
+    "how",
+    [
+        pytest.param("static,outside", id="new revision"),
+        pytest.param("static,outside,forced", id="forced deployment under the same tag"),
+    ],
+)
 def test_fix_is_deployed_after_two_rollbacks_even_under_the_same_tag(tmp_path, how):
     with terminal(how, tmp_path, "bad:voter@0+8") as cli:
         bad = cli.world.register(FIRST)
@@ -91,7 +103,13 @@ def test_voters_of_unguarded_services_are_reported_and_never_removed(tmp_path, h
         assert "add their services to cluster.services" in cli.json(0, "status")["next"]
 
 
-@pytest.mark.parametrize(("how", "left"), [("static,outside,sleeps", 0), ("static,outside", 3)])
+@pytest.mark.parametrize(
+    ("how", "left"),
+    [
+        pytest.param("static,outside,sleeps", 0, id="scaling to zero is allowed"),
+        pytest.param("static,outside", 3, id="scaling to zero is not allowed"),
+    ],
+)
 def test_cluster_scales_to_zero_and_restarts_empty_only_with_may_scale_to_zero(tmp_path, how, left):
     """``sleeps`` sets that key."""
     with terminal(how, tmp_path) as cli:

@@ -83,7 +83,13 @@ def test_status_advises_checking_clients_before_unlock_when_no_node_responds(tmp
         assert advice in cli.message("waits for nodes")
 
 
-@pytest.mark.parametrize("shape", ["static", "static,declared"])
+@pytest.mark.parametrize(
+    "shape",
+    [
+        pytest.param("static", id="built-in server"),
+        pytest.param("static,declared", id="declared server"),
+    ],
+)
 def test_status_names_the_node_that_a_deployment_is_waiting_for(shape, tmp_path):
     with terminal(f"{shape},outside", tmp_path, "bad:joins@0 chain@0+20") as cli:
         cli.world.deploy_as_team()

@@ -34,11 +34,25 @@ pytestmark = pytest.mark.extended
 @pytest.mark.parametrize(
     ("shape", "faults", "lasts", "code", "said"),
     [
-        ("static,unbaked", "", 0, 0, "Deployed"),
-        ("double,unbaked,deaf", "", 0, 0, "Deployed"),
-        ("double", "bad:voter@0+8", 0, 3, r"Rolled back to [^()]+ \(VoterCrashed\)"),
-        ("double", "bad:voter@0+8", 600, 3, r"Rolled back to [^()]+ \(VoterCrashed\)"),
-        ("double,hold", "bad:voter@0+8", 0, 1, "Held"),
+        pytest.param("static,unbaked", "", 0, 0, "Deployed", id="deployed"),
+        pytest.param("double,unbaked,deaf", "", 0, 0, "Deployed", id="deployed with events lost"),
+        pytest.param(
+            "double",
+            "bad:voter@0+8",
+            0,
+            3,
+            r"Rolled back to [^()]+ \(VoterCrashed\)",
+            id="rolled back after the tool exits",
+        ),
+        pytest.param(
+            "double",
+            "bad:voter@0+8",
+            600,
+            3,
+            r"Rolled back to [^()]+ \(VoterCrashed\)",
+            id="rolled back while the tool runs",
+        ),
+        pytest.param("double,hold", "bad:voter@0+8", 0, 1, "Held", id="held"),
     ],
 )
 def test_wait_exits_with_the_outcome_of_the_deployment(
@@ -72,8 +86,14 @@ def test_wait_ignores_an_earlier_rollback_if_the_tool_deploys_nothing(tmp_path, 
 @pytest.mark.parametrize(
     ("shape", "faults", "code", "verdict"),
     [
-        ("static,unbaked", "", 1, "Deployed execution follow-"),
-        ("double", "bad:voter@0+8", 3, r"Rolled back to [^()]+ \(VoterCrashed\)"),
+        pytest.param("static,unbaked", "", 1, "Deployed execution follow-", id="good version"),
+        pytest.param(
+            "double",
+            "bad:voter@0+8",
+            3,
+            r"Rolled back to [^()]+ \(VoterCrashed\)",
+            id="the new version crashes as a voter",
+        ),
     ],
 )
 def test_wait_reports_the_deployments_outcome_even_if_the_tool_fails(
@@ -171,7 +191,13 @@ def test_wait_fails_if_an_operator_rolls_back_before_the_tool_exits(tmp_path, mo
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("faults", "code", "runs"), [("", 0, "12"), ("bad:crashes@0", 3, "11")])
+@pytest.mark.parametrize(
+    ("faults", "code", "runs"),
+    [
+        pytest.param("", 0, "12", id="good version"),
+        pytest.param("bad:crashes@0", 3, "11", id="the new version crashes"),
+    ],
+)
 def test_wait_reports_the_tools_deployment_instead_of_a_superseded_retirement(
     faults, code, runs, tmp_path, monkeypatch
 ):
@@ -189,7 +215,13 @@ def test_wait_reports_the_tools_deployment_instead_of_a_superseded_retirement(
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("shape", ["static,hold", "double,hold"])
+@pytest.mark.parametrize(
+    "shape",
+    [
+        pytest.param("static,hold", id="static nodes"),
+        pytest.param("double,hold", id="shared service"),
+    ],
+)
 def test_wait_succeeds_if_the_tool_ends_a_hold_by_reverting(shape, tmp_path, monkeypatch):
     def reverting(*_, **__):
         cli.world.update_all(OLD)

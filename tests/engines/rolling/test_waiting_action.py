@@ -28,11 +28,27 @@ from tests.engines.rolling.terminal import terminal
 @pytest.mark.parametrize(
     ("shape", "faults", "outcome", "ends"),
     [
-        ("double,unbaked,deaf", "", "success", (0, "deployed")),
-        ("static,unbaked", "", "failure", (1, "deployed")),
-        ("double", "bad:voter@0+8", "success", (3, "rolledBack")),
-        ("double", "bad:voter@0+8", "failure", (3, "rolledBack")),
-        ("double,hold", "bad:voter@0+8", "success", (1, "failed")),
+        pytest.param(
+            "double,unbaked,deaf", "", "success", (0, "deployed"), id="deployed with events lost"
+        ),
+        pytest.param(
+            "static,unbaked", "", "failure", (1, "deployed"), id="deployed although the tool fails"
+        ),
+        pytest.param(
+            "double",
+            "bad:voter@0+8",
+            "success",
+            (3, "rolledBack"),
+            id="rolled back although the tool succeeds",
+        ),
+        pytest.param(
+            "double",
+            "bad:voter@0+8",
+            "failure",
+            (3, "rolledBack"),
+            id="rolled back and the tool fails",
+        ),
+        pytest.param("double,hold", "bad:voter@0+8", "success", (1, "failed"), id="held"),
     ],
 )
 def test_after_step_exits_with_the_outcome_of_the_deployment(
