@@ -30,7 +30,13 @@ def test_revisions_that_share_an_image_show_its_digest_once():
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize("shape", ["static", "static,outside,tagged"])
+@pytest.mark.parametrize(
+    "shape",
+    [
+        pytest.param("static", id="quorumshift deploys"),
+        pytest.param("static,outside,tagged", id="another tool deploys under the same tag"),
+    ],
+)
 def test_a_rollback_notification_starts_with_both_images(shape, tmp_path):
     """The new version crashes 60 seconds after it becomes a voter. With ``outside,tagged``, another
     tool deploys, and both versions share an image tag."""

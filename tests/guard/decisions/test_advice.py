@@ -76,140 +76,249 @@ def get_advice(text, known=None, settings=STATIC, state=None, **keys):
 @pytest.mark.parametrize(
     ("text", "known", "keys", "said"),
     [
-        (ALL_OLD, None, {}, ""),
-        (NONE_REPLACED, three_service_record(), TWO_DOWN, "`quorumshift unlock s1 s2`"),
-        (NONE_REPLACED, three_service_record(**HELD), TWO_DOWN, "`quorumshift unlock s1 s2`"),
-        (
+        pytest.param(ALL_OLD, None, {}, "", id="healthy at rest"),
+        pytest.param(
+            NONE_REPLACED,
+            three_service_record(),
+            TWO_DOWN,
+            "`quorumshift unlock s1 s2`",
+            id="two nodes are down during a deployment",
+        ),
+        pytest.param(
+            NONE_REPLACED,
+            three_service_record(**HELD),
+            TWO_DOWN,
+            "`quorumshift unlock s1 s2`",
+            id="two nodes are down during a hold",
+        ),
+        pytest.param(
             NONE_REPLACED,
             three_service_record(**HELD, ended_by=EndedBy.CHECK),
             TWO_DOWN_NO_LEADER,
             "deploy a fix",
+            id="no quorum in a failed deployment that replaced no node",
         ),
-        (
+        pytest.param(
             ONE_REPLACED,
             three_service_record(**HELD, ended_by=EndedBy.CHECK),
             TWO_DOWN_NO_LEADER,
             "",
+            id="no quorum in a failed deployment that replaced one node",
         ),
-        (
+        pytest.param(
             ALL_OLD,
             None,
             {"n1": reporting(unhealthy_reason="is cut off"), **DECLARED},
             "`quorumshift replace s1`",
+            id="a declared node is cut off",
         ),
-        (ALL_OLD, None, {"n1": DOWN}, "`quorumshift replace s1`"),
-        (ALL_OLD, None, {"n1": DOWN, **DECLARED}, "`quorumshift replace s1`"),
-        (ALL_OLD, None, TWO_DOWN_NO_LEADER, "`quorumshift replace s1`"),
-        (
+        pytest.param(
+            ALL_OLD, None, {"n1": DOWN}, "`quorumshift replace s1`", id="one node is down at rest"
+        ),
+        pytest.param(
+            ALL_OLD,
+            None,
+            {"n1": DOWN, **DECLARED},
+            "`quorumshift replace s1`",
+            id="one declared node is down at rest",
+        ),
+        pytest.param(
+            ALL_OLD,
+            None,
+            TWO_DOWN_NO_LEADER,
+            "`quorumshift replace s1`",
+            id="two nodes are down and the third has no leader at rest",
+        ),
+        pytest.param(
             "good0 | good0 | new1 > good2",
             rolling_back_record(),
             {"n1": DOWN},
             "`quorumshift replace s1`",
+            id="an old node is down during a rollback",
         ),
-        ("good0 | good0 | new1 > good2", rolling_back_record(), ALL_LEADERLESS, "deploy a fix"),
-        (
+        pytest.param(
+            "good0 | good0 | new1 > good2",
+            rolling_back_record(),
+            ALL_LEADERLESS,
+            "deploy a fix",
+            id="no leader with one node left to roll back",
+        ),
+        pytest.param(
             "good0 | new1 > good2 | new1 > good2",
             rolling_back_record(),
             ALL_LEADERLESS,
             "`quorumshift unlock s1 s2`",
+            id="no leader with two nodes left to roll back",
         ),
-        (ALL_OLD, None, {"n1": SEES_NO_LEADER}, "`quorumshift replace s1`"),
-        (ALL_OLD, None, {"n1": SEES_NO_LEADER, **DECLARED}, ""),
-        (ALL_OLD, None, ALL_LEADERLESS, "deploy a fix"),
-        (ALL_OLD, None, {"n1": STARTING}, ""),
-        (ALL_OLD, None, {"n1": DOWN, **LOCAL}, ""),
-        (ONE_REPLACED, three_service_record(), {"n1": DOWN}, ""),  # the guard replaces it
-        (
+        pytest.param(
+            ALL_OLD,
+            None,
+            {"n1": SEES_NO_LEADER},
+            "`quorumshift replace s1`",
+            id="one node has no leader at rest",
+        ),
+        pytest.param(
+            ALL_OLD,
+            None,
+            {"n1": SEES_NO_LEADER, **DECLARED},
+            "",
+            id="one declared node has no leader at rest",
+        ),
+        pytest.param(
+            ALL_OLD, None, ALL_LEADERLESS, "deploy a fix", id="no node has a leader at rest"
+        ),
+        pytest.param(ALL_OLD, None, {"n1": STARTING}, "", id="a node is starting at rest"),
+        pytest.param(
+            ALL_OLD,
+            None,
+            {"n1": DOWN, **LOCAL},
+            "",
+            id="a node is down and the member list is only local",
+        ),
+        pytest.param(
+            ONE_REPLACED,
+            three_service_record(),
+            {"n1": DOWN},
+            "",
+            id="the guard replaces an outdated node that is down",
+        ),
+        pytest.param(
             ONE_REPLACED,
             three_service_record(),
             {"n2": DOWN},
             "",
-        ),  # the guard evaluates the new node
-        (ALL_OLD, None, TWO_DOWN, "`quorumshift doctor`"),
-        (
+            id="the guard evaluates a new node that is down",
+        ),
+        pytest.param(
+            ALL_OLD,
+            None,
+            TWO_DOWN,
+            "`quorumshift doctor`",
+            id="two nodes are unreachable but the third has a leader",
+        ),
+        pytest.param(
             ALL_OLD,
             None,
             {**TWO_DOWN_NO_LEADER, "n1": STARTING, "n2": STARTING},
             "s2. If the nodes are broken, deploy a fix",
+            id="two nodes are starting without a quorum at rest",
         ),
-        (
+        pytest.param(
             "new1 | new1 | new1",
             three_service_record(),
             TWO_DOWN_NO_LEADER,
             "s2. If the nodes are broken, deploy a fix",
+            id="two nodes are down after all were replaced",
         ),
-        ("good0 | > good0 | > good0", None, {}, "why s1 and s2 cannot start"),
-        (ALL_OLD, None, {"state": UNLOCK}, "`quorumshift resume`"),
-        (ALL_OLD, None, {"state": UNLOCK, **TWO_DOWN}, "`quorumshift resume`"),
-        (
+        pytest.param(
+            "good0 | > good0 | > good0",
+            None,
+            {},
+            "why s1 and s2 cannot start",
+            id="two services have no task",
+        ),
+        pytest.param(
+            ALL_OLD, None, {"state": UNLOCK}, "`quorumshift resume`", id="an unlock is active"
+        ),
+        pytest.param(
+            ALL_OLD,
+            None,
+            {"state": UNLOCK, **TWO_DOWN},
+            "`quorumshift resume`",
+            id="an unlock is active and two nodes are down",
+        ),
+        pytest.param(
             f"{ONE_REPLACED}@761",
             three_service_record(),
             {**TWO_DOWN_NO_LEADER, "n2": STARTING},
             "wait for the new task in s2",
+            id="the new task still has time to start",
         ),
-        (
+        pytest.param(
             f"{ONE_REPLACED}@760",
             three_service_record(),
             {**TWO_DOWN_NO_LEADER, "n2": STARTING},
             "s2. If the task is broken, deploy a fix",
+            id="the new task has used up its time to start",
         ),
-        (
+        pytest.param(
             ONE_REPLACED,
             three_service_record(),
             {"n0": DOWN, "n1": DOWN, "n2": STARTING},
             "`quorumshift unlock s0 s1`",
+            id="both old nodes are down while the new one starts",
         ),
-        (
+        pytest.param(
             NONE_REPLACED,
             three_service_record(),
             {**TWO_DOWN_NO_LEADER, "n2": STARTING},
             "`quorumshift unlock s1 s2`",
+            id="one outdated node is down and another is unlocked",
         ),
-        (
+        pytest.param(
             f"{WAITS} | > new1",
             FIVE_SERVICE_RECORD,
             {**TWO_DOWN_NO_LEADER, "n3": STARTING},
             "`quorumshift unlock s1 s2`",
+            id="two of five nodes are down and one has no task",
         ),
-        (
+        pytest.param(
             ONE_TO_ROLL_BACK,
             rolling_back_record(),
             {"n0": DOWN, **TWO_DOWN},
             "`quorumshift unlock s2`",
+            id="all nodes are down with one left to roll back",
         ),
-        (ONE_TO_ROLL_BACK, rolling_back_record(), TWO_DOWN_NO_LEADER, "`quorumshift unlock s2`"),
-        (
+        pytest.param(
+            ONE_TO_ROLL_BACK,
+            rolling_back_record(),
+            TWO_DOWN_NO_LEADER,
+            "`quorumshift unlock s2`",
+            id="two nodes are down with one left to roll back",
+        ),
+        pytest.param(
             FIVE_BACK,
             FIVE_ROLLING_BACK,
             {**TWO_DOWN_NO_LEADER, "n0": DOWN, "n3": DOWN, "n4": SEES_NO_LEADER},
             "deploy a fix",
+            id="four of five nodes are down in a rollback and one has no leader",
         ),
-        (
+        pytest.param(
             FIVE_BACK,
             FIVE_ROLLING_BACK,
             {"n0": DOWN, **TWO_DOWN, "n3": DOWN, "n4": DOWN},
             "unlock s3 s4`",
+            id="all five nodes are down in a rollback",
         ),
-        (NONE_REPLACED, None, TWO_DOWN_NO_LEADER, "`quorumshift unlock s1 s2`"),
-        (
+        pytest.param(
+            NONE_REPLACED,
+            None,
+            TWO_DOWN_NO_LEADER,
+            "`quorumshift unlock s1 s2`",
+            id="no quorum in a deployment that is not followed yet",
+        ),
+        pytest.param(
             ALL_OLD,
             three_service_record("good0 good0 good0", **RESTORING),
             {**TWO_DOWN_NO_LEADER, "n1": STARTING, "n2": STARTING},
             "deploy a fix",
+            id="two nodes are starting while the good version is restored",
         ),
-        (
+        pytest.param(
             "good0 | good0 | good0 > new1",
             three_service_record("- - new1"),
             ALL_LEADERLESS,
             "`quorumshift unlock s2`",
+            id="no leader and only one service is deploying",
         ),
-        (
+        pytest.param(
             ONE_REPLACED,
             three_service_record(),
             {**TWO_DOWN_NO_LEADER, "n2": SEES_NO_LEADER | UNLOCKED, "n0": DOWN},
             "`quorumshift unlock s0 s1`",
+            id="both old nodes are down and the new one has no leader",
         ),
-        (
+        pytest.param(
             ONE_REPLACED,
             three_service_record(
                 failed_deployment_ids=("new1",),
@@ -218,28 +327,50 @@ def get_advice(text, known=None, settings=STATIC, state=None, **keys):
             ),
             {"n2": DOWN},
             "",
+            id="the new node of a failed version is down",
         ),
-        (
+        pytest.param(
             ALL_OLD,
             three_service_record("good0 good0 good0", **RESTORING),
             {"n1": DOWN},
             "`quorumshift replace s1`",
+            id="a node is down while the good version is restored",
         ),
-        (
+        pytest.param(
             "new1 | new1 | new1",
             three_service_record(status=RecordStatus.SUCCEEDED),
             {"state": {"watch": LATE_FAILURE}},
             "`quorumshift rollback`",
+            id="a failure after a successful deployment",
         ),
-        (ALL_OLD, None, {"state": {"watch": LATE_FAILURE}, "n1": DOWN}, "`quorumshift rollback`"),
-        (
+        pytest.param(
+            ALL_OLD,
+            None,
+            {"state": {"watch": LATE_FAILURE}, "n1": DOWN},
+            "`quorumshift rollback`",
+            id="a late failure and a node that is down",
+        ),
+        pytest.param(
             ALL_OLD,
             None,
             {"state": {"watch": replace(LATE_FAILURE, irreversible=True)}},
             "a fixed version",
+            id="a late failure of an irreversible upgrade",
         ),
-        (ONE_REPLACED, three_service_record(), {"state": {"watch": LATE_FAILURE}}, ""),
-        (ALL_OLD, None, {"state": {"watch": Watch("r-1", 2000)}}, ""),
+        pytest.param(
+            ONE_REPLACED,
+            three_service_record(),
+            {"state": {"watch": LATE_FAILURE}},
+            "",
+            id="a late failure while the next deployment runs",
+        ),
+        pytest.param(
+            ALL_OLD,
+            None,
+            {"state": {"watch": Watch("r-1", 2000)}},
+            "",
+            id="the last deployment is watched and has not failed",
+        ),
     ],
 )
 def test_advice_for_static_nodes_matches_the_failure(text, known, keys, said):
@@ -293,10 +424,12 @@ def test_new_tasks_get_four_minutes_before_a_fix_is_advised(began, unlock, fix):
 @pytest.mark.parametrize(
     ("text", "changes", "waits"),
     [
-        (NONE_REPLACED, {}, True),
-        (ONE_REPLACED, {}, True),
-        (NONE_REPLACED, {"snapshot_is_old": True}, False),
-        ("new1 | new1 | new1", {}, False),
+        pytest.param(NONE_REPLACED, {}, True, id="no node is replaced yet"),
+        pytest.param(ONE_REPLACED, {}, True, id="one node is replaced"),
+        pytest.param(
+            NONE_REPLACED, {"snapshot_is_old": True}, False, id="the snapshot is only old"
+        ),
+        pytest.param("new1 | new1 | new1", {}, False, id="all nodes are replaced"),
     ],
 )
 def test_a_failed_snapshot_is_advised_on_only_while_a_node_waits_for_it(text, changes, waits):

@@ -49,23 +49,66 @@ def list_unbaked_addresses(text, deployment, **history):
 @pytest.mark.parametrize(
     ("text", "known", "history", "nodes"),
     [
-        (MIXED, {}, {}, ["n2"]),
-        (MIXED, {}, {"baked": (NEW_FINGERPRINT,)}, []),
-        (MIXED, {"baked": (NEW_FINGERPRINT,)}, {}, []),
-        ("new1 | new1 | newer1", {}, {"bake": Bake("s0/new1/0", 0.0, done=True)}, ["n2"]),
-        (
+        pytest.param(MIXED, {}, {}, ["n2"], id="the first new node"),
+        pytest.param(
+            MIXED, {}, {"baked": (NEW_FINGERPRINT,)}, [], id="the image has baked in this execution"
+        ),
+        pytest.param(
+            MIXED,
+            {"baked": (NEW_FINGERPRINT,)},
+            {},
+            [],
+            id="the record says that the image has baked",
+        ),
+        pytest.param(
+            "new1 | new1 | newer1",
+            {},
+            {"bake": Bake("s0/new1/0", 0.0, done=True)},
+            ["n2"],
+            id="another image under the same tag",
+        ),
+        pytest.param(
             "new1 | new1 | good0",
             {"targets": "new1 new1"},
             {"bake": Bake("s0/new1/0", 0.0)},
             ["n0", "n1"],
+            id="the first bake is unfinished",
         ),
-        ("good1 | good1", {}, {}, ["n0", "n1"]),  # a secret may have changed
-        ("good1 | good1", {}, {"baked": (NEW_FINGERPRINT,)}, ["n0", "n1"]),
-        ("good1 | new1", {}, {}, ["n0", "n1"]),
-        ("good1 | tuned1", {}, {"bake": Bake("s0/good1/0", 0.0, done=True)}, ["n1"]),
-        (MIXED, {}, {"bake": Bake("forgotten", 0.0, done=True)}, ["n2"]),
-        ("new1 | new2", {"inherited": ("new1",)}, {}, ["n1"]),
-        ("good1 | new0", {"targets": "good1"}, {}, ["n0"]),
+        pytest.param(
+            "good1 | good1", {}, {}, ["n0", "n1"], id="a restart, since a secret may have changed"
+        ),
+        pytest.param(
+            "good1 | good1",
+            {},
+            {"baked": (NEW_FINGERPRINT,)},
+            ["n0", "n1"],
+            id="a restart after another image has baked",
+        ),
+        pytest.param("good1 | new1", {}, {}, ["n0", "n1"], id="a restart beside a new image"),
+        pytest.param(
+            "good1 | tuned1",
+            {},
+            {"bake": Bake("s0/good1/0", 0.0, done=True)},
+            ["n1"],
+            id="changed settings after a restart has baked",
+        ),
+        pytest.param(
+            MIXED,
+            {},
+            {"bake": Bake("forgotten", 0.0, done=True)},
+            ["n2"],
+            id="the baked task is no longer known",
+        ),
+        pytest.param(
+            "new1 | new2",
+            {"inherited": ("new1",)},
+            {},
+            ["n1"],
+            id="one node is of an inherited deployment",
+        ),
+        pytest.param(
+            "good1 | new0", {"targets": "good1"}, {}, ["n0"], id="one service is not a target"
+        ),
     ],
 )
 def test_each_image_bakes_once(text, known, history, nodes):
@@ -172,15 +215,37 @@ def test_a_short_silence_is_no_setback_while_old_voters_miss_replies_too(term, s
 @pytest.mark.parametrize(
     ("tasks", "voted", "keys", "holds"),
     [
-        ("new1:failed new1@600", 701.0, {}, True),
-        ("new1:failed new1@600", 700.0, {}, False),
-        ("new1:failed new1@461", None, {}, True),
-        ("new1:failed new1@460", None, {}, False),  # it has voted before this execution began
-        ("new1:failed new1@600", None, {"n3": DOWN}, False),
-        ("new1:failed new1@600 new1@900", 700.0, {}, False),
-        ("new1:failed new1@600 new1:failed@600", None, {}, False),
-        ("new1:stopping new1@600", None, {}, False),
-        ("good0:failed new1@600", None, {}, False),
+        pytest.param("new1:failed new1@600", 701.0, {}, True, id="it has voted for 299 seconds"),
+        pytest.param("new1:failed new1@600", 700.0, {}, False, id="it has voted for 300 seconds"),
+        pytest.param(
+            "new1:failed new1@461", None, {}, True, id="its assumed bake has one second left"
+        ),
+        pytest.param(
+            "new1:failed new1@460", None, {}, False, id="it voted before this execution began"
+        ),
+        pytest.param(
+            "new1:failed new1@600", None, {"n3": DOWN}, False, id="the replacement is down"
+        ),
+        pytest.param(
+            "new1:failed new1@600 new1@900",
+            700.0,
+            {},
+            False,
+            id="a later task follows the baked replacement",
+        ),
+        pytest.param(
+            "new1:failed new1@600 new1:failed@600",
+            None,
+            {},
+            False,
+            id="another task failed at the replacement's creation time",
+        ),
+        pytest.param(
+            "new1:stopping new1@600", None, {}, False, id="the earlier task is only stopping"
+        ),
+        pytest.param(
+            "good0:failed new1@600", None, {}, False, id="the failed task had the old version"
+        ),
     ],
 )
 def test_replacement_of_a_failed_task_blocks_the_deployment_until_it_has_baked(
@@ -207,11 +272,37 @@ FIX_AFTER_FAILURE = "good0 new1@194 new1@195 new1:failed@200 fix3 > fix3"
 @pytest.mark.parametrize(
     ("text", "known", "keys", "hung"),
     [
-        (FIX_AFTER_FAILURE, (), {"n1": DOWN}, ("s0/new1/1",)),
-        (FIX_AFTER_FAILURE, ("s0/new1/1", "replaced"), {}, ("replaced",)),
-        (FIX_AFTER_FAILURE, (), {"n1": DOWN | UNLOCKED}, ()),
-        (FIX_AFTER_FAILURE, (), {"n0": DOWN}, ()),
-        ("new1 > fix3", (), {"n0": DOWN}, ()),  # the fault may be that of our network
+        pytest.param(
+            FIX_AFTER_FAILURE,
+            (),
+            {"n1": DOWN},
+            ("s0/new1/1",),
+            id="a task of the failed version is down",
+        ),
+        pytest.param(
+            FIX_AFTER_FAILURE,
+            ("s0/new1/1", "replaced"),
+            {},
+            ("replaced",),
+            id="a hung task responds again",
+        ),
+        pytest.param(
+            FIX_AFTER_FAILURE,
+            (),
+            {"n1": DOWN | UNLOCKED},
+            (),
+            id="the unresponsive task is unlocked",
+        ),
+        pytest.param(
+            FIX_AFTER_FAILURE, (), {"n0": DOWN}, (), id="a task of the good version is down"
+        ),
+        pytest.param(
+            "new1 > fix3",
+            (),
+            {"n0": DOWN},
+            (),
+            id="no task has failed, so the fault may be in our network",
+        ),
     ],
 )
 def test_unresponsive_task_of_a_failed_version_is_recorded_as_hung_until_it_responds(
@@ -233,13 +324,23 @@ def test_unresponsive_non_member_counts_as_hung_only_with_static_membership(sett
 @pytest.mark.parametrize(
     ("last", "hung", "condemned", "places"),
     [
-        ("new1:stopping", (), False, ""),
-        ("new1:stopping", (), True, "12"),
-        ("new1:stopping", ("s0/new1/3",), False, "2"),
-        ("new1:failed", (), False, "2"),
-        ("new1:failed", (), True, "2"),
-        ("new1:failed", ("s0/new1/1",), False, "12"),
-        ("older2:failed", (), False, ""),
+        pytest.param("new1:stopping", (), False, "", id="a task is only stopping"),
+        pytest.param(
+            "new1:stopping", (), True, "12", id="a task is stopping and the version is condemned"
+        ),
+        pytest.param("new1:stopping", ("s0/new1/3",), False, "2", id="a hung task is stopping"),
+        pytest.param("new1:failed", (), False, "2", id="a task has failed"),
+        pytest.param(
+            "new1:failed", (), True, "2", id="a task has failed and the version is condemned"
+        ),
+        pytest.param(
+            "new1:failed",
+            ("s0/new1/1",),
+            False,
+            "12",
+            id="a task has failed and an earlier one hangs",
+        ),
+        pytest.param("older2:failed", (), False, "", id="a task of another version has failed"),
     ],
 )
 def test_a_task_is_likely_to_fail_unless_it_has_outlived_the_fault(last, hung, condemned, places):

@@ -105,7 +105,16 @@ def check_step(
     return "compare" if move.compare else move.rule
 
 
-@pytest.mark.parametrize("step", ["remove n1", "release n1", "end n1", "admit n3", "transfer n1"])
+@pytest.mark.parametrize(
+    "step",
+    [
+        pytest.param("remove n1", id="removal"),
+        pytest.param("release n1", id="release"),
+        pytest.param("end n1", id="stopping a task"),
+        pytest.param("admit n3", id="admission"),
+        pytest.param("transfer n1", id="leadership transfer"),
+    ],
+)
 def test_step_that_discards_or_replicates_a_members_data_waits_for_a_comparison(step):
     assert check_step(step) == "compare"
 
@@ -113,15 +122,19 @@ def test_step_that_discards_or_replicates_a_members_data_waits_for_a_comparison(
 @pytest.mark.parametrize(
     ("step", "keys"),
     [
-        ("", {}),
-        ("lock n1", {}),
-        ("admit n9", {}),
-        ("remove n1", {"n1": DOWN}),
-        ("remove n1", {"n1": {"task": None}}),
-        ("remove n1", {"n0": {"task": None}}),
-        ("remove n1", {"undo": True}),
-        ("remove n1", {"shared": True}),
-        ("remove n1", {"cluster": {"membership": MemberListSource.UNKNOWN}}),
+        pytest.param("", {}, id="there is no step"),
+        pytest.param("lock n1", {}, id="a lock"),
+        pytest.param("admit n9", {}, id="the node doesn't exist"),
+        pytest.param("remove n1", {"n1": DOWN}, id="the removed node is down"),
+        pytest.param("remove n1", {"n1": {"task": None}}, id="the removed node has no task"),
+        pytest.param("remove n1", {"n0": {"task": None}}, id="the leader has no task"),
+        pytest.param("remove n1", {"undo": True}, id="a swap is being undone"),
+        pytest.param("remove n1", {"shared": True}, id="any reconciler may take the step"),
+        pytest.param(
+            "remove n1",
+            {"cluster": {"membership": MemberListSource.UNKNOWN}},
+            id="the member list is unknown",
+        ),
     ],
 )
 def test_exempt_steps_do_not_wait_for_a_data_comparison(step, keys):
@@ -133,18 +146,70 @@ def test_exempt_steps_do_not_wait_for_a_data_comparison(step, keys):
 @pytest.mark.parametrize(
     ("step", "result", "keys", "follows"),
     [
-        ("remove n1", AGREE, {}, "remove n1"),
-        ("admit n3", AGREE, {}, "admit n3"),
-        ("remove n1", differing("n1"), {}, "remove n1"),
-        ("remove n1", differing("n2"), {"due": "n2"}, Rule.COPIES_DIFFER),
-        ("admit n3", differing("n2"), {}, Rule.COPIES_DIFFER),
-        ("admit n3", UNKNOWN, {}, Rule.COPIES_UNKNOWN),
-        ("admit n3", UNKNOWN, {"n1": DOWN}, "admit n3"),
-        ("admit n3", UNKNOWN, {"rule": Rule.BAKING}, "admit n3"),
-        ("admit n3", UNKNOWN, {"due": ""}, "admit n3"),
-        ("remove n1", UNKNOWN, {"unproven": "s0/good0/1"}, "remove n1"),
-        ("remove n1", differing("n2"), {"unproven": "s0/good0/1"}, Rule.COPIES_DIFFER),
-        ("remove n3", UNKNOWN, {"unproven": "s0/new1/3", "n3": {}}, Rule.COPIES_UNKNOWN),
+        pytest.param("remove n1", AGREE, {}, "remove n1", id="a removal when all copies agree"),
+        pytest.param("admit n3", AGREE, {}, "admit n3", id="an admission when all copies agree"),
+        pytest.param(
+            "remove n1", differing("n1"), {}, "remove n1", id="the removed node's copy differs"
+        ),
+        pytest.param(
+            "remove n1",
+            differing("n2"),
+            {"due": "n2"},
+            Rule.COPIES_DIFFER,
+            id="another copy than the removed one differs",
+        ),
+        pytest.param(
+            "admit n3",
+            differing("n2"),
+            {},
+            Rule.COPIES_DIFFER,
+            id="an admission while a copy that stays differs",
+        ),
+        pytest.param(
+            "admit n3", UNKNOWN, {}, Rule.COPIES_UNKNOWN, id="an admission with an unknown result"
+        ),
+        pytest.param(
+            "admit n3",
+            UNKNOWN,
+            {"n1": DOWN},
+            "admit n3",
+            id="an unknown result while the due node is down",
+        ),
+        pytest.param(
+            "admit n3",
+            UNKNOWN,
+            {"rule": Rule.BAKING},
+            "admit n3",
+            id="an unknown result while the due node waits for a bake",
+        ),
+        pytest.param(
+            "admit n3",
+            UNKNOWN,
+            {"due": ""},
+            "admit n3",
+            id="an unknown result while no node is due",
+        ),
+        pytest.param(
+            "remove n1",
+            UNKNOWN,
+            {"unproven": "s0/good0/1"},
+            "remove n1",
+            id="removing a bad version with an unknown result",
+        ),
+        pytest.param(
+            "remove n1",
+            differing("n2"),
+            {"unproven": "s0/good0/1"},
+            Rule.COPIES_DIFFER,
+            id="removing a bad version while another copy differs",
+        ),
+        pytest.param(
+            "remove n3",
+            UNKNOWN,
+            {"unproven": "s0/new1/3", "n3": {}},
+            Rule.COPIES_UNKNOWN,
+            id="removing a successor of a bad version with an unknown result",
+        ),
     ],
 )
 def test_a_copy_is_given_up_only_if_the_others_have_its_data(step, result, keys, follows):
@@ -154,18 +219,47 @@ def test_a_copy_is_given_up_only_if_the_others_have_its_data(step, result, keys,
 @pytest.mark.parametrize(
     ("step", "result", "keys", "follows"),
     [
-        ("admit n3", differing("n0"), {}, "transfer n1"),
-        ("admit n3", differing("n0", "n1"), {}, "transfer n2"),
-        ("transfer n1", differing("n1"), {}, "transfer n2"),
-        ("transfer n1", differing("n0"), {}, "transfer n1"),
-        ("remove n0", differing("n0"), {}, "remove n0"),
-        ("admit n3", differing("n0", majority=False), {}, "admit n3"),
-        ("transfer n1", differing("n1", "n2"), {}, Rule.COPIES_DIFFER),
-        (
+        pytest.param("admit n3", differing("n0"), {}, "transfer n1", id="the leader differs"),
+        pytest.param(
+            "admit n3",
+            differing("n0", "n1"),
+            {},
+            "transfer n2",
+            id="the leader and the first follower differ",
+        ),
+        pytest.param(
+            "transfer n1", differing("n1"), {}, "transfer n2", id="the intended leader differs"
+        ),
+        pytest.param(
+            "transfer n1",
+            differing("n0"),
+            {},
+            "transfer n1",
+            id="a transfer away from the differing leader",
+        ),
+        pytest.param(
+            "remove n0",
+            differing("n0"),
+            {},
+            "remove n0",
+            id="the differing leader is being removed",
+        ),
+        pytest.param(
+            "admit n3",
+            differing("n0", majority=False),
+            {},
+            "admit n3",
+            id="the leader differs but no majority agrees",
+        ),
+        pytest.param(
+            "transfer n1", differing("n1", "n2"), {}, Rule.COPIES_DIFFER, id="both followers differ"
+        ),
+        pytest.param(
             "admit n3",
             differing("n0"),
             {"can": replace(ETCD, leadership_transfer=False)},
             Rule.COPIES_DIFFER,
+            id="the leader differs and leadership cannot be transferred",
         ),
     ],
 )

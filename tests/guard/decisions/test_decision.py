@@ -96,32 +96,54 @@ def test_poll_records_the_health_leader_and_remaining_nodes_for_display():
 @pytest.mark.parametrize(
     ("text", "known", "history", "stages"),
     [
-        (NONE_REPLACED, three_service_record(), {}, "s1:running s2:pending s0:pending"),
-        (ONE_REPLACED, three_service_record(), {}, "s2:done s1:running s0:pending"),
-        (
+        pytest.param(
+            NONE_REPLACED,
+            three_service_record(),
+            {},
+            "s1:running s2:pending s0:pending",
+            id="no node is replaced yet",
+        ),
+        pytest.param(
+            ONE_REPLACED,
+            three_service_record(),
+            {},
+            "s2:done s1:running s0:pending",
+            id="one node is replaced",
+        ),
+        pytest.param(
             ONE_REPLACED,
             three_service_record(),
             {"bake": Bake(CANARY_TASK, 990.0)},
             "s2:running s1:pending s0:pending",
+            id="the canary is baking",
         ),
-        (
+        pytest.param(
             ONE_REPLACED,
             three_service_record(),
             {"bake": Bake(CANARY_TASK, 1.0, done=True)},
             "s2:done s1:running s0:pending",
+            id="the canary has baked",
         ),
-        (
+        pytest.param(
             ONE_REPLACED,
             three_service_record(),
             {"fault": CRASH_FAULT},
             "s2:done s1:pending s0:pending",
+            id="the deployment has failed",
         ),
-        ("good0 | good0 | good0 > new1", three_service_record("- - new1"), {}, "s2:running"),
-        (
+        pytest.param(
+            "good0 | good0 | good0 > new1",
+            three_service_record("- - new1"),
+            {},
+            "s2:running",
+            id="only one service is deploying",
+        ),
+        pytest.param(
             "good0 | good0 | good0 > new1",
             three_service_record("- - new1"),
             {"checked": ("a", "b")},
             "a:done b:done",
+            id="two checked nodes take the place of the stages",
         ),
     ],
 )
@@ -231,13 +253,36 @@ APPROVED = (
 @pytest.mark.parametrize(
     ("text", "checks", "notified", "holds", "asks"),
     [
-        (NONE_REPLACED, (), (), True, TRAFFIC),
-        (NONE_REPLACED, (build_approval_request(TRAFFIC),), (), True, TRAFFIC),
-        (NONE_REPLACED, (), (TRAFFIC.name,), True, TRAFFIC),
-        (NONE_REPLACED, (build_approval_request(TRAFFIC),), (TRAFFIC.name,), True, None),
-        (NONE_REPLACED, APPROVED, (), False, None),
-        (ONE_REPLACED, APPROVED, (), True, HANDOVER),
-        (ALL_NEW, APPROVED, (), False, None),
+        pytest.param(
+            NONE_REPLACED, (), (), True, TRAFFIC, id="the first approval is not requested yet"
+        ),
+        pytest.param(
+            NONE_REPLACED,
+            (build_approval_request(TRAFFIC),),
+            (),
+            True,
+            TRAFFIC,
+            id="the first approval is requested but not notified",
+        ),
+        pytest.param(
+            NONE_REPLACED,
+            (),
+            (TRAFFIC.name,),
+            True,
+            TRAFFIC,
+            id="the first approval is notified but not requested",
+        ),
+        pytest.param(
+            NONE_REPLACED,
+            (build_approval_request(TRAFFIC),),
+            (TRAFFIC.name,),
+            True,
+            None,
+            id="the first approval is requested and notified",
+        ),
+        pytest.param(NONE_REPLACED, APPROVED, (), False, None, id="the first approval is given"),
+        pytest.param(ONE_REPLACED, APPROVED, (), True, HANDOVER, id="the first node is replaced"),
+        pytest.param(ALL_NEW, APPROVED, (), False, None, id="all nodes are replaced"),
     ],
 )
 def test_approval_is_requested_before_and_after_the_first_node(text, checks, notified, holds, asks):
@@ -606,7 +651,13 @@ def test_a_deployment_is_superseded_when_ecs_gets_another_one():
     )
 
 
-@pytest.mark.parametrize("text", ["good0 | good0 | good0 > new1", "good0 | good0 | new1"])
+@pytest.mark.parametrize(
+    "text",
+    [
+        pytest.param("good0 | good0 | good0 > new1", id="a service still deploys the bad version"),
+        pytest.param("good0 | good0 | new1", id="a service runs only the bad version"),
+    ],
+)
 def test_a_rollback_that_ecs_does_not_make_is_held_after_a_minute(text):
     def meaning(since):
         return decide_next(
@@ -634,26 +685,70 @@ TWINS = "good0 > new9 | good0 | good0 new9 > new9"
 @pytest.mark.parametrize(
     ("text", "known", "settings", "history", "sends"),
     [
-        (STRAGGLES, rolling_back_record(), STATIC, {"rolled_back_at": 970.0}, True),
-        (STRAGGLES, rolling_back_record(), STATIC, {"rolled_back_at": 971.0}, False),
-        (STRAGGLES, rolling_back_record(), STATIC, {"began": 971.0}, False),
-        (STRAGGLES, rolling_back_record(started_externally=True), STATIC, {}, False),
-        (
+        pytest.param(
+            STRAGGLES,
+            rolling_back_record(),
+            STATIC,
+            {"rolled_back_at": 970.0},
+            True,
+            id="30 seconds after the last rollback",
+        ),
+        pytest.param(
+            STRAGGLES,
+            rolling_back_record(),
+            STATIC,
+            {"rolled_back_at": 971.0},
+            False,
+            id="29 seconds after the last rollback",
+        ),
+        pytest.param(
+            STRAGGLES,
+            rolling_back_record(),
+            STATIC,
+            {"began": 971.0},
+            False,
+            id="29 seconds after the execution began",
+        ),
+        pytest.param(
+            STRAGGLES,
+            rolling_back_record(started_externally=True),
+            STATIC,
+            {},
+            False,
+            id="an external deployment by default",
+        ),
+        pytest.param(
             STRAGGLES,
             rolling_back_record(started_externally=True),
             replace(STATIC, roll_back_others=True),
             {},
             True,
+            id="an external deployment that the guard may roll back",
         ),
-        (
+        pytest.param(
             STRAGGLES,
             rolling_back_record(started_externally=True, ended_by=EndedBy.REQUEST),
             STATIC,
             {},
             True,
+            id="an external deployment that was stopped on request",
         ),
-        (TWINS, rolling_back_record(), STATIC, {"rolled_back_at": 995.0}, True),
-        (TWINS, rolling_back_record(), MANAGED, {"rolled_back_at": 995.0}, False),
+        pytest.param(
+            TWINS,
+            rolling_back_record(),
+            STATIC,
+            {"rolled_back_at": 995.0},
+            True,
+            id="static nodes have twins",
+        ),
+        pytest.param(
+            TWINS,
+            rolling_back_record(),
+            MANAGED,
+            {"rolled_back_at": 995.0},
+            False,
+            id="managed nodes overlap",
+        ),
     ],
 )
 def test_service_that_gets_the_bad_version_late_is_also_rolled_back(
@@ -915,7 +1010,10 @@ def test_held_version_fills_a_missing_vote_only_if_no_old_node_is_left():
 
 @pytest.mark.parametrize(
     ("listed", "tasks"),
-    [(THREE_OLD_ONE_NEW, "new1 new1 new1"), ("new1 new1 new1", THREE_OLD_ONE_NEW)],
+    [
+        pytest.param(THREE_OLD_ONE_NEW, "new1 new1 new1", id="only the service counts show it"),
+        pytest.param("new1 new1 new1", THREE_OLD_ONE_NEW, id="only the tasks show it"),
+    ],
 )
 def test_untracked_deployment_is_detected_from_either_service_counts_or_tasks(listed, tasks):
     seen = replace(

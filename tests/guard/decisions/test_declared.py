@@ -81,13 +81,35 @@ def describe_move(text, gate=None, **keys):
 @pytest.mark.parametrize(
     ("text", "keys", "then"),
     [
-        (THREE_OLD_ONE_NEW, SUCCESSOR_READY, "release n0"),
-        (THREE_OUTDATED, {}, Rule.SUCCESSOR_NOT_READY),
-        (THREE_OLD_ONE_NEW, {"n3": STARTING}, Rule.SUCCESSOR_NOT_READY),
-        ("good0 good0 new1 new1 > new1", {"n3": STARTING}, Rule.SUCCESSOR_NOT_READY),
-        (THREE_OUTDATED, {"service": {"surges": False}}, "release n0"),
-        (THREE_OUTDATED, {"n1": NOT_READY}, "release n1"),
-        (THREE_OUTDATED, {"n1": UNLOCKED}, "Waiting for ECS to stop n1."),
+        pytest.param(THREE_OLD_ONE_NEW, SUCCESSOR_READY, "release n0", id="the successor is ready"),
+        pytest.param(THREE_OUTDATED, {}, Rule.SUCCESSOR_NOT_READY, id="there is no successor yet"),
+        pytest.param(
+            THREE_OLD_ONE_NEW,
+            {"n3": STARTING},
+            Rule.SUCCESSOR_NOT_READY,
+            id="the successor is starting",
+        ),
+        pytest.param(
+            "good0 good0 new1 new1 > new1",
+            {"n3": STARTING},
+            Rule.SUCCESSOR_NOT_READY,
+            id="the second successor is starting",
+        ),
+        pytest.param(
+            THREE_OUTDATED,
+            {"service": {"surges": False}},
+            "release n0",
+            id="the service cannot start an extra task",
+        ),
+        pytest.param(
+            THREE_OUTDATED, {"n1": NOT_READY}, "release n1", id="an old node is not ready"
+        ),
+        pytest.param(
+            THREE_OUTDATED,
+            {"n1": UNLOCKED},
+            "Waiting for ECS to stop n1.",
+            id="an old node is already released",
+        ),
     ],
 )
 def test_in_one_service_a_ready_node_waits_for_its_successor(text, keys, then):
@@ -115,28 +137,51 @@ def test_wait_for_a_successor_reports_the_service_name():
 @pytest.mark.parametrize(
     ("text", "gate", "keys", "then"),
     [
-        (THREE_OLD_ONE_NEW, BAKING, {**SUCCESSOR_READY, "n1": NOT_READY}, "release n1"),
-        (
+        pytest.param(
+            THREE_OLD_ONE_NEW,
+            BAKING,
+            {**SUCCESSOR_READY, "n1": NOT_READY},
+            "release n1",
+            id="during a bake",
+        ),
+        pytest.param(
             THREE_OLD_ONE_NEW,
             CONDEMNED,
             {**SUCCESSOR_READY, "n1": NOT_READY, "service": {"may_retire": False}},
             "release n1",
+            id="the version is bad",
         ),
-        (
+        pytest.param(
             THREE_OLD_ONE_NEW,
             None,
             {**SUCCESSOR_READY, "service": {"may_retire": False}},
             Rule.BAD_VERSION,
+            id="the version is bad and all nodes are ready",
         ),
-        (
+        pytest.param(
             THREE_OLD_ONE_NEW,
             Gate(Rule.PAUSED, ""),
             {**SUCCESSOR_READY, "n1": NOT_READY},
             Rule.PAUSED,
+            id="the deployment is paused",
         ),
-        (THREE_OLD_ONE_NEW, BAKING, SUCCESSOR_READY, Rule.BAKING),
-        (THREE_OLD_ONE_NEW, BAKING, {"n1": NOT_READY, "n3": STARTING}, Rule.BAKING),
-        (THREE_OUTDATED, BAKING, {"n1": NOT_READY}, Rule.BAKING),
+        pytest.param(
+            THREE_OLD_ONE_NEW,
+            BAKING,
+            SUCCESSOR_READY,
+            Rule.BAKING,
+            id="all nodes are ready during a bake",
+        ),
+        pytest.param(
+            THREE_OLD_ONE_NEW,
+            BAKING,
+            {"n1": NOT_READY, "n3": STARTING},
+            Rule.BAKING,
+            id="the successor is still starting",
+        ),
+        pytest.param(
+            THREE_OUTDATED, BAKING, {"n1": NOT_READY}, Rule.BAKING, id="there is no successor"
+        ),
     ],
 )
 def test_unready_node_is_released_for_a_ready_successor_despite_a_bake_or_bad_version(
@@ -148,11 +193,23 @@ def test_unready_node_is_released_for_a_ready_successor_despite_a_bake_or_bad_ve
 @pytest.mark.parametrize(
     ("text", "desired", "then"),
     [
-        (STEADY, 3, ""),
-        (STEADY, 2, "release n0"),
-        ("good0 good0 good0 | good0 good0", 2, "release n0"),
-        ("good0 good0 new1 > new1 | good0 good0", 2, Rule.TWINS),
-        ("good0 good0 | good0", 1, Rule.TWINS),
+        pytest.param(STEADY, 3, "", id="no extra task"),
+        pytest.param(STEADY, 2, "release n0", id="a shared service scales in"),
+        pytest.param(
+            "good0 good0 good0 | good0 good0",
+            2,
+            "release n0",
+            id="one of two shared services scales in",
+        ),
+        pytest.param(
+            "good0 good0 new1 > new1 | good0 good0",
+            2,
+            Rule.TWINS,
+            id="one of two shared services has an extra new task",
+        ),
+        pytest.param(
+            "good0 good0 | good0", 1, Rule.TWINS, id="a single-node service has two tasks"
+        ),
     ],
 )
 def test_extra_task_is_treated_as_a_scale_in_or_a_twin(text, desired, then):
@@ -169,22 +226,75 @@ def test_scale_in_drains_the_node_without_a_deployment():
 @pytest.mark.parametrize(
     ("text", "keys", "then"),
     [
-        ("new1 | new1 | good0 > new1", ONE_DOWN_OTHERS_UNREADY, "release n2"),
-        (
+        pytest.param(
+            "new1 | new1 | good0 > new1",
+            ONE_DOWN_OTHERS_UNREADY,
+            "release n2",
+            id="the last old node is down",
+        ),
+        pytest.param(
             NONE_REPLACED,
             {**ONE_DOWN_OTHERS_UNREADY, "n2": DOWN | PROTECTED_EXTERNALLY},
             Rule.QUORUM_NEEDS_IT,
+            id="the node that is down is protected externally",
         ),
-        (ONE_REPLACED, {"n2": NOT_READY}, Rule.ONE_AT_A_TIME),
-        (ONE_REPLACED, ONE_DOWN_OTHERS_UNREADY, Rule.ONE_AT_A_TIME),
-        (ONE_REPLACED, {**ONE_DOWN_OTHERS_UNREADY, "n2": STARTING}, Rule.ONE_AT_A_TIME),
-        (NONE_REPLACED, {"n1": NOT_READY, "n2": NOT_READY}, Rule.QUORUM_NEEDS_IT),
-        (NONE_REPLACED, {"n1": STARTING, "n2": NOT_READY}, "Waiting for ECS to stop n1."),
-        (THREE_OLD_ONE_NEW, {**SUCCESSOR_READY, "n1": DOWN, "n2": NOT_READY}, "release n1"),
-        (SOME_BAD, {"n1": NOT_READY, "n2": NOT_READY, **BAD}, "release n1"),
-        (ALL_BAD, {**ONE_DOWN_OTHERS_UNREADY, "n2": NOT_READY, **BAD}, Rule.QUORUM_NEEDS_IT),
-        (ALL_BAD, {**ONE_DOWN_OTHERS_UNREADY, "n1": DOWN, **BAD}, "release n1"),
-        (ALL_BAD, {"n0": NOT_READY, "n1": DOWN, "n2": STARTING, **BAD}, Rule.QUORUM_NEEDS_IT),
+        pytest.param(
+            ONE_REPLACED, {"n2": NOT_READY}, Rule.ONE_AT_A_TIME, id="only the new node is not ready"
+        ),
+        pytest.param(
+            ONE_REPLACED,
+            ONE_DOWN_OTHERS_UNREADY,
+            Rule.ONE_AT_A_TIME,
+            id="the new node is down and the others are not ready",
+        ),
+        pytest.param(
+            ONE_REPLACED,
+            {**ONE_DOWN_OTHERS_UNREADY, "n2": STARTING},
+            Rule.ONE_AT_A_TIME,
+            id="the new node is starting and the others are not ready",
+        ),
+        pytest.param(
+            NONE_REPLACED,
+            {"n1": NOT_READY, "n2": NOT_READY},
+            Rule.QUORUM_NEEDS_IT,
+            id="two old nodes are not ready",
+        ),
+        pytest.param(
+            NONE_REPLACED,
+            {"n1": STARTING, "n2": NOT_READY},
+            "Waiting for ECS to stop n1.",
+            id="one of two unready nodes is already released",
+        ),
+        pytest.param(
+            THREE_OLD_ONE_NEW,
+            {**SUCCESSOR_READY, "n1": DOWN, "n2": NOT_READY},
+            "release n1",
+            id="one node is down and a successor is ready",
+        ),
+        pytest.param(
+            SOME_BAD,
+            {"n1": NOT_READY, "n2": NOT_READY, **BAD},
+            "release n1",
+            id="two nodes of the bad version are not ready",
+        ),
+        pytest.param(
+            ALL_BAD,
+            {**ONE_DOWN_OTHERS_UNREADY, "n2": NOT_READY, **BAD},
+            Rule.QUORUM_NEEDS_IT,
+            id="no node of the bad version is ready",
+        ),
+        pytest.param(
+            ALL_BAD,
+            {**ONE_DOWN_OTHERS_UNREADY, "n1": DOWN, **BAD},
+            "release n1",
+            id="two nodes of the bad version are down",
+        ),
+        pytest.param(
+            ALL_BAD,
+            {"n0": NOT_READY, "n1": DOWN, "n2": STARTING, **BAD},
+            Rule.QUORUM_NEEDS_IT,
+            id="one bad node is down and another is already released",
+        ),
     ],
 )
 def test_only_a_known_broken_node_is_released_while_several_are_unready(text, keys, then):
@@ -194,14 +304,41 @@ def test_only_a_known_broken_node_is_released_while_several_are_unready(text, ke
 @pytest.mark.parametrize(
     ("text", "keys", "locks"),
     [
-        (ONE_REPLACED, {"n2": STARTING}, False),
-        ("new1 | new1 | new1", {"n2": STARTING | {"colour": Colour.GREEN}}, False),
-        (ONE_REPLACED, {"n1": STARTING, "n2": STARTING}, True),
-        (NONE_REPLACED, {"n1": STARTING, "n2": STARTING}, False),  # ECS is stopping the first one
-        (ONE_REPLACED, {"n2": UNLOCKED}, True),
-        ("good0 | good0 | good0", {"n2": STARTING}, True),
-        ("> new1 | good0 > new1 | new1", {"n1": STARTING}, True),
-        ("good0 > new1 | new1 | new1", {"n1": STARTING, "n2": STARTING}, True),
+        pytest.param(ONE_REPLACED, {"n2": STARTING}, False, id="the new node is starting"),
+        pytest.param(
+            "new1 | new1 | new1",
+            {"n2": STARTING | {"colour": Colour.GREEN}},
+            False,
+            id="the last new node is starting",
+        ),
+        pytest.param(
+            ONE_REPLACED,
+            {"n1": STARTING, "n2": STARTING},
+            True,
+            id="an old node is unlocked and unready too",
+        ),
+        pytest.param(
+            NONE_REPLACED,
+            {"n1": STARTING, "n2": STARTING},
+            False,
+            id="ECS is stopping the first of two unlocked old nodes",
+        ),
+        pytest.param(ONE_REPLACED, {"n2": UNLOCKED}, True, id="the new node is ready"),
+        pytest.param(
+            "good0 | good0 | good0", {"n2": STARTING}, True, id="a node is starting at rest"
+        ),
+        pytest.param(
+            "> new1 | good0 > new1 | new1",
+            {"n1": STARTING},
+            True,
+            id="an old node is unready while another has no task",
+        ),
+        pytest.param(
+            "good0 > new1 | new1 | new1",
+            {"n1": STARTING, "n2": STARTING},
+            True,
+            id="two new nodes are starting",
+        ),
     ],
 )
 def test_the_node_that_was_taken_down_gets_its_lock_only_when_it_is_ready(text, keys, locks):
@@ -310,28 +447,71 @@ def test_shared_service_is_split_into_one_entry_per_desired_node():
 @pytest.mark.parametrize(
     ("keys", "volumes", "said"),
     [
-        (NONE_READY, "s0 s1 s2 s3 s4", "`quorumshift unlock s0`"),
-        (NONE_READY, "s0 s1 s2 s3 s4", "wait for the replacement to start"),
-        ({**NONE_READY, "n1": DOWN, "n2": DOWN}, "s0 s1 s2 s3 s4", "`quorumshift unlock s1 s2`"),
-        (
+        pytest.param(
+            NONE_READY,
+            "s0 s1 s2 s3 s4",
+            "`quorumshift unlock s0`",
+            id="no node is ready, so only one is unlocked",
+        ),
+        pytest.param(
+            NONE_READY,
+            "s0 s1 s2 s3 s4",
+            "wait for the replacement to start",
+            id="no node is ready, so the operator waits for the replacement",
+        ),
+        pytest.param(
+            {**NONE_READY, "n1": DOWN, "n2": DOWN},
+            "s0 s1 s2 s3 s4",
+            "`quorumshift unlock s1 s2`",
+            id="no node is ready and two are down",
+        ),
+        pytest.param(
             {"n1": NOT_READY, "n2": NOT_READY, "n3": NOT_READY},
             "s0 s1 s2 s3 s4",
             "`quorumshift unlock s1`",
+            id="three nodes are not ready",
         ),
-        (NONE_READY, "s0", "leave all tasks running, because stopping a task deletes its data"),
-        ({"n1": NOT_READY, "n2": NOT_READY}, "", "`quorumshift unlock s1`"),
-        ({**NONE_READY, "n1": DOWN, "n2": DOWN}, "", "`quorumshift unlock s1 s2`"),
-        ({"n1": NOT_READY, "n2": NOT_READY, "n3": NOT_READY}, "", "leave all tasks running"),
-        ({**NONE_READY, "n0": DEAD, "n1": DOWN, "n2": DOWN}, "", "leave all tasks running"),
-        (
+        pytest.param(
+            NONE_READY,
+            "s0",
+            "leave all tasks running, because stopping a task deletes its data",
+            id="no node is ready and only one has a volume",
+        ),
+        pytest.param(
+            {"n1": NOT_READY, "n2": NOT_READY},
+            "",
+            "`quorumshift unlock s1`",
+            id="two nodes without volumes are not ready",
+        ),
+        pytest.param(
+            {**NONE_READY, "n1": DOWN, "n2": DOWN},
+            "",
+            "`quorumshift unlock s1 s2`",
+            id="no node is ready and two without volumes are down",
+        ),
+        pytest.param(
+            {"n1": NOT_READY, "n2": NOT_READY, "n3": NOT_READY},
+            "",
+            "leave all tasks running",
+            id="three nodes without volumes are not ready",
+        ),
+        pytest.param(
+            {**NONE_READY, "n0": DEAD, "n1": DOWN, "n2": DOWN},
+            "",
+            "leave all tasks running",
+            id="one node without a volume is dead and two are down",
+        ),
+        pytest.param(
             {**NONE_READY, "n0": {**NOT_READY, "task": None}, "n1": DOWN, "n2": DOWN},
             "",
             "leave all tasks running",
+            id="one node without a volume has no task and two are down",
         ),
-        (
+        pytest.param(
             {**dict.fromkeys(NONE_READY, reporting(leader=None)), "cluster": {}},
             "",
             "`quorumshift unlock s0 s1 s2 s3 s4`",
+            id="no node of a built-in server has a leader",
         ),
     ],
 )
@@ -360,12 +540,37 @@ def test_replace_is_advised_only_if_a_single_node_is_at_fault():
 @pytest.mark.parametrize(
     ("text", "keys", "node"),
     [
-        ("good0 good0 new1 > good0", {"n1": DOWN | UNLOCKED}, "1"),
-        ("new1 good0 new1 > good0", {"n1": DOWN | UNLOCKED}, "1"),
-        ("good0 new1 good0 > good0", {"n2": DOWN}, None),
-        (STEADY, {"n0": DOWN}, None),
-        ("good0 good0:sick new1 > good0", {"n0": DOWN, "n1": DOWN}, None),
-        ("good0 good0 new1 > good0", {"n1": DOWN, "cluster": {}}, None),
+        pytest.param(
+            "good0 good0 new1 > good0",
+            {"n1": DOWN | UNLOCKED},
+            "1",
+            id="an unlocked old task is down beside one new task",
+        ),
+        pytest.param(
+            "new1 good0 new1 > good0",
+            {"n1": DOWN | UNLOCKED},
+            "1",
+            id="an unlocked old task is down beside two new tasks",
+        ),
+        pytest.param(
+            "good0 new1 good0 > good0",
+            {"n2": DOWN},
+            None,
+            id="the old task that is down is still locked",
+        ),
+        pytest.param(STEADY, {"n0": DOWN}, None, id="a task is down at rest"),
+        pytest.param(
+            "good0 good0:sick new1 > good0",
+            {"n0": DOWN, "n1": DOWN},
+            None,
+            id="two old tasks are down and one fails its health check",
+        ),
+        pytest.param(
+            "good0 good0 new1 > good0",
+            {"n1": DOWN, "cluster": {}},
+            None,
+            id="the server is not a declared one",
+        ),
     ],
 )
 def test_replace_is_advised_for_a_broken_old_task_that_a_rollback_made_current_again(
@@ -425,13 +630,55 @@ def test_failing_spare_check_waits_for_the_deadline_instead_of_the_node_timeout(
 @pytest.mark.parametrize(
     ("text", "known", "keys", "stop"),
     [
-        (ONE_REPLACED, three_service_record(began=100.0), {}, True),
-        (ONE_REPLACED, three_service_record(began=101.0), {}, False),
-        (ONE_REPLACED, three_service_record(began=100.0), {"n1": {}}, False),
-        (ONE_REPLACED, three_service_record(began=100.0), {"n1": DOWN}, False),
-        (ONE_REPLACED, rolling_back_record(began=100.0), {}, False),
-        (NONE_REPLACED, three_service_record(began=100.0), {"n2": NEEDED}, False),
-        ("new1 | new1 | new1", three_service_record(began=100.0), {}, False),
+        pytest.param(
+            ONE_REPLACED,
+            three_service_record(began=100.0),
+            {},
+            True,
+            id="the deployment is 900 seconds old",
+        ),
+        pytest.param(
+            ONE_REPLACED,
+            three_service_record(began=101.0),
+            {},
+            False,
+            id="the deployment is 899 seconds old",
+        ),
+        pytest.param(
+            ONE_REPLACED,
+            three_service_record(began=100.0),
+            {"n1": {}},
+            False,
+            id="one old node can be spared",
+        ),
+        pytest.param(
+            ONE_REPLACED,
+            three_service_record(began=100.0),
+            {"n1": DOWN},
+            False,
+            id="an old node is down",
+        ),
+        pytest.param(
+            ONE_REPLACED,
+            rolling_back_record(began=100.0),
+            {},
+            False,
+            id="the deployment is rolling back",
+        ),
+        pytest.param(
+            NONE_REPLACED,
+            three_service_record(began=100.0),
+            {"n2": NEEDED},
+            False,
+            id="no node is replaced yet",
+        ),
+        pytest.param(
+            "new1 | new1 | new1",
+            three_service_record(began=100.0),
+            {},
+            False,
+            id="all nodes are replaced",
+        ),
     ],
 )
 def test_a_failing_spare_check_lets_the_operator_judge_whether_a_new_node_is_the_cause(

@@ -56,16 +56,25 @@ def choose_step(move, before, requests="drain done", unproven=(), **keys):
 @pytest.mark.parametrize(
     ("move", "before", "step"),
     [
-        ("release n1", [], "done n0"),
-        ("release n1", ["done n0", "lock n2"], "drain n1"),
-        ("release n1", ["done n0", "drain n1"], "release n1"),
-        ("release n0", ["drain n1", "done n0"], "drain n0"),
-        ("release n2", ["drain n1"], "done n0"),
-        ("waits", ["release n1"], "waits"),
-        ("lock n1", ["release n1"], "lock n1"),
-        ("lock n1", ["done n0"], "lock n1"),
-        ("whole", ["release n1"], "done n0"),
-        ("whole", ["release n1", "done n0"], "whole"),
+        pytest.param("release n1", [], "done n0", id="done precedes the first drain"),
+        pytest.param("release n1", ["done n0", "lock n2"], "drain n1", id="a drain follows done"),
+        pytest.param(
+            "release n1", ["done n0", "drain n1"], "release n1", id="a release follows its drain"
+        ),
+        pytest.param(
+            "release n0",
+            ["drain n1", "done n0"],
+            "drain n0",
+            id="another node is drained after done",
+        ),
+        pytest.param("release n2", ["drain n1"], "done n0", id="another node is still drained"),
+        pytest.param("waits", ["release n1"], "waits", id="waiting after a release"),
+        pytest.param("lock n1", ["release n1"], "lock n1", id="a lock after a release"),
+        pytest.param("lock n1", ["done n0"], "lock n1", id="a lock after done"),
+        pytest.param("whole", ["release n1"], "done n0", id="all nodes are back after a release"),
+        pytest.param(
+            "whole", ["release n1", "done n0"], "whole", id="all nodes are back and done was sent"
+        ),
     ],
 )
 def test_each_release_follows_a_drain_and_done_follows_when_all_are_back(move, before, step):
@@ -92,9 +101,13 @@ def test_done_request_is_sent_to_a_responding_node():
 @pytest.mark.parametrize(
     ("before", "keys", "step"),
     [
-        (["done n0"], {"requests": "done"}, "drain n1"),
-        (["done n0"], {"unproven": ["s1/good0/0"]}, "drain n1"),
-        (["release n1"], {}, "drain n1"),
+        pytest.param(
+            ["done n0"], {"requests": "done"}, "drain n1", id="no drain request is configured"
+        ),
+        pytest.param(
+            ["done n0"], {"unproven": ["s1/good0/0"]}, "drain n1", id="the node has a bad version"
+        ),
+        pytest.param(["release n1"], {}, "drain n1", id="the node was already released"),
     ],
 )
 def test_node_that_reports_being_undrained_is_always_drained(before, keys, step):

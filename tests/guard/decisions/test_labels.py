@@ -132,10 +132,17 @@ def test_in_one_service_a_new_task_takes_the_stage_of_an_old_one():
 @pytest.mark.parametrize(
     ("text", "desired", "last"),
     [
-        ("> new1 | > new1", 1, "s1:pending"),
-        ("> new1", 1, "a new node:pending"),
-        ("> new1 | > new1", 2, "a new node:pending"),
-        ("good0 good0 > new1 | > new1", None, "1:pending"),
+        pytest.param("> new1 | > new1", 1, "s1:pending", id="one service per node"),
+        pytest.param("> new1", 1, "a new node:pending", id="a single service"),
+        pytest.param(
+            "> new1 | > new1", 2, "a new node:pending", id="two services with two nodes each"
+        ),
+        pytest.param(
+            "good0 good0 > new1 | > new1",
+            None,
+            "1:pending",
+            id="an empty service beside a shared one",
+        ),
     ],
 )
 def test_a_node_without_a_task_has_a_name_only_if_it_has_its_own_service(text, desired, last):
@@ -166,15 +173,41 @@ def test_poll_messages_use_node_names_instead_of_addresses(field):
 @pytest.mark.parametrize(
     ("text", "error", "cause", "said"),
     [
-        (CRASHED, "VoterUnhealthy", "n0 lags", "s0 lags"),
-        (CRASHED, "AlarmRang", "n0 lags", "n0 lags"),
-        (CRASHED, "CheckFailed", "n0 lags", "n0 lags"),
-        (CRASHED, "TasksDoNotStart", "it exited", "s1: it exited"),
-        (CRASHED, "TasksDoNotStart", "s1 exited", "s1 exited"),
-        (CRASHED, "TasksDoNotStart", "", ""),
-        ("good0 | new1:failed > new1", "TasksDoNotStart", "it exited", "s1: it exited"),
-        ("good0 new1:failed > new1", "TasksDoNotStart", "it exited", "it exited"),
-        (NONE_REPLACED, "TasksDoNotStart", "it exited", "it exited"),
+        pytest.param(CRASHED, "VoterUnhealthy", "n0 lags", "s0 lags", id="an unhealthy voter"),
+        pytest.param(CRASHED, "AlarmRang", "n0 lags", "n0 lags", id="an alarm"),
+        pytest.param(CRASHED, "CheckFailed", "n0 lags", "n0 lags", id="a custom check"),
+        pytest.param(
+            CRASHED,
+            "TasksDoNotStart",
+            "it exited",
+            "s1: it exited",
+            id="a task exits in one of three services",
+        ),
+        pytest.param(
+            CRASHED,
+            "TasksDoNotStart",
+            "s1 exited",
+            "s1 exited",
+            id="the cause already names the node",
+        ),
+        pytest.param(CRASHED, "TasksDoNotStart", "", "", id="there is no cause"),
+        pytest.param(
+            "good0 | new1:failed > new1",
+            "TasksDoNotStart",
+            "it exited",
+            "s1: it exited",
+            id="a task exits in one of two services",
+        ),
+        pytest.param(
+            "good0 new1:failed > new1",
+            "TasksDoNotStart",
+            "it exited",
+            "it exited",
+            id="a task exits in a shared service",
+        ),
+        pytest.param(
+            NONE_REPLACED, "TasksDoNotStart", "it exited", "it exited", id="no task has failed"
+        ),
     ],
 )
 def test_failure_cause_uses_node_names_unless_it_comes_from_an_alarm_or_check(
@@ -206,16 +239,38 @@ def test_a_node_is_blamed_only_for_a_bad_version_and_if_it_has_its_own_service()
 @pytest.mark.parametrize(
     ("text", "surges", "events", "at", "says"),
     [
-        ("> new1", False, [UNPLACED], 100, True),
-        ("> new1", False, ["Its tasks failed."], 100, True),
-        ("> new1", False, ["A task is unhealthy."], 100, True),
-        ("good0 > new1", True, [UNPLACED], 100, True),
-        ("good0 > new1", False, [UNPLACED], 100, False),
-        ("new1", True, [UNPLACED], 100, False),
-        ("> new1", False, [UNPLACED], 99, False),
-        ("> new1", False, ["It is steady.", UNPLACED], 100, False),
-        ("> new1", False, ["It was unable to scale in: 1 tasks under protection."], 100, False),
-        ("> new1", False, [], 100, False),
+        pytest.param("> new1", False, [UNPLACED], 100, True, id="a task cannot be placed"),
+        pytest.param("> new1", False, ["Its tasks failed."], 100, True, id="tasks have failed"),
+        pytest.param(
+            "> new1", False, ["A task is unhealthy."], 100, True, id="a task is unhealthy"
+        ),
+        pytest.param(
+            "good0 > new1", True, [UNPLACED], 100, True, id="an extra task cannot be placed"
+        ),
+        pytest.param(
+            "good0 > new1", False, [UNPLACED], 100, False, id="the old task has to stop first"
+        ),
+        pytest.param("new1", True, [UNPLACED], 100, False, id="the new task is already running"),
+        pytest.param(
+            "> new1", False, [UNPLACED], 99, False, id="the event predates the deployment"
+        ),
+        pytest.param(
+            "> new1",
+            False,
+            ["It is steady.", UNPLACED],
+            100,
+            False,
+            id="a newer event is irrelevant",
+        ),
+        pytest.param(
+            "> new1",
+            False,
+            ["It was unable to scale in: 1 tasks under protection."],
+            100,
+            False,
+            id="the event is about task protection",
+        ),
+        pytest.param("> new1", False, [], 100, False, id="there are no events"),
     ],
 )
 def test_wait_reason_includes_the_newest_ecs_event_if_relevant(text, surges, events, at, says):

@@ -125,8 +125,8 @@ def test_the_health_text_lists_unresponsive_nodes_in_order():
 @pytest.mark.parametrize(
     ("text", "keys", "due"),
     [
-        (STEADY, {}, {}),
-        (
+        pytest.param(STEADY, {}, {}, id="at rest"),
+        pytest.param(
             THREE_OUTDATED,
             {"n1": DOWN},
             {
@@ -134,47 +134,83 @@ def test_the_health_text_lists_unresponsive_nodes_in_order():
                 "n1": ReplacementReason.UNHEALTHY,
                 "n2": ReplacementReason.OUTDATED,
             },
+            id="one of three outdated nodes is down",
         ),
-        ("good0 new1 new1 > new1", {"n0": DOWN, "n1": DOWN}, {"n0": ReplacementReason.OUTDATED}),
-        (
+        pytest.param(
+            "good0 new1 new1 > new1",
+            {"n0": DOWN, "n1": DOWN},
+            {"n0": ReplacementReason.OUTDATED},
+            id="an old and a new node are down",
+        ),
+        pytest.param(
             "good0 new1 new1 > new1",
             {"service": {"due": {"n0": ReplacementReason.DRAINING}}},
             {"n0": ReplacementReason.DRAINING},
+            id="an outdated node's instance is draining",
         ),
-        ("new1 new1 good0 new1 > new1", {"n2": NOT_A_MEMBER}, {}),
-        (
+        pytest.param(
+            "new1 new1 good0 new1 > new1",
+            {"n2": NOT_A_MEMBER},
+            {},
+            id="an outdated task is not a member",
+        ),
+        pytest.param(
             "new1 new1 good0 > new1",
             {"n2": NOT_A_MEMBER, **STATIC},
             {"n2": ReplacementReason.UNHEALTHY},
+            id="an outdated static node is not a member",
         ),
-        (f"{STEADY} good0", {}, {"n3": ReplacementReason.SURPLUS}),
-        (f"{STEADY} good0", STATIC, {}),
-        (f"{STEADY} good0", {"n1": {"leaving": True}}, {"n1": ReplacementReason.ASKED_FOR}),
-        (
+        pytest.param(
+            f"{STEADY} good0", {}, {"n3": ReplacementReason.SURPLUS}, id="one voter too many"
+        ),
+        pytest.param(f"{STEADY} good0", STATIC, {}, id="an extra static node"),
+        pytest.param(
+            f"{STEADY} good0",
+            {"n1": {"leaving": True}},
+            {"n1": ReplacementReason.ASKED_FOR},
+            id="an extra voter and a node that was asked to leave",
+        ),
+        pytest.param(
             f"{STEADY} good0",
             {"n1": {"other_cluster": "is elsewhere"}},
             {"n1": ReplacementReason.SURPLUS},
+            id="an extra voter and a node of another cluster",
         ),
-        (
+        pytest.param(
             f"{STEADY} good0",
             {"desired": 4, "policy": Policy(voters="odd")},
             {"n3": ReplacementReason.SURPLUS},
+            id="four tasks when the voter count must be odd",
         ),
-        (
+        pytest.param(
             f"{STEADY} good0",
             {"desired": 4, "cluster": {"wanted_voters": 3}},
             {"n3": ReplacementReason.SURPLUS},
+            id="four tasks when three voters are wanted",
         ),
-        (
+        pytest.param(
             f"{STEADY} good0",
             {"desired": 4, "cluster": {"replacement": Replacement("1", 3, 0)}},
             {"n3": ReplacementReason.SURPLUS},
+            id="four tasks during a node replacement",
         ),
-        (STEADY, {"desired": 1}, {}),
-        ("good0 good0 | good0 | good0", {}, {"n1": ReplacementReason.SURPLUS}),
-        (EACH_STEADY, {"desired": 0}, {}),
-        ("good0 good0 | good0 good0", {"desired": 2}, {}),
-        ("good0 good0 | good0 | good0 > new1", {}, {"n3": ReplacementReason.OUTDATED}),
+        pytest.param(STEADY, {"desired": 1}, {}, id="the desired count drops to one"),
+        pytest.param(
+            "good0 good0 | good0 | good0",
+            {},
+            {"n1": ReplacementReason.SURPLUS},
+            id="a single-node service has two voters",
+        ),
+        pytest.param(EACH_STEADY, {"desired": 0}, {}, id="single-node services are scaled to zero"),
+        pytest.param(
+            "good0 good0 | good0 good0", {"desired": 2}, {}, id="two services with two nodes each"
+        ),
+        pytest.param(
+            "good0 good0 | good0 | good0 > new1",
+            {},
+            {"n3": ReplacementReason.OUTDATED},
+            id="a surplus node and an outdated one",
+        ),
     ],
 )
 def test_each_due_node_has_the_matching_replacement_reason(text, keys, due):
@@ -187,21 +223,33 @@ FIVE = "good0 good0 good0 good0 good0 > new1"
 @pytest.mark.parametrize(
     ("keys", "turns"),
     [
-        ({}, "n1 n2 n3 n4 n0"),
-        ({"n1": PROTECTED_EXTERNALLY}, "n2 n3 n4 n0 n1"),
-        ({"n3": LAGS, "n4": DOWN}, "n4 n3 n1 n2 n0"),
-        ({"n3": UNLOCKED}, "n3 n1 n2 n4 n0"),
-        ({"n0": reporting(damaged=("id-n4",)), "divergent_ids": ["id-n3"]}, "n4 n3 n1 n2 n0"),
-        (
+        pytest.param({}, "n1 n2 n3 n4 n0", id="all nodes are healthy"),
+        pytest.param(
+            {"n1": PROTECTED_EXTERNALLY}, "n2 n3 n4 n0 n1", id="a node is protected externally"
+        ),
+        pytest.param(
+            {"n3": LAGS, "n4": DOWN}, "n4 n3 n1 n2 n0", id="one node is down and one lags"
+        ),
+        pytest.param({"n3": UNLOCKED}, "n3 n1 n2 n4 n0", id="a node is unlocked"),
+        pytest.param(
+            {"n0": reporting(damaged=("id-n4",)), "divergent_ids": ["id-n3"]},
+            "n4 n3 n1 n2 n0",
+            id="one node is corrupt and one has diverged",
+        ),
+        pytest.param(
             {"service": {"unproven": "n0", "due": {"n4": ReplacementReason.DRAINING}}},
             "n0 n4 n1 n2 n3",
+            id="the leader has a bad version and a node is draining",
         ),
-        ({"n1": reporting(cannot_leave=True)}, "n2 n3 n4 n0 n1"),
-        (
+        pytest.param(
+            {"n1": reporting(cannot_leave=True)}, "n2 n3 n4 n0 n1", id="a node cannot leave"
+        ),
+        pytest.param(
             {"n3": {"instance": "i-1"}, "n4": {"instance": "i-1"}, "n1": {"instance": "i-2"}},
             "n3 n4 n1 n2 n0",
+            id="two nodes share an instance",
         ),
-        ({"n1": {"zone": "a"}}, "n2 n3 n4 n0 n1"),
+        pytest.param({"n1": {"zone": "a"}}, "n2 n3 n4 n0 n1", id="a node is alone in its zone"),
     ],
 )
 def test_replacement_order_puts_impaired_nodes_first_and_the_leader_late(keys, turns):
@@ -259,64 +307,168 @@ def test_service_in_mid_swap_is_replaced_first_and_service_with_a_bad_version_la
 @pytest.mark.parametrize(
     ("text", "gate", "keys", "holds"),
     [
-        (THREE_OLD_ONE_NEW, None, {"n3": NOT_A_MEMBER}, None),
-        (THREE_OLD_ONE_NEW, None, {}, None),
-        (THREE_OLD_ONE_NEW, BAKING, {"n3": NOT_A_MEMBER}, Rule.BAKING),
-        (THREE_OLD_ONE_NEW, BAKING, {"n3": AS_LEARNER}, None),
-        (THREE_OLD_ONE_NEW, BAKING, {}, None),
-        (THREE_OLD_ONE_NEW, HELD, {}, Rule.HELD),
-        (THREE_OLD_ONE_NEW, BAKING, {"can": AUTO_PROMOTES}, Rule.BAKING),
-        (
+        pytest.param(
+            THREE_OLD_ONE_NEW, None, {"n3": NOT_A_MEMBER}, None, id="the successor has not joined"
+        ),
+        pytest.param(THREE_OLD_ONE_NEW, None, {}, None, id="the successor votes"),
+        pytest.param(
+            THREE_OLD_ONE_NEW,
+            BAKING,
+            {"n3": NOT_A_MEMBER},
+            Rule.BAKING,
+            id="a bake before the successor joins",
+        ),
+        pytest.param(
+            THREE_OLD_ONE_NEW,
+            BAKING,
+            {"n3": AS_LEARNER},
+            None,
+            id="a bake while the successor is a learner",
+        ),
+        pytest.param(THREE_OLD_ONE_NEW, BAKING, {}, None, id="a bake while the successor votes"),
+        pytest.param(THREE_OLD_ONE_NEW, HELD, {}, Rule.HELD, id="a hold while the successor votes"),
+        pytest.param(
+            THREE_OLD_ONE_NEW,
+            BAKING,
+            {"can": AUTO_PROMOTES},
+            Rule.BAKING,
+            id="a bake with automatic promotion",
+        ),
+        pytest.param(
             THREE_OLD_ONE_NEW,
             BAKING,
             {"desired": 4, "cluster": {"wanted_voters": 3}, **STATIC},
             Rule.BAKING,
+            id="a bake with an extra static node",
         ),
-        (THREE_OUTDATED, STABILISING, {}, Rule.STABILISING),
-        ("good0 good0 new1 > new1", STABILISING, {"n2": DOWN}, Rule.ONE_AT_A_TIME),
-        ("good0 good0 new1 > new1", BAKING, {"n2": DOWN}, Rule.BAKING),
-        (
+        pytest.param(
+            THREE_OUTDATED, STABILISING, {}, Rule.STABILISING, id="the cluster is stabilising"
+        ),
+        pytest.param(
+            "good0 good0 new1 > new1",
+            STABILISING,
+            {"n2": DOWN},
+            Rule.ONE_AT_A_TIME,
+            id="the new node is down while stabilising",
+        ),
+        pytest.param(
+            "good0 good0 new1 > new1",
+            BAKING,
+            {"n2": DOWN},
+            Rule.BAKING,
+            id="the new node is down during a bake",
+        ),
+        pytest.param(
             THREE_OLD_ONE_NEW,
             STABILISING,
             {"n3": DOWN, "service": {"may_retire": False}},
             Rule.BAD_VERSION,
+            id="the successor of a bad version is down",
         ),
-        (THREE_OUTDATED, None, {}, Rule.SUCCESSOR_NOT_READY),
-        ("good0 good0 good0 good0 > new1", None, {"desired": 5}, Rule.ONE_AT_A_TIME),
-        ("good0 good0 good0 good0:failed > new1", None, {"n3": DEAD}, Rule.ONE_AT_A_TIME),
-        (
+        pytest.param(
+            THREE_OUTDATED, None, {}, Rule.SUCCESSOR_NOT_READY, id="there is no successor yet"
+        ),
+        pytest.param(
+            "good0 good0 good0 good0 > new1",
+            None,
+            {"desired": 5},
+            Rule.ONE_AT_A_TIME,
+            id="one of five desired tasks is missing",
+        ),
+        pytest.param(
+            "good0 good0 good0 good0:failed > new1",
+            None,
+            {"n3": DEAD},
+            Rule.ONE_AT_A_TIME,
+            id="a dead member remains",
+        ),
+        pytest.param(
             "good0 > new1 | good0 new1 > new1 | good0:failed > new1",
             None,
             {"policy": Policy(voters="3")},
             Rule.ONE_AT_A_TIME,
+            id="one service has an extra voter and another has lost its task",
         ),
-        ("good0 > new1 | good0 > new1 | > new1", None, STATIC, Rule.ONE_AT_A_TIME),
-        (SERVICE_PER_NODE, None, {"n1": DOWN, **STATIC}, None),
-        (SERVICE_PER_NODE, None, {"n1": LAGS, **STATIC}, None),
-        (THREE_OUTDATED, None, {"desired": 2}, Rule.LOCKS_MISSING),
-        (THREE_OLD_ONE_NEW, None, {"n2": UNLOCKED, "n3": UNLOCKED}, None),
-        (
+        pytest.param(
+            "good0 > new1 | good0 > new1 | > new1",
+            None,
+            STATIC,
+            Rule.ONE_AT_A_TIME,
+            id="a static node has no task",
+        ),
+        pytest.param(
+            SERVICE_PER_NODE,
+            None,
+            {"n1": DOWN, **STATIC},
+            None,
+            id="an outdated static node is down",
+        ),
+        pytest.param(
+            SERVICE_PER_NODE, None, {"n1": LAGS, **STATIC}, None, id="an outdated static node lags"
+        ),
+        pytest.param(
+            THREE_OUTDATED,
+            None,
+            {"desired": 2},
+            Rule.LOCKS_MISSING,
+            id="the desired count is too low to lock every voter",
+        ),
+        pytest.param(
+            THREE_OLD_ONE_NEW,
+            None,
+            {"n2": UNLOCKED, "n3": UNLOCKED},
+            None,
+            id="two of four voters are unlocked",
+        ),
+        pytest.param(
             THREE_OLD_ONE_NEW,
             None,
             {"n1": UNLOCKED, "n2": UNLOCKED, "n3": UNLOCKED},
             Rule.LOCKS_MISSING,
+            id="three of four voters are unlocked",
         ),
-        (
+        pytest.param(
             SERVICE_PER_NODE,
             None,
             {"cluster": {"incomplete": ("A stream lacks a replica.",)}, **STATIC},
             Rule.QUORUM_NEEDS_IT,
+            id="a stream lacks a replica",
         ),
-        (SERVICE_PER_NODE, None, {"n1": DOWN, "n2": LAGS, **STATIC}, None),
-        (SERVICE_PER_NODE, None, {"n1": DOWN, "n0": reporting(damaged=("id-n2",)), **STATIC}, None),
-        (SERVICE_PER_NODE, None, {"n2": reporting(no_space_reason="is full"), **STATIC}, None),
-        (
+        pytest.param(
+            SERVICE_PER_NODE,
+            None,
+            {"n1": DOWN, "n2": LAGS, **STATIC},
+            None,
+            id="one static node is down and another lags",
+        ),
+        pytest.param(
+            SERVICE_PER_NODE,
+            None,
+            {"n1": DOWN, "n0": reporting(damaged=("id-n2",)), **STATIC},
+            None,
+            id="one static node is down and another is corrupt",
+        ),
+        pytest.param(
+            SERVICE_PER_NODE,
+            None,
+            {"n2": reporting(no_space_reason="is full"), **STATIC},
+            None,
+            id="an outdated static node is full",
+        ),
+        pytest.param(
             "new1 | good0 > new1 | new1",
             None,
             {"n1": DOWN, "n2": reporting(no_space_reason="is full"), **STATIC},
             None,
+            id="the last old node is down and a new one is full",
         ),
-        (SERVICE_PER_NODE, None, UNSUPPORTED, Rule.CLUSTER_UNKNOWN),
+        pytest.param(
+            SERVICE_PER_NODE,
+            None,
+            UNSUPPORTED,
+            Rule.CLUSTER_UNKNOWN,
+            id="the cluster is unsupported",
+        ),
     ],
 )
 def test_next_node_is_blocked_by_the_expected_rule(text, gate, keys, holds):
@@ -349,19 +501,49 @@ def test_declared_node_is_released_only_while_the_others_are_ready(keys, holds):
 @pytest.mark.parametrize(
     ("text", "keys", "next_step"),
     [
-        (STEADY, {"n1": UNLOCKED}, "lock n1"),
-        (STEADY, {"n1": UNLOCKED, **UNSUPPORTED}, "lock n1"),
-        (STEADY, {"n1": UNLOCKED | DOWN}, "n1 did not respond."),
-        (EACH_STEADY, {"n2": UNLOCKED}, "lock n2"),
-        (THREE_OLD_ONE_NEW, {"n1": UNLOCKED | LAGS, "n3": UNLOCKED}, "lock n3"),
-        ("new1 good0 good0 good0 > new1", {"n0": UNLOCKED, "n3": UNLOCKED}, "lock n3"),
-        (THREE_OLD_ONE_NEW, {"n3": NOT_A_MEMBER | {"locked_until": FAR_FUTURE}}, "release n3"),
-        (
+        pytest.param(STEADY, {"n1": UNLOCKED}, "lock n1", id="a voter is unlocked"),
+        pytest.param(
+            STEADY,
+            {"n1": UNLOCKED, **UNSUPPORTED},
+            "lock n1",
+            id="a voter of an unsupported cluster is unlocked",
+        ),
+        pytest.param(
+            STEADY, {"n1": UNLOCKED | DOWN}, "n1 did not respond.", id="the unlocked voter is down"
+        ),
+        pytest.param(
+            EACH_STEADY, {"n2": UNLOCKED}, "lock n2", id="a voter in its own service is unlocked"
+        ),
+        pytest.param(
+            THREE_OLD_ONE_NEW,
+            {"n1": UNLOCKED | LAGS, "n3": UNLOCKED},
+            "lock n3",
+            id="a healthy voter comes before a lagging one",
+        ),
+        pytest.param(
+            "new1 good0 good0 good0 > new1",
+            {"n0": UNLOCKED, "n3": UNLOCKED},
+            "lock n3",
+            id="an old and a new voter compete for the last slot",
+        ),
+        pytest.param(
+            THREE_OLD_ONE_NEW,
+            {"n3": NOT_A_MEMBER | {"locked_until": FAR_FUTURE}},
+            "release n3",
+            id="a non-member holds a lock in a shared service",
+        ),
+        pytest.param(
             EACH_STEADY,
             {"n2": NOT_A_MEMBER | {"locked_until": FAR_FUTURE}, **STATIC},
             "Only 2 of 3 voters are available.",
+            id="a static non-member holds its own service's lock",
         ),
-        (SERVICE_PER_NODE, {"n1": UNLOCKED, **STATIC}, "Waiting for ECS to stop n1."),
+        pytest.param(
+            SERVICE_PER_NODE,
+            {"n1": UNLOCKED, **STATIC},
+            "Waiting for ECS to stop n1.",
+            id="an outdated static node is already released",
+        ),
     ],
 )
 def test_every_voter_that_answers_is_locked_as_far_as_ecs_has_slots(text, keys, next_step):
@@ -376,40 +558,114 @@ def test_no_lock_is_attempted_beyond_the_desired_count():
 @pytest.mark.parametrize(
     ("text", "keys", "next_step"),
     [
-        (SERVICE_PER_NODE, {}, "release n1"),
-        ("good0 > new1", {"desired": 1, "term": 0, **DECLARED}, "release n0"),
-        (THREE_OLD_ONE_NEW, {"can": NO_TRANSFER, "n3": UNLOCKED}, "remove n1"),
-        (SERVICE_PER_NODE, {"n1": reporting(sole_copies=("orders",))}, "drain n1"),
-        ("good0 > new1 | good0 > new1 | new1", {"service": {"unproven": "n0"}}, "transfer n2"),
-        ("good0 > new1 | new1 | new1", {"can": NO_TRANSFER}, "release n0"),
-        (THREE_OUTDATED, {"service": {"surges": False}}, "release n1"),
-        (THREE_OUTDATED, {}, "Waiting for a new task in s0 to become ready."),
-        (THREE_OUTDATED, {"n1": DOWN}, "Waiting for a new task in s0 to become ready."),
-        (THREE_OUTDATED, {"n1": {"ready": False}}, "Waiting for a new task in s0 to become ready."),
-        (THREE_OUTDATED, {"n1": DOWN | {"ready": False}}, "release n1"),
-        ("good0 good0 new1 > new1", {"n1": DOWN | {"ready": False}}, "release n1"),
-        (
+        pytest.param(SERVICE_PER_NODE, {}, "release n1", id="static nodes"),
+        pytest.param(
+            "good0 > new1",
+            {"desired": 1, "term": 0, **DECLARED},
+            "release n0",
+            id="a single declared node",
+        ),
+        pytest.param(
+            THREE_OLD_ONE_NEW,
+            {"can": NO_TRANSFER, "n3": UNLOCKED},
+            "remove n1",
+            id="the successor votes and leadership cannot be transferred",
+        ),
+        pytest.param(
+            SERVICE_PER_NODE,
+            {"n1": reporting(sole_copies=("orders",))},
+            "drain n1",
+            id="a static node has the only copy of some data",
+        ),
+        pytest.param(
+            "good0 > new1 | good0 > new1 | new1",
+            {"service": {"unproven": "n0"}},
+            "transfer n2",
+            id="the leader has an unproven version",
+        ),
+        pytest.param(
+            "good0 > new1 | new1 | new1",
+            {"can": NO_TRANSFER},
+            "release n0",
+            id="only the leader is left and leadership cannot be transferred",
+        ),
+        pytest.param(
+            THREE_OUTDATED,
+            {"service": {"surges": False}},
+            "release n1",
+            id="the service cannot start an extra task",
+        ),
+        pytest.param(
+            THREE_OUTDATED,
+            {},
+            "Waiting for a new task in s0 to become ready.",
+            id="the service can start an extra task",
+        ),
+        pytest.param(
+            THREE_OUTDATED,
+            {"n1": DOWN},
+            "Waiting for a new task in s0 to become ready.",
+            id="an old node is down but its task is healthy",
+        ),
+        pytest.param(
+            THREE_OUTDATED,
+            {"n1": {"ready": False}},
+            "Waiting for a new task in s0 to become ready.",
+            id="an old node responds but its task is unhealthy",
+        ),
+        pytest.param(
+            THREE_OUTDATED,
+            {"n1": DOWN | {"ready": False}},
+            "release n1",
+            id="an old node is down and its task is unhealthy",
+        ),
+        pytest.param(
+            "good0 good0 new1 > new1",
+            {"n1": DOWN | {"ready": False}},
+            "release n1",
+            id="a broken old node beside a new one",
+        ),
+        pytest.param(
             "good0 good0 good0 good0 > new1",
             {"n1": DOWN | {"ready": False}, "n3": NOT_A_MEMBER},
             "release n1",
+            id="a broken old node beside an old non-member",
         ),
-        (
+        pytest.param(
             THREE_OLD_ONE_NEW,
             {"n1": DOWN | {"ready": False}, "n3": STARTING},
             "Waiting for a new task in s0 to become ready.",
+            id="a broken old node while a successor starts",
         ),
-        (THREE_OLD_ONE_NEW, {"n3": NOT_A_MEMBER, "service": {"surges": False}}, "admit n3"),
-        (THREE_OLD_ONE_NEW, {"service": {"surges": False}, "n3": UNLOCKED}, "remove n1"),
-        ("good0 new1 new1 new1 > new1", {"can": NO_TRANSFER, "n3": UNLOCKED}, "release n0"),
-        (
+        pytest.param(
+            THREE_OLD_ONE_NEW,
+            {"n3": NOT_A_MEMBER, "service": {"surges": False}},
+            "admit n3",
+            id="a successor exists although the service cannot surge",
+        ),
+        pytest.param(
+            THREE_OLD_ONE_NEW,
+            {"service": {"surges": False}, "n3": UNLOCKED},
+            "remove n1",
+            id="a successor votes although the service cannot surge",
+        ),
+        pytest.param(
+            "good0 new1 new1 new1 > new1",
+            {"can": NO_TRANSFER, "n3": UNLOCKED},
+            "release n0",
+            id="the last old node leads and leadership cannot be transferred",
+        ),
+        pytest.param(
             f"{STEADY} good0",
             {"can": NO_TRANSFER, "n0": {"leaving": True}, "n3": UNLOCKED},
             "end n0",
+            id="the leader was asked to leave and has a successor",
         ),
-        (
+        pytest.param(
             STEADY,
             {"can": NO_TRANSFER, "n0": {"leaving": True}, "service": {"surges": False}},
             "Waiting for a new task in s0 to become ready.",
+            id="the leader was asked to leave and has no successor",
         ),
     ],
 )
@@ -451,28 +707,80 @@ def test_hold_does_not_block_removing_a_stopping_voter_to_save_the_quorum():
 @pytest.mark.parametrize(
     ("text", "gate", "keys", "next_step"),
     [
-        (f"{STEADY} good0:failed", HELD, {"n3": DEAD}, "remove n3"),
-        (THREE_OLD_ONE_NEW, None, {"n3": NOT_A_MEMBER}, "admit n3"),
-        (THREE_OLD_ONE_NEW, None, {"n3": UNLOCKED}, "remove n1"),
-        (THREE_OLD_ONE_NEW, None, {"n3": NOT_A_MEMBER, "n1": DOWN}, "remove n1"),
-        (THREE_OUTDATED, None, {"n1": DOWN}, None),
-        ("good0 new1 new1 new1 > new1", None, {"n3": UNLOCKED}, "transfer n1"),
-        (
+        pytest.param(
+            f"{STEADY} good0:failed",
+            HELD,
+            {"n3": DEAD},
+            "remove n3",
+            id="a dead member remains during a hold",
+        ),
+        pytest.param(
+            THREE_OLD_ONE_NEW,
+            None,
+            {"n3": NOT_A_MEMBER},
+            "admit n3",
+            id="the successor has not joined",
+        ),
+        pytest.param(
+            THREE_OLD_ONE_NEW, None, {"n3": UNLOCKED}, "remove n1", id="the successor votes"
+        ),
+        pytest.param(
+            THREE_OLD_ONE_NEW,
+            None,
+            {"n3": NOT_A_MEMBER, "n1": DOWN},
+            "remove n1",
+            id="an old voter is down before the successor joins",
+        ),
+        pytest.param(
+            THREE_OUTDATED,
+            None,
+            {"n1": DOWN},
+            None,
+            id="an old voter is down and there is no successor",
+        ),
+        pytest.param(
+            "good0 new1 new1 new1 > new1",
+            None,
+            {"n3": UNLOCKED},
+            "transfer n1",
+            id="the last old node leads",
+        ),
+        pytest.param(
             "good0 new1 new1 new1 > new1",
             None,
             {"n3": UNLOCKED, "can": replace(AUTO_PROMOTES, leadership_transfer=False)},
             "release n0",
+            id="the last old node leads and leadership cannot be transferred",
         ),
-        (THREE_OLD_ONE_NEW, BAKING, {"n3": NOT_A_MEMBER}, None),
-        (
+        pytest.param(
+            THREE_OLD_ONE_NEW,
+            BAKING,
+            {"n3": NOT_A_MEMBER},
+            None,
+            id="a bake before the successor joins",
+        ),
+        pytest.param(
             THREE_OLD_ONE_NEW,
             BAKING,
             {"n3": NOT_A_MEMBER, "desired": 4, "policy": Policy(voters="odd")},
             None,
+            id="a bake with four tasks when the voter count must be odd",
         ),
-        (THREE_OLD_TWO_NEW, None, {"n3": NOT_A_MEMBER, "n4": AS_LEARNER}, "admit n4"),
-        ("good0 > new1 | new1", None, {"n1": NOT_A_MEMBER}, None),
-        (
+        pytest.param(
+            THREE_OLD_TWO_NEW,
+            None,
+            {"n3": NOT_A_MEMBER, "n4": AS_LEARNER},
+            "admit n4",
+            id="one of two successors is a learner",
+        ),
+        pytest.param(
+            "good0 > new1 | new1",
+            None,
+            {"n1": NOT_A_MEMBER},
+            None,
+            id="a new node of its own service has not joined",
+        ),
+        pytest.param(
             THREE_OLD_ONE_NEW,
             None,
             {
@@ -481,39 +789,88 @@ def test_hold_does_not_block_removing_a_stopping_voter_to_save_the_quorum():
                 "can": replace(AUTO_PROMOTES, leadership_transfer=False),
             },
             "release n0",
+            id="the leader lags and leadership cannot be transferred",
         ),
-        (
+        pytest.param(
             THREE_OLD_ONE_NEW,
             HELD,
             {"n3": UNLOCKED | reporting(sole_copies=("orders",))},
             "drain n3",
+            id="the successor has the only copy of some data during a hold",
         ),
-        (THREE_OLD_ONE_NEW, HELD, {"n3": UNLOCKED, "n1": reporting(sole_copies=("orders",))}, None),
-        (
+        pytest.param(
+            THREE_OLD_ONE_NEW,
+            HELD,
+            {"n3": UNLOCKED, "n1": reporting(sole_copies=("orders",))},
+            None,
+            id="an old voter has the only copy of some data during a hold",
+        ),
+        pytest.param(
             THREE_OLD_ONE_NEW,
             None,
             {"n3": UNLOCKED | reporting(sole_copies=("orders",)), "service": {"may_retire": False}},
             None,
+            id="the successor of a bad version has the only copy of some data",
         ),
-        (
+        pytest.param(
             "good0 > new1 | good0 > new1 | good0 new1 > new1",
             None,
             {"n3": NOT_A_MEMBER, "service": {"surges": True}},
             None,
+            id="a successor starts in one of three single-node services",
         ),
-        (f"{STEADY} good0", None, {"n3": NOT_A_MEMBER, "desired": 4}, "admit n3"),
-        (f"{STEADY} good0", None, {"n3": NOT_A_MEMBER, "desired": 4, "n2": DOWN}, None),
-        (
+        pytest.param(
+            f"{STEADY} good0",
+            None,
+            {"n3": NOT_A_MEMBER, "desired": 4},
+            "admit n3",
+            id="a scale-out",
+        ),
+        pytest.param(
+            f"{STEADY} good0",
+            None,
+            {"n3": NOT_A_MEMBER, "desired": 4, "n2": DOWN},
+            None,
+            id="a scale-out while a voter is down",
+        ),
+        pytest.param(
             f"{STEADY} good0",
             None,
             {"n3": NOT_A_MEMBER, "desired": 4, "policy": Policy(voters="odd")},
             None,
+            id="a scale-out to four when the voter count must be odd",
         ),
-        ("good0 | good0 new1 > new1 | good0 | > new1", None, {"n2": NOT_A_MEMBER}, None),
-        (STEADY, None, {"n1": NOT_A_MEMBER, "n2": NOT_A_MEMBER}, "admit n1"),
-        ("good0 new1 new1 > new1", None, {"n1": NOT_A_MEMBER, "n2": NOT_A_MEMBER}, None),
-        (STEADY, None, {"n2": NOT_A_MEMBER}, "admit n2"),
-        (STEADY, None, {"n2": NOT_A_MEMBER, "n1": LAGS}, None),
+        pytest.param(
+            "good0 | good0 new1 > new1 | good0 | > new1",
+            None,
+            {"n2": NOT_A_MEMBER},
+            None,
+            id="a successor waits while another service has no task",
+        ),
+        pytest.param(
+            STEADY,
+            None,
+            {"n1": NOT_A_MEMBER, "n2": NOT_A_MEMBER},
+            "admit n1",
+            id="two of three nodes have not joined",
+        ),
+        pytest.param(
+            "good0 new1 new1 > new1",
+            None,
+            {"n1": NOT_A_MEMBER, "n2": NOT_A_MEMBER},
+            None,
+            id="two new nodes have not joined the last old one",
+        ),
+        pytest.param(
+            STEADY, None, {"n2": NOT_A_MEMBER}, "admit n2", id="one of three nodes has not joined"
+        ),
+        pytest.param(
+            STEADY,
+            None,
+            {"n2": NOT_A_MEMBER, "n1": LAGS},
+            None,
+            id="a node has not joined and a voter lags",
+        ),
     ],
 )
 def test_next_step_for_a_server_that_promotes_members_automatically(text, gate, keys, next_step):
@@ -533,67 +890,172 @@ def test_auto_promoting_servers_dead_member_is_removed_unless_leader_or_static()
 @pytest.mark.parametrize(
     ("text", "gate", "keys", "next_step"),
     [
-        (THREE_OLD_ONE_NEW, None, {"n3": NOT_A_MEMBER}, "admit n3"),
-        (
+        pytest.param(
+            THREE_OLD_ONE_NEW,
+            None,
+            {"n3": NOT_A_MEMBER},
+            "admit n3",
+            id="the successor has not joined",
+        ),
+        pytest.param(
             THREE_OLD_ONE_NEW,
             None,
             {"n3": STARTING},
             "Waiting for a new task in s0 to become ready.",
+            id="the successor is starting",
         ),
-        (
+        pytest.param(
             THREE_OLD_ONE_NEW,
             None,
             {"n3": NOT_A_MEMBER | {"other_cluster": "is elsewhere"}},
             "Waiting for a new task in s0 to become ready.",
+            id="the successor belongs to another cluster",
         ),
-        (THREE_OLD_ONE_NEW, None, {"n3": AS_LEARNER}, "promote n3"),
-        (THREE_OLD_ONE_NEW, None, {"n3": UNLOCKED}, "remove n1"),
-        (THREE_OLD_ONE_NEW, HELD, {"n3": AS_LEARNER}, "remove n3"),
-        (THREE_OLD_ONE_NEW, HELD, {"n3": UNLOCKED}, "remove n3"),
-        (THREE_OLD_ONE_NEW, HELD, {"n3": UNLOCKED, "n2": DOWN}, "remove n2"),
-        (THREE_OLD_ONE_NEW, HELD, {"n3": UNLOCKED | LAGS}, "remove n3"),
-        (THREE_OLD_ONE_NEW, HELD, {}, "remove n1"),
-        ("new1 good0 good0 good0 > new1", HELD, {"leader": "n1"}, "remove n2"),
-        ("good0 | good0 | good0 new1 > new1", HELD, {}, "remove n2"),
-        (THREE_OLD_ONE_NEW, None, {"n3": UNLOCKED | LAGS}, "n3 lags."),
-        (THREE_OLD_ONE_NEW, BAKING, {"n3": UNLOCKED | LAGS}, "n3 lags."),
-        (THREE_OLD_ONE_NEW, None, {"n3": UNLOCKED, "service": {"may_retire": False}}, "remove n3"),
-        (THREE_OLD_ONE_NEW, None, {"n3": NOT_A_MEMBER, "n1": DOWN}, "remove n1"),
-        (THREE_OLD_ONE_NEW, None, {"n3": AS_LEARNER, "n1": LAGS}, "remove n1"),
-        (STEADY, None, {"n2": AS_LEARNER}, "lock n2"),
-        (
+        pytest.param(
+            THREE_OLD_ONE_NEW,
+            None,
+            {"n3": AS_LEARNER},
+            "promote n3",
+            id="the successor is a learner",
+        ),
+        pytest.param(
+            THREE_OLD_ONE_NEW, None, {"n3": UNLOCKED}, "remove n1", id="the successor votes"
+        ),
+        pytest.param(
+            THREE_OLD_ONE_NEW,
+            HELD,
+            {"n3": AS_LEARNER},
+            "remove n3",
+            id="a hold while the successor is a learner",
+        ),
+        pytest.param(
+            THREE_OLD_ONE_NEW,
+            HELD,
+            {"n3": UNLOCKED},
+            "remove n3",
+            id="a hold while the successor votes without a lock",
+        ),
+        pytest.param(
+            THREE_OLD_ONE_NEW,
+            HELD,
+            {"n3": UNLOCKED, "n2": DOWN},
+            "remove n2",
+            id="a hold while an old voter is down",
+        ),
+        pytest.param(
+            THREE_OLD_ONE_NEW,
+            HELD,
+            {"n3": UNLOCKED | LAGS},
+            "remove n3",
+            id="a hold while the successor lags",
+        ),
+        pytest.param(
+            THREE_OLD_ONE_NEW, HELD, {}, "remove n1", id="a hold after the successor was locked"
+        ),
+        pytest.param(
+            "new1 good0 good0 good0 > new1",
+            HELD,
+            {"leader": "n1"},
+            "remove n2",
+            id="a hold with a locked successor that is listed first",
+        ),
+        pytest.param(
+            "good0 | good0 | good0 new1 > new1",
+            HELD,
+            {},
+            "remove n2",
+            id="a hold with a locked successor in the only deploying service",
+        ),
+        pytest.param(
+            THREE_OLD_ONE_NEW, None, {"n3": UNLOCKED | LAGS}, "n3 lags.", id="the successor lags"
+        ),
+        pytest.param(
+            THREE_OLD_ONE_NEW,
+            BAKING,
+            {"n3": UNLOCKED | LAGS},
+            "n3 lags.",
+            id="the successor lags during a bake",
+        ),
+        pytest.param(
+            THREE_OLD_ONE_NEW,
+            None,
+            {"n3": UNLOCKED, "service": {"may_retire": False}},
+            "remove n3",
+            id="the successor has a bad version",
+        ),
+        pytest.param(
+            THREE_OLD_ONE_NEW,
+            None,
+            {"n3": NOT_A_MEMBER, "n1": DOWN},
+            "remove n1",
+            id="an old voter is down before the successor joins",
+        ),
+        pytest.param(
+            THREE_OLD_ONE_NEW,
+            None,
+            {"n3": AS_LEARNER, "n1": LAGS},
+            "remove n1",
+            id="an old voter lags while the successor is a learner",
+        ),
+        pytest.param(
+            STEADY, None, {"n2": AS_LEARNER}, "lock n2", id="a learner at rest has no lock"
+        ),
+        pytest.param(
             "good0 good0 new1 > new1",
             None,
             {"n2": AS_LEARNER, "service": {"may_retire": False}},
             "remove n2",
+            id="a learner of a bad version",
         ),
-        (
+        pytest.param(
             f"good0 {THREE_OLD_ONE_NEW}",
             None,
             {"n4": AS_LEARNER, "n1": LAGS, "desired": 4},
             "promote n4",
+            id="one of four old voters lags while the successor is a learner",
         ),
-        (
+        pytest.param(
             THREE_OLD_ONE_NEW,
             None,
             {"n3": NOT_A_MEMBER, "n1": DOWN, "can": VOTES_AT_ONCE},
             "remove n1",
+            id="an old voter is down and new members vote at once",
         ),
-        ("good0 > new1 | good0 > new1 | good0 new1 > new1", HELD, {}, "remove n2"),
-        (STEADY, None, {"n2": AS_LEARNER | {"locked_until": FAR_FUTURE}}, "promote n2"),
-        (
+        pytest.param(
+            "good0 > new1 | good0 > new1 | good0 new1 > new1",
+            HELD,
+            {},
+            "remove n2",
+            id="a hold with a locked successor while all services deploy",
+        ),
+        pytest.param(
+            STEADY,
+            None,
+            {"n2": AS_LEARNER | {"locked_until": FAR_FUTURE}},
+            "promote n2",
+            id="a learner at rest has a lock",
+        ),
+        pytest.param(
             STEADY,
             None,
             {"n2": NOT_A_MEMBER, "can": replace(ETCD, learners_at_a_time=0)},
             "admit n2",
+            id="a node joins a server without learners",
         ),
-        (
+        pytest.param(
             THREE_OLD_ONE_NEW,
             None,
             {"n3": NOT_A_MEMBER, "n1": LAGS, "can": replace(ETCD, learners_at_a_time=0)},
             "remove n1",
+            id="an old voter lags on a server without learners",
         ),
-        ("good0 new1 new1 new1 > new1", None, {"n3": AS_LEARNER, "can": NO_TRANSFER}, "promote n3"),
+        pytest.param(
+            "good0 new1 new1 new1 > new1",
+            None,
+            {"n3": AS_LEARNER, "can": NO_TRANSFER},
+            "promote n3",
+            id="the last successor is a learner and leadership cannot be transferred",
+        ),
     ],
 )
 def test_a_swap_is_finished_or_undone(text, gate, keys, next_step):
@@ -603,12 +1065,26 @@ def test_a_swap_is_finished_or_undone(text, gate, keys, next_step):
 @pytest.mark.parametrize(
     ("keys", "chosen"),
     [
-        ({}, "n3"),
-        ({"n3": NOT_A_MEMBER | {"instance": "i-2"}}, "n3"),
-        ({"n4": AS_LEARNER | {"zone": "b"}}, "n4"),
-        ({"n3": NOT_A_MEMBER | {"zone": "b"}}, "n4"),
-        ({"n0": {"instance": "i-1"}, "n3": NOT_A_MEMBER | {"instance": "i-1"}}, "n4"),
-        ({"n1": {"instance": "i-1"}, "n3": NOT_A_MEMBER | {"instance": "i-1"}}, "n3"),
+        pytest.param({}, "n3", id="no preference"),
+        pytest.param(
+            {"n3": NOT_A_MEMBER | {"instance": "i-2"}}, "n3", id="the first has its own instance"
+        ),
+        pytest.param(
+            {"n4": AS_LEARNER | {"zone": "b"}},
+            "n4",
+            id="the second is already a learner in another zone",
+        ),
+        pytest.param({"n3": NOT_A_MEMBER | {"zone": "b"}}, "n4", id="the first is in another zone"),
+        pytest.param(
+            {"n0": {"instance": "i-1"}, "n3": NOT_A_MEMBER | {"instance": "i-1"}},
+            "n4",
+            id="the first shares an instance with a voter that stays",
+        ),
+        pytest.param(
+            {"n1": {"instance": "i-1"}, "n3": NOT_A_MEMBER | {"instance": "i-1"}},
+            "n3",
+            id="the first shares an instance with the voter that leaves",
+        ),
     ],
 )
 def test_successor_is_preferred_in_the_old_voters_zone_and_on_a_separate_instance(keys, chosen):
@@ -622,11 +1098,19 @@ def test_successor_is_preferred_in_the_old_voters_zone_and_on_a_separate_instanc
 @pytest.mark.parametrize(
     ("keys", "chosen"),
     [
-        ({}, "n2"),
-        ({"n3": AS_LEARNER | {"spot": True}}, "n3"),
-        ({"n2": NOT_A_MEMBER | {"spot": True}}, "n3"),
-        ({"n0": {"instance": "i-1"}, "n2": NOT_A_MEMBER | {"instance": "i-1"}}, "n3"),
-        ({"n3": NOT_A_MEMBER | {"zone": "b"}}, "n3"),
+        pytest.param({}, "n2", id="no preference"),
+        pytest.param({"n3": AS_LEARNER | {"spot": True}}, "n3", id="a learner on Spot capacity"),
+        pytest.param(
+            {"n2": NOT_A_MEMBER | {"spot": True}}, "n3", id="the first is on Spot capacity"
+        ),
+        pytest.param(
+            {"n0": {"instance": "i-1"}, "n2": NOT_A_MEMBER | {"instance": "i-1"}},
+            "n3",
+            id="the first shares an instance with a voter",
+        ),
+        pytest.param(
+            {"n3": NOT_A_MEMBER | {"zone": "b"}}, "n3", id="the second is in another zone"
+        ),
     ],
 )
 def test_missing_voter_is_chosen_by_learner_status_capacity_type_and_placement(keys, chosen):
@@ -694,12 +1178,14 @@ def test_a_node_is_admitted_only_in_a_service_that_lacks_a_voter():
 @pytest.mark.parametrize(
     ("old", "new", "proving", "admits"),
     [
-        (2, 1, "n2 n3", False),
-        (2, 1, "n2", True),
-        (2, 0, "n2", True),
-        (1, 0, "n1", True),
-        (3, 1, "n3 n4", True),
-        (1, 2, "n1 n2 n3", True),
+        pytest.param(2, 1, "n2 n3", False, id="two old voters and an unbaked new one"),
+        pytest.param(
+            2, 1, "n2", True, id="two old voters, a new one and a candidate that has baked"
+        ),
+        pytest.param(2, 0, "n2", True, id="two old voters and no new one"),
+        pytest.param(1, 0, "n1", True, id="a single old voter"),
+        pytest.param(3, 1, "n3 n4", True, id="three old voters and an unbaked new one"),
+        pytest.param(1, 2, "n1 n2 n3", True, id="the new version already has a majority"),
     ],
 )
 def test_a_version_that_bakes_does_not_take_the_old_ones_quorum(old, new, proving, admits):
@@ -732,33 +1218,87 @@ def test_an_outdated_voter_that_hangs_makes_room_for_a_new_one(gate, keys, remov
 @pytest.mark.parametrize(
     ("text", "gate", "keys", "expected"),
     [
-        (STEADY, None, {}, "at_rest is_fully_healthy"),
-        (THREE_OUTDATED, HELD, {}, "at_rest is_fully_healthy"),
-        (STEADY, None, {"n1": DOWN}, "at_rest"),
-        (STEADY, None, {"n2": STARTING}, "at_rest pending"),
-        (STEADY, None, {"n2": STARTING, "service": {"may_retire": False}}, "at_rest"),
-        (EACH_STEADY, None, {"n2": STARTING}, "at_rest pending"),
-        (EACH_STEADY, None, {"n2": STARTING, "service": {"s2": {"may_retire": False}}}, "at_rest"),
-        (STEADY, None, {"desired": 4, "policy": Policy(voters="odd")}, "at_rest is_fully_healthy"),
-        (STEADY, None, {"n1": {"leaving": True}}, "at_rest is_fully_healthy pending"),
-        (
+        pytest.param(STEADY, None, {}, "at_rest is_fully_healthy", id="healthy at rest"),
+        pytest.param(
+            THREE_OUTDATED, HELD, {}, "at_rest is_fully_healthy", id="outdated nodes during a hold"
+        ),
+        pytest.param(STEADY, None, {"n1": DOWN}, "at_rest", id="a voter is down"),
+        pytest.param(STEADY, None, {"n2": STARTING}, "at_rest pending", id="a node is starting"),
+        pytest.param(
+            STEADY,
+            None,
+            {"n2": STARTING, "service": {"may_retire": False}},
+            "at_rest",
+            id="a node of a bad version is starting",
+        ),
+        pytest.param(
+            EACH_STEADY,
+            None,
+            {"n2": STARTING},
+            "at_rest pending",
+            id="a node is starting in its own service",
+        ),
+        pytest.param(
+            EACH_STEADY,
+            None,
+            {"n2": STARTING, "service": {"s2": {"may_retire": False}}},
+            "at_rest",
+            id="a node of a bad version is starting in its own service",
+        ),
+        pytest.param(
+            STEADY,
+            None,
+            {"desired": 4, "policy": Policy(voters="odd")},
+            "at_rest is_fully_healthy",
+            id="four tasks are desired when the voter count must be odd",
+        ),
+        pytest.param(
+            STEADY,
+            None,
+            {"n1": {"leaving": True}},
+            "at_rest is_fully_healthy pending",
+            id="a node was asked to leave",
+        ),
+        pytest.param(
             STEADY,
             None,
             {"cluster": {"replacement": Replacement("1", 3, 0)}},
             "at_rest is_fully_healthy pending",
+            id="a node replacement was requested",
         ),
-        (STEADY, None, {"n1": UNLOCKED}, "shared pending"),
-        (STEADY, None, UNSUPPORTED, "pending"),
-        (
+        pytest.param(STEADY, None, {"n1": UNLOCKED}, "shared pending", id="a voter is unlocked"),
+        pytest.param(STEADY, None, UNSUPPORTED, "pending", id="the cluster is unsupported"),
+        pytest.param(
             f"{EACH_STEADY} | good0",
             HELD,
             {"n3": STARTING, "policy": Policy(voters="3")},
             "at_rest is_fully_healthy",
+            id="a fourth service starts a node during a hold",
         ),
-        ("good0 good0 | good0 | good0", None, STATIC, "at_rest is_fully_healthy"),
-        ("good0:failed", None, UNSUPPORTED, ""),
-        (THREE_OLD_ONE_NEW, None, {"n3": UNLOCKED | LAGS}, "pending"),
-        ("good0 good0 | good0 | > new1", HELD, STATIC, "at_rest"),
+        pytest.param(
+            "good0 good0 | good0 | good0",
+            None,
+            STATIC,
+            "at_rest is_fully_healthy",
+            id="a static node has a twin",
+        ),
+        pytest.param(
+            "good0:failed",
+            None,
+            UNSUPPORTED,
+            "",
+            id="the only task of an unsupported cluster has failed",
+        ),
+        pytest.param(
+            THREE_OLD_ONE_NEW, None, {"n3": UNLOCKED | LAGS}, "pending", id="the successor lags"
+        ),
+        pytest.param(
+            "good0 good0 | good0 | > new1",
+            HELD,
+            STATIC,
+            "at_rest",
+            id="a static node has a twin and another has no task during a hold",
+        ),
     ],
 )
 def test_move_flags_report_whether_the_cluster_is_settled_and_a_step_may_follow(
@@ -773,45 +1313,67 @@ def test_move_flags_report_whether_the_cluster_is_settled_and_a_step_may_follow(
 @pytest.mark.parametrize(
     ("text", "keys", "awaited"),
     [
-        (STEADY, {}, ""),
-        (STEADY, UNSUPPORTED, "It is odd."),
-        (STEADY, {"n0": DOWN, "n1": DOWN, "n2": DOWN}, "No member responded."),
-        (
+        pytest.param(STEADY, {}, "", id="healthy at rest"),
+        pytest.param(STEADY, UNSUPPORTED, "It is odd.", id="the cluster is unsupported"),
+        pytest.param(
+            STEADY,
+            {"n0": DOWN, "n1": DOWN, "n2": DOWN},
+            "No member responded.",
+            id="all nodes are down",
+        ),
+        pytest.param(
             "new1 good0 new1 > new1",
             {"n0": reporting(no_space_reason="is full")},
             "n0 is full, so n1 cannot be replaced yet.",
+            id="a new node is full",
         ),
-        (
+        pytest.param(
             "new1 good0 new1 > new1",
             {"n0": reporting(damaged=("id-n2",))},
             "A server alarm reports corrupt data",
+            id="a node is corrupt",
         ),
-        (
+        pytest.param(
             STEADY,
             {"cluster": {"incomplete": ("A stream lacks a replica.",)}},
             "A stream lacks a replica.",
+            id="a stream lacks a replica",
         ),
-        (
+        pytest.param(
             SERVICE_PER_NODE,
             {"n0": reporting(needed="has the only copy"), **DECLARED},
             "n0 has the only copy.",
+            id="a declared node has the only copy",
         ),
-        (
+        pytest.param(
             STEADY,
             {"n2": UNLOCKED, "desired": 2},
             "Cannot lock n2: ECS protects at most desiredCount tasks.",
+            id="a voter cannot be locked",
         ),
-        (STEADY, {"desired": 2}, "The desired count is 2, but the cluster needs 3 voters."),
-        (
+        pytest.param(
+            STEADY,
+            {"desired": 2},
+            "The desired count is 2, but the cluster needs 3 voters.",
+            id="the desired count is too low",
+        ),
+        pytest.param(
             "new1 good0 new1 > new1",
             {"n1": PROTECTED_EXTERNALLY},
             "Another user or tool has enabled scale-in protection on n1.",
+            id="the last old node is protected externally",
         ),
-        ("new1 new1 new1 good0 > new1", {"n3": NOT_A_MEMBER}, "Old tasks are still running: n3."),
-        (
+        pytest.param(
+            "new1 new1 new1 good0 > new1",
+            {"n3": NOT_A_MEMBER},
+            "Old tasks are still running: n3.",
+            id="an old task is no longer a member",
+        ),
+        pytest.param(
             THREE_OUTDATED,
             {"service": {"may_retire": False}},
             "Old tasks are still running: n0, n1, n2.",
+            id="the new version is bad",
         ),
     ],
 )

@@ -156,20 +156,61 @@ def find_released_node(text=NONE_REPLACED, known=None, *, history=LASTING_OUTAGE
 @pytest.mark.parametrize(
     ("text", "keys", "node"),
     [
-        (NONE_REPLACED, TWO_DOWN_NO_LEADER, "n1"),
-        (NONE_REPLACED, ALL_LEADERLESS, "n0"),
-        ("good0 > new1 | good0 > new1 | good0:sick > new1", {"n0": DOWN, **TWO_DOWN}, "n2"),
-        (ONE_REPLACED, {"n0": DOWN, "n1": DOWN, "n2": SEES_NO_LEADER}, "n0"),
-        (NONE_REPLACED, {**TWO_DOWN_NO_LEADER, "n1": {**DOWN, "foreign_until": FAR_FUTURE}}, "n2"),
-        # Neither a node nor ECS confirms the outage.
-        (NONE_REPLACED, TWO_DOWN, None),
-        (NONE_REPLACED, {"n0": DOWN, **TWO_DOWN}, None),
-        # The last one is still being replaced.
-        (NONE_REPLACED, {**TWO_DOWN_NO_LEADER, "n1": {**DOWN, **UNLOCKED}}, None),
-        ("good0 > new1 | good0 > new1 | > new1", {"n0": SEES_NO_LEADER, "n1": DOWN}, None),
-        (ONE_REPLACED, TWO_DOWN_NO_LEADER, None),
-        # A majority has the version, and that has not helped.
-        ("good0 > new1 | new1 | new1", ALL_LEADERLESS, None),
+        pytest.param(
+            NONE_REPLACED,
+            TWO_DOWN_NO_LEADER,
+            "n1",
+            id="two nodes are down and the third has no leader",
+        ),
+        pytest.param(NONE_REPLACED, ALL_LEADERLESS, "n0", id="no node has a leader"),
+        pytest.param(
+            "good0 > new1 | good0 > new1 | good0:sick > new1",
+            {"n0": DOWN, **TWO_DOWN},
+            "n2",
+            id="all nodes are down and one fails its health check",
+        ),
+        pytest.param(
+            ONE_REPLACED,
+            {"n0": DOWN, "n1": DOWN, "n2": SEES_NO_LEADER},
+            "n0",
+            id="both old nodes are down and the new one has no leader",
+        ),
+        pytest.param(
+            NONE_REPLACED,
+            {**TWO_DOWN_NO_LEADER, "n1": {**DOWN, "foreign_until": FAR_FUTURE}},
+            "n2",
+            id="one of two broken nodes is protected externally",
+        ),
+        pytest.param(
+            NONE_REPLACED, TWO_DOWN, None, id="neither a node nor ECS confirms the outage"
+        ),
+        pytest.param(
+            NONE_REPLACED,
+            {"n0": DOWN, **TWO_DOWN},
+            None,
+            id="all nodes are unreachable and ECS reports them healthy",
+        ),
+        pytest.param(
+            NONE_REPLACED,
+            {**TWO_DOWN_NO_LEADER, "n1": {**DOWN, **UNLOCKED}},
+            None,
+            id="the last released node is still being replaced",
+        ),
+        pytest.param(
+            "good0 > new1 | good0 > new1 | > new1",
+            {"n0": SEES_NO_LEADER, "n1": DOWN},
+            None,
+            id="one node has no task yet",
+        ),
+        pytest.param(
+            ONE_REPLACED, TWO_DOWN_NO_LEADER, None, id="the node with the fix is down too"
+        ),
+        pytest.param(
+            "good0 > new1 | new1 | new1",
+            ALL_LEADERLESS,
+            None,
+            id="a majority has the version, and that has not helped",
+        ),
     ],
 )
 def test_a_node_that_is_known_to_be_broken_is_released_for_a_fix(text, keys, node):
@@ -315,11 +356,25 @@ def test_outage_of_old_nodes_is_not_blamed_on_the_new_node():
 @pytest.mark.parametrize(
     ("text", "keys", "waits"),
     [
-        (NONE_REPLACED, TWO_DOWN, True),
-        (ONE_REPLACED, {"n0": DOWN, **TWO_DOWN}, True),
-        (ONE_REPLACED, {"n0": DOWN, "n1": DOWN}, True),
-        (ONE_REPLACED, TWO_DOWN, False),  # its own node does not answer either
-        ("new1 | new1 | new1", TWO_DOWN, False),
+        pytest.param(NONE_REPLACED, TWO_DOWN, True, id="two old nodes are down"),
+        pytest.param(
+            ONE_REPLACED,
+            {"n0": DOWN, **TWO_DOWN},
+            True,
+            id="all nodes are down after one was replaced",
+        ),
+        pytest.param(
+            ONE_REPLACED,
+            {"n0": DOWN, "n1": DOWN},
+            True,
+            id="both old nodes are down and the new one responds",
+        ),
+        pytest.param(
+            ONE_REPLACED, TWO_DOWN, False, id="the deployment's own node doesn't respond either"
+        ),
+        pytest.param(
+            "new1 | new1 | new1", TWO_DOWN, False, id="two nodes are down after all were replaced"
+        ),
     ],
 )
 def test_deployment_blocked_only_by_locks_waits_for_the_deadline_not_the_node_timeout(
@@ -444,18 +499,49 @@ def test_rollback_does_not_rescue_with_managed_membership_or_after_a_fault():
 @pytest.mark.parametrize(
     ("text", "settings", "keys", "lost"),
     [
-        (NONE_REPLACED, STATIC, TWO_DOWN_NO_LEADER, "s1 and s2 are unhealthy or unreachable."),
-        (NONE_REPLACED, STATIC, TWO_DOWN, ""),
-        (NONE_REPLACED, STATIC, {**TWO_DOWN_NO_LEADER, "n0": SEES_NO_LEADER | UNLOCKED}, ""),
-        (
+        pytest.param(
+            NONE_REPLACED,
+            STATIC,
+            TWO_DOWN_NO_LEADER,
+            "s1 and s2 are unhealthy or unreachable.",
+            id="two static nodes are down and the third has no leader",
+        ),
+        pytest.param(
+            NONE_REPLACED,
+            STATIC,
+            TWO_DOWN,
+            "",
+            id="two static nodes are down but the third has a leader",
+        ),
+        pytest.param(
+            NONE_REPLACED,
+            STATIC,
+            {**TWO_DOWN_NO_LEADER, "n0": SEES_NO_LEADER | UNLOCKED},
+            "",
+            id="the static node without a leader is unlocked",
+        ),
+        pytest.param(
             THREE_OLD_ONE_NEW,
             MANAGED,
             {**TWO_DOWN_NO_LEADER, "n2": DEAD, "n3": NOT_A_MEMBER},
             "n1 and n2 did not respond.",
+            id="one voter is down, one is dead and the third has no leader",
         ),
-        (THREE_OLD_ONE_NEW, MANAGED, {**TWO_DOWN, "n3": NOT_A_MEMBER}, ""),
-        (THREE_OLD_ONE_NEW, MANAGED, {**ALL_LEADERLESS, "n3": NOT_A_MEMBER}, ""),
-        (
+        pytest.param(
+            THREE_OLD_ONE_NEW,
+            MANAGED,
+            {**TWO_DOWN, "n3": NOT_A_MEMBER},
+            "",
+            id="two voters are down but the third has a leader",
+        ),
+        pytest.param(
+            THREE_OLD_ONE_NEW,
+            MANAGED,
+            {**ALL_LEADERLESS, "n3": NOT_A_MEMBER},
+            "",
+            id="all voters respond without a leader",
+        ),
+        pytest.param(
             THREE_OLD_ONE_NEW,
             MANAGED,
             {
@@ -464,6 +550,7 @@ def test_rollback_does_not_rescue_with_managed_membership_or_after_a_fault():
                 "cluster": LOCAL | {"unsupported": ("Odd.",)},
             },
             "",
+            id="the cluster is unsupported",
         ),
     ],
 )
@@ -481,10 +568,17 @@ def test_a_poll_has_the_advice_for_now_and_for_a_hold():
 @pytest.mark.parametrize(
     ("text", "history", "blameless"),
     [
-        (NONE_REPLACED, {}, True),
-        (ONE_REPLACED, {"checked": ()}, False),
-        (NONE_REPLACED, {"checked": ("s2/new1/0",)}, False),
-        (NONE_REPLACED, {"down_since": 990.0}, False),
+        pytest.param(NONE_REPLACED, {}, True, id="no node is replaced yet"),
+        pytest.param(ONE_REPLACED, {"checked": ()}, False, id="one node is replaced"),
+        pytest.param(
+            NONE_REPLACED,
+            {"checked": ("s2/new1/0",)},
+            False,
+            id="a new task has already been checked",
+        ),
+        pytest.param(
+            NONE_REPLACED, {"down_since": 990.0}, False, id="the outage was already known"
+        ),
     ],
 )
 def test_outage_is_unrelated_only_if_it_began_before_the_first_new_member_joined(
@@ -516,16 +610,40 @@ def test_node_timeout_applies_in_an_outage_unless_all_new_nodes_are_unreachable(
 @pytest.mark.parametrize(
     ("last", "history", "keys", "ends"),
     [
-        ("good0", {"steady_since": 940.0}, {}, True),
-        ("good0", {}, {"n1": SEES_NO_LEADER}, True),
-        ("good0", {"checked": ()}, {}, False),
-        ("good0", {}, {"n2": UNLOCKED}, False),
-        ("good0", {}, {"cluster": {"incomplete": ("A stream lags.",)}}, False),
-        ("good0", {}, {"n2": DOWN | UNLOCKED}, False),
-        ("good0", {}, {"n2": reporting(unhealthy_reason="lags")}, False),
-        ("good0", {"down_since": 900.0}, {"n2": DOWN, "n3": DOWN}, False),
-        ("> good0", {}, {}, False),
-        ("good0 good0:failed", {}, {"n1": {}, "n5": DEAD}, False),
+        pytest.param(
+            "good0",
+            {"steady_since": 940.0},
+            {},
+            True,
+            id="the other nodes have been steady for a minute",
+        ),
+        pytest.param("good0", {}, {"n1": SEES_NO_LEADER}, True, id="the broken node has no leader"),
+        pytest.param("good0", {"checked": ()}, {}, False, id="the new node is not checked yet"),
+        pytest.param("good0", {}, {"n2": UNLOCKED}, False, id="another voter is unlocked"),
+        pytest.param(
+            "good0", {}, {"cluster": {"incomplete": ("A stream lags.",)}}, False, id="a stream lags"
+        ),
+        pytest.param(
+            "good0", {}, {"n2": DOWN | UNLOCKED}, False, id="another node is down and unlocked"
+        ),
+        pytest.param(
+            "good0", {}, {"n2": reporting(unhealthy_reason="lags")}, False, id="another node lags"
+        ),
+        pytest.param(
+            "good0",
+            {"down_since": 900.0},
+            {"n2": DOWN, "n3": DOWN},
+            False,
+            id="two more nodes are down",
+        ),
+        pytest.param("> good0", {}, {}, False, id="a service has no task"),
+        pytest.param(
+            "good0 good0:failed",
+            {},
+            {"n1": {}, "n5": DEAD},
+            False,
+            id="the broken node has recovered but a dead member remains",
+        ),
     ],
 )
 def test_a_deployment_ends_despite_an_already_broken_node_only_if_nothing_else_is_wrong(

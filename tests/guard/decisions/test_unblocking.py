@@ -139,9 +139,24 @@ def test_a_healthy_node_is_only_unlocked_if_the_cluster_is_down(text, targets, n
 @pytest.mark.parametrize(
     ("text", "foreign", "advice"),
     [
-        (FIRST_ONLY, True, "this version to s1 first"),
-        (FIRST_ONLY, False, "`quorumshift replace s1`"),
-        ("new1 | good0 | good0", True, "`quorumshift replace s1`"),
+        pytest.param(
+            FIRST_ONLY,
+            True,
+            "this version to s1 first",
+            id="another tool is deploying a healthy node first",
+        ),
+        pytest.param(
+            FIRST_ONLY,
+            False,
+            "`quorumshift replace s1`",
+            id="quorumshift is deploying a healthy node first",
+        ),
+        pytest.param(
+            "new1 | good0 | good0",
+            True,
+            "`quorumshift replace s1`",
+            id="another tool has finished the first node",
+        ),
     ],
 )
 def test_advice_is_to_update_the_broken_service_first_in_an_external_deployment(
@@ -171,11 +186,23 @@ def test_replace_is_not_recommended_twice(exited, desired, is_second_try):
 @pytest.mark.parametrize(
     ("text", "fields", "nodes", "needs_fix"),
     [
-        ("good0 | good0 | good2", {}, {"n2": DOWN}, True),
-        ("good0 | good0 | good2", {}, {}, False),
-        ("good0 | good0 | good2", {}, {"n1": DOWN}, False),
-        ("good0 | good0 | good2", {"overdue": True}, {"n2": DOWN}, False),
-        ("good0 | new1 | good2", {}, {"n2": DOWN}, False),
+        pytest.param(
+            "good0 | good0 | good2", {}, {"n2": DOWN}, True, id="the rolled-back node is down"
+        ),
+        pytest.param("good0 | good0 | good2", {}, {}, False, id="all nodes are healthy"),
+        pytest.param(
+            "good0 | good0 | good2", {}, {"n1": DOWN}, False, id="an untouched node is down"
+        ),
+        pytest.param(
+            "good0 | good0 | good2",
+            {"overdue": True},
+            {"n2": DOWN},
+            False,
+            id="the rollback is overdue",
+        ),
+        pytest.param(
+            "good0 | new1 | good2", {}, {"n2": DOWN}, False, id="a node still runs the bad version"
+        ),
     ],
 )
 def test_a_rollback_whose_own_node_fails_needs_a_fix(text, fields, nodes, needs_fix):
@@ -187,12 +214,54 @@ def test_a_rollback_whose_own_node_fails_needs_a_fix(text, fields, nodes, needs_
 @pytest.mark.parametrize(
     ("text", "history", "nodes", "unlock", "is_down"),
     [
-        (NONE_REPLACED, {}, TWO_DOWN_NO_LEADER, None, True),
-        (NONE_REPLACED, {"down_since": 971.0}, TWO_DOWN_NO_LEADER, None, False),
-        (NONE_REPLACED, {"outage_is_unrelated": False}, TWO_DOWN_NO_LEADER, None, False),
-        (NONE_REPLACED, {}, TWO_DOWN | {"n0": DOWN}, None, False),
-        (NONE_REPLACED, {}, TWO_DOWN | {"n0": DOWN}, Unlock(990, 2000, {"s0": ()}), True),
-        ("good0 > new1 | good0 > new1 | fix0 > new1", {}, TWO_DOWN_NO_LEADER, None, False),
+        pytest.param(
+            NONE_REPLACED,
+            {},
+            TWO_DOWN_NO_LEADER,
+            None,
+            True,
+            id="a leaderless node confirms it after 30 seconds",
+        ),
+        pytest.param(
+            NONE_REPLACED,
+            {"down_since": 971.0},
+            TWO_DOWN_NO_LEADER,
+            None,
+            False,
+            id="it has lasted only 29 seconds",
+        ),
+        pytest.param(
+            NONE_REPLACED,
+            {"outage_is_unrelated": False},
+            TWO_DOWN_NO_LEADER,
+            None,
+            False,
+            id="the deployment may have caused it",
+        ),
+        pytest.param(
+            NONE_REPLACED,
+            {},
+            TWO_DOWN | {"n0": DOWN},
+            None,
+            False,
+            id="no node responds to confirm it",
+        ),
+        pytest.param(
+            NONE_REPLACED,
+            {},
+            TWO_DOWN | {"n0": DOWN},
+            Unlock(990, 2000, {"s0": ()}),
+            True,
+            id="an operator's unlock confirms it",
+        ),
+        pytest.param(
+            "good0 > new1 | good0 > new1 | fix0 > new1",
+            {},
+            TWO_DOWN_NO_LEADER,
+            None,
+            False,
+            id="a node runs a leftover version",
+        ),
     ],
 )
 def test_an_outage_counts_against_the_old_version_once_confirmed(

@@ -52,11 +52,25 @@ def test_capacity_failure_counts_only_if_the_change_could_have_caused_it(reason,
 @pytest.mark.parametrize(
     ("text", "last", "names"),
     [
-        (PENDING, poll_blocked_by(), ["s0"]),
-        ("good0 good0 good0:stopping > new1", poll_blocked_by(), ["s0"]),
-        (f"{OLD} | {OLD}", poll_blocked_by(Rule.SUCCESSOR_NOT_READY), ["s0"]),
-        (OLD, poll_blocked_by(Rule.BAKING, Rule.SUCCESSOR_NOT_READY), []),
-        (SWAP, poll_blocked_by(Rule.SUCCESSOR_NOT_READY), []),
+        pytest.param(PENDING, poll_blocked_by(), ["s0"], id="a new task is pending"),
+        pytest.param(
+            "good0 good0 good0:stopping > new1",
+            poll_blocked_by(),
+            ["s0"],
+            id="an old task is stopping",
+        ),
+        pytest.param(
+            f"{OLD} | {OLD}",
+            poll_blocked_by(Rule.SUCCESSOR_NOT_READY),
+            ["s0"],
+            id="two services wait for a successor",
+        ),
+        pytest.param(
+            OLD, poll_blocked_by(Rule.BAKING, Rule.SUCCESSOR_NOT_READY), [], id="a bake comes first"
+        ),
+        pytest.param(
+            SWAP, poll_blocked_by(Rule.SUCCESSOR_NOT_READY), [], id="the successor has started"
+        ),
     ],
 )
 def test_service_awaits_placement_if_the_next_step_needs_a_task_that_has_not_started(

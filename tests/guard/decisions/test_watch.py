@@ -89,11 +89,17 @@ def test_no_failure_is_recorded_if_no_node_is_reachable():
 @pytest.mark.parametrize(
     ("text", "keys", "kept"),
     [
-        (THREE, {"at": 1999.0}, True),
-        (THREE, {"at": 2000.0}, False),
-        (THREE, {"at": 2000.0, "n2": DOWN}, True),
-        (f"{THREE} new1:failed", {"at": 2000.0}, True),
-        (f"{THREE} new1:stopping", {"at": 2000.0}, False),
+        pytest.param(THREE, {"at": 1999.0}, True, id="the watch has not expired"),
+        pytest.param(
+            THREE, {"at": 2000.0}, False, id="the watch has expired and all nodes are healthy"
+        ),
+        pytest.param(THREE, {"at": 2000.0, "n2": DOWN}, True, id="a node is still down"),
+        pytest.param(
+            f"{THREE} new1:failed", {"at": 2000.0}, True, id="a failed task is still listed"
+        ),
+        pytest.param(
+            f"{THREE} new1:stopping", {"at": 2000.0}, False, id="an extra task is only stopping"
+        ),
     ],
 )
 def test_a_failure_is_remembered_until_the_cluster_is_whole(text, keys, kept):

@@ -38,10 +38,14 @@ def test_the_tasks_of_a_service_are_kept_for_two_minutes_unless_its_counts_chang
 @pytest.mark.parametrize(
     ("text", "now", "changed_at", "listed_at"),
     [
-        ("good0 | good0", 1100.0, 1000.0, 1000.0),
-        ("good0 | good0", 1200.0, 1000.0, 1200.0),
-        ("good0 | new1", 1100.0, 1100.0, 1000.0),
-        ("new1 | new1", 1100.0, 1100.0, 1100.0),
+        pytest.param(
+            "good0 | good0", 1100.0, 1000.0, 1000.0, id="nothing changed and the cache is fresh"
+        ),
+        pytest.param(
+            "good0 | good0", 1200.0, 1000.0, 1200.0, id="nothing changed and the cache has expired"
+        ),
+        pytest.param("good0 | new1", 1100.0, 1100.0, 1000.0, id="one service changed"),
+        pytest.param("new1 | new1", 1100.0, 1100.0, 1100.0, id="both services changed"),
     ],
 )
 def test_listing_that_reuses_cached_tasks_does_not_extend_the_cache_lifetime(

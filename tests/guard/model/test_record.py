@@ -59,9 +59,11 @@ def test_suspect_deployments_are_leftovers_plus_targets_unless_restoring():
 @pytest.mark.parametrize(
     ("text", "holds", "mixed"),
     [
-        ("good0 new1 > new1 | good0 > new1", True, True),
-        ("new1 | new1", True, False),
-        ("good0 > fix2 | new1", False, False),
+        pytest.param(
+            "good0 new1 > new1 | good0 > new1", True, True, id="the held deployment is unfinished"
+        ),
+        pytest.param("new1 | new1", True, False, id="the held deployment has finished"),
+        pytest.param("good0 > fix2 | new1", False, False, id="a fix is being deployed"),
     ],
 )
 def test_a_hold_ends_with_another_deployment(text, holds, mixed):
@@ -132,15 +134,52 @@ def test_held_rollback_advises_a_good_version_unless_the_hold_has_another_cause(
 @pytest.mark.parametrize(
     ("text", "known", "is_back"),
     [
-        ("good0 new1 > new1", {}, False),
-        ("good0 > good0", {"target_versions": "moved1"}, True),
-        ("new1 copy2 > copy2", {"target_versions": "moved1"}, True),
-        ("new1 > good2", {"target_versions": "new1"}, True),
-        ("moved1 > good2", {"target_versions": "moved1"}, False),
-        ("moved1 > good2", {"target_versions": "moved1", "rollback_deployments": "good2"}, True),
-        ("moved1 > good3", {"target_versions": "moved1", "rollback_deployments": "good2"}, False),
-        ("moved1 moved2 > moved2", {"rollback_deployments": "moved2"}, False),
-        ("tuned1 > good2", {"target_versions": "tuned1"}, True),
+        pytest.param("good0 new1 > new1", {}, False, id="the new version is being deployed"),
+        pytest.param(
+            "good0 > good0",
+            {"target_versions": "moved1"},
+            True,
+            id="the original deployment is primary",
+        ),
+        pytest.param(
+            "new1 copy2 > copy2",
+            {"target_versions": "moved1"},
+            True,
+            id="a copy of the good revision runs the good image",
+        ),
+        pytest.param(
+            "new1 > good2",
+            {"target_versions": "new1"},
+            True,
+            id="the good revision is redeployed after a new one",
+        ),
+        pytest.param(
+            "moved1 > good2", {"target_versions": "moved1"}, False, id="the good tag has moved"
+        ),
+        pytest.param(
+            "moved1 > good2",
+            {"target_versions": "moved1", "rollback_deployments": "good2"},
+            True,
+            id="the recorded rollback follows a moved tag",
+        ),
+        pytest.param(
+            "moved1 > good3",
+            {"target_versions": "moved1", "rollback_deployments": "good2"},
+            False,
+            id="another deployment follows the recorded rollback",
+        ),
+        pytest.param(
+            "moved1 moved2 > moved2",
+            {"rollback_deployments": "moved2"},
+            False,
+            id="the rollback pulled the moved tag",
+        ),
+        pytest.param(
+            "tuned1 > good2",
+            {"target_versions": "tuned1"},
+            True,
+            id="the good revision is redeployed after a settings change",
+        ),
     ],
 )
 def test_service_is_on_the_good_version_once_it_deploys_the_good_digest(text, known, is_back):
@@ -172,10 +211,22 @@ def test_service_is_not_on_the_good_version_while_a_task_runs_another_digest():
 @pytest.mark.parametrize(
     ("known", "text", "helps"),
     [
-        ({}, "good0 > new1", True),
-        ({"ignores_alarms_and_freeze": True}, "good0 > good1", True),
-        (RESTORING, "new1 > good2 | good0", False),
-        (RESTORING, "new1 moved2 > moved2 | good0", True),
+        pytest.param({}, "good0 > new1", True, id="a new version"),
+        pytest.param(
+            {"ignores_alarms_and_freeze": True},
+            "good0 > good1",
+            True,
+            id="a restart that ignores alarms",
+        ),
+        pytest.param(
+            RESTORING, "new1 > good2 | good0", False, id="the good version is being restored"
+        ),
+        pytest.param(
+            RESTORING,
+            "new1 moved2 > moved2 | good0",
+            True,
+            id="the restored revision pulled another image",
+        ),
     ],
 )
 def test_record_has_a_rollback_target_unless_already_restoring_the_good_version(known, text, helps):
@@ -183,14 +234,24 @@ def test_record_has_a_rollback_target_unless_already_restoring_the_good_version(
 
 
 @pytest.mark.parametrize(
-    ("text", "final"), [("good0 new1 > new1", False), ("good0:stopping new1 > new1", True)]
+    ("text", "final"),
+    [
+        pytest.param("good0 new1 > new1", False, id="an old task is running"),
+        pytest.param("good0:stopping new1 > new1", True, id="the last old task is stopping"),
+    ],
 )
 def test_irreversible_deployment_is_past_rollback_once_no_old_task_remains(text, final):
     assert build_record(final=True).is_past_rollback(services(text)) is final
     assert not build_record().is_past_rollback(services(text))
 
 
-@pytest.mark.parametrize(("text", "final"), [("good0 new1 > new1", False), ("new1", True)])
+@pytest.mark.parametrize(
+    ("text", "final"),
+    [
+        pytest.param("good0 new1 > new1", False, id="the old deployment is still listed"),
+        pytest.param("new1", True, id="only the new deployment is listed"),
+    ],
+)
 def test_is_past_rollback_uses_ecs_deployments_if_tasks_are_unreadable(text, final):
     assert build_record(final=True).is_past_rollback([replace(service(text), tasks=())]) is final
 
@@ -198,21 +259,43 @@ def test_is_past_rollback_uses_ecs_deployments_if_tasks_are_unreadable(text, fin
 @pytest.mark.parametrize(
     ("known", "text", "may_retire"),
     [
-        ({}, "good0 > new1 | good0 > fix2", [True, True]),
-        ({"failed_deployment_ids": ("new0",)}, "good0 > new1 | good0 > fix2", [True, True]),
-        ({"failed_deployment_ids": ("new1",)}, "good0 > new1 | good0 > fix2", [False, True]),
-        (
+        pytest.param({}, "good0 > new1 | good0 > fix2", [True, True], id="nothing has failed"),
+        pytest.param(
+            {"failed_deployment_ids": ("new0",)},
+            "good0 > new1 | good0 > fix2",
+            [True, True],
+            id="an unrelated deployment has failed",
+        ),
+        pytest.param(
+            {"failed_deployment_ids": ("new1",)},
+            "good0 > new1 | good0 > fix2",
+            [False, True],
+            id="one service has a fix",
+        ),
+        pytest.param(
             {"failed_deployment_ids": ("new1",), "failed_in": ("s0",)},
             "good0 > new1 | good0 > new2",
             [False, False],
+            id="the bad version reaches another service",
         ),
-        (
+        pytest.param(
             {"failed_deployment_ids": ("new1",), "status": RecordStatus.HELD},
             "good0 > new1 | good0 > fix2",
             [False, False],
+            id="the deployment is held",
         ),
-        ({"failed_deployment_ids": ("copy1",)}, "good0 > copy1 | new1 > good2", [False, True]),
-        ({"status": RecordStatus.ROLLING_BACK}, "good0 > new1 | new1 > good2", [False, True]),
+        pytest.param(
+            {"failed_deployment_ids": ("copy1",)},
+            "good0 > copy1 | new1 > good2",
+            [False, True],
+            id="an identical revision has failed",
+        ),
+        pytest.param(
+            {"status": RecordStatus.ROLLING_BACK},
+            "good0 > new1 | new1 > good2",
+            [False, True],
+            id="the deployment is rolling back",
+        ),
     ],
 )
 def test_once_a_version_is_bad_only_the_good_one_or_a_fix_gets_votes(known, text, may_retire):

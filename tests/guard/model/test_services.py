@@ -60,8 +60,14 @@ def test_ecs_deployment_name_is_derived_from_its_id():
 @pytest.mark.parametrize(
     ("text", "arn"),
     [
-        ("new1 new1 new1:failed new1:pending", "s0/new1/1"),
-        ("new1:failed new1:failed new1:failed", "s0/new1/2"),
+        pytest.param(
+            "new1 new1 new1:failed new1:pending",
+            "s0/new1/1",
+            id="newer tasks are failed or pending",
+        ),
+        pytest.param(
+            "new1:failed new1:failed new1:failed", "s0/new1/2", id="all tasks have failed"
+        ),
     ],
 )
 def test_service_version_comes_from_its_newest_started_task(text, arn):
@@ -90,11 +96,28 @@ def test_task_failures_are_filtered_by_deployment():
 @pytest.mark.parametrize(
     ("text", "completed", "fallback"),
     [
-        ("older0 good1 new2 > new2", "older0 good1", "good1"),
-        ("good1 older0 new2 > new2", "older0 good1", "good1"),
-        ("older0 good1:stopping good1:pending > new2", "older0 good1", None),
-        ("good0 new1 > new1", "good0 new1", None),
-        ("good0 new1 > new1", "", None),
+        pytest.param(
+            "older0 good1 new2 > new2",
+            "older0 good1",
+            "good1",
+            id="the last completed deployment is listed second",
+        ),
+        pytest.param(
+            "good1 older0 new2 > new2",
+            "older0 good1",
+            "good1",
+            id="the last completed deployment is listed first",
+        ),
+        pytest.param(
+            "older0 good1:stopping good1:pending > new2",
+            "older0 good1",
+            None,
+            id="the last completed deployment has no running task",
+        ),
+        pytest.param(
+            "good0 new1 > new1", "good0 new1", None, id="the primary deployment is complete too"
+        ),
+        pytest.param("good0 new1 > new1", "", None, id="no deployment is complete"),
     ],
 )
 def test_ecs_falls_back_to_the_last_completed_deployment(text, completed, fallback):
@@ -112,9 +135,9 @@ def test_the_replaced_deployments_are_those_with_tasks_oldest_first():
 @pytest.mark.parametrize(
     ("text", "given_up", "serving"),
     [
-        ("good0 new1 > fix2", (), "good0"),
-        ("good0 new1 > fix2", ("good0",), "new1"),
-        ("new2 good1 > good1", (), "good1"),
+        pytest.param("good0 new1 > fix2", (), "good0", id="none has failed"),
+        pytest.param("good0 new1 > fix2", ("good0",), "new1", id="the oldest has failed"),
+        pytest.param("new2 good1 > good1", (), "good1", id="the oldest is listed last"),
     ],
 )
 def test_baseline_revision_is_the_oldest_that_ecs_has_not_marked_failed(text, given_up, serving):
@@ -124,10 +147,15 @@ def test_baseline_revision_is_the_oldest_that_ecs_has_not_marked_failed(text, gi
 @pytest.mark.parametrize(
     ("text", "desired", "twice"),
     [
-        ("good0 new1 > new1", 1, True),
-        ("good0 new1:pending > new1", 1, True),
-        ("good0 new1 > new1", 2, False),
-        ("good0 good0", 1, False),
+        pytest.param("good0 new1 > new1", 1, True, id="two running tasks where one is desired"),
+        pytest.param(
+            "good0 new1:pending > new1",
+            1,
+            True,
+            id="a running and a pending task where one is desired",
+        ),
+        pytest.param("good0 new1 > new1", 2, False, id="two tasks where two are desired"),
+        pytest.param("good0 good0", 1, False, id="two tasks of one deployment"),
     ],
 )
 def test_tasks_overlap_if_two_deployments_together_exceed_the_desired_count(text, desired, twice):
@@ -183,21 +211,45 @@ def test_was_read_after_is_false_for_a_description_older_than_the_deployment():
 @pytest.mark.parametrize(
     ("text", "serves"),
     [
-        ("good0 good0 new1 > new1", "new1"),
-        ("good0 new1:sick > new1", "good0"),
-        ("good0 new1:stopping > new1", "good0"),
-        ("older0 good1 good1 > new2", "good1"),
-        ("good0 good0 tuned1 > tuned1", "tuned1"),
-        ("good0 > new1 | new3 | good0", "new1"),  # another service has proven its image
-        ("good0 > new1 | good0 | good0", "good0"),
-        ("new0:failed good1 > new2 | new3 | good1", "new2"),
-        ("good0 new1:pending > new1 | new3 | good0", "new1"),
-        ("good0 new1:sick > new2 | new1 | good0", "good0"),  # that image is not new to it
-        ("good0 > tuned1 | good0", "good0"),
-        ("new1:sick | newpin1", "newpin1"),
-        ("good0:sick > new1 | good0", "good0"),
-        ("good0:sick | copy1", "copy1"),
-        ("good0:sick", None),
+        pytest.param("good0 good0 new1 > new1", "new1", id="a new task is healthy"),
+        pytest.param("good0 new1:sick > new1", "good0", id="the new task is unhealthy"),
+        pytest.param("good0 new1:stopping > new1", "good0", id="the new task is stopping"),
+        pytest.param("older0 good1 good1 > new2", "good1", id="two earlier versions are running"),
+        pytest.param(
+            "good0 good0 tuned1 > tuned1", "tuned1", id="a task with new settings is healthy"
+        ),
+        pytest.param(
+            "good0 > new1 | new3 | good0", "new1", id="another service has proven the new image"
+        ),
+        pytest.param(
+            "good0 > new1 | good0 | good0", "good0", id="no service has proven the new image"
+        ),
+        pytest.param(
+            "new0:failed good1 > new2 | new3 | good1",
+            "new2",
+            id="the new image is proven elsewhere after a failure here",
+        ),
+        pytest.param(
+            "good0 new1:pending > new1 | new3 | good0",
+            "new1",
+            id="the new image is proven elsewhere and pending here",
+        ),
+        pytest.param(
+            "good0 new1:sick > new2 | new1 | good0",
+            "good0",
+            id="the proven image is already unhealthy in this service",
+        ),
+        pytest.param("good0 > tuned1 | good0", "good0", id="new settings have not started"),
+        pytest.param(
+            "new1:sick | newpin1", "newpin1", id="only another service's pinned copy is healthy"
+        ),
+        pytest.param(
+            "good0:sick > new1 | good0", "good0", id="only another service's old task is healthy"
+        ),
+        pytest.param(
+            "good0:sick | copy1", "copy1", id="only another service's identical revision is healthy"
+        ),
+        pytest.param("good0:sick", None, id="no task is healthy"),
     ],
 )
 def test_serving_revision_is_determined_by_healthy_tasks(text, serves):

@@ -48,11 +48,19 @@ def test_state_built_from_a_record_has_its_good_version():
 @pytest.mark.parametrize(
     ("text", "changed"),
     [
-        ("good0 | copy1 | new1", "- - -"),  # of the third service nothing is known
-        ("good0 > copy1 | good0", "copy1 -"),
-        ("good0 copy1 > copy1 | good0", "copy1 -"),
-        ("good0 | moved1", "- moved1"),
-        ("good0 | good1:pending", "- good1"),
+        pytest.param(
+            "good0 | copy1 | new1",
+            "- - -",
+            id="all are finished and nothing is known of the third service",
+        ),
+        pytest.param(
+            "good0 > copy1 | good0", "copy1 -", id="an identical revision has not started"
+        ),
+        pytest.param(
+            "good0 copy1 > copy1 | good0", "copy1 -", id="an identical revision is halfway"
+        ),
+        pytest.param("good0 | moved1", "- moved1", id="the good tag has moved"),
+        pytest.param("good0 | good1:pending", "- good1", id="a restarted task is pending"),
     ],
 )
 def test_a_deployment_needs_an_execution_unless_it_is_done_and_good(text, changed):
@@ -83,13 +91,13 @@ def test_a_held_deployments_rollback_needs_an_execution_even_if_ecs_finished_it_
 @pytest.mark.parametrize(
     ("pins", "text", "asks"),
     [
-        ("pin1", "pin1", False),
-        ("pin1", "pin2", True),
-        ("pin1", "repin2", True),
-        ("pin1", "newpin2", False),
-        ("newpin1", "newpin2", True),
-        ("pin1", "good2", False),
-        ("", "pin2", False),
+        pytest.param("pin1", "pin1", False, id="the guard's own pinned deployment"),
+        pytest.param("pin1", "pin2", True, id="the pinned revision is deployed again"),
+        pytest.param("pin1", "repin2", True, id="an edited copy of the pinned revision"),
+        pytest.param("pin1", "newpin2", False, id="a pinned revision of another image"),
+        pytest.param("newpin1", "newpin2", True, id="a pinned new version is deployed again"),
+        pytest.param("pin1", "good2", False, id="the unpinned revision"),
+        pytest.param("", "pin2", False, id="the guard has pinned nothing"),
     ],
 )
 def test_external_redeployment_of_the_pinned_revision_needs_unpinning(pins, text, asks):
@@ -119,7 +127,13 @@ def test_pinned_deployment_within_30_seconds_of_a_rollback_is_not_unpinned(statu
     assert known.needs_unpinning(service("pin2")) is asks
 
 
-@pytest.mark.parametrize(("later", "ours"), [(29, "pin1"), (30, "pin2")])
+@pytest.mark.parametrize(
+    ("later", "ours"),
+    [
+        pytest.param(29, "pin1", id="29 seconds later"),
+        pytest.param(30, "pin2", id="30 seconds later"),
+    ],
+)
 def test_a_deployment_that_closely_follows_the_guards_pinned_one_does_not_replace_the_pin(
     later, ours
 ):
@@ -237,23 +251,55 @@ def test_new_guard_adopts_the_serving_version_as_good():
 @pytest.mark.parametrize(
     ("text", "status", "more", "good"),
     [
-        ("good0:stopping new1 > new1", RecordStatus.RUNNING, {}, build_task_version("good0")),
-        (
+        pytest.param(
+            "good0:stopping new1 > new1",
+            RecordStatus.RUNNING,
+            {},
+            build_task_version("good0"),
+            id="running",
+        ),
+        pytest.param(
             "good0:stopping new1 > new1",
             RecordStatus.HELD,
             {"primaries_when_held": ("new1",)},
             build_task_version("good0"),
+            id="held",
         ),
-        ("good0:stopping new1 > fix2", RecordStatus.SUPERSEDED, {}, build_task_version("good0")),
-        ("good0:stopping new1 > new1", RecordStatus.SUPERSEDED, {}, version("new1")),
-        ("good0:stopping new1 > fix2", RecordStatus.SUCCEEDED, {}, build_task_version("new1")),
-        (
+        pytest.param(
+            "good0:stopping new1 > fix2",
+            RecordStatus.SUPERSEDED,
+            {},
+            build_task_version("good0"),
+            id="superseded by a fix",
+        ),
+        pytest.param(
+            "good0:stopping new1 > new1",
+            RecordStatus.SUPERSEDED,
+            {},
+            version("new1"),
+            id="superseded but its target is still primary",
+        ),
+        pytest.param(
+            "good0:stopping new1 > fix2",
+            RecordStatus.SUCCEEDED,
+            {},
+            build_task_version("new1"),
+            id="succeeded before a fix",
+        ),
+        pytest.param(
             "moved1 good0 > moved1",
             RecordStatus.RUNNING,
             {"targets": "moved1"},
             build_task_version("good0"),
+            id="the tag has moved and an old task remains",
         ),
-        ("moved1", RecordStatus.RUNNING, {"targets": "moved1"}, Version("arn/app:1")),
+        pytest.param(
+            "moved1",
+            RecordStatus.RUNNING,
+            {"targets": "moved1"},
+            Version("arn/app:1"),
+            id="the tag has moved and no old task remains",
+        ),
     ],
 )
 def test_during_a_deployment_the_record_names_the_good_revision(text, status, more, good):
@@ -287,12 +333,34 @@ def test_an_unfinished_record_learns_the_good_version_of_a_further_service():
 @pytest.mark.parametrize(
     ("known", "text", "pins"),
     [
-        (build_guard_state("pin1"), "pin1", "pin1"),
-        (build_guard_state(record=build_record(rollback_deployments="pin2")), "pin2", "pin2"),
-        (build_guard_state(record=build_record("pin2")), "pin2", "pin2"),
-        (build_guard_state(record=build_record("pin2", started_externally=True)), "pin2", ""),
-        (build_guard_state(pins="pin1"), "pin2", "pin1"),
-        (build_guard_state(pins="pin1"), "good2", ""),
+        pytest.param(build_guard_state("pin1"), "pin1", "pin1", id="the good version is pinned"),
+        pytest.param(
+            build_guard_state(record=build_record(rollback_deployments="pin2")),
+            "pin2",
+            "pin2",
+            id="the guard's rollback",
+        ),
+        pytest.param(
+            build_guard_state(record=build_record("pin2")),
+            "pin2",
+            "pin2",
+            id="the guard's own deployment",
+        ),
+        pytest.param(
+            build_guard_state(record=build_record("pin2", started_externally=True)),
+            "pin2",
+            "",
+            id="an external deployment",
+        ),
+        pytest.param(
+            build_guard_state(pins="pin1"),
+            "pin2",
+            "pin1",
+            id="the pinned revision is deployed again",
+        ),
+        pytest.param(
+            build_guard_state(pins="pin1"), "good2", "", id="the unpinned revision is deployed"
+        ),
     ],
 )
 def test_only_the_guards_own_pinned_deployment_is_recorded_as_a_pin(known, text, pins):
@@ -302,12 +370,30 @@ def test_only_the_guards_own_pinned_deployment_is_recorded_as_a_pin(known, text,
 @pytest.mark.parametrize(
     ("known", "behind"),
     [
-        (build_guard_state("new1 good0", "good0 good0"), "- new1"),
-        (build_guard_state("new1 fix1", "good0 good0"), ""),
-        (build_guard_state("new1 older0", "good0 older0"), ""),
-        (build_guard_state("tuned1 good0", "good0 good0"), ""),
-        (build_guard_state("new1 good0", "good0"), ""),
-        (build_guard_state("new1 good0"), ""),
+        pytest.param(
+            build_guard_state("new1 good0", "good0 good0"), "- new1", id="one service has moved on"
+        ),
+        pytest.param(
+            build_guard_state("new1 fix1", "good0 good0"),
+            "",
+            id="both have moved to different versions",
+        ),
+        pytest.param(
+            build_guard_state("new1 older0", "good0 older0"),
+            "",
+            id="the other service had different images",
+        ),
+        pytest.param(
+            build_guard_state("tuned1 good0", "good0 good0"),
+            "",
+            id="only the settings have changed",
+        ),
+        pytest.param(
+            build_guard_state("new1 good0", "good0"),
+            "",
+            id="the other service has no earlier version",
+        ),
+        pytest.param(build_guard_state("new1 good0"), "", id="there are no earlier versions"),
     ],
 )
 def test_a_service_is_left_behind_if_another_has_moved_on_from_its_images(known, behind):
@@ -316,7 +402,15 @@ def test_a_service_is_left_behind_if_another_has_moved_on_from_its_images(known,
 
 @pytest.mark.parametrize(
     ("text", "back"),
-    [("new1 | new2", "good0 good0"), ("new1 | fix2", "new1 good0"), ("fix2 | new2", "new1 good0")],
+    [
+        pytest.param("new1 | new2", "good0 good0", id="the second service catches up"),
+        pytest.param("new1 | fix2", "new1 good0", id="the second service gets a fix"),
+        pytest.param(
+            "fix2 | new2",
+            "new1 good0",
+            id="the first service gets a fix while the second catches up",
+        ),
+    ],
 )
 def test_a_rollback_undoes_a_service_that_caught_up_together_with_the_others(text, back):
     known = accept_as_good(build_guard_state("new1 good0", "good0 good0"), services(text))
@@ -324,7 +418,12 @@ def test_a_rollback_undoes_a_service_that_caught_up_together_with_the_others(tex
 
 
 @pytest.mark.parametrize(
-    ("text", "settings"), [("> good0", "settings"), ("good0 > new1", "settings"), ("new1", "stale")]
+    ("text", "settings"),
+    [
+        pytest.param("> good0", "settings", id="the good revision has no task"),
+        pytest.param("good0 > new1", "settings", id="a new version is starting"),
+        pytest.param("new1", "stale", id="only the new version runs"),
+    ],
 )
 def test_a_stale_fingerprint_of_a_revision_is_no_change_and_is_renewed(text, settings):
     stale = replace(version("good0"), settings="stale")

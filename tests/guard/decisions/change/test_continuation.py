@@ -155,7 +155,13 @@ def test_the_guards_own_deployment_does_not_continue_a_tools_change():
     )
 
 
-@pytest.mark.parametrize(("back", "rolls_back"), [("good2", True), ("", False)])
+@pytest.mark.parametrize(
+    ("back", "rolls_back"),
+    [
+        pytest.param("good2", True, id="the rollback is recorded"),
+        pytest.param("", False, id="no rollback is recorded"),
+    ],
+)
 def test_a_recorded_rollback_is_recognised_without_any_failed_task(back, rolls_back):
     assert (
         begin_deployment(
@@ -181,7 +187,13 @@ def test_resumed_rollback_is_still_a_rollback():
     ).rolls_back
 
 
-@pytest.mark.parametrize(("first", "targets"), [("fix2", "fix2"), ("good2", "good2 good1")])
+@pytest.mark.parametrize(
+    ("first", "targets"),
+    [
+        pytest.param("fix2", "fix2", id="a fix"),
+        pytest.param("good2", "good2 good1", id="another restart"),
+    ],
+)
 def test_a_fix_does_not_take_on_restarts_that_failed_in_an_outage(first, targets):
     last = build_record(
         "- good1",
@@ -196,7 +208,13 @@ def test_a_fix_does_not_take_on_restarts_that_failed_in_an_outage(first, targets
     ).targets == per_service(target, targets)
 
 
-@pytest.mark.parametrize(("bad", "targets"), [((), "good2 good2"), (("new1",), "- good2")])
+@pytest.mark.parametrize(
+    ("bad", "targets"),
+    [
+        pytest.param((), "good2 good2", id="the superseded version had not failed"),
+        pytest.param(("new1",), "- good2", id="the superseded version had failed"),
+    ],
+)
 def test_a_deployment_that_ecs_completed_unseen_is_still_followed(bad, targets):
     known = build_guard_state(
         GOOD,
@@ -227,7 +245,10 @@ def test_tasks_of_a_rollback_are_unproven_for_one_bake_time(status, watch, since
     )
 
 
-@pytest.mark.parametrize(("first", "has_failed"), [("new1", True), ("good1", False)])
+@pytest.mark.parametrize(
+    ("first", "has_failed"),
+    [pytest.param("new1", True, id="a new version"), pytest.param("good1", False, id="a restart")],
+)
 def test_reopening_a_fix_remembers_that_the_old_version_had_failed(first, has_failed):
     known = state_after_first_service(first, watch=replace(WATCH, rollback_is_futile=True))
     assert history.reopen_change(known, known.record).has_failed_late is has_failed

@@ -98,7 +98,14 @@ def test_updated_event_records_targets_and_rollback_deployments():
     assert found.before == {"s0": "arn/app:1", "s1": "arn/app:5"}
 
 
-@pytest.mark.parametrize(("known", "sent"), [("", "pin3"), ("pin2", "pin3"), ("pin3", "pin2")])
+@pytest.mark.parametrize(
+    ("known", "sent"),
+    [
+        pytest.param("", "pin3", id="no pin is recorded"),
+        pytest.param("pin2", "pin3", id="the recorded pin is older"),
+        pytest.param("pin3", "pin2", id="the recorded pin is newer"),
+    ],
+)
 def test_newest_rollback_to_a_pinned_revision_is_recorded_as_the_pin(known, sent):
     back = Updated("r-1", per_service(target, sent), back=True)
     assert apply_to_record(
@@ -109,18 +116,36 @@ def test_newest_rollback_to_a_pinned_revision_is_recorded_as_the_pin(known, sent
 @pytest.mark.parametrize(
     ("last", "text", "tried"),
     [
-        (build_record(), "good0 > new1", version("new1", pulled=False)),
-        (build_record(target_versions="new1"), "good0 > new1", version("new1")),
-        (build_record(target_versions="new0"), "good0 > new1", version("new1", pulled=False)),
-        (
+        pytest.param(
+            build_record(),
+            "good0 > new1",
+            version("new1", pulled=False),
+            id="no new task has pulled it yet",
+        ),
+        pytest.param(
+            build_record(target_versions="new1"),
+            "good0 > new1",
+            version("new1"),
+            id="a pulled version is kept",
+        ),
+        pytest.param(
+            build_record(target_versions="new0"),
+            "good0 > new1",
+            version("new1", pulled=False),
+            id="the stored version is of another deployment",
+        ),
+        pytest.param(
             replace(build_record(), target_versions={"s0": version("new1", pulled=False)}),
             MIXED,
             version("new1"),
+            id="a new task has now pulled it",
         ),
-        (build_record(), "good0", None),
-        (build_record(""), MIXED, None),
-        (build_record(**RESTORING), MIXED, None),
-        (build_record(status=SUCCEEDED), MIXED, None),
+        pytest.param(build_record(), "good0", None, id="ECS doesn't show the target"),
+        pytest.param(build_record(""), MIXED, None, id="the record has no target"),
+        pytest.param(
+            build_record(**RESTORING), MIXED, None, id="the record is restoring the good version"
+        ),
+        pytest.param(build_record(status=SUCCEEDED), MIXED, None, id="the record has succeeded"),
     ],
 )
 def test_record_stores_the_version_that_its_target_has_pulled(last, text, tried):
@@ -142,17 +167,79 @@ def test_a_record_remembers_pulled_images_after_an_untargeted_service_and_for_a_
 @pytest.mark.parametrize(
     ("last", "text", "keys", "final", "converted"),
     [
-        (build_record(), MIXED, {"static": True}, False, ""),
-        (build_record(), MIXED, AT_END, True, ""),
-        (build_record(), MIXED, AT_START, True, "s0"),
-        (build_record(), MIXED, AT_START | {"static": False}, True, ""),
-        (build_record(), "good0 new1:pending > new1", AT_START, True, ""),
-        (build_record(), "new1:pending new1:failed > new1", AT_START, True, "s0"),
-        (build_record(converted="s1"), MIXED, AT_START, True, "s1"),
-        (build_record("tuned1"), "tuned1", AT_START, False, ""),
-        (build_record(irreversible=True), MIXED, {"static": True}, True, "s0"),
-        (build_record(irreversible=True), MIXED, {}, True, ""),
-        (build_record("copy1", irreversible=True), "copy1", {"static": True}, False, ""),
+        pytest.param(
+            build_record(),
+            MIXED,
+            {"static": True},
+            False,
+            "",
+            id="the server has no irreversible upgrades",
+        ),
+        pytest.param(
+            build_record(), MIXED, AT_END, True, "", id="the upgrade is final only at its end"
+        ),
+        pytest.param(
+            build_record(), MIXED, AT_START, True, "s0", id="a new task has converted its volume"
+        ),
+        pytest.param(
+            build_record(),
+            MIXED,
+            AT_START | {"static": False},
+            True,
+            "",
+            id="the nodes are not static",
+        ),
+        pytest.param(
+            build_record(),
+            "good0 new1:pending > new1",
+            AT_START,
+            True,
+            "",
+            id="the new task has not started",
+        ),
+        pytest.param(
+            build_record(),
+            "new1:pending new1:failed > new1",
+            AT_START,
+            True,
+            "s0",
+            id="a new task started and failed",
+        ),
+        pytest.param(
+            build_record(converted="s1"),
+            MIXED,
+            AT_START,
+            True,
+            "s1",
+            id="a conversion is already recorded",
+        ),
+        pytest.param(
+            build_record("tuned1"), "tuned1", AT_START, False, "", id="only settings change"
+        ),
+        pytest.param(
+            build_record(irreversible=True),
+            MIXED,
+            {"static": True},
+            True,
+            "s0",
+            id="marked irreversible with static nodes",
+        ),
+        pytest.param(
+            build_record(irreversible=True),
+            MIXED,
+            {},
+            True,
+            "",
+            id="marked irreversible with managed nodes",
+        ),
+        pytest.param(
+            build_record("copy1", irreversible=True),
+            "copy1",
+            {"static": True},
+            False,
+            "",
+            id="marked irreversible but the revision is identical",
+        ),
     ],
 )
 def test_a_record_remembers_whether_its_upgrade_is_irreversible(last, text, keys, final, converted):
@@ -197,20 +284,50 @@ def test_service_updated_late_becomes_a_target_unless_its_deployment_failed():
 @pytest.mark.parametrize(
     ("last", "text", "by"),
     [
-        (two_service_record("", started_externally=True), "good0 > new1 | good0 > new2", "new1"),
-        (two_service_record("", started_externally=True), "good0 | good0", ""),
-        (
+        pytest.param(
+            two_service_record("", started_externally=True),
+            "good0 > new1 | good0 > new2",
+            "new1",
+            id="no target yet and two services deploy",
+        ),
+        pytest.param(
+            two_service_record("", started_externally=True),
+            "good0 | good0",
+            "",
+            id="no target yet and nothing deploys",
+        ),
+        pytest.param(
             two_service_record("good1", restarted_service="s0"),
             "good0 > good1 | good0 > new2 | good0 > fix3",
             "new2",
+            id="other services deploy during a restart",
         ),
-        (two_service_record("good1", restarted_service="s0"), "good0 > good1 | good0", ""),
-        (two_service_record(), "good0 > new1 | good0 > fix2", "fix2"),
-        (two_service_record("- new1"), "good0 | good0 > fix2", "fix2"),
-        (build_record("good1"), "good0 > good2", "good2"),
-        (build_record("copy1", target_versions="copy1"), "good0 > good2", "good2"),
-        (build_record(), "good0 > fix1", ""),  # ECS may not show ours yet
-        (build_held_record(), "good0 > fix2", ""),
+        pytest.param(
+            two_service_record("good1", restarted_service="s0"),
+            "good0 > good1 | good0",
+            "",
+            id="only the restarted service deploys",
+        ),
+        pytest.param(
+            two_service_record(), "good0 > new1 | good0 > fix2", "fix2", id="one service gets a fix"
+        ),
+        pytest.param(
+            two_service_record("- new1"),
+            "good0 | good0 > fix2",
+            "fix2",
+            id="a fix reaches the only targeted service",
+        ),
+        pytest.param(
+            build_record("good1"), "good0 > good2", "good2", id="a restart is forced again"
+        ),
+        pytest.param(
+            build_record("copy1", target_versions="copy1"),
+            "good0 > good2",
+            "good2",
+            id="the good revision follows an identical one",
+        ),
+        pytest.param(build_record(), "good0 > fix1", "", id="ECS may not show our deployment yet"),
+        pytest.param(build_held_record(), "good0 > fix2", "", id="a fix arrives during a hold"),
     ],
 )
 def test_unrelated_ecs_deployment_supersedes_the_record(last, text, by):
@@ -223,31 +340,69 @@ def test_unrelated_ecs_deployment_supersedes_the_record(last, text, by):
 @pytest.mark.parametrize(
     ("last", "event", "text", "keys", "why"),
     [
-        (build_record(), OBSERVED, "good0", {"now": 1059.0}, ""),
-        (build_record(), OBSERVED, "good0", {"now": 1060.0}, "requested by ECS or a user"),
-        (build_record(began=0.0), OBSERVED, "good0", {"now": 159.0}, ""),
-        (
+        pytest.param(
+            build_record(),
+            OBSERVED,
+            "good0",
+            {"now": 1059.0},
+            "",
+            id="the target is missing for 59 seconds",
+        ),
+        pytest.param(
+            build_record(),
+            OBSERVED,
+            "good0",
+            {"now": 1060.0},
+            "requested by ECS or a user",
+            id="the target is missing for 60 seconds",
+        ),
+        pytest.param(
+            build_record(began=0.0),
+            OBSERVED,
+            "good0",
+            {"now": 159.0},
+            "",
+            id="the wait counts from the target's creation",
+        ),
+        pytest.param(
             build_record(),
             Observed("r-1", per_service(target, "new1")),
             "good0",
             {},
             "requested by ECS or a user",
+            id="a target that was seen has gone",
         ),
-        (build_record("fix2"), OBSERVED, "new1 fix2 > new1", {}, "requested by ECS or a user"),
-        (build_record(), OBSERVED, "good0 > good2", {}, "requested by ECS or a user"),
-        (
+        pytest.param(
+            build_record("fix2"),
+            OBSERVED,
+            "new1 fix2 > new1",
+            {},
+            "requested by ECS or a user",
+            id="an earlier deployment is primary again",
+        ),
+        pytest.param(
+            build_record(),
+            OBSERVED,
+            "good0 > good2",
+            {},
+            "requested by ECS or a user",
+            id="the good revision is deployed again",
+        ),
+        pytest.param(
             build_record("moved1", target_versions="moved1"),
             OBSERVED,
             "good2",
             {},
             "requested by ECS or a user",
+            id="the good revision replaces a moved tag",
         ),
-        (
+        pytest.param(
             build_record("copy1", target_versions="copy1"),
             OBSERVED,
             "copy1 > good2",
             {"given_up": ["copy1"]},
             "it broke",
+            id="ECS gave up on an identical revision",
         ),
     ],
 )
@@ -271,40 +426,75 @@ def test_fix_supersedes_even_if_ecs_failed_the_target_or_created_both_in_one_sec
 @pytest.mark.parametrize(
     ("last", "text", "supersedes"),
     [
-        (rolling_back_record(), "good0 > fix2", True),
-        (rolling_back_record(""), "good0 > fix2", False),
-        (rolling_back_record(), "good0 > fix1", False),
-        (rolling_back_record(failed_deployment_ids=("fix2",)), "good0 > fix2", False),
-        (rolling_back_record(), "new1 > good2", False),
-        (rolling_back_record(rollback_deployments="good0"), "new1 > copy2", False),
-        (
+        pytest.param(rolling_back_record(), "good0 > fix2", True, id="a later fix"),
+        pytest.param(rolling_back_record(""), "good0 > fix2", False, id="the record has no target"),
+        pytest.param(
+            rolling_back_record(),
+            "good0 > fix1",
+            False,
+            id="a fix that is no newer than the target",
+        ),
+        pytest.param(
+            rolling_back_record(failed_deployment_ids=("fix2",)),
+            "good0 > fix2",
+            False,
+            id="a fix that has already failed",
+        ),
+        pytest.param(rolling_back_record(), "new1 > good2", False, id="the good revision"),
+        pytest.param(
+            rolling_back_record(rollback_deployments="good0"),
+            "new1 > copy2",
+            False,
+            id="a copy of the good revision",
+        ),
+        pytest.param(
             rolling_back_record(rollback_deployments="fix2", before={"s0": "arn/app:3"}),
             "good0 > fix2",
             False,
+            id="the recorded rollback to the earlier revision",
         ),
-        (
+        pytest.param(
             rolling_back_record(rollback_deployments="fix2"),
             "good0 > fix2",
             True,
-        ),  # it had only looked like the good one
-        (
+            id="a fix that had only looked like the good version",
+        ),
+        pytest.param(
             rolling_back_record(target_versions="moved1"),
             "good0 > good2",
             False,
-        ),  # its tag may name either
-        (rolling_back_record(), "good0 > new2", False),  # the tool has come to this service
-        (rolling_back_record(rollback_deployments="good2"), "good2 new3 > new3", False),
-        (
+            id="the good tag may name either image",
+        ),
+        pytest.param(
+            rolling_back_record(),
+            "good0 > new2",
+            False,
+            id="the tool brings the bad version to this service",
+        ),
+        pytest.param(
+            rolling_back_record(rollback_deployments="good2"),
+            "good2 new3 > new3",
+            False,
+            id="the bad version again after the rollback",
+        ),
+        pytest.param(
             rolling_back_record(rollback_deployments="good2"),
             "good2 newer3 > newer3",
             True,
-        ),  # a fix under the same tag
-        (
+            id="a fix under the same tag",
+        ),
+        pytest.param(
             rolling_back_record(rollback_deployments="good2", target_versions=""),
             "good2 new3 > new3",
             True,
+            id="a new deployment when the bad version is unknown",
         ),
-        (rolling_back_record(rollback_deployments="good2"), "good2 newer2 > newer2", False),
+        pytest.param(
+            rolling_back_record(rollback_deployments="good2"),
+            "good2 newer2 > newer2",
+            False,
+            id="the recorded rollback itself runs another image",
+        ),
     ],
 )
 def test_only_another_version_supersedes_a_rollback(last, text, supersedes):
@@ -334,18 +524,90 @@ def test_rollback_records_the_services_that_returned_to_the_good_version():
 @pytest.mark.parametrize(
     ("last", "event", "text", "others", "status"),
     [
-        (build_record(), CRASHED, MIXED, False, ROLLING_BACK),
-        (build_record(started_externally=True), CRASHED, MIXED, None, HELD),
-        (build_record(started_externally=True), URGENT, MIXED, None, ROLLING_BACK),
-        (build_record(started_externally=True), URGENT, MIXED, False, HELD),
-        (build_record(ignores_alarms_and_freeze=True), CRASHED, MIXED, True, ROLLING_BACK),
-        (build_record(ignores_alarms_and_freeze=True), URGENT, MIXED, True, ROLLING_BACK),
-        (build_record("good2", **RESTORING), URGENT, "new1 > good2", True, HELD),
-        (rolling_back_record(ignores_alarms_and_freeze=True), CRASHED, MIXED, False, ROLLING_BACK),
-        (rolling_back_record(started_externally=True), CRASHED, MIXED, True, ROLLING_BACK),
-        (build_held_record(), CRASHED, MIXED, True, HELD),
-        (build_held_record(), URGENT, "good0 > fix2", True, HELD),
-        (build_record(), CRASHED, "good0 > fix2", True, SUPERSEDED),
+        pytest.param(build_record(), CRASHED, MIXED, False, ROLLING_BACK, id="our own deployment"),
+        pytest.param(
+            build_record(started_externally=True),
+            CRASHED,
+            MIXED,
+            None,
+            HELD,
+            id="an external deployment by default",
+        ),
+        pytest.param(
+            build_record(started_externally=True),
+            URGENT,
+            MIXED,
+            None,
+            ROLLING_BACK,
+            id="an urgent fault in an external deployment by default",
+        ),
+        pytest.param(
+            build_record(started_externally=True),
+            URGENT,
+            MIXED,
+            False,
+            HELD,
+            id="an urgent fault when external rollbacks are forbidden",
+        ),
+        pytest.param(
+            build_record(ignores_alarms_and_freeze=True),
+            CRASHED,
+            MIXED,
+            True,
+            ROLLING_BACK,
+            id="a crash in a deployment that ignores alarms",
+        ),
+        pytest.param(
+            build_record(ignores_alarms_and_freeze=True),
+            URGENT,
+            MIXED,
+            True,
+            ROLLING_BACK,
+            id="an urgent fault in a deployment that ignores alarms",
+        ),
+        pytest.param(
+            build_record("good2", **RESTORING),
+            URGENT,
+            "new1 > good2",
+            True,
+            HELD,
+            id="the good version is already being restored",
+        ),
+        pytest.param(
+            rolling_back_record(ignores_alarms_and_freeze=True),
+            CRASHED,
+            MIXED,
+            False,
+            ROLLING_BACK,
+            id="our own rollback is under way",
+        ),
+        pytest.param(
+            rolling_back_record(started_externally=True),
+            CRASHED,
+            MIXED,
+            True,
+            ROLLING_BACK,
+            id="an external deployment is already rolling back",
+        ),
+        pytest.param(
+            build_held_record(), CRASHED, MIXED, True, HELD, id="the deployment is already held"
+        ),
+        pytest.param(
+            build_held_record(),
+            URGENT,
+            "good0 > fix2",
+            True,
+            HELD,
+            id="a fix arrives during a hold",
+        ),
+        pytest.param(
+            build_record(),
+            CRASHED,
+            "good0 > fix2",
+            True,
+            SUPERSEDED,
+            id="a fix has superseded the deployment",
+        ),
     ],
 )
 def test_a_bad_version_is_rolled_back_if_that_is_allowed_and_helps(
@@ -437,11 +699,13 @@ def test_redeployed_good_version_is_marked_failed_only_if_nothing_else_changed()
 @pytest.mark.parametrize(
     ("text", "converted"),
     [
-        ("good0 > new1", ""),
-        ("good0:stopping > new1", "s0"),
-        ("good0 good0:stopping > new1", ""),
-        ("good0 new1:pending > new1", "s0"),
-        ("new1:unpulled new1:pending > new1", ""),
+        pytest.param("good0 > new1", "", id="the old task still runs"),
+        pytest.param("good0:stopping > new1", "s0", id="the only old task is stopping"),
+        pytest.param("good0 good0:stopping > new1", "", id="one of two old tasks is stopping"),
+        pytest.param("good0 new1:pending > new1", "s0", id="a new task is pending"),
+        pytest.param(
+            "new1:unpulled new1:pending > new1", "", id="the new image could not be pulled"
+        ),
     ],
 )
 def test_deployment_is_held_if_a_node_is_about_to_convert_its_volume(text, converted):
@@ -472,16 +736,41 @@ def test_a_stop_for_another_deployment_is_never_refused():
 @pytest.mark.parametrize(
     ("last", "text", "frozen", "bad"),
     [
-        (two_service_record(), "good0 > new1 | good0 > fix2", False, ("fix2", "new1")),
-        (two_service_record(), "good0 > new1 | good0 > fix2", True, ()),
-        (
+        pytest.param(
+            two_service_record(),
+            "good0 > new1 | good0 > fix2",
+            False,
+            ("fix2", "new1"),
+            id="two services are deploying",
+        ),
+        pytest.param(
+            two_service_record(),
+            "good0 > new1 | good0 > fix2",
+            True,
+            (),
+            id="a hold for a freeze marks nothing",
+        ),
+        pytest.param(
             two_service_record(failed_deployment_ids=("new1",)),
             "good0 > new1 | good0 > fix2",
             True,
             ("new1",),
+            id="a hold for a freeze keeps earlier marks",
         ),
-        (two_service_record("good1 new2"), "good0 good1 > good1 | new2", False, ("good1",)),
-        (two_service_record("good1", **RESTORING), "new0 > good1 | good0", False, ()),
+        pytest.param(
+            two_service_record("good1 new2"),
+            "good0 good1 > good1 | new2",
+            False,
+            ("good1",),
+            id="one of two services has finished",
+        ),
+        pytest.param(
+            two_service_record("good1", **RESTORING),
+            "new0 > good1 | good0",
+            False,
+            (),
+            id="the good version is being restored",
+        ),
     ],
 )
 def test_a_hold_marks_the_unfinished_deployments_as_bad(last, text, frozen, bad):
@@ -513,20 +802,76 @@ def test_held_record_ignores_completed_stuck_and_orphaned_events(event):
 @pytest.mark.parametrize(
     ("last", "keys", "text", "status"),
     [
-        (build_record(), {"succeeded": True}, "new1", SUCCEEDED),
-        (build_record(), {}, "new1", SUPERSEDED),
-        (build_record(), {}, "good0", SUPERSEDED),
-        (build_record(), {"succeeded": True}, MIXED, SUPERSEDED),
-        (two_service_record(), {"succeeded": True}, "new1 | fix2", SUPERSEDED),
-        (build_record(), {}, "new1 > fix2", SUPERSEDED),
-        (build_record("new1 new1"), {}, MIXED, SUPERSEDED),  # a service has gone
-        (build_record(), {"preempted": True}, MIXED, HELD),
-        (build_record(), {"preempted": True}, "new1", SUPERSEDED),
-        (rolling_back_record(), {"succeeded": True}, "new1", SUPERSEDED),
-        (rolling_back_record(), {}, MIXED, SUPERSEDED),
-        (rolling_back_record(), {}, "new1 > good2", SUPERSEDED),
-        (rolling_back_record(primaries_when_held=("new1",)), {}, "good0", SUPERSEDED),
-        (two_service_record(status=ROLLING_BACK), {}, "good0 | new1", SUPERSEDED),
+        pytest.param(
+            build_record(),
+            {"succeeded": True},
+            "new1",
+            SUCCEEDED,
+            id="the execution succeeded and the target is complete",
+        ),
+        pytest.param(
+            build_record(),
+            {},
+            "new1",
+            SUPERSEDED,
+            id="the target is complete but the execution did not succeed",
+        ),
+        pytest.param(build_record(), {}, "good0", SUPERSEDED, id="the target is gone"),
+        pytest.param(
+            build_record(),
+            {"succeeded": True},
+            MIXED,
+            SUPERSEDED,
+            id="the execution succeeded but old tasks remain",
+        ),
+        pytest.param(
+            two_service_record(),
+            {"succeeded": True},
+            "new1 | fix2",
+            SUPERSEDED,
+            id="the execution succeeded but one service has a fix",
+        ),
+        pytest.param(build_record(), {}, "new1 > fix2", SUPERSEDED, id="a fix is being deployed"),
+        pytest.param(build_record("new1 new1"), {}, MIXED, SUPERSEDED, id="a service has gone"),
+        pytest.param(build_record(), {"preempted": True}, MIXED, HELD, id="preempted midway"),
+        pytest.param(
+            build_record(),
+            {"preempted": True},
+            "new1",
+            SUPERSEDED,
+            id="preempted after the last node",
+        ),
+        pytest.param(
+            rolling_back_record(),
+            {"succeeded": True},
+            "new1",
+            SUPERSEDED,
+            id="rolling back but the bad version is complete",
+        ),
+        pytest.param(
+            rolling_back_record(),
+            {},
+            MIXED,
+            SUPERSEDED,
+            id="rolling back while the bad version still deploys",
+        ),
+        pytest.param(
+            rolling_back_record(), {}, "new1 > good2", SUPERSEDED, id="the rollback is unfinished"
+        ),
+        pytest.param(
+            rolling_back_record(primaries_when_held=("new1",)),
+            {},
+            "good0",
+            SUPERSEDED,
+            id="the rollback followed a hold",
+        ),
+        pytest.param(
+            two_service_record(status=ROLLING_BACK),
+            {},
+            "good0 | new1",
+            SUPERSEDED,
+            id="only one of two services was rolled back",
+        ),
     ],
 )
 def test_orphaned_deployment_is_closed_according_to_the_state_of_its_services(
@@ -575,22 +920,44 @@ def test_an_alarm_does_not_bring_a_failing_version_back(watch, of_cluster, statu
 @pytest.mark.parametrize(
     ("last", "event", "text", "fails"),
     [
-        (
+        pytest.param(
             build_record("good1", started_externally=True),
             CRASHED,
             "good0 good1:failed > good1",
             True,
+            id="a task of a restart fails",
         ),
-        (
+        pytest.param(
             build_record("good1", started_externally=True, unguardable_reason="twins"),
             CRASHED,
             "good0 good1 > good1",
             False,
+            id="a restart that cannot be guarded",
         ),
-        (build_record(started_externally=True), CRASHED, MIXED, False),
-        (rolling_back_record(), Stuck("r-1", "why"), "good2:failed", True),
-        (rolling_back_record(), Stuck("r-1", "why"), MIXED, False),
-        (build_record("good1"), Stuck("r-1", "why"), "good1", False),
+        pytest.param(
+            build_record(started_externally=True), CRASHED, MIXED, False, id="the new version fails"
+        ),
+        pytest.param(
+            rolling_back_record(),
+            Stuck("r-1", "why"),
+            "good2:failed",
+            True,
+            id="a task of the rollback fails",
+        ),
+        pytest.param(
+            rolling_back_record(),
+            Stuck("r-1", "why"),
+            MIXED,
+            False,
+            id="the rollback is stuck without a failed task",
+        ),
+        pytest.param(
+            build_record("good1"),
+            Stuck("r-1", "why"),
+            "good1",
+            False,
+            id="our own restart is stuck",
+        ),
     ],
 )
 def test_failure_of_the_good_version_marks_a_rollback_as_futile(last, event, text, fails):
@@ -721,13 +1088,23 @@ def test_a_failure_outlasts_the_watch():
 @pytest.mark.parametrize(
     ("last", "text", "steady", "good"),
     [
-        (None, "copy1", False, "copy1"),
-        (None, "new1", True, "good0"),
-        (build_record(), "copy1", True, "good0"),
-        (build_held_record(), "new1", True, "new1"),
-        (build_held_record(), "new1", False, "good0"),
-        (build_held_record(), "fix2", True, "good0"),
-        (build_held_record(), MIXED, True, "good0"),
+        pytest.param(None, "copy1", False, "copy1", id="an identical revision without a record"),
+        pytest.param(None, "new1", True, "good0", id="a new version without a record"),
+        pytest.param(build_record(), "copy1", True, "good0", id="a deployment is still running"),
+        pytest.param(build_held_record(), "new1", True, "new1", id="the held version is steady"),
+        pytest.param(
+            build_held_record(), "new1", False, "good0", id="the held version is not steady yet"
+        ),
+        pytest.param(
+            build_held_record(), "fix2", True, "good0", id="another version than the held one"
+        ),
+        pytest.param(
+            build_held_record(),
+            MIXED,
+            True,
+            "good0",
+            id="the held version has not reached every task",
+        ),
     ],
 )
 def test_at_rest_a_held_version_that_runs_steadily_everywhere_becomes_good(

@@ -49,12 +49,34 @@ def test_a_poll_records_an_outage_an_unfit_service_and_the_edits():
 @pytest.mark.parametrize(
     ("fields", "second", "status"),
     [
-        ({}, "fix2", RecordStatus.RUNNING),
-        (RESTORING, "fix2", RecordStatus.SUPERSEDED),
-        (IN_OUTAGE, "fix2", RecordStatus.SUPERSEDED),
-        (IN_OUTAGE, "good2", RecordStatus.RUNNING),
-        (IN_OUTAGE | {"status": RecordStatus.ROLLING_BACK}, "fix2", RecordStatus.SUPERSEDED),
-        (IN_OUTAGE | {"status": RecordStatus.ROLLING_BACK}, "good2", RecordStatus.ROLLING_BACK),
+        pytest.param({}, "fix2", RecordStatus.RUNNING, id="a fix during an ordinary restart"),
+        pytest.param(
+            RESTORING,
+            "fix2",
+            RecordStatus.SUPERSEDED,
+            id="a fix while the good version is restored",
+        ),
+        pytest.param(
+            IN_OUTAGE, "fix2", RecordStatus.SUPERSEDED, id="a fix during a restart in an outage"
+        ),
+        pytest.param(
+            IN_OUTAGE,
+            "good2",
+            RecordStatus.RUNNING,
+            id="the restart reaches another service in an outage",
+        ),
+        pytest.param(
+            IN_OUTAGE | {"status": RecordStatus.ROLLING_BACK},
+            "fix2",
+            RecordStatus.SUPERSEDED,
+            id="a fix during a rollback in an outage",
+        ),
+        pytest.param(
+            IN_OUTAGE | {"status": RecordStatus.ROLLING_BACK},
+            "good2",
+            RecordStatus.ROLLING_BACK,
+            id="the rollback reaches another service in an outage",
+        ),
     ],
 )
 def test_a_fix_supersedes_a_rollback_or_a_restart_in_an_outage(fields, second, status):
@@ -69,11 +91,13 @@ def test_a_fix_supersedes_a_rollback_or_a_restart_in_an_outage(fields, second, s
 @pytest.mark.parametrize(
     ("text", "foreign", "rolls_back"),
     [
-        ("good2 | new1", True, False),
-        ("good2 | new1 > good3", True, True),
-        ("good2 | new1 > fix3", True, False),
-        ("good2 | new1 > good3", False, False),
-        ("good0 | new1 > good3", True, False),  # ECS doesn't show the first target yet
+        pytest.param("good2 | new1", True, False, id="the last service is not reverted yet"),
+        pytest.param("good2 | new1 > good3", True, True, id="the last service is reverted"),
+        pytest.param("good2 | new1 > fix3", True, False, id="the last service gets a fix"),
+        pytest.param("good2 | new1 > good3", False, False, id="quorumshift started the deployment"),
+        pytest.param(
+            "good0 | new1 > good3", True, False, id="ECS doesn't show the first target yet"
+        ),
     ],
 )
 def test_a_serial_revert_becomes_a_rollback_at_its_last_service(text, foreign, rolls_back):
@@ -99,7 +123,13 @@ def test_a_leftover_that_ecs_rolls_back_is_not_adopted():
     )
 
 
-@pytest.mark.parametrize(("second", "judged"), [("good2", ["s0"]), ("moved2", ["s0", "s1"])])
+@pytest.mark.parametrize(
+    ("second", "judged"),
+    [
+        pytest.param("good2", ["s0"], id="the rollback restored the good image"),
+        pytest.param("moved2", ["s0", "s1"], id="the rollback pulled another image"),
+    ],
+)
 def test_a_fix_is_not_judged_by_the_rollback_that_it_took_over(second, judged):
     """``moved2`` has the good revision, but its tag now points to another image."""
     running = two_service_record(f"fix3 {second}", rollback_deployments=f"- {second}")

@@ -141,7 +141,11 @@ def test_redeploying_the_pinned_revision_counts_as_a_repeat_of_the_rejected_tag(
 
 
 @pytest.mark.parametrize(
-    ("text", "names"), [("good0 > new1 | new1:failed", ("s1",)), ("good0 | good0", ("s2",))]
+    ("text", "names"),
+    [
+        pytest.param("good0 > new1 | new1:failed", ("s1",), id="a new task failed in one service"),
+        pytest.param("good0 | good0", ("s2",), id="no service has the version any more"),
+    ],
 )
 def test_failed_in_lists_services_that_ran_the_version_or_keeps_its_earlier_value(text, names):
     assert (

@@ -106,48 +106,86 @@ def test_own_request_clears_the_pins_but_follow_request_keeps_them():
 @pytest.mark.parametrize(
     ("known", "event", "text", "why"),
     [
-        (
+        pytest.param(
             build_guard_state(record=build_record()),
             build_follow_request(),
             MIXED,
             "deployment r-1 is in progress",
+            id="our own deployment is running",
         ),
-        (
+        pytest.param(
             build_guard_state(record=build_record(started_externally=True)),
             build_own_request(),
             MIXED,
             "deployment r-1 is in progress (started outside quorumshift).",
+            id="an external deployment is running",
         ),
-        (
+        pytest.param(
             build_guard_state(),
             build_own_request(),
             "good0 | good0 > new1 | good0 > new1",
             "deploying s1 and s2",
+            id="ECS is deploying two services",
         ),
-        (build_guard_state(), build_own_request(when_busy="replace"), MIXED, ""),
-        (build_held_state(), build_own_request(), MIXED, ""),
-        (build_held_state(), build_own_request(restart="s0"), MIXED, "ECS is already deploying s0"),
-        (
+        pytest.param(
+            build_guard_state(),
+            build_own_request(when_busy="replace"),
+            MIXED,
+            "",
+            id="the request replaces ECS's deployment",
+        ),
+        pytest.param(
+            build_held_state(), build_own_request(), MIXED, "", id="a new deployment during a hold"
+        ),
+        pytest.param(
+            build_held_state(),
+            build_own_request(restart="s0"),
+            MIXED,
+            "ECS is already deploying s0",
+            id="a restart during a hold",
+        ),
+        pytest.param(
             build_held_state(),
             build_own_request(),
             "good0 new1 > fix2",
             "ECS is already deploying s0",
+            id="ECS is deploying a fix during a hold",
         ),
-        (build_held_state(), build_own_request(as_served=True), MIXED, ""),
-        (build_held_state(converted="s0"), build_own_request(), MIXED, ""),
-        (
+        pytest.param(
+            build_held_state(),
+            build_own_request(as_served=True),
+            MIXED,
+            "",
+            id="a return to the serving version during a hold",
+        ),
+        pytest.param(
+            build_held_state(converted="s0"),
+            build_own_request(),
+            MIXED,
+            "",
+            id="a new deployment after a volume was converted",
+        ),
+        pytest.param(
             build_held_state(converted="s0"),
             build_own_request(as_served=True),
             MIXED,
             "Next: this upgrade cannot be rolled back",
+            id="a return to the serving version after a volume was converted",
         ),
-        (
+        pytest.param(
             build_held_state(converted="s0"),
             build_own_request(task_definition="previous"),
             MIXED,
             "volume used by s0",
+            id="the previous revision after a volume was converted",
         ),
-        (build_held_state(converted="s0"), build_own_request(as_served=True), "fix2", ""),
+        pytest.param(
+            build_held_state(converted="s0"),
+            build_own_request(as_served=True),
+            "fix2",
+            "",
+            id="a fix is serving after a volume was converted",
+        ),
     ],
 )
 def test_request_is_refused_during_another_deployment_or_if_rollback_is_impossible(
@@ -192,15 +230,25 @@ def test_follow_request_targets_only_the_changed_services():
 @pytest.mark.parametrize(
     ("known", "text", "more"),
     [
-        (build_held_state(), "good0 new1 > good2", {}),
-        (build_held_state(), "good0 > good2", {}),
-        (build_guard_state(), "good0 new1 > good2", {}),
-        (build_guard_state(), "good0 copy1 > good2", {"given_up": ["copy1"]}),
-        (
+        pytest.param(
+            build_held_state(), "good0 new1 > good2", {}, id="held with a new task running"
+        ),
+        pytest.param(build_held_state(), "good0 > good2", {}, id="held before any new task ran"),
+        pytest.param(
+            build_guard_state(), "good0 new1 > good2", {}, id="an unfinished change has no record"
+        ),
+        pytest.param(
+            build_guard_state(),
+            "good0 copy1 > good2",
+            {"given_up": ["copy1"]},
+            id="ECS gave up on an identical revision",
+        ),
+        pytest.param(
             build_guard_state(),
             "good2",
             {"revision": "new"},
-        ),  # ECS is done with its rollback already
+            id="ECS has already finished its rollback",
+        ),
     ],
 )
 def test_external_rollback_needs_no_approval_or_snapshot_and_is_not_irreversible(known, text, more):
@@ -223,17 +271,34 @@ def test_external_rollback_needs_no_approval_or_snapshot_and_is_not_irreversible
 @pytest.mark.parametrize(
     ("known", "text"),
     [
-        (build_guard_state(), "good0 > good2"),  # it is only deployed again
-        (build_guard_state(), "new1:failed good0 > good2"),
-        (build_held_state(failed_deployment_ids=()), "good0 > good2"),
-        (build_held_state(), MIXED),  # it has no target
-        (build_held_state(), "good0 new1 > fix2"),
-        (build_guard_state(), "good0 moved1 > good2"),  # its tag has moved
-        (build_held_state(target_versions="moved1"), "good0 > good2"),
-        (build_guard_state(), "good0 new1 > good2 | good0 > fix2"),
-        (
+        pytest.param(
+            build_guard_state(), "good0 > good2", id="the good version is only deployed again"
+        ),
+        pytest.param(
+            build_guard_state(), "new1:failed good0 > good2", id="the only new task has failed"
+        ),
+        pytest.param(
+            build_held_state(failed_deployment_ids=()),
+            "good0 > good2",
+            id="the held version had not failed",
+        ),
+        pytest.param(build_held_state(), MIXED, id="there is no target"),
+        pytest.param(build_held_state(), "good0 new1 > fix2", id="a fix during a hold"),
+        pytest.param(build_guard_state(), "good0 moved1 > good2", id="the good tag has moved"),
+        pytest.param(
+            build_held_state(target_versions="moved1"),
+            "good0 > good2",
+            id="the held version has the good version's tag",
+        ),
+        pytest.param(
+            build_guard_state(),
+            "good0 new1 > good2 | good0 > fix2",
+            id="another service gets a fix",
+        ),
+        pytest.param(
             replace(build_held_state(), pins=per_service(target, "pin1")),
             "new1 > pin2 | good0 > good2",
+            id="the pinned revision is deployed again",
         ),
     ],
 )
@@ -280,7 +345,12 @@ def test_the_request_may_skip_the_bake_also_after_a_hold():
 
 
 @pytest.mark.parametrize(
-    ("primary", "restores"), [("good0", True), ("good2", True), ("good3", False)]
+    ("primary", "restores"),
+    [
+        pytest.param("good0", True, id="the original deployment"),
+        pytest.param("good2", True, id="the recorded rollback"),
+        pytest.param("good3", False, id="a later forced deployment"),
+    ],
 )
 def test_after_a_failed_restart_the_next_forced_deployment_is_its_fix(primary, restores):
     known = build_held_state("good1", ended_by=EndedBy.CHECK, rollback_deployments="good2")
@@ -293,22 +363,45 @@ def test_after_a_failed_restart_the_next_forced_deployment_is_its_fix(primary, r
 @pytest.mark.parametrize(
     ("known", "text", "excused"),
     [
-        (build_held_state(), "good0 new1 > fix2", True),
-        (
+        pytest.param(
+            build_held_state(), "good0 new1 > fix2", True, id="held with a failed deployment"
+        ),
+        pytest.param(
             build_held_state(failed_deployment_ids=(), ended_by=EndedBy.CHECK),
             "good0 new1 > fix2",
             True,
+            id="held by a check",
         ),
-        (
+        pytest.param(
             build_held_state(failed_deployment_ids=(), ignored_alarms_and_tasks=("4xx",)),
             "good0 new1 > fix2",
             True,
+            id="held with alarms already ignored",
         ),
-        (build_held_state(failed_deployment_ids=()), "good0 new1 > fix2", False),
-        (build_held_state(frozen=True), "good0 new1 > fix2", False),
-        (build_held_state(status=RecordStatus.ROLLED_BACK), "good0 > fix2", False),
-        (build_guard_state(watch=FAILED_WATCH), "good0 > fix2", True),
-        (build_guard_state("good1"), "good1 > good2", False),
+        pytest.param(
+            build_held_state(failed_deployment_ids=()),
+            "good0 new1 > fix2",
+            False,
+            id="held without a failure",
+        ),
+        pytest.param(
+            build_held_state(frozen=True), "good0 new1 > fix2", False, id="held by a freeze"
+        ),
+        pytest.param(
+            build_held_state(status=RecordStatus.ROLLED_BACK),
+            "good0 > fix2",
+            False,
+            id="already rolled back",
+        ),
+        pytest.param(
+            build_guard_state(watch=FAILED_WATCH),
+            "good0 > fix2",
+            True,
+            id="a failure after the last deployment",
+        ),
+        pytest.param(
+            build_guard_state("good1"), "good1 > good2", False, id="a restart of a healthy cluster"
+        ),
     ],
 )
 def test_a_fix_is_not_blamed_for_the_alarms_of_its_predecessor(known, text, excused):

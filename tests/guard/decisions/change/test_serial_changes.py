@@ -162,7 +162,11 @@ def test_service_with_additional_edits_bakes_again():
 
 @pytest.mark.parametrize(
     ("first", "to", "goes_on"),
-    [("new", "fix3", True), ("good", "good3", True), ("new", "good3", False)],
+    [
+        pytest.param("new", "fix3", True, id="a fix follows the new version"),
+        pytest.param("good", "good3", True, id="a restart is forced again"),
+        pytest.param("new", "good3", False, id="the new version is reverted"),
+    ],
 )
 def test_updating_a_finished_service_again_restarts_the_bake_or_rolls_back(first, to, goes_on):
     second = f"good0 > {first}2"
@@ -184,12 +188,24 @@ def test_updating_a_finished_service_again_restarts_the_bake_or_rolls_back(first
 @pytest.mark.parametrize(
     ("text", "fields", "names"),
     [
-        ("new1 | good0", {}, ["s1"]),
-        ("good1 | good0", {}, ["s1"]),
-        ("new1 | newpin0", {}, []),
-        ("tuned1 | tuned0", {}, []),
-        ("new1 | good0", {"started_externally": False}, []),
-        ("new1 | good0", {"ignores_alarms_and_freeze": True}, []),
+        pytest.param("new1 | good0", {}, ["s1"], id="a new version has reached one service"),
+        pytest.param("good1 | good0", {}, ["s1"], id="a restart has reached one service"),
+        pytest.param(
+            "new1 | newpin0", {}, [], id="the other service has a pinned copy of the new version"
+        ),
+        pytest.param("tuned1 | tuned0", {}, [], id="the other service already has the settings"),
+        pytest.param(
+            "new1 | good0",
+            {"started_externally": False},
+            [],
+            id="quorumshift started the deployment",
+        ),
+        pytest.param(
+            "new1 | good0",
+            {"ignores_alarms_and_freeze": True},
+            [],
+            id="the deployment ignores alarms and freezes",
+        ),
     ],
 )
 def test_services_that_the_tool_has_not_updated_yet_are_listed(text, fields, names):

@@ -159,10 +159,14 @@ def test_the_snapshot_of_a_rollback_is_not_outdated():
 @pytest.mark.parametrize(
     ("first", "unproven", "status"),
     [
-        ("good2", ("new1",), RecordStatus.RUNNING),
-        ("good2", (), RecordStatus.ROLLING_BACK),
-        ("good2", ("good2", "new1"), RecordStatus.ROLLING_BACK),
-        ("fix2", ("new1",), RecordStatus.RUNNING),
+        pytest.param("good2", ("new1",), RecordStatus.RUNNING, id="the revert undoes a leftover"),
+        pytest.param("good2", (), RecordStatus.ROLLING_BACK, id="there is no leftover"),
+        pytest.param(
+            "good2", ("good2", "new1"), RecordStatus.ROLLING_BACK, id="both targets are leftovers"
+        ),
+        pytest.param(
+            "fix2", ("new1",), RecordStatus.RUNNING, id="a leftover is undone beside a fix"
+        ),
     ],
 )
 def test_reverting_a_service_starts_a_rollback_unless_it_only_undoes_a_leftover(
