@@ -362,13 +362,27 @@ def test_stopping_green_is_refused_if_a_reverse_handover_leaves_a_green_voter() 
 @pytest.mark.parametrize(
     ("always", "now", "then"),
     [
-        ("", "learners g1; behind g1", "voters b1 b2 b3 g1; leader g1; locked b1 g1"),
-        ("voters b1 b2", "unready b2 b3 g1", "unready b3"),
-        ("limited b2 b3", "", "locked b1"),
-        ("blue 9; behind b6; stale b7; leaderless b8; gone b9", "", "locked b1"),
-        ("", "", "voters b1 b2"),
-        ("behind b3", "", "leader b2"),
-        ("", "misinformed b1", ""),
+        pytest.param(
+            "",
+            "learners g1; behind g1",
+            "voters b1 b2 b3 g1; leader g1; locked b1 g1",
+            id="a lagging learner becomes the leader",
+        ),
+        pytest.param(
+            "voters b1 b2", "unready b2 b3 g1", "unready b3", id="unready nodes become ready"
+        ),
+        pytest.param("limited b2 b3", "", "locked b1", id="two nodes stay limited"),
+        pytest.param(
+            "blue 9; behind b6; stale b7; leaderless b8; gone b9",
+            "",
+            "locked b1",
+            id="four of nine blue nodes stay unhealthy",
+        ),
+        pytest.param("", "", "voters b1 b2", id="a voter is removed"),
+        pytest.param(
+            "behind b3", "", "leader b2", id="a voter keeps lagging after a leader change"
+        ),
+        pytest.param("", "misinformed b1", "", id="a misinformed node is corrected"),
     ],
 )
 def test_simulated_observation_assumes_steps_succeed_and_unhealthy_voters_stay_unhealthy(

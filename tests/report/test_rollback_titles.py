@@ -139,7 +139,14 @@ def test_digests_are_kept_when_the_nodes_run_different_images():
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize("shape", ["static", "static,outside,tagged", "static,outside,forced"])
+@pytest.mark.parametrize(
+    "shape",
+    [
+        pytest.param("static", id="quorumshift deploys"),
+        pytest.param("static,outside,tagged", id="another tool deploys under the same tag"),
+        pytest.param("static,outside,forced", id="another tool forces a deployment"),
+    ],
+)
 def test_simulated_rollback_has_the_same_title_in_all_outputs_and_repeats_no_digest(
     shape, tmp_path
 ):

@@ -147,7 +147,12 @@ def test_a_step_on_a_member_needs_its_raft_id(kind: StepKind) -> None:
 
 
 @pytest.mark.parametrize(
-    ("asked_before", "order"), [(0, "b4 b2 b3 b1"), (1, "b2 b3 b1 b4"), (6, "b3 b1 b4 b2")]
+    ("asked_before", "order"),
+    [
+        pytest.param(0, "b4 b2 b3 b1", id="first attempt"),
+        pytest.param(1, "b2 b3 b1 b4", id="after one refusal"),
+        pytest.param(6, "b3 b1 b4 b2", id="after six refusals"),
+    ],
 )
 def test_a_step_is_sent_to_the_newest_leader_first_and_rotates_after_refusals(
     asked_before: int, order: str
@@ -176,7 +181,10 @@ def test_a_step_is_sent_to_the_newest_leader_first_and_rotates_after_refusals(
 
 @pytest.mark.parametrize(
     ("before", "since", "refused"),
-    [("3", "", ""), ("", "2", "b2 stopped responding")],
+    [
+        pytest.param("3", "", "", id="another voter was already down"),
+        pytest.param("", "2", "b2 stopped responding", id="the released voter has just gone down"),
+    ],
 )
 def test_release_is_refused_only_if_a_voter_went_down_since_the_observation(
     before: str, since: str, refused: str

@@ -35,7 +35,10 @@ def begin_replacement(service: MemoryService, replacer: NodeReplacer, address: s
 
 
 @pytest.mark.parametrize("size", [3, 5])
-@pytest.mark.parametrize("leaves", ["b1", "b2"])  # b1 leads
+@pytest.mark.parametrize(
+    "leaves",
+    [pytest.param("b1", id="the leader leaves"), pytest.param("b2", id="a follower leaves")],
+)  # b1 leads
 def test_the_new_task_votes_before_the_replaced_node_leaves(size: int, leaves: str) -> None:
     service = build_idle_service(size)
     run_reconciliation(service)

@@ -119,7 +119,13 @@ class ReverseHandover:
         return self.service.clock.now() - self.began
 
 
-@pytest.mark.parametrize("missing", ["b2", "b2 b3"])
+@pytest.mark.parametrize(
+    "missing",
+    [
+        pytest.param("b2", id="one blue task is missing"),
+        pytest.param("b2 b3", id="two blue tasks are missing"),
+    ],
+)
 def test_reverse_handover_waits_for_missing_blue_tasks_and_alerts_once(missing: str) -> None:
     back = ReverseHandover("b1 g1 g2 g3") if " " in missing else ReverseHandover("b1 b3 g1 g2")
     gone = [address for address in ("b1", "b2", "b3") if address not in back.service.voters()]
@@ -194,12 +200,12 @@ def test_a_voter_cut_off_from_its_peers_is_replaced() -> None:
 @pytest.mark.parametrize(
     ("voters", "deaf"),
     [
-        ("b1 b2 b3 g1", "g1"),
-        ("b1 b3 g1", "g1"),
-        ("b1 b3 g1 g2", "g1"),
-        ("b1 b3 g1 g2", "g2"),
-        ("b1 g1 g2 g3", "g3"),
-        ("b1 g1 g2 g3", "g1"),
+        pytest.param("b1 b2 b3 g1", "g1", id="the only green voter beside three blue"),
+        pytest.param("b1 b3 g1", "g1", id="the only green voter beside two blue"),
+        pytest.param("b1 b3 g1 g2", "g1", id="the first of two green voters"),
+        pytest.param("b1 b3 g1 g2", "g2", id="the second of two green voters"),
+        pytest.param("b1 g1 g2 g3", "g3", id="the last of three green voters"),
+        pytest.param("b1 g1 g2 g3", "g1", id="the first of three green voters"),
     ],
 )
 def test_an_unreachable_green_node_does_not_block_the_reversal(voters: str, deaf: str) -> None:

@@ -190,11 +190,11 @@ def test_removal_proceeds_if_only_the_voter_being_removed_stops_responding() -> 
 @pytest.mark.parametrize(
     ("kind", "back", "refused"),
     [
-        (StepKind.REMOVE, "g1", True),
-        (StepKind.RELEASE, "g1", True),
-        (StepKind.REMOVE, "b2", True),
-        (StepKind.RELEASE, "b2", False),
-        (StepKind.LOCK, "g1", False),
+        pytest.param(StepKind.REMOVE, "g1", True, id="remove a green voter"),
+        pytest.param(StepKind.RELEASE, "g1", True, id="release a green voter"),
+        pytest.param(StepKind.REMOVE, "b2", True, id="remove a blue voter"),
+        pytest.param(StepKind.RELEASE, "b2", False, id="release a blue voter"),
+        pytest.param(StepKind.LOCK, "g1", False, id="lock a green voter"),
     ],
 )
 def test_a_voter_that_responds_again_is_not_removed_or_if_green_released(

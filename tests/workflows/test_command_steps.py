@@ -134,7 +134,10 @@ def test_an_ecs_outage_does_not_fail_a_running_migration():
 
 @pytest.mark.parametrize(
     "faults",
-    [outage("ecs", at_second=40, duration=1000), outage("lambda", at_second=40, duration=40)],
+    [
+        pytest.param(outage("ecs", at_second=40, duration=1000), id="ECS is down"),
+        pytest.param(outage("lambda", at_second=40, duration=40), id="Lambda is down"),
+    ],
 )
 def test_notification_has_the_stop_task_command_if_an_outage_hides_a_running_step(faults):
     """The task never exits."""

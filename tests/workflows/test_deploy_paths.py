@@ -96,7 +96,13 @@ def add_unknown_fields(value):
     return [*map(add_unknown_fields, value)] if isinstance(value, list) else value
 
 
-@pytest.mark.parametrize(("faults", "end"), [("", DEPLOYED), ("stop:deployment@66", STOPPED)])
+@pytest.mark.parametrize(
+    ("faults", "end"),
+    [
+        pytest.param("", DEPLOYED, id="deployed"),
+        pytest.param("stop:deployment@66", STOPPED, id="stopped by an operator"),
+    ],
+)
 def test_every_state_tolerates_unknown_fields_written_by_a_later_release(monkeypatch, faults, end):
     """The second case stops the deployment after 66 seconds, to cover the rollback states."""
 

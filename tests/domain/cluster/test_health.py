@@ -238,17 +238,44 @@ def test_lag_is_not_reported_when_every_voter_is_stopping() -> None:
 @pytest.mark.parametrize(
     ("seen", "minimum", "decision", "says"),
     [
-        (
+        pytest.param(
             replace(fleet(2, 0), membership=MemberListSource.LOCAL),
             3,
             Decision.WAIT,
             "may be out of date",
+            id="the member list is only local",
         ),
-        (fleet(3, 0, leader=""), 3, Decision.WAIT, "an election is in progress"),
-        (fleet(3, 0, silent="b3", leader=""), 3, Decision.WAIT, "b3 did not respond"),
-        (fleet(5, 0, behind="b4 b5"), 3, Decision.WAIT, "2 of 5 voters are unhealthy"),
-        (fleet(5, 0, silent="b4 b5"), 3, Decision.ABORT, "Restore them"),
-        (fleet(3, 0, behind="b3"), 5, Decision.ABORT, "raft.minimum_voters is 5"),
+        pytest.param(
+            fleet(3, 0, leader=""), 3, Decision.WAIT, "an election is in progress", id="no leader"
+        ),
+        pytest.param(
+            fleet(3, 0, silent="b3", leader=""),
+            3,
+            Decision.WAIT,
+            "b3 did not respond",
+            id="no leader and a silent voter",
+        ),
+        pytest.param(
+            fleet(5, 0, behind="b4 b5"),
+            3,
+            Decision.WAIT,
+            "2 of 5 voters are unhealthy",
+            id="two of five voters lag",
+        ),
+        pytest.param(
+            fleet(5, 0, silent="b4 b5"),
+            3,
+            Decision.ABORT,
+            "Restore them",
+            id="two of five voters are silent",
+        ),
+        pytest.param(
+            fleet(3, 0, behind="b3"),
+            5,
+            Decision.ABORT,
+            "raft.minimum_voters is 5",
+            id="a voter lags and five are required",
+        ),
     ],
 )
 def test_health_check_waits_for_transient_problems_and_aborts_on_others(
@@ -315,10 +342,19 @@ class TestBlueTermination:
     @pytest.mark.parametrize(
         ("voters", "leader", "reason"),
         [
-            ("b1 b2 b3", "b1", "the quorum would be lost"),
-            ("b1 g1 g2 g3", "g1", "could then tolerate 0 failures"),
-            ("b1 b2 g1 g2 g3", "b1", "Transfer leadership first"),
-            ("b1 b2 g1 g2", "g1", "the quorum would be lost"),
+            pytest.param("b1 b2 b3", "b1", "the quorum would be lost", id="only blue votes"),
+            pytest.param(
+                "b1 g1 g2 g3",
+                "g1",
+                "could then tolerate 0 failures",
+                id="blue is needed to tolerate a failure",
+            ),
+            pytest.param(
+                "b1 b2 g1 g2 g3", "b1", "Transfer leadership first", id="a blue node leads"
+            ),
+            pytest.param(
+                "b1 b2 g1 g2", "g1", "the quorum would be lost", id="half of the voters are blue"
+            ),
         ],
     )
     def test_termination_is_refused_while_the_cluster_depends_on_blue(
@@ -397,8 +433,12 @@ def test_member_reporting_as_a_learner_is_unhealthy_only_if_listed_as_a_voter(
 @pytest.mark.parametrize(
     ("known", "said"),
     [
-        ("id-b1 id-b2 id-b3", ""),
-        ("id-b1 id-b2", "reports voters that do not match the member list"),
+        pytest.param("id-b1 id-b2 id-b3", "", id="it knows every voter"),
+        pytest.param(
+            "id-b1 id-b2",
+            "reports voters that do not match the member list",
+            id="it misses a voter",
+        ),
     ],
 )
 def test_member_is_unhealthy_if_its_voters_differ_from_the_member_list(

@@ -55,9 +55,11 @@ def test_lost_quorum_groups_voters_into_responding_unreachable_and_stopped() -> 
 @pytest.mark.parametrize(
     ("logs", "order"),
     [
-        ({"b1": (7, 1000), "b2": (7, 1001)}, "b2 b1"),
-        ({"b1": (8, 5), "b2": (7, 1001)}, "b1 b2"),
-        ({"b1": (7, 5), "b2": (7, 5)}, "b1 b2"),
+        pytest.param({"b1": (7, 1000), "b2": (7, 1001)}, "b2 b1", id="same term and a longer log"),
+        pytest.param(
+            {"b1": (8, 5), "b2": (7, 1001)}, "b1 b2", id="a higher term and a shorter log"
+        ),
+        pytest.param({"b1": (7, 5), "b2": (7, 5)}, "b1 b2", id="identical logs"),
     ],
 )
 def test_surviving_voters_are_sorted_by_highest_term_then_log_index(
@@ -87,7 +89,12 @@ def test_lost_quorum_is_not_reported_without_a_member_list() -> None:
 
 
 @pytest.mark.parametrize(
-    ("silent", "gone", "may"), [("b2 b3", "", True), ("b2", "b3", True), ("", "b2 b3", False)]
+    ("silent", "gone", "may"),
+    [
+        pytest.param("b2 b3", "", True, id="two voters are silent"),
+        pytest.param("b2", "b3", True, id="one voter is silent and one is gone"),
+        pytest.param("", "b2 b3", False, id="two voters are gone"),
+    ],
 )
 def test_quorum_can_recover_only_if_a_majority_of_voters_still_have_tasks(
     silent: str, gone: str, may: bool

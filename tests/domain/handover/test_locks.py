@@ -229,17 +229,48 @@ def test_externally_protected_task_occupies_a_lock_slot() -> None:
 @pytest.mark.parametrize(
     ("seen", "policy", "deploying", "why"),
     [
-        (
+        pytest.param(
             fleet(3, 0, locked="b1 b3"),
             POLICY,
             False,
             "the periodic reconciler will lock this voter",
+            id="at rest",
         ),
-        (fleet(3, 0, locked="b1 b3"), POLICY, True, "only a quorum of voters needs to be locked"),
-        (fleet(3, 0, locked="b1 b3"), Policy(reconcile=False), False, "reconcile is false"),
-        (fleet(3, 0, locked="b1 b3", silent="b2"), POLICY, False, "b2 did not respond"),
-        (fleet(3, 0, locked="b1 b3", gone="b2"), POLICY, False, "the task has stopped"),
-        (fleet(3, 0, locked="b1 b3", desired=2), POLICY, False, "(2), with 2 already protected"),
+        pytest.param(
+            fleet(3, 0, locked="b1 b3"),
+            POLICY,
+            True,
+            "only a quorum of voters needs to be locked",
+            id="during a deployment",
+        ),
+        pytest.param(
+            fleet(3, 0, locked="b1 b3"),
+            Policy(reconcile=False),
+            False,
+            "reconcile is false",
+            id="the reconciler is disabled",
+        ),
+        pytest.param(
+            fleet(3, 0, locked="b1 b3", silent="b2"),
+            POLICY,
+            False,
+            "b2 did not respond",
+            id="the voter is silent",
+        ),
+        pytest.param(
+            fleet(3, 0, locked="b1 b3", gone="b2"),
+            POLICY,
+            False,
+            "the task has stopped",
+            id="its task has stopped",
+        ),
+        pytest.param(
+            fleet(3, 0, locked="b1 b3", desired=2),
+            POLICY,
+            False,
+            "(2), with 2 already protected",
+            id="no protection slot is free",
+        ),
     ],
 )
 def test_unlocked_voter_explanation_states_the_cause(

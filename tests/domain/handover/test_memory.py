@@ -75,22 +75,48 @@ def record_poll(
 @pytest.mark.parametrize(
     ("kind", "address", "seen", "done"),
     [
-        (StepKind.ADMIT, "g1", fleet(3, 1), False),
-        (StepKind.ADMIT, "g1", fleet(3, 1, learners="g1"), True),
-        (StepKind.ADMIT, "g1", fleet(3, 1, voters="b1 b2 b3 g1"), True),
-        (StepKind.ADMIT, "g9", fleet(3, 1), True),  # its task is gone: nobody is to be admitted
-        (StepKind.PROMOTE, "g1", fleet(3, 1, learners="g1"), False),
-        (StepKind.PROMOTE, "g1", fleet(3, 1, voters="b1 b2 b3 g1"), True),
-        (StepKind.PROMOTE, "g9", fleet(3, 1), True),
-        (StepKind.REMOVE, "b2", fleet(3, 1), False),
-        (StepKind.REMOVE, "b2", fleet(3, 1, voters="b1 b3"), True),
-        (StepKind.REMOVE, "b2", fleet(3, 1, voters="b1 b3", learners="b2"), False),
-        (StepKind.REMOVE, "g9", fleet(3, 1), True),
-        (StepKind.TRANSFER, "b1", fleet(3, 1), True),
-        (StepKind.TRANSFER, "b2", fleet(3, 1), False),
-        (StepKind.TRANSFER, "b2", fleet(3, 1, leader=""), None),
-        (StepKind.ADMIT, "g1", NO_MEMBER_LIST, None),
-        (StepKind.REMOVE, "b1", NO_MEMBER_LIST, None),
+        pytest.param(
+            StepKind.ADMIT, "g1", fleet(3, 1), False, id="admit a node that is not a member"
+        ),
+        pytest.param(StepKind.ADMIT, "g1", fleet(3, 1, learners="g1"), True, id="admit a learner"),
+        pytest.param(
+            StepKind.ADMIT, "g1", fleet(3, 1, voters="b1 b2 b3 g1"), True, id="admit a voter"
+        ),
+        pytest.param(StepKind.ADMIT, "g9", fleet(3, 1), True, id="admit a node whose task is gone"),
+        pytest.param(
+            StepKind.PROMOTE, "g1", fleet(3, 1, learners="g1"), False, id="promote a learner"
+        ),
+        pytest.param(
+            StepKind.PROMOTE, "g1", fleet(3, 1, voters="b1 b2 b3 g1"), True, id="promote a voter"
+        ),
+        pytest.param(
+            StepKind.PROMOTE, "g9", fleet(3, 1), True, id="promote a node whose task is gone"
+        ),
+        pytest.param(StepKind.REMOVE, "b2", fleet(3, 1), False, id="remove a voter"),
+        pytest.param(
+            StepKind.REMOVE,
+            "b2",
+            fleet(3, 1, voters="b1 b3"),
+            True,
+            id="remove a node that has left",
+        ),
+        pytest.param(
+            StepKind.REMOVE,
+            "b2",
+            fleet(3, 1, voters="b1 b3", learners="b2"),
+            False,
+            id="remove a learner",
+        ),
+        pytest.param(StepKind.REMOVE, "g9", fleet(3, 1), True, id="remove an unknown node"),
+        pytest.param(StepKind.TRANSFER, "b1", fleet(3, 1), True, id="transfer to the leader"),
+        pytest.param(StepKind.TRANSFER, "b2", fleet(3, 1), False, id="transfer to a follower"),
+        pytest.param(
+            StepKind.TRANSFER, "b2", fleet(3, 1, leader=""), None, id="transfer without a leader"
+        ),
+        pytest.param(StepKind.ADMIT, "g1", NO_MEMBER_LIST, None, id="admit without a member list"),
+        pytest.param(
+            StepKind.REMOVE, "b1", NO_MEMBER_LIST, None, id="remove without a member list"
+        ),
     ],
 )
 def test_step_is_done_when_the_observation_shows_its_effect(

@@ -162,7 +162,15 @@ def test_planned_path_is_as_cheap_as_the_brute_force_optimum(
     assert_path_is_optimal(make(), policy, unlocked_green=unlocked_green)
 
 
-@pytest.mark.parametrize("voters", ["g1 g2 g3", "g1 g2", "b1 g1 g2", "b1 b2 g1 g2"])
+@pytest.mark.parametrize(
+    "voters",
+    [
+        pytest.param("g1 g2 g3", id="three green voters"),
+        pytest.param("g1 g2", id="two green voters"),
+        pytest.param("b1 g1 g2", id="one blue voter and two green"),
+        pytest.param("b1 b2 g1 g2", id="two voters of each colour"),
+    ],
+)
 def test_reverse_handover_is_optimal_and_never_releases_a_green_voter(voters: str) -> None:
     leader, locks = voters.split()[-1], " ".join(sorted(voters.split(), reverse=True)[:3])
     seen = fleet(3, 3, voters=voters, leader=leader, locked=locks)
@@ -178,7 +186,15 @@ def _subsets(addresses: str, *sizes: int) -> list[str]:
     return [" ".join(some) for size in sizes for some in combinations(addresses.split(), size)]
 
 
-@pytest.mark.parametrize("pinned", ["b1", "b3", "g1", "g3"])
+@pytest.mark.parametrize(
+    "pinned",
+    [
+        pytest.param("b1", id="the first blue task is protected"),
+        pytest.param("b3", id="the last blue task is protected"),
+        pytest.param("g1", id="the first green task is protected"),
+        pytest.param("g3", id="the last green task is protected"),
+    ],
+)
 def test_reverse_handover_does_not_release_a_needed_green_voter_to_free_a_lock_slot(
     pinned: str,
 ) -> None:

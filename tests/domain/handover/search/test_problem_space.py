@@ -93,15 +93,29 @@ def list_states(voters: str) -> list[State]:
 @pytest.mark.parametrize(
     ("puzzle", "voters"),
     [
-        (FORWARD, "b1 b2 g1"),
-        (FORWARD, "g1 g2 b1 b2"),
-        (FORWARD, "b1 b2 g1 n1"),
-        (replace(FORWARD, weakest=1), "b1 b2 g1 g2 g3"),
-        (replace(FORWARD, fit=FORWARD.fit - {"g1", "b3"}, tolerance=0), "b1 b2 b3 g1 g2"),
-        (replace(FORWARD, fit=FORWARD.fit - {"g1"}, tolerance=0), "b1 b2 b3"),
-        (REVERSE, "g1 g2 b1 b2"),
-        (REVERSE, "g1 g2 b1 b2 b3"),
-        (replace(REVERSE, tolerance=0), "g1 g2 b1"),
+        pytest.param(FORWARD, "b1 b2 g1", id="forward with two blue voters and one green"),
+        pytest.param(FORWARD, "g1 g2 b1 b2", id="forward with two voters of each colour"),
+        pytest.param(FORWARD, "b1 b2 g1 n1", id="forward with a voter of neither colour"),
+        pytest.param(
+            replace(FORWARD, weakest=1),
+            "b1 b2 g1 g2 g3",
+            id="forward when the tolerance may not drop below one",
+        ),
+        pytest.param(
+            replace(FORWARD, fit=FORWARD.fit - {"g1", "b3"}, tolerance=0),
+            "b1 b2 b3 g1 g2",
+            id="forward with an unhealthy voter of each colour",
+        ),
+        pytest.param(
+            replace(FORWARD, fit=FORWARD.fit - {"g1"}, tolerance=0),
+            "b1 b2 b3",
+            id="forward from blue with an unhealthy green node",
+        ),
+        pytest.param(REVERSE, "g1 g2 b1 b2", id="reverse with two voters of each colour"),
+        pytest.param(REVERSE, "g1 g2 b1 b2 b3", id="reverse with three blue voters and two green"),
+        pytest.param(
+            replace(REVERSE, tolerance=0), "g1 g2 b1", id="reverse with no required tolerance"
+        ),
     ],
 )
 def test_search_and_brute_force_allow_the_same_operations_at_the_same_cost(
@@ -135,7 +149,14 @@ def test_costs_match_brute_force_above_the_highest_distinguished_tolerance() -> 
     assert_same_edges(puzzle, [State(nodes, nodes, "b1")])
 
 
-@pytest.mark.parametrize("voters", ["b1 b2 b3", "b1 g1 g2 g3", "b1 b2 b3 g1 g2 g3 n1"])
+@pytest.mark.parametrize(
+    "voters",
+    [
+        pytest.param("b1 b2 b3", id="only blue votes"),
+        pytest.param("b1 g1 g2 g3", id="one blue voter and three green"),
+        pytest.param("b1 b2 b3 g1 g2 g3 n1", id="both colours and another node vote"),
+    ],
+)
 def test_either_cover_shortfall_is_the_votes_missing_if_a_colours_unlocked_tasks_stop(
     voters: str,
 ) -> None:
@@ -150,7 +171,13 @@ def test_either_cover_shortfall_is_the_votes_missing_if_a_colours_unlocked_tasks
 
 @pytest.mark.parametrize(
     ("budget", "locked", "missing"),
-    [(3, "g1 g2", 0), (3, "g1", 1), (3, "g1 g3", 1), (3, "", 2), (1, "g1", 0)],
+    [
+        pytest.param(3, "g1 g2", 0, id="two healthy voters are locked"),
+        pytest.param(3, "g1", 1, id="one healthy voter is locked"),
+        pytest.param(3, "g1 g3", 1, id="a healthy and an unhealthy voter are locked"),
+        pytest.param(3, "", 2, id="no voter is locked"),
+        pytest.param(1, "g1", 0, id="the only allowed lock is in place"),
+    ],
 )
 def test_remaining_cost_with_the_goal_voting_counts_only_missing_locks_on_healthy_voters(
     budget: int, locked: str, missing: int
