@@ -27,7 +27,7 @@ rehearse-rollback:
 	@sh scripts/setup.sh rehearsal infra
 	@trap : INT; $(RUN)/quorumshift rehearse --fault alarm $(ARGS); test $$? -eq 3
 
-# Start an unguarded etcd cluster in a simulated AWS account, for docs/try-it.md.
+# Start an unguarded etcd cluster in a simulated AWS account, for docs/guard/try-it.md.
 playground:
 	@sh scripts/setup.sh rehearsal infra
 	@exec $(RUN)/quorumshift rehearse --playground

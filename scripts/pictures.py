@@ -2,8 +2,8 @@
 
 .venv/bin/python -m scripts.pictures ROLLBACK [REPORT]
 
-ROLLBACK is the `rollback.html` that you create in docs/try-it.md. REPORT is the HTML report of a
-blue/green rehearsal. If you omit it, this script runs a rehearsal.
+ROLLBACK is the `rollback.html` that you create in docs/guard/try-it.md. REPORT is the HTML report
+of a blue/green rehearsal. If you omit it, this script runs a rehearsal.
 
 In the tutorial, deploy the bad image with `--initiator on-call --execution-name release-3`,
 because the default execution name contains your user and host names.

@@ -1,5 +1,5 @@
 # Deploys when you push to the release branch, or run the workflow manually.
-# Set these variables in the "production" environment (see docs/reference/github-actions.md):
+# Set these variables in the "production" environment (see docs/guides/github-actions.md):
 #   AWS_REGION
 #   AWS_ROLE_ARN       the stack's GitHubRole output
 #   STATE_MACHINE_ARN  the stack's Deploy output
@@ -112,7 +112,7 @@ jobs:
           allow-degraded: ${{ inputs.allow-degraded }}
           skip-pre-deploy: ${{ inputs.skip-pre-deploy }}
       - if: steps.deploy.outcome == 'skipped'
-        run: echo "::warning::Nothing was deployed. Set AWS_REGION, AWS_ROLE_ARN and STATE_MACHINE_ARN in the production environment (see docs/reference/github-actions.md)."
+        run: echo "::warning::Nothing was deployed. Set AWS_REGION, AWS_ROLE_ARN and STATE_MACHINE_ARN in the production environment (see docs/guides/github-actions.md)."
       # Upload the HTML report. Anyone with read access to the repository can open it.
       - uses: actions/upload-artifact@cf430e030ddbb5b0abf93d22962f4752f3646cd9 # v7.0.2
         if: ${{ !cancelled() && steps.deploy.outputs.report != '' }}

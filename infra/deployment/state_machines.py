@@ -235,7 +235,7 @@ class GitHubRole(Construct):
     It may start executions of ``deploy``, and read them and their handovers. With
     ``github.register`` it may also register task definitions. It may not stop a deployment:
     operators do that with their own credentials. An account has only one identity provider for
-    GitHub, so the stack does not create it (docs/reference/github-actions.md).
+    GitHub, so the stack does not create it (docs/guides/github-actions.md).
     """
 
     def __init__(

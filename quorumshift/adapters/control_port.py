@@ -1,4 +1,4 @@
-"""Calls a task's ports for bootstrap and recovery (docs/reference/recovery.md)."""
+"""Calls a task's ports for bootstrap and recovery (docs/guides/recovery.md)."""
 
 from __future__ import annotations
 

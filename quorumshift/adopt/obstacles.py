@@ -287,7 +287,7 @@ def _review_safeguards(running: RunningService) -> Iterator[str]:
         kind = 'a check with when = "pre-deploy"' if event == "BeforeInstall" else "a check"
         yield (
             f"[[checks]]: your {event} hook {function} will no longer run, because quorumshift "
-            f"generates the AppSpec. Convert the hook to {kind} (docs/reference/checks.md)"
+            f"generates the AppSpec. Convert the hook to {kind} (docs/guides/checks.md)"
         )
     if safeguards.manual_minutes:
         yield (

@@ -221,7 +221,7 @@ class NodeProgress(TypedDict):
     ``superseded``: a later deployment took its place. Its ``ending`` is ``rolledBack``.
     ``held``: it was left unfinished, with all locks. Its ``ending`` is ``failed``.
     ``phase``: what it is doing, or how it has ended.
-    ``rule``: the rule that holds the next node (docs/reference/guard.md).
+    ``rule``: the rule that holds the next node (docs/guard/rules.md).
     ``due``: the nodes that are due, in the order of their turns.
     ``unblock``: how to end the wait if the cluster rejects writes meanwhile, or empty.
     ``adoptsLeftovers``: false for a guard up to 0.5.0, where a tool could supersede itself.

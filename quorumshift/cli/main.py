@@ -73,7 +73,7 @@ For blue/green deployments, create a pipeline. It starts new tasks, and hands
 the Raft votes over to them before the old tasks stop. For example, to
 configure a new etcd service and read how to deploy it:
     quorumshift init --server etcd
-    quorumshift manual getting-started
+    quorumshift manual blue-green/getting-started
 
 For rolling deployments, install the guard. It locks each voting node with ECS
 task scale-in protection, and unlocks one at a time during a deployment.

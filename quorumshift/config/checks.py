@@ -35,7 +35,7 @@ _FUNCTION = r"[A-Za-z0-9_-]{1,64}(:[A-Za-z0-9_-]{1,128})?"
 class OwnCheck:
     """``[[checks]]``: up to five custom checks for a new version. Each check requests a ``path``,
     invokes a Lambda ``function``, runs a ``command``, or evaluates a metric condition (``holds``).
-    See docs/reference/checks.md for examples."""
+    See docs/guides/checks.md for examples."""
 
     name: str = key(
         effect=SAFE,

@@ -159,7 +159,7 @@ class Deployment:
     irreversible: bool = key(False, effect=SAFE)
     """Treats deployments as irreversible, meaning that the old version can't read the data that the
     new version writes. An individual deployment can override this key. See
-    docs/reference/irreversible.md."""
+    docs/concepts/irreversible.md."""
     approve: tuple[str, ...] = key((), effect=SAFE, **one_of(APPROVALS))
     """The points at which a deployment waits for manual approval. For blue/green, these are before
     green gets production traffic (``before-traffic``) and before it gets any votes
@@ -325,7 +325,7 @@ class Functions:
     snapshot_memory: int = key(DEFAULT_MEGABYTES, effect=SAFE, least=DEFAULT_MEGABYTES, most=10_240)
     """The memory, in MB, of the two functions that save and restore snapshots. Lambda allocates CPU
     in proportion to memory, so set this to 1769 (a whole vCPU) if your snapshots are larger than
-    2 GB. Some new AWS accounts allow only 512. See docs/reference/recovery.md."""
+    2 GB. Some new AWS accounts allow only 512. See docs/guides/recovery.md."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -346,7 +346,7 @@ class Images:
 class Build:
     """``[build]``: an optional CodeBuild project that builds a Git commit for
     ``service.architecture``, and tags the image with the commit hash. A build times out after an
-    hour. The ECR repository must have tag immutability turned on. See docs/reference/builds.md."""
+    hour. The ECR repository must have tag immutability turned on. See docs/guides/builds.md."""
 
     repository: str = key(
         "",
@@ -413,7 +413,7 @@ class Build:
 @dataclass(frozen=True, slots=True)
 class GitHub:
     """``[github]``: an IAM role that GitHub Actions jobs can assume to start deployments. See
-    docs/reference/github-actions.md."""
+    docs/guides/github-actions.md."""
 
     # Both values are part of the role's trust policy. So they may not contain what IAM reads as a
     # wildcard or a variable, and no character after ÿ (IAM API reference, CreateRole,

@@ -78,7 +78,7 @@ class Raft:
     recovery_port: int = key(0, effect=FIXED, least=0, most=65535)
     """The port of each task's recovery API, which ``quorumshift recover`` calls to restart the
     server as a single-node cluster. Leave it at 0 if your image doesn't provide this API. You can
-    add it later. See docs/reference/recovery.md."""
+    add it later. See docs/guides/recovery.md."""
     bootstrap_port: int = keyword(0, effect=FIXED, least=0, most=65535)
     """The port of each task's bootstrap API, which quorumshift calls to form the initial cluster.
     It can be the same as ``recovery_port``. Leave it at 0 if your service bootstraps its own

@@ -250,7 +250,7 @@ class Environment:
     only if its name contains the word ``staging``, ``stage``, ``dev``, ``development``, ``test``,
     ``qa`` or ``sandbox``, and doesn't contain the word ``prod``, ``production``, ``prd`` or
     ``live``. Commands and stack updates refuse another environment's file, so list this key in
-    ``force_changes`` to rename an environment (docs/environments.md)."""
+    ``force_changes`` to rename an environment (docs/guides/environments.md)."""
     nat_gateways: int = key(0, effect=SAFE, least=0, most=3)
     """The number of NAT gateways, if the stacks create the VPC. If it's 0, a protected environment
     gets one per Availability Zone, and any other environment gets one in total. Each gateway costs
@@ -281,7 +281,7 @@ class Environment:
     """Additional tags for the stacks, their resources, and the S3 bucket that stores their
     Lambda packages. quorumshift adds the ``service`` and ``environment`` tags itself. If one of
     your keys differs from these only in case, such as ``Environment``, your tag is used instead.
-    Set tags only here, never on the stacks themselves (docs/reference/changes.md)."""
+    Set tags only here, never on the stacks themselves (docs/guides/changes.md)."""
     cloudformation_role: str = keyword(
         "",
         effect=SAFE,
@@ -307,7 +307,7 @@ class Environment:
     )
     """Keys to change even though the stacks would refuse: fixed keys, connection settings, or keys
     that put the data at risk in an outage. An entry counts only for the update that adds or removes
-    it. **A forced change can stop every task and lose its data.** See docs/reference/changes.md."""
+    it. **A forced change can stop every task and lose its data.** See docs/guides/changes.md."""
 
     is_name_stated: bool = field(default=False, kw_only=True, compare=False)
     """Whether ``name`` came from a configuration file, and not from its default."""

@@ -284,7 +284,7 @@ def check_nodes(
             cluster.membership is MemberListSource.CONFIRMED,
             _MEMBER_LIST_CHECK,
             " ".join((f"{membership}.", *cluster.unknown)) if cluster.unknown else membership,
-            "if fewer than a quorum of voters respond, see docs/reference/recovery.md. If the "
+            "if fewer than a quorum of voters respond, see docs/guides/recovery.md. If the "
             f"nodes respond without a member list, see {manual}",
         )
     for warning, fix in cluster.warnings.items():

@@ -16,7 +16,7 @@ VERSION = "0.9.0"
 """The version of all three distributions."""
 FORMAT = 3
 """The configuration format that this release writes. Formats 1 and 2 had no format key."""
-UPGRADE = "upgrade the stacks first (docs/reference/upgrading.md)"
+UPGRADE = "upgrade the stacks first (docs/guides/upgrading.md)"
 
 
 @dataclass(frozen=True, slots=True)

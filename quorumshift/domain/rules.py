@@ -1,6 +1,6 @@
 """Names the reasons for replacing a node, the rules that delay that, and a deployment's phases.
 
-A node that needs replacing is *due*. The values are stored and printed, and docs/reference/guard.md
+A node that needs replacing is *due*. The values are stored and printed, and docs/guard/rules.md
 explains each under the same name.
 """
 

@@ -1,6 +1,6 @@
 """The control port, through which quorumshift's Lambda functions bootstrap or recover a cluster.
 
-``docs/reference/recovery.md`` describes the requests. The tasks' security group blocks all other
+``docs/guides/recovery.md`` describes the requests. The tasks' security group blocks all other
 callers.
 
 A task never decides to bootstrap. One Lambda function chooses the bootstrap nodes, once, and

@@ -117,7 +117,7 @@ class Fencing(RaftControl, Protocol):
 
 
 class MemberRestart(Protocol):
-    """Restarts a member after the quorum is lost (docs/reference/recovery.md)."""
+    """Restarts a member after the quorum is lost (docs/guides/recovery.md)."""
 
     def have_data(self, addresses: Sequence[str]) -> Mapping[str, bool | None]:
         """Whether each task has a Raft member's data; ``None``: it did not report."""

@@ -323,7 +323,7 @@ ROLLING_HOOKS = Question(
     (
         Meaning(
             "none",
-            "Convert each of your hooks to a [[checks]] entry (see docs/reference/checks.md).",
+            "Convert each of your hooks to a [[checks]] entry (see docs/guides/checks.md).",
         ),
         Meaning(
             "pre-scale-up", "Only the PRE_SCALE_UP hook runs, before the first new task starts."

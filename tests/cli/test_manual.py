@@ -20,7 +20,9 @@ RELEASED_PAGES = {
 
 def test_manual_without_an_argument_lists_the_pages(capsys):
     assert main(["manual"]) == 0
-    assert "  runbook                Runbook\n\nboth modes:\n" in capsys.readouterr().out
+    listing = capsys.readouterr().out
+    assert "\n\nguard:\n  try-it                      Try it\n" in listing
+    assert "\n  blue-green/runbook          Blue/green runbook\n" in listing
 
 
 def test_every_markdown_file_in_docs_is_listed_under_a_unique_name():
@@ -34,23 +36,28 @@ def test_the_index_links_to_every_page():
 
 
 @pytest.mark.parametrize(
-    ("name", "folder"),
+    ("name", "file"),
     [
-        ("operations", "reference"),
-        ("reference/operations.md", "reference"),
-        ("blue-green/operations", "blue-green"),
-        ("../blue-green/operations.md#paging", "blue-green"),
+        ("guard/runbook", "guard/runbook.md"),
+        ("../blue-green/runbook.md", "blue-green/runbook.md"),
+        ("guard/getting-started", "guard/getting-started.md"),
+        ("blue-green/getting-started", "blue-green/getting-started.md"),
+        # Earlier releases print the following names.
+        ("runbook", "guard/runbook.md"),
+        ("docs/runbook.md", "guard/runbook.md"),
+        ("blue-green/operations", "blue-green/runbook.md"),
+        ("operations", "guides/operations.md"),
+        ("docs/reference/operations.md", "guides/operations.md"),
+        ("getting-started", "blue-green/getting-started.md"),
+        ("docs/install.md", "guard/getting-started.md"),
+        ("deploy", "guard/deploy.md"),
+        ("guard-example", "guard/example.md"),
+        ("docs/reference/guard.md", "guard/rules.md"),
     ],
 )
-def test_the_folder_selects_between_pages_with_the_same_file_name(
-    name, folder, tmp_path, monkeypatch, capsys
-):
-    for parent in ("reference", "blue-green"):
-        (tmp_path / "docs" / parent).mkdir(parents=True)
-        (tmp_path / "docs" / parent / "operations.md").write_text(f"# Paging\n{parent}")
-    monkeypatch.setattr("quorumshift.bundle.root", lambda: tmp_path)
+def test_a_name_that_could_mean_either_mode_prints_the_right_page(name, file, capsys):
     assert main(["manual", name]) == 0
-    assert capsys.readouterr().out == f"# Paging\n{folder}\n"
+    assert capsys.readouterr().out == (ROOT / "docs" / file).read_text(encoding="utf-8")
 
 
 def test_every_page_resolves_by_its_full_path_and_every_redirect_has_a_target(capsys):

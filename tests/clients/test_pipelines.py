@@ -32,7 +32,7 @@ from tests.rehearsal.action.action_runner import Runner
 COMMANDS_BY_HEADING = {
     block.heading: block.text
     for block in iter_code_blocks()
-    if block.page == "docs/reference/pipelines.md"
+    if block.page == "docs/guard/pipelines.md"
 }
 WAIT = "quorumshift wait -- "
 

@@ -1,4 +1,4 @@
-"""Rehearses the configuration in docs/guard-example.md, with real etcd in the playground.
+"""Rehearses the configuration in docs/guard/example.md, with real etcd in the playground.
 
 To update the page's transcript, run ``python -m tests.docs.guard_example``. It takes about ten
 minutes, because the bake runs in real time.
@@ -16,7 +16,7 @@ from awsstage.testing.service import until
 from tests.docs.blocks import ROOT, iter_code_blocks
 from tests.docs.live_playground import LivePlayground, live_playground
 
-PAGE = "docs/guard-example.md"
+PAGE = "docs/guard/example.md"
 SERVICES = ("node-1", "node-2", "node-3")
 _ACCOUNT_IDS = ("vpc", "private_subnets", "tasks_security_group", "execution_role")
 _OMITTED = re.compile(r" +\d+:\d\d  (state|request|revision|stage|check|waits|raft) |  \S")

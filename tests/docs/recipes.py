@@ -8,10 +8,10 @@ from collections.abc import Iterator
 from tests.docs.blocks import ROOT
 
 ON_CALL_PAGES = (
-    "docs/runbook.md",
-    "docs/reference/operations.md",
-    "docs/blue-green/operations.md",
-    "docs/reference/recovery.md",
+    "docs/guard/runbook.md",
+    "docs/guides/operations.md",
+    "docs/blue-green/runbook.md",
+    "docs/guides/recovery.md",
     "docs/reference/troubleshooting.md",
 )
 _FENCED = re.compile(r"^ *```(\w*)\n(.*?)^ *```", re.S | re.M)

@@ -143,8 +143,9 @@ def render_commands_page() -> str:
     return _format_page(
         "Commands",
         "This page lists every command and its options. For examples, see "
-        "[Operations](operations.md). An option that several commands share is described once, "
-        "and linked from the other commands. To print the version, run `quorumshift --version`. "
+        "[Operations](../guides/operations.md). An option that several commands share is "
+        "described once, and linked from the other commands. To print the version, run "
+        "`quorumshift --version`. "
         "A *lock* is ECS task scale-in protection, and *held* means halted without a rollback.",
         "Commands write progress to standard error and results to standard output. Like the AWS "
         "CLI, they respect `AWS_ENDPOINT_URL`. With `--output json`, a command prints a single "
@@ -244,20 +245,20 @@ def render_configuration_page() -> str:
     return _format_page(
         "Configuration",
         "This page lists every key in `quorumshift.toml`, which configures one service. For "
-        "complete files, see the [guard example](../guard-example.md) and the "
+        "complete files, see the [guard example](../guard/example.md) and the "
         "[blue/green tutorial](../blue-green/getting-started.md). The [glossary](glossary.md) "
         "defines terms such as *lock*, *handover* and *bake*.",
         f"Start the file with `format = {FORMAT}`, the "
-        "[version of the file format](upgrading.md#versions). To share settings between "
+        "[version of the file format](../guides/upgrading.md#versions). To share settings between "
         'environments, add `extends = "base.toml"` above the first table, and the file is '
-        "[merged with that base file](../environments.md#share-one-configuration).",
+        "[merged with that base file](../guides/environments.md#share-one-configuration).",
         "Each key's default and allowed values are shown in parentheses. If no default is shown, "
         "the key is empty or unset by default. For a list or a table, the allowed values apply to "
         "each item. `<name>` stands for your `service.name`, *the stacks* are quorumshift's "
         "CloudFormation stacks, and a *secret* is a secret in AWS Secrets Manager.",
-        "The last item in the parentheses is the [effect of editing the key](changes.md) while the "
-        "service is running: *safe* at once, applied by the *next deployment*, *checked* against "
-        "the serving tasks, or *fixed* at creation.",
+        "The last item in the parentheses is the [effect of editing the key](../guides/changes.md) "
+        "while the service is running: *safe* at once, applied by the *next deployment*, *checked* "
+        "against the serving tasks, or *fixed* at creation.",
         "Whitespace around a value is ignored, and predefined values such as `rolling` aren't "
         "case-sensitive. The container's environment variables and commands are passed on exactly "
         "as you write them, and can total 64 KiB. The one exception is a `{{resolve:…}}` reference "

@@ -12,6 +12,6 @@ BLOCKS = {
     if block.language == "console"
 }
 INSTALLS = [BLOCKS.pop(key) for key in list(BLOCKS) if key[2] == "install"]
-LIST = BLOCKS.pop(("docs/reference/operations.md", "Work without a configuration file", "list"))
+LIST = BLOCKS.pop(("docs/guides/operations.md", "Work without a configuration file", "list"))
 """``install`` and ``list`` need the embedded AWS, so
 tests/rehearsal/commands/test_rolling_commands.py checks their output."""

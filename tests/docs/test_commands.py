@@ -1,7 +1,7 @@
 """Tests that every command and code block in the documentation is syntactically valid.
 
 Commands are only parsed here. tests/wheels/test_readme.py runs the README's first commands, and
-tests/rehearsal/commands/test_every_verb.py runs those in docs/reference/operations.md against a
+tests/rehearsal/commands/test_every_verb.py runs those in docs/guides/operations.md against a
 deployed service. test_recipes.py checks the effect of the on-call pages' commands.
 """
 

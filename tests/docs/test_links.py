@@ -54,7 +54,7 @@ def test_manual_pages_cited_in_the_source_exist() -> None:
     named = [
         (file, page)
         for file, line in search_source_files("docs/", "findings/")
-        if not file.endswith(".md")
+        if not file.endswith(".md") and file != "tests/cli/test_manual.py"  # it tests old paths
         for page in re.findall(r"(?<![\w/.-])(?:docs|findings)/[\w/.-]*[^\W_]", line)
     ]
     assert len(named) > 50, "the search has gone wrong"

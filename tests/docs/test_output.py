@@ -111,24 +111,24 @@ def run_against_declared_server(lines, folder):
     return [printed.getvalue().replace("127.0.0.1", "10.0.0.1")]
 
 
-RUNBOOK, CRASHES = "docs/runbook.md", "bad:voter@0+120"
+RUNBOOK, CRASHES = "docs/guard/runbook.md", "bad:voter@0+120"
 DEPLOYS, ENDS = Terminal.somebody_deploys, Terminal.until_ended
 BAKING = make_guarded_runner(deploying_for=120)
 SITUATIONS = {
     ("README.md", "Guard a running cluster", "init"): run_without_guard,
     ("README.md", "Guard a running cluster", "status"): BAKING,
     ("docs/servers/any-server.md", "Guard your server", "raft"): run_against_declared_server,
-    ("docs/install.md", "1. Describe the cluster", "init"): run_without_guard,
-    ("docs/install.md", "3. Check the account", "doctor"): run_after_init,
-    ("docs/install.md", "Observe, then guard", "status"): make_runner_after(
+    ("docs/guard/getting-started.md", "1. Describe the cluster", "init"): run_without_guard,
+    ("docs/guard/getting-started.md", "3. Check the account", "doctor"): run_after_init,
+    ("docs/guard/getting-started.md", "Observe, then guard", "status"): make_runner_after(
         60, lambda cli: cli.world.update_all(cli.world.register("v2")), 300, shape="static,observes"
     ),
-    ("docs/install.md", "4. Install the guard", "status"): make_guarded_runner(),
-    ("docs/deploy.md", "Preview and follow", "plan"): make_guarded_runner(),
-    ("docs/reference/guard.md", "When AWS is going to stop a node", "status"): make_runner_after(
+    ("docs/guard/getting-started.md", "4. Install the guard", "status"): make_guarded_runner(),
+    ("docs/guard/deploy.md", "Preview and follow", "plan"): make_guarded_runner(),
+    ("docs/guard/rules.md", "When AWS is going to stop a node", "status"): make_runner_after(
         60, shape="static,asks", faults="retire@0+604800"
     ),
-    ("docs/reference/monitoring.md", "What the guard has done", "history"): make_guarded_runner(
+    ("docs/guides/monitoring.md", "What the guard has done", "history"): make_guarded_runner(
         deploying_for=60
     ),
     (RUNBOOK, "A deployment is waiting", "status"): BAKING,
@@ -144,15 +144,15 @@ SITUATIONS = {
     (RUNBOOK, "A hotfix must go out now", "status"): make_runner_after(
         make_hang_step(1, 2, 3), DEPLOYS, 120
     ),
-    ("docs/reference/recovery.md", "Restore a snapshot by hand", "recover"): run_after_data_loss,
+    ("docs/guides/recovery.md", "Restore a snapshot by hand", "recover"): run_after_data_loss,
     (RUNBOOK, "The guard is broken", "status"): make_runner_after(make_hang_step(1, 2, 3), 60),
-    ("docs/deploy.md", "A bad version", "watch"): make_guarded_runner(
+    ("docs/guard/deploy.md", "A bad version", "watch"): make_guarded_runner(
         deploying_for=1, faults=CRASHES, code=3
     ),
 }
 BLUE_GREEN = BLOCKS.pop(("docs/blue-green/getting-started.md", "4. Deploy", "deploy"))
 """Compared in tests/rehearsal/blue_green/test_documented_service.py."""
-GUARD_EXAMPLE = BLOCKS.pop(("docs/guard-example.md", "A deployment", "watch"))
+GUARD_EXAMPLE = BLOCKS.pop(("docs/guard/example.md", "A deployment", "watch"))
 """Compared in test_guard_transcript.py."""
 SELFTESTS = [BLOCKS.pop(place) for place in list(BLOCKS) if place[2] == "selftest"]
 """Compared in tests/selftest."""

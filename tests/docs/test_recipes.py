@@ -340,7 +340,7 @@ def test_a_fix_deploys_while_an_alarm_is_firing(shell, script):
 @pytest.mark.extended
 @pytest.mark.parametrize("layout", BLUE_GREEN)
 def test_the_console_input_deploys_a_fix_while_an_alarm_is_firing(shell):
-    page = (ROOT / "docs/blue-green/operations.md").read_text(encoding="utf-8")
+    page = (ROOT / "docs/blue-green/runbook.md").read_text(encoding="utf-8")
     (request,) = re.findall(r"\| Step Functions console \| `(.*)` \|", page)
     shell.world.aws.alarms.add(ALARM)
     shell.world.begin("from-the-console", json.loads(request))

@@ -40,7 +40,7 @@ def test_every_option_has_a_help_text() -> None:
     assert [(name, one.dest) for name, of in commands for one in of._actions if not one.help] == []
 
 
-@pytest.mark.parametrize("page", ["docs/reference/github-actions.md", "action.yml"])
+@pytest.mark.parametrize("page", ["docs/guides/github-actions.md", "action.yml"])
 def test_github_action_documents_every_final_execution_result(page: str) -> None:
     text = (ROOT / page).read_text()
     assert [
@@ -74,7 +74,7 @@ def test_readme_request_counts_match_the_performance_page() -> None:
     assert readme_counts == (failed[0], sent[0], failed[1], sent[1])
 
 
-# The examples of custom checks in docs/reference/checks.md.
+# The examples of custom checks in docs/guides/checks.md.
 
 
 _BLOCKS = {
@@ -95,7 +95,7 @@ def test_check_function_receives_the_documented_event() -> None:
 
 
 def test_documented_check_function_responses_are_parsed() -> None:
-    page = (ROOT / "docs" / "reference" / "checks.md").read_text(encoding="utf-8")
+    page = (ROOT / "docs" / "guides" / "checks.md").read_text(encoding="utf-8")
     yes, no = re.findall(r'`(\{"ok": .*?\})`', page)
     assert parse_function_response(yes).ok is True
     assert parse_function_response(no) == Answer(False, "3 of 40 payments failed")

@@ -1,4 +1,4 @@
-"""Runs the tutorial (docs/try-it.md) in the playground, with real etcd and no user namespaces."""
+"""Runs docs/guard/try-it.md in the playground, with real etcd and no user namespaces."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from awsstage.testing.service import until
 from tests.docs.blocks import list_section_commands
 from tests.rehearsal.plain_container import without_user_namespaces
 
-PAGE = "docs/try-it.md"
+PAGE = "docs/guard/try-it.md"
 COMMAND = (sys.executable, "-m", "quorumshift.cli.main")
 
 

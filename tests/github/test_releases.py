@@ -47,7 +47,7 @@ def roll_back(pipeline, run, job="rollback", **more):
 
 def run_documented_workflow(pipeline, run, commit, *, passes_smoke_test=True, attempt=1):
     """Return whether the job is green, and the headings of its summary."""
-    page = (ROOT / "docs/reference/github-actions.md").read_text()
+    page = (ROOT / "docs/guides/github-actions.md").read_text()
     (text,) = (block for block in re.findall(r"```yaml\n(.*?)```", page, re.S) if "jobs:" in block)
     ((job, definition),) = yaml.safe_load(text)["jobs"].items()
     context = {

@@ -93,7 +93,7 @@ def test_default_guard_has_at_most_66_resources_and_9_roles():
 
 def test_resource_counts_in_the_manual_match_the_guards_template():
     kinds = Counter(one["Type"] for one in load_guard_template().resources.values())
-    page = (ROOT / "docs" / "before-you-install.md").read_text(encoding="utf-8")
+    page = (ROOT / "docs" / "guard" / "before-you-install.md").read_text(encoding="utf-8")
     assert f" {kinds.total()} resources" in page
     assert f" {kinds[FUNCTION]} Lambda functions" in page
     assert f" {kinds[ROLE]} roles" in page

@@ -1,4 +1,4 @@
-"""Tests quorum recovery (docs/reference/recovery.md) with the ``RecoveryPort`` client and launchers
+"""Tests quorum recovery (docs/guides/recovery.md) with the ``RecoveryPort`` client and launchers
 that run a real etcd.
 
 A fleet has three tasks by default. ``restore`` takes an address, the snapshot's size, its chunks

@@ -55,11 +55,11 @@ KNOWN_REMOVALS = {
         "json plan .plan.step": ["voters"],
     }
 }
-"""JSON keys that format 2 removed, as listed in docs/reference/upgrading.md. Don't add to this."""
+"""JSON keys that format 2 removed, as listed in docs/guides/upgrading.md. Don't add to this."""
 EACH_RELEASE = pytest.mark.parametrize("release", sorted(RECORDS))
 EACH_RUN = pytest.mark.parametrize(
     ("release", "faults"),
-    # docs/reference/upgrading.md: the stacks of format 1 are updated only while nothing runs.
+    # docs/guides/upgrading.md: the stacks of format 1 are updated only while nothing runs.
     [
         (release, faults)
         for release in sorted(RECORDS.keys() - {FORMAT_1})

@@ -171,7 +171,7 @@ class Upgrade(run.Rehearsal):
     def rehearse(self) -> None:
         """Upgrade while green serves and an old execution is running, then deploy and roll back.
 
-        Format 1 stacks must be upgraded while idle (see docs/reference/upgrading.md).
+        Format 1 stacks must be upgraded while idle (see docs/guides/upgrading.md).
         """
         self.bring_up()
         if self._is_format_1:

@@ -1,4 +1,4 @@
-"""Follows docs/environments.md in two simulated accounts: splits a file, and promotes an image.
+"""Follows docs/guides/environments.md in two simulated accounts: splits a file, promotes an image.
 
 A process can hold only one account, so the test runs this module as a program for production, and
 that program runs it again for staging. The simulated AWS accepts ECR's replication settings but
@@ -28,7 +28,7 @@ def test_two_environments_share_a_base_file_and_an_image(tmp_path):
 
 
 def list_blocks(language):
-    blocks = (block for block in iter_code_blocks() if block.page == "docs/environments.md")
+    blocks = (block for block in iter_code_blocks() if block.page == "docs/guides/environments.md")
     return [block.text for block in blocks if block.language == language]
 
 

@@ -14,7 +14,7 @@ from tests.usecases.service import MemoryService
 
 @dataclass
 class MemoryRestart:
-    """The recovery port of tasks that follow docs/reference/recovery.md.
+    """The recovery port of tasks that follow docs/guides/recovery.md.
 
     ``asked``: the addresses that received a restart or restore request.
     ``deaf``: whether the tasks accept a restart request without acting on it.

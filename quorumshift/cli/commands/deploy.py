@@ -110,7 +110,7 @@ def add_to(command: Any) -> None:
         "--irreversible",
         action=argparse.BooleanOptionalAction,
         help="declare that the old version can't read the data that the new one writes, so a "
-        "rollback is allowed only early in the deployment; see docs/reference/irreversible.md "
+        "rollback is allowed only early in the deployment; see docs/concepts/irreversible.md "
         "(default: deployment.irreversible)",
     )
     add_approval_options(command, "from the configuration file")

@@ -12,13 +12,25 @@ from quorumshift.cli.errors import ExitCode, report_exit
 from quorumshift.cli.output import print_result
 
 INDEX = "index"
-GUIDE_PAGES = ("try-it", "before-you-install", "install", "guard-example", "deploy", "runbook")
-"""The guard's pages, in reading order."""
-SHARED_PAGES = ("environments",)
-"""The guides for both the guard and blue/green."""
-QUALIFIED_PAGES = ("blue-green/operations",)
-"""Pages whose name includes their folder, because an older page has the same file name."""
-FOLDERS = ("servers", "reference", "internals")
+FOLDERS = ("blue-green", "guard", "guides", "concepts", "servers", "reference", "internals")
+READING_ORDER = ("try-it", "before-you-install", "getting-started", "example", "deploy")
+"""The files that come first in their folder. The others follow in alphabetical order."""
+QUALIFIED_PAGES = (
+    "blue-green/getting-started",
+    "blue-green/runbook",
+    "guard/getting-started",
+    "guard/runbook",
+)
+"""Pages whose name includes their folder, because both modes have a page with that file name."""
+ALIASES = {
+    "blue-green/operations": "blue-green/runbook",
+    "getting-started": "blue-green/getting-started",
+    "guard": "rules",
+    "guard-example": "example",
+    "install": "guard/getting-started",
+    "runbook": "guard/runbook",
+}
+"""Other names for whole pages. Notifications use these, because older CLIs accept them too."""
 MOVED = {
     "any-server#how-to-ask": "any-server#declare-the-checks",
     "before-you-install#if-the-test-is-killed": "selftest#if-the-test-is-killed",
@@ -32,10 +44,13 @@ MOVED = {
     "before-you-install#what-fits": "before-you-install#requirements",
     "before-you-install#what-it-does-unasked": "before-you-install#automatic-actions",
     "before-you-install#what-the-test-needs": "selftest#what-the-test-needs",
-    "blue-green/operations#change-the-subnets": "operations#change-a-bluegreen-services-subnets",
-    "blue-green/operations#monitoring": "monitoring",
-    "blue-green/operations#operating-the-bluegreen-pipeline": "blue-green/operations",
-    "blue-green/operations#troubleshooting": "troubleshooting",
+    "blue-green/getting-started#changes-that-need-extra-care": "changes",
+    "blue-green/getting-started#slack": "monitoring#slack",
+    "blue-green/getting-started#systems": "try-it#other-systems",
+    "blue-green/runbook#change-the-subnets": "operations#change-a-bluegreen-services-subnets",
+    "blue-green/runbook#monitoring": "monitoring",
+    "blue-green/runbook#operating-the-bluegreen-pipeline": "blue-green/runbook",
+    "blue-green/runbook#troubleshooting": "troubleshooting",
     "checks#green-against-blue": "checks#compare-green-with-blue",
     "consul-nomad#shapes": "consul-nomad#service-layouts",
     "consul-nomad#traps": "consul-nomad#pitfalls",
@@ -57,9 +72,6 @@ MOVED = {
     "design#8-an-operator-decides-what-loses-data": "design#8-recovery-requires-an-operator",
     "design#9-three-stacks-and-nothing-looked-up": "design#9-three-stacks-with-no-lookups",
     "engines#the-one-case-that-is-not-safe": "engines#when-a-rollback-can-lose-the-quorum",
-    "getting-started#changes-that-need-extra-care": "changes",
-    "getting-started#slack": "monitoring#slack",
-    "getting-started#systems": "try-it#other-systems",
     "github-actions#promote-an-image": "environments#promote-a-release",
     "guarantees#known-defects-of-the-guard": "guarantees#known-exceptions",
     "guarantees#the-tests-do-not-show": "testing#what-has-and-hasnt-been-tested",
@@ -67,17 +79,14 @@ MOVED = {
     "guarantees#these-mislead-or-go-unreported": "guarantees#monitoring-blind-spots",
     "guarantees#what-holds": "guarantees#what-is-guaranteed",
     "guarantees#what-it-needs-of-aws": "testing#assumptions-about-aws",
-    "guard#a-guard-that-only-observes": "guard#observe-only-mode",
-    "guard#after-the-deployment": "deploy#after-the-deployment",
-    "guard#changes-that-go-one-way": "irreversible",
-    "guard#if-there-is-nothing-to-go-back-to": "guard#if-there-is-no-version-to-roll-back-to",
-    "guard#one-service-after-the-other": "guard#serial-deployments",
-    "guard#overrule-the-guard": "deploy#override-the-guard",
-    "guard#the-bake": "deploy#the-bake",
-    "guard#twins-and-other-clusters": "guard#duplicate-nodes-and-other-clusters",
-    "install#in-a-companys-account": "install#install-in-a-restricted-account",
+    "guard/getting-started#in-a-companys-account": (
+        "guard/getting-started#install-in-a-restricted-account"
+    ),
+    "guard/runbook#a-deployment-waits": "guard/runbook#a-deployment-is-waiting",
+    "guard/runbook#restore-the-cluster": "recovery",
+    "guard/runbook#the-data-are-lost": "guard/runbook#data-was-lost",
     "nats#traps": "nats#pitfalls",
-    "operations#change-the-stacks": "getting-started#change-the-stacks",
+    "operations#change-the-stacks": "blue-green/getting-started#change-the-stacks",
     "operations#gaps-in-the-guard": "monitoring#gaps-in-the-guard",
     "operations#irreversible-deployments": "irreversible",
     "operations#logs-and-records": "monitoring#logs-and-records",
@@ -105,19 +114,24 @@ MOVED = {
     "rehearsal#undocumented-behaviour-of-ecs": "selftest#undocumented-behaviour-of-ecs",
     "rehearsal#what-plays-the-service": "rehearsal#choose-the-service-to-rehearse",
     "rehearsal#where-it-differs-from-aws": "testing#where-a-rehearsal-differs-from-aws",
-    "rolling": "install",
+    "rolling": "guard/getting-started",
     "rolling#a-bad-version": "deploy#a-bad-version",
     "rolling#between-deployments": "operations#change-a-guarded-cluster",
     "rolling#deploy": "deploy",
-    "rolling#guard-a-running-cluster": "install",
-    "rolling#in-a-companys-account": "install#install-in-a-restricted-account",
+    "rolling#guard-a-running-cluster": "guard/getting-started",
+    "rolling#in-a-companys-account": "guard/getting-started#install-in-a-restricted-account",
     "rolling#other-peoples-deployments": "deploy#with-your-pipeline",
     "rolling#rolling-deployments": "before-you-install",
     "rolling#several-guards-and-no-file": "operations#work-without-a-configuration-file",
     "rolling#the-bake": "deploy#the-bake",
-    "runbook#a-deployment-waits": "runbook#a-deployment-is-waiting",
-    "runbook#restore-the-cluster": "recovery",
-    "runbook#the-data-are-lost": "runbook#data-was-lost",
+    "rules#a-guard-that-only-observes": "rules#observe-only-mode",
+    "rules#after-the-deployment": "deploy#after-the-deployment",
+    "rules#changes-that-go-one-way": "irreversible",
+    "rules#if-there-is-nothing-to-go-back-to": "rules#if-there-is-no-version-to-roll-back-to",
+    "rules#one-service-after-the-other": "rules#serial-deployments",
+    "rules#overrule-the-guard": "deploy#override-the-guard",
+    "rules#the-bake": "deploy#the-bake",
+    "rules#twins-and-other-clusters": "rules#duplicate-nodes-and-other-clusters",
     "snaketron#the-table-servers": "snaketron#the-servers-table",
     "testing#coverage": "testing",
     "testing#never-worse-than-no-guard": "testing",
@@ -148,15 +162,15 @@ def add_to(command: Any) -> None:
     """Define the command's description and options."""
     command.description = (
         "Print a page or section of the manual as Markdown, or list the pages if you omit PAGE. "
-        "When a message or generated file refers to a path such as docs/runbook.md, you can pass "
-        "that path, with or without its folder. This command doesn't call AWS."
+        "When a message or generated file refers to a path such as docs/guard/runbook.md, you can "
+        "pass that path. This command doesn't call AWS."
     )
     command.epilog = "exit codes: 0 success; 2 bad usage."
     command.add_argument(
         "page",
         nargs="?",
         metavar="PAGE",
-        help="the page or section to print, such as runbook or runbook#a-node-is-down",
+        help="the page or section to print, such as recovery or guard/runbook#a-node-is-down",
     )
     command.set_defaults(run=_run_manual)
 
@@ -186,18 +200,20 @@ def _run_manual(options: argparse.Namespace) -> int:
 def list_pages() -> dict[str, Path]:
     """Map each page's name to its file, in the order of the table of contents."""
     docs = bundle.root() / "docs"
-    files = [docs / f"{INDEX}.md", *sorted((docs / "blue-green").glob("*.md"))]
-    files += [docs / f"{name}.md" for name in (*GUIDE_PAGES, *SHARED_PAGES)]
+    rank = {stem: position for position, stem in enumerate(READING_ORDER)}
+    files = [docs / f"{INDEX}.md"]
     for folder in FOLDERS:
-        files += sorted((docs / folder).glob("*.md"))
+        pages = (docs / folder).glob("*.md")
+        files += sorted(pages, key=lambda file: (rank.get(file.stem, len(rank)), file.stem))
     return {_parse_page_name(file.as_posix()): file for file in files}
 
 
 def _parse_page_name(path: str) -> str:
-    """Return the page name for a path, such as ``runbook`` for ``docs/runbook.md``."""
+    """Return the page name for a path, such as ``etcd`` for ``docs/servers/etcd.md``."""
     parts = path.removesuffix(".md").split("/")
     with_folder = "/".join(parts[-2:])
-    return with_folder if with_folder in QUALIFIED_PAGES else parts[-1]
+    name = with_folder if with_folder in (*QUALIFIED_PAGES, *ALIASES) else parts[-1]
+    return ALIASES.get(name, name)
 
 
 def resolve_link(link: str) -> tuple[str, str]:
@@ -211,13 +227,11 @@ def resolve_link(link: str) -> tuple[str, str]:
 
 def _format_contents() -> str:
     """List the pages with their titles, folder by folder."""
-    headings = {INDEX: "start here", **dict.fromkeys(GUIDE_PAGES, "guard, in reading order")}
-    headings |= dict.fromkeys(SHARED_PAGES, "both modes")
     groups: dict[str, list[str]] = {}
     for name, file in list_pages().items():
         title = file.read_text(encoding="utf-8").partition("\n")[0].removeprefix("# ")
-        group = headings.get(name, file.parent.name)
-        groups.setdefault(group, []).append(f"  {name:<23}{title}")
+        group = "start here" if name == INDEX else file.parent.name
+        groups.setdefault(group, []).append(f"  {name:<28}{title}")
     return "\n\n".join("\n".join([f"{group}:", *lines]) for group, lines in groups.items())
 
 

@@ -154,7 +154,7 @@ def _check_learner_slots(replicas: Sequence[str], learner_limit: int | None) -> 
     return [
         f"{and_list(replicas)} {verb_phrase} outside this service, and the server's learner limit "
         f"is {learner_limit}, so no new task can join to replace a failed voter. Remove {pronoun} "
-        'from the member list, or see "Which clusters fit" in docs/reference/guarantees.md.'
+        'from the member list, or see "Which clusters fit" in docs/concepts/guarantees.md.'
     ]
 
 

@@ -8,7 +8,7 @@ from enum import StrEnum
 
 class Event(StrEnum):
     """The ``event`` attribute of an SNS message. Subscribers filter on these values, so they
-    never change. docs/reference/monitoring.md describes each one."""
+    never change. docs/guides/monitoring.md describes each one."""
 
     OUTAGE = "outage"
     UNHEALTHY = "unhealthy"

@@ -23,6 +23,6 @@ def message_attributes(service: str, event: str) -> dict[str, str]:
     ``event`` is empty if release 0.5.0 or earlier stored the message."""
     attributes = {"event": str(event or Event.OTHER), "guard": service}
     if event in _CRITICAL:
-        # ``open`` makes a pager open an incident (docs/reference/monitoring.md).
+        # ``open`` makes a pager open an incident (docs/guides/monitoring.md).
         return {**attributes, "severity": "critical", "state": "open"}
     return {**attributes, "severity": "info" if event in _INFO else "warning"}

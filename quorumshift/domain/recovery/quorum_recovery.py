@@ -25,7 +25,7 @@ from quorumshift.domain.snapshots.occasions import (
 from quorumshift.domain.snapshots.retention import SavedSnapshot
 from quorumshift.domain.text import and_list
 
-RECOVERY_PAGE = "docs/reference/recovery.md"
+RECOVERY_PAGE = "docs/guides/recovery.md"
 """The manual's page on the requirements for recovery, and on manual recovery."""
 _WHY_DATA_IS_UNREACHABLE = (
     "A member that a restore has removed never responds again, but a working one looks the same if "

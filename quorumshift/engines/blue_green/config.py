@@ -25,7 +25,8 @@ def _validate_configuration(configuration: Configuration, source: ConfigSource) 
             "raft.dialect",
             f'"{kind.name}" promotes new nodes automatically. In a blue/green deployment, every '
             "green task would become an unlocked voter, and a rollback would lose the quorum. Set "
-            'deployment.engine = "rolling" to add one node at a time (see docs/install.md)',
+            'deployment.engine = "rolling" to add one node at a time '
+            "(see docs/guard/getting-started.md)",
         )
     if (count := len(configuration.alarms.own)) > MAX_OWN_ALARMS:
         problem = f"can list at most {MAX_OWN_ALARMS} alarms, not {count}"

@@ -62,7 +62,7 @@ def _safeguards(reader: ServiceReader, group: Json) -> Safeguards:
         reader.unseen.append(
             "[[checks]]: the existing AppSpec is stored in S3 and was not read. quorumshift "
             "generates its own AppSpec, so convert each of your hooks to a [[checks]] entry (see "
-            "docs/reference/checks.md)"
+            "docs/guides/checks.md)"
         )
     alarms, (ready, ends) = parse_alarm_configuration(group), get_blue_green_options(group)
     manual = ready.get("actionOnTimeout") == "STOP_DEPLOYMENT"

@@ -1,6 +1,6 @@
 """Defines the severity of each event, and which events open an alert that must be resolved.
 
-A new ``Event`` needs an entry in ``KINDS`` and a row in docs/reference/monitoring.md. A kind with
+A new ``Event`` needs an entry in ``KINDS`` and a row in docs/guides/monitoring.md. A kind with
 an ``all_clear`` opens an alert, which the executor stores as an ``OpenAlert``. A duty resolves it
 with the ``ResolveAlert`` action; see ``decisions.duties.all_clear``.
 """

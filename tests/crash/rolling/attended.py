@@ -414,7 +414,7 @@ class AttendedWorld(_Day):
         return not all(title.startswith(GOOD_NEWS) for title in titles)
 
     def _why_longer(self, seconds: float) -> str:
-        """Return the exception in docs/reference/guarantees.md that explains this much extra time
+        """Return the exception in docs/concepts/guarantees.md that explains this much extra time
         without a quorum."""
         outages = sum(fault.seconds + LONGEST_PAUSE for fault in self.schedule if fault.api)
         late = outages + RECONCILER_INTERVAL_SECONDS * self.is_deaf

@@ -143,7 +143,7 @@ class RollingWatcher(Watcher):
     def _why_forced(self) -> str:
         """Explain why no guard could have kept the quorum, or return an empty string.
 
-        docs/reference/guarantees.md lists each exception. The guard's own steps are checked
+        docs/concepts/guarantees.md lists each exception. The guard's own steps are checked
         separately, and no exception applies to them.
         """
         world, service = self.world, self.world.service

@@ -1,4 +1,4 @@
-"""Tests the four principles in docs/reference/guard.md on restarts, retirements and other changes.
+"""Tests the four principles in docs/guard/rules.md on restarts, retirements and other changes.
 
 ``cluster(engine, faults)`` returns a CLI for a simulated three-node cluster, and ``cli.run(0,
 ...)`` runs a command and checks its exit code. ``OLD`` and ``NEW`` mean that every node runs

@@ -300,7 +300,7 @@ class TestMembersOutsideTheService:
         assert self.seen(addresses, RaftRole.LEARNER, 1).unknown == (
             f"{who} outside this service, and the server's learner limit is 1, so no new task can "
             f"join to replace a failed voter. Remove {them} from the member list, or see "
-            '"Which clusters fit" in docs/reference/guarantees.md.',
+            '"Which clusters fit" in docs/concepts/guarantees.md.',
         )
 
 

@@ -137,7 +137,7 @@ def test_unrelated_or_malformed_suspension_tags_are_ignored(tags: dict[str, str]
 
 
 def test_each_suspension_is_stored_under_the_documented_tag_key() -> None:
-    page = Path(__file__).parents[3] / "docs" / "reference" / "monitoring.md"
+    page = Path(__file__).parents[3] / "docs" / "guides" / "monitoring.md"
     assert f"`{Suspension('<deployment>').format_tag_key()}`" in page.read_text(encoding="utf-8")
     tags = {"team": "a", f"{TAG}d-1": "before:", f"{TAG}d-2": "before:"}
     assert parse_suspensions(tags) == {"d-1": Suspension("d-1"), "d-2": Suspension("d-2")}

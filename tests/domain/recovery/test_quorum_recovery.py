@@ -149,7 +149,7 @@ def test_no_recovery_is_planned_while_the_cluster_has_a_quorum() -> None:
 def test_a_service_without_a_recovery_port_is_referred_to_manual_recovery() -> None:
     found = plan_recovery(LOST, None)
     assert found.decision is RecoveryDecision.BY_HAND
-    assert found.reason.endswith("see docs/reference/recovery.md.")
+    assert found.reason.endswith("see docs/guides/recovery.md.")
     assert found.lost is not None
 
 

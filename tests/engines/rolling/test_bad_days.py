@@ -509,5 +509,5 @@ def test_deployment_that_ecs_rolled_back_does_not_become_a_good_version(cluster)
 
 
 def test_the_manual_explains_each_rule_reason_and_phase_by_its_name():
-    page = (ROOT / "docs" / "reference" / "guard.md").read_text(encoding="utf-8")
+    page = (ROOT / "docs" / "guard" / "rules.md").read_text(encoding="utf-8")
     assert [one for one in (*Rule, *ReplacementReason, *Phase) if f"`{one}`" not in page] == []

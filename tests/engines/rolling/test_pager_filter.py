@@ -29,7 +29,7 @@ UNHEALTHY_ALERT = Notification("node: any wording", "Text.", Event.UNHEALTHY)
 RESOLVED_ALERT = Notification("node: other wording", "Text.", Event.UNHEALTHY, resolved=True)
 STARTED = Notification("node: the Raft cluster is not healthy", "Text.", Event.STARTED)
 ROLLED_BACK = Notification("node: rolled back", "Text.", Event.ROLLED_BACK)
-PAGE = "docs/reference/monitoring.md"
+PAGE = "docs/guides/monitoring.md"
 
 
 def read_documented_options(heading):
@@ -125,7 +125,7 @@ def test_the_documented_test_page_passes_the_pager_filter(client):
 
 
 def test_the_manual_has_each_event_with_its_severity():
-    page = (ROOT / "docs" / "reference" / "monitoring.md").read_text()
+    page = (ROOT / "docs" / "guides" / "monitoring.md").read_text()
     rows = re.findall(r"(?m)^\| (.+?) \| (critical|warning|info) \|", page)
     listed = {(name.strip("`"), severity) for names, severity in rows for name in names.split(", ")}
     assert listed == {(kind.event, kind.severity) for kind in (*KINDS, OTHER)}

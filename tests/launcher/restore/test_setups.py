@@ -116,7 +116,7 @@ def test_a_full_cluster_is_restored_and_a_snapshot_that_has_the_alarm_is_reporte
 
 
 def test_removing_the_learner_cancels_a_restore_that_has_not_stopped_the_writes(tmp_path):
-    """These are the steps in docs/reference/recovery.md."""
+    """These are the steps in docs/guides/recovery.md."""
     with launch_bench(tmp_path) as bench:
         bench.delete_a_key_after_a_snapshot()
         bench.fail_once("remove", AFTER, Killed())

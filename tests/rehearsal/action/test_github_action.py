@@ -380,7 +380,7 @@ def test_every_input_and_output_of_the_action_is_used() -> None:
 
 
 def test_every_input_and_output_is_documented() -> None:
-    page = (ROOT / "docs" / "reference" / "github-actions.md").read_text(encoding="utf-8")
+    page = (ROOT / "docs" / "guides" / "github-actions.md").read_text(encoding="utf-8")
     section = page.split("## Outputs")[1].split("\n## ")[0]
     rows = [
         [cell.strip() for cell in line.split("|")[1:-1]]

@@ -297,7 +297,7 @@ def what_the_pages_say(stage: Stage) -> None:
     typed = [
         words[1:]
         for block in iter_code_blocks()
-        if block.page == "docs/reference/operations.md" and block.language == "sh"
+        if block.page == "docs/guides/operations.md" and block.language == "sh"
         for words in split_commands(block.text)
         if words[0] == "quorumshift" and words[1] not in REHEARSAL_COMMANDS | OFFLINE_COMMANDS
     ]

@@ -94,7 +94,7 @@ def test_a_snapshot_arrives_whole_and_in_several_parts(etcd: EtcdBench, s3: Any)
 def test_etcdutl_restores_a_saved_snapshot_and_rejects_a_corrupted_copy(
     etcd: EtcdBench, s3: Any, tmp_path: Path
 ) -> None:
-    """With the commands of docs/reference/recovery.md."""
+    """With the commands of docs/guides/recovery.md."""
     SnapshotBucket(s3, BUCKET).save("one.db", SOURCE.snapshot(etcd.voters[0], 60))
     file, data = tmp_path / "snapshot.db", tmp_path / "data"
     file.write_bytes(s3.get_object(Bucket=BUCKET, Key="one.db")["Body"].read())

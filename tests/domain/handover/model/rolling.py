@@ -111,7 +111,7 @@ class RollingCheck:
     """How many moments are visited, along random paths."""
     swaps_leaders_lock: bool = False
     """Allows the brief gap while the leader's lock moves to another task, on a server without
-    leadership transfer (see docs/reference/guarantees.md)."""
+    leadership transfer (see docs/concepts/guarantees.md)."""
     decide: Callable[..., Move] = next_move
     calm: dict[Moment, tuple[Moment, ...]] = field(default_factory=dict)
     """What follows each moment without an event, while the gate is open."""

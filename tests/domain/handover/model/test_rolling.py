@@ -93,7 +93,7 @@ def test_auto_promoting_server_loses_its_locked_quorum_at_the_ecs_default_of_100
 
 @pytest.mark.parametrize("shape", ALL_SHAPES)
 def test_only_documented_states_are_vulnerable_to_a_rollback_plus_a_crash(shape):
-    """docs/reference/guarantees.md lists them. Each is: voters, healthy voters, locked healthy
+    """docs/concepts/guarantees.md lists them. Each is: voters, healthy voters, locked healthy
     voters."""
     its = SHAPES[shape]
     # With stop-first managed membership, removing the old member briefly leaves two voters.
