@@ -263,7 +263,9 @@ def test_skipping_the_bake_replaces_the_next_node_early(shell, script):
     shell.world.watcher.wrong.pop("unbaked", None)  # the operator asked for this
 
 
-@pytest.mark.parametrize("faults", ["save@0+86400"])
+@pytest.mark.parametrize(
+    "faults", [pytest.param("save@0+86400", id="the server refuses snapshots for a day")]
+)
 @recipe("quorumshift resume --skip snapshot", GUARDED)
 def test_skipping_a_failed_snapshot_continues_the_deployment(shell, script):
     """The fault enables snapshots, and makes the server refuse them for a day."""

@@ -57,11 +57,12 @@ KNOWN_REMOVALS = {
 }
 """JSON keys that format 2 removed, as listed in docs/guides/upgrading.md. Don't add to this."""
 EACH_RELEASE = pytest.mark.parametrize("release", sorted(RECORDS))
+RUN_NAMES = {"build@0": "a commit is built", "alarm@80+600": "an alarm causes a rollback"}
 EACH_RUN = pytest.mark.parametrize(
     ("release", "faults"),
     # docs/guides/upgrading.md: the stacks of format 1 are updated only while nothing runs.
     [
-        (release, faults)
+        pytest.param(release, faults, id=f"{release}-{RUN_NAMES[faults]}")
         for release in sorted(RECORDS.keys() - {FORMAT_1})
         for faults in record.RUNS
     ],

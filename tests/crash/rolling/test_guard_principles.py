@@ -36,6 +36,7 @@ from quorumshift.cli.commands import wait
 from quorumshift.domain.errors import ChangeRefused
 from tests.crash.faults import read
 from tests.crash.rolling.scheduler import FIRST_GROUP, JOINING, POOLS, SHAPES
+from tests.crash.rolling.setup_names import describe_setup
 from tests.crash.rolling.world import FIRST, KINDS, RollingWorld
 from tests.crash.rolling.world import OLD as FIRST_REVISION
 from tests.engines.rolling.scenarios import (
@@ -535,7 +536,9 @@ def test_held_deployment_is_withdrawn_before_its_locks_expire_and_can_be_resumed
     assert cli.revisions() == NEW
 
 
-@pytest.mark.parametrize("shape", [*SHAPES, *JOINING, *(f"{one},declared" for one in POOLS)])
+@pytest.mark.parametrize(
+    "shape", [*SHAPES, *JOINING, *(f"{one},declared" for one in POOLS)], ids=describe_setup
+)
 def test_voters_stay_locked_if_an_approval_takes_longer_than_a_lock_lasts(cluster, shape):
     """The deployment needs an approval (``asks``). Locks last an hour, and ECS won't renew them on
     outdated tasks (``expire``), so the guard withdraws the deployment until ``resume``."""
