@@ -79,13 +79,15 @@ def _parse_options() -> argparse.Namespace:
     parser.add_argument(
         "--publish",
         action="store_true",
-        help="update the comparison in docs/internals/performance.md and benchmarks/README.md",
+        help="update the comparison's totals in docs/internals/performance.md",
     )
     options = parser.parse_args()
     if options.publish and (options.only != "comparison" or options.match):
         parser.error("--publish needs --only comparison, without --match")
     if options.only == "comparison" and not comparison.select(options.match):
-        parser.error(f"no scenario matches {options.match!r}; see benchmarks/README.md")
+        parser.error(
+            f"no scenario matches {options.match!r}; see benchmarks/comparison/scenarios.py"
+        )
     return options
 
 

@@ -12,7 +12,6 @@ from benchmarks.page import ROOT, Section, format_table
 
 SIZES = (3, 5)
 TOTALS_PAGE = ROOT / "docs/internals/performance.md"
-DETAILS_PAGE = ROOT / "benchmarks/README.md"
 START, END = "<!-- comparison: generated -->\n", "<!-- comparison: end -->\n"
 
 
@@ -123,18 +122,11 @@ def format_details(size: int, results: Results) -> str:
     return format_table((f"Scenario, with {size} nodes", "Times in two years", *Approach), rows)
 
 
-def publish(
-    tables: str, totals_page: Path = TOTALS_PAGE, details_page: Path = DETAILS_PAGE
-) -> None:
-    """Write the first table, which has the totals, to one page and the rest to the other."""
-    first, _, rest = tables.partition("\n\n")
-    _replace_generated_part(totals_page, f"{first}\n")
-    _replace_generated_part(details_page, rest)
-
-
-def _replace_generated_part(page: Path, tables: str) -> None:
+def publish(tables: str, page: Path = TOTALS_PAGE) -> None:
+    """Write the first table, which has the totals, to the generated part of the page."""
     text = page.read_text(encoding="utf-8")
     if START not in text or END not in text:
         raise ValueError(f"{page} needs the lines {START.strip()} and {END.strip()}; restore them")
+    totals = tables.partition("\n\n")[0]
     before, after = text.partition(START)[0], text.partition(END)[2]
-    page.write_text(f"{before}{START}\n{tables}\n{END}{after}", encoding="utf-8")
+    page.write_text(f"{before}{START}\n{totals}\n\n{END}{after}", encoding="utf-8")

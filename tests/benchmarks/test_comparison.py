@@ -103,19 +103,24 @@ def test_the_tables_weight_scenarios_and_highlight_where_the_guard_loses():
 
 
 def test_publishing_replaces_only_the_generated_part(tmp_path):
-    totals, details = tmp_path / "totals.md", tmp_path / "details.md"
-    for page in (totals, details):
-        page.write_text(f"before\n{report.START}old\n{report.END}after\n")
-    report.publish("sums\n\nthree\n\nfive\n", totals, details)
-    assert totals.read_text() == f"before\n{report.START}\nsums\n\n{report.END}after\n"
-    assert details.read_text() == f"before\n{report.START}\nthree\n\nfive\n\n{report.END}after\n"
+    page = tmp_path / "totals.md"
+    page.write_text(f"before\n{report.START}old\n{report.END}after\n")
+    report.publish("sums\n\nthree\n\nfive\n", page)
+    assert page.read_text() == f"before\n{report.START}\nsums\n\n{report.END}after\n"
 
 
 @pytest.mark.extended
 def test_published_results_are_current_for_the_approaches_without_a_guard():
-    page = report.DETAILS_PAGE.read_text(encoding="utf-8")
-    for scenario in SCENARIOS:
-        results = (report.run(scenario, approach, 3) for approach in (PLAIN, SERIAL, CAREFUL))
-        cells = " | ".join(result.cell() for result in results)
-        row = f"| {scenario.number}. {scenario.title} | {scenario.times:g} | {cells} |"
+    page = report.TOTALS_PAGE.read_text(encoding="utf-8")
+    results = {
+        scenario: {
+            **{
+                approach: report.run(scenario, approach, 3) for approach in (PLAIN, SERIAL, CAREFUL)
+            },
+            GUARD: Result(0, 0),  # too slow to simulate here
+        }
+        for scenario in SCENARIOS
+    }
+    *rows, _guard_row = report.format_totals({3: results}).splitlines()
+    for row in rows:
         assert row in page, "run make bench ARGS='--only comparison --publish'"

@@ -384,7 +384,7 @@ class FaultInjector:
 
 
 # The stack-update fault: someone changes the configuration and deploys the stacks mid-deployment
-# (docs/blue-green/getting-started.md, "Change the stacks").
+# (docs/guides/changes.md#update-the-stacks).
 
 
 EXTRA_GRACE_SECONDS = 30
