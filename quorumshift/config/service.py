@@ -307,7 +307,8 @@ class Environment:
     )
     """Keys to change even though the stacks would refuse: fixed keys, connection settings, or keys
     that put the data at risk in an outage. An entry counts only for the update that adds or removes
-    it. **A forced change can stop every task and lose its data.** See docs/guides/changes.md."""
+    it, except that removing ``environment.name`` forces nothing. **A forced change can stop every
+    task and lose its data.** See docs/guides/changes.md."""
 
     is_name_stated: bool = field(default=False, kw_only=True, compare=False)
     """Whether ``name`` came from a configuration file, and not from its default."""
