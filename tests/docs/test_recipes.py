@@ -83,6 +83,9 @@ NOT_RUN_HERE = {
         ),
         "needs CloudFormation; tests/service_lifecycle/test_deleted_resources.py runs it",
     ),
+    "aws ecs stop-task --cluster CLUSTER --task ARN": (
+        "needs a restore; tests/launcher/restore/on_call stops the tasks that recover names"
+    ),
     "etcdctl member remove": "needs etcd; tests/launcher/restore/test_setups.py runs it",
     **dict.fromkeys(
         find_recipes("quorumshift recover --snapshot .*"),
@@ -541,7 +544,7 @@ def test_restoring_the_old_version_ends_a_stuck_rollback(shell, script, has_give
     assert_settles_on(shell, V1)
 
 
-@recipe("aws ecs stop-task .*", BLUE_GREEN)
+@recipe(r"aws ecs stop-task .* \$TASK_ID", BLUE_GREEN)
 def test_stopping_two_hung_voters_of_five_repairs_the_cluster(shell, script, capsys):
     shell.world.service.scale(5)
     shell.wait(RECONCILE_SECONDS)

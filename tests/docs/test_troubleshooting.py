@@ -110,7 +110,7 @@ def test_failure_text_mentions_only_the_recommended_next_command(what: str) -> N
     failure = get_failure(execution, position)
     assert failure.state, "it is the stored value"
     text = failure.text().replace(HOW_TO_END_A_HOLD[1:], "")  # the operator chooses
-    for named in re.findall(r"`(quorumshift \w+)", text):
+    for named in re.findall(r"`(quorumshift (?!manual )\w+)", text):  # a page isn't a next step
         assert failure.command.line.startswith(named)
 
 
