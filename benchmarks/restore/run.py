@@ -59,11 +59,10 @@ class Run(NamedTuple):
 
 
 def measure(command: str) -> Section:
-    """Run the benchmark for each size, and repeat the smaller one with Lambda's CPU share."""
+    """Run the benchmark for each size."""
     # A process can start the simulated AWS only once.
     with ProcessPoolExecutor(1, max_tasks_per_child=1) as processes:
         small, large = runs = list(processes.map(_run_once, MEGABYTES))
-        throttled = processes.submit(_run_once, MEGABYTES[0], DEFAULT_MEGABYTES).result()
     columns = [_format_column(run) for run in runs]
     rows = [(label, *(column[label] for column in columns)) for label in columns[0]]
     head = (f"etcd {find_etcd().version}", *(f"{run.size / 1e6:,.0f} MB" for run in runs))
@@ -76,17 +75,10 @@ def measure(command: str) -> Section:
         "restoring isn't linear": large.restore.seconds > allowed_ratio * small.restore.seconds,
         "writes failed for too long": any(run.outage > run.outage_target for run in runs),
     }
-    parts = (format_caption(command), format_table(head, rows), _describe_throttled(throttled))
+    parts = (format_caption(command), format_table(head, rows))
     return Section(
         "\n\n".join(parts),
         tuple(text for text, is_missed in missed.items() if is_missed),
-    )
-
-
-def _describe_throttled(run: Run) -> str:
-    return (
-        f"With the CPU share of a {DEFAULT_MEGABYTES} MB function, saving {run.size / 1e6:,.0f} MB "
-        f"takes {run.save.seconds:.1f} s, and restoring it takes {run.restore.seconds:.1f} s."
     )
 
 
@@ -103,8 +95,8 @@ def _format_column(run: Run) -> dict[str, str]:
     }
 
 
-def _run_once(megabytes: int, memory: int | None = None) -> Run:
-    """Measure one size. With ``memory``, the functions get only Lambda's CPU share for it."""
+def _run_once(megabytes: int) -> Run:
+    """Measure one size."""
     with tempfile.TemporaryDirectory() as name, launch_fleet(Path(name), 0) as fleet:
         addresses = [fleet.start(ETCD_QUOTA_BACKEND_BYTES=_QUOTA) for _ in range(3)]
         fleet.bootstrap()
@@ -115,12 +107,12 @@ def _run_once(megabytes: int, memory: int | None = None) -> Run:
             aws.start()
             s3 = connect_to_s3(fleet.world.endpoint)
             s3.create_bucket(Bucket=BUCKET)
-            save = _run_function("save", fleet.world.endpoint, addresses, memory)
+            save = _run_function("save", fleet.world.endpoint, addresses)
             file = Path(name) / "snapshot.db"
             file.write_bytes(s3.get_object(Bucket=BUCKET, Key=_SNAPSHOT)["Body"].read())
             bare = _time_bare_restore(file, fleet.world.block.task(len(addresses)))
             with _record_writes(addresses[-1]) as times:
-                restore = _run_function("restore", fleet.world.endpoint, addresses, memory)
+                restore = _run_function("restore", fleet.world.endpoint, addresses)
         outage = max(later - earlier for earlier, later in pairwise(times))
         return Run(file.stat().st_size, save, restore, outage, bare)
 
@@ -132,12 +124,12 @@ def _fill(address: str, megabytes: int) -> None:
             raise RuntimeError(f"a write to {address} failed with status {status}")
 
 
-def _run_function(action: str, endpoint: str, addresses: list[str], memory: int | None) -> Usage:
+def _run_function(action: str, endpoint: str, addresses: list[str]) -> Usage:
+    """Run a function's code with Lambda's CPU share for the default memory."""
     command = [sys.executable, "-m", "benchmarks.restore.function", action, endpoint, _SNAPSHOT]
     with subprocess.Popen([*command, *addresses], cwd=ROOT, stdout=subprocess.PIPE) as process:
         try:
-            if memory:
-                wait_throttled(process, memory)
+            wait_throttled(process, DEFAULT_MEGABYTES)
             output, _ = process.communicate()
         finally:
             process.kill()  # after an interruption, it may be paused
