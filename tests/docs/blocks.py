@@ -20,6 +20,8 @@ PAGES = (
     *sorted((ROOT / "examples").glob("http/*/README.md")),
     *sorted((ROOT / "packages").glob("*/README.md")),
 )
+_SUBSTITUTION = r"\$\(((?:[^()']|'[^']*')*)\)"
+"""Captures the command in ``$(…)``, which can have parentheses only inside single quotes."""
 _COMMAND_SEPARATORS = {"|", "&&", ";", "||"}
 _PROGRAMS = ("quorumshift ", ".venv/bin/quorumshift ", "make ", "aws ", "npx ")
 
@@ -59,11 +61,14 @@ def iter_code_blocks() -> Iterator[Block]:
 
 def split_commands(text: str) -> Iterator[list[str]]:
     """Yield the words of each command in a shell script, including commands inside ``$(…)``."""
-    for inner in re.findall(r"\$\(([^()]*)\)", text):
+    for inner in re.findall(_SUBSTITUTION, text):
         yield from split_commands(inner)
-    text = re.sub(r"^\w+=\$\([^()]*\)$", "", text, flags=re.M)  # only assigns a command's output
+    text = re.sub(
+        rf"^\w+={_SUBSTITUTION}$", "", text, flags=re.M
+    )  # only assigns a command's output
     for line in re.sub(r"\\\n\s*", " ", text).splitlines():
-        lexer = shlex.shlex(line, posix=True, punctuation_chars="|&;")
+        command = re.sub(r" > [\w.]+$", "", line)  # a redirection isn't an argument
+        lexer = shlex.shlex(command, posix=True, punctuation_chars="|&;")
         lexer.whitespace_split = True
         words: list[str] = []
         for word in lexer:
