@@ -201,12 +201,13 @@ class Etcd:
         self._process = await spawn([*self._program, *flags, *forced, *self._user_options])
         return await self._process.wait()
 
-    async def restore(self, snapshot: Path, start: InitialCluster) -> None:
+    async def restore(
+        self, snapshot: Path, start: InitialCluster, revision_flags: Sequence[str]
+    ) -> None:
         """Write the data directory from a snapshot. Raises :class:`LaunchError`."""
         self.wipe()
-        flags = _format_flags(self._build_identity_options(start))
+        flags = [*_format_flags(self._build_identity_options(start)), *revision_flags]
         try:
-            flags += await build_revision_flags(snapshot)
             await run_tool("etcdutl", "snapshot", "restore", str(snapshot), *flags)
         except LaunchError:
             self.wipe()
@@ -463,9 +464,13 @@ class Membership:
             with file.open("wb") as stream:
                 async for chunk in snapshot:
                     stream.write(chunk)
-            if await self.fetch_confirmed_members() is not None:
+            # Each of these takes seconds, during which no cluster accepts writes.
+            members, revision_flags = await asyncio.gather(
+                self.fetch_confirmed_members(), build_revision_flags(file)
+            )
+            if members is not None:
                 raise Conflict("cannot restore a snapshot, because the cluster still has a quorum")
-            await self.etcd.restore(file, start)
+            await self.etcd.restore(file, start, revision_flags)
             self._start = start
         except (LaunchError, OSError) as error:
             raise Conflict(f"the snapshot cannot be restored: {error}") from None
