@@ -142,7 +142,9 @@ def lose_volumes(team):
 
 
 def extract_step_scripts(printed):
-    """Return a shell script for each numbered step in ``recover``'s output that has commands."""
+    """Return a shell script for each numbered step in ``recover``'s output that has commands.
+    There is no terminal to confirm them in, so they get ``--yes``."""
+    printed = re.sub(r"^ {5}quorumshift (unlock|resume) .*", r"\g<0> --yes", printed, flags=re.M)
     steps = re.split(r"^\d+\. ", printed, flags=re.MULTILINE)[1:]
     commands = (re.findall(r"^ {5}(.*)", step, re.MULTILINE) for step in steps)
     return ["\n".join(lines) for lines in commands if lines]
