@@ -97,8 +97,12 @@ def test_every_output_format_has_the_error_name_cause_and_next_command(
         "page": " ".join(str(page[key]) for key in ("title", "cause", "next")),
         "report": render_html(page).replace(r"\n", " "),  # its data is JSON
     }
+    # The page doesn't repeat the cause's first clause if its heading has that.
+    clause, _, details = execution.cause.partition(": ")
+    cause_on_page = details if details and clause in page["heading"] else execution.cause
     for output, text in outputs.items():
-        for part in (failure.name, execution.cause, record["next"]):
+        cause = cause_on_page if output in ("page", "report") else execution.cause
+        for part in (failure.name, cause, record["next"]):
             assert keep_alphanumerics(part) in keep_alphanumerics(text), output
     assert f"\nCommands:\n  {record['next']} " in message
     assert "quorumshift report" not in json.dumps(remove_report_advice(page))
