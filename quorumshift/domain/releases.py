@@ -12,7 +12,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
-VERSION = "0.9.0"
+VERSION = "0.10.0"
 """The version of all three distributions."""
 FORMAT = 3
 """The configuration format that this release writes. Formats 1 and 2 had no format key."""

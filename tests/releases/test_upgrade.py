@@ -22,8 +22,9 @@ RELEASES = (
     "c1fcd7d3",
     "e0f14709",
     "cb1d5c4a",
+    "61c3c1e3",
 )
-"""The commits of 0.1.0 to 0.8.0. The guard exists since 0.2.0, and its table since 0.4.0."""
+"""The commits of 0.1.0 to 0.9.0. The guard exists since 0.2.0, and its table since 0.4.0."""
 
 
 def run_upgrade_script(script, release, folder):

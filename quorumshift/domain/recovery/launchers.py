@@ -11,7 +11,7 @@ from dataclasses import dataclass
 
 from quorumshift.domain.text import and_list
 
-OLDEST_SUPPORTED = (0, 9, 0)
+OLDEST_SUPPORTED = (0, 10, 0)
 """A launcher is too old if it reports an earlier version, or none. Raise this in a release that
 fixes the launcher."""
 REBUILD_ADVICE = (
