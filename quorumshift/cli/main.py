@@ -105,15 +105,15 @@ _EQUIVALENT_COMMANDS = {
 """A command of other tools (Argo Rollouts, ecspresso, Terraform) → our equivalent."""
 _UNSAFE_OPTIONS = frozenset(
     {
-        *("--accept-cluster", "--allow-degraded", "--allow-downgrade", "--confirm"),
+        *("--accept-cluster", "--allow-degraded", "--allow-downgrade", "--clean", "--confirm"),
         *("--delete-service", "--force", "--ignore-alarms", "--ignore-firing-alarms"),
         *("--no-approval", "--no-bake", "--no-irreversible", "--no-snapshot", "--now"),
         *("--override-freeze", "--overwrite", "--replace", "--skip", "--skip-check"),
         *("--skip-pre-deploy", "--skip-queue", "--yes"),
     }
 )
-"""Options that turn off a safeguard. They're never suggested, since people paste suggestions
-without reading them."""
+"""Options that delete something or turn off a safeguard. They're never suggested, since people
+paste suggestions without reading them."""
 _HELP_HINT = "Run `quorumshift --help` to list all commands"
 _ECS_DEPLOYMENT_ID = re.compile(r"(?=.*[A-Z])[\w-]{21}")
 """Such an ID may begin with a hyphen. The capital letter distinguishes it from every option."""

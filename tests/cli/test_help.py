@@ -96,6 +96,7 @@ def test_the_list_of_commands_fits_80_columns(monkeypatch: pytest.MonkeyPatch) -
         ("recover --overwrit", "unknown option --overwrit. Run `quorumshift recover --help`"),
         ("install --downgrade", "unknown option --downgrade. Run `quorumshift install --help`"),
         ("rollback --bake", "unknown option --bake. Run `quorumshift rollback --help`"),
+        ("selftest --claen", "unknown option --claen. Run `quorumshift selftest --help`"),
         ("resume --cluster", "unknown option --cluster. Run `quorumshift resume --help`"),
         ("rollback --alarms", "unknown option --alarms. Run `quorumshift rollback --help`"),
         ("rollback --snapshot", "unknown option --snapshot. Run `quorumshift rollback --help`"),
