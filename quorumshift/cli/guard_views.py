@@ -85,7 +85,7 @@ if TYPE_CHECKING:
 
 
 class GuardViews(Views):
-    rolls_back_as_served = True  # a rollback also restores the sidecars and the other services
+    rolls_back_as_served = True  # a rollback also reverts the sidecars and the other services
 
     @property
     def _reader(self) -> RollingServices:

@@ -187,8 +187,8 @@ def _wait_for_verdict(
 def _find_failure(record: Document) -> Outcome | None:
     """Return the failed outcome if this execution rules out a success, or else ``None``.
 
-    An execution is still running only if the wait has timed out. One that restored the good version
-    succeeded itself, but the tool's version was rolled back.
+    An execution is still running only if the wait has timed out. One that reverted to the good
+    version succeeded itself, but the tool's version was rolled back.
     """
     ending = ExecutionResult(record["ending"])
     if ending is ExecutionResult.RUNNING:
@@ -218,8 +218,8 @@ def _build_overtaken_outcome(record: Document, ecs_rollback_reason: str) -> Outc
 
 def _has_reverted_to_good_version(record: Document) -> bool:
     """Whether this execution has brought the good version back after an unfinished deployment."""
-    restores = get_mapping(record, "nodeByNode").get("restores")
-    return bool(restores and record["ending"] == ExecutionResult.DEPLOYED)
+    reverts = get_mapping(record, "nodeByNode").get("restores")
+    return bool(reverts and record["ending"] == ExecutionResult.DEPLOYED)
 
 
 def _may_have_superseded_itself(record: Document) -> bool:

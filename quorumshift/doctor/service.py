@@ -106,7 +106,7 @@ class ServiceFacts:
 
     ``providers``: the weight of each capacity provider.
     ``rebalancing``: Availability Zone rebalancing (ENABLED or DISABLED), if ECS reports it.
-    ``desired_later``: the desired count that a running `quorumshift replace` will restore, or
+    ``desired_later``: the desired count that a running `quorumshift replace` will put back, or
     ``None`` if no replacement is running.
     ``short_arn``: the service has the old ARN format, which omits the cluster.
     ``described``: the raw service from DescribeServices.
@@ -261,7 +261,7 @@ def read_definition(aws: Aws) -> Definition | None:
 
 
 def _parse_service(service: Mapping[str, Any]) -> ServiceFacts:
-    # While `quorumshift replace` runs, the service's tags record the desired count to restore.
+    # While `quorumshift replace` runs, the service's tags record the desired count to put back.
     replacement = record_of_replacement(service)
     return ServiceFacts(
         status=str(service["status"]),
@@ -450,20 +450,16 @@ def _check_service_settings(
 
 def _check_desired_count(checks: Checklist, expected: Expected, service: ServiceFacts) -> None:
     """Check that there are at least three tasks, and an odd number of either tasks or voters.
-    During a node replacement, check the count that will be restored."""
-    restored_count = service.desired_later
-    tasks = service.desired if restored_count is None else restored_count
+    During a node replacement, check the count that the service will return to."""
+    later_count = service.desired_later
+    tasks = service.desired if later_count is None else later_count
     voters = expected.raft.policy.wanted_voters(tasks) or tasks  # None means that all vote
     checks.require(
         tasks >= 3 and (tasks % 2 == 1 or voters % 2 == 1),
         "desired count",
         f"{format_count(service.desired, 'task')} ({expected.service.desired_count} in the "
         "configuration)"
-        + (
-            ""
-            if restored_count is None
-            else f"; returns to {restored_count} after the node replacement"
-        ),
+        + ("" if later_count is None else f"; returns to {later_count} after the node replacement"),
         "set the desired count to 3, 5, 7 or 9 with `aws ecs update-service "
         f"{expected.cli_options} --desired-count`, or adjust the auto scaling limits. Fewer than "
         "3 nodes can't survive a failure, and an even count adds no fault tolerance",

@@ -185,7 +185,7 @@ class DeploymentRef:
     """Identifies the deployment. Only a rolling deployment sets the fields other than ``id``.
 
     ``services``: the services being updated.
-    ``restores``: it brings back the revisions from before an unfinished deployment.
+    ``reverts``: it brings back the revisions from before an unfinished deployment.
     ``held_if_bad``: on failure, it's held instead of being rolled back.
     ``bake_seconds``: how long the first new node must stay healthy.
     ``converts``: starting the new version changes a node's volume irreversibly.
@@ -193,7 +193,7 @@ class DeploymentRef:
 
     id: str = ""
     services: tuple[str, ...] = ()
-    restores: bool = False
+    reverts: bool = field(default=False, metadata=stored_as("restores"))
     held_if_bad: bool = False
     bake_seconds: int = 0
     converts: bool = False
@@ -262,7 +262,7 @@ class PollFindings:
     touched: bool = False
     held: bool = False
     left_out: tuple[str, ...] = ()
-    restores: bool = False
+    reverts: bool = field(default=False, metadata=stored_as("restores"))
     problem: RemainingProblem | None = None
 
 
@@ -334,10 +334,10 @@ class DeployState(_State):
             return None
 
     @property
-    def restores(self) -> bool:
+    def reverts(self) -> bool:
         """Whether this deployment undoes an unfinished one. If the services are reverted one at a
         time, that isn't known at the start, so the outcome is checked too."""
-        return self.deployment.restores or self.outcome.restores
+        return self.deployment.reverts or self.outcome.reverts
 
     @property
     def commit(self) -> str:

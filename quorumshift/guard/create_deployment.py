@@ -128,7 +128,7 @@ def _update_services(
     """Start the planned ECS deployments that don't exist yet, and return the event that records
     them.
 
-    Only a rollback, which has service settings to restore, may omit a setting that ECS rejects.
+    Only a rollback, which has service settings to revert, may omit a setting that ECS rejects.
     """
     running = primary_revisions(services)
     targets: dict[str, EcsDeploymentRef] = {}

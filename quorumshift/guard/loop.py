@@ -135,7 +135,7 @@ class Loop:
     def _run_without_table(self, allowed: tuple[StepKind, ...]) -> None:
         """Take the ``allowed`` steps using only ECS and the nodes, ignoring transient errors.
 
-        Afterwards, restore the original context, keeping only whether the locks were renewed.
+        Afterwards, put back the original context, keeping only whether the locks were renewed.
         """
         original = self._context
         self._context = routines.build_context_without_table(original, allowed)

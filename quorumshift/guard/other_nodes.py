@@ -1,7 +1,7 @@
 """Copies changes in the first service's task definition (the *edit*) to the other services.
 
 Both the preview of ``deploy`` and the ``RegisterTaskDefinition`` state use this module.
-``without_pins`` restores the image tags that a rollback has replaced with digests.
+``without_pins`` puts back the image tags that a rollback has replaced with digests.
 """
 
 from __future__ import annotations

@@ -2,7 +2,7 @@
 
 The result is a *change*: JSON with the first service's revisions (``from`` and ``to``). It may also
 have the other services' revisions (``beside``), the revisions that we copied (``copies``), and the
-fingerprints of service settings to restore (``setups``).
+fingerprints of the service settings to roll back to (``setups``).
 
 ``resolve_revision(RegisterVersion(…))`` returns an active revision that runs a version. It
 registers a copy if the original was deregistered, or if an image tag may have moved.
@@ -112,10 +112,10 @@ class Registrar:
         )
 
     def _prepare_earlier_version(self, request: Request, base: str) -> Json:
-        """Return additions to the change that restore the other services, if ``base`` (ARN) was the
-        first service's revision in a good version.
+        """Return additions to the change that roll back the other services, if ``base`` (ARN) was
+        the first service's revision in a good version.
 
-        A rollback also restores all of the first service's images, and the service settings.
+        A rollback also reverts all of the first service's images, and the service settings.
         """
         first, *others = self._services
         if not (

@@ -32,7 +32,7 @@ def explain_early_validation(command: AwsCommand, option: str, arn: str) -> str:
 def explain_failed_rollback(command: AwsCommand, stack_id: str, events: Iterable[Json]) -> str:
     """Return the way out of ``UPDATE_ROLLBACK_FAILED``. ``events`` are the stack's, newest first.
 
-    Rolling back a listener or rule restores the template's weights, which send all traffic to the
+    Rolling back a listener or rule reapplies the template's weights, which send all traffic to the
     blue target group. So the advice warns if the rollback hasn't finished with one.
     """
     update, rollback = _split_last_update(stack_id, events)

@@ -113,7 +113,7 @@ class TaskProtection(Protocol):
         refuses."""
 
     def release(self, tasks: Sequence[str]) -> None:
-        """Restore the protection that these tasks had before our locks. A task that is gone, or
+        """Put back the protection that these tasks had before our locks. A task that is gone, or
         that we did not lock, is not an error."""
 
 
@@ -144,13 +144,13 @@ class AutoScaling(Protocol):
     def suspend(self, deployment: str) -> bool:
         """Suspend scaling for this deployment. Returns whether there was anything to suspend.
 
-        The earlier state is kept. If an earlier deployment suspended scaling and never restored it,
+        The earlier state is kept. If an earlier deployment suspended scaling and never resumed it,
         the state from before that deployment is kept.
         """
 
     def resume(self, deployment: str) -> bool:
-        """Restore scaling if this deployment suspended it. Returns whether there was anything to
-        restore. A suspension that is not ours stays."""
+        """Resume scaling if this deployment suspended it. Returns whether there was anything to
+        resume. A suspension that is not ours stays."""
 
     def suspended_for(self) -> str | None:
         """Return the ID of the deployment for which we suspended scaling, if any."""

@@ -122,7 +122,7 @@ class RollingProbes(AccountProbes):
         self._record(
             f"protecting a new task while a protected one is stopping: {refusal or 'succeeded'}"
         )
-        self._sandbox.set_drain_seconds(5)  # restore the sandbox's usual delay
+        self._sandbox.set_drain_seconds(5)  # put back the sandbox's usual delay
         self._release(other_task, new_task)
         self._wait_for_end(deployment)
         if refusal == BLOCKED:  # the service is at its limit of protected tasks

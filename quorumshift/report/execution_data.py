@@ -12,8 +12,8 @@ The states store their results in the document under these keys, among others:
 Nothing here fails on unexpected data, because another release may have run the execution, and Step
 Functions may have truncated the data.
 
-A deployment that ``restores`` is itself a return to the good version. A *record* is the JSON
-summary of an execution that commands print.
+A deployment whose ``restores`` key is true is itself a rollback to the good version. A *record* is
+the JSON summary of an execution that commands print.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """Adapts ``watch``, ``history``, ``report`` and the web page to rolling deployments.
 
 ``document`` is the execution's JSON data, in which ``observation`` is the deployment's latest poll
-and ``rollback.poll`` is the rollback's. A deployment that ``restores`` is itself a return to the
-good version. The guard reuses the colours blue and green for old and new tasks.
+and ``rollback.poll`` is the rollback's. A deployment whose ``restores`` key is true is itself a
+rollback to the good version. The guard reuses the colours blue and green for old and new tasks.
 """
 
 from __future__ import annotations
@@ -57,7 +57,7 @@ class GuardView(View):
         """Map each colour to the label for its tasks.
 
         When a deployment is rolled back, the good version is blue. When the whole execution is a
-        restore, the good version is the one being deployed, so it's green.
+        rollback, the good version is the one being deployed, so it's green.
         """
         if get_mapping(get_mapping(self.document, "rollback"), "cluster"):
             return {"blue": "restored", "green": "to replace"}
@@ -288,7 +288,7 @@ def _summarize_progress(execution: Execution, position: Position) -> dict[str, A
         "nodes": len(node_statuses),
         "replaced": node_statuses.count("done"),
         "waitsFor": wait_reason if execution.running else "",
-        "restores": state.restores,
+        "restores": state.reverts,
         # False for a guard up to 0.5.0, under which a deployment tool could supersede itself.
         "adoptsLeftovers": state.deployment.adopts_leftovers,
         "superseded": superseded,
@@ -303,14 +303,14 @@ def _summarize_progress(execution: Execution, position: Position) -> dict[str, A
 
 
 def _choose_phase(result: ExecutionResult, document: Document, *, superseded: bool) -> str:
-    """Choose the phase to report for a running or finished execution. A successful restore counts
-    as rolled back."""
+    """Choose the phase to report for a running or finished execution. One that successfully
+    reverted an unfinished deployment counts as rolled back."""
     if get_mapping(document, "outcome").get("held"):
         return Phase.HELD.value
     if result is ExecutionResult.RUNNING:
         return get_phase(document)
     after_rollback = Phase.SUPERSEDED if superseded else Phase.ROLLED_BACK
-    after_success = Phase.ROLLED_BACK if DeployState.read(document).restores else Phase.DEPLOYED
+    after_success = Phase.ROLLED_BACK if DeployState.read(document).reverts else Phase.DEPLOYED
     final_phases = {
         ExecutionResult.DEPLOYED: after_success,
         ExecutionResult.ROLLED_BACK: after_rollback,

@@ -2,8 +2,8 @@
 print.
 
 A ``document`` parameter here is such a record. Its ``ending`` is the ``ExecutionResult``, and
-``nodeByNode`` holds a rolling deployment's progress. A deployment that ``restores`` is itself a
-return to the good version. This module also formats single timeline entries.
+``nodeByNode`` holds a rolling deployment's progress. A deployment whose ``restores`` key is
+true is itself a rollback to the good version. This module also formats single timeline entries.
 """
 
 from __future__ import annotations
@@ -133,7 +133,8 @@ def format_remarks(document: Document) -> str:
 
 
 def describe_result(document: Document) -> str:
-    """Describe the result briefly. Only rolling deployments are restored, superseded or held."""
+    """Describe the result briefly. "Restored", "Superseded" and "Held" apply only to rolling
+    deployments."""
     result = ExecutionResult(document["ending"])
     rolling = get_mapping(document, "nodeByNode")
     if result is ExecutionResult.DEPLOYED and rolling.get("restores"):
@@ -154,8 +155,8 @@ def format_full_title(document: Document) -> str:
 
 
 def _build_summary(document: Document, state: DeployState) -> str:
-    """Build a heading that names the versions, for a restore, a rollback, a hold or several
-    services.
+    """Build a heading that names the versions, for a rollback (even one that is an execution of its
+    own), a hold or several services.
 
     Otherwise return an empty string, and the title shows the new revision.
     """
@@ -167,7 +168,7 @@ def _build_summary(document: Document, state: DeployState) -> str:
         document["error"],
         get_mapping(get_mapping(state.data, "observation"), "meaning").get("error"),
     )
-    if state.restores:
+    if state.reverts:
         # `left_out` lists the services that the deployment hasn't reached.
         is_done = result == ExecutionResult.DEPLOYED and not state.outcome.left_out
         return f"{heading}: {'' if is_done else 'unfinished rollback to '}{names.old}"
@@ -249,7 +250,7 @@ def suggest_next_command(execution: Execution, position: Position) -> Command:
             return Command(
                 "quorumshift approve", f"if rejected, the deployment is {rejection_result}"
             )
-        if "rollback" in position.document or state.restores:
+        if "rollback" in position.document or state.reverts:
             return Command("quorumshift status", "check the rollback's progress")
         stop = f"quorumshift stop {execution.name}"
         return Command(stop, "roll back; Ctrl-C only stops watching")
@@ -276,7 +277,7 @@ def describe_record_fields(document: Document) -> dict[str, str]:
     overrode_freeze = document.get("overrodeFreeze", override_reason not in AUTOMATIC_OVERRIDES)
     image = str(revision.get("image") or "")
     is_digest_in_title = shows_digest_of(document.get("summary", ""), image)
-    # After a failure or a restore, don't repeat an image whose digest is already in the title.
+    # After a failure or a rollback, don't repeat an image whose digest is already in the title.
     hides_image = is_digest_in_title and (document["cause"] or rolling.get("restores"))
     is_running = document["ending"] == ExecutionResult.RUNNING
     ignored = ", ".join(document.get("ignoredAlarms") or ())

@@ -1,8 +1,8 @@
 """Checks that the Lambda functions can still read the nodes after their settings have changed.
 
 New credentials can only be tried once a function has permission to read them. So this check runs
-after the ``Observe`` function has been updated, and a failure makes CloudFormation restore the old
-settings. These settings don't affect the tasks, whose locks outlast the interruption.
+after the ``Observe`` function has been updated, and a failure makes CloudFormation roll back to the
+old settings. These settings don't affect the tasks, whose locks outlast the interruption.
 """
 
 from __future__ import annotations

@@ -168,7 +168,7 @@ class NodeReplacer:
     """Replaces a node without a deployment.
 
     It raises the desired count by one, and records which task is leaving. The reconciler then moves
-    the votes to the other tasks. Once the node has left, ``quorumshift replace`` restores the
+    the votes to the other tasks. Once the node has left, ``quorumshift replace`` resets the
     desired count, or the periodic reconciler does if that command was interrupted.
 
     ``replacement.tasks`` is the original desired count.
@@ -203,8 +203,8 @@ class NodeReplacer:
     def finish_if_over(
         self, cluster: ClusterObservation, policy: Policy
     ) -> ReplacementProgress | None:
-        """Restore the desired count and auto scaling once the node has left or the replacement has
-        timed out.
+        """Reset the desired count and resume auto scaling once the node has left or the replacement
+        has timed out.
 
         Returns the replacement's progress, or ``None`` if no node is being replaced.
         """

@@ -24,7 +24,7 @@ SENDER = build_sender(SETTINGS)
 MESSAGES = GuardMessages(SENDER)
 DATA = build_execution_data()
 PARTIAL = {"leftOut": ["s1"]}
-RESTORES = {"restores": True}
+REVERTS = {"restores": True}
 REPLACED = build_execution_data(failure={"Error": poll.REPLACED, "Cause": "by r-2"})
 NOTHING_TO_UNDO = build_execution_data(stop={"nothingToUndo": True})
 
@@ -116,9 +116,9 @@ def publish_and_get_event(stored):
             "deployed in part",
             "deployed-in-part",
         ),
-        (MESSAGES.deployed(build_execution_data(deployment=RESTORES)), "restored", "rolled-back"),
+        (MESSAGES.deployed(build_execution_data(deployment=REVERTS)), "restored", "rolled-back"),
         (
-            MESSAGES.deployed(build_execution_data(deployment=RESTORES, outcome=PARTIAL)),
+            MESSAGES.deployed(build_execution_data(deployment=REVERTS, outcome=PARTIAL)),
             "restored in part",
             "rolled-back",
         ),

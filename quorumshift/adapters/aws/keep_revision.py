@@ -6,7 +6,7 @@ revision that was rolled back, or the stack's own revision with the first image.
 CloudFormation updates the service, this function makes a copy of the serving revision the latest.
 
 Returning an ARN to the template instead would be unsafe: CloudFormation's rollback could then
-restore the ARN from the previous stack update, however many deployments ago that was.
+revert to the ARN from the previous stack update, however many deployments ago that was.
 
 This file is the function's whole code, and is inline in the template. It imports nothing of ours.
 """

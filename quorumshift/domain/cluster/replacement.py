@@ -27,7 +27,7 @@ from quorumshift.domain.serialization import read_fields
 TAG = "quorumshift:replace"
 """The start of the record's tag key, to which ``build_timestamped_key`` adds the time."""
 REPLACEMENT_TIMEOUT_SECONDS = 1800.0
-"""After this time, the service's desired count is restored and the old node stays."""
+"""After this time, the service's desired count is reset and the old node stays."""
 
 
 class ReplacementProgress(StrEnum):

@@ -25,7 +25,7 @@ class Suspension:
     all of them.
 
     A tag on the scalable target holds the record, so that anyone who finds scaling suspended can
-    restore it. Each deployment has its own tag: AWS removes a tag whatever its value, and a removal
+    resume it. Each deployment has its own tag: AWS removes a tag whatever its value, and a removal
     may arrive after the next deployment has started.
     """
 

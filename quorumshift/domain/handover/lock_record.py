@@ -2,7 +2,7 @@
 
 ECS keeps one protection for each task, and reports only when it expires. The task itself may have
 set it, through its agent's endpoint, or the operator. So before each lock we write a record into a
-tag of the task, and a release restores the protection that the record names. Protection without a
+tag of the task, and a release puts back the protection that the record names. Protection without a
 record, or that outlasts the recorded lock, is somebody else's.
 
 Times are epoch seconds.
@@ -19,8 +19,8 @@ TAG = "quorumshift:lock"
 """The start of each record's tag key, to which ``build_timestamped_key`` adds the time."""
 SLACK_SECONDS = 120.0
 """How much the recorded and reported expiry of one protection may differ. ECS counts from our
-request, which comes several calls after we read the clock, and restored protection is rounded up to
-a minute."""
+request, which comes several calls after we read the clock, and protection that we put back is
+rounded up to a minute."""
 MAX_PROTECTION_MINUTES = 2880
 """The longest time that ECS protects a task for (API reference of UpdateTaskProtection)."""
 
@@ -84,7 +84,7 @@ def build_lock_record(
 def minutes_to_give_back(
     record: LockRecord | None, locked_until: float | None, now: float
 ) -> int | None:
-    """Return how many minutes of external protection to restore when we release our lock.
+    """Return how many minutes of external protection to put back when we release our lock.
 
     Returns 0 if the protection should be removed, and ``None`` if we hold no lock on the task.
     """

@@ -365,7 +365,7 @@ def _success_headline(state: DeployState) -> Headline:
     if problem := state.outcome.problem:
         return Headline(Event.UNFINISHED, f"deployed, but {problem.summary}")
     is_partial = bool(state.outcome.left_out)
-    if state.restores:
+    if state.reverts:
         return Headline(Event.ROLLED_BACK, "restored in part" if is_partial else "restored")
     if is_partial:
         return Headline(Event.DEPLOYED_IN_PART, "deployed in part")

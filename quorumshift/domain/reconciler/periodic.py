@@ -56,7 +56,7 @@ class PeriodicAction(StrEnum):
     ``REVERSE_HANDOVER``: start a handover that brings the votes back to blue.
     ``RECONCILE``: move the votes to where the tasks are.
     ``RELEASE``: remove locks that nothing needs.
-    ``FINISH_REPLACEMENT``: stop the task that was replaced, and restore the desired count.
+    ``FINISH_REPLACEMENT``: stop the task that was replaced, and reset the desired count.
     ``CLEAN_UP``: resume scaling, and remove all locks.
     """
 

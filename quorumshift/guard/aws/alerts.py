@@ -67,7 +67,7 @@ def build_gap_for_error(error: Exception, settings: Settings) -> ProtectionGap:
     """Describe an error that stops the guard as a protection gap, with advice.
 
     A deleted table must be recreated by hand. CloudFormation doesn't notice the deletion, so
-    ``install`` wouldn't restore it.
+    ``install`` wouldn't recreate it.
     """
     gap = build_reconciler_failure_gap(str(error))
     if settings.observe_only:  # the usual advice is about locks, which this mode doesn't use

@@ -107,7 +107,7 @@ def _parse_image(container: Json) -> Image:
 
 
 def _unpin(container: dict[str, Any]) -> None:
-    """Restore a pinned container's original image reference and remove our label, in place."""
+    """Revert a pinned container to its original image reference and remove our label, in place."""
     if (image := _parse_image(container)).pinned:
         container["image"] = image.name
         del container["dockerLabels"][PIN_LABEL]

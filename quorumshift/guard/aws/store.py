@@ -163,7 +163,7 @@ class Store:
         return state
 
     def _parse_with_backup(self, text: str) -> GuardState:
-        """Parse the ``state`` item, restoring the service settings if 0.4.0 wrote it last."""
+        """Parse the ``state`` item, filling in the service settings if 0.4.0 wrote it last."""
         state, has_setups = _parse_state(text)
         if not has_setups and (backup := self.table.get(_SETUPS).text):
             state, _ = _parse_state(from_json(SetupBackup, json.loads(backup)).refill(text))

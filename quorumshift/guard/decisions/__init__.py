@@ -15,8 +15,8 @@ Every action on a node comes from :func:`decision.decide`, which takes one obser
 and must a request from ``drains`` come first? In an outage, ``rescue`` may release a node anyway.
 7. ``completion``: is the execution finished?
 
-``change`` also handles every other event, such as a request or a stop. ``rollbacks`` restores the
-good version, and ``watch`` monitors the voters afterwards. ``requests``, ``revisions``,
+``change`` also handles every other event, such as a request or a stop. ``rollbacks`` returns to
+the good version, and ``watch`` monitors the voters afterwards. ``requests``, ``revisions``,
 ``snapshots`` and ``endings`` serve the states before and after the polls. ``identity`` recognises
 the guarded cluster, ``labels`` names the nodes, and ``replacements`` annotates the tasks before the
 nodes are queried.

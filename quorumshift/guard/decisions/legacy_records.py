@@ -61,8 +61,8 @@ def _may_change_version(record: DeploymentRecord) -> bool:
 
 
 def _versions_before(record: DeploymentRecord) -> Versions:
-    """Return the versions that a rollback of the record would restore. Its metadata may have the
-    digest of the first service's deployed container."""
+    """Return the versions that a rollback of the record would return to. Its metadata may have
+    the digest of the first service's deployed container."""
     versions = {name: Version(revision) for name, revision in record.before.items()}
     if (digest := record.metadata.previous_digest) and versions:
         first = next(iter(versions))

@@ -212,7 +212,7 @@ def find_hung_nodes(observation: Observation, settings: GuardSettings) -> list[N
     automatically.
 
     Nodes that may still be starting are excluded. A node is past startup if it has our lock (so it
-    once responded), was restored by a rollback, or has run for twice the node timeout.
+    once responded), was brought back by a rollback, or has run for twice the node timeout.
     """
     analysis = observation.analysis
     cluster = observation.analysis.observation

@@ -77,6 +77,6 @@ def _find_unproven(service: ServiceState, record: DeploymentRecord | None) -> se
     """Return the tasks that an unfinished change has started, other than for its rollback."""
     if record is None or record.is_finished:
         return set()
-    is_restored = record.rolls_back and record.is_on_good_version(service)
-    restored = {task.arn for task in service.primary_tasks} if is_restored else set()
-    return record.find_suspect_tasks(service) - restored
+    is_rolled_back = record.rolls_back and record.is_on_good_version(service)
+    rollback_tasks = {task.arn for task in service.primary_tasks} if is_rolled_back else set()
+    return record.find_suspect_tasks(service) - rollback_tasks

@@ -72,7 +72,7 @@ def translate(
 
 def _translate_follow(execution_input: dict[str, Any], *, automatic: bool) -> TranslatedRequest:
     """Translate a ``follow`` request. ECS has already begun, so validation bypasses any freeze. The
-    original setting is then restored, so that the freeze still holds the nodes."""
+    original setting is then put back, so that the freeze still holds the nodes."""
     if (
         execution_input.pop(FOLLOW) is not True
         or execution_input.keys() & _KEYS_INCOMPATIBLE_WITH_FOLLOW

@@ -2,7 +2,7 @@
 
 A *setup* is the fingerprint of an ECS service's own settings. A held deployment is *withdrawn*
 (cancelled until ``resume``) if its locks are expiring. A *leftover* is an earlier execution's ECS
-deployment. To *unpin* is to restore the image tags that a rollback replaced with digests.
+deployment. To *unpin* is to put back the image tags that a rollback replaced with digests.
 
 ``replace`` and maintenance restarts keep the image digests that are currently running. For images
 outside ECR, they always deploy a copy of the task definition that pins those digests.

@@ -45,7 +45,7 @@ def send_back(
     deploy = Deploy(
         RegisterVersion(good),
         {**percentages, **state.build_setup_parameters(service, good.setup_fingerprint)},
-        # Used at ECS's deployment limit. If it restores another version, a later poll retries.
+        # Used at ECS's deployment limit. If it reverts to another version, a later poll retries.
         if_full=abandon,
         node=service.name,
         why=f"Rollback: {record.message}",
@@ -63,7 +63,7 @@ def list_rollback_attempts(
     action: Abandon | Deploy, *, reverts_revision: bool
 ) -> list[tuple[Abandon | Deploy, tuple[str, ...]]]:
     """Return a rollback's action and its fallbacks, each with the settings that it omits. ECS may
-    refuse to restore some service settings, so the fallbacks deploy without them."""
+    refuse to revert some service settings, so the fallbacks deploy without them."""
     deploy = action.otherwise if isinstance(action, Abandon) else action
     if deploy is None:
         return [(action, ())]

@@ -78,7 +78,7 @@ _READ_LOG = "Run `quorumshift report` to see the task's logs, then fix the image
 def is_old_version_down(
     history: PollHistory, observation: Observation, record: DeploymentRecord
 ) -> bool:
-    """Whether the cluster is in an outage on the version that a rollback would restore.
+    """Whether the cluster is in an outage on the version that a rollback would return to.
 
     If no node responds, the guard's own network may be at fault. That only counts once the operator
     has confirmed the outage by unlocking nodes.
@@ -169,7 +169,7 @@ def _find_version_faults(
             yield build_fault("RolloutFailed", cause, "If the image is the cause, fix it.")
     if stays_unsupported:
         yield build_fault("ClusterUnsupported", " ".join(analysis.observation.unsupported))
-    # The remaining faults don't apply if this deployment is itself restoring the good version.
+    # The remaining faults don't apply if this deployment is itself reverting to the good version.
     if not record.has_rollback_target(observation.services):
         return
     releases = compare_releases(analysis.observation, new_nodes(observation, record, history))

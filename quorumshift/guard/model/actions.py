@@ -190,7 +190,7 @@ class Tag(Action):
 
 @dataclass(frozen=True, slots=True)
 class FinishReplacement(Action):
-    """Restore the desired count that ``replace`` has raised."""
+    """Reset the desired count that ``replace`` has raised."""
 
     name = "finish replacement"
     cluster: ClusterObservation

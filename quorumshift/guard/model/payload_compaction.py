@@ -104,8 +104,8 @@ def _share_images(versions: Json) -> Json:
 
 def _expand_images(versions: Json) -> Json:
     """Replace each reference to another service with that service's image list."""
-    restored = {service: dict(version) for service, version in versions.items()}
-    for version in restored.values():
+    expanded = {service: dict(version) for service, version in versions.items()}
+    for version in expanded.values():
         if owner := version.pop(_IMAGES_OF, ""):
             version["images"] = versions[owner]["images"]
-    return restored
+    return expanded

@@ -65,7 +65,7 @@ class DeploymentRecord(KeepsUnknownKeys):
     started_externally: bool = field(default=False, metadata=stored_as("foreign"))
     """Whether the team's own tool started the deployment, rather than quorumshift."""
     ignores_alarms_and_freeze: bool = field(default=False, metadata=stored_as("ungated"))
-    """Set by the request, or to mark a record that :attr:`restores` the good version."""
+    """Set by the request, or to mark a record that :attr:`reverts` to the good version."""
     ignores_freeze: bool = False
     ignored_alarms_and_tasks: tuple[str, ...] = field(default=(), metadata=stored_as("excused"))
     """The alarms that were already firing, and the tasks that had already failed."""
@@ -154,7 +154,7 @@ class DeploymentRecord(KeepsUnknownKeys):
         return self.paused if self.status is RecordStatus.RUNNING else ""
 
     @property
-    def restores(self) -> bool:
+    def reverts(self) -> bool:
         """Whether this record's own targets undo an earlier execution, which users see as
         "Restored". That's stored as this combination of fields, which older releases understand.
         Decisions use :attr:`rolls_back`."""
@@ -163,17 +163,17 @@ class DeploymentRecord(KeepsUnknownKeys):
     @property
     def rolls_back(self) -> bool:
         """Whether the record returns to the good version, whoever started the rollback."""
-        return self.restores or self.status in (RecordStatus.ROLLING_BACK, RecordStatus.ROLLED_BACK)
+        return self.reverts or self.status in (RecordStatus.ROLLING_BACK, RecordStatus.ROLLED_BACK)
 
     @property
     def forward_targets(self) -> Mapping[str, EcsDeploymentRef]:
         """The targets that a rollback would undo."""
-        return {} if self.restores else self.targets
+        return {} if self.reverts else self.targets
 
     @property
     def rollback_targets(self) -> Mapping[str, EcsDeploymentRef]:
         """The deployments that lead back to the good version."""
-        if self.restores:
+        if self.reverts:
             return {**self.rollback_deployments, **self.targets}
         return self.rollback_deployments
 
@@ -228,14 +228,14 @@ class DeploymentRecord(KeepsUnknownKeys):
     def new_tasks_since(self) -> float:
         """The earliest time at which ECS may have started a task for this deployment.
 
-        ECS doesn't wait for the execution, so this can precede ``began``. A record that restores
-        the good version counts from the start of the change that it undoes.
+        ECS doesn't wait for the execution, so this can precede ``began``. A record that reverts
+        to the good version counts from the start of the change that it undoes.
         """
         good_ids = self.good_deployments
         creation_times = (
             target.at for target in self.targets.values() if target.id not in good_ids
         )
-        undone_change_began = self.unproven_since if self.restores else None
+        undone_change_began = self.unproven_since if self.reverts else None
         return min((undone_change_began or self.began, *creation_times))
 
     @property
@@ -295,9 +295,9 @@ class DeploymentRecord(KeepsUnknownKeys):
         one_way = bool(self.converted)  # the old version can't read the data any more
         if self.has_nothing_to_undo and not twins:
             return f"{LOOK_OUTSIDE}. Then deploy a fix with your usual tool"
-        if self.overdue and not (twins or one_way or self.restores):
+        if self.overdue and not (twins or one_way or self.reverts):
             return "run `quorumshift resume` to continue, or `quorumshift stop` to roll back"
-        if self.restores and not (twins or self.frozen or one_way or self.image_gone):
+        if self.reverts and not (twins or self.frozen or one_way or self.image_gone):
             return (
                 "deploy a good version with your usual tool, or run `quorumshift resume` to "
                 "continue"
@@ -315,7 +315,7 @@ class DeploymentRecord(KeepsUnknownKeys):
         if self.converted or self.image_gone or needs_no_command:
             return ""
         # Resuming a rollback leads to the good version, but continuing with twins could lose data.
-        return "quorumshift resume" if self.restores and not twins else "quorumshift stop"
+        return "quorumshift resume" if self.reverts and not twins else "quorumshift stop"
 
     # Versions
 
@@ -379,8 +379,8 @@ class DeploymentRecord(KeepsUnknownKeys):
 
     def has_rollback_target(self, services: Services) -> bool:
         """Whether there's a version to roll back to. There's none if this deployment is itself
-        restoring the good version in every service."""
-        return not (self.restores and self.all_on_good_version(services))
+        reverting to the good version in every service."""
+        return not (self.reverts and self.all_on_good_version(services))
 
     def list_services_to_roll_back(self, services: Services) -> list[ServiceState]:
         """Return the services that aren't heading for the good version."""

@@ -62,7 +62,7 @@ def list_retry_omissions(
     """Return which of a rollback's parameters to leave out in each retry, fewest first.
 
     ECS rejects the whole call for a single setting, such as a deleted security group, or a volume
-    whose role the guard may not pass. No retry is made that would restore nothing at all, so
+    whose role the guard may not pass. No retry is made that would revert nothing at all, so
     every setting is omitted only if the call also ``reverts_revision`` (changes the revision).
     """
     settings = tuple(name for name in _RESET_VALUES if name in names)

@@ -204,7 +204,7 @@ class ServiceState:
 
     @property
     def ecs_rollback_version(self) -> Version | None:
-        """The version that ECS's built-in rollback would restore: that of the last completed
+        """The version that ECS's built-in rollback would return to: that of the last completed
         deployment. ``None`` if that deployment is the primary one, or has no running task."""
         completed = [
             described

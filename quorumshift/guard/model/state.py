@@ -200,8 +200,8 @@ class GuardState(KeepsUnknownKeys):
         return primary.revision == pin.revision or pinned_digests <= good_digests
 
     def build_setup_parameters(self, service: ServiceState, setup: str) -> dict[str, Any]:
-        """Return the UpdateService parameters that restore the setup with this fingerprint. There
-        are none if that setup isn't stored."""
+        """Return the UpdateService parameters that revert to the setup with this fingerprint.
+        There are none if that setup isn't stored."""
         return service_settings.build_update_parameters(
             service.setup_json, self.setups.get(setup, service.setup_json)
         )

@@ -2,7 +2,7 @@
 
 ``state`` is an execution's data, and is empty for a message that belongs to no execution. Its
 ``observation`` is the last poll, and its ``verification`` is the health check before deploying. A
-deployment that ``restores`` is itself the rollback of an unfinished one.
+deployment that ``reverts`` is itself the rollback of an unfinished one.
 """
 
 from __future__ import annotations
@@ -112,7 +112,7 @@ class GuardMessages(Messages):
     def started(self, state: DeployState) -> Notification:
         """Report that a deployment has started. A rollback offers only the command to watch it."""
         commands = self._while_it_runs(state)
-        offered = commands[:1] if state.deployment.restores else commands
+        offered = commands[:1] if state.deployment.reverts else commands
         return self._compose(
             Headline(Event.STARTED, "started"), state, _describe_start(state), offered
         )
@@ -199,7 +199,7 @@ class GuardMessages(Messages):
         """Return whether the deployment changes the revision, and isn't a restart or a rollback."""
         request = state.known_request
         changes = state.revision.old != state.revision.new and not (request and request.restart)
-        return changes and not state.restores
+        return changes and not state.reverts
 
     def _what_follows(self, state: DeployState, *, replaced: bool) -> tuple[Headline, str]:
         """Return the headline and the text for a deployment that is being stopped. ``replaced``
@@ -429,7 +429,7 @@ def _describe_start(state: DeployState) -> str:
     deployment = state.deployment
     request = state.known_request
     activity = "is tracking an ECS rollout" if request and request.follow else "has started"
-    if deployment.restores:
+    if deployment.reverts:
         activity = "is rolling back an unfinished deployment"
     where = f" in {and_list(deployment.services)}" if deployment.services else ""
     bake_note = ""

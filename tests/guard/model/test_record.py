@@ -119,14 +119,14 @@ def test_suggested_hold_command_never_resumes_a_bad_version(fields, keys, comman
 
 
 def test_held_rollback_advises_a_good_version_unless_the_hold_has_another_cause():
-    restores = {"started_externally": True, "ignores_alarms_and_freeze": True}
-    assert build_record(**restores).explain_hold_options().startswith("deploy a good version")
-    assert build_record(**restores).explain_hold_options(
+    reverts = {"started_externally": True, "ignores_alarms_and_freeze": True}
+    assert build_record(**reverts).explain_hold_options().startswith("deploy a good version")
+    assert build_record(**reverts).explain_hold_options(
         twins=True
     ) == build_record().explain_hold_options(twins=True)
     for why in ({"frozen": True}, {"converted": "s0"}, {"image_gone": True}):
         assert (
-            build_record(**restores, **why).explain_hold_options()
+            build_record(**reverts, **why).explain_hold_options()
             == build_record(**why).explain_hold_options()
         )
 

@@ -93,7 +93,7 @@ class EcsTaskProtection:
         ``ChangeRefused``, but not for a task that is gone."""
         protections = self._read_protections(tasks)
         now = self._clock.now()
-        # Minutes of earlier protection to restore: 0 if there is none, None if we hold no lock.
+        # Minutes of earlier protection to put back: 0 if there is none, None if we hold no lock.
         minutes_by_task = {
             task: minutes_to_give_back(protection.record, protection.until, now)
             for task, protection in protections.items()

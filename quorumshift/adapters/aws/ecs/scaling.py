@@ -1,4 +1,4 @@
-"""Suspends a service's auto scaling during a deployment, and restores its earlier state.
+"""Suspends a service's auto scaling during a deployment, and resumes it afterwards.
 
 A *record* is a tag on the scalable target. It names the deployment, and the scaling activities that
 were already suspended before it.
@@ -28,7 +28,7 @@ _ALL_SUSPENDED = frozenset(SUSPENSIONS)
 class ServiceScaling:
     """Implements ``ports.AutoScaling``. A service without automatic scaling is not changed.
 
-    The record is written before scaling is suspended, and removed after it was restored. After a
+    The record is written before scaling is suspended, and removed after it is resumed. After a
     crash between two calls, there is either nothing to do, or a record that says what to do.
     """
 
@@ -63,8 +63,8 @@ class ServiceScaling:
         return current != _ALL_SUSPENDED
 
     def resume(self, deployment: str) -> bool:
-        """Restore the state from before this deployment suspended scaling. Returns whether there
-        was anything to restore. Raises ``ChangeRefused`` if its record cannot be read."""
+        """Resume the scaling activities that this deployment suspended. Returns whether there
+        was anything to resume. Raises ``ChangeRefused`` if its record cannot be read."""
         target = self._fetch_target()
         if target is None:
             return False
@@ -80,17 +80,19 @@ class ServiceScaling:
         if record is None:
             return False
         # Keep what was suspended before the deployment, unless someone has resumed it since.
-        restored = record.find_still_suspended(current)
-        if restored != current:
-            self._set_suspended(restored)
+        still_suspended = record.find_still_suspended(current)
+        if still_suspended != current:
+            self._set_suspended(still_suspended)
         self._remove_records(arn, record)
         if (
-            restored == current != _ALL_SUSPENDED
+            still_suspended == current != _ALL_SUSPENDED
             and _get_suspended(self._fetch_target() or target) == _ALL_SUSPENDED
         ):
-            self._set_suspended(restored)  # undo a concurrent suspend() from the stopped deployment
+            self._set_suspended(
+                still_suspended
+            )  # undo a concurrent suspend() from the stopped deployment
             return True
-        return restored != current
+        return still_suspended != current
 
     def suspended_for(self) -> str | None:
         """Return the ID of a deployment that has a record, if any. Prefer a record that can be

@@ -156,8 +156,8 @@ def _has_become_revert(state: GuardState, record: DeploymentRecord, services: Se
 def _follow_rollback(
     state: GuardState, record: DeploymentRecord, services: Services
 ) -> DeploymentRecord:
-    """Record the deployments that restore the good version, unless a new deployment supersedes the
-    rollback."""
+    """Record the deployments that roll back to the good version, unless a new deployment supersedes
+    the rollback."""
     for service in services:
         if state.needs_unpinning(service) or _supersedes_rollback(record, service):
             return mark_superseded(record, service.primary.name)
@@ -221,7 +221,7 @@ def mark_superseded(record: DeploymentRecord, by: str) -> DeploymentRecord:
 
 
 def mark_as_rollback(record: DeploymentRecord) -> DeploymentRecord:
-    """Mark a running record whose own targets restore the good version, and remove its approvals
+    """Mark a running record whose own targets revert to the good version, and remove its approvals
     and other waits. This is stored as ``ignores_alarms_and_freeze`` on an externally started
     record, which older releases understand."""
     if record.rolls_back:

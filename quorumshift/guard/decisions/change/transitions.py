@@ -198,7 +198,7 @@ def _on_orphaned(
 
 
 def _lacks_service_settings(record: DeploymentRecord, services: Services) -> bool:
-    """Whether a rollback has only restored a task definition, as the 0.4.0 CLI's ``stop`` does."""
+    """Whether a rollback has only reverted a task definition, as the 0.4.0 CLI's ``stop`` does."""
     return record.ended_by is EndedBy.REQUEST and any(
         record.is_rollback_deployed(service)
         and record.get_good_version(service.name).setup_differs(service.version)

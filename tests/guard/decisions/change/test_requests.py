@@ -2,7 +2,7 @@
 
 An *own* request asks quorumshift to deploy. A *follow* request tracks an external deployment, here
 while the ``5xx`` alarm is firing. It comes from the reconciler, or with ``automatic=False`` from an
-operator who resumes. A record *restores* if it undoes an unfinished deployment.
+operator who resumes. A record *reverts* if it undoes an unfinished deployment.
 
 In a sketch such as ``good0 new1 > new1 | good0``, service s0 runs one old and one new task while
 ECS deploys ``new1``, and service s1 runs one old task. The time defaults to second 1000. See
@@ -219,7 +219,7 @@ def test_follow_request_targets_only_the_changed_services():
         per_service(version, "- new1"),
     )
     assert (found.status, found.started_externally) == (RecordStatus.RUNNING, True)
-    assert (found.restores, found.metadata.approve, found.ignored_alarms_and_tasks) == (
+    assert (found.reverts, found.metadata.approve, found.ignored_alarms_and_tasks) == (
         False,
         APPROVALS,
         (),
@@ -257,7 +257,7 @@ def test_external_rollback_needs_no_approval_or_snapshot_and_is_not_irreversible
     found = begin_deployment(
         build_follow_request(more.pop("revision", "good"), **keys), text, known, **more
     )
-    assert (found.restores, found.status) == (True, RecordStatus.RUNNING)
+    assert (found.reverts, found.status) == (True, RecordStatus.RUNNING)
     assert not any(
         (
             found.lacks_snapshot,
@@ -305,7 +305,7 @@ def test_external_rollback_needs_no_approval_or_snapshot_and_is_not_irreversible
 def test_external_deployment_that_undoes_no_unfinished_change_is_not_a_rollback(known, text):
     revision = text.partition("|")[0].split()[-1][:-1]
     found = begin_deployment(build_follow_request(revision), text, known)
-    assert not found.restores
+    assert not found.reverts
 
 
 def test_own_request_starts_as_an_ordinary_running_deployment():
@@ -345,18 +345,18 @@ def test_the_request_may_skip_the_bake_also_after_a_hold():
 
 
 @pytest.mark.parametrize(
-    ("primary", "restores"),
+    ("primary", "reverts"),
     [
         pytest.param("good0", True, id="the original deployment"),
         pytest.param("good2", True, id="the recorded rollback"),
         pytest.param("good3", False, id="a later forced deployment"),
     ],
 )
-def test_after_a_failed_restart_the_next_forced_deployment_is_its_fix(primary, restores):
+def test_after_a_failed_restart_the_next_forced_deployment_is_its_fix(primary, reverts):
     known = build_held_state("good1", ended_by=EndedBy.CHECK, rollback_deployments="good2")
     assert (
-        begin_deployment(build_follow_request("good"), f"good0 good1 > {primary}", known).restores
-        is restores
+        begin_deployment(build_follow_request("good"), f"good0 good1 > {primary}", known).reverts
+        is reverts
     )
 
 
