@@ -449,8 +449,8 @@ ROLLING = (
     State(
         "RollingBack",
         StateType.TASK,
-        "Restores the previous revisions one node at a time, starting with the failed node. If "
-        "AWS does not respond, this state waits.",
+        "Rolls back to the previous revisions one node at a time, starting with the failed node. "
+        "If AWS does not respond, this state waits.",
         _ROLLBACK,
         repeats=True,
         function="PollRollback",

@@ -202,7 +202,7 @@ def _warn_of_second_rollback(
             or past_request.get("taskDefinition") == PREVIOUS
         ):
             return [
-                f"this would restore {arn_suffix(choice.base)}, the version that was just "
+                f"this would bring back {arn_suffix(choice.base)}, the version that was just "
                 "rolled back. To go further back, find a revision with `quorumshift history`, and "
                 "run `quorumshift rollback --to REVISION`"
             ]

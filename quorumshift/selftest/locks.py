@@ -119,7 +119,7 @@ class LockSteps:
             lambda latest: bool(refusal) or is_reverted(latest), REACTION_SECONDS
         )
         if not refusal and not is_reverted(after_rollback):
-            refusal = f"the old revision wasn't restored within {REACTION_SECONDS:.0f} s"
+            refusal = f"ECS didn't roll back to the old revision within {REACTION_SECONDS:.0f} s"
         self.nodes.release(task)
         after_release = self.observer.poll_until(
             lambda latest: (

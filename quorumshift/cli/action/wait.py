@@ -149,7 +149,7 @@ class _WaitingStep:
             self._log.notice("quorumshift", format_full_title(record))
         elif record:
             self._log.error(
-                format_full_title(record), record["cause"] or "The previous version was restored."
+                format_full_title(record), record["cause"] or "Rolled back to the previous version."
             )
         for error in outcome.errors:
             self._log.error("quorumshift", error)

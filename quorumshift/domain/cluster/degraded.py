@@ -31,7 +31,7 @@ _FULL_DATABASE_SECTION = "recovery#the-database-is-full"
 FULL_DATABASE_MANUAL = f"quorumshift manual {_FULL_DATABASE_SECTION}"
 _OPTION = "--allow-degraded (allow-degraded in the GitHub action, allowDegraded in a request)"
 _DEGRADED_ADVICE = (
-    "The cluster still has a quorum, so if the old nodes cannot be restored, deploy or roll back "
+    "The cluster still has a quorum, so if the old nodes cannot be fixed, deploy or roll back "
     f"with {_OPTION}."
 )
 _FULL_DATABASE_ADVICE = (

@@ -465,7 +465,7 @@ def _assess_voters(
             describe_readiness(observation, health),
         )
     if not voters:
-        return Decision.ABORT, ("The member list has no voters. Restore the cluster first.",)
+        return Decision.ABORT, ("The member list has no voters. Fix the membership first.",)
     if health.leader is None:
         return _assess_without_leader(observation, health)
     reasons = []
@@ -506,8 +506,8 @@ def _assess_without_leader(
         return Decision.ABORT, (f"{why} Check the network path to those voters, then try again.",)
     text = (
         f"{len(unreachable)} of {len(voters)} voters did not respond ({comma_list(unreachable)}), "
-        f"so there is no quorum ({quorum(len(voters))} required). Restore those voters, then try "
-        "again."
+        f"so there is no quorum ({quorum(len(voters))} required). Bring those voters back, then "
+        "try again."
     )
     return Decision.ABORT, (text,)
 
@@ -567,7 +567,7 @@ def _describe_voter_shortage(
         pronoun = "it" if len(unreachable) == 1 else "them"
         return (
             f"{len(unreachable)} of {total} voters did not respond ({comma_list(unreachable)}), so "
-            f"{consequence} {required}. Restore {pronoun}, then try again."
+            f"{consequence} {required}. Bring {pronoun} back, then try again."
         )
     complaints = "; ".join(f"{address} {text}" for address, text in health.complaints.items())
     unhealthy = len(health.complaints)

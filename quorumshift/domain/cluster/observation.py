@@ -142,7 +142,7 @@ class RaftMember:
         return (
             f"Member {self.raft_id} did not respond. It is listed at {self.address[:160]!r}, which "
             "is not an IP address, so quorumshift cannot check whether its task has stopped. "
-            "Restore or remove the member, and use IP addresses in the member list."
+            "Bring the member back or remove it, and use IP addresses in the member list."
         )
 
 

@@ -484,7 +484,7 @@ def _describe_unhealthy_cluster(
         DeploymentDecision.DANGER,
         "ClusterInDanger",
         f"the Raft cluster has been unhealthy for {observation.at - problem.at:.0f} s: {reasons}",
-        "Restore the voters, and deploy again when `quorumshift verify` passes.",
+        "Fix the unhealthy voters, and deploy again when `quorumshift verify` passes.",
     )
 
 

@@ -22,9 +22,9 @@ old revision's tasks, which may never start, and the operator needs to know that
 MAX_REVERSE_HANDOVERS = 3
 """How many reverse handovers are started before the operator has to step in."""
 STUCK_ROLLBACK_ADVICE = (
-    "If the old version cannot start, restore what it needs, such as its image or a secret. Once "
-    "two old tasks are healthy, you can deploy a fix with --replace and --allow-degraded. For the "
-    "steps, run `quorumshift manual blue-green/operations#a-rollback-is-stuck`"
+    "If the old version cannot start, bring back what it needs, such as its image or a secret. "
+    "Once two old tasks are healthy, you can deploy a fix with --replace and --allow-degraded. For "
+    "the steps, run `quorumshift manual blue-green/operations#a-rollback-is-stuck`"
 )
 
 

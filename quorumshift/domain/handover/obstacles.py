@@ -279,7 +279,7 @@ def _diagnose_missing_path(planner_input: PlannerInput) -> Obstacle:
     return (
         "The handover cannot maintain a failure tolerance of "
         f"{min_tolerance}{format_voter_complaints(planner_input)}.",
-        "Restore the unhealthy voters, or lower raft.tolerance.",
+        "Fix the unhealthy voters, or lower raft.tolerance.",
     )
 
 

@@ -253,7 +253,7 @@ def _plan_at_goal(planner_input: PlannerInput, path: Rows) -> Plan:
         for node in list_nodes_with_our_lock(planner_input.observation)
         if _is_unwanted_non_member(node, planner_input)
     ]:
-        text = "Restoring the task's original scale-in protection setting."
+        text = "Putting back the task's original scale-in protection setting."
         release = build_lock_step(StepKind.RELEASE, to_release, text)
         return Plan(
             PlanDecision.STEP,

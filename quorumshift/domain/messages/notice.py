@@ -258,7 +258,7 @@ def build_health_notice(
     if advice:
         text += f" Next: {advice}."
     elif not well:
-        text += " Check the node's logs, then restore or replace the node."
+        text += " Check the node's logs, then fix or replace the node."
     headline = Headline(Event.UNHEALTHY, title, resolved=well)
     return compose_notification(service, headline, _build_minimal_state(), text, (STATUS, PLAN))
 
@@ -402,7 +402,7 @@ def build_quorum_lost_notice(service: Sender, lost: LostQuorum) -> Notification:
     """Report that the quorum was lost between deployments, and has not come back."""
     text = (
         f"The {service} cluster has lost its quorum: {len(lost.answering)} of {lost.voters} "
-        f"voters responded ({lost.quorum} required). Until the quorum is restored, writes and "
+        f"voters responded ({lost.quorum} required). Until the quorum is back, writes and "
         "membership changes fail.\n\nVoters:\n"
         + "\n".join(f"  {line}" for line in describe_voters(lost))
         + f"\n\n{LOST_QUORUM_WARNING}"
@@ -410,7 +410,7 @@ def build_quorum_lost_notice(service: Sender, lost: LostQuorum) -> Notification:
     if lost.may_come_back:
         text += (
             " Find out why the unreachable voters are not responding. If enough of them recover, "
-            "the quorum is restored automatically."
+            "the quorum comes back automatically."
         )
     return _compose_outage_notice(service, "the Raft cluster has lost its quorum", text)
 

@@ -23,7 +23,7 @@ _CHECK_TARGETS = "run `quorumshift doctor` to see why the load balancer has no h
 _NO_RULE = ProtectionGap(
     MISROUTED,
     "No rule on the production listener forwards to the service's target groups",
-    "restore the service's listener rule, then check it with `quorumshift doctor`",
+    "recreate the service's listener rule, then check it with `quorumshift doctor`",
 )
 
 

@@ -53,7 +53,7 @@ def check_image_ready(build: BuildStatus, commit: str, waited: int, deadline: in
     if not build.image:
         raise _create_build_error(
             build,
-            "the build succeeded but did not report an image; deploy the stack again to restore "
+            "the build succeeded but did not report an image; deploy the stack again to reset "
             "the buildspec",
         )
     return True

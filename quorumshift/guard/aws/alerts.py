@@ -79,7 +79,7 @@ def build_gap_for_error(error: Exception, settings: Settings) -> ProtectionGap:
         f"run `aws dynamodb create-table --table-name {guard_table(settings.store)} "
         "--attribute-definitions AttributeName=id,AttributeType=S --key-schema "
         f"AttributeName=id,KeyType=HASH --billing-mode PAY_PER_REQUEST --region {region}`. The "
-        "guard will restore the contents from its evidence log"
+        "guard will rebuild the contents from its evidence log"
     )
     effect = (
         "the guard cannot send reports" if settings.observe_only else "new deployments are blocked"

@@ -91,7 +91,7 @@ RULES: dict[Rule, Row] = {
     Rule.UNLOCKED: ForAllNodes(
         holds=lambda context: context.nodes_left and context.unlock_text,
         sentence=lambda context: (
-            f"{context.unlock_text} Run `quorumshift resume` to restore the locks."
+            f"{context.unlock_text} Run `quorumshift resume` to lock the voters again."
         ),
         during=During.DEPLOYMENT | During.ROLLBACK,
     ),

@@ -393,7 +393,7 @@ def _describe_unreverted_settings(record: DeploymentRecord) -> str:
     if not settings:
         return ""
     return (
-        f"ECS refused to restore these settings, so they were left as is: {'; '.join(settings)}. "
+        f"ECS refused to roll back these settings, so they were left as is: {'; '.join(settings)}. "
         "Revert them with your own tool if you need to"
     )
 

@@ -156,7 +156,7 @@ def test_abort_message_identifies_the_unresponsive_voter_and_the_fix() -> None:
     assert verdict.decision is Decision.ABORT
     assert verdict.sentence == (
         "1 of 3 voters did not respond (b2), so the cluster can tolerate 0 failures "
-        "(raft.tolerance is 1). Restore it, then try again."
+        "(raft.tolerance is 1). Bring it back, then try again."
     )
     assert (verdict.evidence.leader, verdict.evidence.tolerance) == ("b1", 0)
 
@@ -266,7 +266,7 @@ def test_lag_is_not_reported_when_every_voter_is_stopping() -> None:
             fleet(5, 0, silent="b4 b5"),
             3,
             Decision.ABORT,
-            "Restore them",
+            "Bring them back",
             id="two of five voters are silent",
         ),
         pytest.param(

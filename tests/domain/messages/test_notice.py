@@ -241,7 +241,7 @@ def test_lost_quorum_notice_lists_the_voters_the_longest_log_and_a_warning() -> 
 
 
 def test_lost_quorum_notice_mentions_automatic_recovery_only_if_the_tasks_still_run() -> None:
-    hope = "the quorum is restored automatically"
+    hope = "the quorum comes back automatically"
     assert (
         hope
         in build_quorum_lost_notice(

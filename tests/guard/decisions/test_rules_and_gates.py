@@ -109,7 +109,7 @@ def context_closing_all_gates(left=2, status=RecordStatus.RUNNING, **poll):
 def test_closed_gates_are_listed_in_order_with_their_reasons():
     assert list(get_closed_gates(context_closing_all_gates()).items()) == [
         (Rule.BAD_VERSION, "it crashed"),
-        (Rule.UNLOCKED, f"{UNLOCK.text} Run `quorumshift resume` to restore the locks."),
+        (Rule.UNLOCKED, f"{UNLOCK.text} Run `quorumshift resume` to lock the voters again."),
         (Rule.NOT_FOLLOWED, "The deployment is not visible in ECS yet."),
         (Rule.STABILISING, "Waiting for the cluster to stabilize."),
         (Rule.CHECKS, "Running checks on n2."),
