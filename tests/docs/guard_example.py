@@ -1,7 +1,7 @@
 """Rehearses the configuration in docs/guard/example.md, with real etcd in the playground.
 
-To update the page's transcript, run ``python -m tests.docs.guard_example``. It takes about ten
-minutes, because the bake runs in real time.
+To update the page's transcript, put etcd 3.7 on your PATH and run ``python -m
+tests.docs.guard_example``. It takes about ten minutes, because the bake runs in real time.
 """
 
 from __future__ import annotations
@@ -19,7 +19,8 @@ from tests.docs.live_playground import LivePlayground, live_playground
 PAGE = "docs/guard/example.md"
 SERVICES = ("node-1", "node-2", "node-3")
 _ACCOUNT_IDS = ("vpc", "private_subnets", "tasks_security_group", "execution_role")
-_OMITTED = re.compile(r" +\d+:\d\d  (state|request|revision|stage|check|waits|raft) |  \S")
+_OMITTED = re.compile(r" +\d+:\d\d  (state|request|revision|stage|check|waits|raft) |  \S| {10,}\S")
+"""The detailed events, and the summary's rows with their wrapped lines."""
 
 
 def get_example_block(language: str) -> str:
