@@ -50,6 +50,7 @@ def normalize_transcript(text):
     text = re.sub(r"(?m)^ +\d+:\d\d  (traffic|votes|stage|raft) .*\n", "", text)
     text = re.sub(r"sha256:\w+|\bd-[A-Z0-9]{9}|[\d-]+T[\d:]+Z|\b\d+:\d\d\b", "_", text)
     text = re.sub(r"127(\.\d+){3}|(term|revision) \d+", "_", text)
+    text = text.replace("the number of keys", "the hash of the keys")  # etcd 3.5.1
     return re.sub(r"(…\n)+", "…\n", re.sub(r" +", " ", text))
 
 
