@@ -11,6 +11,8 @@ import ssl
 
 import pytest
 
+from quorumshift.servers.etcd.view import parse_version
+from quorumshift_rehearsal.programs.etcd import find_etcd
 from tests.launcher.tasks import (
     build_etcdctl_command,
     get_key,
@@ -75,6 +77,9 @@ def test_proxied_request_uses_the_clients_credentials_and_not_the_launchers(tmp_
         (member,) = fleet.tasks
         for words in ("user add root:secret", "user grant-role root root", "auth enable"):
             assert run_command(build_etcdctl_command(member, *words.split())).returncode == 0
+        if parse_version(find_etcd().version) >= (3, 5, 28):
+            # The member's launcher has no login. Requests can fail until it has found that out.
+            until(lambda: "Set QUORUMSHIFT_ETCD_USER" in fleet.log(member).read_text())
         for address in (member, fleet.listening(QUORUMSHIFT_ETCD_USER="root:secret")):
             signed = request_json(
                 address, "/v3/auth/authenticate", {"name": "root", "password": "secret"}
