@@ -15,7 +15,8 @@ from tests.synthesized import LAUNCHED, synthesized
 @pytest.mark.parametrize("release", sorted(RECORDS))
 def test_every_stack_output_of_an_earlier_release_still_exists(template, release):
     """Since 0.2.0 the recorded sample runs under the launcher."""
-    today = template if release < "0.2" else Template(merge_stacks(synthesized(LAUNCHED)))
+    is_first = release.startswith("0.1.")
+    today = template if is_first else Template(merge_stacks(synthesized(LAUNCHED)))
     assert load_recorded_interface(release)["outputs"] - today.outputs.keys() == set()
 
 
