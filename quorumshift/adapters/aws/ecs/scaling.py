@@ -88,9 +88,8 @@ class ServiceScaling:
             still_suspended == current != _ALL_SUSPENDED
             and _get_suspended(self._fetch_target() or target) == _ALL_SUSPENDED
         ):
-            self._set_suspended(
-                still_suspended
-            )  # undo a concurrent suspend() from the stopped deployment
+            # Undo a concurrent suspend() from the stopped deployment.
+            self._set_suspended(still_suspended)
             return True
         return still_suspended != current
 
