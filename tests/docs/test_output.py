@@ -185,7 +185,7 @@ def test_runbook_quotes_a_real_notification_and_has_the_sections_that_alerts_lin
     named = (guard.WAITS, guard.ROLLED_BACK, guard.NODE_DOWN, guard.QUORUM_LOST)
     found = split_sections((ROOT / RUNBOOK).read_text())
     restores = ("data-was-lost", guard.NO_SNAPSHOT)
-    assert [*found] == ["runbook", *named, *restores, guard.HOTFIX, guard.BROKEN]
+    assert [*found] == ["guard-runbook", *named, *restores, guard.HOTFIX, guard.BROKEN]
 
 
 @pytest.mark.parametrize(

@@ -86,6 +86,7 @@ MOVED = {
     ),
     "guard/runbook#a-deployment-waits": "guard/runbook#a-deployment-is-waiting",
     "guard/runbook#restore-the-cluster": "recovery",
+    "guard/runbook#runbook": "guard/runbook",
     "guard/runbook#the-data-are-lost": "guard/runbook#data-was-lost",
     "guard/getting-started#upgrade": "changes#update-the-stacks",
     "nats#traps": "nats#pitfalls",
