@@ -16,14 +16,16 @@ notification with TEXT in its subject. The periodic reconciler runs every 600 se
 """
 
 import re
+from pathlib import Path
 
 import pytest
 
+from quorumshift.domain.snapshots import backups
 from tests.adapters.aws.api import make_client_error
 from tests.engines.rolling.daily_snapshots import DAYS_KEPT, HOUR, open_terminal_with_snapshots
 from tests.engines.rolling.override_scenarios import hang_services
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.extended
 OBSERVED = "static,observes"
 FAILED, OVER = "the daily snapshot has failed", "no daily snapshot is missing"
 
@@ -112,11 +114,13 @@ def test_last_snapshot_from_before_data_loss_does_not_expire(tmp_path, then):
         kept, _, empty = data.files  # `.older` has expired, and `empty` is from after the loss
         assert kept == good
         assert "will not expire, because data may have been lost" in cli.run(0, "status")
+        listing = cli.run(0, "recover")
+        assert f"daily s3://snapshots/{empty}" in listing
+        assert f"(data may have been lost after it) s3://snapshots/{good}" in listing
         choice = f"--snapshot s3://snapshots/{good}"
-        said = cli.run(0, "recover")
-        assert all(
-            text in said for text in (empty, "may have been taken after data was lost", choice)
-        )
+        warning = cli.run(0, f"recover --snapshot s3://snapshots/{empty}")
+        assert "may have been taken after data was lost" in warning
+        assert choice in warning
         steps = cli.run(0, f"recover {choice}")
         assert f"aws s3 cp s3://snapshots/{good} snapshot.db" in steps
         assert "quorumshift resume --accept-cluster" in steps
@@ -175,16 +179,16 @@ def test_after_a_rollback_recover_offers_the_snapshot_from_before_the_bad_versio
         cli.until_ended()
         cli.run(0, "rollback --yes")
         _, before, _ = data.files  # daily, before the deployment, and before the rollback
-        choice = f"--snapshot s3://snapshots/{before}"
-        assert choice in cli.run(0, "recover")
-        assert f"aws s3 cp s3://snapshots/{before}" in cli.run(0, f"recover {choice}")
+        location = f"s3://snapshots/{before}"
+        assert f"before deployment {Path(before).stem} {location}" in cli.run(0, "recover")
+        assert f"aws s3 cp {location}" in cli.run(0, f"recover --snapshot {location}")
 
 
 def test_snapshot_delayed_by_a_paused_deployment_is_reported_with_that_reason(
     tmp_path, monkeypatch
 ):
-    for name in ("backups.DUE_SECONDS", "backups.DAY_SECONDS"):
-        monkeypatch.setattr(f"quorumshift.guard.decisions.{name}", 400)
+    for name in ("DUE_SECONDS", "DAY_SECONDS"):
+        monkeypatch.setattr(backups, name, 400)
     with open_terminal_with_snapshots(tmp_path, "static,unbaked") as (cli, data):
         cli.wait(60)
         cli.somebody_deploys()
