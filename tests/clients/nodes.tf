@@ -23,6 +23,12 @@ resource "aws_ecs_cluster" "nodes" {
   name = var.cluster
 }
 
+resource "aws_cloudwatch_log_group" "node" {
+  for_each = var.definitions
+
+  name = each.value.containerDefinitions[0].logConfiguration.options["awslogs-group"]
+}
+
 resource "aws_ecs_task_definition" "node" {
   for_each = var.definitions
 
@@ -43,7 +49,8 @@ resource "aws_ecs_task_definition" "node" {
 }
 
 resource "aws_ecs_service" "node" {
-  for_each = var.definitions
+  for_each   = var.definitions
+  depends_on = [aws_cloudwatch_log_group.node]
 
   name                               = each.key
   cluster                            = aws_ecs_cluster.nodes.id
