@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import contextlib
-import re
 from collections.abc import Iterable, Mapping, Sequence
 
 from quorumshift.adapters.connection import CallFailed, TimedOut, in_parallel
@@ -13,6 +12,7 @@ from quorumshift.domain.reconciler.bootstrap import BootstrapRecord, Statuses, T
 from quorumshift.domain.recovery.launchers import Launcher, Launchers
 from quorumshift.domain.serialization import to_json
 from quorumshift.domain.snapshots.memory import TIMEOUT_ADVICE
+from quorumshift.domain.version_numbers import parse_version
 
 _TIMEOUT_SECONDS = 5.0
 _REDIRECT_SECONDS = 1.0
@@ -122,7 +122,9 @@ class RecoveryPort:
     def _fetch_launcher(self, address: str) -> Launcher | None:
         if (body := self._fetch_member(address)) is None:
             return None
-        return Launcher(_parse_version(body.get("launcher")), _parse_version(body.get("server")))
+        return Launcher(
+            parse_version(str(body.get("launcher"))), parse_version(str(body.get("server")))
+        )
 
     def _post_once(
         self,
@@ -143,8 +145,3 @@ class RecoveryPort:
             raise ChangeRefused(
                 f"{error_prefix}: the node returned {response}. Check the task's logs."
             )
-
-
-def _parse_version(value: object) -> tuple[int, ...]:
-    match = re.match(r"(\d{1,9})\.(\d{1,9})\.(\d{1,9})", str(value))
-    return tuple(map(int, match.groups())) if match else ()

@@ -41,6 +41,7 @@ from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.handover.steps import DEPARTURE_SECONDS
 from quorumshift.domain.request.images import list_missing_variables
 from quorumshift.domain.text import format_count
+from quorumshift.domain.version_numbers import parse_version
 
 SERVICE_NOT_FOUND_CODES = ("ClusterNotFoundException", "ServiceNotFoundException")
 _STEADY = "STEADY_STATE"
@@ -542,13 +543,7 @@ def _format_strategy(providers: Mapping[str, int], base: int) -> str:
 
 def _supports_json_secret_keys(platform: str) -> bool:
     """Whether this Fargate platform version can read a single key from a JSON secret."""
-    if platform in ("", "LATEST"):
-        return True
-    parts = platform.split(".")
-    return (
-        all(part.isdigit() for part in parts)
-        and tuple(map(int, parts)) >= _MIN_JSON_SECRET_PLATFORM
-    )
+    return platform in ("", "LATEST") or parse_version(platform) >= _MIN_JSON_SECRET_PLATFORM
 
 
 def _check_task_definition(checks: Checklist, expected: Expected, facts: Facts) -> None:

@@ -12,6 +12,7 @@ from collections.abc import Iterable
 from typing import NamedTuple
 
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node
+from quorumshift.domain.version_numbers import format_version
 
 _IMAGE_WITH_RELEASE = re.compile(r"(?:.*/)?([^/:]+):v?(\d+)\.(\d+)(?:\.(\d+))?")
 """Captures the name and release numbers in a reference such as ``quay.io/coreos/etcd:v3.5.21``."""
@@ -51,7 +52,7 @@ class IrreversibleUpgrades(NamedTuple):
         if self.may_skip_minor or not (old and new) or old[0] != new[0] or new[1] <= old[1] + 1:
             return ""
         return (
-            f"upgrading the server from {_format(old)} to {_format(new)} would skip a minor "
+            f"upgrading the server from {format_version(old)} to {format_version(new)} would skip a minor "
             f"version, which it does not support. Deploy the latest {old[0]}.{old[1] + 1} release "
             "first"
         )
@@ -99,15 +100,11 @@ def _list_releases(nodes: Iterable[Node]) -> list[Release]:
     return [node.report.release for node in nodes if node.report and node.report.release]
 
 
-def _format(release: Release) -> str:
-    return ".".join(map(str, release))
-
-
 def _explain(upgrades: IrreversibleUpgrades, old: Release, new: Release) -> str:
     if not upgrades.covers(old, new):
         return ""
     return (
-        f"upgrading the server from {_format(old)} to {_format(new)} cannot be rolled back once "
+        f"upgrading the server from {format_version(old)} to {format_version(new)} cannot be rolled back once "
         "the last old voter has left. To upgrade, deploy with --irreversible, or with "
         "irreversible: true in a request or the GitHub action"
     )

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-import re
+import math
 from collections.abc import Iterable
 
 from quorumshift.domain.releases import VERSION
+from quorumshift.domain.version_numbers import parse_version
 from quorumshift.install.changes import Obstacle
 from quorumshift.install.stacks import Existing
 
@@ -35,5 +36,4 @@ def check_no_downgrade(stack_version: str) -> list[Obstacle]:
 
 def _sort_key(version: str) -> tuple[float, ...]:
     """Return the version's numbers. A version in another format must come from a later release."""
-    match = re.fullmatch(r"(\d+)\.(\d+)\.(\d+)", version)
-    return tuple(map(float, match.groups())) if match else (float("inf"),)
+    return parse_version(version) or (math.inf,)

@@ -8,7 +8,7 @@ from quorumshift.doctor.checks import CheckState, QueryResult
 from quorumshift.doctor.diagnose import diagnose_group, find_pending_stacks
 from quorumshift.domain.recovery.launchers import OLDEST_SUPPORTED, Launcher
 from quorumshift.domain.releases import VERSION
-from quorumshift.servers.etcd.view import parse_version
+from quorumshift.domain.version_numbers import parse_version
 from tests.doctor.accounts import EXPECTED, build_expected, fit
 
 CURRENT = Launcher(parse_version(VERSION))

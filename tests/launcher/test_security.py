@@ -11,7 +11,7 @@ import ssl
 
 import pytest
 
-from quorumshift.servers.etcd.view import parse_version
+from quorumshift.domain.version_numbers import parse_version
 from quorumshift_rehearsal.programs.etcd import find_etcd
 from tests.launcher.tasks import (
     build_etcdctl_command,

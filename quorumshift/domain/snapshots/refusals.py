@@ -11,6 +11,7 @@ from quorumshift.domain.snapshots.occasions import (
     find_unsettled_safety_snapshot,
 )
 from quorumshift.domain.snapshots.retention import SavedSnapshot
+from quorumshift.domain.version_numbers import format_version
 
 
 def why_too_new(
@@ -21,7 +22,7 @@ def why_too_new(
     oldest = min(filter(None, running), default=())[:2]
     if not oldest or saved_by <= oldest:
         return ""
-    newer, older = (".".join(map(str, version)) for version in (saved_by, oldest))
+    newer, older = format_version(saved_by), format_version(oldest)
     return (
         f"{snapshot.location} was saved by etcd {newer}, and the tasks run etcd {older}, which "
         f"can't open it. Deploy an image with etcd {newer} first, or choose a snapshot from before "

@@ -29,15 +29,13 @@ from quorumshift.domain.cluster.observation import (
     RaftRole,
     RaftView,
 )
+from quorumshift.domain.version_numbers import Version, format_version, parse_version
 from quorumshift.servers.autopilot import AutopilotKind
 from quorumshift.servers.autopilot.unsafe_settings import (
     UNBLOCK,
-    Version,
     are_too_far_apart,
     find_agent_warnings,
     find_blocked_paths,
-    format_version,
-    read_version,
     suggest_restriction_fix,
 )
 from quorumshift.servers.statuses import (
@@ -132,8 +130,8 @@ def read_agent(address: str, body: Mapping[str, Any], role: str) -> Agent:
     servers = _SERVER.findall(listed)
     if len(servers) != listed.count("{") or not listed.startswith("["):
         raise ValueError("latest_configuration")
-    version = read_version(tags["build"])
-    if version is None:
+    version = parse_version(tags["build"])
+    if not version:
         raise ValueError("build")
     members = tuple(
         RaftMember(raft_id, normalize_ip(host) or host, RaftRole.VOTER)

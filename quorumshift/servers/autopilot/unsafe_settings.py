@@ -15,13 +15,13 @@ from typing import TYPE_CHECKING, Any
 
 from quorumshift.domain.cluster.policy import Finding
 from quorumshift.domain.text import comma_list
+from quorumshift.domain.version_numbers import Version, format_version, parse_version
 
 if TYPE_CHECKING:
     from quorumshift.adapters.http import JsonResponse
     from quorumshift.servers.autopilot import AutopilotKind
     from quorumshift.servers.autopilot.nodes import Agent
 
-Version = tuple[int, ...]
 _MAX_MINOR_VERSION_STEP = 2
 _MIN_BOOTSTRAP_EXPECT = 3
 _BOOTSTRAP_EXPECT = re.compile(r"bootstrap[-_]expect\W+(\d+)", re.IGNORECASE)
@@ -38,16 +38,6 @@ _RESTRICTIONS = {
     "rate limit exceeded": "raise limits.request_limits",
 }
 """Maps a phrase in an error response to its fix. No ACL token would avoid these errors."""
-
-
-def read_version(text: str) -> Version | None:
-    """Parse the numbers at the start of a version or image tag, or return ``None``."""
-    match = re.match(r"v?(\d+\.\d+(\.\d+)?)", text)
-    return tuple(map(int, match[1].split("."))) if match else None
-
-
-def format_version(version: Version) -> str:
-    return ".".join(map(str, version))
 
 
 def are_too_far_apart(version: Version, other: Version) -> bool:
@@ -86,11 +76,11 @@ def judge_container(
         )
 
 
-def _parse_official_version(kind: AutopilotKind, container: Mapping[str, Any]) -> Version | None:
+def _parse_official_version(kind: AutopilotKind, container: Mapping[str, Any]) -> Version:
     """Return the version in an official image's tag. Other images may have their own numbering."""
     official = rf"(?:(?:.*/)?(?:hashicorp|library)/)?{kind.name}:(.+)"
     match = re.fullmatch(official, container.get("image") or "")
-    return read_version(match[1]) if match else None
+    return parse_version(match[1]) if match else ()
 
 
 def _check_version_change(kind: AutopilotKind, new: Version, old: Version) -> Finding:

@@ -30,8 +30,9 @@ from quorumshift.domain.cluster.replica_consistency import (
     compare_readings,
 )
 from quorumshift.domain.errors import QuorumshiftError
+from quorumshift.domain.version_numbers import parse_version
 from quorumshift.servers.etcd.client import EtcdClient
-from quorumshift.servers.etcd.view import parse_int64, parse_version
+from quorumshift.servers.etcd.view import parse_int64
 
 MAX_HASHED_BYTES = 64 << 20
 """A larger database is not hashed: a member applies no write while it hashes (``hashByRev`` in

@@ -36,6 +36,7 @@ from quorumshift.adapters.connection import (
 )
 from quorumshift.adapters.http import COMMON_NAME, NO_PAGE, JsonResponse
 from quorumshift.domain.cluster.observation import MemberListSource, RaftView
+from quorumshift.domain.version_numbers import format_version
 from quorumshift.servers.etcd.client import EtcdClient, lacks_token, refuses_us
 from quorumshift.servers.etcd.restore_records import (
     MemberList,
@@ -319,7 +320,7 @@ def describe_unsupported_setup(
         if not node.can_confirm_members
     ]
     if outdated_nodes and not confirmed:
-        min_version = ".".join(map(str, MIN_VERSION))
+        min_version = format_version(MIN_VERSION)
         problems.append(
             f"These nodes run an etcd version older than {min_version}: "
             f"{', '.join(outdated_nodes)}. Older versions cannot confirm the member list with a "

@@ -10,7 +10,7 @@ from __future__ import annotations
 import struct
 from collections.abc import Callable
 
-from quorumshift.servers.etcd.view import parse_version
+from quorumshift.domain.version_numbers import parse_version
 
 _FILE_HEADER = struct.Struct("<16xI4xI4xQ")
 """The magic number, the page size and the root page's ID."""

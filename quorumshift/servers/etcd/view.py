@@ -16,6 +16,7 @@ from urllib.parse import urlsplit
 from quorumshift.adapters.connection import LOCALHOST, LONGEST_TEXT
 from quorumshift.domain.cluster.observation import MemberStatus, RaftMember, RaftRole
 from quorumshift.domain.cluster.unfinished_restore import UnfinishedRestore
+from quorumshift.domain.version_numbers import parse_version
 from quorumshift.servers.statuses import NodeStatus, normalize_ip, voters_of
 
 Peers = Mapping[tuple[str, int | None], str]
@@ -54,12 +55,6 @@ class EtcdStatus(NodeStatus):
         """Whether the node can read the member list through a quorum. An unreadable version counts
         as an old one."""
         return parse_version(self.version) >= MIN_VERSION and not self.report.learns
-
-
-def parse_version(version: str) -> tuple[int, ...]:
-    """Parse ``3.5.10`` as ``(3, 5, 10)``. Return an empty tuple if the text isn't a version."""
-    match = re.match(r"(\d+)\.(\d+)\.(\d+)", version)
-    return tuple(map(int, match.groups())) if match else ()
 
 
 def parse_status(

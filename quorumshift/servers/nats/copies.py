@@ -24,8 +24,9 @@ from enum import Enum, auto
 from typing import NamedTuple
 
 from quorumshift.domain.cluster.replica_consistency import Comparison, Reading, compare_readings
+from quorumshift.domain.version_numbers import format_version
 from quorumshift.servers.nats.replies import Messages, Replica, Server
-from quorumshift.servers.nats.versions import COMPARES_CONSUMERS, format_version
+from quorumshift.servers.nats.versions import COMPARES_CONSUMERS
 
 _REMEDY = (
     "If that node is the stream or consumer leader, run `nats stream cluster step-down` or `nats "

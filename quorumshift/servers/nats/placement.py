@@ -18,8 +18,9 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from quorumshift.domain.text import and_list
+from quorumshift.domain.version_numbers import format_version
 from quorumshift.servers.nats.replies import Replica, Server
-from quorumshift.servers.nats.versions import COPIES_SEALED, MOVES_CONSUMERS, format_version
+from quorumshift.servers.nats.versions import COPIES_SEALED, MOVES_CONSUMERS
 
 MAX_CONCURRENT_MOVES = 10
 _TAKES_NO_STREAM = "!jetstream"

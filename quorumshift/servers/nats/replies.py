@@ -9,8 +9,8 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any
 
+from quorumshift.domain.version_numbers import Version, parse_version
 from quorumshift.servers.nats.config import META_GROUP
-from quorumshift.servers.nats.versions import Version, parse_version
 
 Json = Mapping[str, Any]
 _DIGITS = string.digits + string.ascii_uppercase + string.ascii_lowercase

@@ -10,8 +10,8 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from quorumshift.domain.cluster.policy import Finding
+from quorumshift.domain.version_numbers import Version, format_version, parse_version
 
-Version = tuple[int, ...]
 OLDEST = (2, 9, 10)
 """The oldest version that the tests run."""
 _BRIDGES = {(2, 10): (2, 9, 22), (2, 15): (2, 14, 7)}
@@ -31,16 +31,6 @@ MOVES_CONSUMERS = (2, 15)
 (``jsClusteredStreamUpdateRequest``). 2.9.10 and 2.10.27 lost acknowledgements that way."""
 _UNRELEASED = (2, 13)
 _OFFICIAL = re.compile(r"(?:.*/)?nats:([^@]+)")
-
-
-def parse_version(text: str) -> Version:
-    """Return the numbers at the start of a version or image tag, or an empty tuple."""
-    match = re.match(r"v?(\d+\.\d+(?:\.\d+)?)", text)
-    return tuple(map(int, match[1].split("."))) if match else ()
-
-
-def format_version(version: Version) -> str:
-    return ".".join(map(str, version))
 
 
 def find_intermediate_version(older: Version, newer: Version) -> str:

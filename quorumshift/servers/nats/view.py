@@ -30,6 +30,7 @@ from quorumshift.domain.cluster.observation import (
 )
 from quorumshift.domain.cluster.storage import NodeData
 from quorumshift.domain.text import and_list, comma_list
+from quorumshift.domain.version_numbers import format_version
 from quorumshift.servers.nats.config import MANUAL
 from quorumshift.servers.nats.placement import (
     describe_exceeded_limit,
@@ -38,12 +39,7 @@ from quorumshift.servers.nats.placement import (
     predict_obstacles,
 )
 from quorumshift.servers.nats.replies import Peer, Replica, Server, derive_raft_id
-from quorumshift.servers.nats.versions import (
-    OLDEST,
-    find_intermediate_version,
-    format_version,
-    is_too_old,
-)
+from quorumshift.servers.nats.versions import OLDEST, find_intermediate_version, is_too_old
 from quorumshift.servers.statuses import (
     UnreachableReason,
     describe_tls_problems,

@@ -13,7 +13,8 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from quorumshift.domain.cluster.policy import Finding
-from quorumshift.servers.vault.versions import SUPPORTED, is_older, is_supported, parse_version
+from quorumshift.domain.version_numbers import parse_version
+from quorumshift.servers.vault.versions import SUPPORTED, is_older, is_supported
 
 Json = Mapping[str, Any]
 _OFFICIAL = re.compile(r"(?:^|/)hashicorp/vault:([^@]+)")

@@ -6,17 +6,10 @@ is a snapshot (Vault's documentation, "Upgrade Vault" and "Rollback a Vault upgr
 
 from __future__ import annotations
 
-import re
+from quorumshift.domain.version_numbers import parse_version
 
-Version = tuple[int, ...]
 OLDEST, TOO_NEW = (1, 14), (3,)
 SUPPORTED = "1.14 to 2.x"
-
-
-def parse_version(text: str) -> Version:
-    """Return the numbers of a version such as ``1.21.4+ent``, or an empty tuple for other text."""
-    match = re.match(r"\d+(\.\d+){1,2}(?![\d.])", text)
-    return tuple(map(int, match[0].split("."))) if match else ()
 
 
 def is_supported(text: str) -> bool:

@@ -8,7 +8,7 @@ from dataclasses import replace
 import pytest
 
 from quorumshift.domain.cluster.health import Decision, assess_health
-from quorumshift.servers.etcd.view import parse_version
+from quorumshift.domain.version_numbers import parse_version
 from quorumshift_rehearsal.programs.etcd import find_etcd
 from tests.launcher.restore.bench import AFTER, GARBAGE, GOOD, Killed
 from tests.launcher.restore.real import launch_bench

@@ -12,8 +12,8 @@ import pytest
 from quorumshift.domain.errors import ChangeRefused
 from quorumshift.domain.recovery.launchers import Launcher
 from quorumshift.domain.releases import VERSION
+from quorumshift.domain.version_numbers import parse_version
 from quorumshift.servers.etcd.snapshot_file import read_storage_version
-from quorumshift.servers.etcd.view import parse_version
 from tests.etcd_releases import CURRENT, build_path, read_pinned_version
 from tests.launcher.restore.bench import GOOD
 from tests.launcher.restore.real import launch_bench

@@ -10,8 +10,8 @@ import pytest
 from quorumshift.adapters.http import post
 from quorumshift.config import load
 from quorumshift.domain.outage_risks import Outage
+from quorumshift.domain.version_numbers import parse_version
 from quorumshift.servers.etcd.health_checks import SAFE_PATH, find_failing_outages
-from quorumshift.servers.etcd.view import parse_version
 from tests.servers.bench import until
 from tests.servers.etcd.cluster import CLIENT, server_version
 from tests.servers.etcd.fixtures import start_single_etcd

@@ -6,9 +6,9 @@ import socket
 import pytest
 
 from quorumshift.adapters.access import Access
+from quorumshift.domain.version_numbers import parse_version
 from quorumshift.servers.etcd.client import EtcdClient
 from quorumshift.servers.etcd.control import EtcdRaft
-from quorumshift.servers.etcd.view import parse_version
 from tests.servers.bench import until
 from tests.servers.etcd.cluster import CLIENT, EtcdBench, server_version
 from tests.servers.etcd.fake_servers import run_fake_server
