@@ -1,4 +1,4 @@
-"""Names the environment in previews and confirmation prompts.
+"""Checks that a confirmation prompt can be shown, and names the environment in it and in previews.
 
 Callers pass the installed name, which is empty if it's unknown. The configuration file's name is no
 substitute, because the file may be another environment's.
@@ -6,7 +6,16 @@ substitute, because the file may be another environment's.
 
 from __future__ import annotations
 
+import sys
+
 from quorumshift.cli.service import tell
+
+NO_TERMINAL = "cannot ask for confirmation without a terminal; add --yes to skip the prompt"
+
+
+def has_terminal() -> bool:
+    """Whether someone can see a prompt and answer it."""
+    return sys.stdin.isatty() and sys.stderr.isatty()
 
 
 def show_environment(environment: str) -> None:

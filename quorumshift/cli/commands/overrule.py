@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import argparse
-import sys
 from typing import TYPE_CHECKING, Any
 
 from quorumshift.cli.commands.deploy import ask_yes_no
 from quorumshift.cli.durations import parse_duration_seconds
 from quorumshift.cli.errors import ExitCode, report_exit
-from quorumshift.cli.prompts import format_prompt, show_environment
+from quorumshift.cli.prompts import NO_TERMINAL, format_prompt, has_terminal, show_environment
 from quorumshift.cli.service import Service, add_options, put, somebody, tell, with_service
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.request.request import to_description
@@ -105,10 +104,8 @@ def _run_unlock(service: Service, options: argparse.Namespace) -> int:
         raise InvalidRequest(
             "--for cannot exceed 48h. To remove the guard, run `quorumshift uninstall`"
         )
-    if not options.yes and not (sys.stdin.isatty() and sys.stderr.isatty()):
-        raise InvalidRequest(
-            "cannot ask for confirmation without a terminal; add --yes to skip the prompt"
-        )
+    if not options.yes and not has_terminal():
+        raise InvalidRequest(NO_TERMINAL)
     overrides = build_overruler(service)
     initiator = to_description(options.initiator or somebody())
     reason = to_description(options.reason)

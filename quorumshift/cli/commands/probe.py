@@ -7,12 +7,11 @@ from __future__ import annotations
 
 import argparse
 import secrets
-import sys
 from typing import TYPE_CHECKING, Any
 
 from quorumshift.cli.commands.deploy import ask_yes_no
 from quorumshift.cli.errors import ExitCode, report_exit
-from quorumshift.cli.prompts import format_prompt, show_environment
+from quorumshift.cli.prompts import NO_TERMINAL, format_prompt, has_terminal, show_environment
 from quorumshift.cli.service import Service, add_options, explained, put, tell
 
 if TYPE_CHECKING:
@@ -76,9 +75,8 @@ def run(options: argparse.Namespace) -> int:
     """Run the named probe, or list the probes if none is named. Return the exit code."""
     if options.question is None:
         return _list_probes(options)
-    if not options.yes and not (sys.stdin.isatty() and sys.stderr.isatty()):
-        message = "can't ask for confirmation without a terminal; add --yes to skip it"
-        return report_exit(COMMAND, message, ExitCode.USAGE)
+    if not options.yes and not has_terminal():
+        return report_exit(COMMAND, NO_TERMINAL, ExitCode.USAGE)
     return explained(COMMAND, options, lambda service: _confirm_and_probe(service, options))
 
 

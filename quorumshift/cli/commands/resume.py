@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import argparse
-import sys
 import time
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any
@@ -12,7 +11,7 @@ from quorumshift.cli.commands.deploy import ask_yes_no, build_execution_name, la
 from quorumshift.cli.commands.overrule import build_overruler
 from quorumshift.cli.commands.watch import add_timeout, print_execution_result
 from quorumshift.cli.errors import ExitCode, report_exit
-from quorumshift.cli.prompts import format_prompt, show_environment
+from quorumshift.cli.prompts import NO_TERMINAL, format_prompt, has_terminal, show_environment
 from quorumshift.cli.service import (
     CODES,
     Service,
@@ -110,10 +109,8 @@ def _run(service: Service, options: argparse.Namespace) -> int:
     is_plain_resume = not (options.skip or options.accept_cluster)
     if is_plain_resume and (message := _end_unlock_or_pause(service, overrides, options)):
         return _report_success(service, options, message)
-    if not options.yes and not (sys.stdin.isatty() and sys.stderr.isatty()):
-        raise InvalidRequest(
-            "cannot ask for confirmation without a terminal; add --yes to skip the prompt"
-        )
+    if not options.yes and not has_terminal():
+        raise InvalidRequest(NO_TERMINAL)
     if options.accept_cluster:
         return _accept_cluster(service, rolling, options)
     initiator = options.initiator if options.initiator is not None else somebody()

@@ -18,6 +18,7 @@ from quorumshift.cli.commands.deploy import ask_yes_no
 from quorumshift.cli.errors import ExitCode, report_exit, run_reporting_errors
 from quorumshift.cli.missing_extras import explain_how_to_install
 from quorumshift.cli.nested import run_nested
+from quorumshift.cli.prompts import NO_TERMINAL, has_terminal
 from quorumshift.cli.service import add_account, add_output, command_line, put, tell
 from quorumshift.cli.signals import enable_interrupts
 from quorumshift.domain.errors import InvalidRequest
@@ -127,8 +128,8 @@ def _check_usage(options: argparse.Namespace, names: RunNames) -> None:
         raise InvalidRequest(
             f"testing the guard needs the CDK; add --quick, or {explain_how_to_install('cdk')}"
         )
-    if not (options.yes or (sys.stdin.isatty() and sys.stderr.isatty())):
-        raise InvalidRequest("can't ask for confirmation without a terminal; add --yes to skip it")
+    if not (options.yes or has_terminal()):
+        raise InvalidRequest(NO_TERMINAL)
 
 
 def _confirm_and_test(account: Account, names: RunNames, options: argparse.Namespace) -> int:

@@ -8,6 +8,7 @@ from collections.abc import Callable
 from typing import Any
 
 from quorumshift.cli.errors import ExitCode, report_exit
+from quorumshift.cli.prompts import NO_TERMINAL, has_terminal
 from quorumshift.cli.service import Service, add_options, explained
 from quorumshift.domain.errors import InvalidRequest
 
@@ -103,12 +104,8 @@ def _add_shared_options(command: Any, name: str, handler: Callable[[Service], in
     add_options(command, needs_file=name == "install")
 
     def run(options: argparse.Namespace) -> int:
-        if not (options.yes or options.dry_run or (sys.stdin.isatty() and sys.stderr.isatty())):
-            message = (
-                f"cannot ask for confirmation without a terminal. Add --yes to {name} without a "
-                "prompt"
-            )
-            return report_exit(name, message, ExitCode.USAGE)
+        if not (options.yes or options.dry_run or has_terminal()):
+            return report_exit(name, NO_TERMINAL, ExitCode.USAGE)
         return explained(name, options, run_handler)
 
     def run_handler(service: Service) -> int:

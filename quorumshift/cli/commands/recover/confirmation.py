@@ -6,7 +6,7 @@ import argparse
 import sys
 
 from quorumshift.cli.commands.deploy import ask_yes_no
-from quorumshift.cli.prompts import format_prompt, show_environment
+from quorumshift.cli.prompts import format_prompt, has_terminal, show_environment
 from quorumshift.cli.service import Service, tell
 from quorumshift.domain.recovery.quorum_recovery import RecoveryPlan
 from quorumshift.report.pages import format_recovery_page
@@ -18,7 +18,7 @@ def may_overwrite(options: argparse.Namespace) -> bool:
     Without ``--overwrite``, that takes the prompts. Scripts can rely on ``--snapshot`` with
     ``--confirm`` alone being harmless for a cluster that has its data.
     """
-    will_ask = options.confirm is None and _has_terminal()
+    will_ask = options.confirm is None and has_terminal()
     return bool(options.snapshot and (options.overwrite or will_ask))
 
 
@@ -32,7 +32,7 @@ def confirm(service: Service, plan: RecoveryPlan, options: argparse.Namespace) -
         if options.confirm != service_name:
             return f"--confirm must match the service name {service_name}, not {options.confirm}"
         return None
-    if not _has_terminal():
+    if not has_terminal():
         return f"cannot ask for confirmation without a terminal; add --confirm {service_name}"
     if not ask_yes_no(format_prompt(environment, _build_question(service_name, plan))):
         return "cancelled at the prompt"
@@ -50,7 +50,3 @@ def _build_question(service_name: str, plan: RecoveryPlan) -> str:
         return "Start a new, empty cluster?"
     method = "from the snapshot" if plan.snapshot else "as a single-node cluster"
     return f"Start {plan.address} {method}?"
-
-
-def _has_terminal() -> bool:
-    return sys.stdin.isatty() and sys.stderr.isatty()
