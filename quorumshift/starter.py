@@ -100,7 +100,8 @@ def build_launcher(server: str) -> bytes:
         for file in sorted((_SOURCES / folder).glob("*.py")):
             sources[(folder / file.name).as_posix()] = file.read_bytes()
     sources["quorumshift/domain/__init__.py"] = b""
-    for shared_module in ("quorumshift.domain.releases", *kind.launcher_imports):
+    version_modules = ("quorumshift.domain.releases", "quorumshift.domain.version_numbers")
+    for shared_module in (*version_modules, *kind.launcher_imports):
         path = f"{shared_module.replace('.', '/')}.py"
         sources[path] = (_SOURCES / path).read_bytes()
     sources |= _read_library_files("h11")  # the launcher's HTTP library

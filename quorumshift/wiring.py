@@ -725,7 +725,6 @@ class Wiring:
             ),
             clock=self.clock,
             policy=self.policy,
-            fetch_launchers=self.fetch_launchers,
         )
 
     @cached_property

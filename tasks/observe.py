@@ -8,7 +8,7 @@ from typing import Any
 from quorumshift.domain.cluster.state import COMPARE, ClusterState
 from quorumshift.domain.handover.steps import HandoverInput
 from quorumshift.domain.reconciler.gaps import should_have_run_hooks
-from quorumshift.domain.releases import VERSION, StackRelease
+from quorumshift.domain.releases import OLDEST_SUPPORTED, VERSION, StackRelease
 from quorumshift.domain.serialization import from_json, to_json
 from quorumshift.domain.upgrades import compare_releases, explain_refused_upgrade
 from quorumshift.names import LAUNCHERS, REVISIONS_IN_USE, TRY_HEALTH_CHECK, VARIABLES
@@ -87,7 +87,7 @@ def _add_details_for_cli(state: ClusterState, deployment_id: str) -> ClusterStat
     from quorumshift.domain.request.request import KEYS
 
     app = wiring()
-    state = replace(state, release=StackRelease(VERSION, KEYS))
+    state = replace(state, release=StackRelease(VERSION, KEYS, OLDEST_SUPPORTED))
     if deployment_id and app.engine.hooks:
         deployment = app.deployments.describe_briefly(deployment_id)
         if should_have_run_hooks(deployment, state.cluster) and not evidence().read(deployment.id):

@@ -27,9 +27,9 @@ from quorumshift.report.wrapping import get_page_width, wrap_with_prefix
 READ_SECONDS = 5
 
 
-def read_named_configuration(account: Account, name: str) -> Configuration:
-    """Return the configuration of the pipeline or guard that ``--name`` selects. Raises
-    ``InvalidRequest``."""
+def read_named_configuration(account: Account, name: str) -> tuple[Configuration, str]:
+    """Return the configuration and the version of the pipeline or guard that ``--name`` selects.
+    Raises ``InvalidRequest``."""
     with readable_errors(Names(name)):
         stack = read_installed_service(account.client("cloudformation"), name)
     if stack is None:
@@ -42,7 +42,7 @@ def read_named_configuration(account: Account, name: str) -> Configuration:
             f"stack {Names(name).stack} has no stored configuration. Pass the configuration file "
             f"with --config, or {UPGRADE}"
         )
-    return _parse_stored_configuration(stack)
+    return _parse_stored_configuration(stack), stack.release
 
 
 def _parse_stored_configuration(stack: InstalledService) -> Configuration:

@@ -73,10 +73,6 @@ class DeploymentForecast:
 class Views:
     """Reads and formats the engine-specific information about one service."""
 
-    rolls_back_as_served: bool | None = None
-    """The ``asServed`` value that ``rollback`` sends, which selects images by the digests that ran
-    instead of by their tags."""
-
     def __init__(self, service: Service) -> None:
         self.service = service
 

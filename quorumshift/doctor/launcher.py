@@ -13,27 +13,26 @@ _CHECK = "launcher"
 
 
 @query("lambda:InvokeFunction")
-def read_launchers(aws: Aws) -> Launchers | None:
-    """Ask Observe for each task's launcher. Return ``None`` if the stacks can't report that."""
+def read_launchers(aws: Aws) -> Launchers:
+    """Ask Observe for each task's launcher."""
     state = aws[read_observation].value
     if state is None or not aws.expected.configuration.raft.launcher:
-        return None
+        return {}
     return aws.observe.read_launchers()
 
 
 @check("Raft")
 def check_launchers(checks: Checklist, expected: Expected, facts: Facts, _: PendingStacks) -> None:
-    """Warn if a task runs an old launcher. It still works, so this never fails."""
+    """Warn if a task runs an old launcher. It still runs its member, so this never fails."""
     state = facts[read_observation].value
     if state is None or not expected.configuration.raft.launcher:  # ``check_raft`` explains that
         return
     launchers = facts[read_launchers].value
     if not launchers:
-        cause = "no task is running" if launchers == {} else "the stacks don't report its version"
-        checks.skip(facts[read_launchers].unknown or because(cause), _CHECK)
+        checks.skip(facts[read_launchers].unknown or because("no task reported one"), _CHECK)
     elif outdated := describe_outdated(launchers):
         advice = REBUILD_ADVICE.format(server=expected.raft.dialect)
-        checks.warn(_CHECK, outdated, f"to get the current launcher's fixes, {advice}")
+        checks.warn(_CHECK, outdated, f"before you can use `recover --overwrite`, {advice}")
     elif silent := [address for address, launcher in launchers.items() if launcher is None]:
         checks.skip(because(f"the launcher on {and_list(silent)} did not respond"), _CHECK)
     else:

@@ -52,9 +52,9 @@ class IrreversibleUpgrades(NamedTuple):
         if self.may_skip_minor or not (old and new) or old[0] != new[0] or new[1] <= old[1] + 1:
             return ""
         return (
-            f"upgrading the server from {format_version(old)} to {format_version(new)} would skip a minor "
-            f"version, which it does not support. Deploy the latest {old[0]}.{old[1] + 1} release "
-            "first"
+            f"upgrading the server from {format_version(old)} to {format_version(new)} would skip "
+            "a minor version, which it does not support. Deploy the latest "
+            f"{old[0]}.{old[1] + 1} release first"
         )
 
     def parse_release(self, images: Iterable[str]) -> Release:
@@ -104,7 +104,7 @@ def _explain(upgrades: IrreversibleUpgrades, old: Release, new: Release) -> str:
     if not upgrades.covers(old, new):
         return ""
     return (
-        f"upgrading the server from {format_version(old)} to {format_version(new)} cannot be rolled back once "
-        "the last old voter has left. To upgrade, deploy with --irreversible, or with "
-        "irreversible: true in a request or the GitHub action"
+        f"upgrading the server from {format_version(old)} to {format_version(new)} cannot be "
+        "rolled back once the last old voter has left. To upgrade, deploy with --irreversible, or "
+        "with irreversible: true in a request or the GitHub action"
     )

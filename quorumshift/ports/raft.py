@@ -112,9 +112,6 @@ class Fencing(RaftControl, Protocol):
         """Make a write that changes no key, and return its error or an empty string. A member that
         is over its quota raises its alarm only then."""
 
-    def requires_login(self, address: str) -> bool:
-        """Whether a launcher may need a login token to find the cluster's leader."""
-
 
 class MemberRestart(Protocol):
     """Restarts a member after the quorum is lost (docs/guides/recovery.md)."""

@@ -14,10 +14,8 @@ from quorumshift.domain.cluster.observation import ClusterObservation, MemberLis
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.unfinished_restore import Fence
 from quorumshift.domain.errors import ChangeRefused, SnapshotFailed, Transient
-from quorumshift.domain.recovery.launchers import Launchers
 from quorumshift.domain.recovery.overwrite import (
     HasData,
-    Overwritten,
     ShrinkAction,
     choose_shrink_step,
     is_quorum_gone,
@@ -52,7 +50,6 @@ class Overwriter:
     ``stop_task``: stops an ECS task, given its ARN and a reason.
     ``why_busy``: describes a deployment or execution in progress, or returns an empty string.
     ``before_new_cluster``: is called just before a new cluster may start.
-    ``fetch_launchers``: takes the tasks' addresses, and is ``None`` without our launcher.
     """
 
     observer: Observer
@@ -65,7 +62,6 @@ class Overwriter:
     clock: Clock
     policy: Policy
     before_new_cluster: Callable[[], None] | None = None
-    fetch_launchers: Callable[[Sequence[str]], Launchers] | None = None
 
     def why_unusable(self, snapshot: SavedSnapshot) -> str:
         """Read the whole snapshot, and return why it can't be restored, or an empty string."""
@@ -79,9 +75,9 @@ class Overwriter:
             "isn't an etcd snapshot. Choose another snapshot."
         )
 
-    def overwrite(self, snapshot: SavedSnapshot, undo: str, deadline: float) -> Overwritten:
-        """Restore the snapshot by ``deadline`` (epoch seconds). ``undo`` is the location of the
-        safety snapshot.
+    def overwrite(self, snapshot: SavedSnapshot, undo: str, deadline: float) -> Fence:
+        """Restore the snapshot by ``deadline`` (epoch seconds), and return the fence. ``undo`` is
+        the location of the safety snapshot.
 
         Raises ``RestoreFailed`` once the previous data is back. After any other error, the restore
         is unfinished, and another call continues it.
@@ -97,15 +93,14 @@ class Overwriter:
                 pieces = self.snapshots.read(snapshot.location)
                 problem = self._upload(fence.target, snapshot.size, pieces, deadline)
             cluster = self._wait_until_target_leads(fence.target, snapshot, problem)
-            result = Overwritten(fence, self._may_be_locked_out(fence.target))
-            old_tasks = list_old_tasks(cluster, self._read_data(cluster), result)
+            old_tasks = list_old_tasks(cluster, self._read_data(cluster), fence)
             # Those calls can take seconds, and stopping the holder can't be undone.
             self._wait_until_target_leads(fence.target, snapshot, problem)
         except RestoreFailed as failure:
             why = self._bring_old_data_back(fence, str(failure), may_stop_target=may_stop_target)
             raise RestoreFailed(why) from None
         self._stop_old_tasks(old_tasks, fence.holder)
-        return result
+        return fence
 
     def _fence_and_upload(
         self, snapshot: SavedSnapshot, undo: str, deadline: float
@@ -203,14 +198,6 @@ class Overwriter:
             if self._is_empty(target) or self.clock.now() >= deadline:
                 raise RestoreFailed(problem or f"{why} Check the logs of the task at {target}.")
             self.clock.sleep(PAUSE)
-
-    def _may_be_locked_out(self, target: str) -> bool:
-        """Whether the launchers may be unable to log in to the restored cluster. One that doesn't
-        respond counts as too old."""
-        if self.fetch_launchers is None:
-            return False
-        launcher = self.fetch_launchers([target])[target]
-        return not (launcher and launcher.version) and self.raft.requires_login(target)
 
     def _stop_old_tasks(self, tasks: Sequence[str], holder: str) -> None:
         """Stop the holder, and wait until ECS shows that, so that the reconciler can begin."""

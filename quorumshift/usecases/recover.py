@@ -200,14 +200,11 @@ class QuorumRecovery:
         if self.before_change:
             self.before_change(plan)
         try:
-            restored = overwriter.overwrite(snapshot, self.undo_location, deadline)
+            fence = overwriter.overwrite(snapshot, self.undo_location, deadline)
         except RestoreFailed as failure:
             return self._regrow(Recovered(plan, failure=str(failure)))
         result = Recovered(
-            replace(plan, address=restored.fence.target),
-            done=True,
-            undo=self._find(restored.fence.undo),
-            caution=restored.caution,
+            replace(plan, address=fence.target), done=True, undo=self._find(fence.undo)
         )
         return self._finish_restore(result, deadline)
 
@@ -231,7 +228,7 @@ class QuorumRecovery:
                     "If every task is lost before the next snapshot, pass the same --snapshot "
                     f"again, because the restored data could not be saved: {error}."
                 )
-                result = replace(result, caution=f"{result.caution} {text}".strip())
+                result = replace(result, caution=text)
         return result
 
     def _regrow(self, result: Recovered) -> Recovered:

@@ -7,7 +7,12 @@ from dataclasses import dataclass, replace
 
 from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.errors import SnapshotFailed
-from quorumshift.domain.recovery.launchers import REBUILD_ADVICE, Launchers, describe_outdated
+from quorumshift.domain.recovery.launchers import (
+    REBUILD_ADVICE,
+    Launchers,
+    describe_outdated,
+    why_cannot_overwrite,
+)
 from quorumshift.domain.recovery.overwrite import refuse_overwrite
 from quorumshift.domain.recovery.quorum_recovery import RecoveryDecision, RecoveryPlan
 from quorumshift.domain.snapshots.refusals import (
@@ -42,6 +47,8 @@ class RestoreChecks:
             return plan
         addresses = [node.address for node in cluster.nodes if node.task]
         launchers = self.fetch_launchers(addresses) if self.fetch_launchers else {}
+        if plan.overwrites and launchers and (why := why_cannot_overwrite(launchers, plan.address)):
+            return refuse_overwrite(why)
         versions = [node.report.release for node in cluster.nodes if node.report]
         versions += [launcher.server_version for launcher in launchers.values() if launcher]
         try:
@@ -53,7 +60,7 @@ class RestoreChecks:
             why = why or why_over_quota(plan.snapshot, self.raft.fetch_quota(plan.address))
         if why:
             return replace(refuse_overwrite(why), all_lost=plan.all_lost, needs_choice=True)
-        if outdated := describe_outdated(launchers):
+        if outdated := describe_outdated(launchers):  # nobody can deploy one without a quorum
             warning = (
                 f"Note that {outdated}. It may repeat an earlier restore's revisions and cluster "
                 "ID, and it can't back out of a snapshot that etcd can't open. The restore doesn't "

@@ -16,7 +16,7 @@ from quorumshift.domain.handover.cluster_analysis import analyse_cluster
 from quorumshift.domain.handover.steps import HandoverInput
 from quorumshift.domain.identity import Identity
 from quorumshift.domain.observe_only_text import REFUSAL
-from quorumshift.domain.releases import VERSION, StackRelease
+from quorumshift.domain.releases import OLDEST_SUPPORTED, VERSION, StackRelease
 from quorumshift.domain.request.request import KEYS
 from quorumshift.domain.serialization import to_json
 from quorumshift.guard.decisions.identity import check_identity
@@ -62,7 +62,9 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         # `status` must show the nodes even if DynamoDB is down. It reports that outage itself.
         identity = Identity()
         observation = app.observer.of_roster(fleet.roster(None))
-        state = ClusterState(observation, stopped=False, release=StackRelease(VERSION, KEYS))
+        state = ClusterState(
+            observation, stopped=False, release=StackRelease(VERSION, KEYS, OLDEST_SUPPORTED)
+        )
     static_nodes = (
         ()
         if app.settings.manages_members

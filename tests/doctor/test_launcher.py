@@ -6,7 +6,7 @@ import pytest
 
 from quorumshift.doctor.checks import CheckState, QueryResult
 from quorumshift.doctor.diagnose import diagnose_group, find_pending_stacks
-from quorumshift.domain.recovery.launchers import OLDEST_SUPPORTED, Launcher
+from quorumshift.domain.recovery.launchers import Launcher
 from quorumshift.domain.releases import VERSION
 from quorumshift.domain.version_numbers import parse_version
 from tests.doctor.accounts import EXPECTED, build_expected, fit
@@ -22,7 +22,6 @@ def list_launcher_checks(launchers, has_launcher=True):
 
 
 def test_this_releases_launcher_passes():
-    assert CURRENT.version >= OLDEST_SUPPORTED
     (check,) = list_launcher_checks({"10.0.0.1": CURRENT})
     assert check.state is CheckState.OK
 
@@ -30,11 +29,10 @@ def test_this_releases_launcher_passes():
 @pytest.mark.parametrize(
     ("launchers", "finding"),
     [
-        ({"a": CURRENT, "b": Launcher()}, "WARNING: the launcher on b is too old"),
+        ({"a": CURRENT, "b": Launcher()}, "WARNING: the launcher on b is older than"),
         ({"a": None, "b": Launcher((0, 8, 0))}, "`quorumshift init --server etcd`"),
         ({"a": CURRENT, "b": None}, "the launcher on b did not respond"),
-        ({}, "no task is running"),
-        (None, "the stacks don't report its version"),
+        ({}, "no task reported one"),
     ],
 )
 def test_an_old_or_unknown_launcher_neither_passes_nor_fails(launchers, finding):
@@ -44,4 +42,4 @@ def test_an_old_or_unknown_launcher_neither_passes_nor_fails(launchers, finding)
 
 
 def test_an_image_without_the_launcher_is_not_checked():
-    assert list_launcher_checks(None, has_launcher=False) == []
+    assert list_launcher_checks({}, has_launcher=False) == []

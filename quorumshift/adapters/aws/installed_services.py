@@ -31,6 +31,7 @@ from quorumshift.states import OBSERVE, SAVE_SNAPSHOT
 Json = Mapping[str, Any]
 WORKERS = 10
 """Matches the size of a botocore client's connection pool."""
+_VERSION_OUTPUT = "DeploymentVersion"
 _OUR_TAGS = {"service", "environment", "Name"}
 
 
@@ -128,15 +129,17 @@ def parse_deployment_template(template: Json, name: str) -> InstalledService | N
     in_own_app = (
         "/" in config_metadata[CDK_PATH_KEY] if config_metadata else _looks_nested(resources, name)
     )
+    outputs = get_mapping(template, "Outputs")
     return InstalledService(
         name,
         get_mapping(get_mapping(function, "Environment"), "Variables"),
+        release=str(get_mapping(outputs, _VERSION_OUTPUT).get("Value", "")),
         stored=config_metadata[GUARD_CONFIG_KEY] if config_metadata else "",
         in_own_app=in_own_app,
         stored_blue_green=next((value for value in blue_green if isinstance(value, str)), ""),
         tagged_environment="" if in_own_app else _find_environment_tag(function),
         snapshot_memory=(find_function(SAVE_SNAPSHOT) or {}).get("MemorySize", 0),
-        states_environment=STATED_NAME_OUTPUT in get_mapping(template, "Outputs"),
+        states_environment=STATED_NAME_OUTPUT in outputs,
     )
 
 
@@ -181,7 +184,7 @@ def _parse_stack_summary(stack: Json) -> InstalledService:
         # The stack name for an empty guard name is just the suffix that all of them have.
         stack["StackName"].removesuffix(Names("").stack),
         variables={},
-        release=outputs.get("DeploymentVersion", ""),
+        release=outputs.get(_VERSION_OUTPUT, ""),
         tagged_environment=_find_environment_tag(stack),
     )
 

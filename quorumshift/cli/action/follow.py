@@ -22,7 +22,7 @@ from quorumshift.cli.action.aws_cli import (
     call_aws,
 )
 from quorumshift.cli.action.commands import address_command
-from quorumshift.cli.action.configuration import FileSafeguards, explain_old_stacks
+from quorumshift.cli.action.configuration import FileSafeguards
 from quorumshift.cli.action.images import build_image_outputs, explain_refusal
 from quorumshift.cli.action.job import add_to_summary, set_output
 from quorumshift.cli.action.request import Asked
@@ -30,7 +30,9 @@ from quorumshift.cli.action.rerun import RETRYABLE_RESULTS
 from quorumshift.cli.errors import ExitCode, exit_code_for
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment.rollback import list_handover_names
+from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.messages.execution import Event, Execution, ExecutionResult
+from quorumshift.domain.releases import explain_old_stacks
 from quorumshift.domain.serialization import get_mapping
 from quorumshift.domain.text import escape_markdown
 from quorumshift.report.execution_data import Document, get_strings
@@ -130,7 +132,10 @@ class ExecutionFollower:
             commit = self._environment.get("GITHUB_SHA", "")
             request = json.loads(self._inputs.input)
             cause = str(execution_record["cause"])
-            if advice := explain_old_stacks(cause) or explain_refusal(request, cause, commit):
+            # The action builds the request itself, so only an older release lacks one of its keys.
+            if execution_record["error"] == InvalidRequest.__name__ and ": unknown key" in cause:
+                self._log.error("quorumshift", explain_old_stacks())
+            elif advice := explain_refusal(request, cause, commit):
                 self._log.error("quorumshift", advice)
             self._log.write_line(retry_advice)
         return exit_code_for(ending)

@@ -13,14 +13,12 @@ from quorumshift.cli.definition_file import (
     find_placeholder_containers,
     has_codepipeline_placeholder,
 )
-from quorumshift.domain.releases import UPGRADE
 from quorumshift.domain.request.containers import PENDING_IMAGE
-from quorumshift.domain.request.images import digest_of, parse_ecr_host, repository_of
+from quorumshift.domain.request.images import digest_of
 from quorumshift.domain.request.request import parse_image
 from quorumshift.domain.serialization import get_mapping
 
 _SHORT_SHA_LENGTH = 7
-_OLD_STACK_ERRORS = ("source and taskDefinition: cannot be used", "updateSidecars: unknown key")
 _HOW_TO_PIN = (
     "If the file pins its image on purpose, set PINNED_IMAGE to true in the example workflow, or "
     "pass pinned-image: true instead of image in your own"
@@ -44,28 +42,7 @@ def fill_images(
     fill_now = is_full_uri and all(map(has_codepipeline_placeholder, placeholders))
     for container in placeholders:
         container["image"] = image if fill_now else PENDING_IMAGE
-    images = [str(container["image"]) for container in definition["containerDefinitions"]]
-    # Older stacks would leave the sidecars unchanged. They reject this key instead.
-    return {"updateSidecars": True} if image and _may_affect_sidecars(images, image) else {}
-
-
-def _may_affect_sidecars(images: list[str], new_image: str) -> bool:
-    """Return whether a sidecar may share the server's image, and so need ``new_image`` too.
-
-    ``images`` has one entry for each container. The action doesn't know which is the server, so it
-    looks for a duplicate among the likely images, or among all of them if none is likely.
-    """
-    if PENDING_IMAGE in images:
-        return len(images) > 1
-    likely_server_images = [
-        image
-        for image in images
-        if parse_ecr_host(image.partition("/")[0])
-        or repository_of(image) == repository_of(new_image)
-    ]
-    return any(
-        images.count(image) > 1 for image in likely_server_images or images if image != new_image
-    )
+    return {"updateSidecars": True} if image else {}
 
 
 def warn_of_unchanged_image(
@@ -99,11 +76,6 @@ def explain_refusal(request: Mapping[str, Any], cause: str, commit: str) -> str:
     or an empty string. ``commit`` is the commit that started the workflow."""
     if ":" not in request.get("taskDefinition", ""):  # no specific revision was requested
         return ""
-    if any(error in cause for error in _OLD_STACK_ERRORS):
-        return (
-            "The service's stacks are older than this action, and can't put the new image into "
-            f"this task definition; {UPGRADE}."
-        )
     # The requested tag is the commit's SHA, and the error is about that image.
     if request.get("image") == commit and "image: " in cause and commit in cause:
         return f"Push the commit's image before this step. {_HOW_TO_PIN}."

@@ -196,7 +196,7 @@ def _request(environment: Mapping[str, str]) -> dict[str, object]:
         request["skipPreDeploy"] = True
     if (irreversible := _flag(environment, "irreversible")) is not None:
         request["irreversible"] = irreversible
-    if _flag(environment, "every-node"):  # only then: older stacks refuse the key
+    if _flag(environment, "every-node"):
         request["everyNode"] = True
     if _flag(environment, "ignore-firing-alarms"):
         request["ignoreFiringAlarms"] = True

@@ -73,8 +73,7 @@ def start_execution(inputs: Asked, attempt: int, history: History) -> str:
 
 
 def add_note(inputs: Asked, note: str) -> Asked:
-    """Add a note to the request's ``initiator``, to tell it from an otherwise identical request.
-    Older stacks would reject a new key."""
+    """Add a note to the request's ``initiator``, to tell it from an otherwise identical request."""
     request = json.loads(inputs.input)
     suffix = f" ({note})"
     request["initiator"] = request["initiator"][: _LONGEST_INITIATOR - len(suffix)] + suffix

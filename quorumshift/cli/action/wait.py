@@ -201,7 +201,7 @@ class _WaitingStep:
         if "active" not in response:
             raise BadInput(
                 f"wait: Lambda function {function} did not report the ECS deployment status. The "
-                "wait input requires a guard (rolling deployments) at least as new as this "
-                "action. Upgrade the guard with `quorumshift install`"
+                "wait input requires a guard (rolling deployments). If the service has one, check "
+                "it with `quorumshift status`"
             )
         return response

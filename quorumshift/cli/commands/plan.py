@@ -71,7 +71,11 @@ def run(options: argparse.Namespace) -> int:
 
 
 def _print_plan(options: argparse.Namespace) -> int:
+    from quorumshift.cli.releases import why_other_release
+
     service = Service(options)
+    if not options.observation and (reason := why_other_release(service)):
+        return report_exit("plan", reason, ExitCode.REFUSED)
     text, is_next_step_safe = service.views.render_plan(options)
     show_environment(service.installed_environment)
     print_result(text)

@@ -233,16 +233,13 @@ def _build_rollback_request(
         "approval": options.approval_at or bool(options.approval),
         "skipSnapshot": options.no_snapshot or None,
         "skipBake": options.no_bake or None,
-        # Selects the images by the digests that ran, instead of by their tags.
-        "asServed": service.views.rolls_back_as_served,
+        # Identifies a rollback, which skips the pre-deploy steps and uses the digests that ran.
+        "asServed": True,
     }
-    # This lists the pre-deploy steps' Lambda functions, and doesn't run them.
-    if service.configuration.check_functions(pre_deploy=True):
-        request["asServed"] = True  # identifies a rollback, which skips the pre-deploy steps
     if options.now:
         request["deploymentConfig"] = service.blue_green.all_at_once
     if existing is not None:
-        return request | {key: existing.request.get(key) for key in ("ignoreAlarms", "asServed")}
+        return request | {"ignoreAlarms": existing.request.get("ignoreAlarms")}
     return {
         **request,
         "ignoreAlarms": True if options.ignore_alarms or list_firing_alarms(service) else None,

@@ -111,7 +111,7 @@ class ClusterState:
     copies: Comparison | None = None
     """If the caller asked with :data:`COMPARE`, and the server kind compares: the result."""
     lock_minutes: int | None = None
-    """The duration of a guard's locks, or ``None`` for a 0.2.0 guard and for blue/green."""
+    """The duration of a guard's locks, or ``None`` for blue/green."""
     allows_degraded: bool = False
     """Whether the named deployment was requested with ``allowDegraded``."""
     unmarked_upgrade: str = ""

@@ -9,11 +9,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 
+from quorumshift.domain.releases import OLDEST_SUPPORTED
 from quorumshift.domain.text import and_list
+from quorumshift.domain.version_numbers import parse_version
 
-OLDEST_SUPPORTED = (0, 10, 0)
-"""A launcher is too old if it reports an earlier version, or none. Raise this in a release that
-fixes the launcher."""
 REBUILD_ADVICE = (
     "run `quorumshift init --server {server}` in an empty directory, copy its launcher.pyz to your "
     "project, and deploy a new image"
@@ -31,8 +30,8 @@ class Launcher:
 
     @property
     def is_outdated(self) -> bool:
-        """Whether the launcher lacks fixes that a later release has."""
-        return self.version < OLDEST_SUPPORTED
+        """Whether the launcher is from a release that this one doesn't work with."""
+        return self.version < parse_version(OLDEST_SUPPORTED)
 
 
 Launchers = Mapping[str, Launcher | None]
@@ -42,4 +41,20 @@ Launchers = Mapping[str, Launcher | None]
 def describe_outdated(launchers: Launchers) -> str:
     """Return a clause that names the tasks whose launcher is too old, or an empty string."""
     outdated = [address for address, found in launchers.items() if found and found.is_outdated]
-    return f"the launcher on {and_list(outdated)} is too old" if outdated else ""
+    if not outdated:
+        return ""
+    return f"the launcher on {and_list(outdated)} is older than quorumshift {OLDEST_SUPPORTED}"
+
+
+def why_cannot_overwrite(launchers: Launchers, leader: str) -> str:
+    """Return why the launchers can't replace a working cluster's data, or an empty string.
+
+    The leader's launcher has to report its version. Other tasks may be silent, because they run the
+    same image, and the restore stops a task that doesn't respond.
+    """
+    if outdated := describe_outdated(launchers):
+        advice = REBUILD_ADVICE.format(server="etcd")
+        return f"It can't replace a working cluster's data while {outdated}. First {advice}."
+    if launchers.get(leader) is None:
+        return f"The launcher on {leader} didn't report its version. Run `quorumshift doctor`."
+    return ""

@@ -62,31 +62,6 @@ class ShrinkStep:
     leader: str = ""
 
 
-@dataclass(frozen=True, slots=True)
-class Overwritten:
-    """The result of a restore.
-
-    ``launchers_are_locked_out``: the launchers may still use a login token of the old cluster,
-    which the restored one never answers. That's possible with etcd 3.5.28 or later, authentication,
-    and a launcher that reports no version. Only a new task gets a new token.
-    """
-
-    fence: Fence
-    launchers_are_locked_out: bool
-
-    @property
-    def caution(self) -> str:
-        """What the operator still has to do, or an empty string."""
-        if not self.launchers_are_locked_out:
-            return ""
-        return (
-            "This image's launcher may be too old to log in to a restored cluster, so ECS is "
-            f"replacing the other tasks, and requests through {self.fence.target} may FAIL. As "
-            f"soon as `quorumshift verify` passes, run `quorumshift replace {self.fence.target}`. "
-            "Rebuild the image with the current launcher to avoid this."
-        )
-
-
 def plan_overwrite(
     cluster: ClusterObservation, data: HasData, snapshot: SavedSnapshot, policy: Policy
 ) -> RecoveryPlan:
@@ -235,15 +210,12 @@ def why_not_leading(cluster: ClusterObservation, target: str, policy: Policy) ->
     return "" if is_alone or has_grown else f"{target} is not the only voter."
 
 
-def list_old_tasks(cluster: ClusterObservation, data: HasData, result: Overwritten) -> list[str]:
+def list_old_tasks(cluster: ClusterObservation, data: HasData, fence: Fence) -> list[str]:
     """Return the ARNs of the tasks to stop once the restored member leads, because they could never
-    join. These are the holder's, any other that may have leftover data, and those that are locked
-    out."""
+    join. These are the holder's, and any other that may have leftover data."""
     return [
         node.task
         for node in cluster.nodes
-        if node.task and not node.raft_id and node.address != result.fence.target
-        if node.address == result.fence.holder
-        or data.get(node.address) is not False
-        or result.launchers_are_locked_out
+        if node.task and not node.raft_id and node.address != fence.target
+        if node.address == fence.holder or data.get(node.address) is not False
     ]

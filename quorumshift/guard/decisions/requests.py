@@ -192,7 +192,6 @@ def build_start_details(record: DeploymentRecord, context: TransitionContext) ->
     return {
         "services": list(record.own_targets),
         "restores": record.rolls_back,
-        # Tells ``wait`` that, unlike up to 0.5.0, one tool run can't supersede itself after a hold.
         "adoptsLeftovers": True,
         "pausedBy": record.paused_by,
         "heldIfBad": is_rollback_forbidden or not record.has_rollback_target(context.services),

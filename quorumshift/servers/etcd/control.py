@@ -57,7 +57,6 @@ _ADD = "/v3/cluster/member/add"
 _PROMOTE = "/v3/cluster/member/promote"
 _REMOVE = "/v3/cluster/member/remove"
 _QUOTA_METRIC = re.compile(r"^etcd_server_quota_backend_bytes (\d+(?:\.\d+)?(?:e\+\d\d)?)$", re.M)
-_STATUS_NEEDS_LOGIN_SINCE = (3, 5, 28)
 _RESTORE_CHECK_SECONDS = 10.0
 
 
@@ -212,17 +211,6 @@ class EtcdRaft(HttpMembershipClient):
         except (NotSent, NoReply) as error:
             return str(error)
         return "" if response.ok else f"etcd returned {response}"
-
-    def requires_login(self, address: str) -> bool:
-        """See ``ports.Fencing``. Without an answer, assume that it does."""
-        status = self._nodes.fetch_status(address)
-        if isinstance(status, EtcdStatus) and status.report.release < _STATUS_NEEDS_LOGIN_SINCE:
-            return False
-        try:
-            response = self._nodes.post(address, "/v3/auth/status", {}, _RESTORE_CHECK_SECONDS)
-        except (NotSent, NoReply):
-            return True
-        return not response.ok or bool(response.body.get("enabled"))
 
     def _fetch_status(self, address: str) -> EtcdStatus | UnreachableReason:
         return self._nodes.fetch_status(address)

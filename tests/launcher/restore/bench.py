@@ -134,7 +134,6 @@ class Bench:
             ecs.why_busy,
             self.clock,
             self.policy,
-            fetch_launchers=tasks.fetch_launchers,
         )
         reconciler = SimpleNamespace(reconcile=lambda: ReconcileResult("", "They will join."))
         recovery = QuorumRecovery(observer, tasks, self.bucket, reconciler, self.clock, self.policy)

@@ -140,28 +140,27 @@ def test_the_change_is_announced_once_and_only_if_nothing_refuses_it(bench, is_l
 
 
 @pytest.mark.parametrize(
-    ("version", "is_outdated"), [((), True), ((0, 8, 9), True), ((0, 10, 0), False)]
-)
-def test_the_plan_says_when_the_launcher_is_too_old(bench, version, is_outdated):
-    bench.launcher = Launcher(version)
-    result = bench.run_command()
-    assert result.done
-    assert ("is too old" in result.plan.reason) is is_outdated
-
-
-@pytest.mark.parametrize(
-    ("launcher", "has_users", "is_replaced"),
+    ("launcher", "reason"),
     [
-        pytest.param(Launcher(), True, True, id="old"),
-        pytest.param(None, True, True, id="no response"),
-        pytest.param(Launcher(), False, False, id="old without authentication"),
-        pytest.param(ModelBench.launcher, True, False, id="current"),
+        pytest.param(Launcher(), "is older than quorumshift", id="no version"),
+        pytest.param(Launcher((0, 9, 9)), "copy its launcher.pyz", id="old"),
+        pytest.param(None, "didn't report its version", id="no response"),
     ],
 )
-def test_tasks_are_replaced_if_their_launcher_may_be_locked_out_of_the_restored_cluster(
-    bench, launcher, has_users, is_replaced
+def test_a_working_cluster_is_not_overwritten_by_an_old_or_unknown_launcher(
+    bench, launcher, reason
 ):
-    bench.launcher, bench.has_users = launcher, has_users
+    bench.launcher = launcher
     result = bench.run_command()
-    assert len(bench.stopping) == (2 if is_replaced else 1)
-    assert (f"`quorumshift replace {result.plan.address}`" in result.caution) is is_replaced
+    assert not result.done
+    assert reason in result.plan.reason
+    assert (bench.read_keys(), len(bench.observe().voters)) == (OLD, bench.size)
+
+
+@pytest.mark.parametrize("launcher", [Launcher(), None], ids=["old", "no response"])
+def test_a_lost_cluster_is_restored_with_any_launcher(bench, launcher):
+    bench.launcher = launcher
+    lose_every_task(bench)
+    result = recover(bench)
+    assert (result.done, bench.read_keys()) == (True, RESTORED)
+    assert ("is older than quorumshift" in result.plan.reason) is bool(launcher)

@@ -3,6 +3,7 @@ those of test_overwrite.py."""
 
 from __future__ import annotations
 
+from tests.launcher.restore.bench import LAMBDA_SECONDS
 from dataclasses import replace
 
 import pytest
@@ -17,7 +18,7 @@ from tests.rehearsal.fleet import until
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
 
-RELEASE_0_6_0, RELEASE_0_8_0 = "c1fcd7d3", "cb1d5c4a"
+RELEASE_0_6_0 = "c1fcd7d3"
 LOGIN = {"QUORUMSHIFT_ETCD_USER": "root:secret"}
 
 
@@ -65,17 +66,19 @@ def test_a_cluster_with_tls_and_a_password_is_restored(tmp_path, authority):
         assert restore_and_regrow(bench).caution == ""
 
 
-def test_the_launcher_of_an_earlier_release_restores_a_snapshot(tmp_path):
+def test_the_launcher_of_an_old_release_recovers_a_lost_quorum_but_does_not_overwrite(tmp_path):
     with launch_bench(tmp_path, release=RELEASE_0_6_0) as bench:
-        assert restore_and_regrow(bench).caution == ""
+        bench.delete_a_key_after_a_snapshot()
+        assert "is older than quorumshift" in bench.run_command().plan.reason
+        assert bench.read_keys() == {"later"}
+
+        for address in bench.list_running()[1:]:
+            bench.end_task(address)
+        recovery = bench.build_recovery()
+        assert recovery.recover(recovery.plan().confirmation_key, LAMBDA_SECONDS).done
+        assert bench.read_keys() == {"later"}
 
 
-@pytest.mark.may_skip
-def test_tasks_are_replaced_if_their_earlier_launcher_keeps_the_old_clusters_token(tmp_path):
-    require_etcd(3, 5, 28)  # before that, the launcher doesn't have to log in
-    with launch_bench(tmp_path, release=RELEASE_0_8_0, **LOGIN) as bench:
-        enable_authentication(bench, "secret")
-        assert "quorumshift replace" in restore_and_regrow(bench).caution
 
 
 def test_the_old_data_comes_back_twice_from_a_log_that_has_raft_snapshots(tmp_path):

@@ -136,16 +136,6 @@ def test_a_snapshot_over_the_quota_is_refused_or_reported(tmp_path, speaks_grpc)
         assert "quota is 2,000,000 bytes" in bench.run_command(large).plan.reason
 
 
-@pytest.mark.parametrize("speaks_grpc", [False, True], ids=["json", "grpc"])
-def test_a_launcher_needs_a_login_only_with_authentication(tmp_path, speaks_grpc):
-    with launch_bench(tmp_path, size=1, PATH=build_path()) as bench:
-        bench.speaks_grpc, leader = speaks_grpc, bench.find_leader()
-        assert not bench.connect().requires_login(leader)
-        bench.call_etcd("/v3/auth/user/add", name="root", password="secret")
-        bench.call_etcd("/v3/auth/user/grant", user="root", role="root")
-        bench.call_etcd("/v3/auth/enable")
-        bench.credentials = replace(bench.credentials, username="root", password="secret")
-        assert bench.connect().requires_login(leader)
 
 
 def test_the_version_is_found_in_a_snapshot_whose_root_bucket_has_several_pages(tmp_path):

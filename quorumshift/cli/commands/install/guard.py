@@ -14,9 +14,10 @@ import contextlib
 from collections.abc import Sequence
 from functools import cached_property
 
+from botocore.exceptions import ClientError
+
 from quorumshift.adapters import clock
-from quorumshift.adapters.aws.account import readable_errors
-from quorumshift.adapters.aws.client import paginate
+from quorumshift.adapters.aws.client import aws_error_code, paginate
 from quorumshift.adapters.aws.functions import invoke_function
 from quorumshift.adapters.aws.installed_services import InstalledService, read_installed_service
 from quorumshift.cli.commands.build import warn_about_todo_comments
@@ -30,18 +31,18 @@ from quorumshift.cli.commands.overrule import build_overruler
 from quorumshift.cli.commands.status import look_at_cluster
 from quorumshift.cli.errors import ExitCode
 from quorumshift.cli.guard_fleet import estimate_deployment_time
-from quorumshift.cli.service import Service, somebody, tell
+from quorumshift.cli.service import Service, command_line, somebody, tell
 from quorumshift.cli.stored_configuration import find_changed_keys, find_stored_configuration
 from quorumshift.domain.cluster.observation import ClusterObservation
-from quorumshift.domain.errors import ObservationFailed
 from quorumshift.domain.observe_only_text import NOT_GUARDED
+from quorumshift.domain.releases import is_too_old
 from quorumshift.install import creation, kms_key, reachability
 from quorumshift.install.assembly import Stack
 from quorumshift.install.changes import Obstacle, ResourceChange, StackEnding
 from quorumshift.install.lambda_memory import warn_of_less_memory
 from quorumshift.install.service_stacks import InstalledStack, ServiceStacks
 from quorumshift.install.stacks import Existing, StackFailed
-from quorumshift.names import KEEP, Names
+from quorumshift.names import KEEP
 from quorumshift.report.wrapping import get_page_width, wrap_with_prefix
 
 _LOCK_TIMEOUT_SECONDS = 180.0
@@ -84,6 +85,27 @@ class GuardInstaller(Installer):
             *unfinished.check_can_cancel(self, self.failed_service),
         ]
         return " ".join(obstacle.reason for obstacle in obstacles)
+
+    def check_upgrade(self) -> str:
+        """Return a refusal if a deployment is running under a guard that is too old, or else an
+        empty string. That execution would keep its definition, but call the new functions."""
+        version = self.service.stack_version
+        if not is_too_old(version):
+            return ""
+        try:
+            execution = self.service.executions.latest()
+        except ClientError as error:
+            if aws_error_code(error) != "StateMachineDoesNotExist":
+                raise
+            return ""
+        if not (execution and execution.running):
+            return ""
+        watch = command_line("watch", self.service.options, with_file=True)
+        return (
+            f"The guard runs quorumshift {version}, which can't be upgraded during a deployment, "
+            f"and execution {execution.name} is running. Wait for it with `{watch}`, or stop it "
+            f"with the CLI of {version}. Then try again."
+        )
 
     def check_name_conflicts(self, stacks: Sequence[Stack]) -> list[Obstacle]:
         """Return obstacles for the log groups and secrets that an earlier service left behind. The
@@ -168,7 +190,7 @@ def _find_refusal(
     service = installer.service
     if refusal := guard_checks.find_conflicts(service, guard, has_stack=has_stack):
         return refusal
-    if refusal := installer.check_failed_service():
+    if refusal := installer.check_failed_service() or installer.check_upgrade():
         return refusal
     if installer.stops_guarding and (refusal := why_must_guard(service)):
         return refusal
@@ -241,7 +263,8 @@ def _change_stacks(
         ending = installer.preview_and_ask(changes) if plans else StackEnding.UNCHANGED
         if ending:
             return ending, changes, ""
-        if refusal := installer.check_failed_service():  # recheck after the prompt
+        # Recheck after the prompt.
+        if refusal := installer.check_failed_service() or installer.check_upgrade():
             return StackEnding.REFUSED, changes, f"Nothing was installed. {refusal}"
         if installer.failed_creations:
             creation.prepare_account(installer.service.client, installer.failed_creations)
@@ -369,13 +392,7 @@ def uninstall(service: Service) -> int:
             f"Nothing to uninstall: stack {installer.stack_name} doesn't exist in this account "
             "and region.",
         )
-    try:
-        with readable_errors(Names(installer.name)):
-            installer.read_installed_service(
-                guard_stack
-            )  # raises if the user's own CDK app manages it
-    except ObservationFailed as error:  # an earlier release's IAM policy doesn't allow the call
-        tell(f"Could not determine which tool manages stack {guard_stack.name}: {error}")
+    installer.read_installed_service(guard_stack)  # raises if the user's own CDK app manages it
     changes = installer.stacks.resources(guard_stack)
     if refusal := installer.service.views.why_uninstall_must_wait():
         return installer.print_result(StackEnding.REFUSED, (), refusal)

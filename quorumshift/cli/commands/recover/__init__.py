@@ -90,6 +90,7 @@ def _plan_and_recover(service: Service, options: argparse.Namespace) -> int:
     """
     from quorumshift.adapters.aws.functions import RecoverFunction
     from quorumshift.cli.commands.recover import choice, confirmation, manual
+    from quorumshift.cli.releases import why_other_release
 
     if options.overwrite and not options.snapshot:
         raise InvalidRequest(
@@ -111,6 +112,8 @@ def _plan_and_recover(service: Service, options: argparse.Namespace) -> int:
         overwrite=confirmation.may_overwrite(options),
     )
     result = function.plan()
+    if _has_quorum(result.plan) and (reason := why_other_release(service)):
+        return report_exit("recover", reason, ExitCode.REFUSED)
     chosen = result.plan.snapshot.location if result.plan.snapshot else ""
     # The function can restore a snapshot that the operator isn't allowed to list.
     was_found = chosen == options.snapshot or result.plan.unfinished or result.plan.needs_choice
@@ -120,11 +123,17 @@ def _plan_and_recover(service: Service, options: argparse.Namespace) -> int:
         return manual.show_instructions(service, result, snapshots, options)
     if options.snapshot not in ("", chosen):
         raise InvalidRequest(
-            "cannot use --snapshot, because either a voter still has its data or the installed "
-            "stacks are too old. Omit --snapshot to see the recovery plan. Once the quorum is "
-            "back, you can restore any snapshot"
+            "cannot use --snapshot, because a voter still has its data. Omit --snapshot to see "
+            "the recovery plan. Once the quorum is back, you can restore any snapshot"
         )
     return _confirm_and_recover(service, function, _add_cautions(result, snapshots), options)
+
+
+def _has_quorum(plan: RecoveryPlan) -> bool:
+    """Whether the plan is for a working cluster, whose stacks can be upgraded first."""
+    from quorumshift.domain.recovery.quorum_recovery import RecoveryDecision
+
+    return plan.decision is RecoveryDecision.NOTHING or (plan.overwrites and not plan.unfinished)
 
 
 def _add_cautions(result: Recovered, snapshots: Sequence[SavedSnapshot]) -> Recovered:

@@ -9,7 +9,7 @@ from dataclasses import replace
 from quorumshift.cli.backups import build_restore_steps
 from quorumshift.cli.commands.recover.output import build_restore_command, print_result
 from quorumshift.cli.errors import ExitCode
-from quorumshift.cli.service import Service, command_line
+from quorumshift.cli.service import Service
 from quorumshift.domain.cluster.health import evaluate_health
 from quorumshift.domain.errors import InvalidRequest, ObservationFailed
 from quorumshift.domain.recovery.quorum_recovery import (
@@ -101,30 +101,11 @@ def _build_manual_restore(
     cautions = list_restore_cautions(chosen, snapshots)
     if not options.snapshot and plan.decision is not RecoveryDecision.BY_HAND:
         return ManualRestore(chosen, cautions, steps=())
-    if plan.decision is RecoveryDecision.NOTHING and _should_overwrite(service, plan):
-        return ManualRestore(chosen, cautions, _build_overwrite_steps(plan, chosen, options))
+    if plan.can_overwrite:
+        overwrite = ManualStep(
+            "Nothing was changed. To replace the working cluster's data, add --overwrite.",
+            (build_restore_command(chosen.location, options),),
+        )
+        return ManualRestore(chosen, cautions, (overwrite,))
     steps = build_restore_steps(service, chosen)
     return ManualRestore(chosen, (*cautions, _LAST_RESORT_WARNING), steps)
-
-
-def _should_overwrite(service: Service, plan: RecoveryPlan) -> bool:
-    """Whether ``--overwrite`` is the way to restore, if necessary after an upgrade. The launcher's
-    tasks can't be restored with the server's own tools."""
-    has_launcher = service.configuration.raft.launcher and not service.settings.observe_only
-    return plan.can_overwrite or has_launcher
-
-
-def _build_overwrite_steps(
-    plan: RecoveryPlan, snapshot: SavedSnapshot, options: argparse.Namespace
-) -> tuple[ManualStep, ...]:
-    overwrite = ManualStep(
-        "Nothing was changed. To replace the working cluster's data, add --overwrite.",
-        (build_restore_command(snapshot.location, options),),
-    )
-    if plan.can_overwrite:
-        return (overwrite,)
-    upgrade = ManualStep(
-        "The installed stacks are too old to restore onto a working cluster, so upgrade them.",
-        (command_line("install", options, with_file=True),),
-    )
-    return upgrade, overwrite
