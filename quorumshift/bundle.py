@@ -23,6 +23,7 @@ _CLI_ONLY_MODULES = (
     "adapters/aws/ecs/paced.py",
     "config/drift.py",
     "config/inheritance.py",
+    "config/migration.py",
     "config/reading.py",
     "domain/messages/unfinished_release.py",
     "domain/overview.py",

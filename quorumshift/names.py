@@ -227,10 +227,6 @@ class Names:
         ``by_region`` appends the region."""
         return f"{self.root}-github-{region}" if self.by_region else f"{self.root}-github"
 
-    def ping(self, function: str) -> str:
-        """Return the schedule that kept a blue/green function active, up to release 0.5.0."""
-        return f"{self.function(function)}-ping"
-
     def secret(self, name: str) -> str:
         """Return a secret's name in Secrets Manager."""
         return f"{self.root}/{name}"

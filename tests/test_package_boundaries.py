@@ -73,7 +73,7 @@ def scan_source(find):
         for package in ("quorumshift", "infra", "tasks", "workflows")
         for file in (ROOT / package).rglob("*.py")
         if file != ROOT / "quorumshift/config/choices.py"
-        if file != ROOT / "quorumshift/cli/commands/manual.py"  # an earlier page is called rolling
+        if file != ROOT / "quorumshift/config/migration.py"  # old formats name their engines
         for location in find(
             file.read_text(), ".".join(file.relative_to(ROOT).with_suffix("").parts)
         )

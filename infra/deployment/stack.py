@@ -168,7 +168,6 @@ class DeploymentStack(Stack):
         values = {
             "Deploy": arns.state_machine(names.deploy),
             "Handover": arns.state_machine(names.handover),
-            "HandOver": arns.state_machine(names.handover),  # the name in the first release
             "Topic": arns.topic(),
             **({"Snapshots": snapshots} if snapshots else {}),
         }

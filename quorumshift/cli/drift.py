@@ -1,6 +1,6 @@
 """Reads the configuration that a service's blue/green stacks were deployed with.
 
-The template has all of it, but older IAM policies don't allow reading the template, and older
+The template has all of it, but the permission to read the template is optional, and older
 templates have only the Lambda functions' variables. Those cover what controls a deployment.
 """
 

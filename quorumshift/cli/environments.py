@@ -75,7 +75,7 @@ def find_environment(
 ) -> InstalledEnvironment | None:
     """Return the environment of the deployment ``stack``, or ``None`` if it's unknown.
 
-    ``is_unreadable``: the template couldn't be read, which older IAM policies don't allow.
+    ``is_unreadable``: the template couldn't be read, because that permission is optional.
     """
     command = service.options.verb
     is_stated = bool(stack and stack.states_environment)

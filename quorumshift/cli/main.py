@@ -96,13 +96,14 @@ _EQUIVALENT_COMMANDS = {
     "abort": "stop",
     "apply": "deploy",
     "cancel": "stop",
+    "continue": "approve",
     "destroy": "uninstall",
     "diff": "plan",
     "logs": "report",
     "promote": "approve",
     "undo": "rollback",
 }
-"""A command of other tools (Argo Rollouts, ecspresso, Terraform) → our equivalent."""
+"""A command of other tools (Argo Rollouts, the AWS CLI, ecspresso, Terraform) → our equivalent."""
 _UNSAFE_OPTIONS = frozenset(
     {
         *("--accept-cluster", "--allow-degraded", "--allow-downgrade", "--clean", "--confirm"),
@@ -189,8 +190,6 @@ def _ignore_case_of_choices(command: argparse.ArgumentParser) -> None:
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run one command and return its exit code."""
     argv = sys.argv[1:] if arguments is None else list(arguments)
-    if argv[:1] == ["continue"]:  # the term that both CodeDeploy and ECS use for approving
-        argv[0] = "approve"
     command = argv[0] if argv else ""
     if command == "--version":
         from importlib.metadata import version  # reading it takes time

@@ -48,7 +48,7 @@ def read_named_configuration(account: Account, name: str) -> tuple[Configuration
 def _parse_stored_configuration(stack: InstalledService) -> Configuration:
     """Parse a stack's stored configuration, taking ``names.by_region`` from the stack itself.
 
-    That key isn't stored, because release 0.4.0 would refuse it. ``given_names`` is ``[names]``.
+    Releases up to 0.10.0 didn't store that key. ``given_names`` is ``[names]``.
     """
     stored = from_stored(stack.stored or stack.stored_blue_green, Names(stack.name).stack)
     return replace(stored, given_names=replace(stored.given_names, by_region=stack.by_region))

@@ -477,11 +477,10 @@ def _check_build_args(configuration: Configuration, source: ConfigSource) -> Non
 
 
 def _check_time_zones(configuration: Configuration, source: ConfigSource) -> None:
-    deployment = configuration.deployment
-    zones = {"schedule.time_zone": configuration.schedule.time_zone}
-    # Earlier releases accepted "localtime". It's harmless without a freeze, so it still loads.
-    if deployment.freeze or deployment.freeze_time_zone != "localtime":
-        zones["deployment.freeze_time_zone"] = deployment.freeze_time_zone
+    zones = {
+        "schedule.time_zone": configuration.schedule.time_zone,
+        "deployment.freeze_time_zone": configuration.deployment.freeze_time_zone,
+    }
     for name, zone in zones.items():
         if zone != "UTC" and zone not in _read_time_zones():
             source.refuse(

@@ -26,7 +26,7 @@ class Drift:
         if self.deployed is None:
             return (
                 f"cannot confirm that the stacks have the settings in {self.file}, such as checks "
-                "and approvals (older stacks require cloudformation:GetTemplate for this)"
+                "and approvals"
             )
         keys = list(differences(self.deployed, self.written))
         return f"{self.file} differs from the deployed stacks in {and_list(keys)}" if keys else ""

@@ -143,9 +143,6 @@ class ConfigExtension(NamedTuple):
     """The server's environment variables that are named like secrets, but aren't secret."""
     layout: Callable[[Configuration], Layout] = lambda _: Layout()
     """Returns an engine's ``Layout`` for a configuration."""
-    upgrade: Callable[[dict[str, Any], ConfigSource], Iterable[str]] = lambda *_: ()
-    """Adapts a file that has no ``format`` key to the engine's current rules, and yields
-    warnings."""
     drafted: tuple[str, ...] = ()
     """The lines that ``init`` must add to ``[raft]`` for its file to be valid. ``NAME`` stands for
     ``service.name``."""

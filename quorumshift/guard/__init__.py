@@ -10,6 +10,7 @@ Begin with ``loop``, and then read ``decisions.routines``, which lists all that 
 ``loop``         observe, decide, save, execute: for a poll, an event and the schedule
 ``deployments``  the same cycle for one event, such as a request or a stop; it needs no node
 ``aws``          the services, their images, the store, and the action log
+``migration``    converts what earlier releases stored
 ``views``        the wording of the messages
 ``backups``      the daily snapshot
 ``ports``        the adapters that the guard shares with the other engines

@@ -22,6 +22,7 @@ from quorumshift.domain.errors import DeploymentRefused, Transient
 from quorumshift.domain.identity import Identity
 from quorumshift.domain.last_execution import LastExecution
 from quorumshift.domain.text import one_line
+from quorumshift.guard import migration
 from quorumshift.guard.aws.fleet import Fleet
 from quorumshift.guard.decisions import rollbacks
 from quorumshift.guard.decisions.change.transitions import apply_event
@@ -51,7 +52,6 @@ from quorumshift.guard.model.services import (
     select_services,
 )
 from quorumshift.guard.model.state import GuardState
-from quorumshift.guard.model.versions import Version, Versions
 from quorumshift.guard.service_requirements import (
     READY,
     build_guard_settings,
@@ -113,30 +113,8 @@ class RollingDeployments:
         return self.complete_versions(self.read_state()).with_good_versions(services)
 
     def complete_versions(self, state: GuardState) -> GuardState:
-        """Return the state with the images and settings that earlier releases didn't store, which
-        are read from each version's task definition."""
-
-        def read(version: Version) -> Version:
-            if version.settings:  # only a complete version has this fingerprint
-                return version
-            full_version = self.fleet.read_version(version.revision)
-            if version.images and full_version.images:  # only the first digest was stored
-                first = replace(full_version.images[0], digest=version.images[0].digest)
-                full_version = replace(full_version, images=(first, *full_version.images[1:]))
-            return replace(
-                full_version,
-                deployment=version.deployment,
-                setup_fingerprint=version.setup_fingerprint,
-            )
-
-        def read_all(versions: Versions) -> Versions:
-            return {name: read(version) for name, version in versions.items()}
-
-        record = state.record and replace(state.record, versions=read_all(state.record.versions))
-        earlier = tuple(
-            replace(entry, versions=read_all(entry.versions)) for entry in state.earlier
-        )
-        return replace(state, record=record, good=read_all(state.good), earlier=earlier)
+        """Return the state with the images and settings of every version filled in."""
+        return migration.complete_versions(state, self.fleet.read_version)
 
     def read_active_unlock(self) -> Unlock | None:
         """Return the ``quorumshift unlock`` in effect, from the state or the service tags, if
@@ -371,7 +349,7 @@ class RollingDeployments:
         if cache and self.clock.now() < cache.read_at:
             return None
         try:
-            return self.store.load(migrates=True)
+            return self.store.load_or_rebuild()
         except Transient as error:
             if cache is None:
                 raise

@@ -73,13 +73,10 @@ class PreDeploySteps:
         """Raise ``DeploymentRefused`` if this execution would skip a command step that a stack
         update has added.
 
-        ``command_step`` is missing if the request was validated before the update. ``claim.owns``
-        is false if the state machine is too old to take ownership of the service, and such a state
-        machine has no states for commands either.
+        ``command_step`` is missing if the request was validated before the update.
         """
         has_commands = any(step.command for step in self.steps)
-        can_run_commands = state.command_step and state.claim.owns
-        if has_commands and not can_run_commands:
+        if has_commands and not state.command_step:
             raise DeploymentRefused(
                 "a stack update added a pre-deploy command after this execution started. Deploy "
                 "again to run it"

@@ -47,8 +47,8 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     previous = PollState.create_initial(
         deployment_id, wiring().clock.now(), state.timing.deadline_seconds, Phase.ROLLING_BACK
     )
-    if stored := get_mapping(event, "rollback").get("poll"):  # an earlier release stored no phase
-        previous = replace(from_json(PollState, stored), phase=Phase.ROLLING_BACK)
+    if stored := get_mapping(event, "rollback").get("poll"):
+        previous = from_json(PollState, stored)
     poll = advance_deployment(state, previous)
     hold_if_stuck(deployments(state), poll)
     cluster = poll.cluster

@@ -6,6 +6,7 @@ from __future__ import annotations
 from typing import Any
 
 from quorumshift.domain.messages.notice import build_periodic_cleanup_notice
+from quorumshift.guard.migration import import_notices
 from quorumshift.names import IS_NEW_STACK, MIGRATE
 from quorumshift.usecases.maintenance import may_make_a_node_due
 from quorumshift.usecases.retries import RetryBudget
@@ -24,9 +25,12 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     """
     app = wiring()
     if event.get(MIGRATE):
+        store = deployments().store
         if event.get(IS_NEW_STACK):
-            deployments().store.initialize_state()
-        return {"started": "", "reason": f"state {deployments().store.load(migrates=True).serial}"}
+            store.initialize_state()
+        else:  # another function may have imported the log before this one's old code last ran
+            import_notices(store)
+        return {"started": "", "reason": f"state {store.load_or_rebuild().serial}"}
     retry_budget(context).call(
         lambda: app.maintainer.store_retirement_notice(event)
     )  # AWS sends it only once

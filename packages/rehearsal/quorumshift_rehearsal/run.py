@@ -43,7 +43,6 @@ from quorumshift.cli.service import default_configuration
 from quorumshift.config import Configuration, load
 from quorumshift.config.keys import MANAGED
 from quorumshift.domain.cluster.observation import RaftRole
-from quorumshift.function_specs import PINGED
 from quorumshift_rehearsal import greenfield
 from quorumshift_rehearsal.between_deployments.scenario_run import ScenarioRun
 from quorumshift_rehearsal.counting.protocols import ETCD_JSON, GET, KV
@@ -289,8 +288,6 @@ class Rehearsal:
         # periodic reconciler's schedule keeps running.
         aws.schedules.hold(self.configuration.names.canary)
         aws.schedules.hold(self.configuration.names.pings)
-        for function in PINGED:  # an upgrade rehearsal starts from an older stack
-            aws.schedules.hold(self.configuration.names.ping(function))
         self._exits.callback(aws.stop)
         aws.start()
         self.aws = aws

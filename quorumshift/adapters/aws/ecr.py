@@ -189,21 +189,12 @@ class EcrImages:
         return digest
 
     def _fetch_platform_digests(self, reference: ImageReference, index: str) -> set[str]:
-        """Return the digests in a multi-platform image's index.
-
-        The set is empty for a single image, or if access is denied, as with the IAM policy of
-        0.1.0. The caller then treats the image as different, which is the safe assumption.
-        """
-        try:
-            images = self._ecr.batch_get_image(
-                **self._build_repository_arguments(reference),
-                imageIds=[{"imageDigest": index}],
-                acceptedMediaTypes=_INDEX_MEDIA_TYPES,
-            )["images"]
-        except ClientError as error:
-            if aws_error_code(error) != "AccessDeniedException":
-                raise
-            images = []
+        """Return the digests in a multi-platform image's index, or none for a single image."""
+        images = self._ecr.batch_get_image(
+            **self._build_repository_arguments(reference),
+            imageIds=[{"imageDigest": index}],
+            acceptedMediaTypes=_INDEX_MEDIA_TYPES,
+        )["images"]
         manifests = [json.loads(image["imageManifest"]) for image in images]
         return {
             str(part["digest"])

@@ -17,7 +17,6 @@ from quorumshift.adapters.aws.logs import (
     SentMessageLog,
     append_log_lines,
     event_pages,
-    has_stream,
 )
 from quorumshift.domain.serialization import from_json, to_json
 from quorumshift.domain.text import one_line
@@ -52,10 +51,6 @@ class Stream(Generic[T]):
     def read(self) -> T | None:
         """The newest value."""
         return next(self.newest_first(), None)
-
-    def exists(self) -> bool:
-        """Whether anything was ever written."""
-        return has_stream(self._logs, self._group, self._name)
 
     def newest_first(self, since: float = 0.0) -> Iterator[T]:
         """Yield the values written from ``since`` (epoch seconds) on, fetching pages only as

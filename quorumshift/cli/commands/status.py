@@ -123,19 +123,11 @@ def _due(service: Service, nodes: Sequence[NodeRow]) -> DuePlan | None:
     must show while the guard's table is down."""
     from dataclasses import replace
 
-    from quorumshift.adapters.aws.account import readable_errors
-    from quorumshift.adapters.aws.functions import find_aws_error_code
     from quorumshift.domain.maintenance.plan import MAX_PLAN_AGE_SECONDS
 
     plan = None
-    try:
-        with readable_errors(service.names), contextlib.suppress(Transient):
-            plan = next(service.due_plans.newest_first(time.time() - MAX_PLAN_AGE_SECONDS), None)
-    except ObservationFailed as failure:
-        # The policy of an earlier release's blue/green does not allow this.
-        if not find_aws_error_code(failure).startswith("AccessDenied"):
-            raise
-        return None
+    with contextlib.suppress(Transient):
+        plan = next(service.due_plans.newest_first(time.time() - MAX_PLAN_AGE_SECONDS), None)
     if plan is None or not plan.is_recent(time.time()):
         return None
     left = tuple(one for one in plan.nodes if any(row.task == one.task for row in nodes))

@@ -24,7 +24,7 @@ MAX_REVERSE_HANDOVERS = 3
 STUCK_ROLLBACK_ADVICE = (
     "If the old version cannot start, bring back what it needs, such as its image or a secret. "
     "Once two old tasks are healthy, you can deploy a fix with --replace and --allow-degraded. For "
-    "the steps, run `quorumshift manual blue-green/operations#a-rollback-is-stuck`"
+    "the steps, run `quorumshift manual blue-green/runbook#a-rollback-is-stuck`"
 )
 
 

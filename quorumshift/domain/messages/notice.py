@@ -64,7 +64,7 @@ class Notification:
     subject: str
     message: str
     event: str
-    """An ``Event`` value. It's empty in an outcome that release 0.5.0 or earlier stored."""
+    """An ``Event`` value."""
     resolved: bool = False
 
 
@@ -111,7 +111,7 @@ def compose_notification(
             replace(entry, line=service.add_guard_options(entry.line)) for entry in commands
         ]
         if section:
-            links.append(f"Runbook: quorumshift manual runbook#{section}")
+            links.append(f"Runbook: quorumshift manual guard/runbook#{section}")
     command_lines = (f"  {entry.line:<40}  {entry.does}" for entry in commands)
     paragraphs += [_format_evidence(state), ["Commands:", *command_lines], links]
     message = "\n\n".join("\n".join(lines) for lines in paragraphs if lines)

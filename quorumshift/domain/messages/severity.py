@@ -19,9 +19,8 @@ _INFO = (Event.STARTED, Event.SUPERSEDED, Event.DEPLOYED)
 
 
 def message_attributes(service: str, event: str) -> dict[str, str]:
-    """Return the SNS attributes that subscribers filter on, including the event's severity.
-    ``event`` is empty if release 0.5.0 or earlier stored the message."""
-    attributes = {"event": str(event or Event.OTHER), "guard": service}
+    """Return the SNS attributes that subscribers filter on, including the event's severity."""
+    attributes = {"event": str(event), "guard": service}
     if event in _CRITICAL:
         # ``open`` makes a pager open an incident (docs/guides/monitoring.md).
         return {**attributes, "severity": "critical", "state": "open"}

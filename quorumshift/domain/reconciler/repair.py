@@ -37,7 +37,7 @@ def recommend_repair(
     if len(hung) > 1:  # `replace` would time out, because no task can join while another one hangs
         return (
             "several voters are unresponsive, so follow the steps in "
-            "`quorumshift manual blue-green/operations#a-node-is-hung`"
+            "`quorumshift manual blue-green/runbook#a-node-is-hung`"
         )
     if not hung:
         return advise_on_full_database(cluster)
@@ -70,7 +70,7 @@ def recommend_hotfix(cluster: ClusterObservation, policy: Policy) -> str:
     return (
         "wait for ECS to start a replacement task. If it keeps failing, deploy a fix with "
         "--allow-degraded; see "
-        "`quorumshift manual blue-green/operations#deploy-a-hotfix-to-a-degraded-cluster`"
+        "`quorumshift manual blue-green/runbook#deploy-a-hotfix-to-a-degraded-cluster`"
     )
 
 

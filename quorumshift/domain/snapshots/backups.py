@@ -23,7 +23,7 @@ ALERTS_JOURNAL = "noBackup"
 """The names under which both modes store the attempts, and the alerts about them."""
 OVERDUE = "The snapshot is overdue. Check the save-snapshot Lambda function's logs and schedule"
 POSTPONED = "It has waited for a deployment, and is saved within an hour of that one's end"
-"""Stored and compared, also by older releases. :func:`why_overdue` words it for the user."""
+"""This text is stored and compared, so keep it. :func:`why_overdue` words it for the user."""
 NO_LEADER = "The cluster has no known leader"
 DUE_SECONDS = DAY_SECONDS - 1800
 """Slightly less than a day, because the hourly schedule doesn't fire at an exact time."""

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from quorumshift.config import adopt, choices, load_balancer
 from quorumshift.config.deployment import MAX_OWN_ALARMS
@@ -12,9 +11,6 @@ from quorumshift.config.keys import ConfigExtension, Layout
 if TYPE_CHECKING:
     from quorumshift.config.configuration import Configuration
     from quorumshift.config.schema import ConfigSource
-
-_HTTPS_KEYS = {"certificate", "host", "plain_http", "grpc"}
-"""Keys that configuration format 1 didn't have."""
 
 
 def _validate_configuration(configuration: Configuration, source: ConfigSource) -> None:
@@ -37,22 +33,7 @@ def _validate_configuration(configuration: Configuration, source: ConfigSource) 
     load_balancer.check(configuration, source)
 
 
-def _upgrade_old_format(tables: dict[str, Any], source: ConfigSource) -> Iterator[str]:
-    """Default an old configuration file without HTTPS settings to plain HTTP, and yield a
-    warning."""
-    balancer = tables.setdefault("load_balancer", {})
-    if isinstance(balancer, dict) and not balancer.keys() & _HTTPS_KEYS:
-        balancer["plain_http"] = True
-        yield (
-            f"{source.locate('load_balancer')}: the listeners use PLAIN HTTP, so traffic can be "
-            "read or modified in transit. This is the default when the configuration file sets "
-            "neither format nor a certificate. Set load_balancer.certificate and host, or accept "
-            "the risk with load_balancer.plain_http = true"
-        )
-
-
 BLUE_GREEN = ConfigExtension(
     check=_validate_configuration,
     layout=lambda _: Layout(is_blue_green=True),
-    upgrade=_upgrade_old_format,
 )

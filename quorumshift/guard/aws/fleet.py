@@ -166,8 +166,8 @@ class Fleet:
     def read_services_with_tasks(self) -> tuple[ServiceState, ...]:
         """Describe all services, including their tasks.
 
-        An earlier release's IAM policy for ``stop`` doesn't allow reading tasks. In that case, warn
-        once and return the services without tasks.
+        If reading tasks is denied, warn once and return the services without tasks, so that a
+        missing permission can't block ``stop``.
         """
         services = self.read_services()
         try:

@@ -156,8 +156,8 @@ class DeploymentRecord(KeepsUnknownKeys):
     @property
     def reverts(self) -> bool:
         """Whether this record's own targets undo an earlier execution, which users see as
-        "Restored". That's stored as this combination of fields, which older releases understand.
-        Decisions use :attr:`rolls_back`."""
+        "Restored". That's stored as this combination of fields. Decisions use
+        :attr:`rolls_back`."""
         return self.started_externally and self.ignores_alarms_and_freeze
 
     @property

@@ -84,15 +84,6 @@ class EarlierVersion(KeepsUnknownKeys):
 
 
 @dataclass(frozen=True, slots=True)
-class Migration(KeepsUnknownKeys):
-    """The period, ending at ``until``, in which an older release may still write to the log."""
-
-    until: float
-    imported: str = ""
-    """A fingerprint of the last record that was imported from the log."""
-
-
-@dataclass(frozen=True, slots=True)
 class GuardState(KeepsUnknownKeys):
     """The guard's main DynamoDB item. Mappings are keyed by service name unless noted."""
 
@@ -110,7 +101,6 @@ class GuardState(KeepsUnknownKeys):
     rejected: RejectedVersion | None = None
     setups: Mapping[str, str] = field(default_factory=dict)
     """The fingerprint of each stored version's setup → that setup. No execution carries them."""
-    migration: Migration | None = None
     serial: int = 0
     """How many times the item has been written."""
 
@@ -263,7 +253,7 @@ class GuardState(KeepsUnknownKeys):
     def _infer_good_version(self, service: ServiceState, services: Services) -> Version:
         """Return a service's good version, inferring it if it isn't fully stored.
 
-        An older release stored only the revision, and a new guard uses the revision that's serving.
+        A migrated guard has only the revision, and a new guard uses the revision that's serving.
         The digests come from that revision's oldest task, preferably a running one, that no
         unfinished deployment started. ECS only shows the primary deployment's setup.
         """

@@ -3,7 +3,6 @@ those of test_overwrite.py."""
 
 from __future__ import annotations
 
-from tests.launcher.restore.bench import LAMBDA_SECONDS
 from dataclasses import replace
 
 import pytest
@@ -11,7 +10,7 @@ import pytest
 from quorumshift.domain.cluster.health import Decision, assess_health
 from quorumshift.domain.version_numbers import parse_version
 from quorumshift_rehearsal.programs.etcd import find_etcd
-from tests.launcher.restore.bench import AFTER, GARBAGE, GOOD, Killed
+from tests.launcher.restore.bench import AFTER, GARBAGE, GOOD, LAMBDA_SECONDS, Killed
 from tests.launcher.restore.real import launch_bench
 from tests.launcher.tasks import b64, build_etcdctl_command, run_command
 from tests.rehearsal.fleet import until
@@ -77,8 +76,6 @@ def test_the_launcher_of_an_old_release_recovers_a_lost_quorum_but_does_not_over
         recovery = bench.build_recovery()
         assert recovery.recover(recovery.plan().confirmation_key, LAMBDA_SECONDS).done
         assert bench.read_keys() == {"later"}
-
-
 
 
 def test_the_old_data_comes_back_twice_from_a_log_that_has_raft_snapshots(tmp_path):

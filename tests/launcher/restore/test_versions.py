@@ -5,7 +5,6 @@ from __future__ import annotations
 
 import os
 import signal
-from dataclasses import replace
 
 import pytest
 
@@ -134,8 +133,6 @@ def test_a_snapshot_over_the_quota_is_refused_or_reported(tmp_path, speaks_grpc)
         assert "NOSPACE" in result.rejects_writes
         assert "large/0" in bench.read_keys()
         assert "quota is 2,000,000 bytes" in bench.run_command(large).plan.reason
-
-
 
 
 def test_the_version_is_found_in_a_snapshot_whose_root_bucket_has_several_pages(tmp_path):

@@ -105,9 +105,7 @@ class EcsServiceSize:
 
     def remember(self, replacement: Replacement) -> None:
         """Record a node replacement in the service's tags. Raises ``ChangeRefused``."""
-        tags = [
-            {"key": key, "value": format_replacement_tag(replacement)} for key in _keys(replacement)
-        ]
+        tags = [{"key": _key(replacement), "value": format_replacement_tag(replacement)}]
         try:
             self._ecs.tag_resource(resourceArn=self._described()["serviceArn"], tags=tags)
         except ClientError as error:
@@ -117,9 +115,10 @@ class EcsServiceSize:
             ) from error
 
     def forget(self, replacement: Replacement) -> None:
-        """Remove a node replacement's record from the service's tags."""
+        """Remove a node replacement's record from the service's tags, including the copy that
+        releases up to 0.10.0 stored under the plain key."""
         arn = self._described()["serviceArn"]
-        self._ecs.untag_resource(resourceArn=arn, tagKeys=_keys(replacement))
+        self._ecs.untag_resource(resourceArn=arn, tagKeys=[_key(replacement), REPLACEMENT_TAG])
 
     def change(self, before: int, after: int) -> None:
         """Set ``desiredCount`` to ``after`` if it is ``before``."""
@@ -149,9 +148,8 @@ def record_of_replacement(service: Mapping[str, Any]) -> Replacement | None:
     return max(filter(None, records), key=lambda record: record.since, default=None)
 
 
-def _keys(replacement: Replacement) -> list[str]:
-    """The record's tag keys: its own, and the plain one that an older stack's functions read."""
-    return [build_timestamped_key(REPLACEMENT_TAG, math.floor(replacement.since)), REPLACEMENT_TAG]
+def _key(replacement: Replacement) -> str:
+    return build_timestamped_key(REPLACEMENT_TAG, math.floor(replacement.since))
 
 
 class TaskLocks:

@@ -37,8 +37,8 @@ _BOOTSTRAP_WARNING = (
 def describe_deleted(installer: Installer, plans: Sequence[Prepared] | None = None) -> str:
     """Name the resources that are known to be deleted, with advice, or return an empty string.
 
-    ``plans`` limits the search to what these updates need. Errors are ignored, because an older IAM
-    policy may not allow the calls, and ``doctor`` reports that.
+    ``plans`` limits the search to what these updates need. Errors are ignored, because the
+    permissions for these calls are optional, and ``doctor`` reports that.
     """
     service = installer.service
     try:

@@ -23,7 +23,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from dataclasses import replace
 
-from quorumshift.domain.rules import ReplacementReason
+from quorumshift.domain.rules import ReplacementReason, Rule
 from quorumshift.guard.decisions.change.comparison import Change
 from quorumshift.guard.model.events import Requested, TransitionContext
 from quorumshift.guard.model.record import DeploymentRecord, RecordStatus
@@ -118,6 +118,7 @@ def continue_change(
         unguardable_reason=new.unguardable_reason,
         lacks_snapshot=new.lacks_snapshot,
         snapshot_is_old=False,
+        skips=tuple(rule for rule in previous.skips if rule is not Rule.SNAPSHOT),
         # These describe how the previous execution ended.
         status=RecordStatus.RUNNING,
         ended_by=new.ended_by,

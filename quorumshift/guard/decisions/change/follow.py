@@ -223,7 +223,7 @@ def mark_superseded(record: DeploymentRecord, by: str) -> DeploymentRecord:
 def mark_as_rollback(record: DeploymentRecord) -> DeploymentRecord:
     """Mark a running record whose own targets revert to the good version, and remove its approvals
     and other waits. This is stored as ``ignores_alarms_and_freeze`` on an externally started
-    record, which older releases understand."""
+    record."""
     if record.rolls_back:
         return record
     metadata = replace(record.metadata, irreversible=False, approve=())
