@@ -9,13 +9,11 @@ Functions that also take the content use ``file`` only to name the file in error
 
 from __future__ import annotations
 
-import base64
 import json
 import re
 import sys
 import textwrap
 import tomllib
-import unicodedata
 from pathlib import Path
 from typing import Any, NoReturn
 
@@ -28,7 +26,7 @@ STANDARD_INPUT = "-"
 _INVISIBLE = "\u00ad\u200b-\u200f\u202a-\u202e\u2060\u2066-\u2069\ufeff"
 _SPACES = "\u00a0\u1680\u2000-\u200a\u202f\u205f\u3000"
 _INVALID_BYTE = re.compile("[\udc80-\udcff]")
-"""Matches the lone surrogate that ``decode`` substitutes for a byte that isn't valid UTF-8."""
+"""Matches the lone surrogate that ``_decode`` substitutes for an invalid byte."""
 # A string that is never closed ends with its line or the file, so no text is scanned twice.
 _STRING = r'"(?:[^"\\\n]|\\.)*+"?'
 _JSON_STRING = re.compile(f"({_STRING})")
@@ -37,14 +35,14 @@ _TOML_STRING_OR_COMMENT = re.compile(
     r"|'''(?:[^']|'(?!''))*+'{0,5}"
     rf"|{_STRING}|'[^'\n]*+'?|#.*)"
 )
-_NON_TEXT_SIGNATURES = {
-    b"PK\x03\x04": "a zip archive or an office document",
-    b"\x1f\x8b": "compressed with gzip",
-    b"{\\rtf": "rich text (RTF)",
-    b"%PDF": "a PDF document",
-}
-_PEM_BOUNDARY = re.compile(r"-----(BEGIN|END) ((?:TRUSTED |X509 )?CERTIFICATE)-----")
-_DOWNLOAD_AGAIN = "download the file again"
+_PEM_LABEL = "(?:TRUSTED |X509 )?CERTIFICATE"
+_PEM_BLOCK = re.compile(
+    rf"-----BEGIN ({_PEM_LABEL})-----([\sA-Za-z0-9+/=\\]*+)-----END {_PEM_LABEL}-----"
+    rf"|-----(?:BEGIN|END) {_PEM_LABEL}-----|^[ \t]*+-----B[A-Z ]*+-{{0,4}}\s*+\Z",
+    re.MULTILINE,
+)
+"""Matches a certificate's label and body, or else what is left of a truncated certificate."""
+_NOT_TEXT = "is not valid UTF-8 or UTF-16 text; save it as plain text in UTF-8"
 _TOO_DEEP = f"is nested too deeply: the limit is {MAX_NESTING_LEVELS} levels"
 
 
@@ -91,22 +89,18 @@ def read_text(file: Path | str, comment: str = "") -> str:
     Invalid bytes are allowed only in lines that start with the ``comment`` prefix, where they
     become question marks.
     """
-    text = decode(read_bytes(file), file)
-    lines = text.split("\n")
-    _reject_invalid_bytes(
-        "\n".join("" if comment and line.lstrip().startswith(comment) else line for line in lines),
-        file,
-    )
+    text = _decode(read_bytes(file), file)
+    _reject_invalid_bytes(_blank_comment_lines(text, comment) if comment else text, file)
     return _INVALID_BYTE.sub("?", text)
 
 
 def read_json(file: Path | str) -> Any:
     """Return the value in a JSON file. Raises ``BadFile``."""
-    return parse_json(decode(read_bytes(file), file), file)
+    return parse_json(_decode(read_bytes(file), file), file)
 
 
 def parse_json(text: str, file: Path | str) -> Any:
-    """Parse JSON text, or raise ``BadFile`` with an explanation of the mistake."""
+    """Parse JSON text, or raise ``BadFile``."""
     text = _prepare_for_parsing(text, _JSON_STRING, file)
 
     def reject_nan_or_infinity(word: str) -> NoReturn:
@@ -117,20 +111,7 @@ def parse_json(text: str, file: Path | str) -> Any:
     try:
         return json.loads(text, parse_constant=reject_nan_or_infinity)
     except json.JSONDecodeError as error:
-        before, rest = text[: error.pos].rstrip(), text[error.pos :]
-        # Some messages lead up to a position, as in "Unterminated string starting at".
-        reason = error.msg.removesuffix(" at").removesuffix(" starting")
-        if rest.startswith(("//", "/*", "#")):
-            reason = "comments are not allowed"
-        elif rest.startswith("```"):
-            reason = "remove this line of Markdown"
-        elif before.endswith(",") and rest.startswith(("}", "]")):
-            reason = "trailing commas are not allowed"
-        elif not rest.strip():
-            reason = "unexpected end of input; the file may be truncated"
-        raise BadFile(
-            file, f"not valid JSON: {reason} (column {error.colno})", error.lineno
-        ) from None
+        raise BadFile(file, f"not valid JSON: {error}", error.lineno) from None
     except ValueError:  # Python limits the digits that int() converts
         raise BadFile(file, "has a number with too many digits") from None
 
@@ -138,41 +119,31 @@ def parse_json(text: str, file: Path | str) -> Any:
 def parse_toml(content: bytes, file: Path | str) -> tuple[str, dict[str, Any]]:
     """Return a TOML file's normalized text, which keeps its line numbers, and its parsed tables.
     Raises ``BadFile``."""
-    text = _prepare_for_parsing(decode(content, file), _TOML_STRING_OR_COMMENT, file)
+    text = _prepare_for_parsing(_decode(content, file), _TOML_STRING_OR_COMMENT, file)
     try:
         tables = tomllib.loads(text)
     except tomllib.TOMLDecodeError as error:
         match = re.search(r"at line (\d+)", str(error))
-        line = int(match[1]) if match else 0
-        advice = _suggest_toml_fix(text.split("\n")[line - 1], str(error)) if line else ""
-        raise BadFile(file, f"not valid TOML: {error}{advice}", line) from None
+        raise BadFile(file, f"not valid TOML: {error}", int(match[1]) if match else 0) from None
     except ValueError:  # Python limits the digits that int() converts
         raise BadFile(file, "has a number with too many digits") from None
     _check_values(tables, file)
     return text, tables
 
 
-def decode(content: bytes, file: Path | str) -> str:
-    """Detect the encoding of ``content``, and return its text with Unix line endings.
+def _decode(content: bytes, file: Path | str) -> str:
+    """Return the text of ``content``, with Unix line endings. Raises ``BadFile``.
 
-    Invalid bytes in UTF-8 become lone surrogates (PEP 383), so that callers can allow them in
-    comments. Raises ``BadFile``.
+    Invalid bytes in UTF-8 become lone surrogates (PEP 383), so that comments may contain them.
     """
-    for signature, kind in _NON_TEXT_SIGNATURES.items():
-        if content.startswith(signature):
-            raise BadFile(file, f"is {kind}; save it as plain text in UTF-8")
-    encoding = json.detect_encoding(content)  # from the byte-order mark or the zero bytes
     try:
-        is_utf8 = "8" in encoding
-        text = content.decode(encoding, "surrogateescape" if is_utf8 else "strict")
+        text = content.decode(json.detect_encoding(content), "surrogateescape")
     except UnicodeDecodeError:
-        problem = f"looks like {encoding[:6].upper()}, but is truncated or mixes encodings"
-        raise BadFile(file, f"{problem}; save it as UTF-8") from None
+        raise BadFile(file, _NOT_TEXT) from None
     text = text.lstrip("\ufeff").rstrip("\x1a")  # the Windows `copy` command appends Ctrl-Z
     text = text.replace("\r\n", "\n").replace("\r", "\n")
     if "\0" in text:  # `>>` in Windows PowerShell appends UTF-16 to any file
-        problem = "contains NUL bytes, so it is binary or partly UTF-16; save it as UTF-8"
-        raise BadFile(file, problem, _find_line_number(text, text.index("\0")))
+        raise BadFile(file, _NOT_TEXT, _find_line_number(text, text.index("\0")))
     return text
 
 
@@ -186,7 +157,7 @@ def normalize_spaces(text: str) -> str:
 def _prepare_for_parsing(text: str, string_or_comment: re.Pattern[str], file: Path | str) -> str:
     """Normalize the spaces outside strings and comments, and replace invalid bytes in comments.
 
-    Raises ``BadFile`` if there are invalid bytes elsewhere, or if ``_check_syntax`` fails.
+    Raises ``BadFile`` if there are invalid bytes elsewhere, or if the nesting is too deep.
     """
     parts = string_or_comment.split(text)  # strings and comments get the odd indexes
     parts[::2] = map(normalize_spaces, parts[::2])
@@ -195,27 +166,20 @@ def _prepare_for_parsing(text: str, string_or_comment: re.Pattern[str], file: Pa
     _reject_invalid_bytes(normalized, file)
     # Blank the strings and comments, but keep their newlines so that line numbers stay right.
     parts[1::2] = ("\n" * part.count("\n") for part in parts[1::2])
-    _check_syntax("".join(parts), file)
+    _check_nesting("".join(parts), file)
     return normalized
 
 
 def _reject_invalid_bytes(text: str, file: Path | str) -> None:
     if match := _INVALID_BYTE.search(text):
-        problem = "is not valid UTF-8 (it may be Windows-1252 or Latin-1); save it as UTF-8"
-        raise BadFile(file, problem, _find_line_number(text, match.start()))
+        raise BadFile(file, _NOT_TEXT, _find_line_number(text, match.start()))
 
 
-def _check_syntax(bare_text: str, file: Path | str) -> None:
-    """Reject typographic quotes and dashes, which the parser would explain badly, and deep nesting,
-    which it would parse slowly.
+def _check_nesting(bare_text: str, file: Path | str) -> None:
+    """Reject deep nesting before parsing, because tomllib takes quadratic time on a dotted key.
 
     ``bare_text`` is the file's text without its strings and comments.
     """
-    if match := re.search("[\u00ab\u00bb\u2010-\u2015\u2018-\u201f\u2212]", bare_text):
-        name = unicodedata.name(match[0]).lower()
-        plain = '"' if "quotation" in name else "-"
-        problem = f"contains a typographic {match[0]} ({name}); replace it with a plain {plain}"
-        raise BadFile(file, problem, _find_line_number(bare_text, match.start()))
     levels = dots = 0
     for token in re.finditer(r"[][{}.,=\n]", bare_text):
         if token[0] in "[{":
@@ -238,32 +202,8 @@ def _check_values(value: Any, file: Path | str, level: int = 0) -> None:
             _check_values(child, file, level + 1)
 
 
-def _suggest_toml_fix(line: str, error: str) -> str:
-    """Return advice to append to the parser's ``error`` if the line has a common mistake, or an
-    empty string otherwise."""
-    line = line.strip()
-    value = line.partition("=")[2].strip()
-    if line.startswith(("<<<<<<<", "=======", ">>>>>>>")):
-        return "; resolve this merge conflict"
-    if line.startswith("```"):
-        return "; remove this line of Markdown"
-    if line.startswith(("//", ";")):
-        return "; comments must start with #"
-    if "overwrite" in error or "twice" in error:
-        return "; this key or table is defined twice"
-    if "\\" in value:
-        return "; use 'single quotes' for strings that contain backslashes, or use / in paths"
-    if re.search("[\u2018-\u201f]", value):
-        return '; replace the typographic quotation mark with a plain "'
-    if re.match(r"(True|False|TRUE|FALSE)\b", value):
-        return "; true and false must be lowercase"
-    if re.match(r"\d+[, ]\d+\s*(#|$)", value):
-        return "; write numbers without thousands separators, and use . as the decimal point"
-    if re.match(r"[\w/]", value):
-        return '; strings need "quotes", and numbers cannot have units or leading zeros'
-    if re.match(r"[\w.-]+\s*:", line):
-        return "; expected key = value"
-    return ""
+def _blank_comment_lines(text: str, prefix: str) -> str:
+    return "\n".join("" if line.lstrip().startswith(prefix) else line for line in text.split("\n"))
 
 
 def _find_line_number(text: str, position: int) -> int:
@@ -278,62 +218,24 @@ def read_certificates(file: Path) -> str:
     import ssl  # loading OpenSSL takes time
 
     content = read_bytes(file)
-    if content.startswith(b"\x30\x82") and _is_certificate(content):  # DER's SEQUENCE header
-        return ssl.DER_cert_to_PEM_cert(content)
-    lines = normalize_spaces(decode(content, file)).split("\n")
-    text = "\n".join("" if line.lstrip().startswith("#") else line for line in lines)
+    is_der = content.startswith(b"\x30\x82")  # the header of an ASN.1 sequence
+    text = ssl.DER_cert_to_PEM_cert(content) if is_der else _decode(content, file)
+    text = _blank_comment_lines(normalize_spaces(text), "#")
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     certificates = []
-    open_header = None  # the BEGIN line whose END line is still to come
-    for boundary in _PEM_BOUNDARY.finditer(text):
-        expected = "END" if open_header else "BEGIN"
-        if boundary[1] != expected:
-            raise _build_error_at(
-                file, open_header or boundary, f"a certificate is truncated; {_DOWNLOAD_AGAIN}"
-            )
-        if open_header:
-            certificates.append(
-                _format_pem(file, open_header, text[open_header.end() : boundary.start()])
-            )
-        open_header = None if open_header else boundary
-    if open_header:
-        raise _build_error_at(file, open_header, f"a certificate is truncated; {_DOWNLOAD_AGAIN}")
+    for block in _PEM_BLOCK.finditer(text):
+        label, body = block.groups("")
+        encoded = re.sub(r"\s|\\[rn]", "", body)  # text copied from JSON has literal \n escapes
+        try:
+            context.load_verify_locations(cadata=_format_pem("CERTIFICATE", encoded))
+        except ssl.SSLError:
+            problem = "a certificate is truncated or corrupt; download the file again as PEM"
+            raise BadFile(file, problem, _find_line_number(text, block.start())) from None
+        certificates.append(_format_pem(label, encoded))
     if not certificates:
         raise BadFile(file, "contains no PEM certificate")
-    # The file was cut off in the middle of a BEGIN line.
-    if partial_header := re.search(r"^[ \t]*-----B[A-Z ]*-{0,4}\s*\Z", text, re.M):
-        raise _build_error_at(
-            file, partial_header, f"a certificate is truncated; {_DOWNLOAD_AGAIN}"
-        )
     return "".join(certificates)
 
 
-def _format_pem(file: Path, header: re.Match[str], body: str) -> str:
-    """Validate a certificate's base64 ``body``, and return it as a PEM block. ``header`` is the
-    match of its BEGIN line. Raises ``BadFile``."""
-    encoded = re.sub(r"\s|\\[rn]", "", body)  # text copied from JSON has literal \n escapes
-    try:
-        der = base64.b64decode(encoded, validate=True)
-    except ValueError:
-        der = b""
-    label = header[2]
-    # OpenSSL's TRUSTED form appends trust settings, so it can't be checked as a plain certificate.
-    if not der or not (label.startswith("TRUSTED") or _is_certificate(der)):
-        raise _build_error_at(
-            file, header, f"a certificate is corrupt or incomplete; {_DOWNLOAD_AGAIN}"
-        )
+def _format_pem(label: str, encoded: str) -> str:
     return f"-----BEGIN {label}-----\n{textwrap.fill(encoded, 64)}\n-----END {label}-----\n"
-
-
-def _is_certificate(der: bytes) -> bool:
-    import ssl
-
-    try:
-        ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(cadata=der)
-    except ssl.SSLError:
-        return False
-    return True
-
-
-def _build_error_at(file: Path, match: re.Match[str], problem: str) -> BadFile:
-    """Build a ``BadFile`` error for the line on which ``match`` starts."""
-    return BadFile(file, problem, match.string.count("\n", 0, match.start()) + 1)

@@ -3,6 +3,7 @@
 ``read_toml`` returns the file's text and the parsed table. In an error, ``:2:`` is the line number.
 """
 
+import gzip
 import io
 import json
 import tomllib
@@ -73,19 +74,11 @@ def test_standard_input_is_read_like_a_file(monkeypatch):
 REFUSED = [
     (read_toml, '\na = "é"'.encode("cp1252"), ":2: is not valid UTF-8"),
     (read_text, "\né".encode("cp1252"), ":2: is not valid UTF-8"),
-    (read_toml, b"a = 1\n" + "b = 2".encode("utf-16-le"), ":2: contains NUL bytes"),
-    (read_toml, "a = 1".encode("utf-16")[:-1], "looks like UTF-16"),
-    (read_toml, b"{\\rtf1\\ansi", "rich text"),
-    (read_toml, "\na = “b”", ':2: contains a typographic “ .* plain "'),
-    (read_toml, 'a = "b”\n', "typographic quotation mark"),
-    (read_toml, "a = –1", "en dash.* plain -"),
-    (read_toml, "a = True", "must be lowercase"),
-    (read_toml, "a = ecs", 'need "quotes"'),
-    (read_toml, "a = 1,5", "as the decimal point"),
-    (read_toml, 'a = "certs\\ca.pem"', "backslashes"),
-    (read_toml, "a: 1", "key = value"),
-    (read_toml, "a = 1\na = 2\n", ":2: .* twice"),
-    (read_toml, "<<<<<<< HEAD", "merge conflict"),
+    (read_toml, b"a = 1\n" + "b = 2".encode("utf-16-le"), ":2: is not valid UTF-8 or UTF-16"),
+    (read_toml, "a = 1".encode("utf-16")[:-1], "f: is not valid UTF-8 or UTF-16"),
+    (read_json, gzip.compress(b"{}", mtime=0), "save it as plain text"),
+    (read_toml, "\na = “b”", ":2: not valid TOML: Invalid value .*column 5"),
+    (read_toml, "a = 1\na = 2\n", ":2: not valid TOML: Cannot overwrite a value"),
     (read_toml, "a = " + "[" * 10_000, "limit is 32 levels"),
     (read_toml, "a." * 100_000 + "a = 1", "limit is 32 levels"),
     (read_toml, "a = " + "{a.a.a = " * 20 + "1" + "}" * 20, "limit is 32 levels"),
@@ -99,11 +92,9 @@ REFUSED = [
     ),
     (read_json, "9" * 5000, "too many digits"),
     (read_json, "[NaN]", "NaN is not a number"),
-    (read_json, "```json\n{}", "Markdown"),
     (read_json, " \n", "is empty"),
-    (read_json, '{\n// why\n"a": 1}', ":2: .* comments are not allowed"),
-    (read_json, '{"a": 1,}', "comma"),
-    (read_json, '{"a": [1', "truncated"),
+    (read_json, '{\n// why\n"a": 1}', ":2: not valid JSON: Expecting property name"),
+    (read_json, '{"a":\n[1', ":2: not valid JSON: Expecting ',' delimiter"),
 ]
 
 

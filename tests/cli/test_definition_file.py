@@ -67,11 +67,10 @@ def test_every_supported_file_format_is_normalized_to_the_same_task_definition(
     [
         ("a.json", "\n{{ must_env `NONE` }}", "a.json:2: must_env: the variable NONE is not set"),
         ("a.json", '"{{ tfstate `x` }}"', "ecspresso render taskdef"),
-        ("a.jsonnet", "{}", "ecspresso render taskdef"),
-        ("a.yml", "family: app", "must be JSON"),
+        ("a.yml", "family: app", "a.yml:1: not valid JSON"),
         ("a.json", json.dumps([APP]), "is not a task definition"),
         ("a.json", '{"containerDefinitions": [1]}', "is not a task definition"),
-        ("a.json", TEXT[:-1], "truncated"),
+        ("a.json", TEXT[:-1], "a.json:1: not valid JSON"),
     ],
 )
 def test_an_unusable_task_definition_file_is_rejected_with_the_reason(tmp_path, name, text, says):

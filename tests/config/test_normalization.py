@@ -149,6 +149,10 @@ def test_the_config_package_exports_the_class_of_every_table():
 
 ONE, OTHER = (trustme.CA().cert_pem.bytes().decode() for _ in range(2))
 BOTH = ONE + OTHER
+TRUST_SETTINGS = bytes.fromhex("300c300a06082b06010505070301")  # openssl x509 -addtrust serverAuth
+TRUSTED = ssl.DER_cert_to_PEM_cert(ssl.PEM_cert_to_DER_cert(ONE) + TRUST_SETTINGS).replace(
+    " CERTIFICATE-", " TRUSTED CERTIFICATE-"
+)
 LINES = BOTH.splitlines(keepends=True)
 
 
@@ -163,8 +167,9 @@ LINES = BOTH.splitlines(keepends=True)
         (f"Société\n{BOTH}".encode("cp1252") + trustme.CA().private_key_pem.bytes(), BOTH),
         ((textwrap.indent(ONE, "# ") + OTHER).encode(), OTHER),
         (ssl.PEM_cert_to_DER_cert(ONE), ONE),
+        (TRUSTED.encode(), TRUSTED),
     ],
-    ids=["indented", "UTF-16", "marks", "glued", "from JSON", "with a key", "commented", "DER"],
+    ids=["indented", "UTF-16", "marks", "glued", "JSON", "key", "commented", "DER", "trusted"],
 )
 def test_certificate_files_are_normalized_to_plain_pem(tmp_path, saved, clean):
     (tmp_path / "ca").write_bytes(saved)
@@ -178,10 +183,12 @@ def test_certificate_files_are_normalized_to_plain_pem(tmp_path, saved, clean):
         (BOTH[100:], "truncated"),
         (ONE[:-40] + OTHER, "line 1: a certificate is truncated"),
         (ONE + OTHER[:15], "truncated"),
-        ("".join(LINES[:3] + LINES[4:]), "line 1: a certificate is corrupt"),
+        ("".join(LINES[:3] + LINES[4:]), "line 1: a certificate is truncated or corrupt"),
+        (ONE.replace("MII", "Mé", 1), "line 1: a certificate is truncated or corrupt"),
+        (ONE + OTHER.encode("utf-16-le").decode(), "is not valid UTF-8 or UTF-16"),
         ("<html>", "no PEM certificate"),
     ],
-    ids=["end", "beginning", "middle", "border", "a line", "a page"],
+    ids=["end", "beginning", "middle", "border", "a line", "a letter", "mixed", "a page"],
 )
 def test_damaged_certificates_are_refused(write, tmp_path, saved, says):
     (tmp_path / "ca.pem").write_text(saved)
