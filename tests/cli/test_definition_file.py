@@ -97,7 +97,7 @@ def read_with_fields(folder, container=(), **fields):
         {"repositoryCredentials": {}},
         {"healthCheck": {"command": [], "interval": None}},
         {"firelensConfiguration": {"type": "", "options": {}}},
-        {"linuxParameters": {"capabilities": {"add": None, "drop": None}}},
+        {"restartPolicy": {"enabled": None, "ignoredExitCodes": []}},
     ],
     ids=str,
 )
@@ -118,7 +118,8 @@ def test_values_that_may_be_empty_or_zero_are_kept(tmp_path):
         "command": ["serve", ""],
         "dockerLabels": {"Team": ""},
         "environment": [{"name": "N", "value": ""}],
-        "linuxParameters": {"swappiness": 0},
+        "linuxParameters": {"capabilities": {"add": [], "drop": []}, "devices": []},
+        "portMappings": [{"hostPort": 0}],
         "restartPolicy": {"enabled": False},
     }
     assert read_with_fields(tmp_path, fields)["containerDefinitions"] == [{**APP, **fields}]
