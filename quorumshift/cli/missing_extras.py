@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import importlib.util
 import os
 import subprocess
 import sys
@@ -25,12 +24,10 @@ def why_no_rehearsals() -> str:
     if not all(map(find_spec, _REHEARSAL_MODULES)):
         return f"the `rehearsal` extra is not installed; {explain_how_to_install('rehearsal')}"
     if stale := _list_stale_packages():
-        from quorumshift.cli.extras import format_pip_command, read_installation  # slow to import
-
-        remedy = format_pip_command(read_installation(), f"uninstall {' '.join(_BUNDLED_PACKAGES)}")
         return (
             f"packages from another release ({and_list(stale)}) would override the ones bundled "
-            f"with quorumshift {VERSION}; run `{remedy}`"
+            f"with quorumshift {VERSION}; run `pip uninstall {' '.join(_BUNDLED_PACKAGES)}` in "
+            "its Python environment"
         )
     return ""
 
@@ -51,10 +48,12 @@ def _list_stale_packages() -> list[str]:
 
 
 def explain_how_to_install(extra: str) -> str:
-    """Return a clause that contains the command for adding an extra to this installation."""
-    from quorumshift.cli.extras import explain_how_to_add, read_installation  # slow to import
-
-    return explain_how_to_add(extra, read_installation())
+    """Return a clause with the command that adds an extra. The command installs from a checkout,
+    because we don't own our package names on PyPI."""
+    return (
+        f'run `pip install ".[{extra}]"` in a checkout of this release, or pass the same argument '
+        "to `pipx install --force` or `uv tool install --force`"
+    )
 
 
 BUILD_EXIT_CODES_HELP = (
@@ -65,7 +64,7 @@ BUILD_EXIT_CODES_HELP = (
 def run_module(command: str, module: str, *arguments: str) -> int:
     """Run a module of ``infra`` in its own process, because it starts Node. Returns its exit
     code."""
-    if importlib.util.find_spec("aws_cdk") is None:
+    if find_spec("aws_cdk") is None:
         return report_exit(
             command,
             f"the `cdk` extra is not installed; {explain_how_to_install('cdk')}",

@@ -1,5 +1,4 @@
-"""Tests how ``rehearse`` treats companion packages left behind when only quorumshift is
-upgraded."""
+"""Tests the errors for a missing extra, and for companion packages from another release."""
 
 from __future__ import annotations
 
@@ -37,3 +36,13 @@ def test_rehearse_refuses_a_package_from_another_release_and_suggests_uninstalli
 def test_a_package_from_the_same_release_does_not_block_rehearsals(install):
     install("awsstage", VERSION)
     assert why_no_rehearsals() == ""
+
+
+@pytest.mark.parametrize(("command", "extra"), [("synth", "cdk"), ("rehearse", "rehearsal")])
+def test_a_missing_extra_is_named_with_a_command_that_avoids_pypi(
+    command, extra, monkeypatch, capsys
+):
+    monkeypatch.setattr("quorumshift.cli.missing_extras.find_spec", lambda _: None)
+    assert main([command]) == 2
+    expected = f'the `{extra}` extra is not installed; run `pip install ".[{extra}]"` in a checkout'
+    assert expected in capsys.readouterr().err

@@ -82,7 +82,7 @@ def test_cdk_extra_can_synthesize_a_guard_and_rehearse_asks_for_its_own_extra(
     ran = for_a_guard.run("synth", "--config", str(ROLLING))
     assert (ran.returncode, ran.stderr) == (0, "")
     assert len(list((for_a_guard.folder / "cdk.out").glob("*.template.json"))) == 1
-    assert '"quorumshift[rehearsal] @ git+' in for_a_guard.run("rehearse").stderr
+    assert 'pip install ".[rehearsal]"' in for_a_guard.run("rehearse").stderr
 
 
 def test_synth_fails_if_the_second_config_file_is_missing(whole: Installed) -> None:

@@ -88,14 +88,15 @@ def test_unconfirmed_deploy_or_rollback_exits_with_a_one_line_usage_error(
     assert "add --yes" in ran.stderr
 
 
-@pytest.mark.parametrize("verb", ["rehearse", "synth", "package"])
-def test_command_that_needs_a_missing_extra_prints_how_to_add_it_from_the_same_wheel(
-    alone: Installed, verb: str
+@pytest.mark.parametrize(
+    ("verb", "extra"), [("rehearse", "rehearsal"), ("synth", "cdk"), ("package", "cdk")]
+)
+def test_command_that_needs_a_missing_extra_prints_how_to_add_it(
+    alone: Installed, verb: str, extra: str
 ) -> None:
     ran = alone.run(verb)
     assert ran.returncode == ExitCode.USAGE
-    assert f"run `{alone.bin}/python" in ran.stderr
-    assert f"] @ {ROOT.as_uri()}/dist/quorumshift-" in ran.stderr
+    assert f'run `pip install ".[{extra}]"` in a checkout' in ran.stderr
     assert ran.stderr.count("\n") == 1
 
 
