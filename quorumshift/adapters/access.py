@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import contextlib
-import os
 import ssl
+import tempfile
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, fields
 from typing import Any, NoReturn
 
@@ -148,35 +148,14 @@ def build_tls_context(credentials: NodeCredentials) -> ssl.SSLContext:
         with contextlib.suppress(ssl.SSLError, ValueError):  # the old CA may have been invalid
             tls.load_verify_locations(cadata=_replace_non_ascii(credentials.previous.ca))
     if credentials.certificate:
-        with _write_memory_file(f"{credentials.certificate}\n{credentials.key}\n") as path:
-            tls.load_cert_chain(path, password="")  # or OpenSSL asks for one at the terminal
+        # Python reads a key only from a file. This one has no name, so it can't be left behind.
+        with tempfile.TemporaryFile(buffering=0) as file:
+            file.write(f"{credentials.certificate}\n{credentials.key}\n".encode())
+            # Without a password, OpenSSL would ask for one at the terminal.
+            tls.load_cert_chain(f"/proc/self/fd/{file.fileno()}", password="")
     return tls
 
 
 def _replace_non_ascii(bundle: str) -> str:
     """Make a CA bundle ASCII, as Python requires. Its comments may have other characters."""
     return bundle.encode("ascii", "replace").decode()
-
-
-@contextlib.contextmanager
-def _write_memory_file(text: str) -> Iterator[str]:
-    """Yield the path of an in-memory file: Python reads a key from files only."""
-    file = _create_memory_file()
-    try:
-        with open(file, "w", encoding="utf-8", closefd=False) as writer:
-            writer.write(text)
-        yield f"/proc/self/fd/{file}"
-    finally:
-        os.close(file)
-
-
-def _create_memory_file() -> int:
-    if hasattr(os, "memfd_create"):
-        return os.memfd_create("certificate")
-    import ctypes  # a Python that was built for an old C library, as conda-forge's is
-
-    close_on_exec = 1
-    file = int(ctypes.CDLL(None, use_errno=True).memfd_create(b"certificate", close_on_exec))
-    if file < 0:
-        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
-    return file

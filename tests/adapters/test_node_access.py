@@ -1,4 +1,4 @@
-"""Tests building TLS contexts from node credentials in memory, and rotating the credentials."""
+"""Tests building TLS contexts from node credentials, and rotating the credentials."""
 
 from __future__ import annotations
 
@@ -12,9 +12,7 @@ from quorumshift.adapters.access import Access, NodeCredentials, build_tls_conte
 from quorumshift.domain.errors import MissingResource
 
 
-def test_a_key_is_read_by_a_python_without_memfd_create(monkeypatch: pytest.MonkeyPatch) -> None:
-    """conda-forge's Python builds (3.12 to 3.15) lack ``os.memfd_create``."""
-    monkeypatch.delattr("os.memfd_create", raising=False)
+def test_a_client_key_is_loaded_and_must_match_its_certificate() -> None:
     ours, other = (trustme.CA().issue_cert("client") for _ in range(2))
     certificate = ours.cert_chain_pems[0].bytes().decode()
     key, wrong = (one.private_key_pem.bytes().decode() for one in (ours, other))
