@@ -85,7 +85,7 @@ def test_revision_names_are_distinguished_from_file_paths():
 
 
 def read_with_fields(folder, container=(), **fields):
-    """Read a definition that has ``fields``, and whose container also has those in ``container``."""
+    """Read the sample definition, with extra fields in its container and at the top level."""
     document = {**NORMALIZED, "containerDefinitions": [{**APP, **dict(container)}], **fields}
     return write_and_read_definition(folder, json.dumps(document))
 
