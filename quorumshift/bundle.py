@@ -20,7 +20,6 @@ _CLI_ONLY_MODULES = (
     "cdk.py",
     "starter.py",
     "adapters/aws/ecs/architecture.py",
-    "adapters/aws/ecs/paced.py",
     "config/drift.py",
     "config/inheritance.py",
     "config/migration.py",

@@ -98,7 +98,7 @@ class Region:
             "ecs": world.aws.operations["ecs"] | ecs,
         }
 
-    def client(self, service, *_):
+    def client(self, service, *_, bulk=False):
         def slow(name, answer):
             def call(**request):
                 self.calls.append(name)

@@ -7,15 +7,18 @@ the command in the same region.
 
 from __future__ import annotations
 
+import json
 from unittest import mock
 
 import pytest
 
+from quorumshift.adapters.aws.account import Account
 from quorumshift.cli.main import main
-from quorumshift.domain.errors import Transient
 from quorumshift.domain.overview import GuardRow
+from quorumshift.names import Names
 from tests.adapters.aws.api import make_client_error
-from tests.cli.fake_region import PAGE_SIZE, Region, make_paginated_operation
+from tests.adapters.aws.loopback import Reply, serve_fake_aws
+from tests.cli.fake_region import PAGE_SIZE, Region
 from tests.sample import REPOSITORY
 
 pytestmark = pytest.mark.extended
@@ -65,70 +68,55 @@ def test_a_policy_that_covers_only_guards_does_not_make_list_fail(error, exit_co
     assert error in row["trouble"]
 
 
-class RateLimitedEcs:
-    """A fake ECS API with ``count`` web services and one etcd service. It doubles as the clock.
+@pytest.fixture
+def list_while_throttled(monkeypatch):
+    """Return a function that runs ``list`` in a region with an etcd service, where ECS throttles
+    DescribeTaskDefinition a given number of times. The SDK is real, but doesn't wait."""
+    monkeypatch.setattr("botocore.endpoint.time", mock.Mock())
+    monkeypatch.setenv("AWS_ACCESS_KEY_ID", "testing")
+    monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "testing")
+    service = {"serviceName": "etcd", "taskDefinition": "etcd:1", "desiredCount": 3}
+    responses = {
+        "ListClusters": {"clusterArns": ["main"]},
+        "ListServices": {"serviceArns": ["etcd"]},
+        "DescribeServices": {"services": [service]},
+        "DescribeTaskDefinition": {
+            "taskDefinition": {"containerDefinitions": [{"name": "app", "image": "etcd"}]}
+        },
+    }
 
-    It enforces ECS's rate limit on DescribeTaskDefinition: a burst of 50 calls, then 20 a second.
-    The rest of the account uses ``others`` of those 20.
-    """
+    def run(throttles):
+        refusals = [Reply(b'{"__type": "Throttling", "message": "Rate exceeded"}', 400)] * throttles
 
-    def __init__(self, count, others):
-        self.names = [*(f"web-{number}" for number in range(count)), "zz-etcd"]
-        self.time, self.tokens, self.refill, self.throttled = 0.0, 50.0, 20 - others, 0
+        def respond(operation, _):
+            if operation == "DescribeTaskDefinition" and refusals:
+                return refusals.pop()
+            return Reply(json.dumps(responses[operation]).encode())
 
-    def now(self):
-        return self.time
+        region = Region(0)
+        account, fake_client = Account(Names("sample"), "us-east-1", None), region.client
+        region.client = lambda name, *timeout, **options: (
+            account.client if name == "ecs" else fake_client
+        )(name, *timeout, **options)
+        with (
+            serve_fake_aws(respond) as url,
+            mock.patch("botocore.retries.bucket.TokenBucket.acquire") as wait_for_rate_limit,
+        ):
+            monkeypatch.setenv("AWS_ENDPOINT_URL", url)
+            return *region.listed(), wait_for_rate_limit.called
 
-    def sleep(self, seconds):
-        self.time += seconds
-        self.tokens = min(50, self.tokens + seconds * self.refill)
-
-    def operations(self):
-        def described(services, **_):
-            descriptions = (
-                {"serviceName": n, "taskDefinition": n, "desiredCount": 3} for n in services
-            )
-            return {"services": list(descriptions)}
-
-        return {
-            "list_clusters": make_paginated_operation(["main"], "clusterArns", "nextToken"),
-            "list_services": make_paginated_operation(self.names, "serviceArns", "nextToken"),
-            "describe_services": described,
-            "describe_task_definition": self._definition,
-        }
-
-    def _definition(self, taskDefinition):
-        if self.tokens < 1:
-            self.throttled += 1
-            raise Transient("Rate exceeded")
-        self.tokens -= 1
-        container = {"name": "app", "image": taskDefinition.removeprefix("zz-")}
-        return {"taskDefinition": {"containerDefinitions": [container]}}
-
-
-def run_list(ecs):
-    """Run ``list`` with a single worker, so that all calls can share the fake clock."""
-    region = Region(0)
-    region.operations["ecs"] = ecs.operations()
-    with (
-        mock.patch("quorumshift.adapters.clock.SystemClock", return_value=ecs),
-        mock.patch("quorumshift.adopt.unguarded.WORKERS", 1),
-    ):
-        return region.listed()
+    return run
 
 
-@pytest.mark.parametrize(("others", "is_throttled"), [(4, False), (18, True)])
-def test_list_finds_etcd_among_1000_services_and_is_throttled_only_in_a_busy_account(
-    others, is_throttled
-):
-    ecs = RateLimitedEcs(1000, others)
-    code, found = run_list(ecs)
-    assert (code, [one["services"] for one in found["unguarded"]]) == (0, [["zz-etcd"]])
-    assert bool(ecs.throttled) is is_throttled
+@pytest.mark.parametrize("throttles", [0, 9])
+def test_list_slows_down_when_throttled_and_still_finds_etcd(list_while_throttled, throttles):
+    code, found, has_slowed_down = list_while_throttled(throttles)
+    assert (code, [one["services"] for one in found["unguarded"]]) == (0, [["etcd"]])
+    assert has_slowed_down is bool(throttles)
 
 
-def test_list_fails_with_the_throttling_error_if_ecs_stays_throttled():
-    code, found = run_list(RateLimitedEcs(60, others=20))
+def test_list_fails_with_the_throttling_error_if_ecs_stays_throttled(list_while_throttled):
+    code, found, _ = list_while_throttled(100)
     assert code == 1
     assert "Rate exceeded" in found["trouble"]
 

@@ -26,6 +26,7 @@ MAX_QUOTED_CHARACTERS = 600
 INVOKE_TIMEOUT_SECONDS = 75
 """A read timeout above the run time of any function that a command invokes (under a minute)."""
 _CONFIG = Config(retries={"mode": "standard", "total_max_attempts": 3}, connect_timeout=3)
+_BULK_CONFIG = _CONFIG.merge(Config(retries={"mode": "adaptive", "total_max_attempts": 10}))
 NOT_FOUND_CODES = (
     "ApplicationDoesNotExistException",
     "ClusterNotFoundException",
@@ -64,9 +65,14 @@ class Account:
             # Also for the clients that botocore makes itself, to assume a role or renew a login.
             self._session.set_config_variable("region", self._region)
 
-    def client(self, service: str, read_seconds: int = INVOKE_TIMEOUT_SECONDS) -> Client:
-        """Create a client with a read timeout of ``read_seconds``. Raises ``ObservationFailed``."""
-        config = _CONFIG.merge(Config(read_timeout=read_seconds))
+    def client(
+        self, service: str, read_seconds: int = INVOKE_TIMEOUT_SECONDS, *, bulk: bool = False
+    ) -> Client:
+        """Create a client with a read timeout of ``read_seconds``. Raises ``ObservationFailed``.
+
+        A ``bulk`` client slows down when AWS throttles it, and retries for longer.
+        """
+        config = (_BULK_CONFIG if bulk else _CONFIG).merge(Config(read_timeout=read_seconds))
         with readable_errors(self._names):
             sdk_client = self._session.create_client(
                 service, region_name=self._region, config=config

@@ -47,9 +47,7 @@ def _run_list(options: argparse.Namespace) -> int:
     if that search fails, or if a pipeline or guard can't be read.
     """
     from quorumshift.adapters.aws.account import Account, readable_errors
-    from quorumshift.adapters.aws.ecs.paced import PacedEcs
     from quorumshift.adapters.aws.installed_services import add_variables, list_deployment_stacks
-    from quorumshift.adapters.clock import SystemClock
     from quorumshift.adopt.unguarded import find_unguarded
     from quorumshift.cli.listing import read_guard_rows, read_pipeline_rows
     from quorumshift.domain.serialization import to_json
@@ -83,7 +81,8 @@ def _run_list(options: argparse.Namespace) -> int:
     search_error = ""
     try:
         with readable_errors(names):
-            unguarded = find_unguarded(PacedEcs(client("ecs"), SystemClock()), guards)
+            ecs = account.client("ecs", _READ_TIMEOUT_SECONDS, bulk=True)
+            unguarded = find_unguarded(ecs, guards)
     except ObservationFailed as error:
         search_error = f"could not search for unguarded clusters: {error}"
     if options.output == "json":
