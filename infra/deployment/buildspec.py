@@ -128,8 +128,7 @@ def _encode_arguments(arguments: list[str]) -> str:
 def _prefers_commit_tag(build: Build) -> bool:
     """Whether to try the plain commit tag before a tag with a fingerprint.
 
-    This applies to the build settings that 0.6.0 supported, because users' scripts rely on that
-    release's plain commit tags.
+    This applies to a plain build of the repository's root, whose tag the manual promises.
     """
     has_context = posixpath.normpath(build.context) != "."
     return not (has_context or build.target or build.args or build.submodules)

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from botocore.exceptions import BotoCoreError, HTTPClientError
+
 from quorumshift.adapters.aws.account import NOT_FOUND_CODES, readable_errors
 from quorumshift.adapters.aws.functions import find_aws_error_code
 from quorumshift.cli.service import command_line, tell
@@ -35,7 +37,7 @@ def why_other_release(service: Service) -> str:
     try:
         stacks = _read_release(service)
     except ObservationFailed as failure:
-        if find_aws_error_code(failure) not in NOT_FOUND_CODES:  # the command explains those
+        if not _stops_every_command(failure):
             tell(f"Continuing without checking the stacks' version: {failure}")
         return ""
     reason = why_incompatible(stacks, command_line("install", service.options, with_file=True))
@@ -49,3 +51,13 @@ def _read_release(service: Service) -> StackRelease:
         return StackRelease(service.stack_version)
     with readable_errors(service.names):
         return service.observe_at_once.observe(None).release or StackRelease(UNREPORTED)
+
+
+def _stops_every_command(failure: ObservationFailed) -> bool:
+    """Whether the service is missing or the SDK can't send a request, as without credentials. The
+    command reports that itself."""
+    cause: BaseException | None = failure
+    while cause and not isinstance(cause, BotoCoreError):
+        cause = cause.__cause__
+    was_not_sent = cause is not None and not isinstance(cause, HTTPClientError)
+    return was_not_sent or find_aws_error_code(failure) in NOT_FOUND_CODES

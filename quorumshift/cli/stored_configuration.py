@@ -20,7 +20,6 @@ from quorumshift.config import Configuration
 from quorumshift.config.edit_warnings import warn_of_edit
 from quorumshift.config.reading import differences, from_stored
 from quorumshift.domain.errors import InvalidConfiguration, InvalidRequest
-from quorumshift.domain.releases import UPGRADE
 from quorumshift.names import Names
 from quorumshift.report.wrapping import get_page_width, wrap_with_prefix
 
@@ -40,7 +39,7 @@ def read_named_configuration(account: Account, name: str) -> tuple[Configuration
     if not (stack.stored or stack.stored_blue_green):
         raise InvalidRequest(
             f"stack {Names(name).stack} has no stored configuration. Pass the configuration file "
-            f"with --config, or {UPGRADE}"
+            "with --config, or upgrade the stacks (see `quorumshift manual upgrading`)"
         )
     return _parse_stored_configuration(stack), stack.release
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 import os
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
-from pathlib import Path
+from pathlib import Path, PureWindowsPath
 from typing import Any
 
 from quorumshift.config.schema import ConfigSource
@@ -80,11 +80,9 @@ def take_format(tables: dict[str, Any], source: ConfigSource) -> int | None:
 
 
 def resolve_path(folder: Path, value: str) -> Path:
-    """Return the path that ``value`` means in a configuration file in ``folder``."""
-    path = folder / value
-    if os.path.exists(path):
-        return path
-    return folder / os.path.expanduser(value.replace("\\", "/"))  # as on Windows, or in a shell
+    """Return the path that ``value`` means in a configuration file in ``folder``. It may have
+    either kind of slash."""
+    return folder / os.path.expanduser(PureWindowsPath(value).as_posix())
 
 
 def find_folder_with(name: str, path: Path) -> Path:

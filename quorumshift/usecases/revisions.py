@@ -19,7 +19,6 @@ from typing import Any
 from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.cluster.policy import Finding
 from quorumshift.domain.errors import InvalidRequest
-from quorumshift.domain.releases import UPGRADE
 from quorumshift.domain.request.containers import (
     PENDING_IMAGE,
     find_containers,
@@ -306,8 +305,7 @@ class RevisionChooser:
                 raise InvalidRequest(
                     "applySettings: found no task definition revision from quorumshift's stack. "
                     "If it was deleted, change a task setting and update the stacks. "
-                    "For an adopted service, deploy your own revision with --task-definition. "
-                    f"Otherwise, {UPGRADE}"
+                    "For an adopted service, deploy your own revision with --task-definition"
                 )
         elif (requested := request.task_definition or CURRENT) == CURRENT:
             # Maintenance skips the pre-deploy steps, so a moved tag must not bring a new image.

@@ -16,7 +16,7 @@ from pathlib import Path
 import pytest
 
 from awsstage.testing.isolation import NO_ACCOUNT
-from quorumshift.cli.action.configuration import explain_old_stacks, read_safeguards
+from quorumshift.cli.action.configuration import read_safeguards
 from quorumshift.cli.action.request import BadInput, asked
 from quorumshift.config import load
 from quorumshift.config.safeguards import safeguards_of_configuration, safeguards_of_settings
@@ -163,26 +163,6 @@ def test_another_services_file_is_reported():
     assert read_safeguards(read_inputs(config=FILE, image="v2")).other_service == ""
     Path(FILE).write_text(CONFIGURATION.replace('"sample"', '"billing"'))
     assert read_safeguards(read_inputs(config=FILE, image="v2")).other_service == "billing"
-
-
-@pytest.mark.parametrize(
-    "given",
-    [
-        pytest.param({"image": "v2"}, id="without config"),
-        pytest.param({"config": FILE, "task_definition": "previous"}, id="rollback"),
-    ],
-)
-def test_a_job_that_only_warns_works_with_older_stacks(given):
-    inputs = read_inputs(**given)
-    file = read_safeguards(inputs)
-    assert file.add_to_request(inputs) == inputs
-    # An older stack's execution data doesn't list its safeguards.
-    assert "older than this action" in file.describe_difference({"request": {}})
-
-
-def test_an_older_stacks_refusal_is_explained():
-    assert "remove the config input" in explain_old_stacks("requireSafeguards: unknown key; …")
-    assert explain_old_stacks("imag: unknown key; allowed: requireSafeguards") == ""
 
 
 def test_an_invalid_file_blocks_only_a_new_version_that_sets_config():

@@ -10,8 +10,7 @@ import pytest
 from quorumshift.cli import preview
 from quorumshift.cli.views import Views
 from quorumshift.config import Deployment
-from quorumshift.domain.releases import StackRelease
-from quorumshift.domain.request.request import KEYS, Request
+from quorumshift.domain.request.request import Request
 from tasks.wiring import wiring
 from tests.crash.aws import ALARM
 from tests.crash.scripted import BLUE, BLUE_1, BLUE_2, BLUE_3
@@ -78,13 +77,6 @@ def test_allow_degraded_ignores_a_firing_alarm_only_on_the_blue_target_group(wor
     world.aws.alarm_groups = {"hosts": group}
     world.aws.alarms.add("hosts")  # the alarm fires
     assert bool(build_preview(allow_degraded=True).refusals) is refused
-
-
-def test_allow_degraded_is_refused_if_the_stacks_are_too_old_to_support_it():
-    service = Mock(release=StackRelease("0.6.0", tuple(set(KEYS) - {"allowDegraded"})))
-    service.configuration.deployment = Deployment()
-    _, refusal = preview.adapt_request_to_stacks(service, {"allowDegraded": True})
-    assert "0.6.0, which does not support allowDegraded" in refusal
 
 
 @pytest.mark.extended

@@ -12,30 +12,13 @@ from unittest.mock import Mock
 import pytest
 
 from quorumshift.cli import preview
-from quorumshift.cli.preview import why_stacks_cannot_copy
 from quorumshift.cli.views import DeploymentForecast, Views
 from quorumshift.config import Deployment
 from quorumshift.domain.errors import InvalidRequest
-from quorumshift.domain.releases import VERSION, StackRelease, infer_early_release
-from quorumshift.domain.request.request import KEYS, Request
+from quorumshift.domain.request.request import Request
 from tasks.wiring import wiring
 from tests.sample import DEFINITION, DIGEST, REPOSITORY
 from tests.tasks.stubs import stub_revision
-
-
-@pytest.mark.parametrize(
-    ("answer", "after", "refused"), [({}, None, True), ({}, "app:1", False), (None, None, False)]
-)
-def test_a_request_that_needs_a_copy_of_a_revision_is_refused_only_by_old_stacks(
-    answer, after, refused
-):
-    """``answer`` is an old stack's Observe response, or ``None`` for a current stack. ``after`` is
-    the revision to deploy, or ``None`` if a copy must be registered first."""
-    stack = StackRelease(VERSION, KEYS) if answer is None else infer_early_release(answer)
-    why = why_stacks_cannot_copy(
-        Mock(release=stack), {"taskDefinition": "app:1"}, Mock(after=after)
-    )
-    assert ("--task-definition FILE.json" in why) is refused
 
 
 def build_preview(monkeypatch, other=None, freeze=(), image="v2", **request):

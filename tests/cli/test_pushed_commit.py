@@ -18,9 +18,8 @@ from quorumshift.cli.action.images import explain_refusal
 from quorumshift.cli.action.request import BadInput, asked
 from quorumshift.cli.commands.deploy import _register_definition
 from quorumshift.domain.errors import InvalidRequest
-from quorumshift.domain.releases import StackRelease
 from quorumshift.domain.request.containers import PENDING_IMAGE
-from quorumshift.domain.request.request import KEYS, parse_request
+from quorumshift.domain.request.request import parse_request
 from tasks import register_task_definition
 from tests.config.files import MINIMAL_TOML
 from tests.rehearsal.action.push_workflow import evaluate_push_inputs
@@ -229,27 +228,6 @@ def test_repeating_a_build_under_the_same_execution_name_requires_the_same_file(
     assert _register_definition(account, read_file("debug"), PENDING_IMAGE, execution) == revision
     with pytest.raises(InvalidRequest, match="its task definition differs"):
         _register_definition(account, read_file("trace"), PENDING_IMAGE, execution)
-
-
-@pytest.mark.parametrize(
-    "images", [{"app": None}, {"app": STALE, "init": "busybox:1", "chown": "busybox:1"}]
-)
-def test_the_request_omits_update_sidecars_if_no_sidecar_shares_the_apps_image(images):
-    write_task_definition(**images)
-    assert "updateSidecars" not in read_push_inputs().input
-
-
-@pytest.mark.parametrize(
-    "cause", ["source and taskDefinition: cannot be used together", "updateSidecars: unknown key"]
-)
-def test_the_action_explains_an_older_stacks_refusal(cause):
-    assert "upgrade the stacks" in explain_refusal({"taskDefinition": "app:2"}, cause, COMMIT)
-    assert explain_refusal({"taskDefinition": "previous"}, cause, COMMIT) == ""
-
-
-def test_the_cli_refuses_a_commit_with_a_task_definition_on_an_older_stack():
-    service = Mock(release=StackRelease("0.6.0", tuple(set(KEYS) - {"updateSidecars"})))
-    assert "upgrade the stacks" in preview.check_source_with_definition(service)
 
 
 def test_a_push_without_an_image_input_warns_unless_pinned_or_tagged_with_the_commit():

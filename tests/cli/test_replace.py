@@ -21,7 +21,6 @@ from quorumshift.domain.cluster.observation import Replacement
 from quorumshift.domain.cluster.replacement import REPLACEMENT_TIMEOUT_SECONDS, ReplacementProgress
 from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.errors import InvalidRequest
-from quorumshift.domain.releases import infer_early_release
 from quorumshift.usecases.observer import Observer
 from tests.cli.running import simulate_terminal_input
 from tests.config.files import PLAIN_HTTP_TOML
@@ -113,17 +112,6 @@ def test_replace_reports_the_outcome_if_the_periodic_reconciler_ended_the_replac
     scene.ecs.starts, scene.meanwhile = starts, the_laptop_sleeps
     assert main(["replace", "b2", "--yes"]) == code
     assert text in "".join(capsys.readouterr())
-
-
-def test_replace_is_refused_without_changes_if_the_stacks_are_too_old(
-    scene: ReplacementScenario, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
-) -> None:
-    # An Observe response without a version or an ``overtaken`` key comes from release 0.1.0.
-    look = replace(scene.observe(None), release=infer_early_release({"stopped": False}))
-    monkeypatch.setattr(scene, "observe", lambda _: look)
-    assert main(["replace", "b2", "--yes", "--no-wait"]) == 4
-    assert "0.1.0 (format 1), which does not support replace" in capsys.readouterr().err
-    assert (scene.service.size, scene.service.deeds, scene.service.replacement) == (3, [], None)
 
 
 def test_a_task_id_prefix_selects_a_node_only_if_unique_and_at_least_six_characters(

@@ -1,7 +1,5 @@
 """Tests validation of the ``[build]`` table, and how the stacks store it."""
 
-import json
-
 import pytest
 
 from quorumshift.config import load
@@ -9,14 +7,6 @@ from quorumshift.config.drift import Drift
 from quorumshift.config.reading import as_stored, from_stored
 from tests.config.files import load_expecting_error
 from tests.synthesized import ETCD, PRIVATE_BUILD, ROLLING
-
-
-def test_unset_keys_are_not_stored_because_old_clis_reject_them():
-    assert list(json.loads(as_stored(load(ETCD)))["build"]) == [
-        "repository",
-        "branch",
-        "dockerfile",
-    ]
 
 
 def test_every_key_survives_being_stored():
@@ -29,11 +19,13 @@ def test_drift_reports_a_build_argument_that_the_stacks_lack():
     assert drift.describe_differences().endswith("in build.args.PROFILE")
 
 
-@pytest.mark.parametrize(("url", "stored"), [("", "x86_64"), ("https://github.com/a/b", "arm64")])
-def test_an_adopted_services_architecture_is_stored_only_with_a_build_repository(url, stored):
-    """Older CLIs reject it otherwise, so the default, x86_64, is stored instead."""
-    written = load(ROLLING, {"service.architecture": "arm64", "build.repository": url})
-    assert json.loads(as_stored(written))["service"]["architecture"] == stored
+@pytest.mark.parametrize(("url", "differs"), [("", False), ("https://github.com/a/b", True)])
+def test_an_adopted_services_architecture_counts_as_a_difference_only_with_a_build(url, differs):
+    installed, written = (
+        load(ROLLING, {"service.architecture": architecture, "build.repository": url})
+        for architecture in ("x86_64", "arm64")
+    )
+    assert bool(Drift("file", written, installed).describe_differences()) is differs
 
 
 def test_a_secret_argument_is_rejected_without_quoting_it():

@@ -145,6 +145,4 @@ def test_a_rolling_configuration_built_in_python_equals_the_one_loaded_from_a_fi
     built = Configuration(
         Service("orders"), raft=Raft(**raft), deployment=Deployment(engine="rolling")
     )
-    assert checked(built) == (written := load(file, keys))
-    assert (written.shifts_traffic, written.brings_hooks) == (False, False)
-    assert (written.watched_alarms, written.brought_alarms) == ([], None)
+    assert checked(built) == load(file, keys)

@@ -99,7 +99,7 @@ def test_a_bootstrap_is_logged_when_it_changes_its_record(caplog):
         sent=None,
         clock=clock,
     )
-    log = ActionLog(SimpleNamespace(has_table=False), COMMAND_LOGGER)
+    log = ActionLog(SimpleNamespace(audit=lambda _: None), COMMAND_LOGGER)
     ports = SimpleNamespace(bootstrapper=bootstrapper)
     executor = Executor(None, None, None, None, clock, ports, log)
     with caplog.at_level("INFO", COMMAND_LOGGER.name):

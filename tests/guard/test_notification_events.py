@@ -108,34 +108,30 @@ def publish_and_get_event(stored):
 
 
 @pytest.mark.parametrize(
-    ("outcome", "old_title", "event"),
+    ("outcome", "event"),
     [
-        (MESSAGES.deployed(DATA), "deployed", "deployed"),
+        (MESSAGES.deployed(DATA), "deployed"),
         (
             MESSAGES.deployed(build_execution_data(outcome=PARTIAL)),
-            "deployed in part",
             "deployed-in-part",
         ),
-        (MESSAGES.deployed(build_execution_data(deployment=REVERTS)), "restored", "rolled-back"),
+        (MESSAGES.deployed(build_execution_data(deployment=REVERTS)), "rolled-back"),
         (
             MESSAGES.deployed(build_execution_data(deployment=REVERTS, outcome=PARTIAL)),
-            "restored in part",
             "rolled-back",
         ),
         (
             MESSAGES.rolled_back(DATA, Policy()),
-            "rolled back: s1 failed (TaskFailed)",
             "rolled-back",
         ),
-        (MESSAGES.rolled_back(DATA, Policy(), "r-2"), "superseded (Unknown)", "superseded"),
-        (MESSAGES.rolled_back(REPLACED, Policy()), "replaced (ReplacedByAnother)", "superseded"),
+        (MESSAGES.rolled_back(DATA, Policy(), "r-2"), "superseded"),
+        (MESSAGES.rolled_back(REPLACED, Policy()), "superseded"),
     ],
 )
-def test_only_an_outcome_from_an_older_release_is_classified_by_subject(outcome, old_title, event):
+def test_an_outcomes_event_does_not_depend_on_its_subject(outcome, event):
     assert publish_and_get_event({**to_json(outcome), "subject": "shop: reworded"}) == event
-    assert publish_and_get_event({"subject": f"shop: {old_title}"}) == event
 
 
-@pytest.mark.parametrize("stored", [{}, {"event": "from-a-newer-release"}])
-def test_an_unrecognized_outcome_is_still_sent(stored):
-    assert publish_and_get_event({"subject": "shop: something new", **stored}) == "other"
+def test_an_unrecognized_outcome_is_still_sent():
+    stored = {"subject": "shop: something new", "event": "from-a-newer-release"}
+    assert publish_and_get_event(stored) == "other"

@@ -14,7 +14,6 @@ import pytest
 from infra.terraform import write_module
 from quorumshift import starter
 from quorumshift.config import load
-from quorumshift.config.reading import as_stored
 from quorumshift.domain.errors import InvalidConfiguration
 from quorumshift.domain.messages.console import link_to_dashboard
 from tests.install.guard_stack import list_resource_properties, synthesize_guard_stack
@@ -105,7 +104,3 @@ def test_starter_configuration_sets_names_by_region(tmp_path, server, engine):
     file = tmp_path / starter.CONFIGURATION
     file.write_bytes(starter.build_files(server, "shop", engine)[file.name])
     assert load(file).names.by_region
-
-
-def test_stored_configuration_omits_by_region_which_older_releases_would_reject():
-    assert as_stored(load(ROLLING, {"names.by_region": True})) == as_stored(load(ROLLING))

@@ -7,17 +7,16 @@ import pytest
 from quorumshift.adapters.aws.listener_guard import route_name
 from quorumshift.domain.releases import VERSION
 from tests.infra.template import Template, merge_stacks
-from tests.releases.recordings import RECORDS, load_recorded_interface
+from tests.releases.recordings import SUPPORTED, load_recorded_interface
 from tests.synthesized import LAUNCHED, synthesized
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize("release", sorted(RECORDS))
-def test_every_stack_output_of_an_earlier_release_still_exists(template, release):
-    """Since 0.2.0 the recorded sample runs under the launcher."""
-    is_first = release.startswith("0.1.")
-    today = template if is_first else Template(merge_stacks(synthesized(LAUNCHED)))
-    assert load_recorded_interface(release)["outputs"] - today.outputs.keys() == set()
+@pytest.mark.parametrize("release", SUPPORTED)
+def test_every_stack_output_of_a_supported_release_still_exists(release):
+    today = Template(merge_stacks(synthesized(LAUNCHED)))
+    removed = load_recorded_interface(release)["outputs"] - today.outputs.keys()
+    assert removed <= {"HandOver"}  # the changelog has the upgrade step
 
 
 def test_each_stack_outputs_the_quorumshift_version(template):

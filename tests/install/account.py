@@ -7,6 +7,7 @@ import json
 from quorumshift.config import load
 from quorumshift.config.reading import as_stored
 from quorumshift.config.settings import Settings
+from quorumshift.domain.releases import VERSION
 from quorumshift.names import CDK_PATH_KEY, GUARD_CONFIG_KEY, GUARD_DESCRIPTION_SUFFIX
 from tests.adapters.aws.api import make_client_error
 from tests.engines.rolling.accounts import RollingAccount
@@ -15,7 +16,7 @@ NODES = ("db-1", "db-2", "db-3")
 LAMBDA_FUNCTION = "AWS::Lambda::Function"
 
 
-def build_guard_template(configuration, *, stored=True, place=""):
+def build_guard_template(configuration, *, stored=True, place="", version=VERSION):
     """Return the parts of a guard's template that the commands read. ``test_template.py`` tests the
     real one.
 
@@ -33,18 +34,19 @@ def build_guard_template(configuration, *, stored=True, place=""):
         "Resources": {
             "Observe": {"Type": LAMBDA_FUNCTION, "Properties": function},
             "Table": {"Type": "AWS::DynamoDB::Table", "Metadata": metadata},
-        }
+        },
+        "Outputs": {"DeploymentVersion": {"Value": version}},
     }
 
 
-def build_stack_description(name):
+def build_stack_description(name, version=VERSION):
     return {
         "StackId": f"arn:{name}",
         "StackName": f"{name}-deployment",
         "Description": f"Service {name}: {GUARD_DESCRIPTION_SUFFIX}",
         "CreationTime": "2027-01-01",
         "StackStatus": "CREATE_COMPLETE",
-        "Outputs": [{"OutputKey": "DeploymentVersion", "OutputValue": "0.3.0"}],
+        "Outputs": [{"OutputKey": "DeploymentVersion", "OutputValue": version}],
     }
 
 

@@ -109,7 +109,6 @@ OTHERS = (
     Row("simulation", r"^tests/engines/rolling/test_observing", BACKGROUND, together),
     Row("simulation", r"^tests/engines/rolling/test_(bad_days|commands)", BACKGROUND, together),
     Row("simulation", r"^tests/engines/rolling/test_(estimate|every_node|waiting)", BACKGROUND),
-    Row("simulation", r"^tests/releases/test_old_command", BACKGROUND),
     Row("models", r"^tests/domain/", BACKGROUND),
     Row("models", r"^tests/(config/|usecases/|workflows/|report/test_)", BACKGROUND, together),
     Row(

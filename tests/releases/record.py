@@ -2,14 +2,13 @@
 
     python -m tests.releases.record tests/releases/VERSION
 
-Run it once, when you make the release. Never edit a recording to make a test pass; keep the old
-name in the product instead. The recording consists of:
+Run it once, when you make the release. Never edit a recording to make a test pass. If a name is
+removed on purpose, list it in ``KNOWN_REMOVALS`` and in the changelog. The recording consists of:
 
 - ``interface.txt``: a line for each subject (such as ``command deploy``), with a word for each
-  promise (such as ``--image=``). Later releases must keep all of these words.
+  promise (such as ``--image=``). Delete it when the release is no longer supported.
 - ``stored.json.xz``: the state machines, the events that their functions received in simulated
   deployments, a response from ``Observe``, and the items written to DynamoDB.
-- ``manual.txt``: each page of the manual, with its anchors.
 - The example configurations. Add a file by hand for new keys that no example sets.
 """
 
@@ -30,7 +29,6 @@ import yaml
 
 import quorumshift.config
 from quorumshift import starter
-from quorumshift.cli.commands import manual
 from quorumshift.cli.documents import DOCUMENTS, schema
 from quorumshift.cli.errors import ExitCode
 from quorumshift.cli.main import build_parser
@@ -198,14 +196,6 @@ def capture_table_writes() -> list[tuple[str, Any]]:
     return [(item["id"]["S"], json.loads(item["value"]["S"])) for item in items]
 
 
-def format_manual_anchors() -> str:
-    """Return a line for each page of the manual, with its name and anchors."""
-    return "".join(
-        " ".join((name, *manual.split_sections(file.read_text(encoding="utf-8")))) + "\n"
-        for name, file in sorted(manual.list_pages().items())
-    )
-
-
 def collect_configurations() -> dict[str, str]:
     """Return the shipped configurations, and two that ``init`` writes for a guard, by name."""
     examples = ROOT.glob("examples/*/quorumshift.toml")
@@ -243,7 +233,6 @@ def main(folder: Path) -> None:
     outputs = merge_stacks(get_assembly(sample, {}, print))["Outputs"]
     promises = {**describe_interface(), "outputs": set(outputs)}
     (folder / "interface.txt").write_text(format_interface(promises))
-    (folder / "manual.txt").write_text(format_manual_anchors())
     data = {**capture_execution_data(), "table": capture_table_writes()}
     (folder / "stored.json.xz").write_bytes(lzma.compress(json.dumps(data).encode()))
     for name, text in collect_configurations().items():

@@ -6,9 +6,12 @@ import json
 import lzma
 from pathlib import Path
 
+from quorumshift.domain.releases import is_too_old
 from tests.releases import record
 
-RECORDS = {file.parent.name: file.parent for file in Path(__file__).parent.glob("*/interface.txt")}
+RECORDS = {file.parent.name: file.parent for file in Path(__file__).parent.glob("*/stored.json.xz")}
+SUPPORTED = sorted(release for release in RECORDS if not is_too_old(release))
+"""The releases whose programs must still work. The others' stored data must only be readable."""
 
 
 def load_recorded_interface(release):

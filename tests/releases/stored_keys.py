@@ -25,8 +25,7 @@ from quorumshift.domain.messages.outcome import Outcome
 from quorumshift.domain.reconciler.bootstrap import BootstrapRecord
 from quorumshift.domain.recovery.launchers import Launcher
 from quorumshift.domain.request.request import Request
-from quorumshift.domain.serialization import aliases, key_of, stored_fields
-from quorumshift.guard.aws.setup_backup import SetupBackup
+from quorumshift.domain.serialization import key_of, stored_fields
 from quorumshift.guard.aws.store import _JOURNALS
 from quorumshift.guard.model.alerts import LoggedAlerts
 from quorumshift.guard.model.journals import Journal
@@ -43,7 +42,6 @@ COMMITTED_LIST = Path(__file__).with_suffix(".txt")
 COMMAND_OUTPUT = {**DOCUMENTS, "rehearse": Result}
 ROOT_TYPES = {
     "table/state": GuardState,
-    "table/setups": SetupBackup,
     "table/owner": Owner,
     "table/bootstrap": BootstrapRecord,
     "table/notices": Retirement,
@@ -80,9 +78,7 @@ def get_key_types(stored_type):
     hints = typing.get_type_hints(stored_type, include_extras=True)
     if typing.is_typeddict(stored_type):
         return hints
-    field_names = {key_of(field): field.name for field in stored_fields(stored_type)}
-    field_names.update(aliases(stored_type))
-    return {key: hints[name] for key, name in field_names.items()}
+    return {key_of(field): hints[field.name] for field in stored_fields(stored_type)}
 
 
 def describe_types(roots):

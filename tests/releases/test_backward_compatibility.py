@@ -1,7 +1,8 @@
-"""Tests that the current code keeps each earlier release's interface and can read its data.
+"""Tests that the current code keeps each supported release's interface, and can read the data of
+every release.
 
-record.py explains what's recorded for a release. ``FORMAT_1`` and ``FORMAT_2`` are recordings of
-0.1.0 with the first two configuration formats.
+record.py explains what's recorded for a release. ``FORMAT_1`` is a recording of 0.1.0 with the
+first configuration format.
 
 ``faults`` is ``build@0``, which builds and deploys a commit, or ``alarm@80+600``, in which an alarm
 causes a rollback. ``record.RUNS`` has their expected outcomes.
@@ -20,50 +21,45 @@ import pytest
 from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws.functions import ObserveFunction
-from quorumshift.cli.preview import adapt_request_to_stacks
-from quorumshift.config import Deployment, load
+from quorumshift.config import load
 from quorumshift.domain.cluster.health import list_limited_nodes
 from quorumshift.domain.deployment.metadata import DeploymentMetadata, parse_metadata
 from quorumshift.domain.deployment.ownership import Owner
 from quorumshift.domain.deployment.progress import HookResult
 from quorumshift.domain.errors import QuorumshiftError
 from quorumshift.domain.handover.lock_record import LockRecord, parse_lock_record
-from quorumshift.domain.releases import VERSION
+from quorumshift.domain.releases import OLDEST_SUPPORTED, UNREPORTED, VERSION, StackRelease
 from quorumshift.domain.request.request import KEYS
-from quorumshift.domain.serialization import from_json, from_partial_json, stored_fields, to_json
-from quorumshift.guard.aws.setup_backup import SetupBackup
+from quorumshift.domain.serialization import from_partial_json, stored_fields, to_json
 from quorumshift.guard.aws.store import Store
 from quorumshift.guard.model.journals import Journal
 from quorumshift.names import Names
 from quorumshift.ports.system import Item
-from quorumshift_rehearsal.faults.table import parse_fault
 from tests.crash import functions, machines
 from tests.crash.faults import read
 from tests.crash.world import FIRST, World
 from tests.guard.decisions.change.sample_states import flatten_json
 from tests.releases import record
 from tests.releases.record import ROOT
-from tests.releases.recordings import RECORDS, load_recorded_data, load_recorded_interface
+from tests.releases.recordings import (
+    RECORDS,
+    SUPPORTED,
+    load_recorded_data,
+    load_recorded_interface,
+)
 
 pytestmark = pytest.mark.extended
-FORMAT_1, FORMAT_2 = "0.1.0-format-1", "0.1.0-format-2"
+FORMAT_1 = "0.1.0-format-1"
 KNOWN_REMOVALS = {
-    FORMAT_1: {
-        "json plan .dialect": ["jointConsensus"],
-        "json plan .observation.nodes[].report": ["joinsOnly"],
-        "json plan .plan.path[].step": ["voters"],
-        "json plan .plan.step": ["voters"],
-    }
+    "0.10.0": {"faults": ["hand-over-killed"]},
 }
-"""JSON keys that format 2 removed, as listed in docs/guides/upgrading.md. Don't add to this."""
-EACH_RELEASE = pytest.mark.parametrize("release", sorted(RECORDS))
+"""The names that were removed on purpose. Each has an upgrade step in the changelog."""
 RUN_NAMES = {"build@0": "a commit is built", "alarm@80+600": "an alarm causes a rollback"}
 EACH_RUN = pytest.mark.parametrize(
     ("release", "faults"),
-    # docs/guides/upgrading.md: the stacks of format 1 are updated only while nothing runs.
     [
         pytest.param(release, faults, id=f"{release}-{RUN_NAMES[faults]}")
-        for release in sorted(RECORDS.keys() - {FORMAT_1})
+        for release in SUPPORTED
         for faults in record.RUNS
     ],
 )
@@ -74,11 +70,9 @@ def test_the_three_distributions_have_the_version_that_the_stacks_report():
     assert [tomllib.loads(one.read_text())["project"]["version"] for one in files] == [VERSION] * 3
 
 
-@EACH_RELEASE
+@pytest.mark.parametrize("release", SUPPORTED)
 def test_nothing_is_removed_from_the_public_interface_of_an_earlier_release(release):
     was, now = load_recorded_interface(release), record.describe_interface()
-    for name in was.pop("faults"):
-        parse_fault(name)  # raises an error if the rehearsal fault no longer exists
     del was["outputs"]  # tests/infra/test_upgrades.py
     gone = {
         subject: sorted(words - now[subject])
@@ -136,7 +130,7 @@ def test_stored_deployment_metadata_and_lock_tags_are_still_parsed(reader, text,
 
 def read_stored_item(key, value):
     """Parse a recorded DynamoDB item with the current code."""
-    table = SimpleNamespace(get=lambda _: Item(json.dumps(value), 1))
+    table = SimpleNamespace(get=lambda name: Item(json.dumps(value) if name == key else "", 1))
     store = Store(table, None, "guard", None)
     match key.split("/"):
         case ["state"]:
@@ -145,8 +139,6 @@ def read_stored_item(key, value):
             return store.archived(deployment)
         case ["owner"]:
             return from_partial_json(Owner, value)
-        case ["setups"]:
-            return from_json(SetupBackup, value)
         case ["evidence", _]:
             journal = store.journal(HookResult, key)
         case ["notices"]:
@@ -161,6 +153,10 @@ def read_stored_item(key, value):
 )
 def test_dynamodb_items_from_earlier_releases_are_read_without_losing_fields(release):
     for key, value in load_recorded_data(release)["table"]:
+        if key == "setups":
+            continue  # a copy of a part of the state: see tests/engines/rolling/test_store.py
+        if key == "state":
+            value.pop("migration", None)
         parsed = read_stored_item(key, value)
         assert flatten_json(to_json(parsed)).items() >= flatten_json(value).items(), key
         assert list(find_unknown_keys(parsed)) == [], key
@@ -186,19 +182,15 @@ def parse_observe_response(response):
     return ObserveFunction(lambdas, None, Names("sample")).observe(None)
 
 
-@EACH_RELEASE
-def test_features_of_older_stacks_are_detected_from_their_observe_response(release):
-    detected = parse_observe_response(load_recorded_data(release)["observe"]).release
-    assert set(detected.request_keys) == load_recorded_interface(release)["request"]
-    # `cannot` lists the features that the stacks lack.
-    assert ("replace" in detected.cannot) == (
-        "command replace" not in load_recorded_interface(release)
-    )
+@pytest.mark.parametrize("release", sorted(RECORDS))
+def test_each_releases_version_is_read_from_its_observe_response(release):
+    reported = parse_observe_response(load_recorded_data(release)["observe"]).release
+    assert (reported.version if reported else UNREPORTED) == release.partition("-")[0]
 
 
-def test_current_stacks_report_their_version_and_support_every_request_key():
-    detected = parse_observe_response(record.capture_execution_data()["observe"]).release
-    assert (detected.version, detected.request_keys, detected.cannot) == (VERSION, KEYS, ())
+def test_current_stacks_report_their_version_their_request_keys_and_the_oldest_cli():
+    reported = parse_observe_response(record.capture_execution_data()["observe"]).release
+    assert reported == StackRelease(VERSION, KEYS, OLDEST_SUPPORTED)
 
 
 def test_legacy_joins_only_flag_is_read_as_a_limited_node():
@@ -207,43 +199,6 @@ def test_legacy_joins_only_flag_is_read_as_a_limited_node():
     nodes = answer["cluster"]["nodes"]
     marked = tuple(one["address"] for one in nodes if (one["report"] or {}).get("joinsOnly"))
     assert list_limited_nodes(parse_observe_response(answer).cluster) == marked != ()
-
-
-REVISION_ONLY = {"taskDefinition": "sample:1"}
-ROLLBACK = {**REVISION_ONLY, "approval": False, "overrideFreeze": "a rollback"}
-
-
-@pytest.mark.parametrize(
-    ("release", "usual", "asked", "sent", "refusal"),
-    [
-        (FORMAT_1, {}, ROLLBACK, REVISION_ONLY, ""),
-        (None, {}, ROLLBACK, REVISION_ONLY, ""),
-        (FORMAT_2, {}, ROLLBACK, ROLLBACK, ""),
-        (
-            None,
-            {"approve": ("before-traffic",), "freeze": ("Fri 16:00 - Mon 06:00",)},
-            ROLLBACK,
-            ROLLBACK,
-            "",
-        ),
-        (FORMAT_1, {}, {"irreversible": False}, {}, ""),
-        (FORMAT_1, {}, {"irreversible": True}, {"irreversible": True}, "not support irreversible"),
-        (FORMAT_1, {}, {"approval": True}, {"approval": True}, "upgrade the stacks first"),
-    ],
-)
-def test_request_keys_that_older_stacks_lack_are_dropped_if_harmless_or_else_refused(
-    release, usual, asked, sent, refusal
-):
-    """``release`` is the stacks' release, or ``None`` if it's unknown. ``usual`` is the
-    ``[deployment]`` table, ``asked`` is the user's request, and ``sent`` is the adapted request."""
-    service = SimpleNamespace(
-        release=release and parse_observe_response(load_recorded_data(release)["observe"]).release,
-        configuration=SimpleNamespace(deployment=Deployment(**usual)),
-    )
-    adapted, reason = adapt_request_to_stacks(service, asked)
-    assert adapted == sent
-    assert bool(reason) == bool(refusal)
-    assert refusal in reason
 
 
 @EACH_RUN

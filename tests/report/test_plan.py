@@ -158,7 +158,6 @@ def test_plan_json_keys_are_stable() -> None:
         "tolerance": 0,
         "election": True,
         "outlook": "goesOn",
-        "fate": "goesOn",
     }
     row = document["plan"]["path"][1]
     assert {"voters", "learners", "leader", "locked", "quorum", "tolerance"} <= set(row)

@@ -6,7 +6,7 @@ import pytest
 
 from quorumshift.domain.errors import ObservationFailed
 from quorumshift.probe.sandbox.service import EcsSandbox
-from tests.adapters.aws.api import Api, make_client_error
+from tests.adapters.aws.api import Api
 
 UPDATING = {"FunctionName": "hook", "LastUpdateStatus": "InProgress"}
 
@@ -37,7 +37,3 @@ def test_an_update_is_polled_until_it_succeeds():
 def test_an_update_that_fails_or_never_ends_stops_the_probe(status, reason):
     with pytest.raises(ObservationFailed, match=reason):
         release_hook(status)
-
-
-def test_the_probe_waits_a_minute_if_reading_the_update_status_is_denied():
-    assert release_hook(make_client_error("AccessDeniedException")) >= 60

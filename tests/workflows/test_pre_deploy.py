@@ -15,7 +15,6 @@ from quorumshift.cli.commands.undo import _build_rollback_request
 from quorumshift.cli.main import build_parser
 from quorumshift.cli.views import Views
 from quorumshift.config import OwnCheck, load
-from quorumshift.config.reading import as_stored
 from quorumshift.domain.errors import InvalidConfiguration, Transient
 from quorumshift_rehearsal.options import Options
 from quorumshift_rehearsal.samples import ETCD, ROOT
@@ -234,8 +233,3 @@ def test_a_local_rehearsal_skips_command_steps_unless_run_pre_deploy_is_set(tmp_
 def test_rolling_mode_rejects_pre_deploy_steps_because_other_tools_would_bypass_them():
     with pytest.raises(InvalidConfiguration, match="in your CI pipeline"):
         load(ROOT / "tests/testdata/rolling.toml", {"checks": [FUNCTION_STEP]})
-
-
-def test_a_guards_stored_checks_omit_the_keys_that_older_clis_cannot_read():
-    guard = load(ROOT / "tests/testdata/rolling.toml", {"checks": [{"name": "a", "function": "f"}]})
-    assert {"when", "command"}.isdisjoint(json.loads(as_stored(guard))["checks"][0])

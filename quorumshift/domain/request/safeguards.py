@@ -14,7 +14,7 @@ class Safeguards:
 
     ``steps`` and ``checks`` map the name of each pre-deploy step and check to a hash of its
     definition. ``alarms`` is ``None`` if the alarms aren't being compared. ``environment`` is
-    ``environment.name``, which releases up to 0.8.0 neither send nor report.
+    ``environment.name``.
     """
 
     steps: Mapping[str, str] = field(default_factory=dict)

@@ -10,6 +10,7 @@ import json
 from typing import Any
 
 import pytest
+from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws.client import Client
 from quorumshift.adapters.aws.ecr import EcrImages
@@ -133,12 +134,12 @@ def test_an_image_that_cannot_be_pulled_from_the_archive_is_refused(status: str,
     assert adapter.resolve("7") == f"{OWN_REPOSITORY}@{INDEX}"
 
 
-def test_only_the_index_digest_matches_if_batch_get_image_is_denied() -> None:
-    """The IAM policy of 0.1.0 lacks BatchGetImage, and `rollback` must still work with it."""
+def test_a_denied_batch_get_image_is_an_error_and_not_a_mismatch() -> None:
     adapter, api = make_adapter()
     api.answers["batch_get_image"] = make_client_error("AccessDeniedException")
-    assert adapter.matches_digest(f"{OWN_REPOSITORY}:7", INDEX)
-    assert not adapter.matches_digest(f"{OWN_REPOSITORY}:7", PLATFORM)
+    assert adapter.matches_digest(f"{OWN_REPOSITORY}:7", INDEX)  # needs no such call
+    with pytest.raises(ClientError, match="AccessDenied"):
+        adapter.matches_digest(f"{OWN_REPOSITORY}:7", PLATFORM)
 
 
 # Tags become digests, in moto.

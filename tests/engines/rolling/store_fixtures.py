@@ -6,20 +6,18 @@ import pytest
 
 from quorumshift.adapters.aws.table import DynamoTable
 from quorumshift.adapters.clock import SystemClock
-from quorumshift.guard.aws.older_store import with_log_fallback
 from quorumshift.guard.aws.store import Store
 
 
 @pytest.fixture
 def store(client):
-    """Return a function that opens the same guard's store as a Lambda function does, or with
-    ``command=True`` as the CLI does. The table exists only after ``store.create_table()``."""
+    """Return a function that opens the same guard's store anew. The table exists only after
+    ``store.create_table()``."""
     name, dynamodb, logs = uuid.uuid4().hex, client("dynamodb"), client("logs")
     logs.create_log_group(logGroupName=name)
 
-    def open_(*, command=False):
-        guard_store = Store(DynamoTable(dynamodb, name), logs, name, SystemClock())
-        return with_log_fallback(guard_store, lambda: False) if command else guard_store
+    def open_():
+        return Store(DynamoTable(dynamodb, name), logs, name, SystemClock())
 
     def create_table():
         dynamodb.create_table(
@@ -29,5 +27,5 @@ def store(client):
             BillingMode="PAY_PER_REQUEST",
         )
 
-    open_.create_table = create_table
+    open_.create_table, open_.name = create_table, name
     return open_

@@ -5,14 +5,12 @@ The base file adopts one etcd service named ``ledger``. ``load`` applies overrid
 
 from __future__ import annotations
 
-import json
 from dataclasses import replace
 
 import pytest
 
 from quorumshift import registry
 from quorumshift.config import checked, load
-from quorumshift.config.reading import as_stored, from_stored
 from quorumshift.domain.errors import InvalidConfiguration
 from tests.config.files import load_expecting_error
 from tests.engines.rolling.configuration_files import ONE_SERVICE
@@ -128,9 +126,3 @@ def test_dialect_that_cannot_remove_members_requires_static_membership(file, mon
 def test_invalid_settings_for_an_existing_sns_topic_are_rejected(file, keys, said):
     with pytest.raises(InvalidConfiguration, match=said):
         load(file, {"notifications.topic": "alerts"} | keys)
-
-
-def test_notifications_topic_is_stored_only_if_it_is_set(file):
-    assert "topic" not in json.loads(as_stored(load(file)))["notifications"]
-    stored = as_stored(load(file, {"notifications.topic": "alerts"}))
-    assert from_stored(stored, "stack").names.topic == "alerts"

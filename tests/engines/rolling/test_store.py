@@ -1,8 +1,7 @@
 """Tests the guard's store, on moto's DynamoDB and CloudWatch Logs.
 
-``store()`` opens it as a Lambda function does, and ``store(command=True)`` as the CLI does. Until
-the table exists, the CLI's store uses the log, so it also stands in for an older guard. ``RUNNING``
-and ``HELD`` are guard states with such a deployment of service ``s0``.
+``store()`` opens it. ``RUNNING`` and ``HELD`` are guard states with such a deployment of service
+``s0``.
 
 ``save`` takes the state that was read, and the new one. ``serial`` counts the writes, and ``over``
 is the serial that a write expects to replace.
@@ -15,18 +14,14 @@ from typing import get_args, get_type_hints
 
 import pytest
 
-from quorumshift.adapters.aws.table import DynamoTable, NoTable
-from quorumshift.adapters.clock import SystemClock
+from quorumshift.adapters.aws.table import NoTable
 from quorumshift.domain.deployment.progress import HookResult
 from quorumshift.domain.identity import Identity
 from quorumshift.domain.maintenance.notices import NOTICES, Retirement
 from quorumshift.domain.serialization import KeepsUnknownKeys, to_json
-from quorumshift.guard.aws.older_store import with_log_fallback
-from quorumshift.guard.aws.store import Store
-from quorumshift.guard.decisions import legacy_records
+from quorumshift.guard.migration import import_notices
 from quorumshift.guard.model.record import DeploymentRecord, RecordStatus
 from quorumshift.guard.model.state import EarlierVersion, GuardState
-from tests.adapters.aws.api import Api, make_client_error
 from tests.adapters.aws.conftest import client
 from tests.engines.rolling.store_fixtures import store
 from tests.guard.decisions.change.transition_player import play_events
@@ -61,21 +56,30 @@ def test_earlier_deployment_record_is_kept_as_superseded(store):
     ]
 
 
-def test_without_a_table_a_function_fails_and_a_command_uses_the_log(store):
+def log_hold(store):
+    """Write what a guard without a table wrote for a held deployment, and return its identity."""
+    logged = replace(HELD.record, versions={}, target_versions={})
+    store().record_log.write(logged)
+    store().stream(Identity, "identity").write(identity := Identity(cluster="c-1"))
+    return identity
+
+
+def log_notice(store):
+    notice = Retirement(time.time(), time.time() + 86_400, ("s0",))
+    store().stream(Retirement, NOTICES).write(notice)
+    return notice
+
+
+def test_a_missing_table_is_an_error_even_if_the_log_has_records(store):
+    log_hold(store)
     with pytest.raises(NoTable):
-        store().load()
-    assert store(command=True).save(GuardState(), HELD)
-    assert store(command=True).load().record.status is RecordStatus.HELD
+        store().load_or_rebuild()
 
 
 def test_migration_from_the_log_keeps_the_hold_cluster_identity_and_retirements(store):
-    old, identity = store(command=True), Identity(cluster="c-1")
-    notice = Retirement(time.time(), time.time() + 86_400, ("s0",))
-    old.save(GuardState(), HELD)
-    old.identity.write(identity)
-    old.stream(Retirement, NOTICES).write(notice)
+    identity, notice = log_hold(store), log_notice(store)
     store.create_table()
-    record = store().load(migrates=True).record
+    record = store().load_or_rebuild().record
     assert (record.status, record.primaries_when_held) == (
         RecordStatus.HELD,
         HELD.record.primaries_when_held,
@@ -85,29 +89,35 @@ def test_migration_from_the_log_keeps_the_hold_cluster_identity_and_retirements(
 
 
 def test_a_new_stack_takes_nothing_from_the_log_of_an_earlier_guard(store):
-    old = store(command=True)
-    old.save(GuardState(), HELD)
-    old.identity.write(Identity(cluster="c-1"))
+    log_hold(store)
     store.create_table()
     store().initialize_state()
-    assert (store().load(migrates=True), store().identity.read()) == (GuardState(serial=1), None)
+    assert (store().load_or_rebuild(), store().identity.read()) == (GuardState(serial=1), None)
     store().save(store().load(), RUNNING)
     store().initialize_state()
     assert store().load().record == RUNNING.record
 
 
-def test_record_logged_by_an_old_lambda_function_during_the_upgrade_is_migrated(store):
-    old = store(command=True)
-    old.save(GuardState(), RUNNING)
+def test_a_notice_that_an_old_function_logged_after_the_import_is_copied_once(store):
     store.create_table()
-    store().load(migrates=True)
-    old.stream(DeploymentRecord, "deployments").write(legacy_records.as_logged(HELD.record))
-    assert store().load(migrates=True).record.status is RecordStatus.HELD
+    store().load_or_rebuild()
+    notice = log_notice(store)
+    for _ in range(2):
+        import_notices(store())
+    assert [*store().notices.newest_first()] == [notice]
 
 
-def test_an_old_commands_approval_is_read_from_the_log(store):
-    old, approval = store(command=True), HookResult("Approval", True, "approved")
-    old.evidence.write("r-1", approval)
+def test_a_deleted_state_is_rebuilt_from_todays_log_records(client, store):
+    store.create_table()
+    store().save(GuardState(), HELD)
+    client("dynamodb").delete_item(TableName=store.name, Key={"id": {"S": "state"}})
+    assert store().load().record is None
+    assert store().load_or_rebuild().record == HELD.record
+
+
+def test_an_approval_from_before_the_table_existed_is_read_from_the_log(store):
+    approval = HookResult("Approval", True, "approved")
+    store().evidence.log.write("r-1", approval)
     store.create_table()
     assert store().evidence.read("r-1") == (approval,)
 
@@ -142,19 +152,28 @@ def test_a_writer_keeps_the_keys_of_a_newer_release(store):
     assert "ofTomorrow" in json.loads(table.get(f"record/{read.record.id}").text)
 
 
-def test_service_settings_survive_a_writer_that_drops_them(store):
-    # `setup` and `setups` hold the service settings.
-    def drop(value):
+def test_service_settings_that_only_the_setups_item_has_are_moved_into_the_state(store):
+    def drop_settings(value):
         return {key: value[key] for key in value.keys() - {"setup", "setups"}}
 
     store.create_table()
-    state = replace(
-        RUNNING, earlier=(EarlierVersion({"s0": version("older0")}),), setups={"f": "{}"}
-    )
-    store().save(GuardState(), state)
+    older = version("older0")
+    state = replace(RUNNING, earlier=(EarlierVersion({"s0": older}),), setups={"f": "{}"})
+    versions = (older, *state.good.values(), *state.record.target_versions.values())
+    backup = {
+        "fingerprints": {one.deployment: one.setup_fingerprint for one in versions},
+        "setups": state.setups,
+    }
     table = store().table
-    table.put("state", json.dumps(json.loads(table.get("state").text, object_hook=drop)), over=1)
-    assert store().load() == replace(state, serial=2)
+    stored = json.loads(json.dumps(to_json(state)), object_hook=drop_settings)
+    table.put("state", json.dumps(stored | {"migration": {"until": 5.0}}), over=0)
+    table.put("setups", json.dumps(backup), over=0)
+    read = store().load()
+    assert read == replace(state, serial=1)
+
+    paused = replace(read, record=replace(read.record, paused="kim"))
+    store().save(read, paused)
+    assert json.loads(table.get("state").text) == to_json(paused)
 
 
 def test_every_dataclass_in_the_state_preserves_unknown_keys():
@@ -173,12 +192,3 @@ def test_appending_evidence_preserves_unknown_keys_in_existing_entries(store):
     store().table.put("evidence/r-1", json.dumps([newer]), over=0)
     store().evidence.write("r-1", HookResult("Stop", False, "stopped"))
     assert json.loads(store().table.get("evidence/r-1").text)[1] == newer  # newest first
-
-
-@pytest.mark.parametrize("is_old", [True, False])
-def test_cli_without_table_access_falls_back_to_the_log_only_for_an_old_guard(is_old):
-    table = DynamoTable(
-        Api("dynamodb", get_item=make_client_error("AccessDeniedException")), "guard"
-    )
-    found = with_log_fallback(Store(table, None, "guard", SystemClock()), lambda: is_old)
-    assert found.has_table is not is_old

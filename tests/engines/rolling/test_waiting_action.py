@@ -109,12 +109,12 @@ def test_before_step_fails_for_an_observe_only_guard(tmp_path, monkeypatch):
         ActionJob(cli, monkeypatch).step(wait="before")
 
 
-def test_both_steps_fail_if_the_guard_is_too_old(tmp_path, monkeypatch):
-    # The function no longer recognizes the action's request, like that of an older guard.
+def test_both_steps_fail_if_the_function_does_not_report_deployments(tmp_path, monkeypatch):
+    # The function no longer recognizes the action's request, like that of a pipeline.
     monkeypatch.setattr("tasks.rolling.observe.ACTIVITY_SINCE", "unknown to it")
     with terminal("double", tmp_path) as cli:
         job = ActionJob(cli, monkeypatch)
-        with pytest.raises(BadInput, match="Upgrade the guard"):
+        with pytest.raises(BadInput, match="requires a guard"):
             job.step(wait="before")
         with pytest.raises(BadInput, match="requires a successful 'wait: before' step"):
             job.step(wait="after", outcome="success")

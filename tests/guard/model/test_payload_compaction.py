@@ -3,7 +3,7 @@
 ``deployment``, ``observation``, ``stop`` and ``rollback`` are the results of successive states.
 
 ``tried`` is the JSON key of ``target_versions``. A cache that omits unchanged fields lists them in
-``asBefore``, and is stored as ``cacheChanges`` instead of ``cache`` until its deployment ends.
+``asBefore``.
 """
 
 import json
@@ -14,7 +14,6 @@ from quorumshift.guard.decisions import verdict
 from quorumshift.guard.model.cache import Cache
 from quorumshift.guard.model.payload_compaction import pack_cache, pack_poll, unpack_last_cache
 from quorumshift.guard.model.poll_state import PollState
-from quorumshift.guard.model.record import RecordStatus
 from tests.guard.contexts import IDENTITY, RUNNING, build_poll_context, parametrize_by_id
 from tests.guard.situations import build_record, per_service, version
 
@@ -36,13 +35,13 @@ def test_each_state_stores_only_the_large_parts_that_it_has_changed():
     data = {"deployment": pack_cache(first, {}, "deployment")}
     for _ in range(2):  # a poll replaces its own result
         data["observation"] = pack_cache(later, data, "observation")
-        assert data["observation"]["cacheChanges"]["asBefore"] == ["versions", "targets"]
+        assert data["observation"]["cache"]["asBefore"] == ["versions", "targets"]
         assert unpack_last_cache(data) == later
     data["stop"] = pack_cache(first, data, "stop")
     assert unpack_last_cache(data) == first
     last = replace(first, unsaved=True)
     packed = pack_cache(last, data, "rollback")
-    assert not packed["cacheChanges"]["record"].keys() & {"versions", "tried", "targets"}
+    assert not packed["cache"]["record"].keys() & {"versions", "tried", "targets"}
     assert unpack_last_cache(json.loads(json.dumps(data | {"rollback": {"poll": packed}}))) == last
 
 
@@ -64,13 +63,13 @@ def test_the_empty_image_list_that_release_0_5_stored_is_ignored():
     assert unpack_last_cache({"deployment": packed}) == build_cache(10)
 
 
-def test_cache_key_that_older_clis_read_has_a_complete_or_finished_record():
+def test_a_partial_cache_that_0_10_stored_under_its_own_key_is_read():
     first = build_cache(2)
+    later = replace(first, unsaved=True)
     data = {"deployment": pack_cache(first, {}, "deployment")}
-    finished = replace(first, record=replace(first.record, status=RecordStatus.SUCCEEDED))
-    assert from_json(Cache, data["deployment"]["cache"]) == first
-    assert "cache" not in pack_cache(first, data, "observation")
-    assert from_json(Cache, pack_cache(finished, data, "observation")["cache"]).record.is_finished
+    changes = pack_cache(later, data, "observation")["cache"]
+    assert changes["asBefore"]
+    assert unpack_last_cache(data | {"observation": {"cacheChanges": changes}}) == later
 
 
 def test_the_whole_cache_of_an_older_release_is_read():

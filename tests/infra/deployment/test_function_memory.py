@@ -6,7 +6,6 @@ import pytest
 
 from quorumshift.adapters.aws.installed_services import parse_deployment_template
 from quorumshift.config import load
-from quorumshift.config.reading import as_stored, from_stored
 from quorumshift.function_specs import build_configured_specs
 from quorumshift.install.lambda_memory import warn_of_less_memory
 from tests.synthesized import (
@@ -48,12 +47,6 @@ def test_snapshot_memory_raises_only_the_functions_that_save_and_restore(file, k
     assert find_large_functions(load(file, keys)) == {}
     raised = find_large_functions(load(file, keys | RAISED))
     assert raised == {"SaveSnapshot": 1769, "Recover": 1769}
-
-
-def test_snapshot_memory_is_stored_only_if_it_is_raised():
-    """The 0.4.0 CLI rejects a stored configuration with an unknown key."""
-    assert "snapshot_memory" not in as_stored(load(ROLLING))
-    assert from_stored(as_stored(load(ROLLING, RAISED)), "stack").functions.snapshot_memory == 1769
 
 
 @pytest.mark.parametrize(

@@ -14,7 +14,9 @@ from dataclasses import dataclass, field
 from quorumshift.adapters.connection import NotSent
 from quorumshift.adapters.http import JsonResponse
 from quorumshift.domain.errors import ChangeRefused, Transient
-from quorumshift.domain.recovery.launchers import OLDEST_SUPPORTED, Launcher
+from quorumshift.domain.recovery.launchers import Launcher
+from quorumshift.domain.releases import VERSION
+from quorumshift.domain.version_numbers import parse_version
 from quorumshift.servers.etcd.client import EtcdClient
 from quorumshift.servers.etcd.control import EtcdRaft
 from tests.launcher.restore.bench import Bench
@@ -65,11 +67,9 @@ class ModelBench(Bench):
     ``unreachable``: the addresses of the tasks that run, and don't respond.
     ``restored_member_starts``: whether etcd starts after a restore.
     ``launcher``: what every launcher reports about itself.
-    ``has_users``: whether etcd's authentication is on.
     """
 
-    launcher = Launcher(OLDEST_SUPPORTED, (3, 5, 30))
-    has_users = False
+    launcher = Launcher(parse_version(VERSION), (3, 5, 30))
     quota_bytes = 2**31
 
     def __init__(self, size=3):
@@ -190,8 +190,6 @@ class ModelBench(Bench):
             raise NotSent("connection refused")
         cluster, leader = disk.cluster, self._find_leader(disk.cluster)
         header = {"cluster_id": str(cluster.id), "member_id": disk.raft_id}
-        if path == "/v3/auth/status":
-            return JsonResponse(200, {"enabled": self.has_users})
         if path.endswith("/status"):
             status = {"version": "3.5.30", "leader": leader, "raftTerm": "2", "raftIndex": "9"}
             return JsonResponse(200, {"header": header, **status, "errors": cluster.alarms})

@@ -30,8 +30,8 @@ def test_replacement_is_stored_in_and_removed_from_service_tags() -> None:
     adapter.remember(REPLACEMENT)
     (wrote,) = (call["tags"] for call in api.asked("tag_resource"))
     keys = [f"{TAG}:1790000000000", TAG]  # the start time in milliseconds
-    assert [tag["key"] for tag in wrote] == keys
-    for tag in wrote:
+    assert [tag["key"] for tag in wrote] == keys[:1]
+    for tag in (wrote[0], {**wrote[0], "key": TAG}):  # earlier releases wrote the plain key
         assert record_of_replacement({"tags": [{"key": "team", "value": "x"}, tag]}) == REPLACEMENT
     adapter.forget(REPLACEMENT)
     assert api.asked("untag_resource") == [{"resourceArn": ARN, "tagKeys": keys}]

@@ -976,7 +976,8 @@ def test_failure_of_the_good_version_marks_a_rollback_as_futile(last, event, tex
 )
 def test_a_snapshot_is_awaited_until_it_is_saved_or_skipped(before, event, lacks):
     found = record_after_event(build_record(lacks_snapshot=before), event, MIXED)
-    assert (found.lacks_snapshot, found.skips) == (lacks, ())
+    skips = (Rule.SNAPSHOT,) if isinstance(event, Skipping) else ()
+    assert (found.lacks_snapshot, found.skips) == (lacks, skips)
 
 
 # Unlocking, pausing and skipping rules

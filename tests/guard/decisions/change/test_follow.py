@@ -8,32 +8,23 @@ ECS deploys ``new1``, and service s1 runs one old task. The time defaults to sec
 ``situations`` for the notation and the version names.
 """
 
-from dataclasses import replace
-
 import pytest
 
-from quorumshift.domain.deployment.progress import EndedBy
-from quorumshift.guard.decisions.change.transitions import apply_event
-from quorumshift.guard.model.events import Observed, Orphaned, Updated
+from quorumshift.guard.model.events import Observed, Updated
 from quorumshift.guard.model.record import RecordStatus
-from quorumshift.guard.model.state import GuardState
 from tests.guard.decisions.change.sample_events import (
     MIXED,
     OBSERVED,
     RESTORING,
     apply_to_record,
     record_after_event,
-    rolling_back_record,
     two_service_record,
 )
 from tests.guard.situations import (
     build_record,
-    build_transition_context,
     per_service,
-    service,
     services,
     target,
-    with_deployment,
 )
 
 IN_OUTAGE = {"target_versions": "good1", "started_externally": True, "old_version_was_down": True}
@@ -143,25 +134,3 @@ def test_a_rollback_stops_aiming_for_a_setting_that_ecs_rejected():
     assert state.record.not_reverted == {"s0": ("volumeConfigurations",)}
     for versions in (state.good, state.record.versions):
         assert [bool(version.setup_fingerprint) for version in versions.values()] == [False, True]
-
-
-@pytest.mark.parametrize(
-    ("fields", "settings", "is_resent"),
-    [
-        ({}, {"platformVersion": "1.4.0"}, True),
-        ({}, {}, False),
-        ({"rollback_deployments": ""}, {"platformVersion": "1.4.0"}, False),
-        ({"ended_by": EndedBy.ENGINE}, {"platformVersion": "1.4.0"}, False),
-    ],
-)
-def test_a_stop_that_only_restored_the_revision_is_completed(fields, settings, is_resent):
-    stopped = rolling_back_record(
-        **{"ended_by": EndedBy.REQUEST, "rollback_deployments": "good2"} | fields
-    )
-    shown = (with_deployment(service("new1 > good2"), "good2", **settings), service("good0", "s1"))
-    result = apply_event(
-        GuardState.from_record(stopped),
-        Orphaned("r-1"),
-        replace(build_transition_context(MIXED), services=shown),
-    )
-    assert result.rolls_back is is_resent

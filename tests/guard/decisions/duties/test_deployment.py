@@ -27,7 +27,7 @@ from quorumshift.guard.decisions.results import record_action_result
 from quorumshift.guard.model.actions import AddEvidence, CheckNode, Deploy, RegisterUnpinned, Result
 from quorumshift.guard.model.cache import AppliedChange, Cache
 from quorumshift.guard.model.duty_result import DutyResult, LoopControl, Save
-from quorumshift.guard.model.events import Stopped, Straggling, Updated
+from quorumshift.guard.model.events import Straggling, Updated
 from quorumshift.guard.model.loop_context import LoopContext, PollInputs
 from quorumshift.guard.model.poll_state import Label
 from quorumshift.guard.model.record import RecordStatus
@@ -49,25 +49,6 @@ from tests.guard.observations import DEAD, ETCD, NOT_A_MEMBER, UNLOCKED
 from tests.guard.situations import build_record, target
 
 UNPROVEN = replace(RUNNING, leftover_deployment_ids=("new0",))
-OLDER_STOP = build_poll_context(cache={"record": UNPROVEN}, older_stop=True)
-
-
-def test_stop_from_an_older_cli_is_applied():
-    assert deployment.apply_legacy_stop(OLDER_STOP) == DutyResult(OLDER_STOP, change=Stopped("r-1"))
-
-
-@parametrize_by_id(
-    "changes",
-    {
-        "there is none": {"older_stop": False},
-        "no record yet": {"cache": None},
-        "a later round": {"poll": {"at": 1001.0}},
-        "nothing was superseded": {"cache": {"record": RUNNING}},
-        "rolling back": {"cache": {"record": replace(UNPROVEN, status=RecordStatus.ROLLING_BACK)}},
-    },
-)
-def test_stop_from_an_older_cli_is_ignored_when_it_does_not_apply(changes):
-    assert deployment.apply_legacy_stop(override_context(OLDER_STOP, **changes)) is None
 
 
 def context_after_reads(

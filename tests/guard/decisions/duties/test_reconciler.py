@@ -34,7 +34,6 @@ from quorumshift.guard.model.actions import (
 )
 from quorumshift.guard.model.duty_result import DutyResult, LoopControl, Save
 from quorumshift.guard.model.journals import Journal, ReportedHealth
-from quorumshift.guard.model.loop_context import LoopContext
 from quorumshift.guard.model.notifications import UnlockChanged
 from quorumshift.guard.model.record import RecordStatus
 from quorumshift.guard.model.state import GuardState, Watch
@@ -178,18 +177,6 @@ def test_a_cluster_that_is_scaled_to_zero_is_forgotten(text, bootstraps, more):
     assert reconciler.forget_emptied_cluster(known) == DutyResult(
         after, actions, then=LoopControl.RETURN
     )
-
-
-def test_cluster_identity_is_reset_if_an_older_cli_accepted_the_new_cluster():
-    known = build_reconciler_context(identity=Identity(members=("other",)), older_acceptance=True)
-    forget = Append(Journal.IDENTITY, Identity())
-    assert reconciler.apply_legacy_acceptance(known) == DutyResult(
-        known.without_inputs(LoopContext.observation), [forget]
-    )
-    assert (
-        reconciler.apply_legacy_acceptance(override_context(known, older_acceptance=False)) is None
-    )
-    assert reconciler.apply_legacy_acceptance(build_reconciler_context(identity=None)) is None
 
 
 NEW_TASKS = ("s0/new1/0", "s1/new1/0", "s2/new1/0")

@@ -1,0 +1,60 @@
+"""Tests that a command whose AWS call is denied either works without it, or names the action.
+
+Setups (see ``tests/crash/rolling/world.py``): ``static`` (one service per node at 0/100, static
+membership), ``outside`` (another tool deploys) and ``tagged`` (every build moves the same image
+tag). ``DIGEST`` is the good version's image. The first argument of ``run`` is the exit code.
+"""
+
+import pytest
+from greenlet import getcurrent
+
+from tests.adapters.aws.api import make_client_error
+from tests.engines.rolling.scenarios import (
+    cluster,
+    list_voter_digests,
+)
+from tests.sample import DIGEST
+
+pytestmark = pytest.mark.extended
+
+__all__ = ["cluster"]
+
+
+def deny_to_cli(cli, api, operation, action):
+    """Deny the operation to commands, but not to the Lambda functions."""
+    original = cli.world.aws.operations[api][operation]
+
+    def denied(**request):
+        if cli.world.functions.running[id(getcurrent())].state == "command":
+            raise make_client_error("AccessDeniedException", action)
+        return original(**request)
+
+    cli.world.aws.operations[api][operation] = denied
+
+
+@pytest.mark.parametrize(
+    "command", ["resume --accept-cluster --yes", "pause", "resume --skip baking --yes"]
+)
+@pytest.mark.parametrize("call", ["get_item", "put_item"])
+def test_command_without_dynamodb_access_fails_with_the_missing_iam_action(cluster, command, call):
+    cli, action = cluster("static,outside"), f"dynamodb:{call.title().replace('_', '')}"
+    cli.somebody_deploys()
+    cli.wait(120)
+    deny_to_cli(cli, "dynamodb", call, action)
+    assert action in cli.run(1, command)
+
+
+def test_stop_works_without_permission_to_read_the_dynamodb_table(cluster):
+    cli = cluster("static,outside,tagged")
+    cli.somebody_deploys()
+    cli.wait(120)
+    deny_to_cli(cli, "dynamodb", "get_item", "dynamodb:GetItem")
+    assert "dynamodb:GetItem" in cli.run(0, "stop --no-wait")
+    cli.wait(1500)
+    assert list_voter_digests(cli) == [DIGEST] * 3
+
+
+def test_unlock_fails_without_permission_to_list_tasks(cluster):
+    cli = cluster("static")
+    deny_to_cli(cli, "ecs", "list_tasks", "ecs:ListTasks")
+    assert "ecs:ListTasks" in cli.run(1, "unlock --all --yes")
