@@ -67,7 +67,8 @@ COMMANDS: Mapping[tuple[str, ...], CallerPermissions] = {
         "cloudformation:GetTemplate",
         ("status",),
         "`GetTemplate`, on the `<name>-deployment` stack, is optional. Every command uses it for "
-        "`--name` and to check the file's environment, and these commands and `doctor` also "
+        "`--name` and to check the file's environment, and reads the stacks' version from it "
+        "instead of invoking a function. These commands and `doctor` also "
         "compare your whole configuration file with the stacks. "
         "To deploy a task definition from a file, add `ecs:RegisterTaskDefinition`, "
         "`ecs:TagResource`, and `iam:PassRole` on the task's roles. `resume --accept-cluster` "

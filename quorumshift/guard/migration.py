@@ -5,7 +5,7 @@ up to 0.3.0       No table. Each change of a record is a line in the evidence lo
                   revisions without their images or settings.
 0.4.0's CLI       Drops the service settings when it writes ``state``. Guards up to 0.10.0 kept a
                   copy in the ``setups`` item.
-0.4.0 to 0.10.0   ``state`` may have a ``migration`` key, which has no meaning any more.
+0.4.0 to 0.10.0   ``state`` has a ``migration`` key. It's ignored and kept, like any unknown key.
 ================  ===============================================================================
 
 The guard still logs every record, so importing the log also rebuilds a deleted ``state`` item.
@@ -45,7 +45,6 @@ def convert_state(text: str, table: Table) -> dict[str, Any]:
             return value
 
         state = {**json.loads(text, object_hook=add_setup), "setups": backup["setups"]}
-    state.pop("migration", None)
     return state
 
 

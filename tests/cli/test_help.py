@@ -86,6 +86,7 @@ def test_the_list_of_commands_fits_80_columns(monkeypatch: pytest.MonkeyPatch) -
         ("statsu", "unknown command 'statsu'. Did you mean status? Run `quorumshift --help`"),
         ("xyz", "unknown command 'xyz'. Run `quorumshift --help` to list all commands"),
         ("promote", "unknown command 'promote'. Did you mean approve?"),
+        ("continue", "unknown command 'continue'. Did you mean approve?"),
         ("undo", "unknown command 'undo'. Did you mean rollback?"),
         ("--region eu", "put the command before --region, as in `quorumshift status --region`."),
         ("deploy --imgae v2", "unknown option --imgae. Did you mean --image? Run `quorumshift dep"),

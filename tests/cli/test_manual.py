@@ -11,7 +11,7 @@ from tests.docs.blocks import ROOT
 pytestmark = pytest.mark.extended
 
 SOURCE_FOLDERS = ("quorumshift", "infra", "tasks", "workflows", "packages/rehearsal")
-NOT_PAGES = set()
+NOT_PAGES = {"raft-over-http.yaml"}
 
 
 def test_manual_without_an_argument_lists_the_pages(capsys):

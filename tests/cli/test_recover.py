@@ -21,7 +21,8 @@ from quorumshift.adapters.aws.client import Client
 from quorumshift.cli.environments import InstalledEnvironment
 from quorumshift.cli.main import main
 from quorumshift.domain.errors import QuorumshiftError, SnapshotFailed, Transient
-from tasks import recover, save_snapshot
+from quorumshift.domain.releases import StackRelease
+from tasks import observe, recover, save_snapshot
 from tests.adapters.aws.api import Api, make_client_error
 from tests.cli.running import simulate_terminal_input
 from tests.config.files import PLAIN_HTTP_TOML
@@ -34,7 +35,11 @@ from tests.usecases.recovery import MemoryRestart, MemorySnapshots
 
 pytestmark = pytest.mark.extended
 
-HANDLERS = {"sample-recover": recover.handler, "sample-save-snapshot": save_snapshot.handler}
+HANDLERS = {
+    "sample-observe": observe.handler,
+    "sample-recover": recover.handler,
+    "sample-save-snapshot": save_snapshot.handler,
+}
 CONTEXT = SimpleNamespace(get_remaining_time_in_millis=lambda: 90_000)
 
 
@@ -99,6 +104,16 @@ def test_recover_warns_of_data_loss_confirms_twice_and_restarts_the_surviving_vo
     assert len(world.handovers) == 1, "the others join"
     assert main(["recover"]) == 0
     assert "The cluster has a quorum" in capsys.readouterr().out
+
+
+def test_old_stacks_can_recover_a_lost_quorum_but_must_be_upgraded_afterwards(
+    restart: MemoryRestart, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    monkeypatch.setattr("quorumshift.cli.releases._read_release", lambda _: StackRelease("0.9.0"))
+    assert main(["recover", "--confirm", "sample"]) == 0
+    assert restart.asked == [BLUE_1]
+    assert main(["recover"]) == 4
+    assert "The stacks run quorumshift 0.9.0" in capsys.readouterr().err
 
 
 def test_recover_restores_a_snapshot_if_every_voter_is_lost(

@@ -221,12 +221,3 @@ def test_recover_does_not_claim_that_a_full_cluster_accepts_writes(bench, capsys
         assert "accepts writes" not in output
         assert "Do not deploy" not in " ".join(output.split())
         assert "`quorumshift manual recovery#the-database-is-full`" in output
-
-
-def test_stacks_that_cannot_overwrite_are_upgraded_first(bench, monkeypatch, capsys):
-    monkeypatch.setattr("tests.launcher.restore.bench.Overwriter", lambda *_, **__: None)
-    assert main([*SCRIPT, "--overwrite"]) == 4
-    assert list_commands(capsys.readouterr().out) == [
-        ["install"],
-        [*SCRIPT[:3], "--overwrite"],
-    ]

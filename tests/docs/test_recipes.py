@@ -534,7 +534,7 @@ def test_restoring_the_old_version_ends_a_stuck_rollback(shell, script, has_give
             service.end(task, LOST)
         shell.wait(1200 if has_given_up else 150)
     alert = next(text for _, subject, text in world.aws.messages if "is blocked" in subject)
-    assert "operations#a-rollback-is-stuck" in alert
+    assert "runbook#a-rollback-is-stuck" in alert
     for task in pending:
         service._runs(task)
     if has_given_up:

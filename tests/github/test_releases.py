@@ -282,24 +282,14 @@ def reject_safeguards(patch):
     patch.setattr(request_module, "KEYS", keys)
 
 
-@ONLY_GUARD
-def test_an_old_guard_deploys_unchecked_and_is_checked_as_soon_as_it_is_upgraded(pipeline):
-    with pytest.MonkeyPatch.context() as patch:
-        reject_safeguards(patch)
-        assert "Trying again without it" in release(pipeline, 1, config=FILE).log
-    assert pipeline.step(1, attempt=2, config=FILE, image="v2").code == 0
-    assert len(pipeline.executions) == 2  # the re-run found the second one
-    use_staging_file_in_production()
-    assert pipeline.step(2, config=FILE, image=pipeline.push()).code == 4
-
-
-def test_old_blue_green_stacks_block_a_new_version_but_not_a_rollback(pipeline, monkeypatch):
-    older = pipeline.world.service.primary.revision
+@BOTH_MODES
+def test_stacks_that_reject_a_key_block_a_new_version_but_not_a_rollback(pipeline, monkeypatch):
     release(pipeline, 1)
     reject_safeguards(monkeypatch)
-    assert pipeline.step(2, config=FILE, image=pipeline.push()).code == 4
-    assert pipeline.step(3, config=FILE, task_definition=older).code == 0
-    assert pipeline.serving == "v1"
+    step = pipeline.step(2, config=FILE, image=pipeline.push())
+    assert (step.code, len(pipeline.executions)) == (4, 2)  # no second, unchecked execution
+    assert "Upgrade them with `quorumshift install`" in step.log
+    assert (roll_back(pipeline, 3, config=FILE).code, pipeline.serving) == (0, "v1")
 
 
 # Printed commands

@@ -35,7 +35,6 @@ from tests.synthesized import (
 MACHINE, CUSTOM = "AWS::StepFunctions::StateMachine", "AWS::CloudFormation::CustomResource"
 ECS = "arn:aws:ecs:us-east-1:123456789012"
 SERVICES = [f"{ECS}:service/shared/zk-{number}" for number in (1, 2, 3)]
-HANDOVER_FUNCTIONS = {"plan", "act", "answer-succeeded", "conclude", "recover"}
 EVERY_GUARD_SIZE = pytest.mark.parametrize(
     "keys", [{}, SINGLE_SERVICE_GUARD, NINE_SERVICE_GUARD], ids=["3", "1", "9"]
 )
@@ -129,10 +128,9 @@ def test_optional_functions_and_schedules_are_created_only_when_configured():
         load_guard_template(NINE_SERVICE_GUARD),
     )
     assert {"observe", "reconcile", "keep"} <= index_guard_functions(static).keys()
-    assert (
-        index_guard_functions(managed).keys() - index_guard_functions(static).keys()
-        == HANDOVER_FUNCTIONS
-    )
+    assert index_guard_functions(managed).keys() - index_guard_functions(static).keys() == {
+        "recover"
+    }
     more = index_guard_functions(largest).keys() - index_guard_functions(managed).keys()
     assert more == {"start-build", "poll-build", "save-snapshot", "slack"}
     # Only blue/green uses these functions.
@@ -238,7 +236,7 @@ def test_observe_only_guard_has_read_only_ecs_access_even_with_managed_membershi
         *("ecs:DescribeTasks", "ecs:GetTaskProtection", "ecs:ListServiceDeployments"),
         *("ecs:ListTaskDefinitions", "ecs:ListTasks"),
     }
-    assert HANDOVER_FUNCTIONS.isdisjoint(index_guard_functions(template))
+    assert "recover" not in index_guard_functions(template)
 
 
 def test_function_permissions_cover_every_service_and_the_evidence_log():

@@ -194,15 +194,14 @@ def test_commands_use_the_local_file_if_get_template_is_denied(account, prod, ot
     assert build_cli_service(config=other).configuration == load(other)
 
 
-def test_uninstall_warns_if_an_older_policy_denies_get_template(account, prod):
+def test_uninstall_names_the_permission_that_tells_which_tool_manages_the_stack(account, prod):
     account.draft(prod)
     account.guard(prod)
     answers = account._answers()
     account._answers = lambda: {k: one for k, one in answers.items() if k != "get_template"}
-    assert (
-        "Could not determine which tool manages"
-        in run_in_account(account, prod, "uninstall", "--dry-run")[2]
-    )
+    code, _, stderr = run_in_account(account, prod, "uninstall", "--dry-run")
+    assert code == 1
+    assert "quorumshift uninstall: your credentials lack the" in stderr
 
 
 def test_guard_option_loads_the_configuration_from_the_installed_stack(account, prod):

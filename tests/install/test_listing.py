@@ -23,6 +23,7 @@ from quorumshift.adapters.aws.installed_services import InstalledService
 from quorumshift.adopt.unguarded import find_unguarded
 from quorumshift.cli.listing import read_guard_rows
 from quorumshift.domain.overview import Unguarded
+from quorumshift.domain.releases import VERSION
 from tests.adapters.aws.api import Api, make_client_error
 from tests.crash.faults import Fault
 from tests.crash.recording import Invocation
@@ -34,10 +35,10 @@ pytestmark = pytest.mark.extended
 
 
 def read_rows(cli, *other_guards):
-    """Return the rows of the simulated guard (as release 0.3.0) and ``other_guards``. The
+    """Return the rows of the simulated guard and ``other_guards``. The
     simulation has no threads, so they are read in sequence."""
     world, pool = cli.world, mock.Mock(map=map)
-    guards = [InstalledService("sample", world.settings.environment(), "0.3.0"), *other_guards]
+    guards = [InstalledService("sample", world.settings.environment(), VERSION), *other_guards]
 
     def read():
         world.functions.running[id(getcurrent())] = Invocation("command", world.hub.now)
@@ -84,18 +85,16 @@ def test_list_status_and_the_newest_message_agree_on_an_outage(tmp_path):
         cli.world.watcher.wrong.clear()
 
 
-def test_missing_dynamodb_table_is_reported_unless_the_guard_predates_the_table(tmp_path):
+def test_missing_dynamodb_table_is_reported_unless_the_guard_has_to_be_upgraded(tmp_path):
     with terminal("static,outside", tmp_path) as cli:
         cli.world.aws.operations["dynamodb"]["get_item"] = mock.Mock(
             side_effect=make_client_error("ResourceNotFoundException")
         )
-        old, new = read_rows(  # release 0.3.0 had no table
-            cli, InstalledService("sample", cli.world.settings.environment(), "0.4.0")
+        new, old = read_rows(
+            cli, InstalledService("sample", cli.world.settings.environment(), "0.3.0")
         )
-        assert (old.trouble, new.trouble.startswith("The guard's DynamoDB table is missing")) == (
-            "",
-            True,
-        )
+        assert new.trouble.startswith("The guard's DynamoDB table is missing")
+        assert old.trouble.startswith("The stacks run quorumshift 0.3.0")
 
 
 def test_a_lost_quorum_an_unlock_and_a_broken_guard_are_shown(tmp_path):

@@ -253,7 +253,7 @@ def test_a_downgrade_is_refused_unless_it_is_requested(miniature, monkeypatch):
 def test_a_guard_is_not_downgraded(monkeypatch, tmp_path):
     account, file = GuardedAccount(), tmp_path / "quorumshift.toml"
     account.draft(file)
-    account.guard(file)  # its version is 0.3.0
+    account.guard(file)
     monkeypatch.setattr(versions, "VERSION", "0.2.0")
     monkeypatch.setattr(
         "quorumshift.adapters.aws.account.Account.client",
@@ -263,7 +263,7 @@ def test_a_guard_is_not_downgraded(monkeypatch, tmp_path):
     monkeypatch.setattr(installer.Installer, "synthesize", lambda *_: (0, [stack]))
     exit_code, output, _ = run_in_account(account, file, "install", "--yes")
     assert exit_code == 4
-    assert "The stacks run quorumshift 0.3.0" in output
+    assert f"The stacks run quorumshift {VERSION}" in output
 
 
 @pytest.mark.parametrize(

@@ -151,7 +151,7 @@ OTHERS = (
     Row("blue-green", r"^tests/terminal/.*blue_green", 0.65),
     Row("rolling", r"^tests/rehearsal/rolling/test_observing", 0.65),
     Row("rolling", r"^tests/terminal/", 0.65),
-    Row("rolling", r"^tests/releases/test_upgrade.py::test_a_guard", 0.65, by_test),
+    Row("rolling", r"^tests/releases/test_(upgrade|old_guard).py::test_a_guard", 0.65, by_test),
     Row("rolling", r"/rehearsal/rolling/test_(rolling|copies|serial_hotfix)\.py", 0.65, by_test),
     Row(
         "rolling",

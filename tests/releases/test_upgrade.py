@@ -23,8 +23,9 @@ RELEASES = (
     "e0f14709",
     "cb1d5c4a",
     "61c3c1e3",
+    "805c5df9",
 )
-"""The commits of 0.1.0 to 0.9.0. The guard exists since 0.2.0, and its table since 0.4.0."""
+"""The commits of 0.1.0 to 0.10.0. The guard exists since 0.2.0, and its table since 0.4.0."""
 
 
 def run_upgrade_script(script, release, folder):

@@ -16,17 +16,23 @@ from dataclasses import replace
 from pathlib import Path
 from unittest import mock
 
+import pytest
+
 from awsstage.cloudformation.provision import provision
 from awsstage.core.world import REGION
 from awsstage.ecr.images import push_program
-from quorumshift.domain.releases import VERSION
+from quorumshift.cli.errors import ExitCode
+from quorumshift.domain.releases import VERSION, is_too_old
 from quorumshift_rehearsal import run
+from quorumshift_rehearsal.deploying.execution import Execution
 from quorumshift_rehearsal.options import Options
 from quorumshift_rehearsal.programs.choice import Program
 from quorumshift_rehearsal.programs.images import prepare_etcd_environment
 from quorumshift_rehearsal.samples import ETCD
 from quorumshift_rehearsal.service.node import LAST_SECONDS_VARIABLE
+from quorumshift_rehearsal.waiting import wait_for
 from tests.rehearsal.quick_config import write_quick_config
+from tests.rehearsal.servers.stock import LONGEST_SECONDS
 
 SPEED = 6.0
 """The stack update runs in real time, and must end within the 15 simulated minutes for which the
@@ -141,6 +147,11 @@ class Upgrade(run.Rehearsal):
         )
         return json.loads(process.stdout)
 
+    def expect_refusal(self, *words: str) -> None:
+        with pytest.raises(subprocess.CalledProcessError) as failure:
+            self.command(*words)
+        assert failure.value.returncode == ExitCode.REFUSED
+
     def release(self) -> str | None:
         """Return the version that the deployed Lambda functions report."""
         name = self.configuration.names.function("Observe")
@@ -168,21 +179,34 @@ class Upgrade(run.Rehearsal):
         assert outputs["DeploymentVersion"] == VERSION
         assert (self.release(), self.serving()) == (VERSION, serving)
 
-    def rehearse(self) -> None:
-        """Upgrade while green serves and an old execution is running, then deploy and roll back.
-
-        Format 1 stacks must be upgraded while idle (see docs/guides/upgrading.md).
-        """
-        self.bring_up()
+    def upgrade_between_deployments(self) -> None:
+        """Deploy as the console does, because the current CLI refuses these stacks. Those of format
+        1 can't be updated while green serves (see the changelog)."""
         if self._is_format_1:
             self.update()
+        execution = Execution(self.world, self.configuration.names, self._request)
+        execution.start()
+        wait_for(self.world, execution.ended, "the deployment", LONGEST_SECONDS)
+        assert self.serving() == {"sample-green"}
+        if not self._is_format_1:
+            self.expect_refusal("rollback", "--yes")
+            self.update()
+
+    def upgrade_during_a_deployment(self) -> None:
         approval_options = ("--approval-at", "before-handover", "--wait-until", "handover-approval")
         self.command("deploy", "--yes", "--image", self._request["image"], *approval_options)
         assert self.serving() == {"sample-green"}
-        if not self._is_format_1:
-            self.update()
-
+        self.update()
         self.command("approve")
+
+    def rehearse(self) -> None:
+        """Upgrade while green serves, then deploy and roll back."""
+        self.bring_up()
+        if is_too_old(self._version):
+            self.upgrade_between_deployments()
+        else:
+            self.upgrade_during_a_deployment()
+
         results = [self.command(*words) for words in (["watch"], ["deploy", "--yes"])]
         results.append(self.command("rollback", "--yes"))
         outcomes = [

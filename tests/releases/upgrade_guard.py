@@ -15,7 +15,7 @@ import pytest
 
 from awsstage.cloudformation.provision import ProvisionFailed, provision
 from awsstage.core.quick import import_moto
-from quorumshift.domain.releases import StackRelease
+from quorumshift.domain.releases import is_too_old
 from quorumshift_rehearsal import ROLLING, run
 from quorumshift_rehearsal.instances import read_instances
 from quorumshift_rehearsal.options import Options
@@ -29,13 +29,14 @@ from tests.rehearsal.servers.stock import LONGEST_SECONDS
 from tests.releases.upgrade import Upgrade, read_release_version
 
 SPEED = 30.0
+FIRST_RELEASE_WITH_A_TABLE = "0.4.0"
 UPDATED = "the stack is updated"
 
 
 class GuardUpgrade(run.Rehearsal):
     """A rehearsal that starts with the guard of the release in ``checkout``."""
 
-    command = Upgrade.command
+    command, expect_refusal = Upgrade.command, Upgrade.expect_refusal
 
     def __init__(self, checkout: Path, folder: Path) -> None:
         shape = {"engine": ROLLING, "shape": SERVICE_PER_NODE}
@@ -75,16 +76,17 @@ class GuardUpgrade(run.Rehearsal):
         good = set(read_instances(world.directory).values())
         self.program.push(world, repository, "bad", "2", "exit")
         assert self.deploy("bad") is Outcome.FAILED
-        held = self.status()["hold"]
+        version = read_release_version(self._checkout)
+        if is_too_old(version):
+            self.expect_refusal("stop", "--no-wait")
 
         new_assembly = run.Rehearsal._assembly(self, {})
-        if StackRelease(read_release_version(self._checkout), ()).predates_table:
+        if is_too_old(version, FIRST_RELEASE_WITH_A_TABLE):
             self.fail_without_dynamodb(new_assembly)
-            assert self.status()["hold"] == held
 
         provision(world, new_assembly)
         world.events.say("stage", UPDATED)
-        assert self.status()["hold"] == held is not None
+        assert self.status()["hold"] is not None
         self.command("stop", "--no-wait")
         wait_for(world, self.is_guarded, "the rollback", LONGEST_SECONDS)
         wait_for(world, lambda: not self.status()["deployment"], "its end", LONGEST_SECONDS)

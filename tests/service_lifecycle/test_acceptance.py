@@ -103,7 +103,7 @@ def run_whole_life(service, terminal):
 def upgrade_quorumshift(service, terminal):
     tasks = service.list_tasks()
     terminal.install_quorumshift()
-    terminal.run("quorumshift status")
+    assert "The stacks run quorumshift 0.6.0" in terminal.run("quorumshift status", REFUSED)
     if terminal.provisioner == "cdk":
         terminal.run("quorumshift synth")
         assert "NetworkUpdateCheck" in terminal.run("npx aws-cdk diff --app cdk.out")

@@ -244,12 +244,7 @@ def test_a_node_lost_during_a_migration_is_replaced_while_the_migration_still_ru
     assert len(world.voters) == 3
 
 
-@pytest.mark.parametrize(
-    "data",
-    [{"claim": {"owns": True}}, {"commandStep": {"status": "pending"}}],
-    ids=["validated before the update", "state machine of 0.6.0"],
-)
-def test_an_execution_from_before_a_stack_update_fails_instead_of_skipping_a_new_command(data):
+def test_an_execution_from_before_a_stack_update_fails_instead_of_skipping_a_new_command():
     world, _ = start_release_with_steps()
     with world.patched(), pytest.raises(DeploymentRefused, match="stack update"):
-        run_pre_deploy.handler({"preDeploy": True, **data}, None)
+        run_pre_deploy.handler({"preDeploy": True, "claim": {"owns": True}}, None)

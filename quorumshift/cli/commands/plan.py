@@ -74,7 +74,8 @@ def _print_plan(options: argparse.Namespace) -> int:
     from quorumshift.cli.releases import why_other_release
 
     service = Service(options)
-    if not options.observation and (reason := why_other_release(service)):
+    # Without the template, the check would invoke ``Observe`` once more for a read-only command.
+    if service.stack_version and not options.observation and (reason := why_other_release(service)):
         return report_exit("plan", reason, ExitCode.REFUSED)
     text, is_next_step_safe = service.views.render_plan(options)
     show_environment(service.installed_environment)

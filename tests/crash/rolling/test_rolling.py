@@ -36,6 +36,7 @@ from dataclasses import replace
 import pytest
 
 from quorumshift.domain.cluster.observation import MemberListSource, RaftView
+from quorumshift.domain.releases import OLDEST_SUPPORTED
 from quorumshift.guard.aws.fleet import NamedAlarms
 from quorumshift.guard.decisions import baking, completion, decision, gates, verdict
 from quorumshift.guard.decisions import nodes as node_moves
@@ -102,13 +103,12 @@ def test_version_that_crashes_at_any_point_in_the_bake_is_rolled_back(shape, sec
         pytest.param("bad:alarm@0", "RolledBack", id="the new version triggers the alarm"),
     ],
 )
-def test_state_machines_of_0_2_0_deploy_and_roll_back_with_the_current_handlers(
+def test_state_machines_of_the_oldest_supported_release_deploy_and_roll_back(
     faults, end, monkeypatch
 ):
     """An execution keeps its definition when the stack is updated."""
-    old = load_recorded_data("0.2.0")["machines"]
-    named = {"guard": old["deploy-polling"], "repair": old["handover"]}
-    monkeypatch.setattr(machines, "definition", named.get)
+    old = load_recorded_data(OLDEST_SUPPORTED)["machines"]
+    monkeypatch.setattr(machines, "definition", old.get)
     assert ends("double", faults) == [end]
 
 

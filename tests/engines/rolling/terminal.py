@@ -33,6 +33,7 @@ from greenlet import getcurrent
 from quorumshift.cli.main import main
 from quorumshift.cli.service import Service
 from quorumshift.config import load
+from quorumshift.domain.releases import VERSION
 from quorumshift.domain.serialization import to_json
 from tests.adapters.aws.api import Api, make_client_error
 from tests.crash.aws import ALARM, when
@@ -201,12 +202,12 @@ class Terminal:
         assert exit_code == code, transcript
         return out, err
 
-    def install_stack(self, environment: str = "prod") -> None:
+    def install_stack(self, environment: str = "prod", version: str = VERSION) -> None:
         """Give the guard a CloudFormation stack, which stores the file's configuration under this
-        environment name."""
+        environment name, and outputs this version."""
         stored = load(self._configuration, {"environment.name": environment})
         account: Any = Service.account  # the stand-in from `keyboard`
-        template = {"TemplateBody": build_guard_template(stored)}
+        template = {"TemplateBody": build_guard_template(stored, version=version)}
         stacks = SimpleNamespace(get_template=lambda **_: template)
         other_client = account.client
         account.client = lambda name, *_: stacks if name == "cloudformation" else other_client(name)

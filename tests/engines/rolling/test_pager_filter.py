@@ -3,24 +3,20 @@ DynamoDB."""
 
 import json
 import re
-import shlex
 import uuid
 
 import pytest
 
 from quorumshift.adapters.aws.sns import SnsNotifier
-from quorumshift.adapters.aws.table import DynamoTable, NoTable
-from quorumshift.config.settings import guard_table
 from quorumshift.domain.messages.headlines import Event
 from quorumshift.domain.messages.notice import Notification
-from quorumshift.guard.aws.alerts import build_gap_for_error, read_open_alerts, send
+from quorumshift.guard.aws.alerts import read_open_alerts, send
 from quorumshift.guard.model.alerts import KINDS, OTHER
 from quorumshift.guard.model.notifications import Publish
 from quorumshift.names import Names
 from tests.adapters.aws.conftest import client
 from tests.docs.blocks import ROOT, list_section_commands
 from tests.engines.rolling.store_fixtures import store
-from tests.sample import SETTINGS
 
 pytestmark = pytest.mark.extended
 
@@ -101,10 +97,9 @@ def test_pager_filter_passes_only_urgent_blue_green_notifications(client):
     sns = client("sns")
     topic = sns.create_topic(Name=uuid.uuid4().hex)["TopicArn"]
     pages = subscribe_queue(client, topic, read_documented_filters()[0])
-    for event in ("", *Event):
-        SnsNotifier(sns, topic, "node").notify(Notification(event or "old", "Text.", event))
-    # These are the critical events, of which "waits" is a stuck rollback. "old", which has no event
-    # type, doesn't page.
+    for event in Event:
+        SnsNotifier(sns, topic, "node").notify(Notification(event, "Text.", event))
+    # These are the critical events, of which "waits" is a stuck rollback.
     assert pages() == ["outage", "unhealthy", "not-guarded", "waits", "misrouted", "unfinished"]
 
 
@@ -129,24 +124,3 @@ def test_the_manual_has_each_event_with_its_severity():
     rows = re.findall(r"(?m)^\| (.+?) \| (critical|warning|info) \|", page)
     listed = {(name.strip("`"), severity) for names, severity in rows for name in names.split(", ")}
     assert listed == {(kind.event, kind.severity) for kind in (*KINDS, OTHER)}
-
-
-def test_advised_create_table_command_creates_a_usable_dynamodb_table(client):
-    dynamodb = client("dynamodb")
-    table = DynamoTable(dynamodb, guard_table(SETTINGS.store))
-    with pytest.raises(NoTable) as raised:
-        table.get("state")
-    words = shlex.split(build_gap_for_error(raised.value, SETTINGS).fix.split("`")[1])[3:]
-    options = dict(zip(words[::2], words[1::2], strict=True))
-
-    def shorthand(option):
-        return [dict(pair.split("=") for pair in options[option].split(","))]
-
-    dynamodb.create_table(
-        TableName=options["--table-name"],
-        AttributeDefinitions=shorthand("--attribute-definitions"),
-        KeySchema=shorthand("--key-schema"),
-        BillingMode=options["--billing-mode"],
-    )
-    assert table.put("state", "{}", over=0)  # 0: the item doesn't exist yet
-    dynamodb.delete_table(TableName=table.name)

@@ -179,7 +179,7 @@ def test_deleted_dynamodb_table_is_reported_with_the_command_to_recreate_it(clus
     advice = cli.json(0, "status")["next"]
     assert "The guard's DynamoDB table is missing" in advice
     command = advice.split("`")[1]
-    assert shlex.split(command)[:3] == ["aws", "dynamodb", "create-table"]
+    assert shlex.split(command) == ["quorumshift", "install", "--restore-deleted"]
     assert command in cli.message("is not guarded")
     aws.tables.items.clear()
     aws.operations["dynamodb"].update(working)

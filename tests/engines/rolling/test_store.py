@@ -166,7 +166,7 @@ def test_service_settings_that_only_the_setups_item_has_are_moved_into_the_state
     }
     table = store().table
     stored = json.loads(json.dumps(to_json(state)), object_hook=drop_settings)
-    table.put("state", json.dumps(stored | {"migration": {"until": 5.0}}), over=0)
+    table.put("state", json.dumps(stored), over=0)
     table.put("setups", json.dumps(backup), over=0)
     read = store().load()
     assert read == replace(state, serial=1)

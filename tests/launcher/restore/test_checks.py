@@ -3,6 +3,8 @@ test_overwrite.py."""
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from quorumshift.domain.errors import ChangeRefused, SnapshotFailed
@@ -43,7 +45,7 @@ def test_only_a_snapshot_from_a_newer_minor_version_is_refused(
     if is_lost:
         lose_every_task(bench)
     else:
-        bench.launcher = Launcher()  # the members report their version too
+        bench.launcher = replace(bench.launcher, server_version=())  # the members report it too
     result = bench.run_command()
     assert (result.done, result.plan.needs_choice) == (not is_refused, is_refused)
     if is_refused:

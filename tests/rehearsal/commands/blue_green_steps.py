@@ -178,7 +178,7 @@ def a_rollback_that_is_stopped(stage: Stage) -> None:
     _, stderr = stage.run(1, "watch", "--timeout", "1s")
     assert "timed out after 1 s (--timeout), but the deployment is still running" in stderr
     answer_approval_request(stage, "approve", "approved by ada: as green as it gets")
-    stdout, _ = stage.run(0, "continue")
+    stdout, _ = stage.run(0, "approve")
     assert "was approved by ada: as green as it gets; next, users get the new version" in stdout
     assert "was approved by ada: as green as it gets" in post_page_action(stage, "approve")
     status = until(lambda: get_status_if_shifting_traffic(stage), 60)

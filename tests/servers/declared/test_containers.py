@@ -14,7 +14,6 @@ import pytest
 
 from quorumshift.adapters.access import Access
 from quorumshift.config import load
-from quorumshift.config.reading import as_stored, from_stored
 from quorumshift.doctor.liveness import is_liveness_command
 from quorumshift.domain.cluster.observation import Colour, Task
 from quorumshift.selftest import program
@@ -171,14 +170,6 @@ def test_init_and_doctor_do_not_accept_a_ping_as_the_readiness_check(file):
     )
     file.write_text(file.read_text().replace('ready_container = "app"', 'ready = "/ping"'))
     assert "WARNING: /ping" in account.doctor(file)["deployment/readiness"]["seen"]
-
-
-@pytest.mark.parametrize(("image", "is_stored"), [("kafka:4.1", False), ("mongo:8.0", True)])
-def test_leader_container_key_is_stored_only_if_the_preset_uses_it(file, image, is_stored):
-    make_account_with_image(image, 1).init(file, ALL_SERVICES)
-    stored = as_stored(load(file))
-    assert ("leader_container" in stored) is is_stored
-    assert from_stored(stored, "stack").raft == load(file).raft
 
 
 @pytest.mark.parametrize(

@@ -12,7 +12,6 @@ import pytest
 from quorumshift.adopt import presets
 from quorumshift.cli.main import main
 from quorumshift.config import load
-from quorumshift.config.reading import as_stored
 from quorumshift.servers.declared.control import CallResult, DeclaredNodes
 from quorumshift.servers.declared.members import find_rival_leaders
 from tests.engines.rolling.configuration_files import NODES, file, find_failed_checks
@@ -77,7 +76,6 @@ def test_preset_copy_that_lacks_a_newer_key_gets_a_warning_but_no_failure(name, 
     file.write_text(re.sub(rf"(?m)^{key} = .*", "", file.read_text()))
     assert "WARNING: your copy of the preset is outdated" in run_doctor(account, file)
     assert find_failed_checks(account.doctor(file)) == failures
-    assert "caught_up" not in as_stored(load(file)), "0.4.0 rejects unknown keys"
 
 
 @pytest.mark.parametrize(

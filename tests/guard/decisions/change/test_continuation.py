@@ -123,6 +123,11 @@ def test_next_service_inherits_the_pause_and_ignores_earlier_task_failures():
     assert (continued.paused, continued.ignored_alarms_and_tasks) == ("kim", ("s0/new1/1",))
 
 
+def test_next_service_inherits_a_skipped_bake_but_not_a_skipped_snapshot():
+    known = state_after_first_service(skips=(Rule.SNAPSHOT, Rule.BAKING))
+    assert begin_deployment(build_follow_request(), SECOND_UPDATING, known).skips == (Rule.BAKING,)
+
+
 @pytest.mark.parametrize("watch", [WATCH, FAILED_WATCH])
 def test_different_edit_inherits_neither_a_skipped_bake_nor_a_failure(watch):
     first, second = services(SECOND_UPDATING)

@@ -29,6 +29,7 @@ from quorumshift.guard.model.events import (
     Orphaned,
     Paused,
     Skipping,
+    SnapshotOutdated,
     SnapshotTried,
     Stopped,
     Straggling,
@@ -978,6 +979,12 @@ def test_a_snapshot_is_awaited_until_it_is_saved_or_skipped(before, event, lacks
     found = record_after_event(build_record(lacks_snapshot=before), event, MIXED)
     skips = (Rule.SNAPSHOT,) if isinstance(event, Skipping) else ()
     assert (found.lacks_snapshot, found.skips) == (lacks, skips)
+
+
+@pytest.mark.parametrize(("skips", "is_awaited"), [((), True), ((Rule.SNAPSHOT,), False)])
+def test_an_outdated_snapshot_is_awaited_again_unless_it_was_skipped(skips, is_awaited):
+    found = record_after_event(build_record(skips=skips), SnapshotOutdated("r-1"), MIXED)
+    assert bool(found.lacks_snapshot) is is_awaited
 
 
 # Unlocking, pausing and skipping rules

@@ -17,7 +17,7 @@ from quorumshift.domain.deployment.progress import EndedBy
 from quorumshift.domain.request.request import Request
 from quorumshift.guard.decisions.change.rejections import update_rejected_version
 from quorumshift.guard.decisions.change.transitions import apply_event
-from quorumshift.guard.model.events import FailureDetected
+from quorumshift.guard.model.events import FailureDetected, Stopped
 from quorumshift.guard.model.record import RecordStatus
 from quorumshift.guard.model.state import GuardState, RejectedVersion
 from tests.guard.decisions.sample_decisions import (
@@ -104,6 +104,13 @@ def test_detected_failure_counts_as_an_attempt():
     state = GuardState.from_record(build_record(started_externally=True, target_versions="new1"))
     at = build_transition_context("good0 new1 > new1", roll_back_others=True)
     assert apply_event(state, FailureDetected("r-1", "it crashed"), at).state.rejected.tries == 1
+
+
+def test_a_stop_rejects_the_version_at_once_without_using_up_an_attempt():
+    state = GuardState.from_record(build_record(started_externally=True, target_versions="new1"))
+    at = build_transition_context("good0 new1 > new1")
+    rejected = apply_event(state, Stopped("r-1"), at).state.rejected
+    assert (rejected.versions, rejected.tries) == (per_service(version, "new1"), 0)
 
 
 def test_deployment_by_quorumshift_keeps_the_attempt_count():
