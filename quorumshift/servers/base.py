@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import replace
+from importlib import import_module
 from types import MappingProxyType, ModuleType
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -63,7 +64,8 @@ class ServerKind:
     @property
     def own_keys(self) -> ConfigExtension:
         """Return the kind's configuration keys, defaults and rules, from its module ``config``."""
-        return ConfigExtension()
+        keys: ConfigExtension = import_module(f"{type(self).__module__}.config").KEYS
+        return keys
 
     counts_votes = True
     """Whether quorumshift can observe the quorum. If not, the cluster may have any size, and one

@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
-from quorumshift.config.keys import ConfigExtension
 from quorumshift.domain.cluster.policy import Capabilities, Finding
 from quorumshift.servers.base import ServerKind
 
@@ -32,12 +31,6 @@ class Declared(ServerKind):
     name = "declared"
 
     # Configuration
-
-    @property
-    def own_keys(self) -> ConfigExtension:
-        from quorumshift.servers.declared.config import KEYS
-
-        return KEYS
 
     counts_votes = False
 

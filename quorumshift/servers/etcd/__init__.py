@@ -6,7 +6,6 @@ from collections.abc import Iterable, Mapping
 from types import ModuleType
 from typing import TYPE_CHECKING, Any
 
-from quorumshift.config.keys import ConfigExtension
 from quorumshift.domain.cluster.policy import Capabilities, Finding
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.servers.base import NodeApi, ServerKind
@@ -36,14 +35,6 @@ class Etcd(ServerKind):
     )
     images = (name,)
     variables = ("ETCD_INITIAL_", "ETCD_LISTEN_")
-
-    # Configuration
-
-    @property
-    def own_keys(self) -> ConfigExtension:
-        from quorumshift.servers.etcd.config import KEYS
-
-        return KEYS
 
     # Running
 

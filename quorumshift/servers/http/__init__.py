@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from quorumshift.config.keys import STATIC, ConfigExtension
+from quorumshift.config.keys import STATIC
 from quorumshift.domain.cluster.policy import Capabilities
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.servers.base import NodeApi, ServerKind
@@ -21,14 +21,6 @@ if TYPE_CHECKING:
 
 class Http(ServerKind):
     name = "http"
-
-    # Configuration
-
-    @property
-    def own_keys(self) -> ConfigExtension:
-        from quorumshift.servers.http.config import KEYS
-
-        return KEYS
 
     # Running
 

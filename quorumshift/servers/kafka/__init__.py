@@ -12,7 +12,6 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
-from quorumshift.config.keys import ConfigExtension
 from quorumshift.domain.cluster.policy import Capabilities, Finding
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.servers.base import ServerKind
@@ -33,12 +32,6 @@ class Kafka(ServerKind):
     name = "kafka"
 
     # Configuration
-
-    @property
-    def own_keys(self) -> ConfigExtension:
-        from quorumshift.servers.kafka.config import KEYS
-
-        return KEYS
 
     counts_votes = False
 

@@ -6,7 +6,6 @@ from collections.abc import Iterable, Mapping
 from types import ModuleType
 from typing import TYPE_CHECKING, Any
 
-from quorumshift.config.keys import ConfigExtension
 from quorumshift.domain.cluster.policy import Capabilities, Finding, Policy
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.servers.base import NodeApi, ServerKind
@@ -25,14 +24,6 @@ if TYPE_CHECKING:
 
 class Nats(ServerKind):
     name = "nats"
-
-    # Configuration
-
-    @property
-    def own_keys(self) -> ConfigExtension:
-        from quorumshift.servers.nats.config import KEYS
-
-        return KEYS
 
     # Running
 

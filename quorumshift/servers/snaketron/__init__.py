@@ -6,7 +6,7 @@ from pathlib import Path
 from types import MappingProxyType, ModuleType
 from typing import TYPE_CHECKING
 
-from quorumshift.config.keys import FROM_DATABASE, ConfigExtension
+from quorumshift.config.keys import FROM_DATABASE
 from quorumshift.domain.cluster.policy import Capabilities, LimitedContract
 from quorumshift.servers.base import ServerKind
 
@@ -23,14 +23,6 @@ _LAMBDA_PACKAGE_DIR = Path(__file__).resolve().parents[3]
 
 class Snaketron(ServerKind):
     name = "snaketron"
-
-    # Configuration
-
-    @property
-    def own_keys(self) -> ConfigExtension:
-        from quorumshift.servers.snaketron.config import KEYS
-
-        return KEYS
 
     # Running
 

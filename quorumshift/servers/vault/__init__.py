@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
-from quorumshift.config.keys import ConfigExtension
 from quorumshift.domain.cluster.policy import Capabilities, Finding
 from quorumshift.servers.base import NodeApi, ServerKind
 
@@ -22,14 +21,6 @@ if TYPE_CHECKING:
 
 class Vault(ServerKind):
     name = "vault"
-
-    # Configuration
-
-    @property
-    def own_keys(self) -> ConfigExtension:
-        from quorumshift.servers.vault.config import KEYS
-
-        return KEYS
 
     # Running
 

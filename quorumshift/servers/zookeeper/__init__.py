@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 
-from quorumshift.config.keys import STATIC, ConfigExtension
+from quorumshift.config.keys import STATIC
 from quorumshift.domain.cluster.policy import Capabilities, Finding
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.servers.base import NodeApi, ServerKind
@@ -23,14 +23,6 @@ if TYPE_CHECKING:
 
 class ZooKeeper(ServerKind):
     name = "zookeeper"
-
-    # Configuration
-
-    @property
-    def own_keys(self) -> ConfigExtension:
-        from quorumshift.servers.zookeeper.config import KEYS
-
-        return KEYS
 
     # Running
 
