@@ -1,7 +1,7 @@
 """Reads the configuration that a service's blue/green stacks were deployed with.
 
-The template has all of it, but the permission to read the template is optional, and older
-templates have only the Lambda functions' variables. Those cover what controls a deployment.
+The template has all of it, but the permission to read the template is optional. The Lambda
+functions' variables cover what controls a deployment.
 """
 
 from __future__ import annotations
@@ -40,16 +40,12 @@ def read_drift(service: Service) -> Drift | None:
 def _read_deployed_configuration(service: Service) -> Configuration | None:
     """Return the configuration stored in the template, or else rebuild it from the Lambda
     functions' variables. Return ``None`` if there is neither."""
-    stack = None
     with contextlib.suppress(ObservationFailed), readable_errors(service.names):
-        stack = read_installed_service(
-            service.client("cloudformation", READ_SECONDS), service.names.root
-        )
-    if stack and (
-        stored := find_stored_configuration(replace(stack, stored=stack.stored_blue_green))
-    ):
-        return stored
-    variables = stack.variables if stack else service.observe.read_variables()
+        cloudformation = service.client("cloudformation", READ_SECONDS)
+        stack = read_installed_service(cloudformation, service.names.root)
+        if stored := find_stored_configuration(stack, of_any_mode=True):
+            return stored
+    variables = service.observe.read_variables()
     return _rebuild_from_variables(service, variables) if variables else None
 
 
@@ -58,8 +54,7 @@ def _rebuild_from_variables(service: Service, variables: Mapping[str, Any]) -> C
 
     Of the team's custom alarms (``alarms.own``), only those that deployments really watch are kept.
     """
-    # In a template, an ARN is an intrinsic function instead of a string.
-    settings = Settings.read({name: str(value) for name, value in variables.items()})
+    settings = Settings.read(variables)
     deployed = apply_function_settings(service.configuration, settings)
     # A service that gets its hooks from each deployment gets its alarms only then, too.
     if not deployed.alarms.own or deployed.layout.brings_hooks:

@@ -32,7 +32,7 @@ PREFIX = "QUORUMSHIFT_"
 ENVIRONMENT_VARIABLE = f"{PREFIX}ENVIRONMENT_NAME"
 LISTENER_VARIABLE = f"{PREFIX}LISTENER"
 VARIABLES_REQUEST = json.dumps({VARIABLES: True})
-"""Asks the ``Observe`` function for its settings. An older one observes the cluster instead."""
+"""Asks the ``Observe`` function for its settings."""
 GRPC_TRIAL_METHOD = "/grpc.health.v1.Health/Check"
 """What the hooks call through gRPC target groups, unless ``service.trial_path`` names a method."""
 

@@ -45,8 +45,8 @@ _WRITE_RETRY_SECONDS = 30.0
 class Ownership:
     """Claims the service for an execution, and checks the claim before each step that matters.
 
-    An execution without a claim isn't checked: it's a guard's, it began before an upgrade, or it's
-    a rollback that couldn't reach the DynamoDB table.
+    An execution without a claim isn't checked: it's a guard's, or a rollback that couldn't reach
+    the DynamoDB table.
 
     ``is_running``: returns whether the execution with this ARN is running.
     ``list_step_tasks``: returns the ARNs of the unfinished pre-deploy tasks.

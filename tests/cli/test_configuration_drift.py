@@ -34,12 +34,11 @@ SAFEGUARDS = {
     "raft.snapshot_days": 7,
 }
 NEW_VERSION_PREVIEW = Preview("app:1", None, None, None, "config", (), 0, "")
-SOURCES = ("template", "old template", "old policy")
+SOURCES = ("template", "function")
 """Where the CLI finds the deployed settings.
 
 ``template``: in the stack template's metadata.
-``old template``: in the Observe function's variables, in a template without that metadata.
-``old policy``: by calling the Observe function, because the user can't read the template.
+``function``: by calling the Observe function, because the user can't read the template.
 """
 
 
@@ -56,9 +55,10 @@ def mock_service(written, deployed, source):
         "FunctionName": deployed.names.function("Observe"),
         "Environment": {"Variables": variables | {"QUORUMSHIFT_TOPIC": {"Ref": "Topic"}}},
     }
-    resources = {"Observe": {"Properties": function}}
-    if source == "template":
-        resources["Evidence"] = {"Metadata": {BLUE_GREEN_CONFIG_KEY: as_stored(deployed)}}
+    resources = {
+        "Observe": {"Properties": function},
+        "Evidence": {"Metadata": {BLUE_GREEN_CONFIG_KEY: as_stored(deployed)}},
+    }
     options = Mock(config="my.toml", guard=None)
     service = Mock(configuration=written, names=written.names, options=options)
     service.alarms.describe.return_value = [
@@ -66,7 +66,7 @@ def mock_service(written, deployed, source):
     ]
     get_template = service.client().get_template
     get_template.return_value = {"TemplateBody": {"Resources": resources}}
-    if source == "old policy":
+    if source == "function":
         get_template.side_effect = ClientError({"Error": {"Code": "AccessDenied"}}, "GetTemplate")
         service.observe.read_variables.return_value = variables
     return service
@@ -131,7 +131,7 @@ def test_a_harmless_difference_only_warns(edit, shown, asked, is_rollback):
 
 @pytest.mark.parametrize("response", [{}, ObservationFailed("throttled")])
 def test_unreadable_stacks_get_a_warning(response):
-    service = mock_service(load_configuration(MIGRATION), load_configuration({}), "old policy")
+    service = mock_service(load_configuration(MIGRATION), load_configuration({}), "function")
     service.observe.read_variables.side_effect = [response]
     result = preview.report_drift(NEW_VERSION_PREVIEW, read_drift(service), {}, is_rollback=False)
     assert result.refusals == ()
