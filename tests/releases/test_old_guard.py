@@ -16,7 +16,7 @@ from tests.releases.checkout import ROOT, check_out
 from tests.service_lifecycle.terminal import Terminal
 
 RELEASE_0_9_0 = "61c3c1e3"
-HELD, REFUSED = 1, 4
+REFUSED = 4
 TIMEOUT_SECONDS = 600
 REFUSED_COMMANDS = (
     *("status", "verify", "plan", "stop", "pause", "resume --yes", "rollback --yes"),
@@ -47,7 +47,9 @@ def list_deployments(account, status=None):
 
 def read_what_commands_could_change(account):
     ecs = account.world.client("ecs")
-    (service,) = ecs.describe_services(cluster="orders", services=["orders"])["services"]
+    (service,) = ecs.describe_services(
+        cluster=account.configuration.names.cluster, services=["orders"]
+    )["services"]
     state = json.loads(read_guard_table(account)[1]["state"]["value"]["S"])
     return {
         "record": state["record"],
@@ -65,7 +67,12 @@ def deploy_with_another_tool(account, tag):
     accepted = ecs.meta.service_model.operation_model("RegisterTaskDefinition").input_shape.members
     request = {key: value for key, value in definition.items() if key in accepted}
     arn = ecs.register_task_definition(**request)["taskDefinition"]["taskDefinitionArn"]
-    ecs.update_service(cluster="orders", service="orders", taskDefinition=arn)
+    location = {"cluster": account.configuration.names.cluster, "service": "orders"}
+    (service,) = ecs.describe_services(cluster=location["cluster"], services=["orders"])["services"]
+    # Otherwise, ECS would roll a bad version back before the guard could hold it.
+    no_breaker = {"deploymentCircuitBreaker": {"enable": False, "rollback": False}}
+    settings = service["deploymentConfiguration"] | no_breaker
+    ecs.update_service(**location, taskDefinition=arn, deploymentConfiguration=settings)
 
 
 def wait_until(account, condition, subject):
@@ -81,12 +88,18 @@ def check_install_waits_for_a_deployment(account, terminal, old_release):
     terminal.run("quorumshift approve && quorumshift watch")
 
 
+def read_hold(terminal):
+    return terminal.run_for_json("quorumshift status")["hold"]
+
+
 def hold_a_deployment(account, terminal):
     account.program.push(account.world, "orders", "bad", "3", "exit")
     deploy_with_another_tool(account, "bad")
     wait_until(account, lambda: list_deployments(account, "FAILED"), "the hold")
     wait_until(account, lambda: not list_deployments(account, "RUNNING"), "the execution's end")
-    return terminal.run_for_json("quorumshift status", HELD)["hold"]
+    hold = read_hold(terminal)
+    assert hold
+    return hold
 
 
 def check_commands_are_refused(account, terminal):
@@ -103,7 +116,7 @@ def check_a_deleted_table_is_rebuilt(account, terminal, hold):
     account.world.client("dynamodb").delete_table(TableName=read_guard_table(account)[0])
     terminal.run("quorumshift install --restore-deleted --yes")
     wait_until(account, lambda: "state" in read_guard_table(account)[1], "the rebuilt state")
-    assert terminal.run_for_json("quorumshift status", HELD)["hold"] == hold
+    assert read_hold(terminal) == hold
 
 
 def main(folder):
@@ -115,7 +128,9 @@ def main(folder):
     settings = {"deployment.node_bake_seconds": 1, "deployment.roll_back_others": False}
     terminal.edit_configuration({"environment.name": "dev", **settings})
     with EmptyAccount(terminal) as account:
-        account.world.client("ecr").create_repository(repositoryName="orders")
+        account.world.client("ecr").create_repository(
+            repositoryName="orders", imageTagMutability="IMMUTABLE"
+        )
         for tag in ("v1", "v2"):
             account.push_image(tag)
         terminal.run("quorumshift install --yes")
@@ -125,7 +140,7 @@ def main(folder):
         terminal.install_quorumshift()
         history = terminal.run_for_json("quorumshift history")
         terminal.run(f"{check_commands_are_refused(account, terminal)} --yes")
-        assert terminal.run_for_json("quorumshift status", HELD)["hold"] == hold is not None
+        assert read_hold(terminal) == hold
         assert terminal.run_for_json("quorumshift history") == history
 
         check_a_deleted_table_is_rebuilt(account, terminal, hold)
