@@ -593,10 +593,3 @@ STATES: Mapping[str, State] = {
 """Every state by its name, which is unique across the state machines."""
 WAITS = frozenset(state.name for state in DEPLOY if state.type is StateType.WAIT)
 """The states in which ``deploy`` only waits."""
-
-
-def list_function_names(states: tuple[State, ...]) -> tuple[str, ...]:
-    """Return the names of the states that have a Lambda function of their own."""
-    return tuple(
-        state.name for state in states if state.type is StateType.TASK and not state.function
-    )

@@ -1,10 +1,18 @@
-"""Lists the Lambda handler modules of all engines."""
+"""Lists the Lambda handler modules of all engines, and the states that invoke them."""
 
 from quorumshift import registry
 from quorumshift.function_specs import SLACK_SPEC, build_engine_specs
+from quorumshift.states import State, StateType
 
 _SPECS = [
     spec for name in registry.ENGINES for spec in build_engine_specs(registry.engine(name)).values()
 ]
 HANDLERS = {spec.module: spec.name for spec in (*_SPECS, SLACK_SPEC)}
 """Maps each handler module to its Lambda function's name."""
+
+
+def list_function_names(states: tuple[State, ...]) -> tuple[str, ...]:
+    """Return the names of the states that have a Lambda function of their own."""
+    return tuple(
+        state.name for state in states if state.type is StateType.TASK and not state.function
+    )

@@ -26,7 +26,7 @@ LEARNERS, TRANSFER = OPTIONAL = ("learners", "transfer")
 X86_64, ARM64 = ARCHITECTURES = ("x86_64", "arm64")
 FROM_NODES, FROM_DATABASE = DISCOVERIES = ("ecs", "postgres")
 """Where the functions read the nodes' Raft ids (``discovery.kind``)."""
-MANAGED, STATIC = MEMBERSHIPS = ("managed", "static")
+MANAGED, STATIC = "managed", "static"
 """Whether quorumshift changes the members (``cluster.membership``)."""
 VERIFY_FULL, TLS_OFF = TLS = ("verify-full", "off")
 """The TLS modes: verify the certificate and hostname, or send everything unencrypted."""

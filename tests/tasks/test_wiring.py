@@ -32,10 +32,10 @@ from quorumshift.names import (
 from quorumshift.servers.etcd.control import EtcdRaft
 from quorumshift.servers.snaketron.control import SnaketronRaft
 from quorumshift.states import DEPLOY, HANDOVER
-from quorumshift.states import list_function_names as task_states
 from quorumshift.wiring import Wiring
 from tests.adapters.aws.api import Api
 from tests.handlers import HANDLERS
+from tests.handlers import list_function_names as task_states
 from tests.sample import SETTINGS, SNAKETRON
 from tests.tasks.conftest import ECS_ENGINE
 from tests.workflows.interpreter import get_state_type

@@ -13,7 +13,6 @@ from quorumshift.config.checks import MAX_COMMAND_SECONDS
 from quorumshift.domain.deployment.budgets import (
     EVENTS_PER_COMMAND_STEP,
     EVENTS_PER_FAILED_POLL,
-    EVENTS_PER_ITERATION,
     EVENTS_PER_POLL,
     EVENTS_PER_RETRIED_POLL,
     MAX_EARLY_POLLS,
@@ -196,6 +195,8 @@ def test_the_execution_timeout_exceeds_the_longest_deployment_and_rollback_by_a_
 
 
 HANDOVER: dict[str, Any] = machine("handover")["States"]
+EVENTS_PER_ITERATION = 19
+"""The events of one iteration of ``handover``: three functions (5 each), a Choice and a Wait."""
 ITERATION_STATES = ("Observe", "Plan", "WhatNext", "Act", "Settle")
 
 

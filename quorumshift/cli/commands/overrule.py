@@ -41,7 +41,8 @@ def build_overruler(service: Service) -> OperatorOverrides:
     return OperatorOverrides(deployments, lambda_client, reconciler_name, tell)
 
 
-def _add_audit_options(command: Any) -> None:
+def add_audit_options(command: Any) -> None:
+    """Add the options that record who overruled the guard, and why."""
     command.add_argument(
         "--reason",
         metavar="TEXT",
@@ -85,7 +86,7 @@ def add_unlock(command: Any) -> None:
         help="how long the nodes stay unlocked, such as 90s, 20m or 1h30m (default: 1h; maximum: "
         "48h)",
     )
-    _add_audit_options(command)
+    add_audit_options(command)
     command.add_argument("--yes", action="store_true", help="skip the confirmation prompt")
     add_options(command)
     command.set_defaults(run=with_service("unlock", _run_unlock))
@@ -135,7 +136,7 @@ def add_pause(command: Any) -> None:
         "exit codes: 0 paused; 1 the command failed; 2 bad usage; 4 there is no deployment to "
         "pause (you can't pause a rollback)."
     )
-    _add_audit_options(command)
+    add_audit_options(command)
     add_options(command)
     command.set_defaults(run=with_service("pause", _run_pause))
 

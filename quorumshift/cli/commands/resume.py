@@ -8,7 +8,7 @@ from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any
 
 from quorumshift.cli.commands.deploy import ask_yes_no, build_execution_name, launch
-from quorumshift.cli.commands.overrule import build_overruler
+from quorumshift.cli.commands.overrule import add_audit_options, build_overruler
 from quorumshift.cli.commands.watch import add_timeout, print_execution_result
 from quorumshift.cli.errors import ExitCode, report_exit
 from quorumshift.cli.prompts import NO_TERMINAL, format_prompt, has_terminal, show_environment
@@ -46,17 +46,7 @@ def add_to(command: Any) -> None:
         "unlocked them, or else continues a paused deployment, or else continues a held one."
     )
     command.epilog = CODES
-    command.add_argument(
-        "--reason",
-        metavar="TEXT",
-        default="",
-        help="your reason for this action, which is recorded and visible to other users",
-    )
-    command.add_argument(
-        "--initiator",
-        metavar="TEXT",
-        help="the name to record as the initiator (default: your local user@host)",
-    )
+    add_audit_options(command)
     command.add_argument(
         "--override-freeze",
         metavar="WHY",

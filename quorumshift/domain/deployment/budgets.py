@@ -45,8 +45,6 @@ EARLY_POLL_EVENTS = 2 * MAX_EARLY_POLLS * EVENTS_PER_POLL
 """The events of the early polls of the deployment and of its rollback."""
 
 
-EVENTS_PER_ITERATION = 19
-"""The events of one iteration of ``handover``: three functions (5 each), a Choice and a Wait."""
 MAX_UNPAUSED_ITERATIONS = 400
 """How many iterations may follow each other without a pause. No handover that makes progress needs
 more."""

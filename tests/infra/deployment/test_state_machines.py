@@ -13,7 +13,8 @@ import re
 import pytest
 
 from quorumshift.names import Names
-from quorumshift.states import DEPLOY, HANDOVER, list_function_names
+from quorumshift.states import DEPLOY, HANDOVER
+from tests.handlers import list_function_names
 from tests.infra.deployment.resources import get_state_machine, resolve_function_name
 from tests.infra.template import Template
 from tests.synthesized import ROOT

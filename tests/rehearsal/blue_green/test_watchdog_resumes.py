@@ -21,8 +21,9 @@ from awsstage.testing.plugin import Functions
 from awsstage.testing.resources import function_arn
 from awsstage.testing.service import until
 from quorumshift.bundle import list_lambda_sources
-from quorumshift.states import HANDOVER, list_function_names
+from quorumshift.states import HANDOVER
 from quorumshift_rehearsal.synthesis import ROOT
+from tests.handlers import list_function_names
 from tests.sample import SETTINGS
 
 pytestmark = pytest.mark.slow

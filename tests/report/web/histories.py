@@ -14,10 +14,11 @@ from typing import Any
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.messages.execution import Event, EventType, Execution
 from quorumshift.report.web.page import PageModel
-from quorumshift.states import DEPLOY, HANDOVER, list_function_names
+from quorumshift.states import DEPLOY, HANDOVER
 from tests.crash.faults import read
 from tests.crash.recording import Invocation
 from tests.crash.world import World
+from tests.handlers import list_function_names
 
 HANDOVER_RESULT_KEYS = {"Observe": "observation", "Plan": "plan", "Act": "act"}
 """The key under which each handover state stores its function's result."""
