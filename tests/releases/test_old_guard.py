@@ -16,7 +16,7 @@ from tests.releases.checkout import ROOT, check_out
 from tests.service_lifecycle.terminal import Terminal
 
 RELEASE_0_9_0 = "61c3c1e3"
-REFUSED = 4
+ROLLED_BACK, REFUSED = 3, 4
 TIMEOUT_SECONDS = 600
 REFUSED_COMMANDS = (
     *("status", "verify", "plan", "stop", "pause", "resume --yes", "rollback --yes"),
@@ -139,12 +139,13 @@ def main(folder):
 
         terminal.install_quorumshift()
         history = terminal.run_for_json("quorumshift history")
-        terminal.run(f"{check_commands_are_refused(account, terminal)} --yes")
+        result = terminal.run(f"{check_commands_are_refused(account, terminal)} --yes")
+        assert "A deployment is unfinished" in result
         assert read_hold(terminal) == hold
         assert terminal.run_for_json("quorumshift history") == history
 
         check_a_deleted_table_is_rebuilt(account, terminal, hold)
-        terminal.run("quorumshift stop")
+        assert "Restored" in terminal.run("quorumshift stop", ROLLED_BACK)
 
 
 if __name__ == "__main__":

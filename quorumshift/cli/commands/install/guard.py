@@ -14,11 +14,9 @@ import contextlib
 from collections.abc import Sequence
 from functools import cached_property
 
-from botocore.exceptions import ClientError
-
 from quorumshift.adapters import clock
-from quorumshift.adapters.aws.client import aws_error_code, paginate
-from quorumshift.adapters.aws.functions import invoke_function
+from quorumshift.adapters.aws.client import paginate
+from quorumshift.adapters.aws.functions import find_aws_error_code, invoke_function
 from quorumshift.adapters.aws.installed_services import InstalledService, read_installed_service
 from quorumshift.cli.commands.build import warn_about_todo_comments
 from quorumshift.cli.commands.install import guard_checks, unfinished
@@ -94,8 +92,8 @@ class GuardInstaller(Installer):
             return ""
         try:
             execution = self.service.executions.latest()
-        except ClientError as error:
-            if aws_error_code(error) != "StateMachineDoesNotExist":
+        except Exception as error:
+            if find_aws_error_code(error) != "StateMachineDoesNotExist":
                 raise
             return ""
         if not (execution and execution.running):
@@ -359,6 +357,8 @@ def _finish_guarded(
             "", f"A deployment takes {estimate_deployment_time(service).text}.", get_page_width()
         )
         message = f"Guarded: {locks}. You can deploy as usual."
+        if cluster.is_deploying:
+            message = f"Guarded: {locks}. A deployment is unfinished; see `quorumshift status`."
     installer.print_result(ending, changes, message, cluster.nodes, notes)
     return exit_code if cluster.all_locked or cluster.is_deploying else ExitCode.BROKEN
 
