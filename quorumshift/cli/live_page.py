@@ -311,9 +311,8 @@ class WebView:
     def _act(self, action: str) -> str:
         """Run the action of a button. Raises ``QuorumshiftError`` with the reason if it fails."""
         from quorumshift.adapters.aws.account import readable_errors
-        from quorumshift.cli.releases import why_other_release
 
-        if reason := why_other_release(self._service):
+        if reason := self._service.why_other_release():
             raise QuorumshiftError(reason)
         with readable_errors(self._service.names):
             if action == "stop":

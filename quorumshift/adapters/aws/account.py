@@ -150,6 +150,13 @@ def readable_errors(names: Names) -> Iterator[None]:
         raise ObservationFailed(f"AWS request failed: {one_line(error)}") from error
 
 
+def was_never_sent(error: BaseException | None) -> bool:
+    """Whether an error's cause is that the SDK couldn't send a request, as without credentials."""
+    while error and not isinstance(error, botocore.exceptions.BotoCoreError):
+        error = error.__cause__
+    return error is not None and not isinstance(error, botocore.exceptions.HTTPClientError)
+
+
 def _raise_readable_error(error: botocore.exceptions.ClientError, names: Names) -> NoReturn:
     """Raise ``ObservationFailed``, with advice if the stack or a permission is missing."""
     detail = (

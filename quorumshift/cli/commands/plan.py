@@ -71,11 +71,13 @@ def run(options: argparse.Namespace) -> int:
 
 
 def _print_plan(options: argparse.Namespace) -> int:
-    from quorumshift.cli.releases import why_other_release
-
     service = Service(options)
     # Without the template, the check would invoke ``Observe`` once more for a read-only command.
-    if service.stack_version and not options.observation and (reason := why_other_release(service)):
+    if (
+        service.stack_version
+        and not options.observation
+        and (reason := service.why_other_release())
+    ):
         return report_exit("plan", reason, ExitCode.REFUSED)
     text, is_next_step_safe = service.views.render_plan(options)
     show_environment(service.installed_environment)

@@ -90,7 +90,6 @@ def _plan_and_recover(service: Service, options: argparse.Namespace) -> int:
     """
     from quorumshift.adapters.aws.functions import RecoverFunction
     from quorumshift.cli.commands.recover import choice, confirmation, manual
-    from quorumshift.cli.releases import why_other_release
 
     if options.overwrite and not options.snapshot:
         raise InvalidRequest(
@@ -112,7 +111,7 @@ def _plan_and_recover(service: Service, options: argparse.Namespace) -> int:
         overwrite=confirmation.may_overwrite(options),
     )
     result = function.plan()
-    if _has_quorum(result.plan) and (reason := why_other_release(service)):
+    if _has_quorum(result.plan) and (reason := service.why_other_release()):
         return report_exit("recover", reason, ExitCode.REFUSED)
     chosen = result.plan.snapshot.location if result.plan.snapshot else ""
     # The function can restore a snapshot that the operator isn't allowed to list.
