@@ -6,6 +6,7 @@ current one, so ``tests/releases/test_old_guard.py`` repeats this with a real ol
 """
 
 from dataclasses import replace
+from functools import partial
 from types import SimpleNamespace
 from unittest.mock import Mock
 
@@ -14,6 +15,7 @@ import pytest
 from quorumshift.adapters.aws.functions import ObserveFunction
 from quorumshift.cli.commands.install.guard import GuardInstaller
 from quorumshift.cli.live_page import WebView
+from quorumshift.cli.service import Service
 from quorumshift.domain.errors import QuorumshiftError
 from quorumshift.domain.releases import VERSION, StackRelease
 from tests.adapters.aws.api import make_client_error
@@ -124,6 +126,7 @@ def test_install_waits_only_for_an_old_guards_running_deployment(version, runnin
 
 def test_the_live_pages_buttons_are_refused_too():
     service = build_service("0.9.0")
+    service.why_other_release = partial(Service.why_other_release, service)
     with pytest.raises(QuorumshiftError, match=OLD_STACKS):
         WebView._act(SimpleNamespace(_service=service), "stop")
     service.stopping.assert_not_called()

@@ -25,7 +25,6 @@ from awsstage.testing.service import until
 from quorumshift.cli.live_page import LivePage, WebView
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment.approval import TRAFFIC, ApprovalPoint
-from quorumshift.domain.releases import VERSION
 from quorumshift.names import Names
 from quorumshift.report.views import choose_view
 from quorumshift.report.web.page import render_html
@@ -277,7 +276,7 @@ def test_deployment_can_be_approved_with_the_keyboard_after_a_confirmation(page:
         configuration=configuration,
         names=Names("sample"),
         installed_environment="prod",
-        stack_version=VERSION,
+        why_other_release=lambda: "",
         options=SimpleNamespace(config="quorumshift.toml", region=None, profile=None),
         handover_histories=SimpleNamespace(read_new_events=lambda _: []),
         deployments=SimpleNamespace(active=lambda: which[-1]),

@@ -24,7 +24,6 @@ from quorumshift.cli.views import Views
 from quorumshift.config import load
 from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.errors import QuorumshiftError
-from quorumshift.domain.releases import VERSION
 from quorumshift.logs import logger
 from quorumshift.names import RECOVER
 from tasks.recover import run_recovery
@@ -143,7 +142,7 @@ class Terminal:
             dialect=bench.connect().dialect,
             settings=SimpleNamespace(observe_only=False, ecs_services=(NAME,)),
             installed_environment="",
-            stack_version=VERSION,
+            why_other_release=lambda: "",
             account=SimpleNamespace(region="us-east-1", client=lambda *_: self.functions),
             client=lambda *_: None,
             observe=SimpleNamespace(observe=lambda _: ClusterState(bench.observe(), stopped=False)),
