@@ -118,7 +118,9 @@ def test_status_and_plan_work_at_every_moment_of_a_deployment(cluster, shape):
     # seconds in that state (each must exit with 0), and skip other states, such as the bake.
     cli.until(lambda: cli.world.first.state == "PollDeployment")
     while cli.world.first.state == "PollDeployment":
-        assert re.search(r"Deployment \S+ is in progress", cli.run(0, "plan"))
+        plan = cli.run(0, "plan")
+        if cli.world.first.state != "Deployed":  # the deployment can end while `plan` runs
+            assert re.search(r"Deployment \S+ is in progress", plan)
         cli.run(0, "status")
         cli.wait(4)
         cli.until(lambda: cli.world.first.state in ("PollDeployment", "Deployed"))
