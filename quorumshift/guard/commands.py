@@ -13,6 +13,9 @@ from collections.abc import Collection
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from botocore.exceptions import ClientError
+
+from quorumshift.adapters.aws.client import aws_error_code
 from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.deployment.percentages import list_percentage_problems
@@ -70,15 +73,16 @@ def read_state_from_executions(executions: StepFunctionsExecutions, reason: str)
 
     Prints a warning with ``reason``, which says why DynamoDB can't be used.
     """
-    print(
-        one_line(
-            f"quorumshift: reading state from ECS and Step Functions instead, because {reason}"
-        ),
-        file=sys.stderr,
-    )
+    try:
+        newest = list(executions.newest(5))
+    except ClientError as error:
+        if aws_error_code(error) != "StateMachineDoesNotExist":
+            raise
+        return GuardState()  # no guard is installed
+    warning = f"quorumshift: reading state from ECS and Step Functions instead, because {reason}"
+    print(one_line(warning), file=sys.stderr)
     caches = (
-        unpack_last_cache(executions.read_position(execution.id).document)
-        for execution in executions.newest(5)
+        unpack_last_cache(executions.read_position(execution.id).document) for execution in newest
     )
     return next((GuardState.from_record(cache.record) for cache in caches if cache), GuardState())
 

@@ -75,6 +75,13 @@ def test_commands_report_a_missing_guard_and_suggest_the_install_command(command
     assert advised == ["quorumshift", "install", "--config", str(file), "--region", REGION]
 
 
+@pytest.mark.parametrize("command", ["doctor", "status"])
+def test_nothing_warns_about_the_table_of_a_guard_that_is_not_installed(command, tmp_path):
+    account, file = UnguardedAccount(), tmp_path / "quorumshift.toml"
+    account.draft(file)
+    assert "DynamoDB" not in run_in_account(account, file, command)[2]
+
+
 @pytest.mark.parametrize(
     "executions",
     [{"executions": []}, make_client_error("AccessDeniedException")],

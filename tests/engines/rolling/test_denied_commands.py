@@ -5,10 +5,13 @@ membership), ``outside`` (another tool deploys) and ``tagged`` (every build move
 tag). ``DIGEST`` is the good version's image. The first argument of ``run`` is the exit code.
 """
 
+from unittest.mock import Mock
+
 import pytest
 from greenlet import getcurrent
 
 from tests.adapters.aws.api import make_client_error
+from tests.engines.rolling.override_scenarios import list_locked_services
 from tests.engines.rolling.scenarios import (
     cluster,
     list_voter_digests,
@@ -58,3 +61,24 @@ def test_unlock_fails_without_permission_to_list_tasks(cluster):
     cli = cluster("static")
     deny_to_cli(cli, "ecs", "list_tasks", "ecs:ListTasks")
     assert "ecs:ListTasks" in cli.run(1, "unlock --all --yes")
+
+
+@pytest.mark.parametrize(
+    ("table_error", "machine_error"),
+    [
+        ("ResourceNotFoundException", "StateMachineDoesNotExist"),
+        ("AccessDeniedException", "AccessDeniedException"),
+    ],
+    ids=["the guard was deleted", "only ECS is allowed"],
+)
+def test_unlock_needs_neither_dynamodb_nor_step_functions(cluster, table_error, machine_error):
+    cli = cluster("static")
+    cli.wait(610)
+    assert list_locked_services(cli)
+    operations = cli.world.aws.operations
+    operations["dynamodb"]["get_item"] = Mock(side_effect=make_client_error(table_error))
+    failing_list = Mock(side_effect=make_client_error(machine_error))
+    operations["stepfunctions"]["list_executions"] = failing_list
+    cli.run(0, "unlock --all --yes")
+    assert list_locked_services(cli) == []
+    cli.world.watcher.wrong.pop("exposed")  # as the operator has asked
