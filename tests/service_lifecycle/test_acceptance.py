@@ -34,6 +34,7 @@ from pathlib import Path
 
 import pytest
 
+from quorumshift import starter
 from tests.service_lifecycle.restoring import restore_and_undo
 
 MIGRATE = {"name": "migrate", "when": "pre-deploy", "function": "orders-migrate", "seconds": 600}
@@ -111,6 +112,8 @@ def upgrade_quorumshift(service, terminal):
     terminal.run("quorumshift doctor")
     assert "--apply-settings" not in terminal.run("quorumshift status")
     assert service.list_tasks() == tasks
+    # The next image gets the new launcher, which `recover --overwrite` needs.
+    (terminal.project / starter.LAUNCHER).write_bytes(starter.build_launcher("etcd"))
 
 
 def move_the_health_check(service, terminal):
