@@ -26,7 +26,13 @@ def handler(event: dict[str, Any], context: Any) -> dict[str, Any]:
     if event.get(DAILY):
         # Lambda may deliver an event after a stack update has turned daily snapshots off.
         if wiring().settings.daily_snapshot_days:
-            wiring().daily_snapshots.save_if_due(seconds)
+            from quorumshift.engines.blue_green.backups import DailySnapshots
+
+            app = wiring()
+            days = app.settings.daily_snapshot_days
+            DailySnapshots(
+                app.snapshots, app.deployments, app.backup_log, app.dialect, app.clock, days
+            ).save_if_due(seconds)
         return {}
     state = DeployState.read(event)
     if state.starts_empty:  # there's nothing to save
