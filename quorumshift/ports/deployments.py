@@ -115,7 +115,7 @@ class ExecutionSequence(Protocol):
     """The executions of one state machine."""
 
     def last(self, status: str = "") -> LastExecution:
-        """The newest execution, or the newest with this status."""
+        """The execution that started last, of all or of those with this status."""
 
     def last_of(self, kind: str, since: float) -> LastExecution:
         """The newest execution whose name begins with ``kind``, among those that have not ended
@@ -125,8 +125,8 @@ class ExecutionSequence(Protocol):
         """The execution whose ARN passes the test, among the newest hundred."""
 
     def start_after(self, last: str, kind: str, execution_input: str) -> str:
-        """Start the successor of the execution named ``last``, unless another caller has. Return
-        its name, which begins with ``kind``."""
+        """Start the successor of the execution named ``last``. Return its name, which begins
+        with ``kind``, or an empty string if that name is taken."""
 
 
 class HookAnswers(Protocol):

@@ -10,6 +10,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
+from quorumshift.domain.serialization import to_json
 from tests.crash.functions import Functions
 from tests.crash.virtual_time import Hub, Process
 from tests.sample import SETTINGS
@@ -45,6 +46,7 @@ class Execution:
     status: str = "RUNNING"
     stopped: float | None = None
     redrives: int = 0
+    redriven: float | None = None
     state: str = ""
     data: Any = None
     states: list[str] = field(default_factory=list)
@@ -103,6 +105,35 @@ class Machines:
         """Return the execution with this ARN, if any."""
         return next((execution for execution in self.all.values() if execution.arn == arn), None)
 
+    def list_newest_first(self, machine_arn: str, status: str) -> list[Execution]:
+        """List executions in the order of ListExecutions (see its API reference): a running one by
+        its start or redrive, and any other by when it stopped."""
+        matching = [
+            execution
+            for execution in self.all.values()
+            if ARNS[execution.machine] == machine_arn and status in ("", execution.status)
+        ]
+        matching.sort(key=lambda one: max(one.started, one.redriven or 0, one.stopped or 0))
+        return matching[::-1]
+
+    def read_last_events(self, executionArn: str, **_: Any) -> dict[str, Any]:
+        """Answer GetExecutionHistory, in reverse order, with only the latest state transition."""
+        execution = self.named(executionArn)
+        assert execution is not None
+        entered = {"name": execution.state}
+        events = [{"type": "TaskStateEntered", "stateEnteredEventDetails": entered}]
+        if len(execution.states) > 1:
+            output = json.dumps(execution.data, default=to_json)
+            left = {"name": execution.states[-2], "output": output}
+            events.append({"type": "TaskStateExited", "stateExitedEventDetails": left})
+        now = datetime.fromtimestamp(self._hub.now, UTC)
+        return {
+            "events": [
+                event | {"id": execution.events - age, "timestamp": now}
+                for age, event in enumerate(events)
+            ]
+        }
+
     def stop(self, execution: Execution, status: str = "ABORTED") -> None:
         """Abort an execution. A Lambda function that it has invoked keeps running."""
         if execution.status != "RUNNING":
@@ -118,6 +149,7 @@ class Machines:
             return False
         execution.status, execution.stopped, execution.ended = "RUNNING", None, None
         execution.redrives += 1
+        execution.redriven = self._hub.now
         self._go(execution, execution.state, execution.data)
         return True
 

@@ -170,6 +170,29 @@ def test_concurrent_starts_with_the_same_name_create_a_single_execution(
     world.client("stepfunctions").stop_execution(executionArn=listed[0]["executionArn"])
 
 
+def test_executions_are_listed_by_when_they_stopped_or_were_redriven(
+    world: World, machine: Machines
+) -> None:
+    arn = machine({"Rest": {"Type": "Wait", "Seconds": 6000, "End": True}})
+    client = world.client("stepfunctions")
+
+    def list_names(**filters: str) -> list[str]:
+        pages = client.get_paginator("list_executions").paginate(
+            stateMachineArn=arn, PaginationConfig={"PageSize": 2}, **filters
+        )
+        return [execution["name"] for page in pages for execution in page["executions"]]
+
+    first, second, third = (start(world, arn, {}, name=name) for name in "abc")
+    assert list_names() == ["c", "b", "a"]
+    for execution in (second, third, first):
+        client.stop_execution(executionArn=execution)
+    assert list_names() == ["a", "c", "b"]
+    client.redrive_execution(executionArn=second)
+    assert list_names() == ["b", "a", "c"]
+    assert list_names(statusFilter="ABORTED") == ["a", "c"]
+    client.stop_execution(executionArn=second)
+
+
 def test_stop_execution_aborts_a_wait_and_records_the_error_and_cause(
     world: World, machine: Machines
 ) -> None:

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from functools import cached_property, partial
 from typing import Any
 
-from quorumshift.adapters.aws.stepfunctions.history import read_execution
+from quorumshift.adapters.aws.stepfunctions.history import order_by_start, read_execution
 from quorumshift.cli.action.aws_cli import (
     CallFailed,
     HistoryReader,
@@ -37,9 +37,10 @@ class History:
 
     @cached_property
     def statuses(self) -> dict[str, str]:
-        """The status of every execution by its name, newest first."""
+        """The status of every execution by its name, newest start first."""
         listing = self.call("list-executions", state_machine_arn=self._machine)
-        return {execution["name"]: execution["status"] for execution in listing["executions"]}
+        executions = order_by_start(listing["executions"])
+        return {execution["name"]: execution["status"] for execution in executions}
 
     def describe(self, name: str) -> Execution | None:
         """Return the execution with this name, or ``None`` if there is none."""

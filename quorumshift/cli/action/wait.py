@@ -14,6 +14,7 @@ from itertools import takewhile
 from pathlib import Path
 from typing import Any
 
+from quorumshift.adapters.aws.stepfunctions.history import order_by_start
 from quorumshift.cli.action.aws_cli import (
     CallFailed,
     call_aws,
@@ -182,12 +183,12 @@ class _WaitingStep:
         return self._followers[execution]
 
     def _list_recent_executions(self, **parameters: str) -> list[str]:
-        """Return the ARNs of the latest executions, newest first."""
+        """Return the ARNs of the latest executions, newest start first."""
         parameters |= {"state_machine_arn": self._inputs.machine, "max_items": str(MAX_EXECUTIONS)}
         response = retry_transient_failures(
             lambda: call_aws("list-executions", **parameters), self._poll_seconds
         )
-        return [execution["executionArn"] for execution in response["executions"]]
+        return [execution["executionArn"] for execution in order_by_start(response["executions"])]
 
     def _fetch_activity(self, since: float) -> dict[str, Any]:
         """Ask the guard's Lambda function for the active deployment, whether it's held, and whether

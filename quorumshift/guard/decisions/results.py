@@ -76,7 +76,7 @@ def _update_notes(notes: Notes, action: Action, result: Result) -> Notes:
     match action:
         case Append(journal=Journal.DONE):
             return replace(notes, done=(*notes.done, "sent done"))
-        case StartExecution():
+        case StartExecution() if result.value:
             return replace(notes, done=(*notes.done, f"started {result.value}"))
         case CheckNode():
             return replace(notes, unstored_check=result.value)

@@ -26,7 +26,7 @@ from awsstage.core.world import World
 from awsstage.eventbridge.events import emit
 from awsstage.lambdas.engine import LambdaEngine
 from awsstage.lambdas.environment import Outcome
-from awsstage.stepfunctions import callbacks, history, sizes
+from awsstage.stepfunctions import callbacks, history, listing, sizes
 from awsstage.stepfunctions import redrive as step_functions_redrive
 from awsstage.stepfunctions import strict as step_functions_strict
 
@@ -58,6 +58,7 @@ class StepFunctionsEngine:
         history.install(self.world)
         step_functions_strict.install(self.world)
         sizes.install()
+        listing.install()
         callbacks.install(self.world)
         step_functions_redrive.install(self.ending, self.report_status_change)
 

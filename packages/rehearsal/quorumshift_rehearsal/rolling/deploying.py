@@ -13,6 +13,7 @@ from typing import Any
 
 from awsstage.core.world import World
 from awsstage.ecr.images import registry
+from quorumshift.adapters.aws.stepfunctions.history import order_by_start
 from quorumshift.config import Configuration
 from quorumshift.domain.errors import DeploymentHeld
 from quorumshift_rehearsal.deploying.execution import Execution, list_active_executions, machine_arn
@@ -122,10 +123,8 @@ class ExternalDeployment(GuardedDeployment):
 
     def _fetch_latest_execution_arn(self) -> str:
         machine = machine_arn(self._names.deploy)
-        executions = self._client.list_executions(stateMachineArn=machine, maxResults=1)[
-            "executions"
-        ]
-        return str(executions[0]["executionArn"]) if executions else ""
+        executions = self._client.list_executions(stateMachineArn=machine)["executions"]
+        return next((str(one["executionArn"]) for one in order_by_start(executions)), "")
 
 
 class MovedTagDeployment(ExternalDeployment):

@@ -5,18 +5,25 @@ from __future__ import annotations
 
 import itertools
 import json
+import shlex
+import time
 from collections.abc import Iterator
 from typing import Any
 
 from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws.client import aws_error_code, paginate
-from quorumshift.adapters.aws.stepfunctions.history import read_event, read_execution
+from quorumshift.adapters.aws.stepfunctions.history import (
+    order_by_start,
+    read_event,
+    read_execution,
+)
 from quorumshift.domain.deployment.rollback import list_handover_names
-from quorumshift.domain.errors import InvalidRequest
+from quorumshift.domain.errors import InvalidRequest, ObservationFailed
 from quorumshift.domain.messages.execution import Event, EventType, Execution, Position
 
 LATEST = "latest"
+_VISIBILITY_SECONDS = 20
 _PAGE_EVENTS = 200
 _TAIL_EVENTS = 20
 """How many events at the end of a history are sure to include the last entry of a state."""
@@ -43,8 +50,20 @@ class StepFunctionsExecutions:
         except ClientError as error:
             if aws_error_code(error) != "ExecutionAlreadyExists":
                 raise
-            return self._require_same_request(self.describe(self.arn(name)), request), False
-        return self.describe(self.arn(name)), True
+            return self._require_same_request(self._wait_until_visible(name), request), False
+        return self._wait_until_visible(name), True
+
+    def _wait_until_visible(self, name: str) -> Execution:
+        """Describe an execution that has just started. DescribeExecution is eventually consistent
+        (see its API reference), so it may not know the execution at first."""
+        for _ in range(_VISIBILITY_SECONDS):
+            if execution := self.find(self.arn(name)):
+                return execution
+            time.sleep(1)
+        raise ObservationFailed(
+            f"execution {name} has started, but Step Functions doesn't show it yet. To follow it, "
+            f"run `quorumshift watch {shlex.quote(name)}`"
+        )
 
     def find(self, text: str) -> Execution | None:
         """Look up an execution by ARN, name or the word ``latest``. Return ``None`` if there is
@@ -88,16 +107,15 @@ class StepFunctionsExecutions:
         )
 
     def newest(self, count: int, **filters: Any) -> Iterator[Execution]:
-        """Yield up to ``count`` executions, newest first. ``filters`` are passed to
+        """Yield up to ``count`` executions by their start, newest first. ``filters`` are passed to
         ListExecutions."""
         summaries = paginate(
             self._stepfunctions.list_executions,
             "executions",
             stateMachineArn=self._machine,
-            maxResults=min(count, 99),
             **filters,
         )
-        for summary in itertools.islice(summaries, count):
+        for summary in itertools.islice(order_by_start(summaries), count):
             yield self.describe(str(summary["executionArn"]))
 
     def stop(self, arn: str, cause: str) -> None:

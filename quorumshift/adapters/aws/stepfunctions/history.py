@@ -6,8 +6,9 @@ because the GitHub action reads histories where nothing is installed.
 
 from __future__ import annotations
 
+import bisect
 import json
-from collections.abc import Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from datetime import datetime
 from typing import Any
 
@@ -55,6 +56,27 @@ def read_execution(response: Mapping[str, Any]) -> Execution:
         error=error,
         cause=cause,
     )
+
+
+def order_by_start(listing: Iterable[Mapping[str, Any]]) -> Iterator[Mapping[str, Any]]:
+    """Reorder the results of ListExecutions by their start, newest first.
+
+    AWS sorts finished executions by when they stopped (Step Functions API Reference,
+    "ListExecutions"), so a long execution comes before a short one that started after it. This
+    reads no further than necessary: whatever follows a finished execution in the list started
+    before that one stopped.
+    """
+
+    def get_start(summary: Mapping[str, Any]) -> float:
+        return to_epoch_seconds(summary["startDate"])
+
+    waiting: list[Mapping[str, Any]] = []  # oldest first
+    for summary in listing:
+        bisect.insort_left(waiting, summary, key=get_start)
+        stopped = summary.get("stopDate")
+        while stopped and waiting and get_start(waiting[-1]) > to_epoch_seconds(stopped):
+            yield waiting.pop()
+    yield from reversed(waiting)
 
 
 def to_epoch_seconds(time: Any) -> float:

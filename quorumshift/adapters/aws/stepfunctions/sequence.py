@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from itertools import islice, takewhile
 from typing import Any
@@ -11,6 +11,7 @@ from typing import Any
 from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws.client import aws_error_code, paginate
+from quorumshift.adapters.aws.stepfunctions.history import order_by_start
 from quorumshift.domain.last_execution import LastExecution
 
 
@@ -24,16 +25,15 @@ class StepFunctionsSequence:
     machine: str
 
     def last(self, status: str = "") -> LastExecution:
-        """The newest execution, or the newest with this status."""
+        """Find the execution that started last, of all or of those with this status."""
         filters = {"statusFilter": status} if status else {}
-        return next(self._newest_first(maxResults=1, **filters), LastExecution())
+        return next(map(_read_summary, order_by_start(self._list(**filters))), LastExecution())
 
     def last_of(self, kind: str, since: float) -> LastExecution:
-        """Find the newest execution named ``<kind>-…``. Stop searching at the first execution that
-        ended before ``since`` (epoch seconds)."""
-        recent = takewhile(
-            lambda execution: (execution.stopped or since) >= since, self._newest_first()
-        )
+        """Find the most recently active execution named ``<kind>-…``. Stop searching at the first
+        execution that ended before ``since`` (epoch seconds)."""
+        executions = map(_read_summary, self._list())
+        recent = takewhile(lambda execution: (execution.stopped or since) >= since, executions)
         return next(
             (execution for execution in recent if execution.name.startswith(f"{kind}-")),
             LastExecution(),
@@ -41,27 +41,19 @@ class StepFunctionsSequence:
 
     def find(self, matches_arn: Callable[[str], bool]) -> LastExecution:
         """Find the execution whose ARN satisfies the predicate, among the newest hundred."""
+        executions = map(_read_summary, islice(self._list(), 100))
         return next(
-            (
-                execution
-                for execution in islice(self._newest_first(), 100)
-                if matches_arn(execution.arn)
-            ),
-            LastExecution(),
+            (execution for execution in executions if matches_arn(execution.arn)), LastExecution()
         )
 
-    def _newest_first(self, **filters: Any) -> Iterator[LastExecution]:
+    def _list(self, **filters: Any) -> Iterator[Mapping[str, Any]]:
         listing = self.steps.list_executions
-        for execution in paginate(listing, "executions", stateMachineArn=self.machine, **filters):
-            stopped = execution["stopDate"].timestamp() if execution.get("stopDate") else None
-            started = execution["startDate"].timestamp()
-            yield LastExecution(
-                execution["executionArn"], execution["name"], execution["status"], started, stopped
-            )
+        return paginate(listing, "executions", stateMachineArn=self.machine, **filters)
 
     def start_after(self, last: str, kind: str, execution_input: str) -> str:
-        """Start the successor of the execution named ``last``, and return its name. The name is
-        derived from ``last``, so concurrent callers start only one execution.
+        """Start the successor of the execution named ``last``, and return its name, or an empty
+        string if that name is taken. The name is derived from ``last``, so concurrent callers start
+        only one execution.
 
         ``kind`` is the name's prefix, and ``last`` is empty if there has been no execution.
         """
@@ -73,4 +65,13 @@ class StepFunctionsSequence:
         except ClientError as error:
             if aws_error_code(error) != "ExecutionAlreadyExists":
                 raise
+            return ""
         return name
+
+
+def _read_summary(summary: Mapping[str, Any]) -> LastExecution:
+    stopped = summary["stopDate"].timestamp() if summary.get("stopDate") else None
+    started = summary["startDate"].timestamp()
+    return LastExecution(
+        summary["executionArn"], summary["name"], summary["status"], started, stopped
+    )
