@@ -86,6 +86,10 @@ class Raft:
     launcher: bool = keyword(False, effect=FIXED)
     """Set this to ``true`` if your image starts etcd or ZooKeeper through quorumshift's
     launcher. You can turn it on later."""
+    secure: bool = keyword(False, effect=FIXED)
+    """Gives a new etcd service TLS and logins. The stack creates the certificate authority and the
+    passwords, and puts what an application needs in one secret. It requires ``launcher``. See
+    docs/servers/etcd.md."""
     grpc: bool = key(False, effect=CHECKED)
     """Connects to etcd over gRPC instead of through its JSON gateway. See docs/servers/etcd.md."""
     max_learners: int = key(1, effect=SAFE, least=1, most=99)
@@ -110,7 +114,7 @@ class Raft:
     any of these fields: ``ca``, ``certificate`` and ``key`` for TLS (in PEM format, with no
     passphrase); ``username`` and ``password`` (an etcd user needs the ``root`` role); and ``token``
     for a bearer token. Without ``ca``, the system's certificate authorities are trusted. To support
-    rotation, quorumshift rereads the secret every five minutes, and also tries the values in its
+    rotation, each Lambda invocation rereads the secret, and also tries the values in its
     previous version (``AWSPREVIOUS``). The client certificate always comes from the current
     version."""
     http: Mapping[str, str] = key({}, effect=CHECKED)

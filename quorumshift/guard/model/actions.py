@@ -209,7 +209,8 @@ class Machine(StrEnum):
 @dataclass(frozen=True, slots=True)
 class StartExecution(Action):
     """Start the execution that follows the one named ``after``, and return its name, which begins
-    with ``kind``. Concurrent callers start only one execution."""
+    with ``kind``. Concurrent callers start only one execution. The result is an empty string if the
+    name is taken."""
 
     name = "start execution"
     machine: Machine
