@@ -242,7 +242,6 @@ _DEPLOY = (
             *_UPDATE_OWNER,
             "states:ListExecutions",
             Need.START_DEPLOYMENT,
-            Need.LIST_ALARMS,
         ),
     ),
     FunctionSpec("NotifyStarted", _NOTIFY, timeout_seconds=NOTIFY_SECONDS),
@@ -363,7 +362,14 @@ _HOOKS = tuple(
         ),
         FunctionSpec(
             "AfterAllowTraffic",
-            (Need.READ_DEPLOYMENT, *_ANSWER_HOOK, *_START_HANDOVER, *_READ_EVIDENCE, *_NOTIFY),
+            (
+                Need.READ_DEPLOYMENT,
+                *_ANSWER_HOOK,
+                *_START_HANDOVER,
+                *_READ_EVIDENCE,
+                *_READ_ALARMS,
+                *_NOTIFY,
+            ),
             "Starts the handover that completes this hook, or waits for approval if required",
         ),
     )
@@ -429,7 +435,7 @@ _RECOVER = FunctionSpec(
 _WAKE = FunctionSpec(
     WAKE,
     ("sqs:ReceiveMessage", "states:SendTaskSuccess"),
-    "Triggers a deployment poll when a hook or the deployment finishes",
+    "Triggers a deployment poll when an alarm fires, or a hook or the deployment finishes",
 )
 
 SPECS = tuple(
@@ -467,7 +473,7 @@ BOOTSTRAP = {
 """Each function's additional actions if quorumshift bootstraps the cluster."""
 DAILY_SNAPSHOTS = {SAVE_SNAPSHOT: (Need.LIST_DEPLOYMENTS, *_READ_EVIDENCE, *WRITE_EVIDENCE)}
 """Each function's additional actions if a blue/green service saves daily snapshots."""
-OVERWRITE = {RECOVER: ("ecs:StopTask", LIST_DEPLOYS)}
+OVERWRITE = {RECOVER: ("ecs:StopTask", LIST_DEPLOYS, *_READ_EVIDENCE, *WRITE_EVIDENCE)}
 """Each function's additional actions if a snapshot can replace the data of a working cluster."""
 STOP_LEADER = {"Act": ("ecs:StopTask",)}
 """Each function's additional actions if the server can't transfer leadership."""
@@ -522,10 +528,10 @@ def let_last_hook_poll_handover(specs: dict[str, FunctionSpec]) -> dict[str, Fun
     """Return the specs with extra permissions and access to the nodes for the last hook.
 
     This is for an engine that doesn't let the handover report that hook's result. The hook then
-    polls the voters and the alarms itself, and starts the reverse handover in a rollback.
+    polls the voters itself, and starts the reverse handover in a rollback.
     """
     last_hook = specs[HOOKS[-1]]
-    actions = (*last_hook.actions, *READ_TASKS, *_RESUME_HANDOVER, "cloudwatch:DescribeAlarms")
+    actions = (*last_hook.actions, *READ_TASKS, *_RESUME_HANDOVER)
     return specs | {last_hook.name: replace(last_hook, actions=actions, reaches_nodes=True)}
 
 

@@ -44,7 +44,7 @@ if TYPE_CHECKING:
     from quorumshift.domain.recovery.launchers import Launchers
     from quorumshift.domain.upgrades import IrreversibleUpgrades
     from quorumshift.engines.blue_green import BlueGreen, HandoverPorts
-    from quorumshift.engines.blue_green.backups import BackupLog, DailySnapshots
+    from quorumshift.engines.blue_green.backups import BackupLog
     from quorumshift.guard.command_ports import RollingServices
     from quorumshift.ports.deployments import (
         AlarmReader,
@@ -533,15 +533,6 @@ class Wiring:
         from quorumshift.engines.blue_green.backups import BackupLog
 
         return BackupLog(self.storage, self.clock)
-
-    @property
-    def daily_snapshots(self) -> DailySnapshots:
-        from quorumshift.engines.blue_green.backups import DailySnapshots
-
-        days = self.settings.daily_snapshot_days
-        return DailySnapshots(
-            self.snapshots, self.deployments, self.backup_log, self.dialect, self.clock, days
-        )
 
     @property
     def _saved(self) -> SnapshotBucket:

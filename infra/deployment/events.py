@@ -62,6 +62,16 @@ def match_ended_executions(
     )
 
 
+def match_firing_alarms(names: Iterable[str]) -> events.EventPattern:
+    """Match these alarms when they start firing. CloudWatch guarantees the delivery of such events
+    (CloudWatch User Guide, "Alarm events and EventBridge")."""
+    return events.EventPattern(
+        source=["aws.cloudwatch"],
+        detail_type=["CloudWatch Alarm State Change"],
+        detail={"alarmName": list(names), "state": {"value": ["ALARM"]}},
+    )
+
+
 class UndeliveredEvents(Construct):
     """The dead-letter ``queue`` of rules, schedules and functions. An alarm watches it."""
 
@@ -243,7 +253,7 @@ class WatchdogRules(Construct):
 
 
 class WakeRules(Construct):
-    """Ends a ``deploy`` execution's wait between polls early, when the deployment makes progress.
+    """Ends a ``deploy`` execution's wait between polls early, when there's something new to see.
 
     ``queue`` holds each wait's task token. Events and tokens expire quickly, because the next poll
     happens anyway.
@@ -285,8 +295,8 @@ class WakeRules(Construct):
                 self,
                 subject,
                 rule_name=f"{self._names.root}-wake-{subject}",
-                description=f"Triggers an immediate poll when a {subject} for "
-                f"{self._names.service} changes state",
+                description=f"Triggers an immediate poll of {self._names.service} after each "
+                f"{subject} event",
                 event_pattern=pattern,
                 targets=[targets.LambdaFunction(function, max_event_age=max_event_age)],
             )
@@ -312,7 +322,7 @@ class PeriodicSchedule(Construct):
 
 
 class SnapshotSchedule(Construct):
-    """Invokes ``SaveSnapshot`` every hour, which saves the daily snapshot if it's due."""
+    """Invokes ``SaveSnapshot`` every minute, which saves a snapshot if one is due."""
 
     def __init__(self, scope: Construct, arns: Arns, dead_letters: sqs.IQueue) -> None:
         super().__init__(scope, "SnapshotSchedule")
@@ -385,7 +395,7 @@ class GuardSchedules(Construct):
         has_canary = configuration.schedule.enabled
         pings_arn, deploy_arn = arns.state_machine(names.pings), arns.state_machine(names.deploy)
         machines = (pings_arn, deploy_arn) if has_canary else (pings_arn,)
-        functions = (KEEP, SAVE_SNAPSHOT) if configuration.raft.snapshot_daily else (KEEP,)
+        functions = (KEEP, SAVE_SNAPSHOT) if configuration.raft.daily_snapshot_days else (KEEP,)
         role = _create_scheduler_role(
             self,
             arns,
@@ -396,7 +406,7 @@ class GuardSchedules(Construct):
         )
         _schedule_periodic_reconciler(self, names, keep_function, role, dead_letters)
         _schedule_pings(self, arns, role)
-        if configuration.raft.snapshot_daily:
+        if configuration.raft.daily_snapshot_days:
             _schedule_daily_snapshot(self, arns, role, dead_letters)
         if has_canary:  # a guard shifts no traffic, so it takes no deployment configuration
             request = {
@@ -412,8 +422,8 @@ def _schedule_daily_snapshot(
         scope,
         "DailySnapshot",
         name=arns.names.backup,
-        description="Saves a snapshot if the last one is a day old",
-        schedule_expression="rate(1 hour)",  # so a failure is tried again soon
+        description="Saves a snapshot if one is due",
+        schedule_expression="rate(1 minute)",  # the function decides whether one is due
         flexible_time_window=_build_time_window(minutes=0),
         state="ENABLED",
         target=_build_retrying_target(
@@ -421,8 +431,8 @@ def _schedule_daily_snapshot(
             role,
             {DAILY: True},  # asks for the daily snapshot, not a pre-deployment one
             dead_letters,
-            max_age_seconds=1800,
-            max_retries=3,
+            max_age_seconds=60,
+            max_retries=0,
         ),
     )
 

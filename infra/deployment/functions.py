@@ -271,7 +271,7 @@ class Functions(Construct):
                     allow(f"s3:{verb}", restored) | {"Condition": ours}
                     for verb in _SNAPSHOTS[SAVE_SNAPSHOT]
                 ]
-            if spec.name == SAVE_SNAPSHOT and configuration.raft.snapshot_daily:
+            if spec.name == SAVE_SNAPSHOT and configuration.raft.daily_snapshot_days:
                 statements += [
                     allow("s3:ListBucket", arns.bucket(bucket)) | {"Condition": ours},
                     allow("s3:DeleteObject", arns.objects(bucket, f"{DAILY}/"))
@@ -314,7 +314,7 @@ def _extra_actions(
         (TRANSFER in configuration.raft.without, STOP_LEADER),
         (configuration.raft.bootstrap_port, BOOTSTRAP),
         (configuration.raft.snapshot_days and configuration.raft.recovery_port, OVERWRITE),
-        (configuration.raft.snapshot_daily and is_blue_green, DAILY_SNAPSHOTS),
+        (configuration.raft.daily_snapshot_days and is_blue_green, DAILY_SNAPSHOTS),
     ):
         for name, actions in table.items() if applies else ():
             extra[name] += engine.resolve(actions)

@@ -44,6 +44,7 @@ from .events import (
     UndeliveredEvents,
     WakeRules,
     WatchdogRules,
+    match_firing_alarms,
 )
 from .functions import Functions, settings_of
 from .image_build import ImageBuild
@@ -96,7 +97,7 @@ class DeploymentStack(Stack):
         log_group = cast(CfnResource, evidence.node.default_child)
         log_group.add_metadata(BLUE_GREEN_CONFIG_KEY, as_stored(configuration))
         days = configuration.raft.snapshot_days
-        daily = bool(configuration.raft.snapshot_daily)
+        daily = bool(configuration.raft.daily_snapshot_days)
         snapshots = SnapshotBucket(self, days, daily=daily).name if days else ""
         settings = settings_of(configuration, arns, traffic, snapshots)
         functions, machines = self._workflows(artifacts, settings)
@@ -130,7 +131,8 @@ class DeploymentStack(Stack):
         names, by_name = self._arns.names, functions.by_name
         machines = StateMachines(self, names, artifacts.workflows, by_name, wake.queue)
         machines.node.add_dependency(OwnerTable(self, names))
-        wake.add_rules(by_name[WAKE], self._engine.progress_events())
+        alarms = match_firing_alarms(self._engine.alarms)
+        wake.add_rules(by_name[WAKE], {**self._engine.progress_events(), "alarm": alarms})
         return functions, machines
 
     def _triggers(
@@ -156,7 +158,7 @@ class DeploymentStack(Stack):
                 caller.node.add_dependency(table, *needed)
             if service is not None:  # the events of its first tasks must not be missed
                 service.node.add_dependency(*rules)
-        if raft.snapshot_daily:
+        if raft.daily_snapshot_days:
             snapshots = SnapshotSchedule(self, arns, undelivered)
             snapshots.node.add_dependency(by_name[SAVE_SNAPSHOT], *needed)
             if service is not None:

@@ -17,7 +17,6 @@ from quorumshift.config.adopt import Adopt
 from quorumshift.domain.deployment.appspec import HANDOVER_STAGE, ROLLBACK_EVENTS
 from quorumshift.function_specs import COMPARE_METRICS, SPECS, Need
 from quorumshift.names import HOOKS
-from quorumshift.states import CREATE_DEPLOYMENT
 
 from ..deployment.engine import EngineResources
 from ..deployment.events import match_ended_executions
@@ -66,10 +65,8 @@ class Resources(BlueGreenResources):
 
     def extra_actions(self) -> Mapping[str, tuple[str, ...]]:
         """Map Lambda functions to the additional IAM actions that they need for an adopted
-        deployment group or listener."""
+        listener."""
         actions: dict[str, tuple[str, ...]] = {}
-        if self.configuration.adopt.deployment_group:  # each deployment keeps the group's alarms
-            actions[CREATE_DEPLOYMENT] = ("codedeploy:GetDeploymentGroup",)
         if self.configuration.layout.rule_groups:  # an adopted listener may route by rules
             rule_readers = [spec.name for spec in SPECS if Need.READ_ROUTES in spec.actions]
             if self.configuration.compares_metrics:

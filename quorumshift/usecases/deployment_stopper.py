@@ -12,9 +12,13 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 
 from quorumshift.domain.cluster.observation import ClusterObservation
-from quorumshift.domain.deployment.approval import is_past_rollback, may_be_past_rollback
+from quorumshift.domain.deployment.approval import (
+    has_blue_failed,
+    is_past_rollback,
+    may_be_unsafe_to_stop,
+)
 from quorumshift.domain.deployment.metadata import describe_unknown_options
-from quorumshift.domain.deployment.progress import DeploymentStatus
+from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus
 from quorumshift.domain.deployment.step_task import format_stop_command
 from quorumshift.domain.deployment.stop_records import StopRequest
 from quorumshift.domain.execution_state import DeployState
@@ -155,8 +159,13 @@ class DeploymentStopper:
         """Stop the deployment and roll it back, or explain that it has ended or can no longer be
         stopped."""
         details = self.deployments.describe(deployment)
-        if may_be_past_rollback(details) and is_past_rollback(details, self.observe(deployment)):
+        cluster = self._observe_before_stop(details)
+        if is_past_rollback(details, cluster):
             return build_too_late_result(deployment)
+        if has_blue_failed(details, cluster):
+            return build_too_late_result(
+                deployment, "too few old tasks are healthy to take the traffic and the votes back"
+            )
         if details.progress is DeploymentStatus.RUNNING:
             self._record_stop_request(deployment)
             self.deployments.stop(deployment)
@@ -183,6 +192,19 @@ class DeploymentStopper:
         else:
             text = f"has already ended ({details.progress.value})"
         return StopResult(StopEffect.NOTHING, f"deployment {deployment} {text}", deployment)
+
+    def _observe_before_stop(self, details: Deployment) -> ClusterObservation | None:
+        """Observe the cluster if green may have votes. A failure only prevents the stop of an
+        irreversible deployment."""
+        if not may_be_unsafe_to_stop(details):
+            return None
+        try:
+            return self.observe(details.id)
+        except Exception as error:
+            if details.irreversible:
+                raise
+            self.show_progress(f"could not check the old tasks ({error}); stopping anyway")
+            return None
 
     def _record_stop_request(self, deployment: str) -> None:
         """Write who is stopping the deployment, and why, to its evidence log. A failure only prints
@@ -211,12 +233,13 @@ class DeploymentStopper:
         )
 
 
-def build_too_late_result(deployment: str) -> StopResult:
+def build_too_late_result(
+    deployment: str, reason: str = "the last old voter has been removed"
+) -> StopResult:
     """Return the result for a deployment that has passed its point of no return."""
     return StopResult(
         StopEffect.NOTHING,
-        f"deployment {deployment} was not stopped. It can no longer be rolled back because the "
-        "last old voter has been removed. Wait for it to finish (quorumshift watch), then deploy "
-        "a fix",
+        f"deployment {deployment} was not stopped. It can no longer be rolled back because "
+        f"{reason}. Wait for it to finish (quorumshift watch), then deploy a fix",
         deployment,
     )

@@ -12,10 +12,9 @@ from typing import TypeVar
 from quorumshift.domain.cluster.degraded import has_members
 from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.deployment.approval import is_unsafe_to_stop, may_be_past_rollback
-from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
+from quorumshift.domain.deployment.approval import is_unsafe_to_stop, may_be_unsafe_to_stop
 from quorumshift.domain.deployment.metadata import hash_execution_id
-from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus, StageStatus
+from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus
 from quorumshift.domain.deployment.rollback import (
     list_non_blue_members,
 )
@@ -275,15 +274,12 @@ class Finalizer:
         return CleanupResult(False, ". ".join([*notes, touched]))
 
     def _is_final(self, deployment: Deployment) -> bool:
-        if may_be_past_rollback(deployment):
+        if not may_be_unsafe_to_stop(deployment):
+            return False
+        if deployment.irreversible:
             return is_unsafe_to_stop(deployment, self.observer.observe(deployment.id))
-        # Blue may be stopping. A cluster that cannot be observed does not delay the stop.
-        running = deployment.progress is DeploymentStatus.RUNNING
-        handed_over = deployment.stage(HANDOVER_STAGE) is StageStatus.DONE
-        may_lack_blue = running and (handed_over or deployment.allows_degraded)
-        return may_lack_blue and is_unsafe_to_stop(
-            deployment, _try([], lambda: self.observer.observe(deployment.id))
-        )
+        # A cluster that cannot be observed does not delay the stop.
+        return is_unsafe_to_stop(deployment, _try([], lambda: self.observer.observe(deployment.id)))
 
     def _stop_if_running(self, deployment: str) -> str:
         described = self.deployments.describe(deployment)

@@ -84,7 +84,7 @@ class HealthWait:
         """``observe``: observes the cluster for a deployment. ``contract``: words for messages."""
         self._observe = observe
         self._contract = contract
-        self._clock = clock
+        self.clock = clock
         self._policy = policy
         self._allows_degraded = False
         self._allows_full_database = False
@@ -147,13 +147,13 @@ class HealthWait:
         judge: Callable[[ClusterObservation, ClusterObservation], Verdict],
         apart: float = 0.0,
     ) -> HealthCheck:
-        deadline = self._clock.now() + apart + self._policy.settle_deadline_seconds
+        deadline = self.clock.now() + apart + self._policy.settle_deadline_seconds
         aborts = 0
         first = self._try(deployment, deadline)
         while True:
             early = self._assess(first)
             if early.decision is Decision.PROCEED:
-                self._clock.sleep(apart)
+                self.clock.sleep(apart)
                 second = self._try(deployment, deadline) if apart else first
                 verdict = judge(first, second)
             else:
@@ -162,9 +162,9 @@ class HealthWait:
                 return HealthCheck(second, verdict)
             # A late reply looks like a dead voter, so a single *abort* does not count.
             aborts = aborts + 1 if verdict.decision is Decision.ABORT else 0
-            if aborts > 1 or self._clock.now() >= deadline:
+            if aborts > 1 or self.clock.now() >= deadline:
                 return HealthCheck(second, verdict)
-            self._clock.sleep(PAUSE)
+            self.clock.sleep(PAUSE)
             first = self._try(deployment, deadline)
 
     def _assess(self, seen: ClusterObservation) -> Verdict:
@@ -182,7 +182,7 @@ class HealthWait:
         return relax_for_old_nodes(seen, self._policy) if self._allows_degraded else self._policy
 
     def _try(self, deployment: str | None, deadline: float) -> ClusterObservation:
-        return retry_until(lambda: self._observe(deployment), self._clock, deadline)
+        return retry_until(lambda: self._observe(deployment), self.clock, deadline)
 
 
 class Observer(HealthWait):
@@ -219,7 +219,7 @@ class Observer(HealthWait):
 
     def of_roster(self, roster: Roster) -> ClusterObservation:
         """Ask the nodes of tasks that are listed already."""
-        at = self._clock.now()
+        at = self.clock.now()
         if hasattr(self._raft, "observe_tasks"):
             view = cast("Ready", self._raft).observe_tasks(roster.tasks)
             # Until it has gone, the server may count on its copies, or give it more.

@@ -255,7 +255,8 @@ class DeploymentMonitor:
             return observation
         step_results = [check for check in previous_results if check.name == BETWEEN_STEPS]
         results = select_effective_results((*observation.checks, *step_results))
-        if not are_checks_due(observation.deployment, results):
+        is_alarmed = observation.deployment.is_stopped_by(observation.alarms)
+        if is_alarmed or not are_checks_due(observation.deployment, results):
             return replace(observation, checks=results)
         result = self.custom_checks.run_checks(
             observation.deployment, HookResult(BETWEEN_STEPS, passed=True, reason="")
@@ -264,8 +265,8 @@ class DeploymentMonitor:
             self.evidence.write(observation.deployment.id, result)
         except Transient as error:  # the observation keeps it too
             logger.warning("Could not write to the evidence log: %s", error)
-        if not result.passed:  # votes may have moved meanwhile, and then a stop may come too late
-            observation = self._observe_deployment(observation.deployment.id, observation)
+        # Meanwhile, an alarm may have fired, or votes may have moved so that a stop comes too late.
+        observation = self._observe_deployment(observation.deployment.id, observation)
         return replace(
             observation,
             checks=select_effective_results((*observation.checks, *step_results, result)),

@@ -6,7 +6,7 @@ An engine that waits for the function's return value has its own protocol for th
 from __future__ import annotations
 
 from quorumshift.domain.cluster.observation import Colour
-from quorumshift.domain.deployment.progress import HookResult
+from quorumshift.domain.deployment.progress import DeploymentStatus, HookResult
 from quorumshift.domain.errors import Transient
 from quorumshift.usecases.hooks import HookInvocation
 from quorumshift.wiring import Wiring
@@ -14,7 +14,7 @@ from tasks.hooks import build_hook_handler, choose_checks
 
 
 def _start_handover(app: Wiring, invocation: HookInvocation) -> HookResult | None:
-    """Start the handover once green has all the traffic, good metrics and any required approval.
+    """Start the handover once green has all the traffic, no alarm, good metrics and any approval.
 
     Returns a failed result if it can't start, or ``None`` if the hook will get its result later.
     A deployment that starts empty passes without a handover.
@@ -24,6 +24,12 @@ def _start_handover(app: Wiring, invocation: HookInvocation) -> HookResult | Non
     if result := choose_checks(app, invocation).skip_handover():
         return result
     deployment = app.deployments.describe(invocation.deployment)
+    # Only our poll stops a deployment for an alarm, and it may be late or failing.
+    watches_alarms = (
+        deployment.progress is DeploymentStatus.RUNNING and not deployment.ignores_alarms
+    )
+    if watches_alarms and deployment.is_stopped_by(app.alarms.describe()):
+        raise Transient("an alarm is firing")
     if not app.votes_may_move(deployment):
         raise Transient("the metric checks have not yet passed with all traffic on green")
     if not app.approval_gate.before_handover(deployment, invocation.execution):

@@ -314,7 +314,8 @@ TRAITS: dict[str, dict[str, Trait]] = {
     },
     "alarms": {
         "two": Trait(lambda a: a.alarms("failed payments", 'Zähler "5xx"'), {"alarms.own": ("failed payments", 'Zähler "5xx"')}),
-        "five": Trait(lambda a: a.alarms(*"abcd", "fifth"), {"alarms.own": tuple("abcd")}, "fifth", "alarms"),
+        "five": Trait(lambda a: a.alarms(*"abcd", "fifth"), {"alarms.own": tuple("abcd")}, "fifth", "alarms", only=ECS),
+        "five in the group": Trait(lambda a: a.alarms(*"abcd", "fifth"), {"alarms.own": tuple("abcd")}, "fifth", only=CODEDEPLOY),
     },
     "steps": {
         "a canary": Trait(lambda a: a.group.update(deploymentConfigName="CodeDeployDefault.ECSCanary10Percent15Minutes"), {"deployment.config": "CodeDeployDefault.ECSCanary10Percent15Minutes"}, only=CODEDEPLOY),

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import functools
-import itertools
 import json
 from collections.abc import Callable
 from datetime import UTC, datetime
@@ -42,10 +41,12 @@ class Alarms(set):
 
     def __init__(self, now: Callable[[], float]) -> None:
         self._now, self.since = now, {}
+        self.on_firing: Callable[[], object] = lambda: None
 
     def add(self, name: str) -> None:
         if name not in self:
             self.since[name] = self._now()
+            self.on_firing()
         super().add(name)
 
 
@@ -95,6 +96,7 @@ class Aws:
                 "describe_execution": self._describe_execution,
                 "redrive_execution": self._redrive,
                 "list_executions": self._list_executions,
+                "get_execution_history": self._machines.read_last_events,
             },
             "application-autoscaling": {
                 "describe_scalable_targets": self._scalable,
@@ -161,10 +163,6 @@ class Aws:
         )
         if deployment is None:
             raise make_client_error("DeploymentLimitExceededException")
-        if watched := (request.get("overrideAlarmConfiguration") or {}).get("alarms"):
-            deployment.unwatched = {ALARM, *self.alarm_groups} - {
-                alarm["name"] for alarm in watched
-            }
         return {"deploymentId": deployment.id}
 
     def _get_deployment(self, deploymentId: str) -> dict[str, Any]:
@@ -460,15 +458,8 @@ class Aws:
     def _list_executions(
         self, stateMachineArn: str, statusFilter: str = "", **_: Any
     ) -> dict[str, Any]:
-        newest = sorted(self._machines.all.values(), key=lambda execution: -execution.started)
-        return {
-            "executions": [
-                _render_execution(execution)
-                for execution in itertools.islice(newest, 100)
-                if ARNS[execution.machine] == stateMachineArn
-                and statusFilter in ("", execution.status)
-            ]
-        }
+        newest = self._machines.list_newest_first(stateMachineArn, statusFilter)
+        return {"executions": [_render_execution(execution) for execution in newest[:100]]}
 
 
 @functools.lru_cache

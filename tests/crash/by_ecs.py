@@ -314,6 +314,9 @@ class OwnDeployments(Engine):
             self._pause(deployment, SHIFT_SECONDS)
         self._enter(deployment, LAST_STAGE)
         deployment.answers[f"{deployment.id}/AfterAllowTraffic"] = "Succeeded"  # blue may now stop
+        if minutes := deployment.configuration.get("bakeTimeInMinutes"):
+            deployment.stage = "BAKE_TIME"
+            self._pause(deployment, 60 * minutes)
         deployment.stage, deployment.final = CLEAN_UP, True
         service.primary = green
         service.drain(blue)

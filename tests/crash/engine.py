@@ -59,7 +59,6 @@ class Deployment:
     answers: dict[str, str] = field(default_factory=dict)
     late: list[str] = field(default_factory=list)
     ignores_alarms: bool = False
-    unwatched: set[str] = field(default_factory=set)
     undoes: str = ""
     undone_by: str = ""
     stopped: bool = False

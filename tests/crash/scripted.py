@@ -339,6 +339,10 @@ class Stepped(Scripted):
         self.engine.stop(self.deployment)
         self.sleep(0)
 
+    def ignore_all_alarms(self) -> None:
+        """Make the deployment look as if it had been requested with ``ignoreAlarms``."""
+        self.deployment.description = self.deployment.description.replace(" ignores:none", "")
+
     def mark_deployment_succeeded(self) -> None:
         """Set the deployment's status to Succeeded, without running its remaining stages."""
         self.deployment.status = "Succeeded"

@@ -172,9 +172,9 @@ class World:
             ", ".join(arguments["tasks"]),
             lambda: protect(**arguments),
         )
-        self.engine.rings = lambda deployment: (
-            self.aws.listens and bool(self.aws.alarms - deployment.unwatched)
-        )
+        self.engine.rings = lambda _: self.aws.listens and bool(self.aws.alarms)
+        if self.settings.engine in (CODEDEPLOY, ECS):  # CloudWatch never loses an alarm's event
+            self.aws.alarms.on_firing = lambda: self.functions.start("Wake", {})
         self.watcher = self.watcher_kind(self)
         self.hub.looks = self.watcher.look
         self.raft = RememberingRaft(self.cluster)

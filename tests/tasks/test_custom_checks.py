@@ -178,7 +178,7 @@ def test_a_check_that_fails_after_the_deployment_has_succeeded_is_ignored(world)
 def test_a_rollback_that_ignores_alarms_also_skips_the_custom_checks(world):
     """Whatever triggered the alarms could make the checks fail too."""
     deploy_with_checks(world, FAIL, hook=TEST_TRAFFIC_HOOK)
-    world.deployment.ignores_alarms = True
+    world.ignore_all_alarms()
     assert world.invoke_hook() == "Succeeded"
     assert shift_and_poll(world)["decision"] == "wait"
     assert list_check_events(world) == []

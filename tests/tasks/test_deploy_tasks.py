@@ -242,10 +242,9 @@ def test_create_deployment_applies_the_request_and_a_retry_adopts_the_same_deplo
     assert call["deploymentConfigName"] == config_name
     assert world.deployment.revision == revision
     assert call["description"].startswith("new menu")
-    assert parse_metadata(call["description"]) == build_metadata(
-        EXECUTION["id"], revision, OLD_REVISION
-    )
-    assert world.deployment.ignores_alarms is ignore_alarms
+    metadata = build_metadata(EXECUTION["id"], revision, OLD_REVISION)
+    expected = metadata if ignore_alarms else metadata.leave_alarms_to_poll()
+    assert parse_metadata(call["description"]) == expected
 
 
 def test_no_deployment_is_created_while_an_earlier_one_moves_votes(world):

@@ -178,14 +178,17 @@ def test_logging_the_final_pass_is_retried_after_a_cloudwatch_logs_outage(canary
 
 
 @pytest.mark.parametrize(
-    "attributes",
-    [{"description": "by hand"}, {"ignores_alarms": True}],
+    "change",
+    [
+        lambda world: setattr(world.deployment, "description", "by hand"),
+        lambda world: world.ignore_all_alarms(),
+    ],
     ids=["another tool", "rollback"],
 )
 def test_bad_metrics_do_not_block_a_rollback_or_a_deployment_started_by_another_tool(
-    canary, attributes
+    canary, change
 ):
-    vars(canary.world.deployment).update(attributes)
+    change(canary.world)
     assert canary.poll_for_failure(minutes=12, green_percent=100, green_latency=9) == ""
     assert canary.last_hook_starts_handover() is True
 

@@ -12,6 +12,8 @@ the progress messages.
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 import pytest
 
 from quorumshift.domain.deployment.progress import (
@@ -27,6 +29,7 @@ from quorumshift.usecases.deployment_stopper import (
     StopResult,
 )
 from quorumshift.usecases.retries import IN_FLIGHT_SECONDS
+from tests.domain.strategies import fleet
 from tests.usecases.stop_account import FAILED, STOP_REQUEST, Account, run_stop
 
 
@@ -218,3 +221,33 @@ def test_a_failure_to_write_the_evidence_log_does_not_prevent_the_stop():
     run_stop(account, told.append, write=denied)
     assert account.done == ["d-1"]
     assert "could not record your name and reason (AccessDenied)" in told[0]
+
+
+def build_handed_over_account() -> Account:
+    stages = (DeploymentStage("AfterAllowTraffic", StageStatus.DONE),)
+    account = Account(state="PollDeployment")
+    account.rollout = Deployment("d-1", DeploymentStatus.RUNNING, stages)
+    return account
+
+
+@pytest.mark.parametrize(("healthy", "stopped"), [("b1", []), ("b1 b2", ["d-1"])])
+def test_a_stop_after_the_handover_needs_a_quorum_of_healthy_old_tasks(healthy, stopped) -> None:
+    account, cluster = build_handed_over_account(), fleet(3, 3, voters="g1 g2 g3")
+    nodes = [replace(node, ready=node.address in f"{healthy} g1 g2 g3") for node in cluster.nodes]
+
+    result = run_stop(account, sees=lambda _: replace(cluster, nodes=tuple(nodes)))
+
+    assert account.done == stopped
+    assert ("too few old tasks are healthy" in result.text) is not bool(stopped)
+
+
+def test_a_cluster_that_cannot_be_observed_does_not_prevent_a_stop() -> None:
+    account, progress = build_handed_over_account(), []
+
+    def fail(_: str):
+        raise ObservationFailed("Lambda is down")
+
+    run_stop(account, progress.append, sees=fail)
+
+    assert account.done == ["d-1"]
+    assert progress == ["could not check the old tasks (Lambda is down); stopping anyway"]

@@ -141,9 +141,13 @@ def build_approval_decision(
     )
 
 
-def may_be_past_rollback(deployment: Deployment) -> bool:
-    """Whether ``is_past_rollback`` can be true, so that it's worth observing the cluster."""
-    return deployment.irreversible or deployment.unstoppable
+def may_be_unsafe_to_stop(deployment: Deployment) -> bool:
+    """Whether green may have votes, so that it's worth observing the cluster before a stop."""
+    has_reached_handover = deployment.stage(HANDOVER_STAGE) is not StageStatus.PENDING
+    is_running = deployment.progress is DeploymentStatus.RUNNING
+    return is_running and (
+        has_reached_handover or deployment.unstoppable or deployment.starts_empty
+    )
 
 
 def is_past_rollback(deployment: Deployment, cluster: ClusterObservation | None) -> bool:
@@ -173,31 +177,19 @@ def is_past_rollback(deployment: Deployment, cluster: ClusterObservation | None)
 def is_unsafe_to_stop(deployment: Deployment, cluster: ClusterObservation | None) -> bool:
     """Whether it's safer to let a running deployment finish than to stop it, because it can't be
     rolled back or too few blue tasks are left to take the votes back."""
-    return (
-        is_past_rollback(deployment, cluster)
-        or _is_blue_shutting_down(deployment, cluster)
-        or _degraded_blue_has_failed(deployment, cluster)
-    )
+    return is_past_rollback(deployment, cluster) or has_blue_failed(deployment, cluster)
 
 
-def _degraded_blue_has_failed(deployment: Deployment, cluster: ClusterObservation | None) -> bool:
-    """Whether green votes in an ``allowDegraded`` deployment, and blue can't form a quorum again.
+def has_blue_failed(deployment: Deployment, cluster: ClusterObservation | None) -> bool:
+    """Whether green votes in a running deployment, and blue can't form a quorum again.
 
     A blue task that isn't ready doesn't count, because the old version may never start.
     """
-    if not deployment.allows_degraded or deployment.progress is not DeploymentStatus.RUNNING:
-        return False
-    if cluster is None or cluster.membership_unknown:
-        return False
-    ready_blue = sum(node.colour is Colour.BLUE and node.ready for node in cluster.nodes)
-    green_votes = any(node.colour is Colour.GREEN for node in cluster.voters)
-    return green_votes and ready_blue < quorum(cluster.desired_voters)
-
-
-def _is_blue_shutting_down(deployment: Deployment, cluster: ClusterObservation | None) -> bool:
-    """Whether the handover is done, and too few blue tasks remain to form a quorum again."""
     if deployment.progress is not DeploymentStatus.RUNNING or cluster is None:
         return False
-    blue_tasks = sum(node.colour is Colour.BLUE and bool(node.task) for node in cluster.nodes)
-    is_handed_over = deployment.stage(HANDOVER_STAGE) is StageStatus.DONE
-    return is_handed_over and blue_tasks < quorum(cluster.desired_voters)
+    green_voters = sum(node.colour is Colour.GREEN for node in cluster.voters)
+    # If the leader was blue, nobody can confirm the member list until green has elected another.
+    needed = quorum(len(cluster.voters)) if cluster.membership_unknown else 1
+    green_votes = green_voters >= needed or deployment.stage(HANDOVER_STAGE) is StageStatus.DONE
+    ready_blue = sum(node.colour is Colour.BLUE and node.ready for node in cluster.nodes)
+    return green_votes and ready_blue < quorum(cluster.desired_voters)

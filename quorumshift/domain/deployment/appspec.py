@@ -10,8 +10,6 @@ HANDOVER_STAGE = "AfterAllowTraffic"
 """The stage at which the votes are handed over. CodeDeploy calls no hook after it."""
 ROLLBACK_EVENTS = ("DEPLOYMENT_FAILURE", "DEPLOYMENT_STOP_ON_ALARM", "DEPLOYMENT_STOP_ON_REQUEST")
 """The events after which CodeDeploy must roll back."""
-MAX_ALARMS = 10
-"""How many alarms CodeDeploy can watch (CodeDeploy API Reference, AlarmConfiguration)."""
 TOO_MANY_ALARMS = (
     "combine your alarms into a composite alarm (`aws cloudwatch put-composite-alarm`) and list "
     "that alarm instead"

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from quorumshift.domain.deployment.approval import BEFORE_HANDOVER, BEFORE_TRAFFIC
 from quorumshift.domain.deployment.progress import alarm_id
@@ -25,8 +25,8 @@ _PREVIOUS_DIGEST = re.compile(r"was:(sha256:[0-9a-f]{64})")
 _IGNORES = "ignores:"
 _NO_ALARM_ID = "none"
 """A placeholder that matches no alarm. If the engine's alarms are off and the metadata lists no ID,
-every release reads that as ``ignoreAlarms``. So an ``allowDegraded`` deployment, whose alarms only
-our poll watches, must list at least one ID."""
+every release reads that as ``ignoreAlarms``. So a deployment whose alarms only our poll watches
+must list at least one ID."""
 _ONE_WAY = "one-way"
 _DEGRADED = "relaxed"
 """Stands for ``allowDegraded``. With a longer word, the metadata might not fit in a description."""
@@ -67,6 +67,10 @@ class DeploymentMetadata(KeepsUnknownKeys):
         """Whether the old tasks may become unable to take the votes back. The engine would roll
         back for an alarm anyway, so only ``PollDeployment`` may act on alarms."""
         return self.irreversible or self.allows_degraded
+
+    def leave_alarms_to_poll(self) -> DeploymentMetadata:
+        """Return the metadata for a deployment whose alarms only ``PollDeployment`` watches."""
+        return replace(self, ignored_alarm_ids=self.ignored_alarm_ids or (_NO_ALARM_ID,))
 
 
 def build_metadata(

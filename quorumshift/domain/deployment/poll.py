@@ -283,8 +283,8 @@ def _find_reason_to_stop(
         grace = 0 if check.name in (BETWEEN_STEPS, METRICS) else GRACE_SECONDS
         if problem and observation.waited - problem.waited >= grace:
             return _describe_failed_check(check)
-    # In these two cases the engine may not be watching the alarms, so don't wait for it.
-    # The second includes allowDegraded (see ``build_metadata``).
+    # In these two cases the engine isn't watching the alarms, so don't wait for it. For the second,
+    # see ``DeploymentMetadata.leave_alarms_to_poll``.
     only_we_watch_alarms = (
         observation.deployment.irreversible or observation.deployment.ignored_alarm_ids
     )

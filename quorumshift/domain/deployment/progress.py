@@ -91,8 +91,7 @@ class Deployment:
     ``undoes``: the id of the deployment that this one rolls back.
     ``revision``: the number of the task definition, if it is known.
     ``ignores_alarms``: no alarm stops it, as its request asked for.
-    ``irreversible``: the old version cannot read what the new one stores. The engine
-    does not watch the alarms of such a deployment; we do.
+    ``irreversible``: the old version cannot read what the new one stores.
     ``approve``: the names of the points at which it waits for an approval.
     ``creates_service``: the service is new, so there is no blue.
     ``unstoppable``: it runs, blue is stopping, and the engine refuses to stop it.
@@ -127,6 +126,10 @@ class Deployment:
     def ignores(self, alarm: str) -> bool:
         """Whether the request has overridden the alarm with this name."""
         return self.ignores_alarms or alarm_id(alarm) in self.ignored_alarm_ids
+
+    def is_stopped_by(self, alarms: Iterable[Alarm]) -> bool:
+        """Whether one of the alarms is firing, and the request hasn't overridden it."""
+        return any(alarm.firing and not self.ignores(alarm.name) for alarm in alarms)
 
     def stage(self, name: str) -> StageStatus:
         """The status of one stage. A stage that the engine does not list is pending."""

@@ -59,7 +59,7 @@ class CodeDeploy(BlueGreen):
                 "codedeploy:GetApplicationRevision",
                 "codedeploy:GetDeploymentConfig",
                 "codedeploy:RegisterApplicationRevision",
-                # and this one if no alarm may stop the deployment.
+                # and this one because it overrides the group's alarms.
                 "codedeploy:UpdateDeploymentGroup",
             ),
             Need.STOP_DEPLOYMENT: ("codedeploy:StopDeployment",),
@@ -111,7 +111,7 @@ class CodeDeploy(BlueGreen):
             *_get_group_arguments(context),
             hooks={stage: context.settings.hook_prefix + to_kebab_case(stage) for stage in HOOKS},
             blueprint=lambda: self.discovery(context).blueprint(context.settings.port),
-            added_alarms=context.settings.brought_alarms,
+            is_adopted=context.settings.brought_alarms is not None,
         )
 
     def alarms(self, context: Context) -> AlarmReader:

@@ -180,8 +180,7 @@ class CodeDeployDeployments:
             undone_by=rollback_info.get("rollbackDeploymentId") or None,
             undoes=rollback_info.get("rollbackTriggeringDeploymentId") or None,
             revision=metadata.revision if metadata else None,
-            # We also disable CodeDeploy's alarms in those two cases, but our poll still watches
-            # them.
+            # CodeDeploy's own alarms are always off, so the metadata says whether our poll watches.
             ignores_alarms=override.get("enabled") is False and not (irreversible or ignored),
             ignored_alarm_ids=ignored,
             allows_degraded=metadata is not None and metadata.allows_degraded,

@@ -31,7 +31,7 @@ from quorumshift.doctor.traffic import (
     our_listeners,
     read_listeners,
 )
-from quorumshift.domain.deployment.appspec import MAX_ALARMS, ROLLBACK_EVENTS, TOO_MANY_ALARMS
+from quorumshift.domain.deployment.appspec import ROLLBACK_EVENTS
 from quorumshift.domain.deployment.existing_service import OF_CODEDEPLOY
 from quorumshift.domain.deployment.strategy import get_shift_minutes
 from quorumshift.engines.blue_green.doctor import BlueGreenNeeds
@@ -319,15 +319,7 @@ def _check_adopted_group(
         )
     not_created = expected.names.alarms if pending.deployment else ()
     existing = tuple(name for name in group.alarms if name not in not_created)
-    if len(group.alarms) > MAX_ALARMS:
-        problem = (
-            f"{len(group.alarms)} alarms including quorumshift's, but CodeDeploy allows at most "
-            f"{MAX_ALARMS}"
-        )
-        checks.fail(
-            "alarms", problem, f"in the deployment group and in alarms.own, {TOO_MANY_ALARMS}"
-        )
-    elif existing:
+    if existing:
         check_alarms(checks, expected, facts, replace(group, alarms=existing))
     else:
         checks.skip(pending.deployment, "alarms")

@@ -15,18 +15,10 @@ from typing import Any
 from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws.client import aws_error_code, aws_error_message
-from quorumshift.domain.deployment.appspec import (
-    MAX_ALARMS,
-    ROLLBACK_EVENTS,
-    TOO_MANY_ALARMS,
-    Blueprint,
-    build_app_spec,
-)
+from quorumshift.domain.deployment.appspec import ROLLBACK_EVENTS, Blueprint, build_app_spec
 from quorumshift.domain.deployment.metadata import DeploymentMetadata, append_metadata
-from quorumshift.domain.deployment.progress import alarm_id
 from quorumshift.domain.errors import DeploymentActive, DeploymentRefused, Transient
 from quorumshift.engines.codedeploy.deployments import ACTIVE, DeploymentFinder, find_started_by
-from quorumshift.engines.codedeploy.groups import parse_alarm_configuration
 from quorumshift.ports.deployments import StartedDeployment
 
 _DEPLOYMENT_ID_PATTERN = re.compile(r"\bd-[A-Z0-9]{9,}\b")
@@ -42,15 +34,15 @@ class CodeDeployStarter:
         group: str,
         hooks: Mapping[str, str],
         blueprint: Callable[[], Blueprint],
-        added_alarms: Sequence[str] | None = None,
+        *,
+        is_adopted: bool = False,
     ) -> None:
         """Store the settings for the group's deployments.
 
         ``hooks`` maps each lifecycle stage to its Lambda function. ``blueprint`` reads the serving
-        tasks' settings, once per deployment. ``added_alarms`` lists the alarms to add for an
-        adopted group, and is ``None`` if our stack created the group.
+        tasks' settings, once per deployment. ``is_adopted``: the team created the group.
         """
-        self._added_alarms = added_alarms
+        self._is_adopted = is_adopted
         self._codedeploy = codedeploy
         self._finder = DeploymentFinder(codedeploy, application, group)
         self._group_name = group
@@ -70,8 +62,8 @@ class CodeDeployStarter:
         """Create the deployment, or adopt the one that an earlier try of this execution created.
         ``mark`` is the metadata to append to the description, and ``since`` (ISO 8601) limits the
         search for an earlier try."""
-        # CodeDeploy would roll back for an alarm even when that's unsafe, so leave it to our poll.
-        disable_alarms = ignore_alarms or mark.may_be_unsafe_to_roll_back
+        if not ignore_alarms:
+            mark = mark.leave_alarms_to_poll()
         own_id = self._finder.find(mark.execution, since) or self._find_own_or_refuse(
             mark.execution
         )
@@ -87,7 +79,7 @@ class CodeDeployStarter:
                     "revisionType": "AppSpecContent",
                     "appSpecContent": {"content": content},
                 },
-                **self._build_overrides(disable_alarms, mark.ignored_alarm_ids),
+                **self._build_overrides(),
             )
         except ClientError as error:
             if aws_error_code(error) == "DeploymentLimitExceededException":
@@ -99,33 +91,17 @@ class CodeDeployStarter:
             ) from error
         return StartedDeployment(str(response["deploymentId"]), adopted=False)
 
-    def _build_overrides(self, disable_alarms: bool, ignored_ids: Sequence[str]) -> dict[str, Any]:
+    def _build_overrides(self) -> dict[str, Any]:
         """Build the CreateDeployment arguments that override the group's rollback and alarm
-        settings.
+        settings. We never change an adopted group itself, so its owner has nothing to undo.
 
-        We never change an adopted group itself, so its owner has nothing to undo.
+        CodeDeploy keeps waiting after the handover, and would roll back for an alarm even if no old
+        task were left. Its alarms can't be turned off halfway, so only our poll acts on them.
         """
-        overrides: dict[str, Any] = {}
-        is_adopted = self._added_alarms is not None
-        if is_adopted:
+        overrides: dict[str, Any] = {"overrideAlarmConfiguration": {"enabled": False}}
+        if self._is_adopted:
             overrides["autoRollbackConfiguration"] = {"enabled": True, "events": [*ROLLBACK_EVENTS]}
-        if disable_alarms:
-            overrides["overrideAlarmConfiguration"] = {"enabled": False}
-        elif is_adopted or ignored_ids:
-            overrides["overrideAlarmConfiguration"] = self._build_alarm_override(ignored_ids)
         return overrides
-
-    def _build_alarm_override(self, ignored_ids: Sequence[str]) -> dict[str, Any]:
-        """Build the deployment's alarm configuration, without the ignored alarms."""
-        group = self._codedeploy.get_deployment_group(**self._finder.group)["deploymentGroupInfo"]
-        names = parse_alarm_configuration(group, self._added_alarms).names
-        if len(names) > MAX_ALARMS:
-            raise DeploymentRefused(
-                f"the deployment of {self._group_name} would have {len(names)} alarms, but "
-                f"CodeDeploy allows {MAX_ALARMS}. In the deployment group, {TOO_MANY_ALARMS}"
-            )
-        alarms = [{"name": name} for name in names if alarm_id(name) not in ignored_ids]
-        return {"enabled": True, "alarms": alarms} if alarms else {"enabled": False}
 
     def _adopt_after_refusal(
         self, error: ClientError, execution: str, since: str

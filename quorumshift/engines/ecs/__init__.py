@@ -116,6 +116,7 @@ class Ecs(BlueGreen):
             build_details_reader(context.evidence),
             context.clock,
             bake_minutes=settings.bake_minutes,
+            drain_minutes=settings.policy.drain_minutes,
             takeover=takeover,
         )
 

@@ -15,7 +15,7 @@ from dataclasses import dataclass, replace
 
 from quorumshift.domain.cluster.degraded import has_members
 from quorumshift.domain.cluster.observation import Colour
-from quorumshift.domain.deployment.approval import is_unsafe_to_stop
+from quorumshift.domain.deployment.approval import has_blue_failed
 from quorumshift.domain.deployment.empty_start import list_old_members
 from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus
 from quorumshift.domain.deployment.rollback import list_non_blue_members
@@ -127,14 +127,10 @@ class HandoverGate:
         # ``revision`` comes from our metadata. No execution polls another tool's deployment.
         started_by_us = details.revision is not None
         watches_alarms = started_by_us and not details.ignores_alarms
-        is_firing = watches_alarms and any(
-            alarm.firing and not details.ignores(alarm.name) for alarm in self.alarms.describe()
-        )
-        if is_firing and details.allows_degraded:
-            # A degraded cluster may have too few blue tasks left to take the votes back. The poll
-            # then lets the deployment finish despite the alarm.
-            return not is_unsafe_to_stop(details, self.observer.observe(details.id))
-        return is_firing
+        if not (watches_alarms and details.is_stopped_by(self.alarms.describe())):
+            return False
+        # If blue can no longer take the votes back, the poll lets the deployment finish.
+        return not has_blue_failed(details, self.observer.observe(details.id))
 
     def _update_time_waited(self, call: HookCall) -> HookCall:
         """Return the call with ``waited`` raised to the time that has really passed since the first

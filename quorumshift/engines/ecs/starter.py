@@ -51,12 +51,15 @@ class ServiceStarter:
         clock: Clock,
         *,
         bake_minutes: int = 0,
+        drain_minutes: int = 0,
         takeover: ServiceTakeover | None = None,
     ) -> None:
         """``bake_minutes``: how long blue stays after the votes have left it. Blue of a deployment
-        that cannot be undone is of no use, and stops at once. ``takeover``: for a service that
-        gets our hooks from no stack."""
+        that cannot be undone is of no use, and stops at once. ``drain_minutes``: how long the
+        handover waits for blue's users. ``takeover``: for a service that gets our hooks from no
+        stack."""
         self._bake_minutes = bake_minutes
+        self._waits_after_votes_move = bool(bake_minutes or drain_minutes)
         self._takeover = takeover
         self._ecs = ecs
         self._which = {"cluster": cluster, "service": service}
@@ -83,6 +86,10 @@ class ServiceStarter:
             return StartedDeployment(mine, adopted=True)
         earlier = self._ids(since)
         self._refuse_other()
+        # During such a wait, ECS would roll back for an alarm even if no old task were left.
+        # Otherwise its alarms stay on, because they also protect other tools' deployments.
+        if self._waits_after_votes_move and not ignore_alarms:
+            mark = mark.leave_alarms_to_poll()
         details = {
             DESCRIPTION_KEY: append_metadata(description, mark),
             STARTED_AT_KEY: self._clock.now(),

@@ -22,7 +22,7 @@ from quorumshift.domain.deployment.approval import (
     find_approval,
     is_past_rollback,
     is_unsafe_to_stop,
-    may_be_past_rollback,
+    may_be_unsafe_to_stop,
 )
 from quorumshift.domain.deployment.progress import (
     Deployment,
@@ -126,17 +126,18 @@ def test_an_unstoppable_deployment_is_past_rollback(irreversible: bool) -> None:
     ending = Deployment(
         "d-1", DeploymentStatus.RUNNING, irreversible=irreversible, unstoppable=True
     )
-    assert may_be_past_rollback(ending)
+    assert may_be_unsafe_to_stop(ending)
     assert is_past_rollback(ending, None)
 
 
 def test_stopping_is_unsafe_if_too_few_blue_tasks_remain_after_the_handover() -> None:
     seen = cluster(green=GREEN, voters=GREEN)
-    nodes = (replace(one, task=None) if one.address in ("b1", "b2") else one for one in seen.nodes)
+    nodes = (replace(one, ready=one.address not in ("b1", "b2")) for one in seen.nodes)
     few = replace(seen, nodes=tuple(nodes))
     done = replace(build_irreversible_deployment(StageStatus.DONE), irreversible=False)
     assert is_unsafe_to_stop(done, few)
     assert not is_unsafe_to_stop(done, seen)
     assert not is_unsafe_to_stop(done, None)
-    assert not is_unsafe_to_stop(replace(done, stages=()), few)
+    assert is_unsafe_to_stop(replace(done, stages=()), few)  # green votes
+    assert not is_unsafe_to_stop(replace(done, stages=()), replace(few, nodes=few.nodes[:3]))
     assert not is_unsafe_to_stop(replace(done, progress=DeploymentStatus.STOPPED), few)

@@ -63,6 +63,7 @@ def build_cluster(
             raft_id=str(number),
             role=RaftRole.VOTER,
             task=f"arn:{address}",
+            ready=True,
             colour=Colour.BLUE if address.startswith("b") else Colour.GREEN,
             locked_until=1000 + left,
         )

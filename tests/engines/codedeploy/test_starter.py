@@ -26,14 +26,14 @@ from tests.adapters.aws.loopback import DROPPED, Reply, make_loopback_client, se
 from tests.engines.codedeploy.deployment_group import ARN, EXECUTION, SINCE, FakeDeploymentGroup
 
 
-def build_starter(codedeploy: Client, added_alarms: list[str] | None = None) -> CodeDeployStarter:
+def build_starter(codedeploy: Client, is_adopted: bool = False) -> CodeDeployStarter:
     return CodeDeployStarter(
         codedeploy,
         "sample",
         "sample",
         hooks={"BeforeInstall": "sample-before-install"},
         blueprint=lambda: Blueprint("app", 8080, None, None, ()),
-        added_alarms=added_alarms,
+        is_adopted=is_adopted,
     )
 
 
@@ -54,7 +54,8 @@ def test_deployment_is_created_with_appspec_hooks_and_metadata() -> None:
     api = FakeDeploymentGroup().api({"deploymentId": "d-NEW"})
     assert start_with_api(api).id == "d-NEW"
     (asked,) = api.asked("create_deployment")
-    assert asked["description"] == append_metadata("new menu", build_metadata(EXECUTION, ARN))
+    metadata = build_metadata(EXECUTION, ARN).leave_alarms_to_poll()
+    assert asked["description"] == append_metadata("new menu", metadata)
     spec = json.loads(asked["revision"]["appSpecContent"]["content"])
     assert spec["Hooks"] == [{"BeforeInstall": "sample-before-install"}]
 
@@ -91,54 +92,22 @@ def test_the_error_names_a_deployment_that_started_just_before_ours() -> None:
 
 
 @pytest.mark.parametrize("ignored", [False, True])
-def test_ignore_alarms_disables_codedeploys_alarms_for_the_deployment(ignored: bool) -> None:
+def test_codedeploy_never_watches_the_alarms_and_the_metadata_says_whether_the_poll_does(
+    ignored: bool,
+) -> None:
     api = FakeDeploymentGroup().api({"deploymentId": "d-NEW"})
     start_with_api(api, ignore_alarms=ignored)
     (asked,) = api.asked("create_deployment")
-    override = {"enabled": False} if ignored else None
-    assert asked.get("overrideAlarmConfiguration") == override
-
-
-def test_irreversible_deployment_disables_codedeploys_alarms() -> None:
-    api = FakeDeploymentGroup().api({"deploymentId": "d-NEW"})
-    start_with_api(api, irreversible=True)
-    (asked,) = api.asked("create_deployment")
     assert asked["overrideAlarmConfiguration"] == {"enabled": False}
-    assert asked["description"].endswith(" one-way]")  # the metadata's flag for irreversible
+    assert asked["description"].endswith(" ignores:none]") is not ignored
+    assert "autoRollbackConfiguration" not in asked
 
 
-def build_adopted_group_api(alarms: list[str], enabled: bool = True) -> Api:
+def test_deployment_in_an_adopted_group_enables_auto_rollback():
     api = FakeDeploymentGroup().api({"deploymentId": "d-NEW"})
-    alarm_configuration = {"enabled": enabled, "alarms": [{"name": name} for name in alarms]}
-    api.answers["get_deployment_group"] = {
-        "deploymentGroupInfo": {"alarmConfiguration": alarm_configuration}
-    }
-    return api
-
-
-@pytest.mark.parametrize(
-    ("enabled", "ignored", "watched"),
-    [(True, False, ["ours", "both", "theirs"]), (False, False, ["ours", "both"]), (True, True, [])],
-)
-def test_deployment_in_an_adopted_group_merges_alarms_and_enables_auto_rollback(
-    enabled, ignored, watched
-):
-    # The group's own alarms count only if they're `enabled`.
-    api = build_adopted_group_api(["both", "theirs"], enabled)
-    start_deployment(build_starter(Client(lambda: api), ["ours", "both"]), ignore_alarms=ignored)
+    start_deployment(build_starter(Client(lambda: api), is_adopted=True))
     (asked,) = api.asked("create_deployment")
-    override = asked["overrideAlarmConfiguration"]
-    assert [one["name"] for one in override.get("alarms", ())] == watched
-    assert override["enabled"] is not ignored
     assert len(asked["autoRollbackConfiguration"]["events"]) == 3  # failure, alarm and stop request
-
-
-def test_deployment_is_refused_if_the_merged_alarms_exceed_the_limit():
-    api = build_adopted_group_api(list("abcde"))
-    # CodeDeploy can watch at most 10 alarms.
-    with pytest.raises(DeploymentRefused, match=r"11 alarms, .* composite alarm"):
-        start_deployment(build_starter(Client(lambda: api), list("123456")))
-    assert not api.asked("create_deployment")
 
 
 def build_create_that_times_out(group: FakeDeploymentGroup, *, seen: bool) -> Any:

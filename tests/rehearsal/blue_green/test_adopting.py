@@ -202,8 +202,7 @@ def adopt_and_deploy(file: Path) -> None:
     assert (applications, group["alarmConfiguration"]["alarms"]) == (["shop"], [{"name": ALARM}])
     assert deployment["deploymentConfigName"] == CANARY
     assert deployment["autoRollbackConfiguration"]["enabled"]
-    watched = {alarm["name"] for alarm in deployment["overrideAlarmConfiguration"]["alarms"]}
-    assert watched == {ALARM, *adoption.configuration.names.alarms}
+    assert not deployment["overrideAlarmConfiguration"]["enabled"]  # the poll watches them
     shutil.rmtree(result.logs)
 
 
