@@ -11,8 +11,10 @@ from constructs import Construct
 
 from quorumshift import registry
 from quorumshift.config import Configuration
+from quorumshift.config.clients import is_private, list_clients
 
 from . import resources as imported_resources
+from .clients import Clients
 from .permissions.roles import accept, narrow
 from .resources import NetworkResources, build_stack_properties, list_zones
 from .tags import remove_conflicting_tags
@@ -77,7 +79,8 @@ class SecurityGroups(Construct):
     exist already, and EC2 would fail the whole stack (InvalidPermission.Duplicate). So their
     owner adds that rule (docs/blue-green/adopting.md lists what must be open).
 
-    ``outgoing``: the public addresses of the NAT gateways. ``ranges``: the VPC's addresses.
+    ``outgoing``: the public addresses of the NAT gateways. ``clients``: the groups and ranges
+    that may connect to a private service.
     """
 
     def __init__(
@@ -86,7 +89,7 @@ class SecurityGroups(Construct):
         configuration: Configuration,
         vpc: ec2.IVpc,
         outgoing: Iterable[str],
-        ranges: Iterable[str],
+        clients: Iterable[str],
     ) -> None:
         super().__init__(scope, "Groups")
         self._vpc = vpc
@@ -105,12 +108,10 @@ class SecurityGroups(Construct):
         others = {*adopt.other_security_groups} - {adopt.tasks_security_group}
         self._nodes = [self.tasks, *(self._group(one, one, "tasks") for one in sorted(others))]
         self._open_tasks(configuration)
-        if not self.balancer_id:
-            for peer in map(ec2.Peer.ipv4, ranges if self._is_made(self.tasks) else ()):
-                self.tasks.add_ingress_rule(peer, ec2.Port.tcp(configuration.service.port), "users")
-        elif configuration.load_balancer.internal:
-            self._open_to_the_vpc(configuration, ranges)
-        else:
+        self.clients = Clients(self, vpc, clients) if is_private(configuration) else None
+        if self.clients:
+            self._open_to_clients(configuration, self.clients)
+        elif self.balancer_id:
             self._open_listeners(configuration, outgoing)
 
     def _group(
@@ -182,18 +183,26 @@ class SecurityGroups(Construct):
                 "the checks before traffic moves",
             )
 
-    def _open_to_the_vpc(self, configuration: Configuration, ranges: Iterable[str]) -> None:
-        """Open an internal load balancer to the VPC. Users may also bypass it through the Cloud Map
-        name, which is how gRPC reaches tasks whose target groups use HTTP/1.1."""
-        ports = configuration.load_balancer
-        for peer in map(ec2.Peer.ipv4, ranges):
-            for port in filter(None, (ports.listener_port, configuration.redirecting_port)):
-                self.balancer.add_ingress_rule(peer, ec2.Port.tcp(port), "users")
+    def _open_to_clients(self, configuration: Configuration, clients: Clients) -> None:
+        """Open the internal load balancer, or else the tasks. Clients may also bypass the load
+        balancer through the Cloud Map name, which is how gRPC reaches tasks whose target groups use
+        HTTP/1.1. The tasks' own group is a client too, because pre-deploy steps run in it."""
+        port, ports = configuration.service.port, configuration.load_balancer
+        entrances = []
+        if self.balancer_id:
+            if not configuration.raft.secure:  # a listener can't forward the tasks' own TLS
+                listeners = filter(None, (ports.listener_port, configuration.redirecting_port))
+                entrances += [(self.balancer, listener, "users") for listener in listeners]
             if configuration.peers_name and self._is_made(self.tasks):
-                port = configuration.service.port
-                self.tasks.add_ingress_rule(peer, ec2.Port.tcp(port), "users, by Cloud Map")
-        what = "the checks before traffic moves"
-        self._allow(self.functions, self.balancer, ports.test_listener_port, what)
+                entrances.append((self.tasks, port, "users, by Cloud Map"))
+            what = "the checks before traffic moves"
+            self._allow(self.functions, self.balancer, ports.test_listener_port, what)
+        else:
+            entrances.append((self.tasks, port, "users"))
+            self._admit_functions(port, "requests to the client port")
+        for group, entrance, what in entrances:
+            clients.admit(group, entrance, what)
+            self._allow(self.tasks, group, entrance, "tasks as clients")
 
     def _is_made(self, group: ec2.ISecurityGroup) -> bool:
         return group.node.id in self.made
@@ -238,8 +247,9 @@ class NetworkStack(Stack):
             configuration,
             made.vpc if made else imported_resources.import_vpc(self, adopt.vpc),
             made.outgoing if made else adopt.outgoing_addresses,
-            [configuration.environment.vpc_range] if made else adopt.vpc_ranges,
+            list_clients(configuration),
         )
+        self.client_group = groups.clients.group if groups.clients else None
         self.resources = NetworkResources(
             vpc=made.vpc.vpc_id if made else adopt.vpc,
             private_subnets=_ids(made.vpc.private_subnets) if made else adopt.private_subnets,

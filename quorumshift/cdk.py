@@ -32,6 +32,7 @@ else:
     from quorumshift._infra.tokens import check_configuration, list_stacks_in_configuration
 
 from aws_cdk import Environment, Stack, Stage, Token
+from aws_cdk import aws_ec2 as ec2
 from aws_cdk import aws_iam as iam
 from aws_cdk import aws_sns as sns
 from aws_cdk import aws_stepfunctions as sfn
@@ -109,6 +110,11 @@ class Deployments(Construct):
     def topic(self) -> sns.ITopic:
         """The topic for notifications and alerts, which may be your ``notifications.topic``."""
         return cast(sns.ITopic, self._find_resource("Notifications", "Topic"))
+
+    @property
+    def client_security_group(self) -> ec2.ISecurityGroup | None:
+        """The group to attach to clients, or ``None`` if the stacks don't restrict who connects."""
+        return self._stacks.network.client_group if self._stacks.network else None
 
     @cached_property
     def task_role(self) -> iam.IRole:

@@ -32,7 +32,7 @@ from aws_cdk import aws_s3 as s3
 from constructs import Construct
 
 from quorumshift.config import Configuration
-from quorumshift.config.load_balancer import GRPC_HEALTH_METHOD
+from quorumshift.config.load_balancer import GRPC_HEALTH_METHOD, IDLE_TIMEOUT_SECONDS
 from quorumshift.names import Names
 
 from .. import resources as imported_resources
@@ -125,6 +125,7 @@ class LoadBalancing(Construct):
         self, network: NetworkResources, vpc: ec2.IVpc
     ) -> tuple[elb.IApplicationLoadBalancer, str]:
         internal = self._configuration.load_balancer.internal
+        idle = self._configuration.load_balancer.idle_timeout_seconds
         subnets = network.private_subnets if internal else network.public_subnets
         balancer = elb.ApplicationLoadBalancer(
             self,
@@ -137,6 +138,7 @@ class LoadBalancing(Construct):
                 self, "BalancerGroup", network.balancer
             ),
             drop_invalid_header_fields=True,
+            idle_timeout=None if idle == IDLE_TIMEOUT_SECONDS else Duration.seconds(idle),
             deletion_protection=self._configuration.environment.is_kept,
         )
         AccessLogs(self).of(balancer)

@@ -392,7 +392,7 @@ def _format_key(name: str, value: str | int | bool | tuple[str, ...]) -> str:
 _NEW_SERVICE_TEMPLATE = """\
 # Configures an ECS service and its deployments. See `quorumshift manual configuration` for all
 # keys, and run `quorumshift doctor` to check your AWS account.
-format = 3
+format = 4
 
 [service]
 # AWS resource names are derived from this name.
@@ -421,6 +421,9 @@ image_tag = "v1"
 SERVER
 
 [load_balancer]
+# Only clients with the security group that `quorumshift install` prints can connect. To let anyone
+# on the internet connect instead, set this to false before you install.
+internal = true
 # For HTTPS, set your AWS Certificate Manager certificate and the hostname that it covers:
 # certificate = "arn:aws:acm:REGION:ACCOUNT:certificate/ID"
 # host = "NAME.example.com"

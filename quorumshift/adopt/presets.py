@@ -23,7 +23,7 @@ _FOLDER = Path(__file__).parents[2].joinpath(*registry.SERVERS[registry.ANY_SERV
 _FILE_TEMPLATE = """\
 # Guards a running cluster with one ECS service for each node.
 # TO DO: fill in your services, network and container, or use `quorumshift init --from-service`.
-format = 3
+format = 4
 
 [service]
 name = "{name}"

@@ -110,12 +110,12 @@ class Adopt:
     """The VPC for the tasks, the Lambda functions and the load balancer."""
     vpc_ranges: tuple[str, ...] = keyword(
         (),
-        effect=SAFE,
+        effect=CHECKED,
         pattern=rf"{_ADDRESS}/(?:[89]|[12]\d|3[0-2])",
         allowed="an IPv4 range such as 10.0.0.0/16",
     )
-    """The VPC's CIDR blocks, from which clients are allowed to connect. This key applies if you set
-    ``load_balancer.internal`` or have no load balancer."""
+    """The VPC's CIDR blocks, if every workload in the VPC should be able to connect. To admit only
+    your clients, use ``service.clients`` instead."""
     private_subnets: tuple[str, ...] = key((), effect=FIXED, **_build_id_rule("subnet"))
     """The subnets for the tasks and the Lambda functions, with outbound access through NAT. List at
     least two, or at least one for a declared server. Use three Availability Zones so that the
@@ -306,16 +306,12 @@ def _check_internal_balancer(configuration: Configuration, source: ConfigSource)
             "applies only to a load balancer that quorumshift creates, and does not change access "
             "to an adopted one. Remove the key",
         )
-    if not adopt.vpc_ranges:
-        source.refuse(
-            "adopt.vpc_ranges",
-            "is missing. An internal load balancer accepts traffic only from these ranges. List "
-            f"the CIDR blocks from `aws ec2 describe-vpcs --vpc-ids {adopt.vpc}`",
-        )
     for name in ("public_subnets", "outgoing_addresses"):
         if getattr(adopt, name):
             source.refuse(
-                f"adopt.{name}", "has no effect with load_balancer.internal. Remove the key"
+                f"adopt.{name}",
+                "has no effect with load_balancer.internal. Remove the key, or set "
+                "load_balancer.internal = false to let anyone on the internet connect",
             )
 
 

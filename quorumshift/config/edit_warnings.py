@@ -59,7 +59,10 @@ def _warn_of_gateways(old: int, new: int) -> str:
     return "any NAT gateway that this removes loses its public address" if may_be_fewer else ""
 
 
+_DISCONNECTED = "clients in {} can no longer connect, unless another rule admits them"
 _WARNINGS: Mapping[str, Warn] = {
+    "service.clients": _if_entries_removed(_DISCONNECTED),
+    "adopt.vpc_ranges": _if_entries_removed(_DISCONNECTED),
     "raft.snapshot_days": _warn_of_retention,
     "raft.snapshot_daily": _if_turned_off("daily snapshots stop, and even the latest one expires"),
     "notifications.email": _warn_of_email,

@@ -13,6 +13,7 @@ from typing import Any
 
 from quorumshift.config.configuration import Configuration
 from quorumshift.config.keys import CHECKED, FIXED, Effect, get_key_fields
+from quorumshift.config.migration import choose_access
 from quorumshift.config.schema import (
     SELECTORS,
     ConfigSource,
@@ -97,5 +98,4 @@ def read_checked_keys(stored_json: str) -> Configuration:
     tables = json.loads(select_checked_keys(stored_json))
     # A later release may have stored the JSON, so unknown keys are ignored.
     source = ConfigSource("the stack's configuration", may_be_newer=True)
-    configuration: Configuration = read_tables(Configuration, tables, source)
-    return configuration
+    return choose_access(read_tables(Configuration, tables, source), file_format=None)

@@ -1,7 +1,7 @@
 """Reads a configuration file, and merges it with the *base file* that its ``extends`` key names.
 
-Tables are merged key by key, and any other value replaces the base file's. Each file has its own
-``format`` key, which isn't inherited. ``reading`` turns the merged tables into a ``Configuration``.
+Tables are merged key by key, and any other value replaces the base file's. So does ``format``,
+which selects the defaults. ``reading`` turns the merged tables into a ``Configuration``.
 """
 
 from __future__ import annotations
@@ -52,9 +52,10 @@ def read_config_file(path: Path) -> ConfigFile:
     own_tables = {name: value for name, value in file.tables.items() if name != EXTENDS_KEY}
     source = replace(
         file.source,
-        # ``extends`` is newer than format 3, so the defaults of older formats never apply. They
-        # would turn off HTTPS just because someone left ``format`` out of a three-line file.
+        # ``extends`` came after format 2, so the defaults of the first two formats never apply.
+        # They would turn off HTTPS just because someone left ``format`` out of a three-line file.
         has_format=True,
+        format=file.source.format or base.source.format,
         base=base.source,
         inherited=dict(_list_inherited(base.tables, own_tables)),
     )
@@ -99,7 +100,7 @@ def _parse(content: bytes, path: Path) -> ConfigFile:
     except BadFile as error:
         raise InvalidConfiguration(str(error)) from None
     source = ConfigSource(str(path), text, has_format=FORMAT_KEY in tables)
-    take_format(tables, source)
+    source = replace(source, format=take_format(tables, source))
     for name, table in tables.items():
         if isinstance(table, dict) and EXTENDS_KEY in table:
             source.refuse(

@@ -19,6 +19,8 @@ if TYPE_CHECKING:
 _GRPC_METHOD = re.compile(r"/[\w.]+/\w+")
 REDIRECTING_PORT = 80
 """The port of the listener that sends users from HTTP to HTTPS."""
+IDLE_TIMEOUT_SECONDS = 60
+"""Elastic Load Balancing's default."""
 GRPC_HEALTH_METHOD = "/AWS.ALB/healthcheck"
 """The method that the load balancer calls to check a gRPC target. No server implements it, so any
 running server responds at once, even without a quorum."""
@@ -62,10 +64,11 @@ class LoadBalancer:
     plain_http: bool = key(False, effect=CHECKED)
     """Uses HTTP listeners instead of HTTPS, so you don't need ``certificate`` or ``host``. Anyone
     on the network path can read the traffic."""
-    internal: bool = keyword(False, effect=FIXED)
-    """Creates an internal load balancer, which is reachable only from the VPC. If you also set
-    ``discovery.cloud_map``, clients in the VPC can connect directly to ``service.port`` on the
-    tasks."""
+    internal: bool | None = keyword(None, effect=FIXED)
+    """Whether the stacks create an internal load balancer, which only your clients can reach (see
+    ``service.clients``). With ``discovery.cloud_map``, they can also connect directly to
+    ``service.port`` on the tasks. Set it to ``false`` to let anyone on the internet connect. The
+    default is ``true``, or ``false`` before format 4."""
     grpc: bool = keyword(False, effect=FIXED)
     """Sets the target groups' protocol version to gRPC, so they forward only gRPC requests. AWS
     requires HTTPS listeners for this. Any gRPC status code passes the target group health check.
@@ -81,6 +84,9 @@ class LoadBalancer:
     on the listener can have the same priority."""
     deregistration_delay_seconds: int = key(30, effect=SAFE, least=0, most=3600)
     """How long a deregistering task has to complete its in-flight requests."""
+    idle_timeout_seconds: int = keyword(IDLE_TIMEOUT_SECONDS, effect=SAFE, least=1, most=4000)
+    """How long a connection can be silent before the load balancer closes it. Raise this if clients
+    wait for events or locks. HTTP/2 pings don't keep a connection open."""
     health_interval_seconds: int = key(30, effect=CHECKED, least=5, most=300)
     """The interval between the target group's health checks of each task."""
     health_timeout_seconds: int = key(5, effect=CHECKED, least=2, most=120)
@@ -113,6 +119,12 @@ def check(configuration: Configuration, source: ConfigSource) -> None:
             "load_balancer.health_timeout_seconds",
             f"must be less than load_balancer.health_interval_seconds "
             f"({balancer.health_interval_seconds}), not {balancer.health_timeout_seconds}",
+        )
+    if configuration.adopt.load_balancer and balancer.idle_timeout_seconds != IDLE_TIMEOUT_SECONDS:
+        source.refuse(
+            "load_balancer.idle_timeout_seconds",
+            "has no effect, because an adopted load balancer keeps its own settings. Remove the "
+            "key",
         )
     _check_paths(configuration, source)
     if balancer.grpc:
@@ -164,8 +176,8 @@ def _check_grpc(configuration: Configuration, source: ConfigSource) -> None:
         source.refuse(
             "load_balancer.grpc",
             "requires load_balancer.certificate and cannot be used with plain_http, because AWS "
-            "forwards gRPC only from HTTPS listeners. If you have no certificate, set "
-            "load_balancer.internal and discovery.cloud_map so that gRPC clients can connect "
+            "forwards gRPC only from HTTPS listeners. If you have no certificate, use an internal "
+            "load balancer, and set discovery.cloud_map so that gRPC clients can connect "
             "directly to the tasks",
         )
     problem = (

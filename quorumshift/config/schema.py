@@ -49,6 +49,8 @@ class ConfigSource:
     """The keys that were set by command-line options instead of the file."""
     has_format: bool = False
     """Whether the file has a ``format`` or ``extends`` key, so that it's newer than 0.1.0."""
+    format: int | None = None
+    """The file's ``format``, or else that of its ``base``."""
     may_be_newer: bool = False
     """Whether a later release may have stored these values, so that unknown keys must be
     ignored."""

@@ -24,6 +24,7 @@ from quorumshift.config.keys import (
     PORT,
     SAFE,
     VARIABLE,
+    UnsetList,
     key,
     keyword,
     one_of,
@@ -83,6 +84,14 @@ MAX_DECLARED_NODES = 30
 _ALLOWED_COUNTS = f"3, 5, 7 or 9, or 2 to {MAX_DECLARED_NODES} for a declared server"
 
 
+def _check_client(client: str) -> None:
+    if "/" in client:
+        try:
+            ipaddress.IPv4Network(client)
+        except ValueError as error:
+            raise ValueError(f"has an invalid address range: {error}") from None
+
+
 @dataclass(frozen=True, slots=True)
 class Service:
     """``[service]``: the ECS service and its task definition."""
@@ -102,6 +111,17 @@ class Service:
     port: int = key(8080, effect=FIXED, **PORT)
     """The port on which each task serves clients. The load balancer forwards traffic to this
     port."""
+    clients: tuple[str, ...] = keyword(
+        UnsetList(),
+        effect=CHECKED,
+        pattern=r"sg-[0-9a-f]{8,17}|(\d{1,3}\.){3}\d{1,3}/\d{1,2}",
+        allowed="a security group ID such as sg-0123abcd, or an IPv4 range such as 10.0.8.0/24",
+        check=_check_client,
+    )
+    """The security groups and address ranges that can connect to the service, in addition to the
+    client security group that the stacks create. This applies if the stacks create an internal load
+    balancer, or a service without one. Before format 4, the default is ``environment.vpc_range``.
+    See docs/guides/clients.md."""
     health_path: str = key("/health", effect=CHECKED, **PATH)
     """The health check path, which must return 2xx when the task can accept traffic. The result
     must not depend on the cluster having a quorum, or on this node being the leader. Unless you set
@@ -192,6 +212,9 @@ class Service:
     ``FARGATE_SPOT``. These tasks are preferred as voters. AWS can reclaim all Spot tasks at once,
     so set this to at least the number of voters. In a protected environment, ``install`` won't
     create a service if its quorum would depend on Spot."""
+
+    creation_refusal: str = field(default="", kw_only=True, compare=False)
+    """Why this configuration may update a service but not create one. See ``migration``."""
 
     @property
     def capacity(self) -> tuple[Capacity, ...]:

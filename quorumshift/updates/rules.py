@@ -16,6 +16,7 @@ from quorumshift.config.tags import build_stack_tags
 from quorumshift.domain.environments import explain_how_to_rename, is_rename_forced
 from quorumshift.domain.text import and_list
 from quorumshift.updates.access import check_images, check_kms_key, check_secrets
+from quorumshift.updates.clients import check_clients
 from quorumshift.updates.health import check_health_check
 from quorumshift.updates.model import Edit, RunningService, get_value
 from quorumshift.updates.outage_risks import check_health_check_in_outages, check_spot
@@ -59,7 +60,7 @@ def list_refusals(edit: Edit, service: RunningService) -> list[str]:
         _check_listeners,
         _check_ecs_service,
     )
-    return [refusal for check in checks for refusal in check(edit, service)]
+    return [*check_clients(edit), *(reason for check in checks for reason in check(edit, service))]
 
 
 def _check_environment(edit: Edit) -> Iterator[str]:

@@ -61,6 +61,7 @@ EXAMPLES = {
     r"database\.environment": (["host", "port", "username", "password", "dbname"], ["user"]),
     r"adopt\.vpc": ([f"vpc-0{ID}", "vpc-1a2b3c4d"], [f"sg-0{ID}"]),
     r"adopt\.vpc_ranges": (["10.0.0.0/8", "10.1.0.0/16"], ["10.0.0.0", "0.0.0.0/0"]),
+    r"service\.clients": ([f"sg-0{ID}", "10.1.0.0/16"], [f"vpc-0{ID}", "10.1.0.0"]),
     r"environment\.vpc_range": (["10.1.0.0/16", "10.1.2.0/24"], ["10.0.0.0/15", "10.0.0.0/25"]),
     r"environment\.tags": (["Data platform", "a@b.c"], ["a,b", "a" * 257]),
     r"environment\.upload_key": (

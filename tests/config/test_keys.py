@@ -141,7 +141,7 @@ def test_server_options_built_in_python_are_validated_too(write):
 def test_a_rolling_configuration_built_in_python_equals_the_one_loaded_from_a_file(tmp_path, raft):
     keys = {f"raft.{key}": [*one] if key == "without" else one for key, one in raft.items()}
     file = tmp_path / "quorumshift.toml"
-    file.write_text('format = 3\n[service]\nname = "orders"\n[deployment]\nengine = "rolling"\n')
+    file.write_text('format = 4\n[service]\nname = "orders"\n[deployment]\nengine = "rolling"\n')
     built = Configuration(
         Service("orders"), raft=Raft(**raft), deployment=Deployment(engine="rolling")
     )

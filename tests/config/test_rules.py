@@ -99,7 +99,6 @@ WITH_LAUNCHER = {
         ),
         (WITH_LAUNCHER | {"service.secrets.QUORUMSHIFT_RAFT_PORT": "port"}, "is set automatically"),
         (WITH_LAUNCHER | {"adopt.secrets.QUORUMSHIFT_PEER_PORT": "port"}, "is set automatically"),
-        (INTERNAL | to_adopt_overrides(VPC), "adopt.vpc_ranges is missing"),
         (INTERNAL | RANGES, "requires adopt.vpc"),
         (RANGES | to_adopt_overrides(VPC | PUBLIC), "applies only with load_balancer.internal"),
         (

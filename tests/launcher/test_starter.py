@@ -49,7 +49,10 @@ def test_the_rolling_cluster_has_no_load_balancer_and_sends_clients_to_the_launc
         starter.build_files("etcd", "orders")[starter.CONFIGURATION]
     )
     written, usual = load(folder / "quorumshift.toml"), load(folder / "usual.toml")
-    assert (written.deployment.engine, written.load_balancer) == ("rolling", LoadBalancer())
+    assert (written.deployment.engine, written.load_balancer) == (
+        "rolling",
+        LoadBalancer(internal=False),
+    )
     assert written.service == replace(usual.service, trial_path="")
     assert f"--endpoints {written.peers_name}:23790 " in (folder / "quorumshift.toml").read_text()
     assert written.raft == replace(usual.raft, lock_minutes=48 * 60, snapshot_daily=None)

@@ -58,6 +58,7 @@ POSTGRES = {"raft.dialect": "snaketron", "discovery.kind": "postgres", "database
 CONTEXTS = [
     BASE,
     BASE | HTTPS,
+    BASE | {"load_balancer.internal": True},
     BASE | {"service.desired_count": 5, "service.cpu": 512, "service.memory": 2048},
     BASE | {"service.trial_path": "/ready"},
     BASE | {"service.capacity_providers": {"FARGATE_SPOT": 1}},
@@ -140,6 +141,7 @@ VALUES = {
     "adopt.secrets": {"API_KEY": "team/new#key"},
     "adopt.vpc": "vpc-99999999",
     "adopt.vpc_ranges": ["10.9.0.0/16"],
+    "service.clients": ["sg-99999999"],
     "alarms.own": ["errors"],
     "alarms.period_seconds": 120,
     "cluster.membership": "managed",

@@ -35,6 +35,17 @@ def build_greenfield_overrides(configuration: Configuration) -> dict[str, Any]:
     return overrides
 
 
+def build_access_overrides(configuration: Configuration) -> dict[str, Any]:
+    """Return overrides that drop the clients' security groups, which don't exist here, and that
+    spell out the defaults with which an older file can't create a service."""
+    service = configuration.service
+    ranges = [client for client in service.clients if "/" in client]
+    if service.creation_refusal or len(ranges) < len(service.clients):
+        internal = configuration.load_balancer.internal
+        return {"service.clients": ranges, "load_balancer.internal": internal}
+    return {}
+
+
 def build_plain_http_overrides(configuration: Configuration) -> dict[str, Any]:
     """Return overrides that make the listeners use plain HTTP on unprivileged ports."""
     balancer = configuration.load_balancer

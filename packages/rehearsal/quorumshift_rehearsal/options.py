@@ -22,7 +22,6 @@ from quorumshift.config.checks import parse_function_name
 from quorumshift.config.inheritance import FORMAT_KEY, read_config_file
 from quorumshift.config.keys import TLS_OFF
 from quorumshift.domain.deployment.analysis import LOAD_BALANCER_NAMESPACE, parse_metric
-from quorumshift.domain.releases import FORMAT
 from quorumshift.domain.serialization import to_json
 from quorumshift.files import BadFile, read_text
 from quorumshift_rehearsal import ECS, ROLLING
@@ -32,7 +31,11 @@ from quorumshift_rehearsal.database.authority import ca_file
 from quorumshift_rehearsal.deploying.modes import QUORUMSHIFT, SCHEDULED, VERSION_2, RehearsalMode
 from quorumshift_rehearsal.faults.moments import Moment, Phase
 from quorumshift_rehearsal.faults.table import SPOT_INTERRUPTIONS, Action, Fault
-from quorumshift_rehearsal.greenfield import build_greenfield_overrides, build_plain_http_overrides
+from quorumshift_rehearsal.greenfield import (
+    build_access_overrides,
+    build_greenfield_overrides,
+    build_plain_http_overrides,
+)
 from quorumshift_rehearsal.players import COMMANDS_PER_SECOND
 from quorumshift_rehearsal.programs.choice import Program, choose_program
 from quorumshift_rehearsal.rolling.deploying import OUTSIDE
@@ -230,7 +233,7 @@ class Options:
         if sample_of(original).database:
             overrides["database.ca_file"] = str(ca_file())
             overrides[f"service.environment.{_DATABASE_CA_VARIABLE}"] = str(ca_file())
-        return overrides
+        return overrides | build_access_overrides(load(self.configuration, overrides))
 
     def _list_runnable_checks(self, original: Configuration) -> Iterator[OwnCheck]:
         """Yield the user's ``[[checks]]`` that can run on this machine."""
@@ -301,7 +304,9 @@ class Options:
         if not (overrides := {**self.overrides, **self.way.leaves}):
             return file
         merged = read_config_file(file)
-        tables = ({FORMAT_KEY: FORMAT} if merged.source.has_format else {}) | merged.tables
+        source = merged.source
+        # Without a format of its own, a file that extends another has the defaults of format 3.
+        tables = ({FORMAT_KEY: source.format or 3} if source.has_format else {}) | merged.tables
         if ca_path := load(file).database.ca_file:  # relative to the file
             override(tables, {"database.ca_file": ca_path})
         override(tables, overrides)

@@ -28,6 +28,7 @@ _MAX_NAMES_LENGTH = 1200
 _DEFAULTS = {
     "deployment.config": STRATEGY,
     "deployment.termination_wait_minutes": 0,
+    "load_balancer.internal": False,
     # ECS may refuse to renew a lock during a deployment.
     "raft.lock_minutes": MAX_PROTECTION_MINUTES,
 }

@@ -252,7 +252,7 @@ def test_draft_omits_the_settings_that_were_not_read_from_aws(
 ) -> None:
     seen = RunningService("shop", "orders", "ECS", 3, container=container)
     assert tomllib.loads(draft_running_service(seen)) == {
-        "format": 3,
+        "format": 4,
         "environment": {"name": "prod"},
         "notifications": {},
         "service": {"name": "orders", "desired_count": 3, **known},

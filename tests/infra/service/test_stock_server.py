@@ -80,11 +80,12 @@ def test_a_task_may_list_only_its_own_cluster_and_use_only_its_own_key(stock, ke
     assert stock.text(own["ecs:DescribeTasks"]["Resource"]) == f"{tasks}/*"
 
 
-def test_only_the_vpc_reaches_an_internal_load_balancer(stock, keys):
+def test_a_format_3_file_keeps_its_internal_load_balancer_open_to_the_vpc(stock, keys):
     balancer = stock.one("AWS::ElasticLoadBalancingV2::LoadBalancer")
     subnets = stock.one("AWS::ECS::Service")["NetworkConfiguration"]["AwsvpcConfiguration"]
     assert (balancer["Scheme"], balancer["Subnets"]) == ("internal", subnets["Subnets"])
     ranges = set(keys.get("adopt.vpc_ranges") or [stock.one("AWS::EC2::VPC")["CidrBlock"]])
+    ranges |= {"Clients", "Tasks"}
     opened = index_ingress_sources(stock, "Balancer")
     assert opened.pop(9090) == {"Functions"}
     assert opened.pop(8080) == ranges

@@ -65,9 +65,9 @@ def get_alarm_name(configuration: Configuration) -> str:
 
 def build_blue_green_overrides(original: Configuration) -> dict[str, Any]:
     """Return overrides that reset the ``rolling`` engine's settings, which other engines reject."""
-    overrides = _reset_to_defaults(original, "deployment.node_minutes deployment.node_bake_seconds")
-    if original.deployment.roll_back_others:
-        overrides["deployment.roll_back_others"] = False  # TOML has no value for "not set"
+    overrides = _reset_to_defaults(
+        original, "deployment.node_minutes deployment.node_bake_seconds deployment.roll_back_others"
+    )
     if original.raft.launcher and original.service.port == original.raft.port:
         overrides["service.port"] = HTTP_PORT  # a new task must serve before its server runs
     return overrides
@@ -132,6 +132,8 @@ def _reset_to_defaults(original: Configuration, patterns: str) -> dict[str, Any]
         values = getattr(original, "given_names" if table == "names" else table)
         for name, key in get_key_fields(values).items():
             default = key.default if key.default_factory is MISSING else key.default_factory()
+            if default is None and isinstance(getattr(values, name), bool):
+                default = False  # TOML has no value for "not set"
             if key_pattern in ("*", name) and getattr(values, name) != default:
                 overrides[f"{table}.{name}"] = to_json(default)
     return overrides
