@@ -11,9 +11,9 @@ import typing
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from quorumshift.config.access_defaults import choose_access
 from quorumshift.config.configuration import Configuration
 from quorumshift.config.keys import CHECKED, FIXED, Effect, get_key_fields
-from quorumshift.config.migration import choose_access
 from quorumshift.config.schema import (
     SELECTORS,
     ConfigSource,

@@ -1,31 +1,23 @@
 """Converts configurations that earlier releases accepted, so that other code knows only today's
 format.
 
-Formats 1 and 2 had no ``format`` key, so a file without one may be in either of them. Format 4
-made services private: before it, a load balancer faced the internet by default, and any other
-service admitted its whole VPC.
+Formats 1 and 2 had no ``format`` key, so a file without one may be in either of them. The
+defaults that format 4 changed are in ``access_defaults``, because the Lambda functions need them.
 """
 
 from __future__ import annotations
 
 import functools
-import json
 import logging
-from dataclasses import replace
 from typing import Any
 
-from quorumshift.config.clients import is_private
-from quorumshift.config.configuration import Configuration
 from quorumshift.config.deployment import PREDEFINED_CONFIGS
-from quorumshift.config.keys import UnsetList
 from quorumshift.config.schema import ConfigSource
 from quorumshift.domain.handover.locks import MIN_LOCK_MINUTES
-from quorumshift.domain.releases import FORMAT
 from quorumshift.domain.text import one_line
 
 _LOG = logging.getLogger(__name__)
 _LOG.setLevel(logging.WARNING)  # importing the Step Functions SDK sets the root logger to ERROR
-_FIRST_PRIVATE_FORMAT = 4
 _HTTPS_KEYS = {"certificate", "host", "plain_http", "grpc"}
 """The keys of ``[load_balancer]`` that format 1 didn't have."""
 _RAISED_MINIMUMS = (
@@ -51,40 +43,6 @@ def convert_file(tables: dict[str, Any], source: ConfigSource, engine: str) -> N
     if engine == "codedeploy":
         _check_ambiguous_config(tables, source)
     drop_unused_time_zone(tables)
-
-
-def choose_access(configuration: Configuration, file_format: int | None) -> Configuration:
-    """Give ``load_balancer.internal`` and ``service.clients`` their format's defaults.
-
-    An existing service must keep the old defaults, but a file can't tell us whether its service
-    exists. So ``service.creation_refusal`` is set if a new service must not get them: if the file
-    has no format, as a handwritten one may not, or if it would publish the server's own API.
-    """
-    is_old = (file_format or 0) < _FIRST_PRIVATE_FORMAT
-    service, balancer, raft = configuration.service, configuration.load_balancer, configuration.raft
-    refusal = ""
-    if balancer.internal is None:
-        balancer = replace(balancer, internal=configuration.creates_load_balancer and not is_old)
-        configuration = replace(configuration, load_balancer=balancer)
-        serves_own_api = raft.launcher or raft.port == service.port
-        if is_old and configuration.creates_load_balancer and (serves_own_api or not file_format):
-            refusal = _explain_old_default("on the internet", "load_balancer.internal", False)
-    # The ranges of an adopted VPC always had to be listed.
-    has_own_vpc = is_private(configuration) and not configuration.adopt.vpc
-    if is_old and has_own_vpc and isinstance(service.clients, UnsetList):
-        service = replace(service, clients=(configuration.environment.vpc_range,))
-        if not file_format:
-            refusal = _explain_old_default("in the VPC", "service.clients", service.clients)
-    return replace(configuration, service=replace(service, creation_refusal=refusal))
-
-
-def _explain_old_default(where: str, key: str, value: object) -> str:
-    return (
-        f"Anyone {where} could connect to the new service, because that was the default "
-        f"before format {_FIRST_PRIVATE_FORMAT}. To admit only your clients, start the "
-        f"configuration file with format = {FORMAT}. To admit everyone, set {key} = "
-        f"{json.dumps(value)}."
-    )
 
 
 def drop_unused_time_zone(tables: dict[str, Any]) -> None:

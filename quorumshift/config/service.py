@@ -214,7 +214,7 @@ class Service:
     create a service if its quorum would depend on Spot."""
 
     creation_refusal: str = field(default="", kw_only=True, compare=False)
-    """Why this configuration may update a service but not create one. See ``migration``."""
+    """Why this configuration may update a service but not create one, if it can't."""
 
     @property
     def capacity(self) -> tuple[Capacity, ...]:
