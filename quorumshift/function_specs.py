@@ -149,6 +149,8 @@ _RESUME_HANDOVER = ("states:RedriveExecution",)
 READ_BUILD_LOG = "logs:GetLogEvents#build"
 READ_DEPLOY = "states:DescribeExecution#deploy"
 LIST_DEPLOYS = "states:ListExecutions#deploy"
+READ_DEPLOY_HISTORY = "states:GetExecutionHistory#deploy"
+READ_EARLIER_DEPLOYS = (LIST_DEPLOYS, READ_DEPLOY, READ_DEPLOY_HISTORY)
 READ_OWNER, WRITE_OWNER = _UPDATE_OWNER = ("dynamodb:GetItem#owner", "dynamodb:PutItem#owner")
 """Only functions outside the VPC use the owner table, so it needs no VPC endpoint."""
 _NOTIFY = ("sns:Publish",)
@@ -176,7 +178,18 @@ _RESERVED_CONCURRENCY = 2
 functions have failed. It covers the current deployment and an earlier one that hasn't ended."""
 
 _DEPLOY = (
-    FunctionSpec("ValidateRequest", (Need.LIST_DEPLOYMENTS,)),
+    FunctionSpec(
+        "ValidateRequest",
+        (
+            Need.LIST_DEPLOYMENTS,
+            Need.READ_TASK_SETS,
+            "ecs:DescribeServices",
+            "ecs:DescribeTaskDefinition",
+            "ecs:DescribeTasks",
+            "ecs:ListTasks",
+            *READ_EARLIER_DEPLOYS,
+        ),
+    ),
     FunctionSpec(
         "ClaimService", (Need.LIST_DEPLOYMENTS, *_UPDATE_OWNER, READ_DEPLOY), timeout_seconds=110
     ),
