@@ -393,16 +393,21 @@ class Fleet:
         return self._first.digest(revision)
 
     def deploy(
-        self, service: str, revision: str, changes: Mapping[str, Any] | None = None
+        self,
+        service: str,
+        revision: str,
+        changes: Mapping[str, Any] | None = None,
+        *,
+        force: bool = True,
     ) -> EcsDeploymentRef:
         """Start a deployment of one service. ``changes``: further parameters of UpdateService.
-        Raises ``DeploymentRefused``."""
+        Without ``force``, ECS starts none if nothing changes. Raises ``DeploymentRefused``."""
         try:
             response = self._ecs.update_service(
                 cluster=self._cluster,
                 service=service,
                 taskDefinition=revision,
-                forceNewDeployment=True,
+                forceNewDeployment=force,
                 **(changes or {}),
             )
         except ClientError as error:
