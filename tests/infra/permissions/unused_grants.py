@@ -21,7 +21,8 @@ _REVISION = "CodeDeploy requires it if CreateDeployment contains the revision"
 _PREVIOUS = "finds the previous revision, for a request that asks for it"
 _SERVES = "measures which revision serves"
 _BLOCKING_DEPLOYMENT = "finds out whether another deployment is why the cluster is not healthy"
-_ALARM_OVERRIDE = "CodeDeploy requires it for a deployment that no alarm may stop"
+_ALARM_OVERRIDE = "CodeDeploy requires it for a deployment that overrides the group's alarms"
+_ALARM_GATE = "no vote moves during an alarm, as in tests/crash/test_failed_old_version.py"
 _FIRING = "reads the alarms for ignoreFiringAlarms; used in tests/rehearsal/action/test_incident.py"
 _DEGRADED = "only with allowDegraded, as in tests/workflows/test_degraded.py"
 _PRE_DEPLOY = "only with pre-deploy steps, as in tests/rehearsal/action/test_incident.py"
@@ -127,6 +128,18 @@ _MAKE_ROOM_ACTIONS = [strip_grant_suffix(action) for action in _SPECS["MakeRoom"
 _SNAPSHOT_ACTIONS, _RECOVER_ACTIONS = _SPECS[SAVE_SNAPSHOT].actions, _SPECS[RECOVER].actions
 
 REASONS_BY_FUNCTION: Mapping[str, Mapping[str, str]] = {
+    "ValidateRequest": dict.fromkeys(
+        (
+            "ecs:DescribeServices",
+            "ecs:DescribeTaskDefinition",
+            "ecs:DescribeTasks",
+            "ecs:ListTasks",
+            "states:DescribeExecution",
+            "states:GetExecutionHistory",
+            "states:ListExecutions",
+        ),
+        "finds out whether the latest release is serving, for a request for the previous revision",
+    ),
     "RegisterTaskDefinition": {
         "codedeploy:BatchGetDeployments": _PREVIOUS,
         "codedeploy:ListDeployments": _PREVIOUS,
@@ -152,7 +165,6 @@ REASONS_BY_FUNCTION: Mapping[str, Mapping[str, str]] = {
         "states:DescribeExecution": "checks whether an owner without a deployment is still running",
     },
     "CreateDeployment": {
-        "codedeploy:GetDeploymentGroup": _FIRING,
         "codedeploy:GetApplicationRevision": _REVISION,
         "codedeploy:GetDeploymentConfig": _REVISION,
         "codedeploy:RegisterApplicationRevision": _REVISION,
@@ -214,6 +226,8 @@ REASONS_BY_FUNCTION: Mapping[str, Mapping[str, str]] = {
     },
     "BeforeAllowTraffic": {"ecr:BatchGetImage": _PLATFORMS},
     "AfterAllowTraffic": {
+        "cloudwatch:DescribeAlarms": _ALARM_GATE,
+        "codedeploy:GetDeploymentGroup": _ALARM_GATE,
         **_FAIL_HOOK,
         "logs:GetLogEvents": _APPROVAL,
         "sns:Publish": _APPROVAL,
