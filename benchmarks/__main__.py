@@ -25,6 +25,7 @@ from benchmarks import (
     planner,
     rolling,
     serial_updates,
+    snapshots,
     streams,
 )
 from benchmarks.comparison import report as comparison
@@ -127,6 +128,11 @@ def measure_restore(_options: argparse.Namespace) -> Section:
     return restore.measure("make bench ARGS='--only restore'")
 
 
+def measure_snapshots(_options: argparse.Namespace) -> Section:
+    """Measure a client's latency during a snapshot, and estimate what the schedule costs."""
+    return snapshots.measure("make bench ARGS='--only snapshots'")
+
+
 def measure_replica_comparison(_options: argparse.Namespace) -> Section:
     """Measure the cost of checking that all members have the same data."""
     return copies.measure("make bench ARGS='--only copies'")
@@ -223,6 +229,7 @@ SECTIONS = {
     "package": measure_packaging,
     "launcher": measure_launcher,
     "restore": measure_restore,
+    "snapshots": measure_snapshots,
     "copies": measure_replica_comparison,
     "streams": measure_nats_streams,
     "partitions": measure_kafka_partitions,

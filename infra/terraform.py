@@ -28,7 +28,7 @@ _OUTPUTS = {
         "guard's rules",
     ),
     "GitHubRole": ("github_role_arn", "ARN of the role that GitHub Actions assumes to deploy"),
-    "Snapshots": ("snapshot_bucket", "S3 bucket that stores the pre-deployment snapshots"),
+    "Snapshots": ("snapshot_bucket", "S3 bucket that stores the snapshots"),
 }
 """The stack's output → the name and description of the module's output."""
 

@@ -160,7 +160,7 @@ class Names:
 
     @property
     def backup(self) -> str:
-        """The name of the schedule that saves the daily snapshot."""
+        """The name of the schedule that saves snapshots."""
         return f"{self.root}-daily-snapshot"
 
     @property

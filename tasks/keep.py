@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
+from quorumshift.domain.cluster.state import SAME_PROBLEM_SECONDS
 from quorumshift.domain.deployment.poll import build_embedded_metrics
 from quorumshift.domain.errors import MissingResource
-from quorumshift.domain.messages.notice import build_periodic_cleanup_notice
+from quorumshift.domain.messages.notice import build_periodic_cleanup_notice, build_warning_notice
 from quorumshift.domain.reconciler.gaps import (
     GAPS_METRIC,
     ProtectionGap,
@@ -15,6 +16,7 @@ from quorumshift.domain.reconciler.gaps import (
 )
 from quorumshift.domain.serialization import to_json
 from quorumshift.logs import emit_metrics, logger
+from quorumshift.usecases.cluster_warnings import find_warnings
 from quorumshift.usecases.periodic import PeriodicResult
 from tasks.wiring import answers_ping, retry_budget, wiring
 
@@ -25,7 +27,9 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     failure."""
     app = wiring()
     result = run_and_report(lambda: app.periodic_reconciler.run(), context)
-    if app.settings.daily_snapshot_days:  # last, so that it can't delay the locks
+    # These come last, so that they can't delay the locks.
+    retry_budget(context).call(send_warnings)
+    if app.settings.daily_snapshot_days:
         retry_budget(context).call(
             lambda: app.backup_log.alert_if_missing(app.messages.service, app.notifier)
         )
@@ -62,6 +66,15 @@ def run_and_report(
     for failure in result.failed:
         logger.warning(failure)
     return dict(to_json(result))
+
+
+def send_warnings() -> None:
+    """Notify the operator of each of the cluster's warnings, once a day. Raises ``Transient``."""
+    app = wiring()
+    day = app.clock.now() // SAME_PROBLEM_SECONDS
+    for warning in find_warnings(app.raft, lambda: app.observer.observe(deployment=None)):
+        notice = build_warning_notice(app.messages.service, warning)
+        app.alerter.notify_once(f"{warning.code}-{day:.0f}", notice)
 
 
 def _emit_gap_count(gaps: int) -> None:

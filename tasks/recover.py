@@ -6,6 +6,7 @@ from dataclasses import replace
 from typing import Any
 
 from quorumshift.domain.serialization import to_json
+from quorumshift.domain.snapshots.occasions import RESTORES_JOURNAL, RestoreChoice
 from quorumshift.logs import logger
 from quorumshift.usecases.recover import QuorumRecovery
 from tasks.wiring import answers_ping, wiring
@@ -19,7 +20,16 @@ def handler(event: dict[str, Any], context: Any) -> dict[str, Any]:
     optionally selects the snapshot to restore. With ``overwrite``, that snapshot may replace the
     data of a working cluster, and ``undo`` is the safety snapshot's location.
     """
-    return run_recovery(wiring().recovery, event, context)
+    return run_recovery(build_recovery(), event, context)
+
+
+def build_recovery() -> QuorumRecovery:
+    """Return the use case, with the journal in which it records the operator's restores."""
+    app = wiring()
+    if (checks := app.recovery.checks) is None:
+        return app.recovery
+    choices = app.storage.journal(RestoreChoice, RESTORES_JOURNAL, most=1)
+    return replace(app.recovery, checks=replace(checks, choices=choices))
 
 
 def run_recovery(recovery: QuorumRecovery, event: dict[str, Any], context: Any) -> dict[str, Any]:

@@ -1,15 +1,18 @@
 """State ``SaveSnapshot``: saves the data of the Raft cluster before anything changes.
 
-``quorumshift recover`` calls it too, with the ``address`` of a voter that is to start again.
-So does the schedule of the daily snapshot.
+The snapshot schedule calls it too, and so does the CLI, which may pass a voter's ``address``.
 """
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Any
 
 from quorumshift.domain.execution_state import DeployState
+from quorumshift.domain.identity import Identity
+from quorumshift.domain.snapshots.occasions import FINAL_FOLDER
 from quorumshift.domain.snapshots.retention import DAILY
+from quorumshift.usecases.scheduled_snapshots import BackupRecord, ScheduledSnapshots
 from tasks.wiring import answers_ping, wiring
 
 CLEANUP_SECONDS = 30
@@ -22,22 +25,32 @@ def handler(event: dict[str, Any], context: Any) -> dict[str, Any]:
 
     A retry overwrites the earlier attempt's snapshot. Raises ``SnapshotFailed`` and ``Transient``.
     """
+    app = wiring()
     seconds = context.get_remaining_time_in_millis() / 1000 - CLEANUP_SECONDS
     if event.get(DAILY):
-        # Lambda may deliver an event after a stack update has turned daily snapshots off.
-        if wiring().settings.daily_snapshot_days:
-            from quorumshift.engines.blue_green.backups import DailySnapshots
-
-            app = wiring()
-            days = app.settings.daily_snapshot_days
-            DailySnapshots(
-                app.snapshots, app.deployments, app.backup_log, app.dialect, app.clock, days
-            ).save_if_due(seconds)
+        save_if_due(seconds, app.backup_log, lambda: bool(app.deployments.active()))
         return {}
     state = DeployState.read(event)
     if state.starts_empty:  # there's nothing to save
         return {"location": "", "bytes": 0}
     execution = state.execution
     name = f"{execution.start_time[:10]}/{execution.name}.db"
-    location, size = wiring().snapshots.save(name, seconds, event.get("address", ""))
+    if event.get(FINAL_FOLDER):
+        name = f"{FINAL_FOLDER}/{name}"
+    location, size = app.snapshots.save(name, seconds, event.get("address", ""))
     return {"location": location, "bytes": size}
+
+
+def save_if_due(
+    seconds: float,
+    record: BackupRecord,
+    is_deploying: Callable[[], bool],
+    read_identity: Callable[[], Identity | None] = Identity,
+) -> None:
+    """Handle the schedule's event. See ``ScheduledSnapshots`` for the arguments."""
+    app = wiring()
+    # Lambda may deliver an event after a stack update has turned the schedule off.
+    if days := app.settings.daily_snapshot_days:
+        ScheduledSnapshots(
+            app.snapshots, app.dialect, app.clock, days, record, is_deploying, read_identity
+        ).save_if_due(seconds)

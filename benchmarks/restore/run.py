@@ -31,7 +31,7 @@ MAX_SLOWDOWN_PER_BYTE = 1.5
 """Time counts as linear if the larger snapshot takes at most this much longer per byte."""
 _VALUE_BYTES = 250_000
 _SNAPSHOT = "2027-01-15/benchmark.db"
-_QUOTA = str(8 << 30)
+QUOTA = str(8 << 30)
 _WRITE_PAUSE_SECONDS = 0.05
 
 
@@ -98,33 +98,33 @@ def _format_column(run: Run) -> dict[str, str]:
 def _run_once(megabytes: int) -> Run:
     """Measure one size."""
     with tempfile.TemporaryDirectory() as name, launch_fleet(Path(name), 0) as fleet:
-        addresses = [fleet.start(ETCD_QUOTA_BACKEND_BYTES=_QUOTA) for _ in range(3)]
+        addresses = [fleet.start(ETCD_QUOTA_BACKEND_BYTES=QUOTA) for _ in range(3)]
         fleet.bootstrap()
-        _fill(until(lambda: find_etcd_leader(addresses)), megabytes)
+        fill_database(until(lambda: find_etcd_leader(addresses)), megabytes)
         with contextlib.ExitStack() as exits:
             aws = EmbeddedAws(fleet.world, [])
             exits.callback(aws.stop)
             aws.start()
             s3 = connect_to_s3(fleet.world.endpoint)
             s3.create_bucket(Bucket=BUCKET)
-            save = _run_function("save", fleet.world.endpoint, addresses)
+            save = run_function("save", fleet.world.endpoint, addresses)
             file = Path(name) / "snapshot.db"
             file.write_bytes(s3.get_object(Bucket=BUCKET, Key=_SNAPSHOT)["Body"].read())
             bare = _time_bare_restore(file, fleet.world.block.task(len(addresses)))
             with _record_writes(addresses[-1]) as times:
-                restore = _run_function("restore", fleet.world.endpoint, addresses)
+                restore = run_function("restore", fleet.world.endpoint, addresses)
         outage = max(later - earlier for earlier, later in pairwise(times))
         return Run(file.stat().st_size, save, restore, outage, bare)
 
 
-def _fill(address: str, megabytes: int) -> None:
+def fill_database(address: str, megabytes: int) -> None:
     value = os.urandom(_VALUE_BYTES // 2).hex()
     for number in range(megabytes * 1_000_000 // _VALUE_BYTES):
         if (status := put_key(address, f"large/{number}", value, port=2379)) != 200:
             raise RuntimeError(f"a write to {address} failed with status {status}")
 
 
-def _run_function(action: str, endpoint: str, addresses: list[str]) -> Usage:
+def run_function(action: str, endpoint: str, addresses: list[str]) -> Usage:
     """Run a function's code with Lambda's CPU share for the default memory."""
     command = [sys.executable, "-m", "benchmarks.restore.function", action, endpoint, _SNAPSHOT]
     with subprocess.Popen([*command, *addresses], cwd=ROOT, stdout=subprocess.PIPE) as process:
@@ -151,7 +151,7 @@ def _time_bare_restore(file: Path, address: str) -> float:
         f"--listen-peer-urls={peer}",
         f"--listen-client-urls={client}",
         f"--advertise-client-urls={client}",
-        f"--quota-backend-bytes={_QUOTA}",
+        f"--quota-backend-bytes={QUOTA}",
     ]
     began = time.monotonic()
     restore = [programs["etcdutl"], "snapshot", "restore", file]

@@ -90,7 +90,7 @@ class GuardStack(Stack):
         table = GuardTable(self, configuration)
         log = create_evidence_log(self, configuration, adopted=configuration.adopt.service)
         days = configuration.raft.snapshot_days
-        daily = bool(configuration.raft.snapshot_daily)
+        daily = bool(configuration.raft.daily_snapshot_days)
         snapshots = SnapshotBucket(self, days, daily=daily).name if days else ""
         settings = settings_of(configuration, arns, traffic, snapshots)
         functions = Functions(engine, artifacts, settings, {}, undelivered)

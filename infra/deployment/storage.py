@@ -15,6 +15,7 @@ from constructs import Construct
 from quorumshift.config import Configuration
 from quorumshift.config.reading import as_stored
 from quorumshift.config.settings import bootstrap_table, evidence_group, guard_table, owner_table
+from quorumshift.domain.snapshots.retention import DAILY
 from quorumshift.names import CDK_PATH_KEY, GUARD_CONFIG_KEY, Names
 
 from ..permissions.roles import accept
@@ -101,28 +102,21 @@ def _create_table(scope: Construct, name: str) -> dynamodb.CfnTable:
 
 
 class SnapshotBucket(Construct):
-    """The bucket for pre-deployment snapshots, which expire after ``days``.
+    """The bucket for snapshots, which expire after ``days``, except for final ones.
 
     The bucket outlives its stack, so it has a generated name that won't conflict with the next
-    stack's bucket. With ``daily``, it also holds daily snapshots. S3 doesn't expire those, because
-    the function that saves them deletes them.
+    stack's bucket. With ``daily``, S3 doesn't expire the scheduled snapshots, because the function
+    that saves them deletes them.
     """
 
     def __init__(self, scope: Construct, days: int, *, daily: bool = False) -> None:
         super().__init__(scope, "SnapshotBucket")
-        retention = Duration.days(days)
-        upload_timeout = Duration.days(1)
+        # A rule can't exclude a folder, but all other keys start with a year (2xxx).
+        expiring = ("2",) if daily else ("2", f"{DAILY}/")
         rules = [
-            s3.LifecycleRule(
-                expiration=retention, abort_incomplete_multipart_upload_after=upload_timeout
-            )
+            *(s3.LifecycleRule(prefix=start, expiration=Duration.days(days)) for start in expiring),
+            s3.LifecycleRule(abort_incomplete_multipart_upload_after=Duration.days(1)),
         ]
-        if daily:
-            # A rule can't exclude the daily folder, but all other keys start with a year (2xxx).
-            rules = [
-                s3.LifecycleRule(prefix="2", expiration=retention),
-                s3.LifecycleRule(abort_incomplete_multipart_upload_after=upload_timeout),
-            ]
         bucket = s3.Bucket(
             self,
             "Bucket",

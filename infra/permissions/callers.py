@@ -104,6 +104,12 @@ COMMANDS: Mapping[tuple[str, ...], CallerPermissions] = {
         "DynamoDB table, the evidence log group and the `<name>-reconcile` function. In an "
         "emergency, `unlock` works with just the ECS permissions.",
     ),
+    ("snapshot",): CallerPermissions(
+        "lambda:GetFunction InvokeFunction s3:ListBucket",
+        ("verify",),
+        "Grant these on the `<name>-save-snapshot` function and the snapshot bucket. Only `--save` "
+        "invokes that function.",
+    ),
     ("recover",): CallerPermissions(
         "lambda:InvokeFunction",
         note="Grant this on the `<name>-recover` and `<name>-save-snapshot` functions. Limit it "

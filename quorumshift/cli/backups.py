@@ -66,7 +66,7 @@ def _read_function_variables(service: Service) -> dict[str, str]:
 
 
 def _read_bucket(service: Service) -> tuple[Sequence[SavedSnapshot] | None, bool]:
-    """Return the snapshots, and whether the deployed stacks save one daily.
+    """Return the snapshots, and whether the deployed stacks have a schedule.
 
     On an error, this prints the reason and returns ``None`` for the snapshots.
     """

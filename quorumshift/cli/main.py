@@ -50,6 +50,7 @@ COMMAND_GROUPS = {
         "rollback": "redeploy the previous version or an earlier one",
         "replace": "replace one node with a new task",
         "unlock": "override the guard so that ECS can stop the given nodes",
+        "snapshot": "list the snapshots, or save one now",
         "recover": "recover a lost quorum, or restore a snapshot",
     },
     "test and build": {
@@ -95,6 +96,7 @@ _SHARED_MODULES = {
 _EQUIVALENT_COMMANDS = {
     "abort": "stop",
     "apply": "deploy",
+    "backup": "snapshot",
     "cancel": "stop",
     "continue": "approve",
     "destroy": "uninstall",

@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from quorumshift.report.nodes import NodeRow
 
 _ALLOWED_COMMANDS = (
-    *("status", "verify", "plan", "history", "report", "watch"),
+    *("status", "verify", "plan", "history", "report", "watch", "snapshot"),
     *("doctor", "policy", "probe", "install", "uninstall"),
 )
 """The commands that leave the cluster alone. A new one is refused until it is listed."""

@@ -140,8 +140,25 @@ class Views:
 
         dialect, policy = self.service.dialect, self.service.policy
         return recommend_repair(observation, dialect, policy) or recommend_hotfix(
-            observation, policy
+            observation, policy, self.follows_restore
         )
+
+    def follows_restore(self) -> bool:
+        """Return whether a restore stopped the last task that has stopped, as far as ECS says."""
+        from quorumshift.adapters.aws.account import readable_errors
+        from quorumshift.adapters.aws.ecs.service import list_tasks
+        from quorumshift.domain.recovery.overwrite import STOPPED_BY_RECOVER
+
+        names = self.service.names
+        try:
+            with readable_errors(names):
+                ecs = self.service.client("ecs")
+                (tasks,) = list_tasks(ecs, names.cluster, [names.service], with_locks=False)
+        except ObservationFailed:
+            return False
+        stopped = (task for task in tasks.stopped if task.get("stoppingAt"))
+        last = max(stopped, key=lambda task: task["stoppingAt"], default=None)
+        return last is not None and last.get("stoppedReason", "").startswith(STOPPED_BY_RECOVER)
 
     def check_traffic(self, observation: ClusterObservation) -> tuple[ProtectionGap | None, str]:
         """Return the routing problem between deployments, if any, or why it couldn't be checked."""
@@ -167,7 +184,7 @@ class Views:
         self, status: dict[str, Any], nodes: tuple[NodeRow, ...], hold: Hold | None
     ) -> tuple[dict[str, Any], tuple[NodeRow, ...]]:
         """Return the ``status`` document and its node rows, with this engine's details added."""
-        if not self.service.configuration.raft.snapshot_daily:
+        if not self.service.configuration.raft.snapshot_days:
             return status, nodes
         from quorumshift.cli.backups import read_snapshot_status
 

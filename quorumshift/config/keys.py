@@ -148,6 +148,9 @@ class ConfigExtension(NamedTuple):
     ``service.name``."""
     drafted_if_managed: tuple[str, ...] = ()
     """The lines that ``init`` also adds if one service runs all nodes."""
+    snapshots_need_setup: bool = False
+    """Whether snapshots fail until the server is configured for them, so that ``init`` can't turn
+    them on for a running service."""
 
 
 class UnsetList(tuple[str, ...]):

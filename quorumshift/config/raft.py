@@ -157,11 +157,12 @@ class Raft:
     drain_minutes: int = key(_DEFAULTS.drain_minutes, effect=SAFE, least=0, most=30)
     reconcile: bool = key(_DEFAULTS.reconcile, effect=CHECKED)
     snapshot_days: int = key(0, effect=SAFE, least=0, most=3650)
-    """Saves a snapshot of the cluster's data before each deployment, and keeps it for this many
-    days. If it's 0, no snapshots are saved. Lowering it also expires existing snapshots sooner."""
+    """Saves snapshots of the cluster's data on a schedule and before each deployment, and keeps
+    them for this many days. If it's 0, no snapshots are saved. Lowering it also expires existing
+    snapshots sooner."""
     snapshot_daily: bool | None = keyword(None, effect=SAFE)
-    """Set this to ``true`` to also save a snapshot every day. It requires ``snapshot_days``. The
-    latest daily snapshot never expires, unless you turn this key off again."""
+    """Set this to ``false`` to turn off the scheduled snapshots, which are otherwise saved every 5
+    to 60 minutes if ``snapshot_days`` is set. Even the latest one then expires."""
     guessed: bool = keyword(False, effect=SAFE)
     """``init`` adds this key when it had to guess the ``[raft]`` settings. ``doctor`` fails until
     you've reviewed the settings and removed the key."""
@@ -170,8 +171,8 @@ class Raft:
 
     @property
     def daily_snapshot_days(self) -> int:
-        """How long daily snapshots are kept, or 0 if they're turned off."""
-        return self.snapshot_days if self.snapshot_daily else 0
+        """How long scheduled snapshots are kept, or 0 if they're turned off."""
+        return 0 if self.snapshot_daily is False else self.snapshot_days
 
     @property
     def recovery_ports(self) -> tuple[int, ...]:

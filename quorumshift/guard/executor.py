@@ -34,7 +34,6 @@ from quorumshift.guard.model.actions import (
     CheckNode,
     ClaimTurn,
     CompareCopies,
-    DeleteSnapshot,
     Deploy,
     FinishReplacement,
     ForgetBootstrap,
@@ -199,9 +198,6 @@ class Executor:
                 return ports.sequence(machine).start_after(after, kind, json.dumps(request))
             case SaveSnapshot(file, seconds):
                 return ports.snapshots.save(file, seconds, action.node)
-            case DeleteSnapshot(location):
-                ports.snapshots.store.delete(location)
-                return location
             case StopBuild(execution):
                 return ports.builds.stop(hash_execution_id(execution))
             case Append(journal, value):

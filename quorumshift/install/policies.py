@@ -14,7 +14,7 @@ from quorumshift.install.arns import GuardArns
 from quorumshift.install.kms_key import MANAGE_KEY_ACTIONS
 from quorumshift.install.lookups import DiscoveredResources
 from quorumshift.names import KEEP, RECONCILE, Names
-from quorumshift.states import OBSERVE
+from quorumshift.states import OBSERVE, SAVE_SNAPSHOT
 
 Json = dict[str, Any]
 INSTALL, ON_CALL, CLOUDFORMATION = ("install", "on-call", "cloudformation")
@@ -169,7 +169,9 @@ class Policies:
         if role := self.configuration.environment.cloudformation_role:
             yield _allow_passing_roles([role], "cloudformation")
             yield allow("cloudwatch:GetDashboard", arns.dashboard())
-            yield from self._allow_using_guard(KEEP)  # `install` invokes the periodic reconciler
+            # `install` invokes the periodic reconciler, and saves the first and the final snapshot.
+            saver = (SAVE_SNAPSHOT,) if self.configuration.raft.snapshot_days else ()
+            yield from self._allow_using_guard(KEEP, *saver)
         else:
             yield from self._allow_managing_stack()
         yield from self._allow_upload_key("kms:GenerateDataKey Decrypt")

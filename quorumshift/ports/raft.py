@@ -7,10 +7,12 @@ from typing import TYPE_CHECKING, Protocol
 
 from quorumshift.domain.cluster.observation import RaftView, Task
 from quorumshift.domain.cluster.policy import Capabilities
+from quorumshift.domain.errors import Transient
 
 if TYPE_CHECKING:
     from quorumshift.domain.cluster.replica_consistency import Comparison
     from quorumshift.domain.cluster.unfinished_restore import Fence
+    from quorumshift.domain.cluster.warnings import DatabaseUsage
     from quorumshift.domain.reconciler.bootstrap import BootstrapRecord, Statuses
     from quorumshift.domain.snapshots.retention import SavedSnapshot
 
@@ -113,6 +115,13 @@ class Fencing(RaftControl, Protocol):
         is over its quota raises its alarm only then."""
 
 
+class HasQuota(Protocol):
+    """A server that rejects writes once its database reaches a quota."""
+
+    def fetch_usage(self, addresses: Sequence[str]) -> Sequence[DatabaseUsage]:
+        """Ask these members in parallel, and leave out any that doesn't report. Never raises."""
+
+
 class MemberRestart(Protocol):
     """Restarts a member after the quorum is lost (docs/guides/recovery.md)."""
 
@@ -126,6 +135,10 @@ class MemberRestart(Protocol):
     def restore(self, address: str, size: int, pieces: Iterable[bytes], seconds: float) -> None:
         """Have this task start a cluster of its own from a snapshot of ``size`` bytes. Returns when
         it starts. Raises ``ChangeRefused``, and ``Transient``, also after ``seconds``."""
+
+
+class SnapshotThrottled(Transient):
+    """The server limits how often it sends a snapshot, and has refused this one."""
 
 
 class SnapshotSource(Protocol):

@@ -1,13 +1,14 @@
-"""Describes snapshots for ``status`` and ``recover``. Lists of snapshots are sorted newest
-first."""
+"""Describes snapshots for ``status``, ``snapshot`` and ``recover``. Lists of snapshots are sorted
+newest first."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from itertools import takewhile
 
 from quorumshift.domain.recovery.quorum_recovery import ManualRestore
+from quorumshift.domain.snapshots.backups import compute_interval
 from quorumshift.domain.snapshots.occasions import (
     ListedSnapshot,
     Occasion,
@@ -25,9 +26,12 @@ from quorumshift.domain.snapshots.retention import (
 from quorumshift.report.wrapping import wrap_with_prefix
 
 _MAX_LISTED_SNAPSHOTS = 3
+_PRECEDES_LOSS = " (data may have been lost after it)"
 _OCCASIONS = {
     Occasion.DEPLOYMENT: "before deployment {}",
-    Occasion.DAILY: "daily",
+    Occasion.DAILY: "scheduled",
+    Occasion.INSTALL: "after install",
+    Occasion.MANUAL: "on request",
     Occasion.FINAL: "before uninstall",
     Occasion.RECOVERY: "before a quorum recovery",
     Occasion.SAFETY: "before a restore (safety snapshot)",
@@ -41,13 +45,13 @@ class SnapshotStatus:
     """The snapshots in a service's bucket."""
 
     daily: bool
-    """Whether a snapshot is saved every day, and not only before a deployment."""
+    """Whether snapshots are saved on a schedule, and not only before a deployment."""
     newest: SavedSnapshot | None
     """The newest snapshot, if there is one."""
     age_seconds: int | None
     """The age of the newest snapshot."""
     failure: str
-    """Why the daily snapshot failed, or empty if it didn't."""
+    """Why the scheduled snapshot failed, or empty if it didn't."""
     kept: tuple[SavedSnapshot, ...]
     """The snapshots that don't expire, because the cluster may have lost data after them."""
 
@@ -57,16 +61,18 @@ def format_snapshot_status(status: SnapshotStatus) -> str:
     age = "none yet"
     if status.age_seconds is not None:
         age = f"the latest is {_format_age(status.age_seconds)} old"
-    text = f"{age} (saved {'daily' if status.daily else 'only before deployments'})."
+    minutes = compute_interval(status.newest.size if status.newest else 0) // 60
+    when = f"every {minutes} min if the data changes" if status.daily else "only before deployments"
+    text = f"{age} (saved {when})."
     if status.failure:
-        text += f" The daily snapshot FAILED: {status.failure.rstrip('. ')}."
+        text += f" The scheduled snapshot FAILED: {status.failure.rstrip('. ')}."
     if status.kept:
         text += (
             f" The snapshot from {status.kept[0].saved_at} will not expire, because data may have "
             "been lost since then."
         )
     if status.newest and (status.failure or status.kept):
-        text += " Run `quorumshift recover` for restore instructions."
+        text += " Run `quorumshift snapshot` to list the snapshots."
     return text
 
 
@@ -79,8 +85,8 @@ def _format_age(seconds: int) -> str:
 def choose_snapshot(snapshots: Sequence[SavedSnapshot], *, daily: bool) -> SavedSnapshot | None:
     """Choose the snapshot to restore by default, which is the newest that may be a default.
 
-    With ``daily``, prefer the newest daily snapshot (only those have a series), because no other
-    kind is known to come from the guarded cluster. Never go back past a restore.
+    With ``daily``, prefer the newest scheduled snapshot (only those have a series), because no
+    other kind is known to come from the guarded cluster. Never go back past a restore.
     """
     snapshots = list_since_last_restore(snapshots)
     newest = next(iter(list_default_candidates(snapshots)), None)
@@ -128,7 +134,7 @@ def _compare_with_history(
             f"{len(unlisted_older)} more from before a possible data loss are available. "
             f"The oldest is {_describe_alternative(unlisted_older[-1])}"
         )
-    if not parse_series(chosen):  # only daily snapshots show whether they followed a data loss
+    if not parse_series(chosen):  # only a series shows whether a snapshot followed a data loss
         text = "If this snapshot was taken after the data loss, it does not contain the lost data."
         if earlier := choose_snapshot(older, daily=True):
             text += f" An earlier option is {_describe_alternative(earlier)}"
@@ -159,21 +165,48 @@ def format_snapshot_list(snapshots: Sequence[ListedSnapshot], command: str) -> s
     ``command`` unless that's empty. Each location has its own line, so that it can be copied."""
     if not snapshots:
         return ""
-    width = max(len(f"{listed.snapshot.size:,}") for listed in snapshots)
-    lines = ["Recent snapshots, newest first:"]
-    for listed in snapshots:
-        snapshot = listed.snapshot
-        occasion = _OCCASIONS[listed.occasion].format(get_snapshot_name(snapshot))
-        if listed.precedes_loss:
-            occasion += " (data may have been lost after it)"
-        lines.append(f"  {snapshot.saved_at}  {snapshot.size:>{width},} bytes  {occasion}")
-        lines.append(f"    {snapshot.location}")
-    if not command:
-        return "\n".join(lines)
+    lines = ["Recent snapshots, newest first (`quorumshift snapshot` lists all):"]
+    lines += _format_entries(snapshots)
+    return "\n".join((*lines, *_advise_restoring(command)) if command else lines)
+
+
+def format_all_snapshots(snapshots: Sequence[ListedSnapshot], command: str) -> str:
+    """Format the output of ``quorumshift snapshot``, and how to restore one with ``command``. The
+    many scheduled snapshots get one line each, and come first so that the others stay on screen."""
+    if not snapshots:
+        return "No snapshot has been saved yet. To save one now, add --save."
+    scheduled = [listed for listed in snapshots if listed.occasion is Occasion.DAILY]
+    others = [listed for listed in snapshots if listed.occasion is not Occasion.DAILY]
+    sections = []
+    if scheduled:
+        lines = [
+            f"{start}  {listed.snapshot.location}{_PRECEDES_LOSS if listed.precedes_loss else ''}"
+            for listed, start in zip(scheduled, _format_times_and_sizes(scheduled), strict=True)
+        ]
+        sections.append("\n".join(("Scheduled snapshots, newest first:", *lines)))
+    if others:
+        sections.append("\n".join(("Other snapshots, newest first:", *_format_entries(others))))
+    return "\n".join(("\n\n".join(sections), *_advise_restoring(command)))
+
+
+def _format_entries(snapshots: Sequence[ListedSnapshot]) -> Iterator[str]:
+    for listed, start in zip(snapshots, _format_times_and_sizes(snapshots), strict=True):
+        occasion = _OCCASIONS[listed.occasion].format(get_snapshot_name(listed.snapshot))
+        yield f"{start}  {occasion}{_PRECEDES_LOSS if listed.precedes_loss else ''}"
+        yield f"    {listed.snapshot.location}"
+
+
+def _format_times_and_sizes(snapshots: Sequence[ListedSnapshot]) -> list[str]:
+    saved = [listed.snapshot for listed in snapshots]
+    width = max(len(f"{snapshot.size:,}") for snapshot in saved)
+    return [f"  {snapshot.saved_at}  {snapshot.size:>{width},} bytes" for snapshot in saved]
+
+
+def _advise_restoring(command: str) -> tuple[str, ...]:
     advice = (
         f"If data was lost, choose one from before that, and run `{command} --snapshot s3://…`."
     )
-    return "\n".join((*lines, "", *wrap_with_prefix("", advice)))
+    return "", *wrap_with_prefix("", advice)
 
 
 def format_restore_page(restore: ManualRestore, *, must_wait: bool = False) -> str:

@@ -125,6 +125,10 @@ def format_status_page(
         ("pending", status.get("pendingSettings")),
         ("observed", status.get("observed")),
         ("snapshot", snapshots and format_snapshot_status(from_json(SnapshotStatus, snapshots))),
+        *(
+            ("warning", _describe_warning(warning, status))
+            for warning in status.get("warnings", ())
+        ),
         ("risk", status.get("risk")),
         ("nodes", status["tasks"]),
         *(("locks", text) for text in describe_unusual_locks(nodes)),
@@ -181,6 +185,12 @@ def _build_rolling_rows(status: Mapping[str, Any]) -> list[tuple[str, str]]:
         ("phase", format_phase(progress.get("phase"))),
         ("now", format_wait_with_rule(progress)),
     ]
+
+
+def _describe_warning(warning: Mapping[str, str], status: Mapping[str, Any]) -> str:
+    """Describe a warning, with its fix unless that's already the next step."""
+    fix = "" if warning["fix"] == status.get("next") else f" To fix it, {warning['fix']}."
+    return f"{warning['cause']}.{fix}"
 
 
 def _describe_serving_revision(serving: Mapping[str, Any]) -> str:

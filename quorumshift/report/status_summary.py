@@ -140,6 +140,8 @@ def _choose_advice(status: Status, quorum: bool | None) -> str:
         return "run `quorumshift verify`, and do not deploy until it passes"
     if status.get("misrouted"):  # only the test listener is wrong
         return str(status["misrouted"]["fix"])
+    if status.get("warnings"):
+        return str(status["warnings"][0]["fix"])
     if get_mapping(status, "due").get("rule"):  # a rule is blocking their replacement
         return "some nodes must be replaced (see `due` below)"
     return "read `risk` below before you deploy" if status.get("risk") else "nothing"

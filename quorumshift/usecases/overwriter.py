@@ -15,6 +15,7 @@ from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.unfinished_restore import Fence
 from quorumshift.domain.errors import ChangeRefused, SnapshotFailed, Transient
 from quorumshift.domain.recovery.overwrite import (
+    STOPPED_BY_RECOVER,
     HasData,
     ShrinkAction,
     choose_shrink_step,
@@ -35,7 +36,7 @@ _SLOWEST_START_BYTES_PER_SECOND = 10_000_000
 _TASK_STOP_SECONDS = 480.0
 """How long a stopped task may run: the load balancer's default deregistration delay of five
 minutes, ECS's longest stop timeout of two, and a minute for ECS to report it."""
-_STOP_REASON = "quorumshift recover: {}"
+_STOP_REASON = f"{STOPPED_BY_RECOVER}: {{}}"
 _LOST_WRITES = " Any writes that the restored cluster at {} had acknowledged are lost."
 
 
@@ -50,6 +51,7 @@ class Overwriter:
     ``stop_task``: stops an ECS task, given its ARN and a reason.
     ``why_busy``: describes a deployment or execution in progress, or returns an empty string.
     ``before_new_cluster``: is called just before a new cluster may start.
+    ``before_fence``: is called at the same moment, to record that the data is being discarded.
     """
 
     observer: Observer
@@ -62,6 +64,7 @@ class Overwriter:
     clock: Clock
     policy: Policy
     before_new_cluster: Callable[[], None] | None = None
+    before_fence: Callable[[], None] = lambda: None
 
     def why_unusable(self, snapshot: SavedSnapshot) -> str:
         """Read the whole snapshot, and return why it can't be restored, or an empty string."""
@@ -115,6 +118,7 @@ class Overwriter:
         fences = []
 
         def fence_cluster() -> None:
+            self.before_fence()
             if self.before_new_cluster:
                 self.before_new_cluster()
             fence = Fence(target, undo, int(self.clock.now()))

@@ -30,6 +30,7 @@ from quorumshift.domain.recovery.quorum_recovery import (
     wait_for_empty_deployment,
 )
 from quorumshift.domain.snapshots.occasions import (
+    RestoreChoice,
     build_restored_snapshot_key,
     find_unsettled_safety_snapshot,
     list_default_candidates,
@@ -179,6 +180,8 @@ class QuorumRecovery:
             return Recovered(plan)
         if self.before_change:
             self.before_change(plan)
+        if plan.snapshot:
+            self._record_choice()
         if self.bootstrapper and plan.decision is RecoveryDecision.BOOTSTRAP:
             self.bootstrapper.start_over(plan)
         elif self.restart:
@@ -199,6 +202,7 @@ class QuorumRecovery:
             return Recovered(refuse_overwrite(why))
         if self.before_change:
             self.before_change(plan)
+        overwriter = replace(overwriter, before_fence=self._record_choice)
         try:
             fence = overwriter.overwrite(snapshot, self.undo_location, deadline)
         except RestoreFailed as failure:
@@ -207,6 +211,12 @@ class QuorumRecovery:
             replace(plan, address=fence.target), done=True, undo=self._find(fence.undo)
         )
         return self._finish_restore(result, deadline)
+
+    def _record_choice(self) -> None:
+        """Record the snapshot that the operator named, so that no later recovery returns to the
+        discarded data by default, even if the restored data is never saved."""
+        if self.checks and self.snapshot_location:
+            self.checks.record_choice(RestoreChoice(self.snapshot_location, self.clock.now()))
 
     def _finish_restore(self, result: Recovered, deadline: float) -> Recovered:
         """Test a write, and have the other tasks join. If the operator chose the snapshot, save the

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 
@@ -15,24 +16,37 @@ from quorumshift.domain.recovery.launchers import (
 )
 from quorumshift.domain.recovery.overwrite import refuse_overwrite
 from quorumshift.domain.recovery.quorum_recovery import RecoveryDecision, RecoveryPlan
+from quorumshift.domain.snapshots.occasions import RestoreChoice, list_default_candidates
 from quorumshift.domain.snapshots.refusals import (
     why_no_default,
     why_over_quota,
     why_too_new,
 )
-from quorumshift.domain.snapshots.retention import SavedSnapshot
+from quorumshift.domain.snapshots.retention import HOUR_SECONDS, SavedSnapshot, parse_saved_at
 from quorumshift.domain.text import as_sentence
+from quorumshift.logs import logger
 from quorumshift.ports.raft import Fencing, SnapshotStore
+from quorumshift.ports.system import Journal
 
 
 @dataclass(frozen=True, slots=True)
 class RestoreChecks:
     """``fetch_launchers`` takes the tasks' addresses. It's ``None`` for an image without our
-    launcher."""
+    launcher. ``choices`` records the restores of snapshots that the operator named. It's kept
+    outside the bucket, because it's needed when a snapshot couldn't be saved there."""
 
     raft: Fencing
     snapshots: SnapshotStore
     fetch_launchers: Callable[[Sequence[str]], Launchers] | None = None
+    choices: Journal[RestoreChoice] | None = None
+
+    def record_choice(self, choice: RestoreChoice) -> None:
+        """Record a restore before it replaces any data. A failure must not prevent the restore."""
+        try:
+            if self.choices:
+                self.choices.write(choice)
+        except Exception as error:  # noqa: BLE001 # the snapshot after the restore also settles it
+            logger.warning("The restore was not recorded: %s", error)
 
     def review(
         self, plan: RecoveryPlan, cluster: ClusterObservation, *, is_default: bool
@@ -41,7 +55,7 @@ class RestoreChecks:
         about the launchers. ``is_default`` means that the operator didn't name the snapshot."""
         if is_default and plan.all_lost and plan.decision is RecoveryDecision.WAIT:
             # Before stopping a task, the operator should know which copy will be left.
-            choice = why_no_default(self.snapshots.newest_first())
+            choice = self._why_no_default()
             return replace(plan, reason=f"{plan.reason} {choice}".strip())
         if plan.snapshot is None or plan.unfinished:  # an unfinished restore has to end either way
             return plan
@@ -52,7 +66,7 @@ class RestoreChecks:
         versions = [node.report.release for node in cluster.nodes if node.report]
         versions += [launcher.server_version for launcher in launchers.values() if launcher]
         try:
-            why = why_no_default(self.snapshots.newest_first()) if is_default else ""
+            why = self._why_no_default() if is_default else ""
             why = why or why_too_new(plan.snapshot, self._read_version(plan.snapshot), versions)
         except SnapshotFailed as error:
             why = as_sentence(str(error))
@@ -68,6 +82,22 @@ class RestoreChecks:
             )
             return replace(plan, reason=f"{plan.reason} {warning}")
         return plan
+
+    def _why_no_default(self) -> str:
+        snapshots = self.snapshots.newest_first()
+        latest = next(iter(list_default_candidates(snapshots)), None)
+        if not (self.choices and latest):
+            return why_no_default(snapshots)
+        try:
+            # Any earlier restore had ended before the latest snapshot began.
+            choice = next(self.choices.newest_first(parse_saved_at(latest) - HOUR_SECONDS), None)
+        except Exception as error:  # noqa: BLE001 # the operator can still name a snapshot
+            return why_no_default(snapshots) or (
+                f"Cannot check whether a restore has discarded the latest snapshot's data "
+                f"({error}). To restore it anyway, run `quorumshift recover --snapshot "
+                f"{shlex.quote(latest.location)}`."
+            )
+        return why_no_default(snapshots, choice)
 
     def _read_version(self, snapshot: SavedSnapshot) -> tuple[int, ...]:
         def read(start: int, size: int) -> bytes:

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import dataclass
 
 from quorumshift.domain.cluster.health import evaluate_health
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.errors import Transient
-from quorumshift.ports.raft import SnapshotSource, SnapshotStore
+from quorumshift.ports.raft import SnapshotSource, SnapshotStore, SnapshotThrottled
 from quorumshift.usecases.observer import Observer
+
+_TURN_SECONDS = 1.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -20,11 +23,14 @@ class SnapshotSaver:
     store: SnapshotStore
     policy: Policy
 
-    def save(self, name: str, seconds: float, address: str = "") -> tuple[str, int]:
+    def save(
+        self, name: str, seconds: float, address: str = "", *, waits_for_turn: bool = True
+    ) -> tuple[str, int]:
         """Save a snapshot within ``seconds``, and return its location and its size in bytes.
 
         The snapshot comes from the voter at ``address`` or, by default, from the leader, which has
         the latest data. Nothing is saved if this raises ``SnapshotFailed`` or ``Transient``.
+        ``waits_for_turn`` retries while the server's rate limit refuses the snapshot.
         """
         cluster = self.observer.observe(deployment=None)
         if address:
@@ -35,4 +41,19 @@ class SnapshotSaver:
             problem = "the Raft cluster has no leader"
         if voter is None:
             raise Transient(f"no snapshot was saved, because {problem}")
-        return self.store.save(name, self.source.snapshot(voter.address, seconds))
+        pieces = self._stream(voter.address, seconds, waits_for_turn=waits_for_turn)
+        return self.store.save(name, pieces)
+
+    def _stream(self, address: str, seconds: float, *, waits_for_turn: bool) -> Iterator[bytes]:
+        clock = self.observer.clock
+        deadline = clock.now() + seconds
+        while True:
+            try:
+                yield from self.source.snapshot(address, seconds)
+            except SnapshotThrottled:  # it's raised before the first piece
+                if not waits_for_turn or clock.now() + 2 * _TURN_SECONDS >= deadline:
+                    raise
+            else:
+                return
+            clock.sleep(_TURN_SECONDS)
+            seconds = deadline - clock.now()

@@ -10,15 +10,15 @@ from quorumshift.domain.recovery.quorum_recovery import RecoveryPlan
 from quorumshift.guard.model.actions import Append, Overrule
 from quorumshift.guard.model.events import WatchEnded
 from quorumshift.guard.model.journals import Journal
-from tasks.recover import run_recovery
+from tasks.recover import build_recovery, run_recovery
 from tasks.rolling.wiring import deployments
-from tasks.wiring import answers_ping, wiring
+from tasks.wiring import answers_ping
 
 
 @answers_ping
 def handler(event: dict[str, Any], context: Any) -> dict[str, Any]:
     """Plan or run a recovery like ``tasks/recover.py``, and prepare the guard for it."""
-    recovery = replace(wiring().recovery, before_change=_prepare_guard)
+    recovery = replace(build_recovery(), before_change=_prepare_guard)
     if recovery.overwriter:  # the guard stores a working cluster's identity again until it's marked
         overwriter = replace(recovery.overwriter, before_new_cluster=_forget_cluster_identity)
         recovery = replace(recovery, overwriter=overwriter)

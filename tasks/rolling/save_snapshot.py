@@ -1,4 +1,4 @@
-"""States ``SaveSnapshot`` and ``SaveSnapshotAgain``, and the daily snapshot."""
+"""States ``SaveSnapshot`` and ``SaveSnapshotAgain``, and the scheduled snapshots."""
 
 from __future__ import annotations
 
@@ -6,10 +6,10 @@ from typing import Any
 
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.snapshots.retention import DAILY
-from quorumshift.guard.backups import save_if_due
 from quorumshift.guard.create_deployment import save_snapshot
+from quorumshift.guard.model.journals import Journal
 from tasks.rolling.wiring import deployments
-from tasks.save_snapshot import CLEANUP_SECONDS
+from tasks.save_snapshot import CLEANUP_SECONDS, save_if_due
 from tasks.save_snapshot import handler as save
 from tasks.wiring import answers_ping, wiring
 
@@ -18,15 +18,15 @@ from tasks.wiring import answers_ping, wiring
 def handler(event: dict[str, Any], context: Any) -> dict[str, Any]:
     """Save a snapshot for a deployment, and return the result for ``$.saved``.
 
-    The daily schedule also invokes this, and so does ``quorumshift recover``, with a voter's
-    ``address``.
+    The snapshot schedule also invokes this, and so does the CLI, with a voter's ``address``.
     """
     if event.get("address"):
         return save(event, context)
     seconds = context.get_remaining_time_in_millis() / 1000 - CLEANUP_SECONDS
     if event.get(DAILY):
-        if wiring().settings.daily_snapshot_days:  # a late event must not expire everything
-            save_if_due(deployments("schedule").executor, seconds)
+        store = deployments("schedule").store
+        record = store.named(Journal.BACKUP)
+        save_if_due(seconds, record, lambda: store.load().has_open_deployment, store.identity.read)
         return {}
     state = DeployState.read(event)
     deadline = wiring().clock.now() + seconds

@@ -74,7 +74,7 @@ def test_recover_lists_the_snapshots_of_a_working_cluster(bench, capsys):
     output = capsys.readouterr().out
     assert re.findall(r"04:00 UTC +\d+ bytes  (.*)\n +(s3:.*)", output) == [
         ("copied at this time from elsewhere", "s3://kept/2027-01-15/copied/other.db"),
-        ("daily", "s3://kept/daily/1/2.db"),
+        ("scheduled", "s3://kept/daily/1/2.db"),
         ("before deployment release-7", GOOD),
     ]
     assert main(["recover", "--output", "json"]) == 0

@@ -155,13 +155,13 @@ OTHERS = (
     Row("rolling", r"/rehearsal/rolling/test_(rolling|copies|serial_hotfix)\.py", 0.65, by_test),
     Row(
         "rolling",
-        r"^tests/service_lifecycle/test_(stack_updates|restore|install).*rolling",
+        r"^tests/service_lifecycle/test_(stack_updates|restore|install|backups).*rolling",
         0.65,
         by_test,
     ),
     Row(
         "blue-green",
-        r"^tests/service_lifecycle/test_(acceptance|cdk|daily|deleted|install|outages|restore|stack)",
+        r"^tests/service_lifecycle/test_(acceptance|backups|cdk|deleted|install|outages|restore|stack)",
         0.65,
         by_test,
     ),

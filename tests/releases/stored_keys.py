@@ -26,6 +26,7 @@ from quorumshift.domain.reconciler.bootstrap import BootstrapRecord
 from quorumshift.domain.recovery.launchers import Launcher
 from quorumshift.domain.request.request import Request
 from quorumshift.domain.serialization import key_of, stored_fields
+from quorumshift.domain.snapshots.occasions import RestoreChoice
 from quorumshift.guard.aws.store import _JOURNALS
 from quorumshift.guard.model.alerts import LoggedAlerts
 from quorumshift.guard.model.journals import Journal
@@ -47,6 +48,7 @@ ROOT_TYPES = {
     "table/notices": Retirement,
     "table/journals": Journal,
     **{f"table/{journal}": value_type for journal, (value_type, *_) in _JOURNALS.items()},
+    "table/restores": RestoreChoice,
     "log/actions": LoggedAlerts,
     "deploy": DeployState,
     "deploy/request": Request,

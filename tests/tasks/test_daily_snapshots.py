@@ -1,4 +1,4 @@
-"""Tests a blue/green service's daily snapshot and its alert, with the real handlers.
+"""Tests a blue/green service's scheduled snapshots and their alert, with the real handlers.
 
 ``world`` simulates AWS and a cluster with three blue voters, ``world.answer`` stubs an AWS call,
 and ``world.messages`` lists the notifications (see ``conftest.py``).
@@ -24,7 +24,7 @@ DAY = 24 * HOUR
 
 @pytest.fixture
 def bucket(world, monkeypatch):
-    """Enable daily snapshots, and return a fake S3 bucket. Setting ``refuses`` makes uploads
+    """Enable scheduled snapshots, and return a fake S3 bucket. Setting ``refuses`` makes uploads
     fail."""
     data = FakeSnapshots()
     data.hub = world
@@ -44,11 +44,11 @@ def reconcile(world, after=0):
     """Run the periodic reconciler, and return all snapshot alerts so far."""
     world.sleep(after)
     world.call("Keep")
-    return [text for text in world.messages if "daily snapshot" in text]
+    return [text for text in world.messages if "scheduled snapshot" in text]
 
 
 @pytest.mark.extended
-def test_one_snapshot_is_saved_each_day_and_old_ones_expire(world, bucket):
+def test_unchanged_data_is_saved_each_day_and_old_snapshots_expire(world, bucket):
     fire_schedule(world)
     fire_schedule(world, after=HOUR)
     (first,) = bucket.files
@@ -57,7 +57,7 @@ def test_one_snapshot_is_saved_each_day_and_old_ones_expire(world, bucket):
     fire_schedule(world, after=DAY)
     assert len(bucket.files) == 2
     assert first not in bucket.files
-    assert reconcile(world) == reconcile(world, after=2 * HOUR) == []
+    assert reconcile(world) == reconcile(world, after=HOUR / 2) == []
 
 
 def test_the_last_snapshot_before_the_cluster_lost_its_data_never_expires(world, bucket):
@@ -81,8 +81,8 @@ def test_a_failed_upload_deletes_no_snapshot_and_is_reported_after_a_retry(world
     fire_schedule(world, after=DAY + HOUR)
     assert "refused it" in wiring().backup_log.describe_failure()
     assert reconcile(world) == []
-    fire_schedule(world, after=HOUR)
-    (alert,) = reconcile(world, after=HOUR / 2)
+    fire_schedule(world, after=600)
+    (alert,) = reconcile(world, after=900)
     assert "refused it" in alert
     assert len(reconcile(world, after=600)) == 1
     assert len(reconcile(world, after=HOUR)) == 2  # the first reminder
@@ -120,11 +120,20 @@ def test_a_restore_postpones_the_snapshot(world, bucket, monkeypatch):
     assert len(bucket.files) == 1
 
 
-def test_a_deployment_postpones_the_snapshot(world, bucket):
-    world.deploy()
+def test_snapshots_continue_after_a_deployment_has_moved_the_votes(world, bucket):
+    world.deploy_until_last_hook()
     fire_schedule(world)
-    assert bucket.files == {}
-    assert "deployment" in wiring().backup_log.read().error
+    world.invoke_hook(**AFTER_BAKE)
+    assert world.run_handover().status == "SUCCEEDED"
+    fire_schedule(world, after=300)
+    before, after = bucket.files
+    assert before.split("/")[1] == after.split("/")[1]  # the series
+
+
+def test_a_final_snapshot_is_saved_outside_the_folders_that_expire(world, bucket):
+    request = {"execution": {"name": "final-080000", "startTime": "2027-01-15T08:00:00Z"}}
+    world.call("SaveSnapshot", request | {"final": True}, lambda_timeout=900)
+    assert [*bucket.files] == ["final/2027-01-15/final-080000.db"]
 
 
 def test_locks_and_a_handover_do_not_wait_for_a_running_snapshot(world, bucket, monkeypatch):
@@ -156,7 +165,7 @@ def test_locks_are_renewed_even_if_the_snapshot_record_is_unreadable(world, buck
     assert min(map(world.minutes_locked, BLUE)) > 60
 
 
-def test_nothing_is_saved_or_reported_after_daily_snapshots_are_disabled(world, bucket):
+def test_nothing_is_saved_or_reported_after_the_schedule_is_turned_off(world, bucket):
     world.configure(daily_snapshot_days=0)
     fire_schedule(world)
     assert bucket.files == {}

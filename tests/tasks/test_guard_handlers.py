@@ -50,9 +50,9 @@ def test_notify_failed_ends_a_deployment_that_starts_during_a_freeze():
     assert ends("double,unbaked", "closed@0+120") == ["Failed"]
 
 
-def test_save_snapshot_uploads_the_daily_snapshot(tmp_path):
-    """The simulated guard saves daily snapshots. ``bucket.content`` is the data that its nodes
-    return."""
+def test_save_snapshot_uploads_the_scheduled_snapshot(tmp_path):
+    """The simulated guard saves scheduled snapshots. ``bucket.content`` is the data that its
+    nodes return."""
     with open_terminal_with_snapshots(tmp_path) as (guard, bucket):
         guard.wait(60)
         assert [file["Size"] for file in bucket.files.values()] == [len(bucket.content)]

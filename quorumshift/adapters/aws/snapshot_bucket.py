@@ -6,7 +6,6 @@ import base64
 import contextlib
 import hashlib
 from collections.abc import Iterable, Iterator
-from datetime import UTC
 from typing import Any
 
 from botocore.exceptions import BotoCoreError, ClientError
@@ -14,7 +13,7 @@ from botocore.exceptions import BotoCoreError, ClientError
 from quorumshift.adapters.aws.client import aws_error_code, aws_error_message, paginate
 from quorumshift.domain.deleted_resources import RECREATE
 from quorumshift.domain.errors import QuorumshiftError, SnapshotFailed, Transient
-from quorumshift.domain.snapshots.retention import SavedSnapshot
+from quorumshift.domain.snapshots.retention import SavedSnapshot, format_saved_at
 
 PART_BYTES = 8 << 20
 """What is held in memory at a time. S3 takes 10,000 parts, of at least 5 MiB (Amazon S3 User Guide,
@@ -63,7 +62,7 @@ class SnapshotBucket:
         return [
             SavedSnapshot(
                 location=f"s3://{self._bucket}/{file['Key']}",
-                saved_at=f"{file['LastModified'].astimezone(UTC):%Y-%m-%d %H:%M} UTC",
+                saved_at=format_saved_at(file["LastModified"]),
                 size=file["Size"],
             )
             for file in reversed(files)

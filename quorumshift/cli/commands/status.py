@@ -189,6 +189,8 @@ def look_at_cluster(
         **service.views.describe_health(seen, gaps),
         "trouble": "",
     }
+    if look.warnings:
+        found["warnings"] = to_json(look.warnings)
     if not (deployment or look.busy):
         found |= service.views.diagnose(seen)
     if seen.restore:  # any other advice would be about what the restore does on purpose

@@ -19,6 +19,7 @@ from quorumshift.domain.cluster.observation import (
     quorum,
 )
 from quorumshift.domain.cluster.replica_consistency import Comparison
+from quorumshift.domain.cluster.warnings import ClusterWarning
 from quorumshift.domain.releases import StackRelease
 from quorumshift.domain.serialization import from_json, stored_as
 
@@ -117,6 +118,8 @@ class ClusterState:
     unmarked_upgrade: str = ""
     """Why the named deployment's upgrade is refused: it skips a minor version, or it had to be
     marked irreversible."""
+    warnings: tuple[ClusterWarning, ...] = ()
+    """Between deployments, for a command: the problems that will cause an outage later."""
 
     @property
     def goal(self) -> Colour:

@@ -39,7 +39,7 @@ RUNBOOK_SECTIONS = {
 }
 _GUARD_COMMAND_NAMES = (
     "approve deploy doctor history pause plan recover reject replace report resume rollback status "
-    "stop uninstall unlock verify watch"
+    "snapshot stop uninstall unlock verify watch"
 )
 GUARD_COMMANDS = frozenset(_GUARD_COMMAND_NAMES.split())
 """The commands that take ``--guard``, and that a message may name."""

@@ -17,6 +17,7 @@ class Event(StrEnum):
     HELD = "held"
     NODES_DUE = "nodes-due"
     NO_SNAPSHOT = "no-snapshot"
+    AT_RISK = "at-risk"
     UNLOCKED = "unlocked"
     APPROVAL = "approval"
     WAITS = "waits"

@@ -16,6 +16,7 @@ from quorumshift.domain.cluster.replacement import (
     REPLACEMENT_TIMEOUT_SECONDS as LONGEST_REPLACEMENT,
 )
 from quorumshift.domain.cluster.state import LostQuorum, format_log_position
+from quorumshift.domain.cluster.warnings import ClusterWarning
 from quorumshift.domain.deployment.approval import (
     HANDOVER,
     HANDOVER_APPROVAL_MINUTES,
@@ -344,12 +345,19 @@ def build_misrouted_notice(service: Sender, cause: str, fix: str) -> Notificatio
 
 
 def build_snapshot_failure_notice(service: Sender, cause: str) -> Notification:
-    """Report that the daily snapshot has failed."""
+    """Report that the scheduled snapshot has failed."""
     text = (
-        f"The daily snapshot failed: {cause.rstrip('. ')}. It will be retried every hour, and all "
-        "existing daily snapshots are kept until it succeeds."
+        f"The scheduled snapshot failed: {cause.rstrip('. ')}. It will be retried, and all "
+        "existing scheduled snapshots are kept until it succeeds."
     )
-    headline = Headline(Event.NO_SNAPSHOT, "the daily snapshot has failed")
+    headline = Headline(Event.NO_SNAPSHOT, "the scheduled snapshot has failed")
+    return compose_notification(service, headline, _build_minimal_state(), text, (STATUS,))
+
+
+def build_warning_notice(service: Sender, warning: ClusterWarning) -> Notification:
+    """Report a problem that will cause an outage unless the operator fixes it."""
+    text = f"{warning.cause}.\n\nNext: {warning.fix}."
+    headline = Headline(Event.AT_RISK, warning.title)
     return compose_notification(service, headline, _build_minimal_state(), text, (STATUS,))
 
 

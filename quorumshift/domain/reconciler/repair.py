@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import replace
 
 from quorumshift.domain.cluster.alarms import AlarmKind, find_alarm_kinds
@@ -57,8 +58,11 @@ def advise_on_full_database(cluster: ClusterObservation) -> str:
     )
 
 
-def recommend_hotfix(cluster: ClusterObservation, policy: Policy) -> str:
-    """Return the advice for a degraded cluster that is waiting for a task, or nothing."""
+def recommend_hotfix(
+    cluster: ClusterObservation, policy: Policy, follows_restore: Callable[[], bool]
+) -> str:
+    """Return the advice for a degraded cluster that is waiting for a task, or nothing.
+    ``follows_restore`` returns whether a restore stopped the last task that has stopped."""
     if may_need_another_revision(cluster):
         return (
             "wait for ECS to start the tasks, and then run `quorumshift recover`. If they keep "
@@ -67,6 +71,10 @@ def recommend_hotfix(cluster: ClusterObservation, policy: Policy) -> str:
         )
     if not (lacks_old_nodes(cluster) and is_degraded(cluster, policy)):
         return ""
+    # A ready task shows that the serving revision starts.
+    is_joining = any(node.ready and node.role is not RaftRole.VOTER for node in cluster.nodes)
+    if is_joining or follows_restore():
+        return "wait for the other tasks to start and join, until `quorumshift verify` passes"
     return (
         "wait for ECS to start a replacement task. If it keeps failing, deploy a fix with "
         "--allow-degraded; see "

@@ -36,6 +36,8 @@ from quorumshift.domain.snapshots.occasions import describe_lost_writes, describ
 from quorumshift.domain.snapshots.retention import SavedSnapshot
 from quorumshift.domain.text import and_list
 
+STOPPED_BY_RECOVER = "quorumshift recover"
+"""How the reason begins that ECS records for a task that a restore has stopped."""
 HasData = Mapping[str, bool | None]
 """Whether each running task has Raft data, or ``None`` if it didn't respond."""
 

@@ -1,6 +1,6 @@
 """Decides when snapshots are saved, how long they're kept, and which one may be restored.
 
-``backups`` schedules the daily snapshot, and ``retention`` expires old ones. ``occasions`` tells
+``backups`` times the scheduled snapshots, and ``retention`` thins them out. ``occasions`` tells
 why a snapshot was saved and chooses the default one, and ``refusals`` rejects one that can't work.
 ``memory`` sizes the Lambda functions that save and restore them.
 """

@@ -1,24 +1,34 @@
 """Tells from a snapshot's S3 key why it was saved, and chooses the one to restore by default.
 
-Keys start with the date, so that they expire, except for those of daily snapshots. An execution's
-name can't contain a slash, so no deployment's snapshot is ever in one of the subfolders below.
+Keys start with the date, so that S3 expires them, except for those of scheduled and final
+snapshots. An execution's name can't contain a slash, so no deployment's snapshot is ever in one of
+the subfolders below.
 """
 
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from enum import StrEnum
-from itertools import filterfalse
 
-from quorumshift.domain.snapshots.retention import DAILY, SavedSnapshot, find_last_before_losses
+from quorumshift.domain.snapshots.retention import (
+    DAILY,
+    SavedSnapshot,
+    find_last_before_losses,
+    format_snapshot_timestamp,
+    parse_saved_at,
+)
 
 _COPIES_FOLDER = "copied"
 _SAFETY_FOLDER = "before-restore"
 RESTORED_FOLDER = "after-restore"
-_MAX_RECENT = 10
+FINAL_FOLDER = "final"
+"""The folder of the final snapshots, and the key of the event that asks for one."""
+RESTORES_JOURNAL = "restores"
+_MAX_RECENT, _MAX_RECENT_SCHEDULED = 10, 3
 
 
 class Occasion(StrEnum):
@@ -27,7 +37,8 @@ class Occasion(StrEnum):
     ``DEPLOYMENT``: saved before a deployment. ``DAILY``: saved by the schedule. ``FINAL``: saved by
     ``uninstall``. ``RECOVERY``: a surviving voter's data, saved before it restarted alone.
     ``SAFETY``: the data that a restore was about to replace. ``RESTORED``: saved right after a
-    restore. ``COPY``: copied from elsewhere.
+    restore. ``COPY``: copied from elsewhere. ``INSTALL``: saved by the first ``install``.
+    ``MANUAL``: saved by ``quorumshift snapshot --save``.
     """
 
     DEPLOYMENT = "deployment"
@@ -37,11 +48,32 @@ class Occasion(StrEnum):
     SAFETY = "safety"
     RESTORED = "restored"
     COPY = "copy"
+    INSTALL = "install"
+    MANUAL = "manual"
+
+
+_OCCASIONS_BY_FOLDER = {
+    _COPIES_FOLDER: Occasion.COPY,
+    _SAFETY_FOLDER: Occasion.SAFETY,
+    RESTORED_FOLDER: Occasion.RESTORED,
+    DAILY: Occasion.DAILY,
+    "install": Occasion.INSTALL,
+    "manual": Occasion.MANUAL,
+}
+
+
+@dataclass(frozen=True, slots=True)
+class RestoreChoice:
+    """Records that the operator chose the snapshot at ``location``, and that it was about to
+    replace the cluster's data ``at`` these epoch seconds."""
+
+    location: str
+    at: float
 
 
 @dataclass(frozen=True, slots=True)
 class ListedSnapshot:
-    """A snapshot that ``recover`` offers."""
+    """A snapshot that ``recover`` or ``snapshot`` lists."""
 
     snapshot: SavedSnapshot
     """Its location, time and size."""
@@ -51,14 +83,15 @@ class ListedSnapshot:
     """Whether the cluster was recreated, or its data shrank by more than half, after it."""
 
 
-def build_recovery_snapshot_name(time: str, address: str) -> str:
-    """Name the snapshot in which ``quorumshift recover`` saves a voter's data at ``HHMMSS``."""
-    return f"recover-{time}-{address}"
-
-
-def build_safety_snapshot_name(time: str) -> str:
-    """Name the snapshot that is saved at ``HHMMSS``, before a restore replaces the data."""
-    return f"{_SAFETY_FOLDER}/{time}"
+def build_snapshot_name(occasion: Occasion, time: str, address: str = "") -> str:
+    """Name the snapshot that a command saves at ``HHMMSS``, within the day's folder. ``address`` is
+    that of the voter whose data a recovery saves."""
+    if occasion is Occasion.RECOVERY:
+        return f"recover-{time}-{address}"
+    if occasion is Occasion.FINAL:
+        return f"final-{time}"
+    folders = {value: folder for folder, value in _OCCASIONS_BY_FOLDER.items()}
+    return f"{folders[occasion]}/{time}"
 
 
 def build_restored_snapshot_key(at: float) -> str:
@@ -86,17 +119,13 @@ def find_occasion(snapshot: SavedSnapshot) -> Occasion:
     """Return why the snapshot is in the bucket."""
     folders = _strip_bucket(snapshot.location).split("/")[:-1]
     name = get_snapshot_name(snapshot)
-    if _COPIES_FOLDER in folders:
-        return Occasion.COPY
-    if _SAFETY_FOLDER in folders:
-        return Occasion.SAFETY
-    if RESTORED_FOLDER in folders:
-        return Occasion.RESTORED
-    if DAILY in folders:
-        return Occasion.DAILY
-    if re.fullmatch(build_recovery_snapshot_name("[0-9]{6}", ".+"), name):
-        return Occasion.RECOVERY
-    return Occasion.FINAL if re.fullmatch("final-[0-9]{6}", name) else Occasion.DEPLOYMENT
+    for folder, occasion in _OCCASIONS_BY_FOLDER.items():
+        if folder in folders:
+            return occasion
+    for occasion in (Occasion.RECOVERY, Occasion.FINAL):
+        if re.fullmatch(build_snapshot_name(occasion, "[0-9]{6}", ".+"), name):
+            return occasion
+    return Occasion.DEPLOYMENT
 
 
 def list_default_candidates(snapshots: Sequence[SavedSnapshot]) -> list[SavedSnapshot]:
@@ -129,25 +158,49 @@ def _is_saved_by_restore(snapshot: SavedSnapshot) -> bool:
     return find_occasion(snapshot) in (Occasion.SAFETY, Occasion.RESTORED)
 
 
-def list_recent_snapshots(snapshots: Sequence[SavedSnapshot]) -> tuple[ListedSnapshot, ...]:
-    """Return the newest snapshots, and any older one that may be the last before a data loss.
-    Both lists are newest first. Those that restores saved are counted separately, so that repeated
-    attempts don't hide the snapshot that the operator is looking for."""
+def follows_restore(snapshot: SavedSnapshot, choice: RestoreChoice) -> bool:
+    """Whether the snapshot certainly began after that restore replaced the data. S3's time won't do
+    for a scheduled snapshot, which may have begun just before."""
+    key = _strip_bucket(snapshot.location)
+    occasion = find_occasion(snapshot)
+    if occasion is Occasion.RESTORED:
+        return key >= build_restored_snapshot_key(choice.at)
+    if occasion is Occasion.DAILY:
+        return get_snapshot_name(snapshot) > format_snapshot_timestamp(choice.at)
+    return parse_saved_at(snapshot) > choice.at
+
+
+def list_snapshots(snapshots: Sequence[SavedSnapshot]) -> tuple[ListedSnapshot, ...]:
+    """Return the snapshots (newest first), each with why it was saved."""
     before_losses = find_last_before_losses(snapshots)
-    from_restores = list(filter(_is_saved_by_restore, snapshots))
-    others = list(filterfalse(_is_saved_by_restore, snapshots))
-    listed = {*from_restores[:_MAX_RECENT], *others[:_MAX_RECENT], *before_losses}
     return tuple(
         ListedSnapshot(snapshot, find_occasion(snapshot), snapshot in before_losses)
         for snapshot in snapshots
-        if snapshot in listed
     )
+
+
+def list_recent_snapshots(snapshots: Sequence[SavedSnapshot]) -> tuple[ListedSnapshot, ...]:
+    """Return the newest snapshots, and any older one that may be the last before a data loss.
+    Both lists are newest first. Those that the schedule or restores saved are counted separately,
+    so that they don't hide the snapshot that the operator is looking for."""
+    counts: Counter[tuple[bool, bool]] = Counter()
+    recent = []
+    for listed in list_snapshots(snapshots):
+        is_scheduled = listed.occasion is Occasion.DAILY
+        group = (is_scheduled, _is_saved_by_restore(listed.snapshot))
+        counts[group] += 1
+        limit = _MAX_RECENT_SCHEDULED if is_scheduled else _MAX_RECENT
+        if counts[group] <= limit or listed.precedes_loss:
+            recent.append(listed)
+    return tuple(recent)
 
 
 def describe_origin(snapshot: SavedSnapshot) -> str:
     """Return a sentence that says what saved the snapshot."""
     return {
-        Occasion.DAILY: "It is a daily snapshot.",
+        Occasion.DAILY: "It is a scheduled snapshot.",
+        Occasion.INSTALL: "It was saved by `quorumshift install`, when the cluster was new.",
+        Occasion.MANUAL: "It was saved by `quorumshift snapshot`.",
         Occasion.FINAL: "It was saved by `quorumshift uninstall`.",
         Occasion.RECOVERY: "It was saved by an earlier `quorumshift recover`.",
         Occasion.SAFETY: "It has the data that an earlier restore replaced.",

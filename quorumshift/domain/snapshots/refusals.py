@@ -7,8 +7,11 @@ from collections.abc import Iterable, Sequence
 
 from quorumshift.domain.snapshots.occasions import (
     Occasion,
+    RestoreChoice,
     find_occasion,
     find_unsettled_safety_snapshot,
+    follows_restore,
+    list_default_candidates,
 )
 from quorumshift.domain.snapshots.retention import SavedSnapshot
 from quorumshift.domain.version_numbers import format_version
@@ -42,15 +45,23 @@ def why_over_quota(snapshot: SavedSnapshot, quota_bytes: int | None) -> str:
     )
 
 
-def why_no_default(snapshots: Sequence[SavedSnapshot]) -> str:
+def why_no_default(snapshots: Sequence[SavedSnapshot], choice: RestoreChoice | None = None) -> str:
     """Refuse to choose among the snapshots (newest first) if the latest ones may have the data that
-    the operator discarded."""
-    safety = find_unsettled_safety_snapshot(snapshots)
-    if safety is None:
+    the operator discarded. ``choice`` is the last restore of a snapshot that they named."""
+    if safety := find_unsettled_safety_snapshot(snapshots):
+        return (
+            f"A restore began at {safety.saved_at}, and no snapshot was saved after it, so you "
+            "have to choose one. To get the data from just before that restore, run `quorumshift "
+            f"recover --snapshot {shlex.quote(safety.location)}`. If you meant to discard that "
+            "data, pass the snapshot that you were restoring instead."
+        )
+    candidates = list_default_candidates(snapshots)
+    if not (choice and candidates) or choice.location == candidates[0].location:
+        return ""
+    if any(follows_restore(snapshot, choice) for snapshot in candidates):
         return ""
     return (
-        f"A restore began at {safety.saved_at}, and no snapshot was saved after it, so you have to "
-        "choose one. To get the data from just before that restore, run `quorumshift recover "
-        f"--snapshot {shlex.quote(safety.location)}`. If you meant to discard that data, pass the "
-        "snapshot that you were restoring instead."
+        "No snapshot was saved after the last restore, so the latest one may have the data that "
+        "you discarded, and you have to choose one. To restore the same snapshot again, run "
+        f"`quorumshift recover --snapshot {shlex.quote(choice.location)}`."
     )

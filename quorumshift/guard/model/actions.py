@@ -229,14 +229,6 @@ class SaveSnapshot(Action):
 
 
 @dataclass(frozen=True, slots=True)
-class DeleteSnapshot(Action):
-    """Delete a daily snapshot."""
-
-    name = "delete snapshot"
-    location: str
-
-
-@dataclass(frozen=True, slots=True)
 class StopBuild(Action):
     """Stop the build of this execution (an ARN). Returns the build's ID if it was running."""
 

@@ -100,7 +100,7 @@ class HealthChanged(Notify):
 
 @dataclass(frozen=True, slots=True)
 class SnapshotMissing(Notify):
-    """The daily snapshot has failed."""
+    """The scheduled snapshot has failed."""
 
     cause: str
 

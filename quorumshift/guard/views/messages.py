@@ -78,7 +78,7 @@ _OBSERVED = {
 _RESOLVED = {
     Event.FAILED_LATE: "every voter is healthy again",
     Event.NODES_DUE: "no more nodes need to be replaced",
-    Event.NO_SNAPSHOT: "the daily snapshot is no longer overdue",
+    Event.NO_SNAPSHOT: "the scheduled snapshot is no longer overdue",
 }
 """Wording for the body of a resolved notification, where it differs from the fixed subject."""
 _NAMES_FAILED_NODES = (Event.ROLLING_BACK, Event.ROLLED_BACK, Event.HELD)
@@ -140,7 +140,7 @@ class GuardMessages(Messages):
         return self._compose(headline, DeployState(), text, commands)
 
     def snapshot_missing(self, cause: str) -> Notification:
-        """Report that the daily snapshot has failed."""
+        """Report that the scheduled snapshot has failed."""
         return notice.build_snapshot_failure_notice(self.service, cause)
 
     def relocked(self, unlock: Unlock) -> Notification:

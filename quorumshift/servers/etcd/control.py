@@ -27,12 +27,20 @@ import re
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
 
-from quorumshift.adapters.connection import NoReply, NotSent, endpoint, has_port, url_host
+from quorumshift.adapters.connection import (
+    NoReply,
+    NotSent,
+    endpoint,
+    has_port,
+    in_parallel,
+    url_host,
+)
 from quorumshift.adapters.control_port import redirect_clients
 from quorumshift.adapters.http import JsonResponse
 from quorumshift.domain.cluster.observation import MemberListSource, RaftRole, RaftView
 from quorumshift.domain.cluster.replica_consistency import Comparison
 from quorumshift.domain.cluster.unfinished_restore import Fence
+from quorumshift.domain.cluster.warnings import DatabaseUsage
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.servers.changes import (
     CHECK_LOG_ADVICE,
@@ -56,7 +64,9 @@ _TRANSFER = "/v3/maintenance/transfer-leadership"
 _ADD = "/v3/cluster/member/add"
 _PROMOTE = "/v3/cluster/member/promote"
 _REMOVE = "/v3/cluster/member/remove"
-_QUOTA_METRIC = re.compile(r"^etcd_server_quota_backend_bytes (\d+(?:\.\d+)?(?:e\+\d\d)?)$", re.M)
+_SIZE_METRIC = "etcd_mvcc_db_total_size_in_bytes"
+_QUOTA_METRIC = "etcd_server_quota_backend_bytes"
+_USAGE_SECONDS = 2.0
 _RESTORE_CHECK_SECONDS = 10.0
 
 
@@ -196,12 +206,23 @@ class EtcdRaft(HttpMembershipClient):
         return read_storage_version(read)
 
     def fetch_quota(self, address: str) -> int | None:
-        """See ``ports.Fencing``. etcd 3.5 reports its quota only as a metric."""
+        """See ``ports.Fencing``."""
+        usage = self._read_usage(address, _RESTORE_CHECK_SECONDS)
+        return usage.quota if usage else None
+
+    def fetch_usage(self, addresses: Sequence[str]) -> Sequence[DatabaseUsage]:
+        """See ``ports.HasQuota``."""
+        usages = in_parallel(lambda address: self._read_usage(address, _USAGE_SECONDS), addresses)
+        return [usage for usage in usages if usage]
+
+    def _read_usage(self, address: str, seconds: float) -> DatabaseUsage | None:
+        """Read the node's metrics, because etcd 3.5's status doesn't have the quota."""
         try:
-            match = _QUOTA_METRIC.search(self._client.read_metrics(address, _RESTORE_CHECK_SECONDS))
-        except (NotSent, NoReply):
+            metrics = self._client.read_metrics(address, seconds)
+        except (NotSent, NoReply, Transient):
             return None
-        return int(float(match[1])) if match else None
+        quota = _parse_gauge(metrics, _QUOTA_METRIC)
+        return DatabaseUsage(address, _parse_gauge(metrics, _SIZE_METRIC), quota) if quota else None
 
     def try_write(self, address: str) -> str:
         """See ``ports.Fencing``. This grants a lease with the shortest TTL, which etcd checks
@@ -220,6 +241,12 @@ class EtcdRaft(HttpMembershipClient):
 
     def _is_change_confirmed(self, change: Change, address: str, response: JsonResponse) -> bool:
         return is_change_confirmed(change.what, change.already, address, response)
+
+
+def _parse_gauge(metrics: str, name: str) -> int:
+    """Return a gauge's value, or 0 if it's missing or negative, like a disabled quota."""
+    match = re.search(rf"^{name} (\d+(?:\.\d+)?(?:e\+\d\d)?)$", metrics, re.M)
+    return int(float(match[1])) if match else 0
 
 
 def _is_admitted(address: str, view: RaftView) -> bool:

@@ -35,7 +35,8 @@ def _check_configuration(configuration: Configuration, source: ConfigSource) -> 
             '"zookeeper" does not support blue/green deployments, because the load balancer can '
             'only shift HTTP traffic. Set deployment.engine = "rolling"',
         )
-    if raft.snapshot_days and not raft.secret:
+    skips_acls = "skipACL=yes" in configuration.service.environment.get("ZOO_CFG_EXTRA", "").split()
+    if raft.snapshot_days and not (raft.secret or skips_acls):
         source.refuse(
             "raft.snapshot_days",
             "requires raft.secret, because ZooKeeper only sends snapshots to an authenticated "
@@ -79,4 +80,5 @@ KEYS = ConfigExtension(
         f"launcher = true # TO DO: a shared service needs the launcher in its image ({PAGE})",
         "bootstrap_port = 2381",
     ),
+    snapshots_need_setup=True,
 )

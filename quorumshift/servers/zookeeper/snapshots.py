@@ -10,10 +10,13 @@ from quorumshift.adapters import http
 from quorumshift.adapters.access import Access
 from quorumshift.adapters.connection import CONNECT_SECONDS, NoReply
 from quorumshift.domain.errors import SnapshotFailed
+from quorumshift.ports.raft import SnapshotThrottled
 from quorumshift.servers.snapshots import CHUNK_BYTES, translate_download_errors
 from quorumshift.servers.zookeeper.config import PAGE
 
 _PATH = "/commands/snapshot?streaming=true"
+_ANY_USER = "quorumshift:none"
+"""The AdminServer always wants a user, but accepts any with ``skipACL``."""
 _RIGHTS = "Store the credentials of a user with all permissions on / in raft.secret"
 _REFUSALS: dict[int, str] = {
     HTTPStatus.UNAUTHORIZED: _RIGHTS,
@@ -33,7 +36,8 @@ class AdminServer:
         """The file that the command ``restore`` takes. ZooKeeper tells its size, and no hash."""
         self._access.refresh()
         known = self._access.known
-        if not (user := f"{known.username}:{known.password}").isascii() or " " in user:
+        user = f"{known.username}:{known.password}" if known.username else _ANY_USER
+        if not user.isascii() or " " in user:
             raise SnapshotFailed(
                 "no snapshot was saved: the AdminServer only accepts ASCII usernames and "
                 "passwords without spaces. Change the credentials in raft.secret"
@@ -52,6 +56,11 @@ class AdminServer:
                 raise SnapshotFailed(
                     f"no snapshot was saved: on {address}, {seen} without a snapshot. "
                     f"{_REFUSALS[status]} ({PAGE}), or set raft.snapshot_days to 0"
+                )
+            if reply.status == HTTPStatus.TOO_MANY_REQUESTS:
+                raise SnapshotThrottled(
+                    f"no snapshot was saved: on {address}, {seen}. Lower "
+                    f"admin.rateLimiterIntervalInMS ({PAGE}); try again"
                 )
             if reply.status != HTTPStatus.OK:
                 raise NoReply(seen)

@@ -25,7 +25,7 @@ from quorumshift.domain.recovery.quorum_recovery import (
     plan_recovery,
     plan_restore,
 )
-from quorumshift.domain.snapshots.occasions import build_recovery_snapshot_name
+from quorumshift.domain.snapshots.occasions import Occasion, build_snapshot_name
 from quorumshift.domain.snapshots.retention import SavedSnapshot
 from tests.domain.cluster.lost_quorum import build_leaderless_cluster
 from tests.domain.strategies import fleet
@@ -203,7 +203,7 @@ def test_restore_plan_reports_whether_a_deployment_or_recover_saved_the_snapshot
     # The execution's name comes from the snapshot's file name, one.db.
     assert "It was saved before execution one deployed anything." in reason
     assert "was a rollback, the snapshot includes the bad version's changes" in reason
-    assert build_recovery_snapshot_name("040000", "b1") == "recover-040000-b1", (
+    assert build_snapshot_name(Occasion.RECOVERY, "040000", "b1") == "recover-040000-b1", (
         "as earlier versions saved it"
     )
     own = replace(SNAPSHOT, location="s3://kept/2026-12-21/recover-040000-b1.db")

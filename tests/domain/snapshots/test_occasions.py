@@ -2,9 +2,9 @@
 
 import pytest
 
-from quorumshift.domain.snapshots.occasions import list_recent_snapshots
+from quorumshift.domain.snapshots.occasions import RestoreChoice, list_recent_snapshots
 from quorumshift.domain.snapshots.refusals import why_no_default, why_over_quota
-from quorumshift.domain.snapshots.retention import SavedSnapshot
+from quorumshift.domain.snapshots.retention import SavedSnapshot, parse_saved_at
 from quorumshift.report.backups import choose_snapshot
 
 
@@ -41,6 +41,28 @@ def test_repeated_restores_do_not_push_the_other_snapshots_out_of_the_list():
 def test_the_default_snapshot_is_never_from_before_a_restore(snapshots, default):
     assert choose_snapshot(snapshots, daily=True) == default
     assert bool(why_no_default(snapshots)) is (default is None)
+
+
+@pytest.mark.parametrize(
+    ("key", "has_default"),
+    [
+        pytest.param("daily/a/20270115T080029Z", False, id="scheduled just before"),
+        pytest.param("daily/b/20270115T080031Z", True, id="scheduled just after"),
+        pytest.param("2027-01-15/after-restore/080020", False, id="an earlier restore's"),
+        pytest.param("2027-01-15/after-restore/080040", True, id="this restore's"),
+        pytest.param("2027-01-15/release-8", False, id="in the same minute"),
+        pytest.param("2027-01-15/release-7", True, id="the chosen one"),
+    ],
+)
+def test_after_a_recorded_restore_the_default_must_be_known_to_follow_it(key, has_default):
+    choice = RestoreChoice(DEPLOYMENT.location, parse_saved_at(DEPLOYMENT) + 30)
+    assert (why_no_default([build_snapshot(key), DEPLOYMENT], choice) == "") is has_default
+
+
+def test_scheduled_snapshots_do_not_push_a_deployments_out_of_the_list():
+    scheduled = [build_snapshot(f"daily/a/{number}") for number in range(40)]
+    listed = [entry.snapshot for entry in list_recent_snapshots([*scheduled, DEPLOYMENT])]
+    assert listed == [*scheduled[:3], DEPLOYMENT]
 
 
 def test_the_quota_does_not_prevent_undoing_the_restore_of_a_full_cluster():

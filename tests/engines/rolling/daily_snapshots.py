@@ -1,6 +1,8 @@
-"""Provides a simulated guard that saves daily snapshots."""
+"""Provides a simulated guard that saves scheduled snapshots."""
 
 import contextlib
+import io
+import json
 from dataclasses import replace
 from unittest import mock
 
@@ -27,6 +29,12 @@ class FakeSnapshots:
         self.files, self.hub = {}, None
         self.content = b"data"
 
+    def write_for(self, seconds):
+        """Let time pass while clients write."""
+        for _ in range(seconds // 60):
+            self.entries += 1
+            self.wait(60)
+
     def snapshot(self, address, seconds):
         if self.refuses:
             raise SnapshotFailed(f"no snapshot was saved: {address} refused it")
@@ -46,9 +54,9 @@ class FakeSnapshots:
 
 
 @contextlib.contextmanager
-def open_terminal_with_snapshots(folder, shape="static"):
+def open_terminal_with_snapshots(folder, shape="static", schedule_seconds=60):
     """Yield a ``Terminal`` and its ``FakeSnapshots``. The snapshot schedule fires immediately, and
-    then hourly."""
+    then every ``schedule_seconds``."""
     data, make_settings, observe = (
         FakeSnapshots(),
         RollingWorld._make_settings,
@@ -71,9 +79,19 @@ def open_terminal_with_snapshots(folder, shape="static"):
 
     def fire():
         cli.world.functions.send("SaveSnapshot", {"daily": True})
-        data.hub.after(HOUR, fire)
+        data.hub.after(schedule_seconds, fire)
 
-    keys = f"[raft]\nsnapshot_days = {DAYS_KEPT}\nsnapshot_daily = true"
+    def invoke(**request):
+        if not request["FunctionName"].endswith("-save-snapshot"):
+            return invoke_others(**request)
+        try:
+            reply = cli.world.functions.call("SaveSnapshot", json.loads(request["Payload"]))
+        except Exception as error:  # noqa: BLE001 # Lambda reports any error in its reply
+            failure = json.dumps({"errorMessage": str(error)}).encode()
+            return {"Payload": io.BytesIO(failure), "FunctionError": "Unhandled"}
+        return {"Payload": io.BytesIO(json.dumps(reply).encode())}
+
+    keys = f"[raft]\nsnapshot_days = {DAYS_KEPT}"
     with (
         mock.patch.multiple(RollingWorld, _make_settings=settings, _observe=observe_extended_logs),
         mock.patch.object(
@@ -85,8 +103,10 @@ def open_terminal_with_snapshots(folder, shape="static"):
         terminal.terminal(shape, folder) as cli,
     ):
         data.hub, operations = cli.world.hub, cli.world.aws.operations
+        data.wait = cli.wait
         function = {"Environment": {"Variables": cli.world.settings.environment()}}
         operations["lambda"]["get_function"] = lambda **_: {"Configuration": function}
+        invoke_others, operations["lambda"]["invoke"] = operations["lambda"]["invoke"], invoke
         operations["s3"] = {"list_objects_v2": data.list_objects_v2}
         data.hub.after(0, fire)
         yield cli, data

@@ -1,4 +1,4 @@
-"""Tests the guard's daily snapshots, in the simulation.
+"""Tests the guard's scheduled snapshots, in the simulation.
 
 ``data`` fakes the server and S3: ``data.files`` is the bucket, and ``data.entries = 0`` shortens
 the Raft log, as data loss would.
@@ -8,7 +8,7 @@ membership), ``joining`` (one service whose new nodes vote automatically), ``out
 deploys), ``unbaked`` (no bake) and ``observes`` (observe-only mode). The first argument of ``run``
 and ``json`` is the expected exit code (2: invalid usage, 4: refused or unhealthy).
 
-The snapshot schedule fires at once and then hourly, and ``DAYS_KEPT`` is 2. ``data.entries`` starts
+The schedule fires at once and then every minute, and ``DAYS_KEPT`` is 2. ``data.entries`` starts
 at 1,000, ``data.refuses`` makes snapshots fail, and ``data.seconds`` is how long one takes. In
 ``world``, ``service`` is ECS (``staying``: the tasks that aren't stopping), and ``watcher.wrong``
 has the violated invariants, which fail the test unless cleared. ``message(TEXT)`` is the last
@@ -20,14 +20,13 @@ from pathlib import Path
 
 import pytest
 
-from quorumshift.domain.snapshots import backups
 from tests.adapters.aws.api import make_client_error
 from tests.engines.rolling.daily_snapshots import DAYS_KEPT, HOUR, open_terminal_with_snapshots
 from tests.engines.rolling.override_scenarios import hang_services
 
 pytestmark = pytest.mark.extended
 OBSERVED = "static,observes"
-FAILED, OVER = "the daily snapshot has failed", "no daily snapshot is missing"
+FAILED, OVER = "the scheduled snapshot has failed", "no snapshot is missing"
 
 
 def list_snapshot_subjects(cli):
@@ -35,44 +34,46 @@ def list_snapshot_subjects(cli):
     return [subject.partition(": ")[2].removesuffix(" [not guarded]") for subject in subjects]
 
 
-def wait_hours(cli, hours):
-    for _ in range(hours):
-        cli.wait(HOUR)
-
-
-def test_snapshots_are_saved_daily_and_do_not_expire_while_new_ones_fail(tmp_path):
+def test_snapshots_are_thinned_out_and_stay_out_of_the_action_log(tmp_path):
     with open_terminal_with_snapshots(tmp_path) as (cli, data):
         tasks = [*cli.world.service.staying]
-        wait_hours(cli, 27)
-        first, second = data.files
-        assert "snapshot the latest is 3 h old (saved daily)." in cli.run(0, "status")
+        data.write_for(2 * HOUR + 180)
+        assert len(data.files) == 14  # the last hour's, and one from the hour before
+        assert "is 3 min old (saved every 5 min if the data changes)." in cli.run(0, "status")
+        assert "snapshot" not in cli.run(0, "history --actions")
         assert list_snapshot_subjects(cli) == []
-        data.refuses = True
-        wait_hours(cli, 24 * DAYS_KEPT)
-        assert [*data.files] == [first, second]
-        # The alert, and reminders after gaps of 1, 4 and 16 hours.
-        assert list_snapshot_subjects(cli) == [FAILED] * 4
-        data.refuses = False
-        wait_hours(cli, 2)
-        (third,) = data.files
-        assert third > second
         assert [*cli.world.service.staying] == tasks
+
+
+def test_snapshots_do_not_expire_while_new_ones_fail(tmp_path):
+    with open_terminal_with_snapshots(tmp_path, schedule_seconds=600) as (cli, data):
+        cli.wait(60)
+        (first,) = data.files
+        data.upload(first, [b"data"], age=(24 * DAYS_KEPT + 1) * HOUR)
+        data.refuses = True
+        data.write_for(2 * HOUR)
+        assert [*data.files] == [first]
+        assert list_snapshot_subjects(cli) == [FAILED] * 2  # the alert, and a reminder
+        data.refuses = False
+        cli.wait(600)
+        (second,) = data.files
+        assert second > first
 
 
 @pytest.mark.parametrize(
     "shape", [pytest.param("static", id="guarded"), pytest.param(OBSERVED, id="observe-only mode")]
 )
-def test_snapshot_failure_shows_in_status_alerts_after_two_attempts_and_resolves(tmp_path, shape):
+def test_snapshot_failure_shows_in_status_alerts_after_more_attempts_and_resolves(tmp_path, shape):
     with open_terminal_with_snapshots(tmp_path, shape) as (cli, data):
         data.refuses = True
-        cli.wait(HOUR - 60)
+        cli.wait(900)
         status = cli.json(0, "status")["snapshots"]
         assert (status["newest"], list_snapshot_subjects(cli)) == (None, [])
         assert "refused it" in status["failure"]
-        cli.wait(HOUR)
+        cli.wait(1800)
         assert "refused it" in cli.message(FAILED)
         data.refuses = False
-        cli.wait(HOUR)
+        cli.wait(1200)
         assert list_snapshot_subjects(cli) == [FAILED, OVER]
         assert cli.json(0, "status")["snapshots"]["failure"] == ""
 
@@ -80,19 +81,20 @@ def test_snapshot_failure_shows_in_status_alerts_after_two_attempts_and_resolves
 def test_hung_snapshot_is_reported_and_does_not_delay_the_periodic_reconciler(tmp_path):
     with open_terminal_with_snapshots(tmp_path) as (cli, data):
         data.seconds = 10 * HOUR
-        cli.wait(2 * HOUR - 60)
+        cli.wait(HOUR - 60)
         runs = [run for run in cli.world.functions.invocations if run.state == "Keep"]
-        assert len(runs) == 11  # `Keep`, the periodic reconciler, runs every ten minutes
+        assert len(runs) == 5  # `Keep`, the periodic reconciler, runs every ten minutes
         assert max(run.ended - run.began for run in runs) < 10
         assert "overdue" in cli.message(FAILED)
         assert not data.files
 
 
-def test_snapshot_is_saved_while_one_node_is_down(tmp_path):
+def test_snapshot_is_saved_as_soon_as_one_node_is_down(tmp_path):
     with open_terminal_with_snapshots(tmp_path) as (cli, data):
+        data.write_for(60)
         hang_services(cli, "node-3")
-        cli.wait(60)
-        assert len(data.files) == 1
+        data.write_for(120)
+        assert len(data.files) == 2
 
 
 @pytest.mark.parametrize("then", ["accepted", "outgrows the old log"])
@@ -103,19 +105,19 @@ def test_last_snapshot_from_before_data_loss_does_not_expire(tmp_path, then):
         data.upload(good, [b"data"], age=1000 * HOUR)
         data.upload(f"{good}.older", [b"data"], age=1024 * HOUR)
         data.entries = 0
-        cli.wait(HOUR if then == "accepted" else 600)
+        cli.wait(600)
         data.upload("2027-01-15/forced-deployment.db", [b"none"])
         assert cli.json(4, "recover")["byHand"]["snapshot"]["location"].endswith(good)
         if then == "accepted":
             cli.run(0, "resume --accept-cluster --yes")
         else:
             data.entries = 2000
-        cli.wait(HOUR)
+        cli.wait(120)
         kept, _, empty = data.files  # `.older` has expired, and `empty` is from after the loss
         assert kept == good
         assert "will not expire, because data may have been lost" in cli.run(0, "status")
         listing = cli.run(0, "recover")
-        assert f"daily s3://snapshots/{empty}" in listing
+        assert f"scheduled s3://snapshots/{empty}" in listing
         assert f"(data may have been lost after it) s3://snapshots/{good}" in listing
         choice = f"--snapshot s3://snapshots/{good}"
         warning = cli.run(0, f"recover --snapshot s3://snapshots/{empty}")
@@ -134,21 +136,22 @@ def test_observe_only_recover_offers_the_good_snapshot_and_only_allowed_commands
         cli.wait(700)
         (good,) = data.files
         data.entries = 0
-        cli.wait(HOUR)
+        cli.wait(120)
         (caution,) = cli.json(0, "recover")["byHand"]["cautions"]
         assert caution.endswith(good)
         steps = cli.run(0, f"recover --snapshot s3://snapshots/{good}")
         assert re.findall(r"quorumshift (\w+) --", steps) == ["verify"]
 
 
-def test_replacing_every_member_does_not_trigger_another_daily_snapshot(tmp_path):
-    """The second file is the deployment's own snapshot."""
+def test_replacing_every_member_continues_the_series(tmp_path):
     with open_terminal_with_snapshots(tmp_path, "joining,outside,unbaked") as (cli, data):
         cli.wait(60)
         cli.somebody_deploys()
         cli.until_ended()
-        cli.wait(HOUR)
-        assert [name.startswith("daily/") for name in data.files] == [True, False]
+        data.write_for(600)
+        series = [name.split("/")[1] for name in data.files if name.startswith("daily/")]
+        assert len(series) > 1
+        assert len(set(series)) == 1
 
 
 def test_recover_has_no_steps_for_a_healthy_cluster_and_rejects_an_unknown_snapshot(tmp_path):
@@ -178,27 +181,19 @@ def test_after_a_rollback_recover_offers_the_snapshot_from_before_the_bad_versio
         cli.somebody_deploys()
         cli.until_ended()
         cli.run(0, "rollback --yes")
-        _, before, _ = data.files  # daily, before the deployment, and before the rollback
+        before, _ = (name for name in data.files if not name.startswith("daily/"))
         location = f"s3://snapshots/{before}"
         assert f"before deployment {Path(before).stem} {location}" in cli.run(0, "recover")
         assert f"aws s3 cp {location}" in cli.run(0, f"recover --snapshot {location}")
 
 
-def test_snapshot_delayed_by_a_paused_deployment_is_reported_with_that_reason(
-    tmp_path, monkeypatch
-):
-    for name in ("DUE_SECONDS", "DAY_SECONDS"):
-        monkeypatch.setattr(backups, name, 400)
+def test_snapshots_continue_during_a_paused_deployment(tmp_path):
     with open_terminal_with_snapshots(tmp_path, "static,unbaked") as (cli, data):
         cli.wait(60)
         cli.somebody_deploys()
         cli.wait(5)
         cli.run(0, "pause")
-        cli.wait(6100)
-        assert "A deployment or a restore delayed it" in cli.message(FAILED)
+        data.write_for(1200)
+        assert cli.json(0, "status")["snapshots"]["ageSeconds"] <= 360
         cli.run(0, "resume --yes")
         cli.until_ended()
-        assert "A deployment or a restore delayed it" in cli.run(0, "status")
-        cli.until(lambda: sum(name.startswith("daily/") for name in data.files) == 2)
-        cli.wait(10)
-        assert "FAILED" not in cli.run(0, "status")

@@ -11,7 +11,7 @@ from quorumshift.names import RECOVER, Names
 from quorumshift.states import SAVE_SNAPSHOT
 from tests.infra.deployment.resources import get_function_role, index_functions_by_name
 from tests.infra.template import Template, merge_stacks
-from tests.synthesized import DAILY_SNAPSHOTS, ETCD, SECURED, synthesized
+from tests.synthesized import ETCD, SECURED, synthesized
 
 pytestmark = pytest.mark.extended
 
@@ -35,9 +35,9 @@ def test_snapshot_bucket_is_private_encrypted_retained_and_expires_old_snapshots
     ]
     assert set(bucket["PublicAccessBlockConfiguration"].values()) == {True}
     assert bucket["BucketEncryption"]
-    (rule,) = bucket["LifecycleConfiguration"]["Rules"]
-    assert (rule["ExpirationInDays"], rule["Status"]) == (30, "Enabled")
-    assert rule["AbortIncompleteMultipartUpload"] == {"DaysAfterInitiation": 1}
+    expiry, cleanup = bucket["LifecycleConfiguration"]["Rules"]
+    assert (expiry["ExpirationInDays"], expiry["Status"]) == (30, "Enabled")
+    assert cleanup["AbortIncompleteMultipartUpload"] == {"DaysAfterInitiation": 1}
     assert saving.resources[name]["DeletionPolicy"] == "RetainExceptOnCreate"
     variables = index_functions_by_name(saving)[NAMES.function(SAVE_SNAPSHOT)]["Environment"][
         "Variables"
@@ -54,6 +54,7 @@ def test_only_recover_may_read_snapshots_and_it_may_write_only_those_after_a_res
         for state in FUNCTIONS
         for found in [saving.granted(get_function_role(saving, state))]
     }
+    del may[SAVE_SNAPSHOT]["s3:ListBucket"], may[SAVE_SNAPSHOT]["s3:DeleteObject"]  # see below
     (where,) = {tuple(resources) for resources in may[SAVE_SNAPSHOT].values()}
     where_it_is = list(where)
     assert set(may.pop(SAVE_SNAPSHOT)) == {"s3:AbortMultipartUpload", "s3:PutObject"}
@@ -74,13 +75,26 @@ def test_without_snapshots_there_is_no_bucket(template: Template) -> None:
         assert VARIABLE not in function["Environment"]["Variables"]
 
 
-def test_daily_snapshots_never_expire_in_s3_and_save_snapshot_may_delete_only_those() -> None:
-    """Other snapshots' keys start with a date, so the prefix ``2`` matches them but not
-    ``daily/``."""
-    daily = Template(merge_stacks(synthesized(ETCD, DAILY_SNAPSHOTS)))
-    (bucket,) = (one for name, one in daily.of("AWS::S3::Bucket").items() if "Snapshot" in name)
+def list_expiring_prefixes(template: Template) -> list[str]:
+    (bucket,) = (one for name, one in template.of("AWS::S3::Bucket").items() if "Snapshot" in name)
     rules = bucket["LifecycleConfiguration"]["Rules"]
-    assert [rule["Prefix"] for rule in rules if "ExpirationInDays" in rule] == ["2"]
-    (deletable,) = daily.granted(get_function_role(daily, SAVE_SNAPSHOT))["s3:DeleteObject"]
+    return [rule["Prefix"] for rule in rules if "ExpirationInDays" in rule]
+
+
+def test_scheduled_snapshots_are_on_and_only_save_snapshot_deletes_them(saving: Template) -> None:
+    """Other snapshots' keys start with a date, so the prefix ``2`` matches them but not ``daily/``
+    or ``final/``."""
+    assert NAMES.backup in [one["Name"] for one in saving.of("AWS::Scheduler::Schedule").values()]
+    assert list_expiring_prefixes(saving) == ["2"]
+    (deletable,) = saving.granted(get_function_role(saving, SAVE_SNAPSHOT))["s3:DeleteObject"]
     assert deletable.endswith("/daily/*")
-    assert NAMES.backup in [one["Name"] for one in daily.of("AWS::Scheduler::Schedule").values()]
+
+
+def test_without_the_schedule_every_snapshot_but_a_final_one_expires() -> None:
+    from aws_cdk import Stack, assertions
+
+    from infra.deployment.storage import SnapshotBucket
+
+    SnapshotBucket(stack := Stack(), 30, daily=False)
+    template = Template(assertions.Template.from_stack(stack).to_json())
+    assert list_expiring_prefixes(template) == ["2", "daily/"]

@@ -51,6 +51,19 @@ class Bucket(MemorySnapshots):
             yield content[start : start + size]
 
 
+class Choices:
+    """The journal in which ``recover`` records its restores."""
+
+    def __init__(self):
+        self.written = []
+
+    def write(self, choice):
+        self.written.append(choice)
+
+    def newest_first(self, since):
+        return reversed(self.written)
+
+
 class Watched:
     """Passes calls on to a port, and reports each one to the bench."""
 
@@ -83,7 +96,7 @@ class Bench:
     policy = Policy()
 
     def __init__(self):
-        self.bucket = Bucket()
+        self.bucket, self.choices = Bucket(), Choices()
         self.stopping = set()
         self.busy = ""
         self.on_call = lambda name, moment: None
@@ -137,7 +150,7 @@ class Bench:
         )
         reconciler = SimpleNamespace(reconcile=lambda: ReconcileResult("", "They will join."))
         recovery = QuorumRecovery(observer, tasks, self.bucket, reconciler, self.clock, self.policy)
-        checks = RestoreChecks(raft, self.bucket, tasks.fetch_launchers)
+        checks = RestoreChecks(raft, self.bucket, tasks.fetch_launchers, self.choices)
         saver = SnapshotSaver(observer, self.connect_to_snapshots(), self.bucket, self.policy)
         return replace(recovery, overwriter=overwriter, checks=checks, saver=saver, **choices)
 

@@ -98,3 +98,24 @@ def test_status_advises_the_manuals_steps_for_a_full_database():
 
     bench.working_cluster().alarms.append("memberID:3 alarm:CORRUPT ")
     assert "do not deploy" in Terminal(bench).run("quorumshift status").text
+
+
+@pytest.mark.parametrize("voters", [1, 2])
+def test_status_advises_no_deployment_while_the_restored_cluster_grows_back(voters):
+    bench = ModelBench()
+    bench.delete_a_key_after_a_snapshot()
+    assert bench.run_command().done
+    if voters == 2:  # the old leader's replacement hasn't started
+        bench.size = 2
+        bench.regrow()
+        bench.size = 3
+    assert len(bench.observe().voters) == voters
+    status = Terminal(bench).run("quorumshift status").text
+    assert "wait for the other tasks to start and join" in status
+    assert "--allow-degraded" not in status
+
+
+def test_status_still_advises_a_hotfix_if_a_failed_task_is_not_replaced():
+    bench = ModelBench()
+    bench.end_task(bench.list_running()[-1])
+    assert "--allow-degraded" in Terminal(bench).run("quorumshift status").text

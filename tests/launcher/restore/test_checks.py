@@ -9,6 +9,7 @@ import pytest
 
 from quorumshift.domain.errors import ChangeRefused, SnapshotFailed
 from quorumshift.domain.recovery.launchers import Launcher
+from quorumshift.domain.snapshots.retention import parse_saved_at
 from quorumshift.servers.etcd.control import EtcdRaft
 from tests.launcher.restore.bench import AFTER, BEFORE, GOOD, LAMBDA_SECONDS, Killed
 from tests.launcher.restore.model import ModelBench
@@ -54,9 +55,6 @@ def test_only_a_snapshot_from_a_newer_minor_version_is_refused(
 
 
 def test_a_snapshot_that_cannot_be_read_is_refused(bench):
-    def deny(*_):
-        raise SnapshotFailed("AccessDenied")
-
     bench.bucket.read_range = deny
     assert bench.run_command().plan.reason == "The snapshot was not restored. AccessDenied."
 
@@ -114,10 +112,41 @@ def test_the_operator_has_to_choose_if_the_function_died_before_it_saved_the_res
     assert bench.read_keys() == keys
 
 
-def test_a_restore_succeeds_with_a_caution_if_the_restored_data_cannot_be_saved(bench):
-    def deny(*_):
-        raise SnapshotFailed("AccessDenied")
+def deny(*_):
+    raise SnapshotFailed("AccessDenied")
 
+
+@pytest.mark.parametrize("is_lost", [False, True], ids=["working", "lost"])
+def test_the_discarded_data_is_not_the_default_if_the_restored_data_cannot_be_saved(bench, is_lost):
+    bench.sleep(parse_saved_at(bench.bucket.newest_first()[0]))  # the bucket's times are fixed
+
+    def save_discarded_data(*call):
+        """The schedule may still save the old data after the safety snapshot."""
+        if call == ("mark_restore", BEFORE):
+            bench.save(DISCARDED)
+
+    bench.on_call, bench.bucket.save = save_discarded_data, deny
+    if is_lost:
+        bench.save(DISCARDED)
+        lose_every_task(bench)
+    assert bench.run_command().done
+    lose_every_task(bench)
+
+    refused = recover(bench)
+    assert (refused.done, refused.plan.needs_choice) == (False, True)
+    assert f"`quorumshift recover --snapshot {GOOD}`" in refused.plan.reason
+    assert recover(bench, snapshot_location=GOOD).done
+    assert bench.read_keys() == RESTORED
+
+
+def test_an_unavailable_record_of_restores_needs_a_choice_but_prevents_no_restore(bench):
+    bench.choices.write = bench.choices.newest_first = deny
+    lose_every_task(bench)
+    assert f"`quorumshift recover --snapshot {GOOD}`" in recover(bench).plan.reason
+    assert recover(bench, snapshot_location=GOOD).done
+
+
+def test_a_restore_succeeds_with_a_caution_if_the_restored_data_cannot_be_saved(bench):
     bench.bucket.save = deny
     result = bench.run_command()
     assert result.done

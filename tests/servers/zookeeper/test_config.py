@@ -55,7 +55,7 @@ def test_container_check_reports_risky_versions_ids_server_lists_and_health_chec
             "launcher = true\nrecovery_port = 2381",
             "raft.recovery_port to be unset",
         ),
-        ("launcher = true", "launcher = true\nsnapshot_days = 1", "to an authenticated user"),
+        ("skipACL=yes ", "", "to an authenticated user"),
     ],
 )
 def test_settings_that_zookeeper_cannot_support_are_rejected(tmp_path, old, new, why):
@@ -71,8 +71,8 @@ def test_settings_that_zookeeper_cannot_support_are_rejected(tmp_path, old, new,
 def test_admin_server_port_is_opened_only_if_snapshots_are_enabled(tmp_path):
     file = tmp_path / starter.CONFIGURATION
     file.write_bytes(starter.build_files("zookeeper", "zk")[file.name])
-    saves = {"raft.snapshot_days": 1, "raft.secret": "zk", "raft.zookeeper.admin_port": 8081}
-    assert (load(file).snapshot_ports, load(file, saves).snapshot_ports) == ((), (8081,))
+    assert load(file, {"raft.zookeeper.admin_port": 8081}).snapshot_ports == (8081,)
+    assert load(file, {"raft.snapshot_days": 0}).snapshot_ports == ()
 
 
 def test_init_detects_static_zookeeper_from_the_ports_of_per_node_services(tmp_path):

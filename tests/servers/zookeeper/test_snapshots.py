@@ -6,6 +6,7 @@ snapshot API. Without an argument, it selects the older, installed version.
 
 import contextlib
 import subprocess
+import tomllib
 from dataclasses import replace
 
 import pytest
@@ -13,12 +14,14 @@ import trustme
 from kazoo.protocol.serialization import Create, GetData, SetACL
 from kazoo.security import OPEN_ACL_UNSAFE, make_digest_acl
 
+from quorumshift import starter
 from quorumshift.adapters import http
 from quorumshift.adapters.access import Access, NodeCredentials
 from quorumshift.adapters.connection import Deadline
 from quorumshift.domain.cluster.observation import MemberListSource
 from quorumshift.domain.errors import SnapshotFailed, Transient
 from quorumshift.launcher.task import CA, CA_KEY
+from quorumshift.ports.raft import SnapshotThrottled
 from quorumshift.servers.zookeeper.client import ZooKeeperClient
 from quorumshift.servers.zookeeper.control import ZooKeeperRaft
 from quorumshift.servers.zookeeper.snapshots import AdminServer
@@ -123,6 +126,21 @@ def test_snapshot_over_tls_requires_a_user_with_all_permissions_on_the_root(task
         assert password not in str(refused.value)
     with pytest.raises(Transient, match="no snapshot was saved"):
         download_snapshot(Access(lambda: USER), first)  # without TLS
+
+
+@pytest.mark.parametrize("has_starters_limit", [True, False], ids=["starter", "default rate limit"])
+def test_the_starter_needs_no_secret_and_allows_frequent_snapshots(tasks, has_starters_limit):
+    text = starter.build_files("zookeeper", "zk")[starter.CONFIGURATION].decode()
+    variables = tomllib.loads(text)["service"]["environment"] if has_starters_limit else ENABLED
+    access = Access()
+    leader = start_ensemble(tasks, access, **variables, **build_class_path_environment("trixie"))[0]
+
+    def try_download():
+        with contextlib.suppress(SnapshotThrottled):
+            return download_snapshot(access, leader)
+
+    assert b"the value" in try_download()
+    assert until(try_download, 30) if has_starters_limit else try_download() is None
 
 
 def test_snapshot_from_an_older_server_reports_that_3_9_is_required(tasks):

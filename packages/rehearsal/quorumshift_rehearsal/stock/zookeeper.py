@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, Any
 from awsstage.cloudmap import hosts as cloud_map
 from awsstage.core.preflight import CannotStart
 from quorumshift import starter
+from quorumshift.domain.version_numbers import parse_version
 from quorumshift.servers.zookeeper.config import CLIENT_PORT, ELECTION_PORT, PEER_PORT
 from quorumshift_rehearsal.stock.base import (
     OWN_ADDRESS,
@@ -30,6 +31,7 @@ from quorumshift_rehearsal.stock.base import (
 
 if TYPE_CHECKING:
     from awsstage.core.world import World
+    from quorumshift.config import Configuration
 
 _POLL_SECONDS = 0.1
 _DEBIAN = "/usr/share/zookeeper/bin"
@@ -74,6 +76,11 @@ class ZooKeeper(StockServer):
         if found := re.search(r"version (\d+\.\d+\.\d+)", said):
             return found[1]
         raise CannotStart(f"`{script} version` did not print a version: {said.strip()[-200:]}")
+
+    def overrides(self, plain: Configuration, *, per_node: bool) -> dict[str, Any]:
+        """See ``StockServer``. Snapshots need ZooKeeper 3.9, and the launcher's AdminServer."""
+        has_snapshots = not per_node and parse_version(self.version()) >= (3, 9)
+        return {} if has_snapshots else {"raft.snapshot_days": 0}
 
     def image(self, world: World, version: str, *, per_node: bool) -> Image:
         """See ``StockServer``."""

@@ -94,7 +94,7 @@ def _build_manual_restore(
     The result has steps if the operator passed ``--snapshot`` or the cluster needs a manual
     recovery.
     """
-    best = choose_snapshot(snapshots, daily=bool(service.configuration.raft.snapshot_daily))
+    best = choose_snapshot(snapshots, daily=bool(service.configuration.raft.daily_snapshot_days))
     chosen = next((saved for saved in snapshots if saved.location == options.snapshot), best)
     if chosen is None:
         return None

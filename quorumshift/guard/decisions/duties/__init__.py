@@ -7,7 +7,7 @@
 ``deployment``   what an execution does for its deployment or rollback
 ``warnings``     the messages about a deployment that waits
 ``reconciler``   the upkeep on each event and on the schedule
-``backups``      monitoring of the daily snapshot
+``backups``      monitoring of the scheduled snapshots
 ``unfollowed``   deployments without an execution: new, held or orphaned ones
 ``reports``      the messages about the cluster
 ``all_clear``    the messages that resolve an alert

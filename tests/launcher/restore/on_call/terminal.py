@@ -101,6 +101,9 @@ class _Views(Views):
     def list_snapshots(self):
         return self.service.bench.bucket.newest_first()
 
+    def follows_restore(self):
+        return bool(self.service.bench.stopping)
+
     def check_traffic(self, observation):
         return None, ""
 

@@ -1,0 +1,80 @@
+"""Saves a snapshot for ``install``, ``uninstall`` and ``snapshot``, through the Lambda function."""
+
+from __future__ import annotations
+
+from quorumshift.adapters.aws.account import readable_errors
+from quorumshift.adapters.aws.functions import request_snapshot
+from quorumshift.adopt.backups import explain_missing_backup
+from quorumshift.cli.service import Service, tell
+from quorumshift.domain.cluster.health import evaluate_health
+from quorumshift.domain.errors import ObservationFailed, QuorumshiftError
+from quorumshift.domain.snapshots.occasions import FINAL_FOLDER, Occasion
+from quorumshift.domain.snapshots.retention import SavedSnapshot
+from quorumshift.function_specs import MAX_LAMBDA_TIMEOUT_SECONDS
+from quorumshift.guard.service_requirements import keeps_data
+
+
+def save_leader_snapshot(service: Service, occasion: Occasion) -> SavedSnapshot:
+    """Save a snapshot of the leader's data. Raises ``ObservationFailed``."""
+    # A guard's function takes a request without an address for a deployment's.
+    address = "" if service.configuration.is_blue_green else _find_leader(service)
+    lambdas = service.client("lambda", MAX_LAMBDA_TIMEOUT_SECONDS)
+    return request_snapshot(lambdas, service.names, occasion, address, tell)
+
+
+def _find_leader(service: Service) -> str:
+    leader = evaluate_health(service.observe.observe(None).cluster, service.policy).leader
+    if leader is None:
+        raise ObservationFailed("the Raft cluster has no leader; run `quorumshift status`")
+    return leader.address
+
+
+def save_snapshot(service: Service, occasion: Occasion) -> str:
+    """Save a snapshot, report the progress, and return its location. Raises
+    ``ObservationFailed``."""
+    tell(f"Saving a {'final' if occasion is Occasion.FINAL else 'first'} snapshot...")
+    location = save_leader_snapshot(service, occasion).location
+    tell(f"Saved {location}")
+    return location
+
+
+def describe_final_snapshot(location: str) -> str:
+    """Say where the final snapshot is, how long it's kept, and how to restore it."""
+    # The stacks of earlier releases save it in the day's folder.
+    is_kept = location.split("/")[3] == FINAL_FOLDER
+    retention = (
+        "It's kept until you delete it."
+        if is_kept
+        else "It expires after raft.snapshot_days, so copy it if you need it for longer."
+    )
+    return (
+        f"The final snapshot is {location}. {retention} To restore it after a new `quorumshift "
+        "install`, pass it to `quorumshift recover --snapshot`."
+    )
+
+
+def back_up_new_installation(service: Service) -> None:
+    """Save the snapshot of a cluster that ``install`` has just formed, or warn that nothing backs
+    up the cluster. The installation has succeeded either way, so an AWS error is only reported."""
+    configuration = service.configuration
+    try:
+        if not configuration.raft.snapshot_days:
+            if warning := explain_missing_backup(configuration, has_volumes=_has_volumes(service)):
+                tell(warning)
+        elif not configuration.adopt.service:  # the schedule is already saving an adopted one
+            save_snapshot(service, Occasion.INSTALL)
+    except QuorumshiftError as error:
+        tell(
+            f"The cluster has no snapshot yet: {error}. Check it later with `quorumshift snapshot`."
+        )
+
+
+def _has_volumes(service: Service) -> bool:
+    """Whether the serving revision has a persistent volume. Unknown counts as none."""
+    if not service.configuration.adopt.service:  # the stacks create no volumes
+        return False
+    try:
+        with readable_errors(service.names):
+            return keeps_data(service.definitions.contents(service.definitions.live()))
+    except QuorumshiftError:
+        return False

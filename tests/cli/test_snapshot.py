@@ -1,0 +1,91 @@
+"""Tests ``quorumshift snapshot`` and the snapshots of ``install`` and ``uninstall``, with a
+simulated guard. ``data`` fakes the server and the bucket."""
+
+import re
+from types import SimpleNamespace
+
+import pytest
+
+from quorumshift import starter
+from quorumshift.cli import snapshot_saving
+from quorumshift.config import load
+from quorumshift.domain.errors import ObservationFailed
+from tests.adapters.aws.api import make_client_error
+from tests.engines.rolling.daily_snapshots import HOUR, open_terminal_with_snapshots
+from tests.engines.rolling.override_scenarios import hang_services
+from tests.engines.rolling.terminal import terminal
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("shape", ["static", "static,observes"], ids=["guarded", "observing"])
+def test_a_saved_snapshot_is_listed_apart_from_the_scheduled_ones(tmp_path, shape):
+    with open_terminal_with_snapshots(tmp_path, shape) as (cli, data):
+        data.write_for(HOUR // 2)
+        (saved,) = cli.json(0, "snapshot --save")
+        location = saved["snapshot"]["location"]
+        assert re.fullmatch(r"s3://snapshots/2[\d-]+/manual/\d{6}\.db", location)
+        data.write_for(HOUR // 2)
+        assert len(cli.json(0, "snapshot")) == len(data.files) > 10
+        scheduled, others = cli.run(0, "snapshot").split("Other snapshots")
+        assert scheduled.count("/daily/") == len(data.files) - 1
+        assert f"on request {location}" in others
+        assert len(cli.json(0, "recover")["snapshots"]) == 4
+
+
+@pytest.mark.extended
+def test_snapshot_fails_with_the_reason(tmp_path):
+    def deny(**_):
+        raise make_client_error("AccessDenied")
+
+    with open_terminal_with_snapshots(tmp_path) as (cli, data):
+        data.refuses = True
+        assert "No snapshot has been saved yet" in cli.run(0, "snapshot")
+        assert "refused it" in cli.run(1, "snapshot --save")
+        cli.world.aws.operations["s3"]["list_objects_v2"] = deny
+        assert "you need s3:ListBucket" in cli.run(1, "snapshot")
+        hang_services(cli, "node-1", "node-2", "node-3")
+        assert "has no leader" in cli.run(1, "snapshot --save")
+        cli.world.watcher.wrong.clear()
+
+
+@pytest.mark.extended
+def test_snapshot_says_how_to_turn_snapshots_on(tmp_path):
+    with terminal("static", tmp_path) as cli:
+        assert "set raft.snapshot_days" in cli.run(2, "snapshot")
+
+
+def load_starter(folder, server):
+    file = folder / "quorumshift.toml"
+    file.write_bytes(starter.build_files(server, "orders", "rolling")[file.name])
+    return load(file)
+
+
+@pytest.mark.parametrize("server", ["etcd", "consul", "nomad", "vault", "zookeeper"])
+def test_each_starter_whose_server_has_snapshots_saves_them_on_a_schedule(tmp_path, server):
+    assert load_starter(tmp_path, server).raft.daily_snapshot_days == 30
+
+
+def test_the_first_install_says_if_nothing_backs_the_cluster_up(tmp_path, capsys):
+    service = SimpleNamespace(configuration=load_starter(tmp_path, "nats"))
+    snapshot_saving.back_up_new_installation(service)
+    assert re.search("NO BACKUP.*set up your own", capsys.readouterr().err, re.DOTALL)
+
+
+def test_a_failed_first_snapshot_is_reported_without_failing_the_install(
+    tmp_path, monkeypatch, capsys
+):
+    def fail(*_):
+        raise ObservationFailed("S3 is unreachable")
+
+    monkeypatch.setattr(snapshot_saving, "save_leader_snapshot", fail)
+    service = SimpleNamespace(configuration=load_starter(tmp_path, "etcd"))
+    snapshot_saving.back_up_new_installation(service)
+    assert "no snapshot yet: S3 is unreachable" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(
+    ("key", "retention"),
+    [("final/2027-01-15/final-080000.db", "kept until"), ("2027-01-15/final-080000.db", "expires")],
+)
+def test_only_an_earlier_releases_final_snapshot_is_said_to_expire(key, retention):
+    assert retention in snapshot_saving.describe_final_snapshot(f"s3://kept/{key}")
