@@ -183,9 +183,9 @@ class Executor:
             case RegisterContents(revision, contents):
                 return self.pinner.definitions(revision).with_contents(revision, contents)
             case Deploy():
-                return self.fleet.deploy(
-                    action.node, self.resolve_revision(action.revision), action.parameters
-                )
+                arn = self.resolve_revision(action.revision)
+                force = action.replaces in ("", arn)
+                return self.fleet.deploy(action.node, arn, action.parameters, force=force)
             case Abandon():
                 return self.fleet.abandon(action.node) and not self._has_newer_deployment(action)
             case Tag(service, tags, without=()):

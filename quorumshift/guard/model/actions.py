@@ -165,6 +165,9 @@ class Deploy(Action):
     revision: str | Register
     parameters: Mapping[str, Any] = field(default_factory=dict)
     if_full: Abandon | None = None
+    replaces: str = ""
+    """The primary revision, if known. Another revision is deployed without ``forceNewDeployment``,
+    so that ECS ignores a duplicate of this action."""
 
 
 @dataclass(frozen=True, slots=True)
