@@ -96,5 +96,5 @@ def test_without_the_schedule_every_snapshot_but_a_final_one_expires() -> None:
     from infra.deployment.storage import SnapshotBucket
 
     SnapshotBucket(stack := Stack(), 30, daily=False)
-    template = Template(assertions.Template.from_stack(stack).to_json())
+    template = Template(assertions.Template.from_stack(stack).to_json() | {"Outputs": {}})
     assert list_expiring_prefixes(template) == ["2", "daily/"]
