@@ -10,13 +10,16 @@ import hashlib
 from pathlib import Path
 from typing import Any
 
-from aws_cdk import Aws, CfnResource, Stack
+from aws_cdk import Aws, CfnParameter, CfnResource, Stack
 from aws_cdk import aws_lambda as lambda_
 from constructs import Construct
 
 from quorumshift.config import Configuration
 from quorumshift.config.effects import select_checked_keys
 from quorumshift.config.reading import as_stored
+from quorumshift.domain.environments import STATED_NAME_OUTPUT
+from quorumshift.domain.releases import VERSION
+from quorumshift.domain.version_numbers import DOWNGRADE_FROM
 from quorumshift.files import read_certificates
 from quorumshift.states import OBSERVE
 
@@ -46,7 +49,7 @@ class UpdateCheck(Construct):
         self._configuration = configuration
         # The JSON of only those configuration keys whose edits could harm the tasks.
         self._checked_keys = select_checked_keys(as_stored(configuration))
-        digest = _hash_text(self._checked_keys)
+        digest = _hash_text(f"{self._checked_keys} {configuration.environment.is_name_stated}")
         names = configuration.names
         self._function = create_function(
             self,
@@ -60,9 +63,27 @@ class UpdateCheck(Construct):
             role_description="reads the running service",
             statements=_list_statements(Arns(stack, names), configuration),
         )
-        check = self._add_check("edit")
+        properties = self._describe_template()
+        if part == "network" and (refusal := configuration.service.creation_refusal):
+            properties["CreationRefusal"] = refusal
+        check = self._add_check("edit", **properties)
         for construct in other_constructs:
             construct.node.add_dependency(check)
+
+    def _describe_template(self) -> dict[str, str]:
+        """Return the properties that ``quorumshift.updates.template`` compares."""
+        environment = self._configuration.environment
+        downgrade_from = CfnParameter(
+            Stack.of(self),
+            DOWNGRADE_FROM,
+            description="To downgrade on purpose, enter the stack's current quorumshift version.",
+            default="",
+        )
+        return {
+            STATED_NAME_OUTPUT: environment.name if environment.is_name_stated else "",
+            "Version": VERSION,
+            DOWNGRADE_FROM: downgrade_from.value_as_string,
+        }
 
     def add_connection_check(self) -> None:
         """Add a check of the new connection settings, which runs after the ``Observe`` function has

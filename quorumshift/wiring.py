@@ -38,6 +38,7 @@ if TYPE_CHECKING:
     from quorumshift.domain.cluster.observation import ClusterObservation
     from quorumshift.domain.cluster.policy import Capabilities, Policy
     from quorumshift.domain.deployment.progress import Deployment
+    from quorumshift.domain.deployment.serving import Routing
     from quorumshift.domain.deployment.stop_records import StopRequest
     from quorumshift.domain.maintenance.plan import DuePlan
     from quorumshift.domain.messages.outcome import Messages
@@ -77,6 +78,7 @@ if TYPE_CHECKING:
     from quorumshift.usecases.reconcile import NodeReplacer, Reconciler
     from quorumshift.usecases.recover import QuorumRecovery
     from quorumshift.usecases.restore_checks import RestoreChecks
+    from quorumshift.usecases.route_repair import RouteRepair
     from quorumshift.usecases.routing_check import RoutingCheck
     from quorumshift.usecases.snapshots import SnapshotSaver
     from quorumshift.usecases.vote_locks import VoteLocks
@@ -578,6 +580,23 @@ class Wiring:
             self.deployments,
         )
 
+    @cached_property
+    def _route_repair(self) -> RouteRepair:
+        from quorumshift.adapters.aws.ecs.service import describe
+        from quorumshift.adapters.aws.listeners import ListenerReader, set_actions
+        from quorumshift.usecases.route_repair import RouteRepair
+
+        elbv2 = self.client("elbv2")
+
+        def read_routings() -> list[Routing]:
+            service = describe(*self.context.ecs_service)
+            readers = (ListenerReader(elbv2, partial(str, arn)) for arn in self.settings.own_routes)
+            return [routing for reader in readers for routing in reader.read_routings(service)]
+
+        return RouteRepair(
+            read_routings, partial(set_actions, elbv2), self.service, self.deployments
+        )
+
     def find_unshifted_traffic(self, deployment: str) -> str:
         """Return why an adopted listener prevents the handover, or "". Raises ``Transient``."""
         if not self.settings.rule_groups:
@@ -642,6 +661,7 @@ class Wiring:
             sent=self.sent,
             alerter=self.alerter,
             routing=self.routing_check,
+            route_repair=self._route_repair if settings.own_routes else None,
             clock=self.clock,
             policy=self.policy,
             bootstrapper=self.bootstrapper,

@@ -58,6 +58,18 @@ class EngineResources:
     service: ServiceResources
     alarms: list[str]
 
+    @property
+    def own_routes(self) -> tuple[str, ...]:
+        """The ARNs of the rules or listeners that deployments change, if our stacks own them."""
+        traffic, adopt = self.traffic, self.configuration.adopt
+        if self.configuration.created_for_ecs:
+            return traffic.production_rule, traffic.test_rule
+        listeners = (
+            (traffic.production_listener, adopt.production_listener),
+            (traffic.test_listener, adopt.test_listener),
+        )
+        return tuple(arn for arn, adopted in listeners if not adopted)
+
     def create(self) -> Sequence[Construct]:
         """Create the engine's resources. Return those that the periodic reconciler needs."""
         return ()

@@ -36,6 +36,12 @@ _TASK_STATES = ("RUNNING", "DEACTIVATING", "DEPROVISIONING", "STOPPED")
 """The task states that trigger ``Reconcile``. A task that ECS stops is DEACTIVATING until it has
 left its target groups, and still responds. A task whose container exits is DEPROVISIONING first."""
 SERVICE_ACTION = "ECS Service Action"
+_UPDATE_END_STATUSES = (
+    "UPDATE_COMPLETE",
+    "UPDATE_FAILED",
+    "UPDATE_ROLLBACK_COMPLETE",
+    "UPDATE_ROLLBACK_FAILED",
+)
 _MIN_RETENTION_SECONDS = 60
 """The shortest retention that SQS, Lambda and EventBridge allow."""
 _TWICE_A_WEEK = "cron(17 3 ? * MON,THU *)"
@@ -222,6 +228,31 @@ def share_invoke_permission(function: lambda_.IFunction, arns: Arns, *scopes: Co
             if isinstance(child, lambda_.CfnPermission):
                 rule.node.try_remove_child(child.node.id)
         rule.node.add_dependency(shared_permission)
+
+
+class StackUpdateRule(Construct):
+    """Invokes ``Keep`` when an update of the service's stack ends, to repair the listeners."""
+
+    def __init__(
+        self, scope: Construct, arns: Arns, function: lambda_.IFunction, dead_letters: sqs.IQueue
+    ) -> None:
+        super().__init__(scope, "StackUpdates")
+        stack = f"{arns.names.root}-service"
+        events.Rule(
+            self,
+            "Rule",
+            rule_name=f"{stack}-updated",
+            description=f"An update of {stack} ended, and may have reset the listeners",
+            event_pattern=events.EventPattern(
+                source=["aws.cloudformation"],
+                detail_type=["CloudFormation Stack Status Change"],
+                detail={
+                    "stack-id": [{"prefix": arns.of("cloudformation", "stack", f"{stack}/")}],
+                    "status-details": {"status": list(_UPDATE_END_STATUSES)},
+                },
+            ),
+            targets=[targets.LambdaFunction(function, dead_letter_queue=dead_letters)],
+        )
 
 
 class WatchdogRules(Construct):

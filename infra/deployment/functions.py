@@ -106,6 +106,7 @@ class Functions(Construct):
             configuration.names,
         )
         self._artifacts, self._snapshots = artifacts, settings.snapshots
+        self._own_routes = own[KEEP].own_routes if KEEP in own else ()
         self._engine = registry.engine(configuration.deployment.engine).functions
         self._extra = _extra_actions(configuration, self._engine, resources.extra_actions())
         self._grants = Grants(
@@ -259,6 +260,9 @@ class Functions(Construct):
             statements.append(allow("states:ListExecutions", arns.state_machine(deploy)))
             statements.append(allow("states:DescribeExecution", arns.executions(deploy)))
             statements.append(allow("states:StartExecution", arns.state_machine(deploy)))
+        if spec.name == KEEP and self._own_routes:
+            verb = "ModifyRule" if configuration.created_for_ecs else "ModifyListener"
+            statements.append(allow(f"elasticloadbalancing:{verb}", *self._own_routes))
         if bucket := self._snapshots:
             # If somebody deletes the bucket, another account could make one with the same name.
             ours = {"StringEquals": {"aws:ResourceAccount": Aws.ACCOUNT_ID}}

@@ -41,6 +41,7 @@ from .events import (
     PingSchedule,
     ReconcileRules,
     SnapshotSchedule,
+    StackUpdateRule,
     UndeliveredEvents,
     WakeRules,
     WatchdogRules,
@@ -123,10 +124,12 @@ class DeploymentStack(Stack):
     def _workflows(self, artifacts: Artifacts, settings: Settings) -> tuple[Functions, Construct]:
         """Create the functions and the state machines, and what wakes an execution."""
         wake = WakeRules(self, self._configuration)
-        # A function's environment is limited to 4 KB, and these two run no checks.
+        # A function's environment is limited to 4 KB, and these run no checks.
         own = {WAKE: replace(settings, waits=wake.queue.queue_url, checks=())}
         if of_starter := self._engine.starter_settings():
             own[CREATE_DEPLOYMENT] = replace(settings, checks=(), **of_starter)
+        if routes := self._engine.own_routes:
+            own[KEEP] = replace(settings, checks=(), own_routes=routes)
         functions = Functions(self._engine, artifacts, settings, own, self._undelivered)
         names, by_name = self._arns.names, functions.by_name
         machines = StateMachines(self, names, artifacts.workflows, by_name, wake.queue)
@@ -150,6 +153,8 @@ class DeploymentStack(Stack):
         # The schedule fires as soon as it exists (EventBridge Scheduler User Guide, "Rate-based
         # schedules"), and reports what it misses.
         periodic.node.add_dependency(*needed)
+        if self._engine.own_routes:
+            StackUpdateRule(self, arns, by_name[KEEP], undelivered).node.add_dependency(*needed)
         if service is not None:  # a run without the service would end in the dead-letter queue
             periodic.node.add_dependency(service)
         if raft.bootstrap_port:  # its first run bootstraps tasks that are older than this stack

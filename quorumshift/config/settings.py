@@ -141,6 +141,8 @@ class Settings:
     """The load balancer as CloudWatch names it, ``app/name/id``, if checks compare metrics."""
     target_groups: tuple[str, ...] = ()
     """Both target groups as CloudWatch names them, ``targetgroup/name/id``, for metric checks."""
+    own_routes: tuple[str, ...] = ()
+    """The ARNs of the listeners or rules that our stacks own. Only ``Keep`` has this setting."""
     snapshots: str = ""
     """The bucket for snapshots, or empty if snapshots are turned off."""
     existing: "ExistingService | None" = None

@@ -14,6 +14,8 @@ from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws.client import aws_error_code, paginate
 from quorumshift.domain.errors import QuorumshiftError, Transient
+from quorumshift.domain.releases import VERSION
+from quorumshift.domain.version_numbers import DOWNGRADE_FROM, rank_release
 from quorumshift.install import stack_advice
 from quorumshift.install.assembly import BUCKET, Json, Stack, packed
 from quorumshift.install.bucket import PackageBucket
@@ -67,6 +69,12 @@ class Existing:
     outputs: Mapping[str, str] = field(default_factory=dict)
     tags: Mapping[str, str] = field(default_factory=dict)
     created: datetime = _EPOCH
+
+    @property
+    def version(self) -> str:
+        """The release of quorumshift that it runs, or an empty string if it doesn't report one."""
+        names = ("NetworkVersion", "ServiceVersion", "DeploymentVersion")
+        return next((self.outputs[name] for name in names if name in self.outputs), "")
 
     @property
     def is_being_created(self) -> bool:
@@ -196,7 +204,7 @@ class Stacks:
             raise StackFailed(f"stack {stack.name} is {_STUCK}, so it can't be updated. {way_out}")
         name = f"quorumshift-{uuid.uuid4().hex}"
         made = self._client.create_change_set(
-            ChangeSetName=name, ChangeSetType="UPDATE", **self._uploaded(stack)
+            ChangeSetName=name, ChangeSetType="UPDATE", **self._uploaded(stack, existing.version)
         )
         which = {"ChangeSetName": made["Id"]}
         is_evidence = False
@@ -309,10 +317,16 @@ class Stacks:
             StackName=name, EnableTerminationProtection=protected
         )
 
-    def _uploaded(self, stack: Stack) -> Json:
-        """Upload the stack's objects, and return the parameters of a call that uses them."""
+    def _uploaded(self, stack: Stack, old_version: str = "") -> Json:
+        """Upload the stack's objects, and return the parameters of a call that uses them.
+
+        The stack may downgrade from ``old_version``, because ``install`` checks that first.
+        """
         self._bucket.upload_missing(stack.objects)
         ours = [{"ParameterKey": BUCKET, "ParameterValue": self._bucket.name}]
+        is_downgrade = old_version and rank_release(old_version) > rank_release(VERSION)
+        if is_downgrade and DOWNGRADE_FROM in stack.template.get("Parameters", ()):
+            ours.append({"ParameterKey": DOWNGRADE_FROM, "ParameterValue": old_version})
         return {
             "StackName": stack.name,
             "TemplateURL": self._bucket.url(stack.key),

@@ -7,6 +7,7 @@ which means that the first stack refuses an edit even if the harm would be done 
 
 ================  ========================================================================
 ``requests``      Handles CloudFormation's requests
+``template``      Checks that the template is neither a downgrade nor from a nameless file
 ``rules``         Lists the checks, and implements the short ones
 ``health``        Checks that the serving tasks pass a new health check
 ``outage_risks``  Checks that the edit doesn't make the next failure fatal

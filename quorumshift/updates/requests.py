@@ -16,11 +16,12 @@ from quorumshift.updates.aws import AwsRunningService
 from quorumshift.updates.connection import check_connection, list_connection_changes
 from quorumshift.updates.model import Edit
 from quorumshift.updates.rules import list_refusals
+from quorumshift.updates.template import list_template_refusals
 
 
 def check_request(event: Mapping[str, Any], client: Callable[..., Any], clock: Clock) -> list[str]:
-    """Return the reasons to fail a CloudFormation request. Creating, deleting and rolling back a
-    stack always pass.
+    """Return the reasons to fail a CloudFormation request. Deleting and rolling back a stack
+    always pass, and so does creating one unless the template itself has a ``CreationRefusal``.
 
     The ``edit`` check runs before anything is updated, and the ``connection`` check after the
     ``Observe`` function is. A ``Create`` request in an existing stack means that an upgrade is
@@ -32,12 +33,14 @@ def check_request(event: Mapping[str, Any], client: Callable[..., Any], clock: C
     properties = event["ResourceProperties"]
     if event["RequestType"] == "Create":
         if custom_resource.is_being_created(cloudformation, event["StackId"]):
-            return []
+            return [refusal] if (refusal := properties.get("CreationRefusal")) else []
         new = read_checked_keys(properties["Configuration"])
         old = read_configuration_before_upgrade(cloudformation, new)
     else:
         if custom_resource.is_rolling_back(cloudformation, event["StackId"]):
             return []
+        if refusals := list_template_refusals(event["OldResourceProperties"], properties):
+            return refusals
         new = read_checked_keys(properties["Configuration"])
         old = read_previous_keys(
             event["OldResourceProperties"]["Configuration"], properties["Configuration"]

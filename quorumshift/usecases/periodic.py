@@ -29,6 +29,7 @@ from quorumshift.domain.messages.notice import (
     build_unreconciled_notice,
     describe_replacement_timeout,
 )
+from quorumshift.domain.messages.repairs import build_rerouted_notice
 from quorumshift.domain.reconciler.gaps import (
     MEMBERSHIP_UNKNOWN,
     QUORUM_LOST,
@@ -48,6 +49,7 @@ from quorumshift.domain.reconciler.periodic import (
 )
 from quorumshift.domain.reconciler.routing import MISROUTED
 from quorumshift.domain.serialization import stored_as
+from quorumshift.logs import logger
 from quorumshift.ports.deployments import Deployments, Evidence, Followers, Handovers, HookAnswers
 from quorumshift.ports.system import Clock, Notifier, SentMessages
 from quorumshift.ports.tasks import AutoScaling
@@ -58,6 +60,7 @@ from quorumshift.usecases.missing_rollback import is_left_on_green
 from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.reconcile import NodeReplacer, Reconciler
 from quorumshift.usecases.retries import RetryBudget, find_other_deployment
+from quorumshift.usecases.route_repair import RouteRepair
 from quorumshift.usecases.routing_check import RoutingCheck
 from quorumshift.usecases.vote_locks import VoteLocks
 
@@ -104,6 +107,8 @@ class PeriodicReconciler:
     bootstrapper: Bootstrapper | None = None
     maintain: Callable[[ClusterObservation, bool], str] | None = None
     """Starts a deployment for the nodes that AWS is going to stop. Returns its execution's name."""
+    route_repair: RouteRepair | None = None
+    """Set if our stacks own a listener or rule."""
 
     def run(self) -> PeriodicResult:
         """Observe the service, repair what can be repaired, and alert the operator to the remaining
@@ -112,6 +117,7 @@ class PeriodicReconciler:
         A gap is reported only if a second observation confirms it, and a failed action only if it
         fails twice. If the first observation fails, this renews any expiring locks and raises.
         """
+        self._repair_routes()
         bootstrap_problem = self.bootstrapper.ensure_bootstrapped() if self.bootstrapper else ""
         try:
             observation = self.observe()
@@ -131,6 +137,14 @@ class PeriodicReconciler:
         if no_cluster_reason:
             return replace(result, failed=(*result.failed, f"bootstrap: {no_cluster_reason}"))
         return self._run_maintenance(result, observation)
+
+    def _repair_routes(self) -> None:
+        """Repair our own listeners if they forward to no task, and notify the operator."""
+        try:
+            if self.route_repair and (group := self.route_repair.run()):
+                self.alerter.notifier.notify(build_rerouted_notice(self.alerter.service, group))
+        except Exception as error:  # noqa: BLE001 # misrouted traffic is reported as a gap
+            logger.warning("Could not repair the listeners or report the repair: %s", error)
 
     def _send_alerts(
         self, result: PeriodicResult, observation: PeriodicObservation, *, has_no_cluster: bool
@@ -285,6 +299,8 @@ class PeriodicReconciler:
         if MISROUTED in codes:  # a rollback may have started that isn't listed yet
             pause = max(pause, ROLLBACK_VISIBLE_SECONDS)
         self.clock.sleep(pause)
+        if MISROUTED in codes:
+            self._repair_routes()
         try:
             observation = self.observe()
         except Transient:

@@ -92,7 +92,7 @@ def test_undelivered_eventbridge_events_go_to_the_dead_letter_queue(template: Te
     every = template.of("AWS::Events::Rule")
     # Wake events only shorten an execution's wait, so losing one shouldn't alert anyone.
     rules = {name: rule for name, rule in every.items() if "-wake-" not in rule["Name"]}
-    assert len(rules) == 7
+    assert len(rules) == 8
     for name, rule in rules.items():
         for target in rule["Targets"]:
             assert template.target(target["DeadLetterConfig"]["Arn"]) == queue, name

@@ -1,15 +1,18 @@
-"""Someone tags the service's stack while green serves, and the operator recovers with ``install``.
+"""Someone tags the service's stack while green serves, and ``cdk deploy`` later removes the tag.
 
+It then tries ``cdk deploy`` with a nameless file, and as a downgrade.
 The test runs this module as a program, like ``test_acceptance.py``.
 """
 
-import re
+import json
 import subprocess
 import sys
+import time
 from pathlib import Path
 
 import pytest
 
+from quorumshift.domain.releases import VERSION
 from tests.service_lifecycle.terminal import Terminal
 
 INSTALL = "quorumshift install --yes"
@@ -19,7 +22,9 @@ STACK = "orders-service"
 @pytest.mark.slow
 @pytest.mark.timeout(3600)
 @pytest.mark.parametrize("engine", ["codedeploy", "ecs"])
-def test_install_reports_the_outage_and_keeps_the_outside_tag(engine, tmp_path):
+def test_the_listeners_are_repaired_after_each_tag_change_and_install_keeps_the_tag(
+    engine, tmp_path
+):
     command = [sys.executable, "-m", __name__, engine, tmp_path]
     subprocess.run(command, cwd=Path(__file__).parents[2], check=True)
 
@@ -44,7 +49,38 @@ def add_outside_tag(account):
     )
 
 
+def pretend_to_be_newer(account):
+    """Make the network stack report a later release."""
+    cloudformation, name = account.world.client("cloudformation"), {"StackName": "orders-network"}
+    template = json.dumps(cloudformation.get_template(**name)["TemplateBody"])
+    cloudformation.update_stack(
+        **name,
+        TemplateBody=template.replace(f'"{VERSION}"', '"99.0.0"'),
+        Parameters=cloudformation.describe_stacks(**name)["Stacks"][0]["Parameters"],
+        Capabilities=["CAPABILITY_NAMED_IAM"],
+    )
+
+
+def check_wrong_templates(terminal, account):
+    original = terminal.file.read_text()
+    terminal.file.write_text(original.replace('name = "prod"\n', ""))
+    assert "doesn't set environment.name" in terminal.update_stacks(exit_code=1)
+    terminal.file.write_text(original)
+
+    pretend_to_be_newer(account)
+    assert "would downgrade it" in terminal.update_stacks(exit_code=1)
+    terminal.run(f"{INSTALL} --allow-downgrade")
+
+
+def wait_for_repair(terminal):
+    """Wait for much less than the ten minutes after which the schedule would make the repair."""
+    deadline = time.monotonic() + 120
+    while terminal.run_for_json("quorumshift status").get("misrouted"):
+        assert time.monotonic() < deadline
+
+
 def main(engine, folder):
+    from awsstage.cloudformation.provision import bootstrap
     from tests.service_lifecycle.empty_account import EmptyAccount  # slow to import
     from tests.service_lifecycle.service import SETTINGS
 
@@ -52,7 +88,8 @@ def main(engine, folder):
     terminal.install_quorumshift()
     terminal.run("quorumshift init --server etcd")
     terminal.edit_configuration(
-        SETTINGS | {"deployment.engine": engine, "environment.tags.team": "shop"}
+        SETTINGS
+        | {"deployment.engine": engine, "environment.tags.team": "shop", "environment.name": "prod"}
     )
     with EmptyAccount(terminal) as account:
         account.world.client("ecr").create_repository(
@@ -64,10 +101,7 @@ def main(engine, folder):
             terminal.run("quorumshift deploy --yes")
 
         add_outside_tag(account)
-        output = terminal.run(INSTALL, 1)
-        assert "production traffic is misrouted" in output
-        terminal.run(re.search(r"`(aws elbv2 [^`]+)`", output)[1])
-
+        wait_for_repair(terminal)
         assert terminal.run_for_json(INSTALL)["ending"] == "unchanged"
         terminal.edit_configuration({"environment.tags": {}})
         assert "orders-green is receiving traffic" in terminal.run(INSTALL, 4)
@@ -75,6 +109,14 @@ def main(engine, folder):
         terminal.run(INSTALL)
         tags = {tag["Key"] for tag in describe_stack(account)["Tags"]}
         assert tags == {"service", "environment", "cost-centre"}
+
+        terminal.run("quorumshift deploy --yes")  # back to green
+        bootstrap(account.world)
+        terminal.update_stacks()
+        assert len(describe_stack(account)["Tags"]) == 2
+        wait_for_repair(terminal)
+        if engine == "codedeploy":
+            check_wrong_templates(terminal, account)
 
 
 if __name__ == "__main__":

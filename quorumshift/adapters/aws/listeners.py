@@ -8,7 +8,7 @@ find the service's rules by their target groups (``rule_groups``, which is other
 from __future__ import annotations
 
 import urllib.parse
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from typing import Any
 
 from quorumshift.adapters.aws.client import paginate
@@ -174,6 +174,14 @@ class ListenerReader(_Listeners):
             groups = {group: self._read_group(group, weight) for group, weight in shares.items()}
             routings.append(Routing(arn, tuple(actions), groups))
         return tuple(routings)
+
+
+def set_actions(elbv2: Any, arn: str, actions: Sequence[Mapping[str, Any]]) -> None:
+    """Replace a rule's actions, or a listener's default actions."""
+    if ":listener-rule/" in arn:
+        elbv2.modify_rule(RuleArn=arn, Actions=actions)
+    else:
+        elbv2.modify_listener(ListenerArn=arn, DefaultActions=actions)
 
 
 def select_rules(

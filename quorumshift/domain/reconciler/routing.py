@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import json
 import shlex
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from typing import Any
 
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour
@@ -114,19 +114,39 @@ def _list_active_groups(routing: Routing) -> list[str]:
     return [arn for arn, group in routing.groups.items() if group.weight]
 
 
+def _list_targets(routing: Routing, group: str) -> set[str]:
+    return {*routing.groups[group].healthy, *routing.groups[group].unchecked}
+
+
+def forwards_to_empty_group(routing: Routing) -> bool:
+    """Return whether some of the route's requests go to a target group that can't serve them."""
+    return not all(_list_targets(routing, arn) for arn in _list_active_groups(routing))
+
+
+def find_destination(routing: Routing, serving: Collection[str]) -> str:
+    """Return the ARN of the target group that has the ``serving`` tasks. Return an empty string if
+    there is none, or if moving all traffic there would take it from other working targets."""
+    groups = (arn for arn in routing.groups if _list_targets(routing, arn).intersection(serving))
+    destination = next(groups, "")
+    working = {arn for arn in _list_active_groups(routing) if _list_targets(routing, arn)}
+    return destination if working <= {destination} else ""
+
+
 def build_command(routing: Routing, destination: str) -> str:
     """Return the AWS CLI command that sends all traffic to the target group with this ARN."""
-    actions = [
-        _reuse_secret(action) for action in routing.actions if action["Type"] not in _FINAL_ACTIONS
-    ]
-    actions.append(_build_forward_action(routing, destination))
     if ":listener-rule/" in routing.arn:
         words = ["modify-rule", "--rule-arn", routing.arn, "--actions"]
     else:
         words = ["modify-listener", "--listener-arn", routing.arn, "--default-actions"]
-    document = json.dumps(actions, separators=(",", ":"))
+    document = json.dumps(build_actions(routing, destination), separators=(",", ":"))
     region = destination.split(":")[3]
     return shlex.join(["aws", "elbv2", *words, document, "--region", region])
+
+
+def build_actions(routing: Routing, destination: str) -> list[dict[str, Any]]:
+    """Return the route's actions, changed to send all traffic to the target group with this ARN."""
+    kept = (action for action in routing.actions if action["Type"] not in _FINAL_ACTIONS)
+    return [*map(_reuse_secret, kept), _build_forward_action(routing, destination)]
 
 
 def _build_forward_action(routing: Routing, destination: str) -> dict[str, Any]:

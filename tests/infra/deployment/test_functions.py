@@ -126,7 +126,7 @@ def test_all_functions_read_the_same_settings(template: Template) -> None:
     environments = {
         json.dumps(each["Environment"]["Variables"], sort_keys=True)
         for name, each in index_functions_by_name(template).items()
-        if name != NAMES.function(WAKE)  # has an extra variable for its queue
+        if name not in map(NAMES.function, (WAKE, "Keep"))  # each has one extra variable
     }
     (environment,) = environments
     variables = {name: template.text(value) for name, value in json.loads(environment).items()}

@@ -21,6 +21,7 @@ from awsstage.core.patching import patch_moto
 from awsstage.core.unsupported import Refused
 from awsstage.core.world import USER_AGENT, World
 from awsstage.core.wrapping import wrap_moto_method
+from awsstage.eventbridge.events import emit
 
 _log = logging.getLogger("awsstage")
 _request = threading.local()
@@ -146,11 +147,21 @@ def _start_deletion(world: World, stack: Any, *, wait: bool) -> None:
 
 
 def _run(world: World, stack: Any, operation: Callable[[], None], *, wait: bool) -> None:
-    """Run the operation in this thread if ``wait`` is set, and otherwise in the background."""
+    """Run the operation in this thread if ``wait`` is set, and otherwise in the background. Only
+    its final status goes to EventBridge."""
+
+    def run() -> None:
+        try:
+            operation()
+        finally:  # CloudFormation User Guide, "Stack Status Change event detail"
+            status = {"status": stack.status, "status-reason": ""}
+            detail = {"stack-id": stack.stack_id, "status-details": status}
+            kind = "CloudFormation Stack Status Change"
+            emit(world, "aws.cloudformation", kind, detail, (stack.stack_id,))
 
     def run_in_background() -> None:
         try:
-            operation()
+            run()
         except Refused:
             pass  # the stack's events report it
         except Exception as error:  # noqa: BLE001 # no request is waiting for this error
@@ -158,6 +169,6 @@ def _run(world: World, stack: Any, operation: Callable[[], None], *, wait: bool)
             world.events.say("error", str(error))
 
     if wait:
-        operation()
+        run()
     else:
         threading.Thread(target=run_in_background, name=f"stack {stack.name}", daemon=True).start()
