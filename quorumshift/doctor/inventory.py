@@ -13,6 +13,7 @@ import zlib
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field, replace
+from os.path import commonprefix
 from typing import Any
 
 from botocore.exceptions import ClientError
@@ -180,9 +181,13 @@ def find_deleted(client: Callable[[str], Any], resources: Sequence[StackResource
         name: client(name) for name in {RESOURCE_TYPES[item.type].service for item in supported}
     }
 
+    function_logs = _read_function_log_groups(clients.get("logs"), supported)
+
     def read(resource: StackResource) -> QueryResult[types.Description]:
         if resource.is_removed:
             return QueryResult()
+        if resource in function_logs:
+            return function_logs[resource]
         name = "/".join(filter(None, (resource.application, resource.physical_id)))
         return look_up(lambda: types.describe_resource(clients.__getitem__, resource.type, name))
 
@@ -196,6 +201,29 @@ def find_deleted(client: Callable[[str], Any], resources: Sequence[StackResource
             elif types.is_scheduled_for_deletion(resource.type, result.required):
                 deleted.append(replace(resource, is_scheduled=True))
     return Search(tuple(deleted), unknown)
+
+
+def _read_function_log_groups(
+    logs: Any, resources: Sequence[StackResource]
+) -> dict[StackResource, QueryResult[types.Description]]:
+    """Look up the Lambda functions' log groups in one listing. There are dozens, and the quota for
+    DescribeLogGroups is ten calls a second (CloudWatch Logs User Guide, "Quotas")."""
+    wanted = [
+        resource
+        for resource in resources
+        if resource.type == types.LOG_GROUP and resource.physical_id.startswith("/aws/lambda/")
+    ]
+    if not wanted:
+        return {}
+    names = [resource.physical_id for resource in wanted]
+    prefix = commonprefix(names)  # noqa: RUF071 # the API matches characters, not path components
+    groups = paginate(logs.describe_log_groups, "logGroups", logGroupNamePrefix=prefix)
+    listing = look_up(lambda: {group["logGroupName"]: group for group in groups})
+    found = listing.value or {}
+    return {
+        resource: QueryResult(found.get(resource.physical_id), unknown=listing.unknown)
+        for resource in wanted
+    }
 
 
 def group_by_advice(resources: Sequence[StackResource], profile: str | None) -> dict[str, str]:
