@@ -47,6 +47,9 @@ def send_back(
         {**percentages, **state.build_setup_parameters(service, good.setup_fingerprint)},
         # Used at ECS's deployment limit. If it reverts to another version, a later poll retries.
         if_full=abandon,
+        # The CLI and an execution may both roll back. A second deployment of a pinned revision
+        # would look like the team's fix.
+        replaces=service.primary.revision,
         node=service.name,
         why=f"Rollback: {record.message}",
     )

@@ -16,7 +16,7 @@ from typing import Any
 
 from quorumshift.domain.serialization import KeepsUnknownKeys, stored_as
 from quorumshift.guard.model import service_settings, unlocking
-from quorumshift.guard.model.record import ECS_LAG_SECONDS, DeploymentRecord, RecordStatus
+from quorumshift.guard.model.record import DeploymentRecord, RecordStatus
 from quorumshift.guard.model.services import (
     EcsDeploymentRef,
     Services,
@@ -29,8 +29,6 @@ from quorumshift.guard.model.services import (
 from quorumshift.guard.model.unlocking import Unlock
 from quorumshift.guard.model.versions import Version, Versions, versions_differ
 
-_DUPLICATE_ROLLBACK_SECONDS = ECS_LAG_SECONDS / 2
-"""The period within which the CLI and an execution may both roll back the same service."""
 WATCH_SECONDS = 1800
 
 
@@ -174,15 +172,12 @@ class GuardState(KeepsUnknownKeys):
         """Whether someone has redeployed the guard's pinned revision, or a copy of it.
 
         They expect the image that the original tag points to now, as ``--force-new-deployment``
-        would give them without a guard. A duplicate of the guard's own rollback doesn't count.
+        would give them without a guard.
         """
         pin = self.pins.get(service.name)
         primary = service.primary
         version = service.version
         if not (pin and version.is_pinned and primary.at > pin.at):
-            return False
-        rolls_back = self.record and self.record.status is RecordStatus.ROLLING_BACK
-        if rolls_back and primary.at - pin.at < _DUPLICATE_ROLLBACK_SECONDS:
             return False
         good_digests = {image.digest for image in self.good.get(service.name, version).images}
         pinned_digests = {image.digest for image in version.images if image.pinned}
@@ -293,10 +288,8 @@ class GuardState(KeepsUnknownKeys):
         own_ids = {self.good[service.name].deployment}
         pin = self.pins.get(service.name)
         if record:
-            # Any deployment this soon after ours is recorded as a rollback, even someone's fix.
-            closely_follows_pin = pin and primary.at - pin.at < _DUPLICATE_ROLLBACK_SECONDS
             own_deployments = (
-                {} if closely_follows_pin else record.rollback_deployments,
+                record.rollback_deployments,
                 {} if record.started_externally else record.targets,
             )
             own_ids |= {

@@ -89,7 +89,16 @@ class RollingAws(Aws):
         if not taskDefinition:
             self._service.scale(request["desiredCount"])
             return {"service": self._described(service)}
-        if self._service.is_full(service):
+        network = request.get("networkConfiguration", {}).get("awsvpcConfiguration", {})
+        groups = network.get("securityGroups", ())
+        primary = self._service.primaries[service]
+        # "By default, deployments aren't forced" (ECS API Reference, UpdateService).
+        starts_deployment = (
+            request.get("forceNewDeployment")
+            or taskDefinition != primary.revision
+            or any(group != self._service.security_groups[primary] for group in groups)
+        )
+        if starts_deployment and self._service.is_full(service):
             message = "5 active deployments exist, unable to create new deployment."
             raise ClientError(
                 {"Error": {"Code": "InvalidParameterException", "Message": message}}, ""
@@ -99,8 +108,8 @@ class RollingAws(Aws):
                 limits["minimumHealthyPercent"],
                 limits["maximumPercent"],
             )
-        network = request.get("networkConfiguration", {}).get("awsvpcConfiguration", {})
-        self._service.update(service, taskDefinition, *network.get("securityGroups", ()))
+        if starts_deployment:
+            self._service.update(service, taskDefinition, *groups)
         return {"service": self._described(service)}
 
     def _described(self, name: str) -> dict[str, Any]:

@@ -94,6 +94,42 @@ def test_bad_image_under_the_same_tag_reaches_one_node_and_its_fix_reaches_all(c
     assert (list_voter_digests(cli), list_subjects(cli)[-1]) == ([fix] * 3, "deployed")
 
 
+def is_pinned(cli):
+    primaries = cli.world.service.primaries.values()
+    return any("@" in cli.world.image_of(primary.revision) for primary in primaries)
+
+
+@BOTH_SHAPES
+@pytest.mark.parametrize("seconds", [2, 20])
+def test_a_fix_under_the_tag_is_deployed_right_after_a_rollback_pinned_the_digest(
+    cluster, shape, seconds
+):
+    cli = cluster(f"{shape},outside,forced,anew", CRASHES)
+    cli.somebody_deploys()
+    cli.until(lambda: is_pinned(cli))
+    cli.wait(seconds)
+    cli.world.update_all(cli.world.register("fix"))
+    cli.wait(1800)
+    assert list_voter_digests(cli) == [cli.world.aws.source.tags["stable"]] * 3
+
+
+@BOTH_SHAPES
+def test_a_duplicate_of_the_guards_pinned_rollback_is_not_taken_for_a_fix(cluster, shape):
+    cli = cluster(f"{shape},outside,forced,anew", CRASHES)
+    ecs = cli.world.aws.operations["ecs"]
+    update = ecs["update_service"]
+
+    def update_twice(**request):
+        cli.world.hub.after(5, lambda: update(**request))
+        return update(**request)
+
+    ecs["update_service"] = update_twice
+    push_and_deploy(cli, "one")
+    cli.wait(900)
+    assert list_voter_digests(cli) == [DIGEST] * 3
+    assert list_subjects(cli).count("started") == 1
+
+
 def test_a_fix_under_the_tag_bakes_like_any_new_version(cluster):
     cli = cluster("static,outside,forced", CRASHES)
     push_and_deploy(cli, "one")

@@ -25,7 +25,11 @@ BAD = build_record(failed_deployment_ids=("new1", "good1"), message="it crashed"
 SAFE = {"deploymentConfiguration": {"maximumPercent": 100}}
 ABANDON = Abandon(node="s0", why="it crashed")
 DEPLOY = Deploy(
-    RegisterVersion(version("good0")), if_full=ABANDON, node="s0", why="Rollback: it crashed"
+    RegisterVersion(version("good0")),
+    if_full=ABANDON,
+    replaces=version("new1").revision,
+    node="s0",
+    why="Rollback: it crashed",
 )
 ABANDON_OR_DEPLOY = replace(ABANDON, otherwise=DEPLOY, no_newer_than=100)
 
@@ -49,7 +53,11 @@ def plan_rollback(text, record=BAD, percentages=None, *, has_twins=False):
         "none is left": ("new1", {}, DEPLOY),
         "ECS would return to another version": ("fix0 > new1", {}, DEPLOY),
         "twins": ("good0 new1 > new1", {"has_twins": True}, DEPLOY),
-        "twins of a restart": ("good0 good1 > good1", {"has_twins": True}, DEPLOY),
+        "twins of a restart": (
+            "good0 good1 > good1",
+            {"has_twins": True},
+            replace(DEPLOY, replaces=version("good1").revision),
+        ),
         "twins in another service": ("good0 > new1", {"has_twins": True}, ABANDON_OR_DEPLOY),
         "unsafe percentages": (
             "good0 > new1",

@@ -113,33 +113,10 @@ def test_unpinned_sidecar_does_not_prevent_unpinning():
     assert build_guard_state(pins="pin1").needs_unpinning(found)
 
 
-@pytest.mark.parametrize(
-    ("status", "later", "asks"),
-    [
-        (RecordStatus.ROLLING_BACK, 29, False),
-        (RecordStatus.ROLLING_BACK, 30, True),
-        (RecordStatus.HELD, 29, True),
-    ],
-)
-def test_pinned_deployment_within_30_seconds_of_a_rollback_is_not_unpinned(status, later, asks):
-    pins = {"s0": replace(target("pin1"), at=target("pin2").at - later)}
-    known = replace(build_guard_state(record=build_record(status=status)), pins=pins)
-    assert known.needs_unpinning(service("pin2")) is asks
-
-
-@pytest.mark.parametrize(
-    ("later", "ours"),
-    [
-        pytest.param(29, "pin1", id="29 seconds later"),
-        pytest.param(30, "pin2", id="30 seconds later"),
-    ],
-)
-def test_a_deployment_that_closely_follows_the_guards_pinned_one_does_not_replace_the_pin(
-    later, ours
-):
-    pins = {"s0": replace(target("pin1"), at=target("pin2").at - later)}
-    known = replace(build_guard_state(record=build_record(rollback_deployments="pin2")), pins=pins)
-    assert known.with_good_versions(services("pin2")).pins["s0"].id == ours
+def test_redeployment_a_second_after_the_guards_rollback_needs_unpinning():
+    pins = {"s0": replace(target("pin1"), at=target("pin2").at - 1)}
+    record = build_record(status=RecordStatus.ROLLING_BACK)
+    assert replace(build_guard_state(record=record), pins=pins).needs_unpinning(service("pin2"))
 
 
 def test_rollback_versions_exclude_the_version_that_ecs_is_deploying():
