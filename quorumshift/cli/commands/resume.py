@@ -22,7 +22,7 @@ from quorumshift.cli.service import (
     somebody,
     tell,
 )
-from quorumshift.domain.errors import InvalidRequest
+from quorumshift.domain.errors import InvalidRequest, ObservationFailed
 from quorumshift.domain.request.freeze import why_frozen
 from quorumshift.domain.request.request import to_description
 from quorumshift.domain.rules import Rule
@@ -168,6 +168,10 @@ def _end_unlock_or_pause(
     """
     if unlock := overrides.deployments.read_active_unlock():
         overrides.relock(unlock)
+        if service.why_no_guard():
+            raise ObservationFailed(
+                f"the unlock has ended, but no guard is installed to lock {unlock.nodes} again"
+            )
         _log_override(service, options, "end unlock", unlock.nodes)
         return (
             f"The guard is protecting {unlock.nodes} again. Check the locks with "

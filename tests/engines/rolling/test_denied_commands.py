@@ -82,3 +82,19 @@ def test_unlock_needs_neither_dynamodb_nor_step_functions(cluster, table_error, 
     cli.run(0, "unlock --all --yes")
     assert list_locked_services(cli) == []
     cli.world.watcher.wrong.pop("exposed")  # as the operator has asked
+
+
+def test_resume_after_unlock_fails_if_no_guard_is_left_to_lock_the_nodes(cluster):
+    cli = cluster("static")
+    operations = cli.world.aws.operations
+    for api, operation, code in (
+        ("dynamodb", "get_item", "ResourceNotFoundException"),
+        ("lambda", "invoke", "ResourceNotFoundException"),
+        ("stepfunctions", "list_executions", "StateMachineDoesNotExist"),
+    ):
+        operations[api][operation] = Mock(side_effect=make_client_error(code))
+    cli.run(0, "unlock --all --yes")
+    text = cli.run(1, "resume")
+    assert "no guard is installed to lock" in text
+    assert "is protecting" not in text
+    cli.world.watcher.wrong.pop("exposed", None)  # as the operator has asked
