@@ -14,6 +14,7 @@ from __future__ import annotations
 
 import json
 import re
+import shlex
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
@@ -124,3 +125,9 @@ def nodes_are(count: int) -> str:
 def pass_or_fail(passed: object) -> str:
     """Return the word with which all outputs show the result of a check."""
     return "pass" if passed else "FAIL"
+
+
+def quote_argument(name: str) -> str:
+    """Format a name as the last argument of a command that the operator can paste. An execution's
+    name may contain quotes and parentheses, or begin with a hyphen as an option does."""
+    return f"-- {shlex.quote(name)}" if name.startswith("-") else shlex.quote(name)

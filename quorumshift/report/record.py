@@ -32,7 +32,7 @@ from quorumshift.domain.messages.failure import (
 from quorumshift.domain.messages.rollback import shows_digest_of, without_repeated_digest
 from quorumshift.domain.request.request import AUTOMATIC_OVERRIDES, FOLLOWS
 from quorumshift.domain.serialization import from_json, get_mapping, to_json
-from quorumshift.domain.text import one_line, pass_or_fail
+from quorumshift.domain.text import one_line, pass_or_fail, quote_argument
 from quorumshift.report.execution_data import (
     Document,
     find_stop_request,
@@ -252,7 +252,7 @@ def suggest_next_command(execution: Execution, position: Position) -> Command:
             )
         if "rollback" in position.document or state.reverts:
             return Command("quorumshift status", "check the rollback's progress")
-        stop = f"quorumshift stop {execution.name}"
+        stop = f"quorumshift stop {quote_argument(execution.name)}"
         return Command(stop, "roll back; Ctrl-C only stops watching")
     if result is ExecutionResult.DEPLOYED:
         problem = state.outcome.problem

@@ -28,6 +28,7 @@ from quorumshift.cli.service import (
     tell,
 )
 from quorumshift.domain.errors import InvalidRequest, Transient
+from quorumshift.domain.text import quote_argument
 from quorumshift.report.timeline import (
     APPROVAL_WAIT_POINTS,
     WAIT_POINTS,
@@ -126,7 +127,7 @@ def follow_execution(
     it.
     """
     timeline = Timeline()
-    name = execution.name
+    name = quote_argument(execution.name)
     still_running_note = (
         f"the deployment is still running. Follow it with `quorumshift watch {name}`, or stop it "
         f"with `quorumshift stop {name}`"
@@ -146,7 +147,7 @@ def follow_execution(
             ExitCode.BROKEN,
         )
     if execution.running:
-        tell(f"Reached {until}. To keep watching, run: quorumshift watch {execution.name}")
+        tell(f"Reached {until}. To keep watching, run: quorumshift watch {name}")
     return print_execution_result(service, execution, options.output, timeline.entries)
 
 

@@ -15,6 +15,7 @@ from dataclasses import dataclass, replace
 
 from quorumshift.domain.deployment.origin import format_origin
 from quorumshift.domain.errors import DeploymentActive, StoppedForAnother
+from quorumshift.domain.text import quote_argument
 
 LAMBDA_LIMIT_SECONDS = 900
 """How long a Lambda function can keep running after its caller has lost track of it."""
@@ -83,8 +84,9 @@ def take_ownership(
         if started < owner.started:
             raise DeploymentActive(
                 f"execution {name} started after this one, and is still running"
-                f"{format_origin(owner.initiator)}. Follow it with `quorumshift watch {name}`, and "
-                "try again if you still need this change"
+                f"{format_origin(owner.initiator)}. Follow it with "
+                f"`quorumshift watch {quote_argument(name)}`, and try again if you still need this "
+                "change"
             )
         if not replaces:
             raise DeploymentActive(describe_busy_owner(name, owner.initiator))
@@ -99,17 +101,18 @@ def require_ownership(owner: Owner, execution: str) -> Owner:
         name = execution_name(owner.execution)
         raise StoppedForAnother(
             f"execution {name} replaced this one before it created a deployment. To follow that "
-            f"execution, run `quorumshift watch {name}`"
+            f"execution, run `quorumshift watch {quote_argument(name)}`"
         )
     return owner
 
 
 def describe_busy_owner(name: str, initiator: str) -> str:
     """Explain that the execution with this name is in the way, and what to do about it."""
+    argument = quote_argument(name)
     return (
         f"execution {name} is preparing a deployment{format_origin(initiator)}. Wait for it to "
-        f"finish (`quorumshift watch {name}`), stop it (`quorumshift stop {name}`), or deploy with "
-        "--replace"
+        f"finish (`quorumshift watch {argument}`), stop it (`quorumshift stop {argument}`), or "
+        "deploy with --replace"
     )
 
 

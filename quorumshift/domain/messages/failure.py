@@ -7,11 +7,11 @@ JSON output all render that value.
 
 from __future__ import annotations
 
-import shlex
 from dataclasses import dataclass
 
 from quorumshift.domain.deployment.stop_records import CONTINUE
 from quorumshift.domain.execution_state import DeployState
+from quorumshift.domain.text import quote_argument
 
 _MAX_TEXT_LENGTH = 4000
 
@@ -135,5 +135,5 @@ def explain_how_to_end_hold(
 
 def suggest_command(name: str, execution: str, does: str) -> Command:
     """Build the suggestion ``quorumshift NAME EXECUTION``. The execution's name may be empty."""
-    argument = shlex.quote(execution) if execution else ""
+    argument = quote_argument(execution) if execution else ""
     return Command(f"quorumshift {name} {argument}".rstrip(), does)

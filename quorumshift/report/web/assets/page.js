@@ -672,7 +672,9 @@ function subscribeToUpdates() {
     failureCount += 1;
     if (failureCount > 1) stream.close(); // the command has exited, and another process may reuse its port
     $("actions").hidden = true;
-    const stopHint = deployment.execution ? ` To stop it, run: quorumshift stop ${deployment.execution}` : "";
+    // An execution's name can't contain a double quote, a dollar sign or a backslash.
+    const name = /^\w[\w.-]*$/.test(deployment.execution) ? deployment.execution : `-- "${deployment.execution}"`;
+    const stopHint = deployment.execution ? ` To stop it, run: quorumshift stop ${name}` : "";
     showMessage(
       `This page is no longer updating, because the quorumshift command has exited. The deployment continues.${stopHint}`,
       false,
