@@ -24,7 +24,6 @@ _CLI_ONLY_MODULES = (
     "config/inheritance.py",
     "config/migration.py",
     "config/reading.py",
-    "domain/messages/unfinished_release.py",
     "domain/overview.py",
     "engines/codedeploy/adopt.py",
     "guard/commands.py",

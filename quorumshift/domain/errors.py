@@ -38,6 +38,10 @@ class DeploymentsFrozen(QuorumshiftError):
     """A deployment freeze is in effect (``deployment.freeze``)."""
 
 
+class NothingToRollBack(QuorumshiftError):
+    """The latest release isn't serving, so ``previous`` would undo the release before it."""
+
+
 class SnapshotFailed(QuorumshiftError):
     """A snapshot could not be saved or read, and a retry would not help."""
 

@@ -9,7 +9,7 @@ from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.observe_only_text import REFUSAL
 from quorumshift.guard.decisions.requests import FOLLOW, is_automatic, translate
 from tasks.rolling.wiring import deployments
-from tasks.validate_request import handler as validate_common_fields
+from tasks.validate_request import find_previous_revision, validate
 from tasks.wiring import answers_ping, wiring
 
 
@@ -26,9 +26,9 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     restartable = settings.ecs_services if settings.pooled else settings.services
     automatic = is_automatic(DeployState.read(event))
     request = translate(event.get("input"), settings.ecs_services, restartable, automatic=automatic)
-    data = request.complete(validate_common_fields({**event, "input": request.given}, context))
-    if "allowDegraded" in data["request"]:
-        raise InvalidRequest(f"allowDegraded: {wiring().engine.refusals['--allow-degraded']}")
+    data = request.complete(
+        validate({**event, "input": request.given}, _find_last_good_revision, is_guarded=True)
+    )
     if "source" in data["request"]:  # without a build project, no StartBuild exists to reject it
         wiring().builds.require_project()
     if data.get(FOLLOW):
@@ -36,3 +36,11 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         if not deployments().read_full_state(services).find_deployments_to_follow(services):
             data["skipped"] = "there is no ECS deployment to track"
     return data
+
+
+def _find_last_good_revision() -> str:
+    from quorumshift.guard.decisions import revisions
+
+    services = deployments().fleet.read_services_with_tasks()
+    state = deployments().read_full_state(services)
+    return revisions.find_previous_revision(state, services) or find_previous_revision()

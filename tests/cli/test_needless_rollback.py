@@ -1,53 +1,80 @@
-"""Tests the warning that a rollback may be unnecessary.
+"""Tests that a rollback doesn't undo a good release.
 
 If the deployment of v3 (a *release*) hasn't started or has already been rolled back, v2 is serving.
-``rollback`` would then replace the working v2 with v1. The revisions ``app:1`` to ``app:3`` are
+``previous`` would then replace the working v2 with v1. The revisions ``app:1`` to ``app:3`` are
 these versions.
 """
 
-from unittest.mock import Mock
+import io
+import re
 
 import pytest
 
-from quorumshift.cli.preview import _warn_of_needless_rollback
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.messages.execution import ExecutionResult
-from quorumshift.domain.messages.unfinished_release import warn_of_unfinished_release
-from quorumshift.domain.request.request import Request
-from quorumshift.usecases.revisions import RevisionChoice
-from tests.crash.machines import DEPLOY
-from tests.service_lifecycle.simulation import SimulatedService
+from quorumshift.domain.messages.unfinished_release import find_unfinished_release
+from tests.github.simulated_jobs import GUARD, open_pipeline
+
+SLOW_GUARD = pytest.param(GUARD, marks=pytest.mark.slow)
 
 
-def preview_warning(service, target):
-    """Preview a rollback, using the data of the simulated service's executions."""
-    executions = [run for run in service.machines.all.values() if run.machine == DEPLOY]
-    cli = Mock()
-    cli.executions.newest = lambda _: [Mock(id=run, status=run.status) for run in executions[::-1]]
-    cli.executions.read_position = lambda run: Mock(
-        state=run.ended and run.ended.at, document=run.data
-    )
-    choice = RevisionChoice(service.service.primary.revision, target, "v1")
-    return " ".join(_warn_of_needless_rollback(cli, Request("config", as_served=True), choice))
+@pytest.fixture
+def pipeline(request, tmp_path):
+    """A service in which v2 has been deployed."""
+    with open_pipeline(getattr(request, "param", GUARD), tmp_path) as opened:
+        opened.deploy("good", image=opened.push())
+        yield opened
 
 
 @pytest.mark.extended
-@pytest.mark.parametrize("engine", ["codedeploy", "ecs"])
-def test_the_preview_warns_while_a_release_migrates_and_after_it_has_rolled_back(engine):
-    service = SimulatedService(engine)
-    with service.running():
-        first = service.service.primary.revision
-        service.expect_end(service.start(image=service.push_image()), "Deployed")
-        service.sleep(60)
-        assert preview_warning(service, first) == ""
+@pytest.mark.parametrize("pipeline", ["codedeploy", "ecs", SLOW_GUARD], indirect=True)
+def test_the_state_machine_refuses_previous_after_a_rollback_with_advice_that_works(pipeline):
+    assert pipeline.deploy("bad", image=pipeline.push(crashes=True)).ended.at == "RolledBack"
+    for attempt in range(12):  # more than the search for the latest release reads
+        ended = pipeline.deploy(f"rollback-{attempt}", taskDefinition="previous").ended
+        assert (ended.error, pipeline.serving) == ("NothingToRollBack", "v2")
+    revision = re.search(r"`quorumshift rollback --to (\S+)`", ended.cause)[1]
+    pipeline.deploy("further", taskDefinition=revision, asServed=True)
+    assert pipeline.serving == "v1"
 
-        service.crashing.add("v3")
-        release = service.start(image=service.push_image())
-        service.wait_until(lambda: service.is_migrating, "the migration")
-        assert f"`quorumshift stop {release.name}`" in preview_warning(service, first)
 
-        service.expect_end(release, "RolledBack")
-        assert "has already been rolled back" in preview_warning(service, first)
+@pytest.mark.extended
+@pytest.mark.parametrize("pipeline", ["codedeploy"], indirect=True)
+def test_previous_does_not_cancel_a_release_that_is_still_migrating(pipeline):
+    release = pipeline.start("release", image=pipeline.push())
+    pipeline.until(lambda: pipeline.world.is_migrating)
+    ended = pipeline.deploy("rollback", taskDefinition="previous").ended
+    assert ended.error == "DeploymentActive"
+    assert "`quorumshift stop release`" in ended.cause
+    pipeline.until(lambda: release.ended)
+    assert pipeline.serving == "v3"
+
+
+@pytest.mark.extended
+def test_a_scripted_rollback_is_refused_after_a_failed_release_but_not_after_a_good_one(pipeline):
+    cli = pipeline.cli
+    cli.run(3, f"deploy --image {pipeline.push(crashes=True)} --yes")
+    count = len(pipeline.executions)
+    for command in ("rollback --to previous", "deploy --task-definition previous", "rollback"):
+        text = cli.run(4, f"{command} --yes")
+    assert (pipeline.serving, len(pipeline.executions)) == ("v2", count)
+    advice = re.search(r"`quorumshift (rollback --to \S+)`", text)[1]
+    cli.run(0, f"{advice} --yes")
+    assert pipeline.serving == "v1"
+
+    cli.run(0, f"deploy --image {pipeline.push()} --yes")
+    cli.run(0, "rollback --yes")
+    assert pipeline.serving == "v1"
+
+
+@pytest.mark.slow
+def test_a_person_can_confirm_a_rollback_after_a_failed_release(pipeline, monkeypatch):
+    pipeline.deploy("bad", image=pipeline.push(crashes=True))
+    monkeypatch.setattr("quorumshift.cli.commands.deploy.has_terminal", lambda: True)
+    monkeypatch.setattr("sys.stdin", io.StringIO("y\n"))
+    pipeline.cli.run(4, "rollback --yes")
+    assert "has already been rolled back" in pipeline.cli.run(0, "rollback")
+    assert pipeline.serving == "v1"
 
 
 def build_execution(result, old="", new="", *, data=(), **request):
@@ -63,13 +90,31 @@ def build_execution(result, old="", new="", *, data=(), **request):
 
 ROLLED_BACK = build_execution("rolledBack", "app:2", "app:3")
 CREATED = {"deployment": {"id": "d-1"}}
+REVERTS = {"deployment": {"id": "d-1", "restores": True}}
+HELD = {**CREATED, "outcome": {"held": True}}
 STOPPED = {**CREATED, "stop": {"wasRunning": True}}
 
 
 @pytest.mark.parametrize(
     ("newest_first", "status"),
     [
-        pytest.param([build_execution("running", image="v3")], "hasn't started", id="just started"),
+        pytest.param([build_execution("running", image="v3")], "still", id="just started"),
+        pytest.param(
+            [build_execution("running", "app:2", "app:3", follow=True)], "still", id="deploying"
+        ),
+        pytest.param(
+            [(ExecutionResult.REFUSED, DeployState.read({"input": {"image": "v3"}}))],
+            "ended",
+            id="frozen or invalid",
+        ),
+        pytest.param(
+            [build_execution("stopped", "app:2", "app:3", data=CREATED)], "failed", id="aborted"
+        ),
+        pytest.param(
+            [build_execution("deployed", "app:3", "app:2", data=REVERTS, follow=True)],
+            "unfinished",
+            id="a hold was undone",
+        ),
         pytest.param(
             [build_execution("refused", "app:2", "app:3")], "ended", id="failed migration"
         ),
@@ -88,10 +133,16 @@ STOPPED = {**CREATED, "stop": {"wasRunning": True}}
         ),
     ],
 )
-def test_rollback_warns_if_the_latest_attempted_version_is_not_serving(newest_first, status):
+def test_a_release_that_is_not_serving_is_found(newest_first, status):
     # app:2 is serving, and the rollback would restore app:1.
-    (warning,) = warn_of_unfinished_release(newest_first, "app:2", "app:1")
-    assert status in warning
+    assert status in find_unfinished_release(newest_first, "app:2", is_guarded=True).status
+
+
+def test_a_changed_revision_hides_a_rolled_back_release_only_in_blue_green():
+    # That's another tool's release in blue/green. In a guard, it's the rollback's pinned copy.
+    assert find_unfinished_release([ROLLED_BACK], "app:2", is_guarded=False)
+    assert not find_unfinished_release([ROLLED_BACK], "app:4", is_guarded=False)
+    assert find_unfinished_release([ROLLED_BACK], "app:4", is_guarded=True)
 
 
 @pytest.mark.parametrize(
@@ -100,17 +151,14 @@ def test_rollback_warns_if_the_latest_attempted_version_is_not_serving(newest_fi
         pytest.param(
             [build_execution("deployed", "app:1", "app:2"), ROLLED_BACK], id="released since"
         ),
+        pytest.param([build_execution("failed", "app:2", "app:3", data=HELD)], id="held"),
         pytest.param(
-            [build_execution("rolledBack", "app:1", "app:3")], id="another tool deployed since"
-        ),
-        pytest.param([build_execution("failed", "app:2", "app:3", data=CREATED)], id="held"),
-        pytest.param(
-            [build_execution("running", "app:2", "app:3", follow=True)], id="ECS is deploying"
+            [build_execution("failed", "app:1", "app:2", data=CREATED)], id="failed afterwards"
         ),
         pytest.param(
             [build_execution("refused", "app:2", "app:1", asServed=True)], id="second attempt"
         ),
     ],
 )
-def test_rollback_does_not_warn_if_the_latest_version_may_be_serving_or_on_a_retry(newest_first):
-    assert warn_of_unfinished_release(newest_first, "app:2", "app:1") == []
+def test_a_rollback_is_allowed_if_the_latest_version_may_be_serving_or_on_a_retry(newest_first):
+    assert find_unfinished_release(newest_first, "app:2", is_guarded=True) is None

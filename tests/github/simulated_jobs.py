@@ -7,6 +7,7 @@ import contextlib
 import io
 import json
 import os
+from collections import Counter
 from dataclasses import dataclass
 from itertools import pairwise
 from pathlib import Path
@@ -58,12 +59,14 @@ class Step:
 
 
 class Pipeline:
-    """A service in either mode. ``denied`` lists the operations that the job's role lacks, and
-    ``cli`` is the guard's ``Terminal``."""
+    """A service in either mode. ``denied`` lists the operations that the job's role lacks,
+    ``throttled`` counts the calls of each that will be throttled, and ``cli`` is the guard's
+    ``Terminal``."""
 
     def __init__(self, world, folder, cli=None):
         self.world, self.folder, self.cli = world, folder, cli
         self.denied = set()
+        self.throttled = Counter()
         self.calls = []
         self._tags = {"v1": DIGEST}
 
@@ -120,6 +123,7 @@ class Pipeline:
             "GITHUB_RUN_ATTEMPT": str(attempt),
             "GITHUB_EVENT_NAME": event,
             "GITHUB_OUTPUT": str(outputs),
+            "RUNNER_TEMP": str(self.folder),
             "GITHUB_STEP_SUMMARY": str(summary),
         }
         with mock.patch.multiple(
@@ -142,6 +146,9 @@ class Pipeline:
         self.calls.append(operation)
         if operation in self.denied:
             return _build_failure("AccessDeniedException")
+        if self.throttled[operation]:
+            self.throttled[operation] -= 1
+            return _build_failure("ThrottlingException")
         parameters = {_PARAMETERS[key]: options[key] for key in options.keys() & _PARAMETERS}
         if file := options.get("--cli-input-json"):
             parameters = json.loads(Path(file.removeprefix("file://")).read_text())

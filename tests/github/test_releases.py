@@ -182,13 +182,36 @@ def test_a_rollback_job_leaves_the_good_release_alone(pipeline, ending):
 
 
 @BOTH_MODES
-def test_a_rollback_in_another_run_warns_and_rolls_back_unless_a_push_started_it(pipeline):
+def test_a_needless_rollback_in_another_run_fails_unless_a_push_started_it(pipeline):
     release(pipeline, 1)
     pipeline.deploy("bad", image=pipeline.push(crashes=True))
-    assert roll_back(pipeline, 2, event="push").ending == "skipped"
+    step = roll_back(pipeline, 2, event="push")
+    assert (step.code, step.ending, pipeline.serving) == (0, "skipped", "v2")
     step = roll_back(pipeline, 3, event="workflow_dispatch")
-    assert (step.code, pipeline.serving) == (0, "v1")
-    assert "The latest release (bad) has already been rolled back" in step.log
+    assert (step.code, step.ending, pipeline.serving) == (4, "refused", "v2")
+    assert "the latest release (bad) has already been rolled back" in step.log
+
+
+@BOTH_MODES
+def test_a_rollback_job_undoes_its_release_even_if_a_later_one_has_failed(pipeline):
+    release(pipeline, 1)
+    assert pipeline.step(2, image=pipeline.push(crashes=True)).ending == "rolledBack"
+    assert (roll_back(pipeline, 1).ending, pipeline.serving) == ("deployed", "v1")
+
+
+@pytest.mark.parametrize(("throttles", "code"), [(5, 0), (100, 1)])
+def test_a_throttled_rollback_job_leaves_another_runs_release_alone(pipeline, throttles, code):
+    release(pipeline, 1)
+    release(pipeline, 2)
+    pipeline.throttled["list-executions"] = throttles
+    assert (roll_back(pipeline, 1).code, pipeline.serving) == (code, "v3")
+
+
+def test_a_role_that_cannot_list_executions_leaves_the_good_release_alone(pipeline):
+    release(pipeline, 1)
+    assert pipeline.step(2, image=pipeline.push(crashes=True)).ending == "rolledBack"
+    pipeline.denied = {"list-executions"}
+    assert (roll_back(pipeline, 2, event="push").ending, pipeline.serving) == ("skipped", "v2")
 
 
 def test_a_rollback_job_does_not_undo_another_runs_release(pipeline):
@@ -198,18 +221,28 @@ def test_a_rollback_job_does_not_undo_another_runs_release(pipeline):
 
 
 @BOTH_MODES
-@pytest.mark.parametrize("is_aborted", [False, True])
-def test_a_rollback_job_refuses_to_guess_about_an_unfinished_release(pipeline, is_aborted):
+def test_a_rollback_job_is_refused_while_its_release_is_being_deployed(pipeline):
     release(pipeline, 1)
     execution = pipeline.start("github-2-deploy", image=pipeline.push())
     pipeline.until(lambda: "deployment" in (execution.data or {}))
-    if is_aborted:
-        pipeline.world.machines.stop(execution)
-    step = roll_back(pipeline, 2)
+    step = roll_back(pipeline, 2, when_busy="replace")
     assert (step.code, step.ending) == (4, "refused")
-    advice = "status" if is_aborted else "stop github-2-deploy"
-    assert f"`quorumshift {advice} {ADDRESS}`" in step.log
-    assert not any("rollback" in one.name for one in pipeline.executions)
+    assert f"`quorumshift stop github-2-deploy {ADDRESS}`" in step.log
+    pipeline.until(lambda: execution.ended)
+    assert execution.ended.at == "Deployed"
+
+
+@BOTH_MODES
+@pytest.mark.parametrize("delay", [0, 1800])
+def test_a_rollback_job_ends_on_the_good_release_if_its_execution_was_aborted(pipeline, delay):
+    release(pipeline, 1)
+    execution = pipeline.start("github-2-deploy", image=pipeline.push())
+    pipeline.until(lambda: "deployment" in (execution.data or {}))
+    pipeline.world.machines.stop(execution)
+    pipeline.sleep(delay)
+    roll_back(pipeline, 2)
+    pipeline.sleep(1800)
+    assert pipeline.serving == "v2"
 
 
 @pytest.mark.slow
@@ -289,7 +322,7 @@ def test_stacks_that_reject_a_key_block_a_new_version_but_not_a_rollback(pipelin
     step = pipeline.step(2, config=FILE, image=pipeline.push())
     assert (step.code, len(pipeline.executions)) == (4, 2)  # no second, unchecked execution
     assert "Upgrade them with `quorumshift install`" in step.log
-    assert (roll_back(pipeline, 3, config=FILE).code, pipeline.serving) == (0, "v1")
+    assert (roll_back(pipeline, 1, config=FILE).code, pipeline.serving) == (0, "v1")
 
 
 # Printed commands

@@ -29,6 +29,8 @@ _REQUIRED_KEYS = {
     "register-task-definition": ("taskDefinition",),
 }
 """The keys that a valid response to each operation has."""
+_THROTTLING_CODES = ("ThrottlingException", "TooManyRequestsException")
+"""Step Functions' and Lambda's codes. The whole account shares the quotas."""
 _LOCAL_CLI_ERROR = re.compile(r"credentials|region|profile|usage:", re.IGNORECASE)
 """The AWS CLI's own errors, raised before it calls AWS. In version 1 their exit status is the same
 as that of a lost response."""
@@ -145,12 +147,14 @@ def register_task_definition(definition: dict[str, Any]) -> str:
 
 
 def _is_transient(code: str, message: str) -> bool:
-    """Return whether a failed call was sent, but its effect is unknown.
+    """Return whether a failed call was throttled, or was sent but has an unknown effect.
 
-    That's the case if the error code is a bare HTTP status, or if there is no code and the error
-    isn't one of the AWS CLI's own.
+    The effect is unknown if the error code is a bare HTTP status, or if there is no code and the
+    error isn't one of the AWS CLI's own.
     """
-    return code.isdigit() or (not code and not _LOCAL_CLI_ERROR.search(message))
+    if code in _THROTTLING_CODES or code.isdigit():
+        return True
+    return not code and not _LOCAL_CLI_ERROR.search(message)
 
 
 def _parse_response(operation: str, text: str) -> dict[str, Any]:

@@ -166,7 +166,8 @@ def add_rollback(command: Any) -> None:
         "If the revision has been deregistered, a copy is registered. If any of the deployment's "
         "CloudWatch alarms is already firing, the rollback ignores all alarms, because the firing "
         "alarm would otherwise stop it. To undo a deployment that is still in progress, use "
-        "`quorumshift stop`."
+        "`quorumshift stop`. If the latest release has already been rolled back or was never "
+        "deployed, going further back requires --to or your confirmation, so --yes is refused."
     )
     command.epilog = CODES
     command.add_argument(

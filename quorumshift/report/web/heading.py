@@ -18,6 +18,7 @@ SHORT_CAUSES = {
     "InvalidRequest": "the request is invalid",
     "DeploymentActive": "another deployment is in progress",
     "DeploymentsFrozen": "deployments are frozen",
+    "NothingToRollBack": "the latest release isn't serving",
     "BuildFailed": "the image build failed",
     "MissingResource": "an AWS resource is missing",
     "ClusterUnsafe": "the cluster is unhealthy",

@@ -5,7 +5,6 @@ from __future__ import annotations
 
 import itertools
 import json
-import shlex
 import time
 from collections.abc import Iterator
 from typing import Any
@@ -21,6 +20,7 @@ from quorumshift.adapters.aws.stepfunctions.history import (
 from quorumshift.domain.deployment.rollback import list_handover_names
 from quorumshift.domain.errors import InvalidRequest, ObservationFailed
 from quorumshift.domain.messages.execution import Event, EventType, Execution, Position
+from quorumshift.domain.text import quote_argument
 
 LATEST = "latest"
 _VISIBILITY_SECONDS = 20
@@ -62,7 +62,7 @@ class StepFunctionsExecutions:
             time.sleep(1)
         raise ObservationFailed(
             f"execution {name} has started, but Step Functions doesn't show it yet. To follow it, "
-            f"run `quorumshift watch {shlex.quote(name)}`"
+            f"run `quorumshift watch {quote_argument(name)}`"
         )
 
     def find(self, text: str) -> Execution | None:
@@ -109,14 +109,17 @@ class StepFunctionsExecutions:
     def newest(self, count: int, **filters: Any) -> Iterator[Execution]:
         """Yield up to ``count`` executions by their start, newest first. ``filters`` are passed to
         ListExecutions."""
-        summaries = paginate(
-            self._stepfunctions.list_executions,
-            "executions",
-            stateMachineArn=self._machine,
-            **filters,
-        )
-        for summary in itertools.islice(order_by_start(summaries), count):
+        for summary in itertools.islice(order_by_start(self._list(**filters)), count):
             yield self.describe(str(summary["executionArn"]))
+
+    def recently_active(self, count: int) -> Iterator[Execution]:
+        """Like :meth:`newest`, but order finished executions by their end."""
+        for summary in itertools.islice(self._list(), count):
+            yield self.describe(str(summary["executionArn"]))
+
+    def _list(self, **filters: Any) -> Iterator[dict[str, Any]]:
+        listing = self._stepfunctions.list_executions
+        return paginate(listing, "executions", stateMachineArn=self._machine, **filters)
 
     def stop(self, arn: str, cause: str) -> None:
         """Stop the execution, but not its deployment. It's not an error if it has already ended."""
