@@ -90,8 +90,8 @@ inputs:
     default: ""
   allow-degraded:
     description: >-
-      Set to true to deploy even if old nodes are missing or unhealthy, or the database is full. A
-      quorum is still required, unless no task has any data. Blue/green only.
+      Set to true to deploy even if old nodes are missing or unhealthy, provided that they have a
+      quorum. Blue/green also accepts a full database, or a service in which no task has any data.
     default: ""
   when-busy:
     description: >-
@@ -143,7 +143,7 @@ outputs:
     description: The deployment's ID, if one was created.
     value: ${{ steps.follow.outputs.deployment-id }}
   report:
-    description: The path of the deployment's HTML report, which a later step can upload.
+    description: The path of the deployment's HTML report, without account IDs, addresses or the initiator.
     value: ${{ steps.follow.outputs.report }}
 
 runs:

@@ -34,13 +34,14 @@ from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.messages.execution import Event, Execution, ExecutionResult
 from quorumshift.domain.releases import explain_old_stacks
 from quorumshift.domain.serialization import get_mapping
-from quorumshift.domain.text import escape_markdown
+from quorumshift.domain.text import escape_markdown, quote_argument
 from quorumshift.report.execution_data import Document, get_strings
 from quorumshift.report.github import JobLog, format_job_summary
 from quorumshift.report.record import build_execution_record, format_full_title
 from quorumshift.report.timeline import Timeline
 from quorumshift.report.views import choose_view
 from quorumshift.report.web.page import PageModel, render_html
+from quorumshift.report.web.sharing import shared
 
 
 def read_poll_seconds(environment: Mapping[str, str]) -> float:
@@ -152,7 +153,8 @@ class ExecutionFollower:
             self._log.warning("quorumshift", warning)
 
     def _write_html_report(self, deployment: str) -> None:
-        """Write the deployment's HTML report to a file that a later step can upload."""
+        """Write the deployment's HTML report to a file that a later step can upload. It's the
+        shareable form, because the repository may be public."""
         folder = self._environment.get("RUNNER_TEMP")
         if not folder or not self._execution:
             return
@@ -164,7 +166,7 @@ class ExecutionFollower:
             self._events, self._read_handover_events(deployment) if has_handovers else ()
         )
         file = Path(folder) / f"{self._inputs.name}.html"
-        html = render_html(model.build_full_data(self._execution, time.time()))
+        html = render_html(shared(model.build_full_data(self._execution, time.time())))
         file.write_text(html, encoding="utf-8")
         self._set_output("report", str(file))
 
@@ -194,7 +196,8 @@ class ExecutionFollower:
             else "If the execution started, it is still running"
         )
         effect = choose_view(self._timeline.document).stop_effect
-        return f"{status}. To stop it and {effect}, run `quorumshift stop {self._inputs.name}`."
+        name = quote_argument(self._inputs.name)
+        return f"{status}. To stop it and {effect}, run `quorumshift stop {name}`."
 
     def _write_summary(self, footer: str) -> None:
         """Write the job summary, which is only ``footer`` if the execution was never read."""
