@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from quorumshift.domain.cluster.degraded import is_degraded
 from quorumshift.domain.errors import ClusterUnsafe, DeploymentActive
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.serialization import to_json
@@ -22,7 +23,8 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     ``$.verification``.
 
     A deployment that has already begun, or that repairs the cluster, doesn't need a healthy
-    cluster, because the guard checks again before it unlocks each node.
+    cluster, because the guard checks again before it unlocks each node. With ``allowDegraded``, it
+    needs only a quorum.
     """
     require_environment_for_revision(DeployState.read(event), wiring().settings)
     knowledge = observe_cluster()
@@ -33,6 +35,11 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         return dict(to_json(facts.verdict))
     if facts.is_plannable and facts.observation.unsupported:
         raise ClusterUnsafe(f"the Raft check failed: {facts.verdict.sentence}")
+    if DeployState.read(event).allows_degraded:
+        if is_degraded(facts.observation, wiring().settings.policy):
+            return dict(to_json(facts.verdict))
+        # The shared check would apply the option's other effects, which are for blue/green.
+        event = {**event, "request": {**event["request"], "allowDegraded": False}}
     try:
         return wait_until_healthy(event, context)
     except DeploymentActive:

@@ -2,15 +2,11 @@
 
 import pytest
 
-from quorumshift.domain.errors import InvalidRequest
 from quorumshift.engines.ecs.listing import MAX_METADATA_AGE_SECONDS, ListedDeployments
-from tasks.rolling.validate_request import handler as validate
 from tests.crash.campaign import tally_of_seeds
 from tests.crash.degraded import ALLOW_DEGRADED_REQUEST, DEGRADED_ENGINES
 from tests.crash.outages import TotalOutage
-from tests.crash.rolling.world import RollingWorld
 from tests.crash.scripted import BLUE_2, Stepped
-from tests.sample import EXECUTION
 
 
 @pytest.mark.slow
@@ -36,13 +32,6 @@ def test_first_ecs_hook_honours_allow_degraded_in_its_event_unless_it_is_stale(
         world.make_unresponsive(BLUE_2)
         world.sleep(age)
         assert world.invoke_hook() == status
-
-
-@pytest.mark.extended
-def test_the_guard_refuses_a_request_with_allow_degraded():
-    world = RollingWorld(engine="rolling:static")
-    with world.patched(), pytest.raises(InvalidRequest, match="only to blue/green"):
-        validate({"input": ALLOW_DEGRADED_REQUEST, "execution": EXECUTION}, None)
 
 
 @pytest.mark.extended

@@ -99,7 +99,7 @@ class Request:
     ``skip_bake``: a rolling deployment does not wait for the bake of its first node.
     ``every_node``: what the revision changes in the first service is changed in the others too.
     ``ignore_firing_alarms``: alarms that fire before the deployment starts don't roll it back.
-    ``allow_degraded``: the old nodes of a blue/green deployment need only a quorum.
+    ``allow_degraded``: the old nodes need only a quorum.
     ``update_sidecars``: containers with the same image as the service's also get the new image.
     ``skip_pre_deploy``: run no pre-deploy steps. The image must be the one that is serving.
     ``require_safeguards``: a new version is refused unless the stacks have these safeguards.
