@@ -186,6 +186,7 @@ class DeploymentRef:
 
     ``services``: the services being updated.
     ``reverts``: it brings back the revisions from before an unfinished deployment.
+    ``undoes_hold``: it follows the guard's own rollback of a held deployment.
     ``held_if_bad``: on failure, it's held instead of being rolled back.
     ``bake_seconds``: how long the first new node must stay healthy.
     ``converts``: starting the new version changes a node's volume irreversibly.
@@ -194,6 +195,7 @@ class DeploymentRef:
     id: str = ""
     services: tuple[str, ...] = ()
     reverts: bool = field(default=False, metadata=stored_as("restores"))
+    undoes_hold: bool = False
     held_if_bad: bool = False
     bake_seconds: int = 0
     converts: bool = False

@@ -9,11 +9,13 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import replace
+from datetime import datetime
+from itertools import takewhile
 from typing import Any, cast
 
 from quorumshift.domain.deployment.budgets import PREEMPTION_TIMEOUT_SECONDS
 from quorumshift.domain.deployment.stop_records import build_preemption_record as preempted_by
-from quorumshift.domain.errors import DeploymentActive
+from quorumshift.domain.errors import DeploymentActive, StoppedForAnother
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.identity import Identity
 from quorumshift.guard.aws.fleet import AlarmsAtStart, NamedAlarms
@@ -23,7 +25,7 @@ from quorumshift.guard.model.actions import AddEvidence, Deploy, RegisterVersion
 from quorumshift.guard.model.cache import AppliedChange, Cache
 from quorumshift.guard.model.events import Orphaned, Stopped, Updated
 from quorumshift.guard.model.payload_compaction import pack_cache
-from quorumshift.guard.model.record import DeploymentRecord, derive_record_id
+from quorumshift.guard.model.record import DeploymentRecord, RecordStatus, derive_record_id
 from quorumshift.guard.model.services import EcsDeploymentRef, Services, primary_revisions
 from quorumshift.usecases.make_room import Preemption, PreemptionDecision
 
@@ -146,16 +148,41 @@ def _update_services(
     return Updated(derive_record_id(data.execution.id), targets, omitted=omitted)
 
 
+def _require_no_newer_release(deployments: RollingDeployments, data: DeployState) -> None:
+    """Raise ``StoppedForAnother`` if another version has been deployed since this execution
+    started, as can happen before a stopped execution is redriven."""
+    started = datetime.fromisoformat(data.execution.start_time).timestamp()
+    records = deployments.store.records(deployments.read_state())
+    for record in takewhile(lambda record: record.began > started, records):
+        is_release = not (record.rolls_back or record.only_restarts)
+        if is_release and record.status is RecordStatus.SUCCEEDED:
+            raise StoppedForAnother(
+                f"deployment {record.id} deployed another version after this execution had "
+                "started. To replace that version, start a new deployment"
+            )
+
+
+def _undoes_hold(deployments: RollingDeployments, record: DeploymentRecord) -> bool:
+    """Whether the record follows a rollback that the guard began for a held deployment. If the
+    team's tool reverts one instead, its record stays held."""
+    previous = deployments.store.archived(record.after) if record.rolls_back else None
+    return bool(
+        previous and previous.status is RecordStatus.SUPERSEDED and previous.primaries_when_held
+    )
+
+
 def create_deployment(deployments: RollingDeployments, data: DeployState) -> dict[str, Any]:
     """Record the deployment, update the services, and return the state's JSON output.
 
-    A retry skips the services that are already updated. Raises ``DeploymentActive`` and
-    ``DeploymentRefused``.
+    A retry skips the services that are already updated. Raises ``DeploymentActive``,
+    ``DeploymentRefused`` and ``StoppedForAnother``.
     """
     executor = deployments.executor
     deployment_id = derive_record_id(data.execution.id)
     newest = deployments.read_newest_record()
     is_retry = newest is not None and newest.id == deployment_id
+    if not (is_retry or data.request.restart or data.request.follow):
+        _require_no_newer_release(deployments, data)
     # An open record makes ``record_request`` refuse, so first close one that is orphaned. A restart
     # may not take over: it would follow the other services' deployments without checking alarms.
     if newest and newest.is_open and not (is_retry or data.request.restart):
@@ -196,6 +223,7 @@ def create_deployment(deployments: RollingDeployments, data: DeployState) -> dic
         **({"ignoredAlarms": ignored} if lists_alarms else {}),
         "adopted": is_retry,  # whether an earlier attempt had already created the deployment
         "scalingSuspended": False,  # all engines return this; only blue/green suspends auto scaling
+        "undoesHold": _undoes_hold(deployments, record),
         **requests.build_start_details(
             record, deployments.build_transition_context(applied.services)
         ),

@@ -289,6 +289,7 @@ def _summarize_progress(execution: Execution, position: Position) -> dict[str, A
         "replaced": node_statuses.count("done"),
         "waitsFor": wait_reason if execution.running else "",
         "restores": state.reverts,
+        "undoesHold": state.deployment.undoes_hold,
         # False for a guard up to 0.5.0, under which a deployment tool could supersede itself.
         "adoptsLeftovers": state.deployment.adopts_leftovers,
         "superseded": superseded,

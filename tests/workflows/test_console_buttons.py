@@ -75,11 +75,20 @@ def test_redrive_deploys_an_execution_that_was_stopped_before_its_deployment(pip
     assert (redrive(pipeline, execution), pipeline.serving) == ("Deployed", "v2")
 
 
-def test_only_the_guard_lets_such_a_redrive_replace_a_newer_release(pipeline):
+def test_such_a_redrive_leaves_a_newer_release_alone(pipeline):
     execution = stop_in(pipeline, "VerifyRaft")
     pipeline.deploy("newer", image=pipeline.push())
-    expected = ("Deployed", "v2") if pipeline.cli else ("Failed", "v3")
-    assert (redrive(pipeline, execution), pipeline.serving) == expected
+    assert (redrive(pipeline, execution), pipeline.serving) == ("Failed", "v3")
+    assert execution.ended.error == "StoppedForAnother"
+
+
+@pytest.mark.slow
+def test_a_guard_lets_such_a_redrive_deploy_after_a_redeployment_or_a_failed_release(tmp_path):
+    with open_pipeline(GUARD, tmp_path) as pipeline:
+        execution = stop_in(pipeline, "VerifyRaft")
+        pipeline.deploy("canary")
+        pipeline.deploy("bad", image=pipeline.push(crashes=True))
+        assert (redrive(pipeline, execution), pipeline.serving) == ("Deployed", "v2")
 
 
 def test_redrive_of_a_stopped_deployment_leaves_a_newer_release_alone(pipeline):

@@ -7,14 +7,14 @@ import math
 import subprocess
 import sys
 import time
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from itertools import takewhile
 from typing import TYPE_CHECKING, Any
 
 from quorumshift.cli import waiting
 from quorumshift.cli.commands.watch import add_timeout, show_progress
 from quorumshift.cli.errors import ExitCode, report_exit
-from quorumshift.cli.service import CODES, Service, add_options, put, tell, with_service
+from quorumshift.cli.service import CODES, Service, add_options, put, somebody, tell, with_service
 from quorumshift.domain.errors import InvalidRequest
 
 if TYPE_CHECKING:
@@ -66,6 +66,7 @@ def _run(service: Service, options: argparse.Namespace) -> int:
     guard = _Guard(service, options, deadline)
     last = next(service.executions.newest(1), None)
     before = waiting.Baseline.capture(guard, last.id if last else "", overtaken)
+    before = replace(before, initiator=somebody())
     try:
         code = subprocess.run(options.program, stdout=sys.__stderr__, check=False).returncode
     except OSError as error:

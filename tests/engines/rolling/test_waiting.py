@@ -251,3 +251,34 @@ def test_wait_fails_if_the_tool_deploys_a_fix_for_a_hold_and_then_reverts_it(tmp
         cli.somebody_deploys()
         cli.until_ended()
         cli.run(3, "wait apply")
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("command", ["stop --no-wait", "rollback --yes --no-wait"])
+@pytest.mark.parametrize(
+    ("fix_after", "code", "revision"),
+    [
+        pytest.param(None, 3, "11", id="the tool changes nothing"),
+        pytest.param(20, 0, "13", id="the tool deploys a fix during the rollback"),
+        pytest.param(600, 0, "13", id="the tool deploys a fix afterwards", marks=pytest.mark.slow),
+    ],
+)
+def test_wait_does_not_take_someones_rollback_of_a_hold_for_the_tools_deployment(
+    command, fix_after, code, revision, tmp_path, monkeypatch
+):
+    def tool(*_, **__):
+        assert cli.typed(f"{command} --initiator on-call")[0] == 0
+        cli.world.hub.sleep(fix_after or 10)
+        if fix_after:
+            cli.world.update_all(cli.world.register("fix"))
+            cli.world.hub.sleep(10)
+        return SimpleNamespace(returncode=0)
+
+    monkeypatch.setattr("quorumshift.cli.commands.watch.PAUSE_SECONDS", 30)
+    monkeypatch.setattr(wait, "subprocess", SimpleNamespace(run=tool))
+    with terminal("static,hold", tmp_path, "bad:voter@0+8") as cli:
+        cli.somebody_deploys()
+        cli.until_ended()
+        text = cli.run(code, "wait apply")
+        assert ("your deployment tool didn't start" in text) is bool(code)
+        assert set(cli.revisions()) == {revision}
