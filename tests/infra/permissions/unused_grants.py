@@ -244,6 +244,9 @@ REASONS_BY_FUNCTION: Mapping[str, Mapping[str, str]] = {
         "sqs:SendMessage": _DEAD_LETTERS,
     },
     "Keep": {
+        "elasticloadbalancing:ModifyListener": (
+            "repairs a reset listener, as in tests/service_lifecycle/test_install_after_tagging.py"
+        ),
         **_HEALTH,
         "ecs:DescribeContainerInstances": _INSTANCES,
         **_LOCKS,
