@@ -170,7 +170,8 @@ def main(trouble, engine, folder):
     terminal.edit_configuration(settings)
     with EmptyAccount(terminal) as account:
         account.aws.schedules.hold(account.configuration.names.backup)  # the test fires it
-        account.world.client("ecr").create_repository(repositoryName="orders")
+        ecr = account.world.client("ecr")
+        ecr.create_repository(repositoryName="orders", imageTagMutability="IMMUTABLE")
         account.push_image("v1")
         terminal.run("quorumshift install --yes")
         scenario = survive_a_total_loss if trouble == "total-loss" else raise_the_quota_in_time
