@@ -34,7 +34,7 @@ from quorumshift.domain.reconciler.gaps import ProtectionGap
 from quorumshift.domain.recovery.quorum_recovery import RecoveryPlan
 from quorumshift.domain.request.preview import Change, Preview
 from quorumshift.domain.serialization import from_json, get_mapping, to_json
-from quorumshift.domain.text import one_line
+from quorumshift.domain.text import one_line, quote_argument
 from quorumshift.report.backups import SnapshotStatus, format_snapshot_status
 from quorumshift.report.execution_data import (
     find_stop_request,
@@ -230,7 +230,7 @@ def _describe_execution(execution: Mapping[str, Any] | None) -> str:
         f"{execution['execution']} at {execution['state'] or 'the start'} for "
         f"{format_elapsed(execution['seconds'])}: "
         f"{describe_request(execution['request'])}{attribution}; follow it with "
-        f"`quorumshift watch {execution['execution']}`"
+        f"`quorumshift watch {quote_argument(execution['execution'])}`"
     )
 
 
@@ -343,7 +343,8 @@ def describe_previous_rollback(records: Iterable[Mapping[str, Any]], image: str)
     error_note = f" ({last['error']})" if last["error"] else ""
     return (
         f"this image was rolled back when it was deployed on {_format_start_minute(last)} "
-        f"UTC{error_note}; `quorumshift report {last['execution']}` shows what happened"
+        f"UTC{error_note}; `quorumshift report {quote_argument(last['execution'])}` shows what "
+        "happened"
     )
 
 

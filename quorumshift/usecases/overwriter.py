@@ -24,7 +24,7 @@ from quorumshift.domain.recovery.overwrite import (
     why_not_leading,
 )
 from quorumshift.domain.snapshots.retention import SavedSnapshot
-from quorumshift.domain.text import as_sentence
+from quorumshift.domain.text import as_sentence, quote_argument
 from quorumshift.ports.deployments import Deployments, ExecutionSequence
 from quorumshift.ports.raft import Fencing, MemberRestart, SnapshotStore
 from quorumshift.ports.system import Clock
@@ -284,9 +284,10 @@ def describe_deployment_activity(executions: ExecutionSequence, deployments: Dep
     An execution counts even while it only builds, because it may already have checked the cluster.
     """
     if name := executions.last("RUNNING").name:
+        argument = quote_argument(name)
         return (
-            f"Execution {name} is running. Wait for it (`quorumshift watch {name}`) or stop it "
-            f"(`quorumshift stop {name}`), then try again."
+            f"Execution {name} is running. Wait for it (`quorumshift watch {argument}`) or stop it "
+            f"(`quorumshift stop {argument}`), then try again."
         )
     if deployment := deployments.active():
         return (

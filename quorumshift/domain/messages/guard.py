@@ -21,7 +21,7 @@ BROKEN = "the-guard-is-broken"
 """The sections of docs/guard/runbook.md."""
 NO_WRITES = "The cluster is DOWN: it has lost its quorum."
 _HEALTH_UNKNOWN = "Cluster health is unknown."
-NO_SNAPSHOT = "the-daily-snapshot-has-failed"
+NO_SNAPSHOT = "the-scheduled-snapshot-has-failed"
 RUNBOOK_SECTIONS = {
     Event.OUTAGE: QUORUM_LOST,
     Event.UNHEALTHY: NODE_DOWN,
