@@ -155,6 +155,7 @@ READ_OWNER, WRITE_OWNER = _UPDATE_OWNER = ("dynamodb:GetItem#owner", "dynamodb:P
 """Only functions outside the VPC use the owner table, so it needs no VPC endpoint."""
 _NOTIFY = ("sns:Publish",)
 _MEASURE_TRAFFIC = (Need.READ_ROUTES, "elasticloadbalancing:DescribeTargetHealth")
+_LIST_ROUTES = ("elasticloadbalancing:DescribeListeners", "elasticloadbalancing:DescribeRules")
 _CLEAN_UP = (*READ_TASKS, *LOCK_TASKS, *_DEPLOYMENTS, *RESUME_SCALING)
 _STOP_AND_CLEAN_UP = (
     *_CLEAN_UP,
@@ -230,7 +231,7 @@ _DEPLOY = (
     ),
     FunctionSpec(
         "VerifyRaft",
-        (*READ_TASKS, Need.LIST_DEPLOYMENTS, *_READ_ALARMS, *_MEASURE_TRAFFIC),
+        (*READ_TASKS, Need.LIST_DEPLOYMENTS, *_READ_ALARMS, *_MEASURE_TRAFFIC, *_LIST_ROUTES),
         reaches_nodes=True,
         settles=True,
     ),
@@ -357,6 +358,7 @@ _HOOKS = tuple(
                 *_MEASURE_TRAFFIC,
                 *_READ_EVIDENCE,
                 *_NOTIFY,
+                "cloudwatch:GetMetricData",
             ),
             "Sends requests through the test listener, and waits for approval if required",
             reaches_nodes=True,

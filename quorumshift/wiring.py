@@ -173,7 +173,10 @@ class Wiring:
     def observer(self) -> Observer:
         from quorumshift.usecases.observer import Observer
 
-        return Observer(self.service, self.raft, self.clock, self.policy)
+        is_blue_green = bool(self.engine.hooks)
+        return Observer(
+            self.service, self.raft, self.clock, self.policy, checks_ownership=is_blue_green
+        )
 
     @cached_property
     def protection(self) -> EcsTaskProtection:
@@ -597,6 +600,13 @@ class Wiring:
             read_routings, partial(set_actions, elbv2), self.service, self.deployments
         )
 
+    def list_other_routes(self) -> list[str]:
+        """Return the listeners and rules that a deployment would leave on the old tasks."""
+        from quorumshift.adapters.aws.listeners import ListenerRoute
+
+        reader = ListenerRoute(self.client("elbv2"), self.settings.listener, self.settings.test_url)
+        return reader.list_other_routes(self._production_listener.read_routings({}))
+
     def find_unshifted_traffic(self, deployment: str) -> str:
         """Return why an adopted listener prevents the handover, or "". Raises ``Transient``."""
         if not self.settings.rule_groups:
@@ -777,8 +787,10 @@ class Wiring:
 
     @cached_property
     def checks(self) -> HookChecks:
+        from quorumshift.adapters.aws.checks import CloudWatchMetrics
         from quorumshift.adapters.http_probe import HttpProbe
         from quorumshift.usecases.hook_checks import HookChecks, LoadTestSettings, ServiceEndpoints
+        from quorumshift.usecases.listener_switch import ListenerSwitch
 
         settings = self.settings
         probe = HttpProbe(host=settings.host)
@@ -786,6 +798,8 @@ class Wiring:
             from quorumshift.adapters.grpc import GrpcProbe
 
             probe = GrpcProbe(settings.test_url, host=settings.host)
+        route = self.blue_green.test_route(self.context)
+        metrics = CloudWatchMetrics(self.client("cloudwatch"))
         return HookChecks(
             observer=self.observer,
             locks=self.locks,
@@ -795,7 +809,8 @@ class Wiring:
             definitions=self.definitions,
             images=self.images,
             probe=probe,
-            route=self.blue_green.test_route(self.context),
+            route=route,
+            switch=ListenerSwitch(route, probe, metrics, self.clock),
             clock=self.clock,
             policy=self.policy,
             upgrades=self.upgrades_to_refuse,

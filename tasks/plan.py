@@ -1,17 +1,20 @@
-"""State ``Plan`` of the handover: chooses the next step, and pages the operator if the reverse
-handover is blocked."""
+"""State ``Plan`` of the handover: chooses the next step, and notifies the operator if the reverse
+handover is blocked or an unknown member is removed."""
 
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from quorumshift.domain.execution_state import HandoverState
 from quorumshift.domain.handover.steps import HandoverInput
 from quorumshift.domain.serialization import to_json
 from quorumshift.logs import logger
-from quorumshift.usecases.plan import plan_next_step
+from quorumshift.usecases.plan import find_unknown_member_removal, plan_next_step
 from tasks.wiring import answers_ping, wiring
+
+if TYPE_CHECKING:
+    from quorumshift.domain.messages.notice import Notification
 
 
 @answers_ping
@@ -23,20 +26,25 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     planned = plan_next_step(
         handover_input, state, app.dialect, app.policy, app.find_unshifted_traffic
     )
-    if planned.notify and not _page_operator(handover_input.deployment, planned.reason):
-        planned = replace(planned, notified=False)  # so that the next iteration tries again
+    service = app.settings.service
+    if address := find_unknown_member_removal(state, planned):
+        from quorumshift.domain.messages.repairs import build_unknown_member_removal_notice
+
+        _notify(build_unknown_member_removal_notice(service, address))
+    if planned.notify:
+        from quorumshift.domain.messages.notice import build_stuck_rollback_notice
+
+        notice = build_stuck_rollback_notice(service, handover_input.deployment, planned.reason)
+        if not _notify(notice):
+            planned = replace(planned, notified=False)  # so that the next iteration tries again
     return dict(to_json(planned))
 
 
-def _page_operator(deployment: str, reason: str) -> bool:
-    """Tell the operator why the rollback is stuck, and return whether the alert was sent."""
-    from quorumshift.domain.messages.notice import build_stuck_rollback_notice
-
-    app = wiring()
-    notification = build_stuck_rollback_notice(app.settings.service, deployment, reason)
+def _notify(notification: Notification) -> bool:
+    """Send the notification, and return whether that worked."""
     try:
-        app.notifier.notify(notification)
+        wiring().notifier.notify(notification)
     except Exception as error:  # noqa: BLE001 # the handover must continue
-        logger.warning("Could not report the stuck rollback: %s", error)
+        logger.warning("Could not notify the operator: %s", error)
         return False
     return True

@@ -25,6 +25,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         read_alarms=lambda: app.alarms.describe(),
         find_blue_alarms=app.find_blue_alarms,
         search_for_data=lambda: data_search().search_all_tasks(),
+        list_other_routes=app.list_other_routes,
         is_blue_green=not event.get("nodeByNode"),
     )
     return verifier.verify(state)

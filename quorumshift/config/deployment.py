@@ -224,10 +224,10 @@ class Trial:
     p99_ms: int = key(1000, effect=SAFE, least=1, most=5000)
     """The maximum 99th percentile response time, in milliseconds."""
     listener_seconds: int = keyword(30, effect=SAFE, least=0, most=120)
-    """How long to wait for the test listener to switch from blue to green. If the wait is too
-    short, the tests run against blue. The lifecycle hook normally sends its test requests directly
-    to each green task, and skips this wait. It waits only if you use a load test, ``[[checks]]`` or
-    gRPC, or if the tasks reject direct requests."""
+    """How long a rollback that ignores alarms waits for the test listener to switch from blue to
+    green. Other deployments wait until CloudWatch shows that their requests reach green. Either
+    wait applies only if you use a load test, ``[[checks]]`` or gRPC, or if the tasks reject direct
+    requests. Otherwise, the lifecycle hook tests each green task directly."""
 
 
 @dataclass(frozen=True, slots=True)

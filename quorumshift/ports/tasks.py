@@ -30,6 +30,7 @@ class Roster:
     ``None``: not lately, or a task was lost after that.
     ``unreadable``: our tags whose values cannot be read, each with its place.
     ``green_is_primary``: the deployment's own task set has become the service's primary one.
+    ``stopped``: the addresses of the stopped tasks that ECS still lists, for about an hour.
     """
 
     tasks: tuple[Task, ...]
@@ -40,6 +41,7 @@ class Roster:
     scaled_in: float | None = None
     unreadable: tuple[str, ...] = ()
     green_is_primary: bool = False
+    stopped: frozenset[str] = frozenset()
 
 
 @dataclass(frozen=True, slots=True)

@@ -73,6 +73,9 @@ class TrialRoute(Protocol):
     def healthy_targets(self) -> frozenset[str]:
         """The addresses that the test listener sends requests to now."""
 
+    def list_metric_dimensions(self) -> list[dict[str, str]]:
+        """Return the CloudWatch dimensions of each target group that gets those requests."""
+
 
 class CheckFunctions(Protocol):
     """Invokes the team's check functions. Never raises."""

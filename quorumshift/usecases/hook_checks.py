@@ -31,6 +31,7 @@ from quorumshift.ports.system import Clock
 from quorumshift.ports.tasks import ImageResolver, TaskDefinitions, TaskDiscovery
 from quorumshift.ports.traffic import Probe, TrialRoute
 from quorumshift.usecases.custom_checks import CustomCheckRunner
+from quorumshift.usecases.listener_switch import ListenerSwitch
 from quorumshift.usecases.observer import PAUSE, HealthCheck, Observer
 from quorumshift.usecases.vote_locks import VoteLocks
 
@@ -56,7 +57,7 @@ class ServiceEndpoints:
     """The port on which a task serves these paths directly, or 0 if tasks can't be tested
     directly."""
     listener_seconds: int
-    """How long the test listener may lead to blue after the API shows green."""
+    """How long a rollback waits for the test listener, instead of asking CloudWatch."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,6 +90,7 @@ class HookChecks:
     images: ImageResolver
     probe: Probe
     route: TrialRoute
+    switch: ListenerSwitch
     clock: Clock
     policy: Policy
     addresses: ServiceEndpoints
@@ -185,16 +187,27 @@ class HookChecks:
         # count towards green's 5xx alarm.
         if direct_failure and self.allows_degraded and accepts_full_database(cluster):
             return skip_test_requests(result, "the database is full, and blue fails them too")
-        # The API shows new weights before the listener applies them, so blue might still reply.
-        # Wait for the listener, unless green has already passed every test directly.
-        if (
+        # Blue might still reply through the listener, which matters unless green has already passed
+        # every test directly.
+        needs_listener = (
             direct_failure
             or not self.addresses.port
             or self.load_test.requests
             or self.custom_checks
-        ):
-            self.clock.sleep(self.addresses.listener_seconds)
+        )
+        if needs_listener and (problem := self._wait_for_listener(deployment)):
+            return replace(result, passed=False, reason=problem)
         return self._send_test_requests(result.name, len(green), result.evidence)
+
+    def _wait_for_listener(self, deployment: str) -> str:
+        """Wait until the test listener's requests reach green. Return the problem if they don't."""
+        addresses = self.addresses
+        # An urgent rollback mustn't wait minutes for a metric, and must work without CloudWatch.
+        if self.deployments.describe_briefly(deployment).ignores_alarms:
+            self.clock.sleep(addresses.listener_seconds)
+            return ""
+        path = addresses.trial_path or addresses.websocket_path or "/"
+        return self.switch.find_problem(addresses.test_url.rstrip("/") + path)
 
     def _send_test_requests(
         self, hook_name: str, green_count: int, evidence: dict[str, Any]

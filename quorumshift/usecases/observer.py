@@ -189,11 +189,19 @@ class Observer(HealthWait):
     """Observes ECS and Raft."""
 
     def __init__(
-        self, discovery: TaskDiscovery, raft: RaftControl, clock: Clock, policy: Policy
+        self,
+        discovery: TaskDiscovery,
+        raft: RaftControl,
+        clock: Clock,
+        policy: Policy,
+        *,
+        checks_ownership: bool = False,
     ) -> None:
+        """``checks_ownership``: look for a stopped task behind each unreachable member."""
         super().__init__(self.observe, raft.dialect.limited_contract, clock, policy)
         self._discovery = discovery
         self._raft = raft
+        self._checks_ownership = checks_ownership
 
     def observe(self, deployment: str | None) -> ClusterObservation:
         """Observe the cluster now. ``deployment``: the one whose green tasks are meant. Raises
@@ -235,6 +243,7 @@ class Observer(HealthWait):
             wanted_voters=self._policy.wanted_voters(roster.desired),
             replacement=roster.replacement,
             learners_in_all=self._raft.dialect.learners_in_all,
+            stopped=roster.stopped if self._checks_ownership else None,
         )
         return replace(seen, unreadable=roster.unreadable)
 

@@ -29,7 +29,7 @@ from quorumshift.domain.messages.notice import (
     build_unreconciled_notice,
     describe_replacement_timeout,
 )
-from quorumshift.domain.messages.repairs import build_rerouted_notice
+from quorumshift.domain.messages.repairs import build_rerouted_notice, build_unknown_learner_notice
 from quorumshift.domain.reconciler.gaps import (
     MEMBERSHIP_UNKNOWN,
     QUORUM_LOST,
@@ -164,6 +164,7 @@ class PeriodicReconciler:
         for gap in result.gaps:
             if gap.code == MISROUTED:
                 self.alerter.report_misrouting(gap, observation.cluster)
+        self.alerter.report_unknown_learners(observation.cluster)
 
     def _run_maintenance(
         self, result: PeriodicResult, observation: PeriodicObservation
@@ -435,6 +436,12 @@ class Alerter:
         differ."""
         cause = f"{problem.code}-{fingerprint(cluster, SAME_PROBLEM_SECONDS)}"
         self.notify_once(cause, build_misrouted_notice(self.service, problem.cause, problem.fix))
+
+    def report_unknown_learners(self, cluster: ClusterObservation) -> None:
+        """Report each unreachable learner that is left in the cluster, once a day."""
+        for address in sorted({*cluster.unrecognized} & {*cluster.read_replicas}):
+            cause = f"learner-{address.split()[0]}-{cluster.at // SAME_PROBLEM_SECONDS:.0f}"
+            self.notify_once(cause, build_unknown_learner_notice(self.service, address))
 
     def notify_once(self, cause: str, notice: Notification) -> None:
         """Send a message, unless one with this cause was sent."""

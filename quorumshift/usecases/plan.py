@@ -11,7 +11,7 @@ from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
 from quorumshift.domain.deployment.progress import WAS_STOPPED, HookResult
 from quorumshift.domain.execution_state import HandoverState, HandoverStep
-from quorumshift.domain.handover.steps import HandoverInput
+from quorumshift.domain.handover.steps import HandoverInput, StepKind
 
 if TYPE_CHECKING:
     from quorumshift.domain.handover.memory import Iteration
@@ -55,6 +55,24 @@ def plan_next_step(
         rolling_back=bool(handover_input.deployment) and not handover_input.hook,
         veto=veto,
     )
+
+
+def find_unknown_member_removal(state: HandoverState, planned: Iteration) -> str:
+    """Return the address of the unrecognized member that the planned step removes, if any. A
+    repetition of the previous step doesn't count."""
+    from quorumshift.domain.cluster.state import ClusterState
+    from quorumshift.domain.handover.memory import Iteration, IterationDecision
+
+    def find_removed(iteration: Iteration | None) -> str:
+        acts = iteration is not None and iteration.decision is IterationDecision.STEP
+        step = iteration.plan.step if iteration and acts else None
+        return step.address if step and step.kind is StepKind.REMOVE else ""
+
+    address = find_removed(planned)
+    if not address or address == find_removed(state.read_optional_section(Iteration, "plan")):
+        return ""
+    cluster = state.read_section(ClusterState, "observation").cluster
+    return address if address in cluster.unrecognized else ""
 
 
 @dataclass(frozen=True, slots=True)

@@ -33,7 +33,7 @@ def require_safeguards_for_image(request: Request, settings: Settings) -> None:
 def require_environment_for_revision(state: DeployState, settings: Settings) -> None:
     """Raise ``DeploymentRefused`` if anything but a rollback was meant for another environment."""
     request = state.known_request
-    if request and request.require_safeguards and not _may_roll_back(request, state.revision):
+    if request and request.require_safeguards and not may_roll_back(request, state.revision):
         _require_environment(request.require_safeguards, settings)
 
 
@@ -51,7 +51,7 @@ def require_safeguards_for_revision(
     _require_safeguards(request.require_safeguards, deployed)
 
 
-def _may_roll_back(request: Request, revision: RevisionChange) -> bool:
+def may_roll_back(request: Request, revision: RevisionChange) -> bool:
     """Return whether the request is marked as a rollback, or names an older revision."""
     target = request.task_definition or ""
     are_revisions = ":" in target and ":" in revision.old

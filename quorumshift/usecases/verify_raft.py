@@ -9,6 +9,7 @@ from typing import Any
 from quorumshift.domain.cluster.degraded import has_only_blue_voters
 from quorumshift.domain.deleted_resources import describe_missing_alarm
 from quorumshift.domain.deployment.empty_start import NO_DATA, DataFindings
+from quorumshift.domain.deployment.existing_service import LEFT_BEHIND
 from quorumshift.domain.deployment.ownership import require_no_deployment
 from quorumshift.domain.deployment.poll import ALARM_OVERRIDE
 from quorumshift.domain.deployment.progress import Alarm
@@ -22,7 +23,7 @@ from quorumshift.domain.execution_state import DeployState, Verification
 from quorumshift.domain.request.request import Request
 from quorumshift.domain.serialization import to_json
 from quorumshift.usecases.observer import HealthCheck, Observer, require_healthy
-from quorumshift.usecases.required_safeguards import is_new_version
+from quorumshift.usecases.required_safeguards import is_new_version, may_roll_back
 
 _FAILURE_MESSAGE = "the Raft health check failed"
 
@@ -33,6 +34,7 @@ class RaftVerifier:
 
     ``find_blue_alarms`` returns the alarms that watch only the serving target group.
     ``search_for_data`` returns ``None`` if there's a cluster to check.
+    ``list_other_routes`` returns the listeners and rules that would stay on the old tasks.
     """
 
     observer: Observer
@@ -40,6 +42,7 @@ class RaftVerifier:
     read_alarms: Callable[[], Sequence[Alarm]]
     find_blue_alarms: Callable[[], Sequence[str]]
     search_for_data: Callable[[], DataFindings | None]
+    list_other_routes: Callable[[], Sequence[str]]
     is_blue_green: bool
 
     def verify(self, state: DeployState) -> dict[str, Any]:
@@ -56,6 +59,7 @@ class RaftVerifier:
         request = state.known_request
         # The guard keeps its own list, in the deployment's record.
         if request and self.is_blue_green:
+            self._refuse_other_routes(request, state)
             result |= self._check_alarms(request, state)
         if state.allows_degraded:
             # Another deployment could still swap the target groups' roles.
@@ -65,6 +69,16 @@ class RaftVerifier:
             # If only serving tasks vote, the deployment may start despite a running handover.
             result["supersedesHandover"] = has_only_blue_voters(health.observation)
         return result
+
+    def _refuse_other_routes(self, request: Request, state: DeployState) -> None:
+        """Raise ``DeploymentRefused`` if the deployment would cut off another listener's clients.
+        A rollback or a fix for a degraded cluster is more urgent than they are."""
+        if may_roll_back(request, state.revision) or state.allows_degraded:
+            return
+        if routes := self.list_other_routes():
+            raise DeploymentRefused(
+                f"{routes[0]} also forwards to the serving target group, but {LEFT_BEHIND}"
+            )
 
     def _check_alarms(self, request: Request, state: DeployState) -> dict[str, list[str]]:
         """Return the result's ``ignoredAlarms``, if there are any or the request asks for them.

@@ -87,10 +87,14 @@ class Aws:
             "logs": self.logs.operations(),
             "elbv2": {
                 "describe_listeners": self._listeners,
+                "describe_rules": self._list_rules,
                 "describe_target_health": self._targets,
             },
             "sns": {"publish": self._publish},
-            "cloudwatch": {"describe_alarms": self._describe_alarms},
+            "cloudwatch": {
+                "describe_alarms": self._describe_alarms,
+                "get_metric_data": self._count_requests,
+            },
             "stepfunctions": {
                 "start_execution": self._start,
                 "describe_execution": self._describe_execution,
@@ -351,6 +355,11 @@ class Aws:
             return {"Listeners": [production, test]}
         return {"Listeners": [test if request["ListenerArns"] == [TEST_LISTENER] else production]}
 
+    def _list_rules(self, ListenerArn: str) -> dict[str, Any]:
+        """Implement DescribeRules for a listener that has only its default action."""
+        (listener,) = self._listeners(ListenerArns=[ListenerArn])["Listeners"]
+        return {"Rules": [{"IsDefault": True, "Actions": listener["DefaultActions"]}]}
+
     def _targets(self, TargetGroupArn: str) -> dict[str, Any]:
         group = TargetGroupArn.split("/")[1]
         return {
@@ -401,6 +410,11 @@ class Aws:
                 for name in AlarmNames
             ]
         }
+
+    def _count_requests(self, MetricDataQueries: list[Any], **_: Any) -> dict[str, Any]:
+        """Report one request for each metric, as if the test listener had switched at once."""
+        point = {"StatusCode": "Complete", "Timestamps": [when(self._hub.now)], "Values": [1.0]}
+        return {"MetricDataResults": [{"Id": query["Id"], **point} for query in MetricDataQueries]}
 
     def _scalable(self, ResourceIds: list[str], **_: Any) -> dict[str, Any]:
         target = {

@@ -7,7 +7,7 @@ its return value. Behaviour that AWS doesn't document is configurable, as in
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any
@@ -16,7 +16,7 @@ from quorumshift.domain.deployment.strategy import list_hook_stages
 from quorumshift.engines.ecs.hook_call import DESCRIPTION_KEY
 from quorumshift.names import HOOKS, to_kebab_case
 from tests.adapters.aws.api import make_client_error
-from tests.crash.aws import ALARM, when
+from tests.crash.aws import ALARM, TEST_LISTENER, when
 from tests.crash.engine import (
     HOOK_FAILED,
     INSTALL_SECONDS,
@@ -127,14 +127,14 @@ class OwnDeployments(Engine):
             ]
         }
 
-    def rules(self, RuleArns: list[str]) -> dict[str, Any]:
+    def rules(self, RuleArns: Sequence[str] = (), ListenerArn: str = "") -> dict[str, Any]:
         """Implement DescribeRules for the production and test listener rules."""
-        (arn,) = RuleArns
+        (arn,) = RuleArns or [RULE.format("test" if ListenerArn == TEST_LISTENER else "production")]
         weights = self._service.test if "/test/" in arn else self._service.production
         group = "arn:aws:elasticloadbalancing:us-east-1:1:targetgroup/{}/1"
         groups = [{"TargetGroupArn": group.format(k), "Weight": v} for k, v in weights.items()]
         forward = {"Type": "forward", "ForwardConfig": {"TargetGroups": groups}}
-        return {"Rules": [{"RuleArn": arn, "Actions": [forward]}]}
+        return {"Rules": [{"RuleArn": arn, "Priority": "1", "Actions": [forward]}]}
 
     def ends_with(self, function: str) -> bool:
         """ECS fails a deployment whose hook dies without returning a status."""

@@ -17,6 +17,7 @@ from quorumshift.config.checks import OwnCheck
 from quorumshift.ports.traffic import LoadProbeResult, Reply
 from tests.crash.scripted import BLUE_1, BLUE_2, BLUE_3, GREEN, GREEN_1, GREEN_2, GREEN_3, IMAGE
 from tests.sample import DEFINITION, DIGEST, REPOSITORY, SETTINGS
+from tests.tasks.conftest import BOTH_ENGINES
 
 TEST_TRAFFIC_HOOK = "AfterAllowTestTraffic"
 TEST_LISTENER = SETTINGS.test_url
@@ -167,27 +168,57 @@ def test_the_load_test_fails_the_hook_on_any_error_or_a_p99_above_the_limit(
     [{"trial_requests": 200}, {"checks": (OwnCheck("cart", path="/cart"),)}, {}],
     ids=["load test", "custom check", "tasks not directly reachable"],
 )
-def test_checks_that_depend_on_the_test_listener_wait_for_it_to_switch_to_green(
+@BOTH_ENGINES
+def test_checks_that_depend_on_the_test_listener_wait_until_it_reaches_green(
     world, probe, settings
 ):
-    """The listener is given 45 seconds to switch, and gets no request before then."""
-    world.configure(trial_listener_seconds=45, **settings)
+    """The listener switches after 100 seconds, and green fails every request through it."""
+    world.configure(**settings)
     world.deploy(until_hook=TEST_TRAFFIC_HOOK)
-    began, request_times = world.now, set()
+    switch_time, green_requests = world.now + 100, []
 
     def get(url):
-        if url.startswith(TEST_LISTENER):
-            request_times.add(round(world.now - began))
-        # In the case without settings, direct requests to the tasks fail.
-        return Reply(bool(settings) or url.startswith(TEST_LISTENER), url)
+        if not url.startswith(TEST_LISTENER):  # without settings, the tasks reject direct requests
+            return Reply(bool(settings), url)
+        if world.now >= switch_time:
+            green_requests.append(url)
+        return Reply(world.now < switch_time, url)
 
     probe.get = probe.websocket = get
-    assert world.invoke_hook() == "Succeeded"
-    assert request_times == {45}
+    count_green_requests(world, green_requests)
+    assert world.invoke_hook().upper() == "FAILED"
+    assert "test requests failed" in world.evidence[-1]["reason"]
+
+
+def count_green_requests(world, requests):
+    """Make CloudWatch report the length of ``requests``, and only for green's target group."""
+    report_one = world.aws.operations["cloudwatch"]["get_metric_data"]
+
+    def count(MetricDataQueries, **_):
+        green = [query for query in MetricDataQueries if "targetgroup/green/" in str(query)]
+        return report_one(green if requests else [])
+
+    world.answer("cloudwatch.get_metric_data", count)
+
+
+def test_the_hook_fails_if_no_request_ever_reaches_green(world, probe):
+    world.configure(trial_requests=200)
+    world.deploy(until_hook=TEST_TRAFFIC_HOOK)
+    count_green_requests(world, [])
+    assert time_hook(world) == ("Failed", 480)
+    assert "may still forward to the old tasks" in world.evidence[0]["reason"]
+
+
+def test_an_urgent_rollback_waits_a_fixed_time_for_the_listener_and_needs_no_metric(world, probe):
+    world.configure(trial_requests=200, trial_listener_seconds=45)
+    world.deploy(until_hook=TEST_TRAFFIC_HOOK)
+    world.ignore_all_alarms()
+    count_green_requests(world, [])
+    assert time_hook(world) == ("Succeeded", 45)
 
 
 def test_a_grpc_service_is_checked_with_grpc_calls_through_the_test_listener(world, monkeypatch):
-    """The hook waits 45 seconds for the listener to switch to green, and then makes nine calls."""
+    """One call shows that the listener reaches green, and then the hook makes nine more."""
     calls = []
 
     def record_target(*arguments):
@@ -195,12 +226,10 @@ def test_a_grpc_service_is_checked_with_grpc_calls_through_the_test_listener(wor
         return ()
 
     monkeypatch.setattr(grpc, "stream", record_target)
-    world.configure(
-        trial_grpc=True, trial_path="/a.B/C", websocket_path="", trial_listener_seconds=45
-    )
+    world.configure(trial_grpc=True, trial_path="/a.B/C", websocket_path="")
     world.deploy(until_hook=TEST_TRAFFIC_HOOK)
-    assert time_hook(world) == ("Succeeded", 45)
-    assert calls == [split_url(f"{TEST_LISTENER}/a.B/C")] * 9
+    assert world.invoke_hook() == "Succeeded"
+    assert calls == [split_url(f"{TEST_LISTENER}/a.B/C")] * 10
 
 
 @pytest.mark.parametrize(

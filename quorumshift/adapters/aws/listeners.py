@@ -8,6 +8,7 @@ find the service's rules by their target groups (``rule_groups``, which is other
 from __future__ import annotations
 
 import urllib.parse
+from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from typing import Any
 
@@ -21,12 +22,9 @@ class _Listeners:
 
     _elbv2: Any
 
-    def _read_actions(self, arn: str) -> list[dict[str, Any]]:
-        """What a listener does by default, or what a rule does. Raises ``MissingResource``."""
-        return self._describe(arn)[1]
-
     def _describe(self, arn: str) -> tuple[str, list[dict[str, Any]]]:
-        """Return the ARN through which the actions can be modified, and the actions."""
+        """Return the ARN through which the actions can be modified, and the actions. Raises
+        ``MissingResource``."""
         if ":listener-rule/" in arn:
             rules = self._elbv2.describe_rules(RuleArns=[arn])["Rules"]
             actions = [rule["Actions"] for rule in rules]
@@ -78,25 +76,44 @@ class _Listeners:
         )
 
 
-class RuleRoute(_Listeners):
-    """Implements ``ports.TrialRoute`` for a rule of the test listener."""
+class _TestRoute(_Listeners, ABC):
+    """Implements ``ports.TrialRoute``."""
+
+    @abstractmethod
+    def _read_route(self) -> tuple[str, list[dict[str, Any]]]:
+        """Return the ARN of the listener or rule, and the actions for the service's requests."""
+
+    def healthy_targets(self) -> frozenset[str]:
+        """Addresses that the test listener sends requests to now. Raises ``MissingResource``."""
+        groups = used_groups({"Actions": self._read_route()[1]})
+        return frozenset(
+            address for group in sorted(groups) for address in self._read_healthy_addresses(group)
+        )
+
+    def list_metric_dimensions(self) -> list[dict[str, str]]:
+        """Return the CloudWatch dimensions of each target group that gets those requests."""
+        arn, actions = self._read_route()
+        balancer = "/".join(arn.split("/")[1:4])  # as in ``…:listener/app/NAME/ID/LISTENER``
+        return [
+            {"LoadBalancer": balancer, "TargetGroup": group.rpartition(":")[2]}
+            for group in sorted(used_groups({"Actions": actions}))
+        ]
+
+
+class RuleRoute(_TestRoute):
+    """Reads a rule of the test listener."""
 
     def __init__(self, elbv2: Any, rule: Callable[[], str]) -> None:
         """``rule``: returns its ARN."""
         self._elbv2 = elbv2
         self._rule = rule
 
-    def healthy_targets(self) -> frozenset[str]:
-        """Addresses that the rule sends requests to now. Raises ``MissingResource``."""
-        group_weights = parse_weights(self._read_actions(self._rule()))
-        used = [arn for arn, weight in group_weights.items() if weight]
-        return frozenset(
-            address for group in used for address in self._read_healthy_addresses(group)
-        )
+    def _read_route(self) -> tuple[str, list[dict[str, Any]]]:
+        return self._describe(self._rule())
 
 
-class ListenerRoute(_Listeners):
-    """Implements ``ports.TrialRoute``: reads a load balancer's test listener.
+class ListenerRoute(_TestRoute):
+    """Reads a load balancer's test listener.
 
     The target groups change places with every deployment, so only the listener knows which one is
     green's.
@@ -112,33 +129,40 @@ class ListenerRoute(_Listeners):
         self._rule_groups = rule_groups
         self._port = urllib.parse.urlsplit(test_url).port
 
-    def healthy_targets(self) -> frozenset[str]:
-        """Addresses that the test listener sends requests to now. Raises ``MissingResource``."""
-        return frozenset(
-            address
-            for group in self._list_used_groups()
-            for address in self._read_healthy_addresses(group)
-        )
-
-    def _list_used_groups(self) -> list[str]:
-        """Return the ARNs of the groups to which the test listener sends the service's requests."""
+    def _read_route(self) -> tuple[str, list[dict[str, Any]]]:
         listener = self.describe_listener()
         routes = [listener["DefaultActions"]]
         if self._rule_groups:
             routes = [*self._find_rules(listener["ListenerArn"], self._rule_groups).values()]
-        return [arn for route in routes for arn, weight in parse_weights(route).items() if weight]
+        return listener["ListenerArn"], [action for route in routes for action in route]
 
-    def describe_listener(self) -> dict[str, Any]:
-        """Find the test listener by its port. Raises ``MissingResource``."""
+    def list_other_routes(self, production: Sequence[Routing]) -> list[str]:
+        """Return the ARNs of the listeners and rules that forward to the serving target group, but
+        that deployments don't update. ``production`` has the routes that they do update."""
+        serving = {arn for route in production for arn in used_groups({"Actions": route.actions})}
+        moved = {route.arn for route in production}
+        names = {*map(group_name, serving)}
+        return [
+            arn
+            for listener in self._list_listeners()
+            if listener["Port"] != self._port
+            for arn, actions in self._find_rules(listener["ListenerArn"], names).items()
+            if arn not in moved and used_groups({"Actions": actions}) & serving
+        ]
+
+    def _list_listeners(self) -> Iterable[dict[str, Any]]:
         production = self._elbv2.describe_listeners(ListenerArns=[self._production])["Listeners"]
-        listeners = paginate(
+        return paginate(
             self._elbv2.describe_listeners,
             "Listeners",
             token="NextMarker",
             sent_as="Marker",
             LoadBalancerArn=production[0]["LoadBalancerArn"],
         )
-        for listener in listeners:
+
+    def describe_listener(self) -> dict[str, Any]:
+        """Find the test listener by its port. Raises ``MissingResource``."""
+        for listener in self._list_listeners():
             if listener["Port"] == self._port:
                 return dict(listener)
         raise MissingResource(
@@ -204,7 +228,8 @@ def select_rules(
 
 def used_groups(rule: Mapping[str, Any]) -> set[str]:
     """ARNs of the target groups to which a rule sends requests."""
-    return {arn for arn, weight in parse_weights(rule.get("Actions") or ()).items() if weight}
+    weights = (parse_weights([action]) for action in rule.get("Actions") or ())
+    return {arn for by_group in weights for arn, weight in by_group.items() if weight}
 
 
 def catches_all(rule: Mapping[str, Any]) -> bool:

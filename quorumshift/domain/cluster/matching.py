@@ -9,11 +9,15 @@ A member that responds but isn't one of the service's tasks is *external*, and q
 remove it. An external learner, such as a read replica, is left out of the nodes. All changes are
 blocked if an external member votes, or takes the learner slot that the next voter needs. A learner
 that is labelled as a read replica counts as external even if it doesn't respond.
+
+With blue/green, an unreachable member is *unrecognized* if ECS lists no stopped task at its
+address. It may be external, or a task that ECS has forgotten. Such a learner is left alone until a
+voter needs its slot. Such a voter counts as a stopped task, because a dead vote risks the quorum.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 
 from quorumshift.domain.cluster.observation import (
@@ -57,11 +61,13 @@ def build_cluster_observation(
     wanted_voters: int | None = None,
     replacement: Replacement | None = None,
     learners_in_all: int | None = None,
+    stopped: Collection[str] | None = None,
 ) -> ClusterObservation:
     """Combine the responses of ECS and Raft into one observation.
 
     ``stopping`` has the addresses of tasks that are being stopped but still run, which aren't among
-    ``tasks``. ``learners_in_all`` is the server's limit on learners, if known.
+    ``tasks``. ``learners_in_all`` is the server's limit on learners, if known. ``stopped`` has the
+    addresses of stopped tasks. If it's ``None``, no member is unrecognized.
 
     Every task and every listed member appears in exactly one node, except external learners, and no
     two nodes have the same address. Only ``connections`` is kept from a non-member's report,
@@ -80,6 +86,18 @@ def build_cluster_observation(
     responsive_members = member_at.keys() & view.reports.keys()
     external = sorted((responsive_members | labelled_replicas) - task_addresses)
     replicas = [address for address in external if member_at[address].role is RaftRole.LEARNER]
+    unrecognized = [
+        address
+        for address, member in sorted(member_at.items())
+        if stopped is not None
+        and address not in external
+        and member.address not in {*task_addresses, *stopped}
+        and address not in task_addresses
+    ]
+    learners = [address for address in unrecognized if member_at[address].role is RaftRole.LEARNER]
+    has_free_slot = learners_in_all is None or len(replicas) + len(learners) < learners_in_all
+    if has_free_slot or _count_blue_voters(all_tasks, member_at) >= (wanted_voters or desired):
+        replicas += learners
     for address in replicas:
         del member_at[address]
     # While the membership is unknown, a stopping task may be a voter.
@@ -113,6 +131,7 @@ def build_cluster_observation(
         wanted_voters=wanted_voters,
         replacement=replacement,
         read_replicas=tuple(replicas),
+        unrecognized=tuple(unrecognized),
         incomplete=view.incomplete,
         warnings=view.warnings,
     )
@@ -120,6 +139,11 @@ def build_cluster_observation(
         return cluster
     unsupported = (view.restore.sentence, *view.unsupported)
     return replace(cluster, unsupported=unsupported, restore=view.restore)
+
+
+def _count_blue_voters(tasks: Iterable[Task], member_at: Mapping[str, RaftMember]) -> int:
+    members = (member_at.get(task.address) for task in tasks if task.colour is Colour.BLUE)
+    return sum(member is not None and member.role is RaftRole.VOTER for member in members)
 
 
 def _can_finish(restore: UnfinishedRestore, cluster: ClusterObservation) -> bool:

@@ -312,8 +312,11 @@ class ClusterObservation:
     replacement: Replacement | None = None
     """The node that the operator is replacing, if any."""
     read_replicas: tuple[str, ...] = ()
-    """The addresses of learners outside the service that respond or are labelled as read replicas.
-    They are left alone, and aren't among the nodes."""
+    """The addresses of learners outside the service that are left alone, and aren't among the
+    nodes (see ``matching``)."""
+    unrecognized: tuple[str, ...] = ()
+    """The addresses of unreachable members at which ECS lists no task, not even a stopped one.
+    Labelled read replicas don't count, and only blue/green fills this in."""
     more_votes_at: float | None = None
     """When the delay on new voters after a scale-in ends, in epoch seconds, or ``None`` if no task
     is waiting for that."""

@@ -1,4 +1,4 @@
-"""Builds the notifications about automatic repairs that the operator may want to check."""
+"""Builds the notifications about listeners and members that the operator may want to check."""
 
 from __future__ import annotations
 
@@ -17,4 +17,26 @@ def build_rerouted_notice(service: Sender, group: str) -> Notification:
         "changed the stack's tags, so set tags only in environment.tags."
     )
     headline = Headline(Event.CLEANED_UP, "repaired a listener")
+    return compose_notification(service, headline, DeployState(), text, (STATUS,))
+
+
+def build_unknown_learner_notice(service: Sender, address: str) -> Notification:
+    """Report an unreachable learner that quorumshift leaves in the cluster."""
+    text = (
+        f"The learner at {address} doesn't respond, and ECS lists no task of this service at that "
+        "address, so it stays in the member list. Bring it back, or remove it if it's gone for "
+        "good. quorumshift removes it only if a voter can't be replaced without its learner slot."
+    )
+    headline = Headline(Event.OTHER, "a member outside the service is unreachable")
+    return compose_notification(service, headline, DeployState(), text, (STATUS,))
+
+
+def build_unknown_member_removal_notice(service: Sender, address: str) -> Notification:
+    """Report the removal of a member that may not have been one of the service's tasks."""
+    text = (
+        f"The member at {address} doesn't respond, and is being removed so that the cluster keeps "
+        "its fault tolerance. ECS lists no task of this service at that address, but it forgets a "
+        "stopped task after about an hour. If this member runs elsewhere, you have to add it again."
+    )
+    headline = Headline(Event.CLEANED_UP, "removing an unknown member")
     return compose_notification(service, headline, DeployState(), text, (STATUS,))

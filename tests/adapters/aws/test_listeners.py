@@ -40,7 +40,12 @@ def make_listener(port: int, **weights: int) -> dict[str, Any]:
         {"TargetGroupArn": f"arn:{name}", "Weight": weight} for name, weight in weights.items()
     ]
     action = {"Type": "forward", "ForwardConfig": {"TargetGroups": groups}}
-    return {"Port": port, "LoadBalancerArn": "arn:lb", "DefaultActions": [action]}
+    return {
+        "ListenerArn": f"arn:{port}",
+        "Port": port,
+        "LoadBalancerArn": "arn:lb",
+        "DefaultActions": [action],
+    }
 
 
 def test_production_target_groups_are_read_with_weights_and_healthy_targets() -> None:

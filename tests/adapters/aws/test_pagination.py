@@ -182,6 +182,7 @@ def listeners() -> Any:
     listener = {
         "Port": 9090,
         "LoadBalancerArn": "arn:lb",
+        "ListenerArn": "arn:t",
         "DefaultActions": [{"Type": "forward", "TargetGroupArn": "arn:g"}],
     }
     listed = make_paged_operation("Listeners", [listener], "NextMarker", "Marker")

@@ -342,6 +342,7 @@ class EcsService:
                 and task.get("lastStatus") in _MAY_ANSWER
                 and (address := self._address(task))
             ),
+            stopped=frozenset(map(self._address, listing.stopped)),
             scaled_in=_scaled_in(
                 task for task in found if _colour_of(task, colours) is Colour.BLUE
             ),
