@@ -28,6 +28,7 @@ from collections.abc import Iterator, Mapping
 
 from quorumshift import registry
 from quorumshift.adapters.aws.ecs.instances import FIRST_DYNAMIC, LAST_DYNAMIC
+from quorumshift.adopt.backups import draft_snapshot_keys
 from quorumshift.adopt.obstacles import SECRETS_MANAGER, list_to_dos
 from quorumshift.adopt.running_service import RunningService, usual_raft_keys
 from quorumshift.adopt.team_tables import insert_team_tables
@@ -45,11 +46,6 @@ _MAX_STOP_SECONDS = 120
 _MAX_ON_DEMAND_BASE = 9
 _SPARE_MINUTES = 120
 """The part of a deadline that is reserved for green's start and for the handover."""
-_BACKUP_HINT_LINES = (
-    "# Uncomment both keys for daily backups to S3. See `quorumshift manual recovery` first.",
-    "# snapshot_days = 30",
-    "# snapshot_daily = true",
-)
 _GUESSED_LINE = "guessed = true # TO DO: review the settings in [raft], then delete this line"
 
 
@@ -295,9 +291,7 @@ def _draft_raft(running: RunningService) -> tuple[str, list[str]]:
     keys = [*server_lines, *required_lines, *port_hint]
     if running.is_guessed:
         keys.append(_GUESSED_LINE)
-    # ``exclusive`` lists the keys that this server accepts and some others don't.
-    if running.rolls and "raft.snapshot_days" in extension.exclusive:
-        keys += _BACKUP_HINT_LINES
+    keys += draft_snapshot_keys(running)
     return "raft", keys
 
 

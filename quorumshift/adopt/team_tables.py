@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 from collections.abc import Mapping
 
@@ -15,19 +16,25 @@ _TABLES_TEMPLATE = """
 [environment]
 name = "{name}" # {remark}
 
-# Set at least one of these to be notified of a rollback or a lost quorum.
+# Who is notified of a rollback or a lost quorum. In production, you must set one of these.
 [notifications]
-# email = "on-call@example.com"
+{email}
 # slack_secret = "slack-webhook" # a secret that holds a Slack webhook URL
 """
+_EXAMPLE_EMAIL = '# email = "on-call@example.com"'
 
 
 def insert_team_tables(draft: str, tags: Mapping[str, str] | None = None, cluster: str = "") -> str:
     """Insert ``[environment]`` and ``[notifications]`` before a draft's ``[service]`` table. The
     running service's tags and cluster name, if any, suggest the environment's name."""
     name, remark = _guess_environment(tags or {}, cluster)
-    tables = _TABLES_TEMPLATE.format(name=name, remark=remark)
+    tables = _TABLES_TEMPLATE.format(name=name, remark=remark, email=_EXAMPLE_EMAIL)
     return draft.replace("\n[service]\n", f"{tables}\n[service]\n", 1)
+
+
+def insert_email(draft: str, address: str) -> str:
+    """Set ``notifications.email`` in a draft that has the team's tables."""
+    return draft.replace(_EXAMPLE_EMAIL, f"email = {json.dumps(address, ensure_ascii=False)}", 1)
 
 
 def _guess_environment(tags: Mapping[str, str], cluster: str) -> tuple[str, str]:

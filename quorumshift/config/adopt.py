@@ -174,7 +174,7 @@ class Adopt:
     deployment_group: bool = keyword(False, effect=FIXED)
     """Uses the existing CodeDeploy application and deployment group specified by
     ``names.application`` and ``names.deployment_group``. The group's settings aren't changed.
-    Instead, quorumshift adds its alarms and automatic rollback to each deployment."""
+    Instead, quorumshift adds automatic rollback to each deployment."""
     task_role: str = _declare_role(effect=SAFE)
     """The existing service's task role."""
     execution_role: str = _declare_role(effect=SAFE)

@@ -38,6 +38,11 @@ def _warn_of_retention(old: int, new: int) -> str:
     return ""
 
 
+def _warn_of_schedule(_: bool | None, new: bool | None) -> str:
+    # The key is on unless it's false.
+    return "scheduled snapshots stop, and even the latest one expires" if new is False else ""
+
+
 def _warn_of_email(old: str, new: str) -> str:
     confirmation = f", and {new} gets none until its subscription is confirmed" if new else ""
     return f"{old} gets no more notifications{confirmation}" if old else ""
@@ -64,7 +69,7 @@ _WARNINGS: Mapping[str, Warn] = {
     "service.clients": _if_entries_removed(_DISCONNECTED),
     "adopt.vpc_ranges": _if_entries_removed(_DISCONNECTED),
     "raft.snapshot_days": _warn_of_retention,
-    "raft.snapshot_daily": _if_turned_off("daily snapshots stop, and even the latest one expires"),
+    "raft.snapshot_daily": _warn_of_schedule,
     "notifications.email": _warn_of_email,
     "notifications.slack_secret": _if_replaced("the old webhook gets no more notifications"),
     "notifications.topic": _warn_of_topic,

@@ -62,6 +62,7 @@ class Check:
     ``terraform``: the same fix as Terraform code, since Terraform would undo the commands.
     ``containers``: container definitions to add to the task definition, each as JSON.
     ``configuration``: lines to paste into ``quorumshift.toml``.
+    ``log``: lines from the tasks' logs that may explain the failure.
     """
 
     name: str
@@ -72,6 +73,7 @@ class Check:
     terraform: tuple[str, ...] = ()
     containers: tuple[str, ...] = ()
     configuration: tuple[str, ...] = ()
+    log: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -168,10 +170,13 @@ class Checklist:
         fix: str,
         snippet: FixSnippet = ((), ()),
         configuration: tuple[str, ...] = (),
+        log: tuple[str, ...] = (),
     ) -> None:
         """Add a FAIL. ``configuration`` holds lines to paste into ``quorumshift.toml``."""
         self._checks.append(
-            Check(name, CheckState.FAIL, finding, fix, *snippet, configuration=configuration)
+            Check(
+                name, CheckState.FAIL, finding, fix, *snippet, configuration=configuration, log=log
+            )
         )
 
     def skip(self, reason: str, *names: str) -> None:

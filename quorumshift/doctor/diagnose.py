@@ -16,8 +16,10 @@ from quorumshift.adapters.aws.account import Account
 from quorumshift.adapters.aws.functions import ObserveFunction
 from quorumshift.doctor import (
     account,
+    clients,
     deletions,
     deployment,
+    formation,
     images,
     keys,
     launcher,
@@ -46,8 +48,8 @@ from quorumshift.domain.releases import VERSION
 T = TypeVar("T")
 
 SUBJECTS = (
-    *(account, keys, vpc, network, service, deployment, roles, role_quota, images),
-    *(notifications, raft, launcher, deletions),
+    *(account, keys, vpc, network, clients, service, deployment, roles, role_quota, images),
+    *(notifications, raft, formation, launcher, deletions),
 )
 GROUPS = (
     *("configuration", "account", "network", "service", "voters", "traffic", "deployment", "roles"),

@@ -14,6 +14,7 @@ Here, the *canary* is a scheduled redeployment of the current revision, not the 
 from __future__ import annotations
 
 from dataclasses import dataclass
+from typing import Any
 
 from quorumshift.adapters.aws.client import paginate
 from quorumshift.doctor.checks import Checklist, PendingStacks, because, check
@@ -21,6 +22,7 @@ from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.queries import Aws, Facts, query, read_identity
 from quorumshift.doctor.resource_types import SCHEDULE, TOPIC, describe_resource
 
+SUBSCRIPTIONS_CHECK = "subscriptions"
 _NO_RECIPIENT_WARNING = "no one would be alerted to a rollback or a lost quorum in production"
 _ADD_RECIPIENT = (
     "set notifications.email or notifications.slack_secret, or subscribe to the SNS topic"
@@ -47,20 +49,24 @@ class Canary:
 
 @query("sns:GetTopicAttributes", "sns:ListSubscriptionsByTopic")
 def read_topic(aws: Aws) -> Topic | None:
-    """Read the topic's KMS key and count its subscriptions. A subscription has no ARN until it's
-    confirmed (Amazon SNS API Reference, "ListSubscriptionsByTopic")."""
-    sns = aws("sns")
+    """Read the topic's KMS key and count its subscriptions."""
     arn = aws[read_identity].required.arn_of("sns", aws.expected.names.topic)
     if (topic := describe_resource(aws, TOPIC, arn)) is None:
         return None
     key = topic.get("Attributes", {}).get("KmsMasterKeyId", "")
+    return Topic(*count_subscriptions(aws("sns"), arn), key)
+
+
+def count_subscriptions(sns: Any, arn: str) -> tuple[int, int]:
+    """Count a topic's confirmed and pending subscriptions. A subscription has no ARN until it's
+    confirmed (Amazon SNS API Reference, "ListSubscriptionsByTopic")."""
     subscriptions = paginate(
         sns.list_subscriptions_by_topic, "Subscriptions", "NextToken", TopicArn=arn
     )
     confirmed = [
         str(subscription["SubscriptionArn"]).startswith("arn:") for subscription in subscriptions
     ]
-    return Topic(confirmed.count(True), confirmed.count(False), key)
+    return confirmed.count(True), confirmed.count(False)
 
 
 @query("scheduler:GetSchedule")
@@ -96,11 +102,11 @@ def check_notifications(
         )
     # The topic doesn't exist yet, but the configuration already shows that nobody will subscribe.
     if pending_reason and facts[read_topic].absent and _lacks_recipient(expected, pending_reason):
-        checks.warn("subscriptions", _NO_RECIPIENT_WARNING, _ADD_RECIPIENT)
+        checks.warn(SUBSCRIPTIONS_CHECK, _NO_RECIPIENT_WARNING, _ADD_RECIPIENT)
         return
     if topic is None:
         checks.skip(
-            pending_reason or because("the SNS topic is missing or unreadable"), "subscriptions"
+            pending_reason or because("the SNS topic is missing or unreadable"), SUBSCRIPTIONS_CHECK
         )
         return
     if topic.key.endswith("alias/aws/sns"):
@@ -115,7 +121,7 @@ def check_notifications(
         )
     else:
         checks.ok("topic", expected.names.topic)
-    name = "subscriptions"
+    name = SUBSCRIPTIONS_CHECK
     finding = f"{topic.confirmed} confirmed, {topic.pending} pending"
     email = expected.configuration.notifications.email
     update_adds_email = email and expected.why_new(lambda config: config.notifications.email)

@@ -263,6 +263,8 @@ def check_nodes(
     non_member_note = f"; non-member tasks: {non_members}" if non_members else ""
     if unreachable and busy_reason:
         checks.skip(busy_reason, _RESPONSE_CHECK)
+    elif not members:
+        checks.skip(because("no task is known to be a member"), _RESPONSE_CHECK)
     else:
         finding = (
             f"{join_sorted(unreachable)} did not respond"

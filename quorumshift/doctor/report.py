@@ -165,6 +165,7 @@ def _format_check(check: Check) -> list[str]:
         "or in Terraform": check.terraform,
         "in containerDefinitions": ",\n".join(check.containers).splitlines(),
         "in quorumshift.toml": check.configuration,
+        "logs": check.log,
     }
     indent = " " * len(prefix)
     for title, snippet_lines in snippets.items():

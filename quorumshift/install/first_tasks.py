@@ -15,9 +15,7 @@ from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws.client import aws_error_code
 from quorumshift.adapters.aws.ecs.service import list_tasks
-from quorumshift.adapters.aws.logs import TaskLogs
-from quorumshift.domain.arns import arn_suffix
-from quorumshift.domain.errors import ObservationFailed, Transient
+from quorumshift.domain.errors import ObservationFailed
 from quorumshift.install.assembly import Json
 from quorumshift.names import Names
 
@@ -35,7 +33,6 @@ class FailedTask:
     """A task that ECS has stopped because it crashed, failed a health check or couldn't start."""
 
     arn: str
-    task_definition: str
     reason: str
     has_started: bool
     """Whether its containers ran, so that they could write logs."""
@@ -87,17 +84,6 @@ def read_first_tasks(client: Callable[..., Any], names: Names, since: datetime) 
         raise ObservationFailed(str(error)) from error
 
 
-def read_log_tail(client: Callable[..., Any], task: FailedTask) -> str:
-    """Return the end of a task's output, or the reason why it can't be read."""
-    try:
-        response = client("ecs").describe_task_definition(taskDefinition=task.task_definition)
-        definition = response["taskDefinition"]
-        container = definition["containerDefinitions"][0]["name"]  # the stacks define only one
-        return TaskLogs(client("logs"), definition, container).read_tail(arn_suffix(task.arn))
-    except (ClientError, Transient) as error:
-        return f"(could not read the logs: {error})"
-
-
 def _read_tasks(client: Callable[..., Any], names: Names, since: datetime) -> FirstTasks:
     ecs = client("ecs")
     services = ecs.describe_services(cluster=names.cluster, services=[names.service])
@@ -136,7 +122,7 @@ def _parse_failed_task(task: Json) -> FailedTask:
             reasons.append(f"exit code {container['exitCode']}")
     reason = "; ".join(dict.fromkeys(text.rstrip(". ") for text in reasons))
     has_started = task.get("stopCode") != "TaskFailedToStart"
-    return FailedTask(task["taskArn"], task["taskDefinitionArn"], reason, has_started)
+    return FailedTask(task["taskArn"], reason, has_started)
 
 
 def _passes_balancer_check(client: Callable[..., Any], service: Json) -> bool:

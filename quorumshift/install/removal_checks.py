@@ -9,7 +9,9 @@ from typing import Any
 
 from quorumshift.adapters.aws.account import Account
 from quorumshift.adapters.aws.client import paginate
+from quorumshift.config.clients import CLIENT_GROUP_OUTPUT
 from quorumshift.domain.arns import arn_suffix
+from quorumshift.domain.text import and_list
 from quorumshift.install.changes import Obstacle
 from quorumshift.install.creation import ignore_missing
 from quorumshift.install.service_stacks import DELETION_PROTECTION, LOAD_BALANCER, ServiceStacks
@@ -42,6 +44,7 @@ def list_obstacles(
             account.client("cloudformation"), installed, list_ids_of_type(*_SHAREABLE)
         ),
         *_check_traffic_role(account.client("ecs"), installed, list_ids_of_type("AWS::IAM::Role")),
+        *_check_client_group(account.client("ec2"), installed),
     ]
     if not ignores_protection:
         obstacles += _check_deletion_protection(account, installed, list_ids_of_type(LOAD_BALANCER))
@@ -64,6 +67,24 @@ def _check_other_services(
             yield Obstacle(
                 f"Stack {name} uses {shared}, which would be deleted. Remove that service first."
             )
+
+
+def _check_client_group(ec2: Any, installed: ServiceStacks) -> Iterator[Obstacle]:
+    """Yield an obstacle if a client still has the client security group. EC2 would refuse to delete
+    the group, but only after the service was gone."""
+    for stack in installed.stacks:
+        if group := stack.summary.outputs.get(CLIENT_GROUP_OUTPUT):
+            interfaces = paginate(
+                ec2.describe_network_interfaces,
+                "NetworkInterfaces",
+                "NextToken",
+                Filters=[{"Name": "group-id", "Values": [group]}],
+            )
+            if users := [interface["NetworkInterfaceId"] for interface in interfaces]:
+                yield Obstacle(
+                    f"The client security group {group} is still attached to {and_list(users)}. "
+                    "Stop those clients, or remove the group from them."
+                )
 
 
 def _check_traffic_role(

@@ -1,4 +1,4 @@
-"""Deletes the blue/green stacks without paging anyone or leaving a lock behind."""
+"""Deletes a service's stacks without paging anyone or leaving a lock behind."""
 
 from __future__ import annotations
 
@@ -54,7 +54,7 @@ class Teardown:
             if not self._installed.owns_service:
                 self._detach_adopted_service()
             elif self._installed.pipeline:  # the deployment stack is complete
-                self._stop_handovers()
+                self._stop_executions()
             self._release_locks()
             deletion = self._stacks.start_deletion(stack.summary)
         retained = self._stacks.finish_deletion(deletion, self._release_late_locks)
@@ -81,12 +81,15 @@ class Teardown:
             yield
             undo.pop_all()
 
-    def _stop_handovers(self) -> None:
-        """Stop any running handover, which would lock the tasks again and then report their
-        loss."""
+    def _stop_executions(self) -> None:
+        """Stop any running handover or guard's watch, which would lock the tasks again and then
+        report their loss."""
+        reason, executions = "The service is being deleted.", self._wiring.executions
+        if (execution := executions.latest()) and execution.running:
+            executions.stop(execution.id, reason)
         prefix = self._wiring.locate("handover").replace(":stateMachine:", ":execution:")
         for name in self._wiring.handovers.running():
-            self._wiring.executions.stop(f"{prefix}:{name}", "The service is being deleted.")
+            executions.stop(f"{prefix}:{name}", reason)
 
     def _detach_adopted_service(self) -> None:
         """Remove what deployments have added to the service. Updating only its deployment

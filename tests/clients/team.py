@@ -87,7 +87,9 @@ class Team:
 
     def draft(self, bake_seconds):
         """Write the guard's configuration with ``init``."""
-        self.run("init", "--from-service", f"main/{self.services[0]}")
+        self.run(
+            "init", "--from-service", f"main/{self.services[0]}", "--email", "on-call@example.com"
+        )
         file = self.folder / "quorumshift.toml"
         bake = f"[deployment]\nnode_bake_seconds = {bake_seconds:.0f}\n"
         text = file.read_text()

@@ -56,7 +56,7 @@ EXPECTED = Expected(
     Configuration(
         service=Service(name="app", health_port=3001, secrets={"TOKEN": "token"}),
         schedule=Schedule(enabled=True),
-        load_balancer=LoadBalancer(certificate="arn:certificate", listener_port=80),
+        load_balancer=LoadBalancer(certificate="arn:certificate", listener_port=80, internal=False),
         notifications=Notifications(email="team@example.com"),
         build=Build(repository="https://github.com/owner/app"),
         github=GitHub(repository="owner/app"),

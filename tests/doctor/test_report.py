@@ -61,7 +61,7 @@ def test_json_output_includes_every_check_and_the_counts_by_state() -> None:
     first = document["groups"][1]["checks"][0]
     assert first.keys() == {
         *("name", "state", "seen", "fix"),
-        *("commands", "terraform", "containers", "configuration"),
+        *("commands", "terraform", "containers", "configuration", "log"),
     }
     assert len(document["groups"][1]["checks"]) == 4
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 
+from quorumshift.adopt.team_tables import insert_email
 from quorumshift.config import load
 from quorumshift.config.reading import as_stored
 from quorumshift.config.settings import Settings
@@ -60,10 +61,11 @@ class GuardedAccount(RollingAccount):
         self.dashboards = set()
 
     def draft(self, file, cluster="main", **replacements):
-        """Run ``init``, apply each ``(old, new)`` replacement to the file, and return ``init``'s
-        stderr."""
+        """Run ``init``, add a recipient, apply each ``(old, new)`` replacement to the file, and
+        return ``init``'s stderr."""
         code, stderr = self.init(file, f"{cluster}/{','.join(NODES)}")
         assert code == 0, stderr
+        file.write_text(insert_email(file.read_text(), "on-call@example.com"))
         for old, new in replacements.values():
             text = file.read_text()
             assert old in text

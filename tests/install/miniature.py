@@ -62,7 +62,9 @@ class Miniature:
         self.file = folder / "quorumshift.toml"
         self.cluster, self.doctor_groups = READY, ()
         self._tables = {
+            "format": 4,
             "environment": {"name": "dev"},
+            "notifications": {"email": "on-call@example.com"},
             "service": {"name": self.name},
             "names": {"cluster": stage.name, "service": stage.name},
             "load_balancer": {"plain_http": True},

@@ -180,7 +180,8 @@ def test_an_adopted_service_keeps_running_without_our_locks(adopted, delete):
         )
     )
 
-    assert "is still running" in adopted.run("uninstall --yes")
+    assert "each task that AWS replaces costs a voter" in adopted.refuse("uninstall --yes")
+    assert "is still running" in adopted.run("uninstall --yes --keep-service")
     assert [task["taskArn"] for task in stage.tasks()] == tasks
     (protection,) = stage.ecs.get_task_protection(cluster=stage.name, tasks=tasks)["protectedTasks"]
     assert not protection["protectionEnabled"]
@@ -196,7 +197,7 @@ def test_the_role_that_an_adopted_service_uses_is_never_deleted(adopted, monkeyp
     assert "Run `quorumshift install` first" in adopted.refuse("uninstall --yes")
     role["DeletionPolicy"] = "RetainExceptOnCreate"
     adopted.run(INSTALL)
-    assert f"kept {adopted.name} (AWS::IAM::Role)" in adopted.run("uninstall --yes")
+    assert f"kept {adopted.name} (AWS::IAM::Role)" in adopted.run("uninstall --yes --keep-service")
 
 
 def test_an_adopted_service_keeps_its_own_hooks_and_alarms():

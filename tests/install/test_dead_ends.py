@@ -13,7 +13,7 @@ import pytest
 
 from awsstage.cloudformation import changes
 from awsstage.testing.service import engine, until
-from quorumshift.cli.commands.install import blue_green_removal
+from quorumshift.cli.commands.install import removal
 from quorumshift.install import final_snapshot
 from quorumshift.install.assembly import Stack
 from quorumshift.install.stack_advice import explain_failed_rollback
@@ -153,7 +153,7 @@ def test_a_second_uninstall_uses_the_final_snapshot_of_the_first(miniature, monk
     miniature.run(INSTALL)
     delete_stack = Teardown.delete
     with monkeypatch.context() as patch:
-        patch.setattr(blue_green_removal, "invoke_when_active", lambda *_: {"location": location})
+        patch.setattr(removal, "save_snapshot", lambda *_: location)
         patch.setattr(Teardown, "delete", interrupt_after_the_pipeline)
         miniature.run(delete, 130)
 

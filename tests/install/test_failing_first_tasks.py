@@ -26,7 +26,7 @@ from tests.install.miniature import READY, UNLOCKED, answer_prompt, build_resour
 __all__ = ["engine", "miniature"]
 
 INSTALL = "install --yes"
-FAILED = FailedTask("task", "definition", "Essential container in task exited", has_started=True)
+FAILED = FailedTask("task", "Essential container in task exited", has_started=True)
 
 
 @pytest.fixture
@@ -96,19 +96,18 @@ def test_tasks_that_cannot_be_read_are_not_taken_for_a_missing_service():
 
 
 @pytest.mark.parametrize(
-    ("statuses", "delete_service", "is_unfinished"),
+    ("statuses", "is_unfinished"),
     [
-        ({"service": "CREATE_IN_PROGRESS"}, None, True),
-        ({"service": "ROLLBACK_COMPLETE"}, None, True),
-        ({"service": "CREATE_COMPLETE"}, "orders", False),
-        ({"service": "DELETE_IN_PROGRESS"}, "orders", True),
-        ({}, "orders", True),
-        ({}, None, False),
-        ({"deployment": "CREATE_COMPLETE"}, "orders", False),
+        ({"service": "CREATE_IN_PROGRESS"}, True),
+        ({"service": "ROLLBACK_COMPLETE"}, True),
+        ({"service": "CREATE_COMPLETE"}, False),
+        ({"service": "DELETE_IN_PROGRESS"}, False),
+        ({}, False),
+        ({"deployment": "CREATE_COMPLETE"}, False),
     ],
 )
-def test_uninstall_deletes_a_rolling_service_only_if_it_is_unfinished(
-    monkeypatch, statuses, delete_service, is_unfinished
+def test_a_rolling_service_is_unfinished_only_if_its_stack_was_never_created(
+    monkeypatch, statuses, is_unfinished
 ):
     stacks = {
         f"orders-{part}": Existing("id", part, status, "", "", protected=False)
@@ -117,7 +116,6 @@ def test_uninstall_deletes_a_rolling_service_only_if_it_is_unfinished(
     monkeypatch.setattr(guard, "Installer", lambda *_: Mock(stacks=Mock(describe=stacks.get)))
     service = Mock(names=Mock(root="orders", stack="orders-deployment"))
     service.configuration.adopt.service = False
-    service.options.delete_service = delete_service
     assert guard.has_unfinished_service(service) is is_unfinished
 
 

@@ -250,10 +250,38 @@ def test_failed_required_check_blocks_install_unless_it_is_skipped(account, prod
     assert run_install(account, prod, "--skip-check", "server")[0] == REACHED_SYNTHESIS
 
 
-def test_install_warns_if_no_one_would_receive_notifications(account, prod, other):
-    account.draft(prod)
-    account.draft(other, key=("# email =", "email ="))
-    assert ["No one will receive" in run_install(account, one)[1] for one in (prod, other)] == [
-        True,
-        False,
-    ]
+NO_EMAIL = ('email = "on-call@example.com"', "")
+
+
+def test_a_first_guard_in_production_needs_a_recipient_unless_that_is_declined(account, prod):
+    account.draft(prod, key=NO_EMAIL)
+    code, output = run_install(account, prod)
+    assert (code, "No one would be alerted" in output) == (4, True)
+    option = output.split("`")[-2].split()
+    assert run_install(account, prod, *option)[0] == REACHED_SYNTHESIS
+
+
+def test_a_guard_needs_no_recipient_outside_production(account, prod):
+    account.draft(prod, key=NO_EMAIL, name=('name = "prod"', 'name = "staging"'))
+    assert run_install(account, prod)[0] == REACHED_SYNTHESIS
+
+
+def test_a_guards_update_is_never_refused_for_lacking_a_recipient(account, prod):
+    account.draft(prod, key=NO_EMAIL)
+    account.guard(prod)
+    assert run_install(account, prod)[0] == REACHED_SYNTHESIS
+
+
+def test_uninstall_refuses_to_strand_a_cluster_whose_members_the_guard_manages(
+    account, prod, monkeypatch
+):
+    monkeypatch.setattr("quorumshift.install.stacks.Stacks.resources", lambda *_: [])
+    monkeypatch.setattr(
+        "quorumshift.cli.guard_views.GuardViews.why_uninstall_must_wait", lambda _: ""
+    )
+    account.draft(prod, key=("[cluster]\n", '[cluster]\nmembership = "managed"\n'))
+    account.guard(prod)
+    code, out, _ = run_in_account(account, prod, "uninstall", "--yes")
+    assert code == 4
+    assert "--keep-service" in out
+    assert "--delete-service" not in out, "an adopted service is never deleted"

@@ -17,6 +17,7 @@ from quorumshift.config import LoadBalancer, load
 from quorumshift.servers.etcd.launcher.proxy import HEALTH_PATH
 from tests.etcd_releases import read_pinned_version
 
+GIT_FILES = [".gitattributes", ".gitignore"]
 FILES = ["Dockerfile", "launcher.pyz", "quorumshift.toml"]
 
 
@@ -32,7 +33,7 @@ def list_file_names(folder):
 
 def test_init_writes_a_dockerfile_the_launcher_and_a_matching_configuration(folder):
     assert main(["init", "--server", "etcd", "--name", "orders"]) == 0
-    assert list_file_names(folder) == FILES
+    assert list_file_names(folder) == GIT_FILES + FILES
     written = load(folder / "quorumshift.toml")
     assert (written.raft.launcher, written.load_balancer.internal) == (True, True)
     assert written.service.health_path == HEALTH_PATH
@@ -44,7 +45,7 @@ def test_the_rolling_cluster_has_no_load_balancer_and_sends_clients_to_the_launc
     """``usual`` is the blue/green starter. The rolling one locks tasks for ECS's maximum of 48
     hours."""
     assert main(["init", "--server", "etcd", "--engine", "rolling", "--name", "orders"]) == 0
-    assert list_file_names(folder) == FILES
+    assert list_file_names(folder) == GIT_FILES + FILES
     (folder / "usual.toml").write_bytes(
         starter.build_files("etcd", "orders")[starter.CONFIGURATION]
     )

@@ -45,7 +45,7 @@ def main(engine, folder):
     terminal = Terminal(folder)
     terminal.install_quorumshift()
     template = "rolling" if engine == "rolling" else "codedeploy"
-    terminal.run(f"quorumshift init --server etcd --engine {template}")
+    terminal.run(f"quorumshift init --server etcd --engine {template} --email on-call@example.com")
     terminal.edit_configuration(
         {"environment.name": "prod", "deployment.engine": engine, "service.secrets.KEY": "key"}
     )

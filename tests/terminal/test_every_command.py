@@ -53,7 +53,10 @@ GUARD_COMMANDS = (
     CommandCase("selftest", "an estimated .* nothing was created", 4, answer="n"),
     CommandCase("selftest --quick", "Passed: "),
     CommandCase("list", "quorumshift init --from-service main/node-1,node-2,node-3"),
-    CommandCase("init --from-service main/node-1,node-2,node-3", "Created quorumshift.toml"),
+    CommandCase(
+        "init --from-service main/node-1,node-2,node-3 --email on-call@example.com",
+        "Created quorumshift.toml",
+    ),
     CommandCase("status", NO_GUARD, 1),
     CommandCase("plan", "No guard is installed", 1),
     CommandCase("doctor", "0 FAIL"),

@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Any
 
 from quorumshift import registry, starter
+from quorumshift.adopt import git_settings
 from quorumshift.cli.errors import ExitCode, add_debug, run_reporting_errors
 from quorumshift.cli.output import print_wrapped
 from quorumshift.cli.service import command_line, default_configuration, tell
@@ -74,6 +75,12 @@ def add_to(verb: Any) -> None:
         "to change the cluster; requires --from-service",
     )
     verb.add_argument(
+        "--email",
+        metavar="ADDRESS",
+        help="the address that receives alerts, which a production service needs unless you use "
+        "Slack or your own topic (default: ask, if there is a terminal)",
+    )
+    verb.add_argument(
         "--region",
         metavar="NAME",
         help="the AWS Region (default: the one in the service's ARN, or in your AWS environment or "
@@ -93,9 +100,11 @@ def run(options: argparse.Namespace) -> int:
 
 def _run(options: argparse.Namespace) -> int:
     from quorumshift.adopt import presets
+    from quorumshift.adopt.backups import explain_missing_backup
     from quorumshift.adopt.cost import describe_cost
     from quorumshift.adopt.drafting import draft_new_service
     from quorumshift.adopt.running_service import short_name
+    from quorumshift.cli.recipient import add_recipient, parse_email
     from quorumshift.config import load
     from quorumshift.doctor.preset_limits import describe_preset_limits
 
@@ -114,10 +123,12 @@ def _run(options: argparse.Namespace) -> int:
         raise InvalidRequest(
             "--observe requires --from-service, because only a running cluster can be observed"
         )
+    email = None if options.email is None else parse_email(options.email)
     starter.refuse_existing(target, "use --config to choose a different file")
     name, left = short_name(options.name or Path.cwd().name), ()
     preset = "" if options.server in registry.SERVERS else options.server or ""
     which = "" if target == default_configuration() else f" --config {target}"
+    has_volumes = options.server in presets.list_names()  # an example that knows no service
     if options.server and not options.from_service:
         files = {
             target if file == starter.CONFIGURATION else target.with_name(file): content
@@ -130,22 +141,30 @@ def _run(options: argparse.Namespace) -> int:
             left = presets.list_caveats(preset)
             then = f"resolve the TO DO comments in the file, then run `quorumshift doctor{which}`"
     else:
-        text, left, preset = (
-            _from_service(options) if options.from_service else (draft_new_service(name), (), "")
+        text, left, preset, has_volumes = (
+            _from_service(options)
+            if options.from_service
+            else (draft_new_service(name), (), "", False)
         )
         files = {target: escape_control_characters(text).encode()}
         first = "" if options.from_service else "edit the file for your service, then "
         doctor = command_line("doctor", options, with_file=True)
         then = f"{'resolve the to-do items above, then ' if left else first}run `{doctor}`"
+    files[target] = add_recipient(files[target], email)
     starter.write_new_files(files)
     for sentence in (*left, *(_unreadable(target, left) if options.from_service else ())):
         tell(f"to do: {sentence}")
     if limits := describe_preset_limits(preset):
         tell(f"note: {limits}")
     lines = [f"Created {and_list([str(file) for file in files])}"]
-    if not options.from_service and options.server not in presets.list_names():
-        with contextlib.suppress(InvalidConfiguration):  # the next command reports it
-            lines.append(describe_cost(load(target)))
+    if image_files := [file for file in files if file != target]:
+        lines.append(git_settings.protect_files(image_files))
+    with contextlib.suppress(InvalidConfiguration):  # the next command reports it
+        configuration = load(target)
+        if warning := explain_missing_backup(configuration, has_volumes=has_volumes):
+            lines.append(warning)
+        if not options.from_service and options.server not in presets.list_names():
+            lines.append(describe_cost(configuration))
     print_wrapped("\n".join([*lines, f"Next: {then}"]))
     return ExitCode.DEPLOYED
 
@@ -182,8 +201,9 @@ def _named_services(given: list[str]) -> tuple[str | None, str, list[str]]:
     return region, cluster, list(dict.fromkeys(services))
 
 
-def _from_service(options: argparse.Namespace) -> tuple[str, tuple[str, ...], str]:
-    """Return the drafted file, its to-dos, and the name of its preset."""
+def _from_service(options: argparse.Namespace) -> tuple[str, tuple[str, ...], str, bool]:
+    """Return the drafted file, its to-dos, its preset's name, and whether all nodes have
+    volumes."""
     from quorumshift.adapters.aws.account import Account, readable_errors
     from quorumshift.adopt.drafting import draft_running_service
     from quorumshift.adopt.obstacles import list_to_dos, refuse_unsupported
@@ -202,4 +222,5 @@ def _from_service(options: argparse.Namespace) -> tuple[str, tuple[str, ...], st
         raise InvalidRequest(
             f"--observe requires rolling deployments, which {services[0]} does not use"
         )
-    return draft_running_service(seen), list_to_dos(seen), seen.preset
+    has_volumes = not any(service.empty_disks for service in seen.services)
+    return draft_running_service(seen), list_to_dos(seen), seen.preset, has_volumes

@@ -162,7 +162,7 @@ def run_scenario(name, folder, program):
 
         services, observer = start_cluster(stage, kind, server, ec2)
         before = list_live_tasks(stage)
-        typed("quorumshift init --from-service main/node-1")
+        typed("quorumshift init --from-service main/node-1 --email on-call@example.com")
         report = json.loads(typed("quorumshift doctor --output json", (0, 4)))
         failed = [
             check

@@ -168,7 +168,8 @@ class Company:
 
     def prepare(self, cluster):
         """Follow the README, with the company's rules."""
-        self.typed(cluster, f"quorumshift init --from-service {cluster}/{','.join(NODES)}")
+        options = f"--from-service {cluster}/{','.join(NODES)} --email on-call@example.com"
+        self.typed(cluster, f"quorumshift init {options}")
         self.edit(cluster, "[deployment]\n", "[deployment]\nnode_bake_seconds = 5\n")
         role = f"{cluster}-cloudformation"
         self.iam.create_role(RoleName=role, AssumeRolePolicyDocument="{}")

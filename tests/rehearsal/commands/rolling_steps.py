@@ -252,11 +252,12 @@ def the_guard_is_removed_and_installed_again(stage: Stage) -> None:
     for option in ("--name", "--guard"):
         assert stage.run(0, "policy", "on-call", option, configuration.names.root)[0] == policy
     assert "part 2 of" in stage.run(0, "policy", "install", "--part", "2")[1]
-    assert stage.json(0, "uninstall", "--dry-run", *aws_options)["ending"] == "previewed"
+    uninstall = ("uninstall", "--keep-service")
+    assert stage.json(0, *uninstall, "--dry-run", *aws_options)["ending"] == "previewed"
     with stage.on_a_terminal("no\n"):
-        assert "Lambda::Function" in stage.run(4, "uninstall")[1]
+        assert "Lambda::Function" in stage.run(4, *uninstall)[1]
     assert get_protection_by_task(stage) == dict.fromkeys(before, True)
-    assert stage.run(0, "uninstall", "--yes", "--verbose")[0].startswith("Removed the guard")
+    assert stage.run(0, *uninstall, "--yes", "--verbose")[0].startswith("Removed the guard")
     assert (get_protection_by_task(stage), left()) == (dict.fromkeys(before, False), [])
     (unguarded,) = stage.json(0, "list")["unguarded"]
     assert unguarded["services"] == [*configuration.ecs_services]
@@ -336,7 +337,7 @@ STEPS = (
         uses=(
             "install --dry-run --yes --libraries --config --region --profile --debug --output",
             "install --skip-check --force --verbose",
-            "uninstall --verbose",
+            "uninstall --verbose --keep-service",
             "policy --part --config --name --guard --region --profile --debug",
             "uninstall --dry-run --yes --config --region --profile --debug --output",
         ),

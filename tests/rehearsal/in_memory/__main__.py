@@ -107,7 +107,7 @@ def deploy_good_and_bad_versions(service):
     for number in range(server.entries):
         server.write(addresses[0], number)
 
-    service.run("init", "--from-service", "main/app")
+    service.run("init", "--from-service", "main/app", "--email", "on-call@example.com")
     shorten_waits(service.folder / "quorumshift.toml", server.node_minutes)
     nodes = (f"{address}:{server.ports[0]}" for address in addresses)
     service.run("raft", "check", "--dialect", "declared", *nodes)

@@ -164,7 +164,8 @@ def run_scenario(team):
     server, file = team.server, team.folder / "quorumshift.toml"
     old, new = server.versions
     (writer := Writer(team)).start()
-    assert "to do" not in team.run(0, "init", "--from-service", f"main/{','.join(NODES)}")
+    options = ("--from-service", f"main/{','.join(NODES)}", "--email", "on-call@example.com")
+    assert "to do" not in team.run(0, "init", *options)
     for line, instead in SHORTER_WAITS.items():
         file.write_text(file.read_text().replace(line, instead, 1))
     blocks = r"SKIP containers \((.*?)\).*?in containerDefinitions:\n((?: +\{[^\n]*\n)+)"

@@ -67,8 +67,9 @@ def add_uninstall(command: Any) -> None:
     """Define ``quorumshift uninstall``."""
     command.description = (
         "Remove the locks (ECS task scale-in protection) from all tasks, and delete the guard or "
-        "the blue/green stacks. Guarded and adopted services keep running, and no tasks are "
-        "restarted. If the blue/green stacks created the service, you must pass --delete-service. "
+        "the blue/green stacks. If the stacks created the service, --delete-service deletes it "
+        "too. Otherwise, the service keeps running, and no tasks are restarted. That requires "
+        "--keep-service if quorumshift manages the cluster's members. "
         "If a first installation is still waiting for its tasks, this cancels it. "
         "You can't uninstall while a deployment is in progress or held (halted without a rollback)."
     )
@@ -77,16 +78,22 @@ def add_uninstall(command: Any) -> None:
         "precondition wasn't met or you cancelled, so nothing was changed; 130 interrupted."
     )
     _add_shared_options(command, "uninstall", _run_uninstall)
-    command.add_argument(
+    service_choice = command.add_mutually_exclusive_group()
+    service_choice.add_argument(
         "--delete-service",
         metavar="NAME",
-        help="for blue/green or an unfinished first installation, confirm that the service and "
-        "its data will be deleted; NAME must match service.name",
+        help="delete the service that the stacks created, and its data; NAME must match "
+        "service.name",
+    )
+    service_choice.add_argument(
+        "--keep-service",
+        action="store_true",
+        help="leave the service running, even though nothing will add its new tasks to the cluster",
     )
     command.add_argument(
         "--no-snapshot",
         action="store_true",
-        help="for blue/green, don't save a final snapshot",
+        help="don't save a final snapshot",
     )
 
 
@@ -145,15 +152,17 @@ def _run_install(service: Service) -> int:
 
 
 def _run_uninstall(service: Service) -> int:
-    """Remove the blue/green stacks, whose layout has a load balancer, or else the guard. The
-    stacks of a rolling service whose creation never finished are removed like blue/green ones."""
-    from quorumshift.cli.commands.install import blue_green_removal, guard
+    """Remove only the guard, or else all the stacks."""
+    from quorumshift.cli.commands.install import guard, removal
 
-    if service.configuration.is_blue_green or guard.has_unfinished_service(service):
-        return blue_green_removal.uninstall(service)
-    if service.options.delete_service is not None:
+    configuration = service.configuration
+    if configuration.is_blue_green or guard.has_unfinished_service(service):
+        return removal.uninstall(service)
+    if service.options.delete_service is None:
+        return guard.uninstall(service)
+    if configuration.adopt.service:
         raise InvalidRequest(
-            "--delete-service applies only to blue/green, or to a service whose creation never "
-            "finished. Uninstalling a guard leaves the service running"
+            "--delete-service doesn't apply to an adopted service, which quorumshift never "
+            "deletes. Remove the option"
         )
-    return guard.uninstall(service)
+    return removal.uninstall(service)

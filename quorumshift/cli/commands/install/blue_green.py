@@ -15,7 +15,7 @@ from quorumshift.adapters.aws.installed_services import parse_deployment_templat
 from quorumshift.adopt.cost import describe_installed_cost
 from quorumshift.cli.commands import doctor
 from quorumshift.cli.commands.build import warn_about_todo_comments
-from quorumshift.cli.commands.install import unfinished
+from quorumshift.cli.commands.install import new_service, unfinished
 from quorumshift.cli.commands.install.blue_green_state import (
     check_no_deployment,
     copy_with_deployed_configuration,
@@ -24,9 +24,10 @@ from quorumshift.cli.commands.install.blue_green_state import (
 from quorumshift.cli.commands.install.installer import Installer
 from quorumshift.cli.commands.install.recreate import describe_deleted, explain_doomed_update
 from quorumshift.cli.commands.install.settings import offer_pending_settings
-from quorumshift.cli.commands.install.waiting import ClusterStatus, wait_for_cluster
+from quorumshift.cli.commands.install.waiting import ClusterStatus, advise, wait_for_cluster
 from quorumshift.cli.errors import ExitCode
 from quorumshift.cli.service import Service, command_line, tell
+from quorumshift.cli.snapshot_saving import back_up_new_installation
 from quorumshift.cli.stored_configuration import find_changed_keys
 from quorumshift.config.effects import find_effect
 from quorumshift.doctor.report import format_problems
@@ -129,19 +130,23 @@ class _Installation:
         be the fix, and ``doctor`` would report every edit as a difference from the stacks."""
         if self._deployed:
             return []
+        if obstacles := new_service.check_access(self._installer):
+            return obstacles
         groups = doctor.run_checks(self._service)
+        recipient = new_service.explain_missing_recipient(self._service, groups)
+        obstacles = [Obstacle(recipient)] if recipient else []
         if self._installed.stacks:  # some stacks exist, but no working pipeline
             groups = tuple(group for group in groups if group.name in _STACK_INDEPENDENT_GROUPS)
         tell(format_problems(groups))
         blockers = list_blue_green_blockers(groups, self._service.options.skip_check or ())
         if not blockers:
-            return []
+            return obstacles
         overrides = " ".join(f"--skip-check {shlex.quote(name)}" for name in blockers)
         reason = (
             f"Fix the failed checks, then run this command again: {and_list(blockers)}. To "
             f"override an incorrect result, add `{overrides}`."
         )
-        return [Obstacle(reason)]
+        return [Obstacle(reason), *obstacles]
 
     def _check_dashboard(self) -> list[Obstacle]:
         """Return an obstacle if a new pipeline's CloudWatch dashboard name is already in use."""
@@ -220,10 +225,7 @@ class _Installation:
             return self._installer.confirm("Update the stacks?")
         for attempt in failed_creations:
             tell(attempt.describe_cleanup())
-        configuration = self._service.configuration
-        tell(describe_installed_cost(configuration))
-        if not (configuration.notifications.email or configuration.notifications.slack_secret):
-            tell("No one will receive notifications. Set notifications.email or slack_secret.")
+        tell(describe_installed_cost(self._service.configuration))
         return self._installer.confirm("Create the stacks?")
 
     def _apply_plan(self, plan: Prepared) -> None:
@@ -254,6 +256,8 @@ class _Installation:
         if settings_note and self._is_ready(cluster):  # a deployment may have replaced the nodes
             cluster = self._wait_for_cluster()
         is_ready = self._is_ready(cluster)
+        if cluster.has_quorum and not self._deployed:
+            back_up_new_installation(service)
         stack = self._installer.stacks.find(f"{service.names.root}-service")
         address = stack.outputs.get("ProductionUrl", "") if stack else ""
         deleted = describe_deleted(self._installer) if self._deployed else ""
@@ -262,13 +266,18 @@ class _Installation:
             sentences.append(f"{cluster.misrouting.cause}. To fix it, {cluster.misrouting.fix}")
         elif is_ready and not (deleted or settings_note):
             sentences.append(self._suggest_next_command())
+        client_group = new_service.read_client_group(self._installer)
+        # With raft.secure, clients connect to the tasks, and the load balancer admits none.
+        shown_address = "" if service.configuration.raft.secure else address
+        notes = wrap_with_prefix("address  ", shown_address, get_page_width())
         self._installer.print_result(
             ending,
             changes,
             " ".join(filter(None, sentences)),
             cluster.nodes,
-            wrap_with_prefix("address  ", address, get_page_width()),
+            notes + new_service.describe_access(service, client_group),
             address=address,
+            clientSecurityGroup=client_group,
         )
         return exit_code if is_ready and not deleted else ExitCode.BROKEN
 
@@ -299,10 +308,7 @@ class _Installation:
         problem = cluster.error or (locks if cluster.has_quorum else "the cluster has no quorum")
         if self._is_protected(cluster):
             problem = cluster.traffic_problem
-        status_command = command_line("status", self._service.options, with_file=True)
-        watcher = self._installer.new_service
-        advice = (watcher and watcher.explain_failure()) or f"Run `{status_command}` for details."
-        return f"The stacks are up to date, but {problem}. {advice}"
+        return f"The stacks are up to date, but {problem}. {advise(self._installer, cluster)}"
 
     def _suggest_next_command(self) -> str:
         deploy = command_line("deploy", self._service.options, with_file=True)

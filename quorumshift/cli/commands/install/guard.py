@@ -17,19 +17,25 @@ from functools import cached_property
 from quorumshift.adapters import clock
 from quorumshift.adapters.aws.client import paginate
 from quorumshift.adapters.aws.functions import find_aws_error_code, invoke_function
-from quorumshift.adapters.aws.installed_services import InstalledService, read_installed_service
+from quorumshift.adapters.aws.installed_services import (
+    InstalledService,
+    has_services,
+    read_installed_service,
+)
 from quorumshift.cli.commands.build import warn_about_todo_comments
-from quorumshift.cli.commands.install import guard_checks, unfinished
+from quorumshift.cli.commands.install import guard_checks, new_service, unfinished
 from quorumshift.cli.commands.install.installer import SLOW_DELETION_NOTE, Installer
 from quorumshift.cli.commands.install.recreate import describe_deleted, explain_doomed_update
 from quorumshift.cli.commands.install.settings import offer_pending_settings
+from quorumshift.cli.commands.install.stranding import check_not_stranded
 from quorumshift.cli.commands.install.switching import unlock_during_update, why_must_guard
-from quorumshift.cli.commands.install.waiting import wait_for_cluster
+from quorumshift.cli.commands.install.waiting import advise, wait_for_cluster
 from quorumshift.cli.commands.overrule import build_overruler
 from quorumshift.cli.commands.status import look_at_cluster
 from quorumshift.cli.errors import ExitCode
 from quorumshift.cli.guard_fleet import estimate_deployment_time
 from quorumshift.cli.service import Service, command_line, somebody, tell
+from quorumshift.cli.snapshot_saving import back_up_new_installation
 from quorumshift.cli.stored_configuration import find_changed_keys, find_stored_configuration
 from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.observe_only_text import NOT_GUARDED
@@ -52,6 +58,7 @@ class GuardInstaller(Installer):
     def __init__(self, command: str, service: Service) -> None:
         super().__init__(command, service)
         self.stack_name = service.names.stack
+        self.is_first = service.installed is None
         installed_config = find_stored_configuration(service.installed)
         self.changed_keys = find_changed_keys(installed_config, service.configuration)
         was_observe_only = bool(installed_config and installed_config.deployment.observe_only)
@@ -152,6 +159,8 @@ def install(service: Service) -> int:
     stack = installer.find_stack(installer.stack_name)
     guard = installer.read_installed_service(stack)
     warn_about_todo_comments(service.options.config)
+    if obstacles := new_service.check_access(installer):
+        return installer.refuse(obstacles)
     if refusal := _find_refusal(installer, guard, has_stack=bool(stack)):
         return installer.print_result(StackEnding.REFUSED, (), f"Nothing was installed. {refusal}")
     exit_code, stacks = installer.synthesize(lambda: _find_retained_log_group(installer, stack))
@@ -193,7 +202,7 @@ def _find_refusal(
     if installer.stops_guarding and (refusal := why_must_guard(service)):
         return refusal
     is_update = bool(guard) and not installer.starts_guarding
-    if refusal := guard_checks.run_doctor(service, is_update=is_update):
+    if refusal := guard_checks.run_doctor(service, is_update=is_update, is_first=not guard):
         return refusal
     return "" if guard else guard_checks.find_missing_permissions(service)
 
@@ -350,31 +359,34 @@ def _finish_guarded(
         "the guard to lock the voters",
     )
     locks = cluster.error or cluster.describe_locks()
-    notes = wrap_with_prefix("", settings_note, get_page_width())
-    message = f"Installed, but {locks}. Run `quorumshift status` for details."
+    client_group = new_service.read_client_group(installer)
+    notes = new_service.describe_access(service, client_group)
+    notes += wrap_with_prefix("", settings_note, get_page_width())
+    message = f"Installed, but {locks}. {advise(installer, cluster)}"
     if cluster.all_locked:
+        if installer.is_first and not is_dry_run:
+            back_up_new_installation(service)
         notes += wrap_with_prefix(
             "", f"A deployment takes {estimate_deployment_time(service).text}.", get_page_width()
         )
         message = f"Guarded: {locks}. You can deploy as usual."
         if cluster.is_deploying:
             message = f"Guarded: {locks}. A deployment is unfinished; see `quorumshift status`."
-    installer.print_result(ending, changes, message, cluster.nodes, notes)
+    installer.print_result(
+        ending, changes, message, cluster.nodes, notes, clientSecurityGroup=client_group
+    )
     return exit_code if cluster.all_locked or cluster.is_deploying else ExitCode.BROKEN
 
 
 def has_unfinished_service(service: Service) -> bool:
-    """Return whether the stacks create the ECS service, but haven't finished doing so. With
-    ``--delete-service``, this includes a creation that an interrupted run began to cancel."""
+    """Return whether the stacks create the ECS service, but haven't finished doing so."""
     if service.configuration.adopt.service:
         return False
     stacks = Installer("uninstall", service).stacks
     if stacks.describe(service.names.stack):  # the guard is created after the service
         return False
     stack = stacks.describe(f"{service.names.root}-service")
-    if stack is None or stack.status.startswith("DELETE_"):
-        return service.options.delete_service is not None
-    return not stack.works
+    return stack is not None and not (stack.works or stack.status.startswith("DELETE_"))
 
 
 def uninstall(service: Service) -> int:
@@ -392,10 +404,14 @@ def uninstall(service: Service) -> int:
             f"Nothing to uninstall: stack {installer.stack_name} doesn't exist in this account "
             "and region.",
         )
-    installer.read_installed_service(guard_stack)  # raises if the user's own CDK app manages it
+    guard = installer.read_installed_service(guard_stack)  # raises if a CDK app manages it
     changes = installer.stacks.resources(guard_stack)
     if refusal := installer.service.views.why_uninstall_must_wait():
         return installer.print_result(StackEnding.REFUSED, (), refusal)
+    installed = find_stored_configuration(service.installed) or service.configuration
+    is_running = guard is not None and has_services(service.client("ecs"), guard)
+    if is_running and (obstacles := check_not_stranded(service, installed)):
+        return installer.refuse(obstacles)
     if ending := installer.preview_and_ask(changes):
         return installer.print_result(ending, changes, "Nothing was changed.")
     # Check again, because the prompt may have taken a long time.

@@ -6,10 +6,10 @@ import shlex
 
 from quorumshift.adapters.aws.installed_services import InstalledService, list_guards
 from quorumshift.cli.commands import doctor
+from quorumshift.cli.commands.install.new_service import explain_missing_recipient
 from quorumshift.cli.service import Service, tell
-from quorumshift.doctor.checks import CheckState
 from quorumshift.doctor.report import format_problems
-from quorumshift.doctor.risks import classify_failures, get_base_name
+from quorumshift.doctor.risks import classify_failures
 from quorumshift.domain.text import and_list
 from quorumshift.install.obstacles import explain_dashboard_conflict, find_guard_conflicts
 from quorumshift.install.permissions import CHECK_NAME, list_denied_actions
@@ -32,12 +32,11 @@ def find_conflicts(
     )
 
 
-def run_doctor(service: Service, *, is_update: bool) -> str:
+def run_doctor(service: Service, *, is_update: bool, is_first: bool) -> str:
     """Print ``doctor``'s failures and warnings, and return any reason to refuse. An update is
-    never refused, because it may be the fix."""
+    never refused, because it may be the fix. Only the first installation needs a recipient."""
     groups = doctor.run_checks(service)
     skipped = service.options.skip_check or ()
-    checks = {get_base_name(check): check for group in groups for check in group.checks}
     tell(format_problems(groups))
     blockers, risks = classify_failures(
         groups, skipped, observe_only=bool(service.settings.observe_only)
@@ -48,20 +47,14 @@ def run_doctor(service: Service, *, is_update: bool) -> str:
             f"Fix the failed checks that the guard depends on: {and_list(blockers)}. To override "
             f"an incorrect result, add {skip_options}"
         )
+    if is_first and (refusal := explain_missing_recipient(service, groups)):
+        return refusal
     if risks:
         risk_list = and_list([*dict.fromkeys(risks)])
         advice = "" if service.settings.observe_only else " Fix them once the guard is installed."
         tell(
             "These failed checks put the cluster at risk, but don't block installation: "
             f"{risk_list}.{advice}"
-        )
-    notifications = service.configuration.notifications
-    subscription_check = checks.get("subscriptions")
-    has_subscribers = subscription_check and subscription_check.state is CheckState.OK
-    if not (notifications.email or notifications.slack_secret or has_subscribers):
-        tell(
-            "No one will receive the guard's notifications. Set notifications.email or "
-            "slack_secret."
         )
     return ""
 

@@ -4,10 +4,11 @@ fail."""
 from __future__ import annotations
 
 from quorumshift.cli.service import Service, command_line, tell
+from quorumshift.doctor.formation import read_task_log
 from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.errors import ObservationFailed, Transient
 from quorumshift.domain.text import escape_control_characters
-from quorumshift.install.first_tasks import FailedTask, FirstTasks, read_first_tasks, read_log_tail
+from quorumshift.install.first_tasks import FailedTask, FirstTasks, read_first_tasks
 from quorumshift.install.stacks import Existing, StackFailed, Stacks
 from quorumshift.names import Names
 
@@ -80,22 +81,16 @@ class TaskWatcher:
         an empty string if they don't."""
         if not (self.latest and self.latest.keep_failing):
             return ""
-        return (
-            "The first tasks keep stopping, for the reasons above. To start over with a corrected "
-            f"image or setting, run `{self._build_uninstall_command()} --no-snapshot`, and then "
-            "install again."
-        )
+        start_over = explain_how_to_start_over(self._service)
+        return f"The first tasks keep stopping, for the reasons above. {start_over}"
 
     def _explain_retry(self) -> str:
         install = command_line("install", self._service.options, with_file=True)
+        uninstall = _build_uninstall_command(self._service)
         return (
             f"Correct the image or the setting, and then run `{install}` again, which replaces "
-            f"that stack. To remove everything instead, run `{self._build_uninstall_command()}`"
+            f"that stack. To remove everything instead, run `{uninstall}`"
         )
-
-    def _build_uninstall_command(self) -> str:
-        uninstall = command_line("uninstall", self._service.options, with_file=True)
-        return f"{uninstall} --delete-service {self._names.root}"
 
     def _is_new(self, problem: str) -> bool:
         if problem in self._reported or len(self._reported) >= _MAX_REPORTED_PROBLEMS:
@@ -107,7 +102,20 @@ class TaskWatcher:
         lines = [f"  Task {arn_suffix(task.arn)} stopped: {task.reason}."]
         if task.has_started:
             lines.append(f"  Its output, in the log group /ecs/{self._names.root}, ends with:")
-            tail = read_log_tail(self._service.client, task).splitlines()[-_LOG_LINES:]
-            lines += [f"    {line}" for line in tail]
+            log = read_task_log(self._service.client, self._names.cluster, task.arn)
+            lines += [f"    {line}" for line in log.splitlines()[-_LOG_LINES:]]
         lines += [f"  {hint}" for words, hint in _HINTS.items() if words in task.reason]
         return "\n".join(map(escape_control_characters, lines))
+
+
+def explain_how_to_start_over(service: Service) -> str:
+    """Return the advice for a service whose stacks are complete, but which has never worked."""
+    return (
+        "To start over with a corrected image or setting, run "
+        f"`{_build_uninstall_command(service)} --no-snapshot`, and then install again."
+    )
+
+
+def _build_uninstall_command(service: Service) -> str:
+    uninstall = command_line("uninstall", service.options, with_file=True)
+    return f"{uninstall} --delete-service {service.names.root}"

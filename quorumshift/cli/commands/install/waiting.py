@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Callable, Collection, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from quorumshift.adapters import clock
 from quorumshift.adapters.aws.functions import invoke_function
+from quorumshift.cli.commands.install.installer import Installer
+from quorumshift.cli.commands.install.task_watcher import explain_how_to_start_over
 from quorumshift.cli.commands.status import look_at_cluster
-from quorumshift.cli.service import Service, tell
+from quorumshift.cli.service import Service, command_line, tell
+from quorumshift.cli.status_problems import read_unformed
 from quorumshift.domain.cluster.observation import RaftRole, quorum
 from quorumshift.domain.errors import ObservationFailed
 from quorumshift.domain.reconciler.gaps import ProtectionGap
@@ -19,6 +22,8 @@ from quorumshift.names import KEEP
 from quorumshift.report.nodes import NodeRow
 
 _POLL_SECONDS = 2.0
+_FORMATION_SECONDS = 60.0
+"""How long to wait for a cluster before showing its tasks' logs. Bootstrap takes seconds."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,6 +40,8 @@ class ClusterStatus:
     """How a listener of a blue/green service misroutes traffic."""
     routing_error: str = ""
     """Why the listeners couldn't be read."""
+    has_never_formed: bool = False
+    """Whether the wait ended with tasks that are known never to have formed a cluster."""
 
     @property
     def traffic_problem(self) -> str:
@@ -76,21 +83,45 @@ def wait_for_cluster(
     """Poll until the cluster is ready or ``seconds`` have passed, and return the last status.
 
     If the cluster isn't ready at first, this invokes the periodic reconciler (``KEEP``) once to
-    lock the voters. ``goal`` completes the progress message "Waiting for".
+    lock the voters. ``goal`` completes the progress message "Waiting for". If the tasks form no
+    cluster, their logs are printed after a minute, and again at the end.
     """
     time = clock.SystemClock()
-    deadline = time.now() + seconds
-    has_reconciled = False
+    start = time.now()
+    has_reconciled = has_checked_logs = False
     while True:
         status = _read_status(service)
-        if is_ready(status) or time.now() > deadline:
+        if is_ready(status):
             return status
+        if time.now() > start + seconds:
+            return replace(status, has_never_formed=_show_logs(service, status))
+        if not has_checked_logs and time.now() > start + _FORMATION_SECONDS:
+            _show_logs(service, status)
+            has_checked_logs = True
         if not has_reconciled:  # the reconciler's next scheduled run may be ten minutes away
             tell(f"Waiting for {goal}...")
             with contextlib.suppress(ObservationFailed):
                 invoke_function(service.client("lambda"), service.names, KEEP, "{}")
             has_reconciled = True
         time.sleep(_POLL_SECONDS)
+
+
+def advise(installer: Installer, cluster: ClusterStatus) -> str:
+    """Return what to do about a cluster that didn't become ready."""
+    service, watcher = installer.service, installer.new_service
+    if watcher and (advice := watcher.explain_failure()):
+        return advice
+    if cluster.has_never_formed:
+        return f"The tasks' logs above may show why. {explain_how_to_start_over(service)}"
+    return f"Run `{command_line('status', service.options, with_file=True)}` for details."
+
+
+def _show_logs(service: Service, status: ClusterStatus) -> bool:
+    """Print the tasks' logs if they have no cluster, and return whether they never had one."""
+    if (unformed := read_unformed(service, status.nodes)) is None:
+        return False
+    tell("\n".join((f"So far, {unformed.cause}.", *unformed.log)))
+    return unformed.is_new
 
 
 def _read_status(service: Service) -> ClusterStatus:

@@ -1,31 +1,31 @@
-"""Removes the blue/green pipeline, and the service if the stacks created it.
+"""Removes all the stacks, which deletes the service if they created it.
 
-The *pipeline* is the stack that runs deployments. An *adopted* service is one that the stacks
-didn't create, and it keeps running. An *obstacle* is a reason to refuse the command.
+The *pipeline* is the stack that runs deployments, which may be a guard. An *adopted* service is one
+that the stacks didn't create, and it keeps running. An *obstacle* is a reason to refuse the
+command.
 """
 
 from __future__ import annotations
 
-import json
 from collections.abc import Sequence
 from datetime import UTC, datetime
 
-from quorumshift.adapters.aws.functions import invoke_when_active
 from quorumshift.cli.commands.install.blue_green_state import (
     check_no_deployment,
     copy_with_deployed_configuration,
     read_stacks,
 )
 from quorumshift.cli.commands.install.installer import SLOW_DELETION_NOTE, Installer
+from quorumshift.cli.commands.install.stranding import check_not_stranded
 from quorumshift.cli.commands.install.unfinished import has_never_served
 from quorumshift.cli.service import Service, tell
+from quorumshift.cli.snapshot_saving import describe_final_snapshot, save_snapshot
 from quorumshift.domain.errors import InvalidRequest, ObservationFailed
-from quorumshift.function_specs import MAX_LAMBDA_TIMEOUT_SECONDS
+from quorumshift.domain.snapshots.occasions import Occasion
 from quorumshift.install import creation, final_snapshot, removal_checks
 from quorumshift.install.changes import Obstacle, ResourceChange, StackEnding
 from quorumshift.install.service_stacks import LOAD_BALANCER, ServiceStacks
 from quorumshift.install.teardown import Teardown
-from quorumshift.states import SAVE_SNAPSHOT
 
 _SKIP_SNAPSHOT_HINT = "To continue without one, add --no-snapshot."
 
@@ -87,7 +87,7 @@ class _Removal:
         if ending := installer.confirm("Delete the stacks?"):
             return installer.print_result(ending, changes, "Nothing was changed.")
         try:
-            snapshot = self._save_snapshot() if self._wants_snapshot else ""
+            snapshot = save_snapshot(self._service, Occasion.FINAL) if self._wants_snapshot else ""
         except ObservationFailed as error:
             reason = f"Could not save the final snapshot: {error}. {_SKIP_SNAPSHOT_HINT}"
             return installer.refuse([Obstacle(reason)])
@@ -120,7 +120,7 @@ class _Removal:
         if earlier and final_snapshot.is_recent(earlier, datetime.now(UTC).timestamp()):
             return False
         if pipeline := self._installed.pipeline:
-            return "Snapshots" in pipeline.summary.outputs
+            return bool(pipeline.summary.outputs.get("Snapshots"))
         return self._installed.owns_service and bool(self._service.configuration.raft.snapshot_days)
 
     def _list_obstacles(self) -> list[Obstacle]:
@@ -139,6 +139,8 @@ class _Removal:
                 "only the pipeline, omit --delete-service."
             )
             obstacles.append(Obstacle(reason))
+        elif self._ecs_service and installed.pipeline and not installed.owns_service:
+            obstacles += check_not_stranded(self._service, self._service.configuration)
         if self._wants_snapshot and not installed.pipeline:
             reason = (
                 f"Cannot save a final snapshot, because stack {installed.names.stack} is missing "
@@ -186,6 +188,9 @@ class _Removal:
         voters of a service that will keep running."""
         if not (self._installed.pipeline and self._ecs_service):
             return []
+        if not self._service.configuration.is_blue_green:  # a guard's watch outlasts a deployment
+            reason = self._service.views.why_uninstall_must_wait()
+            return [Obstacle(reason)] if reason else []
         if obstacles := check_no_deployment(self._service):
             return obstacles
         if not self._installed.owns_service and self._service.handovers.running():
@@ -207,19 +212,6 @@ class _Removal:
             backup = "A final snapshot is saved first. Stop your clients, or later writes are lost."
         return f"This DELETES the service {self._name} and its data. {backup}"
 
-    def _save_snapshot(self) -> str:
-        """Save a final snapshot, and return its S3 location. Raises ``ObservationFailed``."""
-        tell("Saving a final snapshot...")
-        now = datetime.now(UTC)
-        # The Lambda function normally runs in an execution, so imitate that input.
-        request = {"execution": {"name": f"final-{now:%H%M%S}", "startTime": now.isoformat()}}
-        lambda_client = self._service.client("lambda", MAX_LAMBDA_TIMEOUT_SECONDS)
-        response = invoke_when_active(
-            lambda_client, self._service.names, SAVE_SNAPSHOT, json.dumps(request), tell
-        )
-        tell(f"Saved {response['location']}")
-        return str(response["location"])
-
     def _print_result(
         self, changes: Sequence[ResourceChange], retained: Sequence[str], snapshot: str
     ) -> int:
@@ -232,11 +224,7 @@ class _Removal:
         else:
             message = f"Deleted the stacks of {self._installer.name}."
         if snapshot:
-            message += (
-                f" The final snapshot is {snapshot}. It expires after raft.snapshot_days, so "
-                "copy it if you need it for longer. To restore it after a new `quorumshift "
-                "install`, pass it to `quorumshift recover --snapshot`."
-            )
+            message += f" {describe_final_snapshot(snapshot)}"
         always_retained = "your images, task definition revisions and any adopted resources"
         notes = ["kept", *(f"  {resource}" for resource in (*retained, always_retained))]
         return self._installer.print_result(

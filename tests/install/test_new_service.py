@@ -1,0 +1,71 @@
+"""Tests what a first blue/green ``install`` requires and prints, and how ``uninstall`` treats the
+client security group. ``miniature.refuse`` checks that a command exits with 4 and changes nothing.
+"""
+
+import json
+
+import pytest
+
+from awsstage.testing.service import engine
+from quorumshift.doctor.checks import Check, CheckState, Group
+from tests.install.miniature import build_resource, build_ssm_parameter, miniature
+
+__all__ = ["engine", "miniature"]
+
+INSTALL = "install --yes"
+NO_RECIPIENT = {"environment.name": "prod", "notifications.email": ""}
+
+
+def test_production_needs_a_recipient_for_its_first_installation_only(miniature):
+    miniature.edit(NO_RECIPIENT)
+    assert "No one would be alerted" in miniature.refuse(INSTALL)
+    miniature.run(f"{INSTALL} --skip-check subscriptions")
+    miniature.resources["network"]["New"] = build_ssm_parameter("new")
+    miniature.run(INSTALL)
+
+
+@pytest.mark.parametrize("key", ["email", "slack_secret"])
+def test_an_address_or_a_webhook_is_a_recipient(miniature, key):
+    miniature.edit(NO_RECIPIENT | {f"notifications.{key}": "on-call@example.com"})
+    miniature.refuse("install --dry-run", 0)
+
+
+@pytest.mark.parametrize(("state", "exit_code"), [(CheckState.OK, 0), (CheckState.SKIP, 4)])
+def test_an_existing_topic_counts_only_if_it_has_a_known_subscriber(miniature, state, exit_code):
+    miniature.edit(NO_RECIPIENT)
+    miniature.doctor_groups = (Group("notifications", (Check("subscriptions", state, ""),)),)
+    miniature.refuse("install --dry-run", exit_code)
+
+
+def test_a_file_without_a_format_updates_a_public_service_but_creates_none(miniature):
+    def remove_format():
+        miniature.file.write_text(miniature.file.read_text().replace("format = 4\n", ""))
+
+    remove_format()
+    assert "Anyone on the internet could connect" in miniature.refuse(INSTALL)
+    original = miniature.file.read_text()
+    miniature.edit({"load_balancer.internal": False})
+    miniature.run(INSTALL)
+    miniature.file.write_text(original)
+    miniature.resources["network"]["New"] = build_ssm_parameter("new")
+    miniature.run(INSTALL)
+
+
+def test_the_client_group_is_printed_and_cannot_be_deleted_while_a_client_has_it(miniature):
+    subnet, ec2 = miniature.stage.subnets()[0], miniature.client("ec2")
+    miniature.resources["network"]["Clients"] = build_resource(
+        "EC2::SecurityGroup", GroupDescription="clients", VpcId=subnet["VpcId"]
+    )
+    miniature.outputs["network"]["ClientSecurityGroup"] = {
+        "Value": {"Fn::GetAtt": ["Clients", "GroupId"]}
+    }
+    miniature.run(f"{INSTALL} --output json")
+    group = json.loads(miniature.stdout)["clientSecurityGroup"]
+    assert f"Attach the security group {group} to each client." in miniature.run(INSTALL)
+
+    client = ec2.create_network_interface(SubnetId=subnet["SubnetId"], Groups=[group])
+    interface = client["NetworkInterface"]["NetworkInterfaceId"]
+    uninstall = f"uninstall --yes --delete-service {miniature.name}"
+    assert f"is still attached to {interface}" in miniature.refuse(uninstall)
+    ec2.delete_network_interface(NetworkInterfaceId=interface)
+    miniature.run(uninstall)
