@@ -108,11 +108,13 @@ golden:
 	$(RUN)/python -m tests.docs.failures
 	$(RUN)/python -m tests.docs.reference
 
-# Run this after `uv lock`. It exports the locked versions for the Lambda layer and for pip users.
+# Run this after `uv lock`. It exports the locked versions for the Lambda layers and for pip users.
 libraries:
 	@sh scripts/setup.sh dev
 	@echo "# The Lambda functions' optional libraries. Generated from uv.lock by \`make libraries\`." > infra/packaging/libraries.txt
 	@$(RUN)/uv export --frozen --only-group functions --no-emit-project --no-header --no-annotate --quiet >> infra/packaging/libraries.txt
+	@echo "# The libraries that create certificates. Generated from uv.lock by \`make libraries\`." > infra/packaging/certificates.txt
+	@$(RUN)/uv export --frozen --only-group certificates --no-emit-project --no-header --no-annotate --quiet >> infra/packaging/certificates.txt
 	@echo "# Generated from uv.lock by \`make libraries\`. Install it with \`pip install --no-deps -r\`:" > requirements-dev.txt
 	@echo "# the list is complete, and the Step Functions SDK would otherwise pull in SageMaker." >> requirements-dev.txt
 	@$(RUN)/uv export --frozen --no-hashes --no-header --no-annotate --quiet >> requirements-dev.txt

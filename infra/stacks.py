@@ -11,6 +11,7 @@ import json
 import tempfile
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
+from functools import cached_property
 from pathlib import Path
 
 from aws_cdk import Annotations, App, CfnOutput, Environment, Stack
@@ -62,7 +63,7 @@ def add_stacks(
         traffic = None  # a blue/green stack then takes the load balancer from [adopt]
         service = ServiceResources.adopted(configuration)
     else:
-        service_stack = ServiceStack(scope, configuration, network, env)
+        service_stack = ServiceStack(scope, configuration, network, artifacts, env)
         traffic, service = service_stack.traffic, service_stack.service
         _deploy_after(service_stack, earlier_stacks)
         earlier_stacks.append(service_stack)
@@ -119,9 +120,7 @@ def synthesize(
         app = App(outdir=str(output), analytics_reporting=False)
         prepare(app)
         for configuration in configurations:
-            code = lambda_packages.build_code(configuration)
-            artifacts = Artifacts(code, workflows, lambda_packages.build_layer(configuration))
-            add_stacks(app, configuration, artifacts)
+            add_stacks(app, configuration, lambda_packages.build(configuration, workflows))
         app.synth()
     _escape_non_ascii(output)
     return output
@@ -145,6 +144,27 @@ class LambdaPackages:
         self._folder, self._libraries_folder = folder, libraries_folder
         self._code: dict[str, Path] = {}
         self._layers: dict[str, Path] = {}
+
+    def build(self, configuration: Configuration, workflows: Path = WORKFLOWS) -> Artifacts:
+        """Return everything that the service's stacks deploy. Raises ``CannotBuild``."""
+        cryptography = self._cryptography_layer if configuration.raft.secure else None
+        code, layer = self.build_code(configuration), self.build_layer(configuration)
+        return Artifacts(code, workflows, layer, cryptography)
+
+    @cached_property
+    def _cryptography_layer(self) -> Path:
+        folder = self._libraries_folder
+        if folder is None:
+            folder = libraries.build_layer(
+                ROOT, self._folder / "cryptography", "x86_64", (), libraries.CERTIFICATES_FILE
+            )
+        elif not (folder / "python" / "cryptography").is_dir():
+            raise libraries.CannotBuild(
+                f"{folder / 'python'} has no cryptography package, which raft.secure requires. "
+                f"Install {libraries.CERTIFICATES_FILE} there, for Python {libraries.PYTHON} on "
+                "Linux x86-64"
+            )
+        return packages.zip_folder(folder, self._folder / "cryptography.zip")
 
     def build_code(self, configuration: Configuration) -> Path:
         """Return the functions' zip, which differs between services only in the database's CA

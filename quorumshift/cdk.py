@@ -15,8 +15,7 @@ from quorumshift.config import Configuration, load
 from quorumshift.domain.errors import InvalidConfiguration
 
 if TYPE_CHECKING:  # type checkers can't follow quorumshift._infra
-    from infra.packaging.packages import Artifacts
-    from infra.stacks import WORKFLOWS, LambdaPackages, add_stacks
+    from infra.stacks import LambdaPackages, add_stacks
     from infra.tags import remove_conflicting_tags
     from infra.task_role import TaskRole
     from infra.tokens import check_configuration, list_stacks_in_configuration
@@ -25,8 +24,7 @@ else:
 
     use_bundled_node()  # has no effect if the app has already imported the CDK with its own Node.js
 
-    from quorumshift._infra.packaging.packages import Artifacts
-    from quorumshift._infra.stacks import WORKFLOWS, LambdaPackages, add_stacks
+    from quorumshift._infra.stacks import LambdaPackages, add_stacks
     from quorumshift._infra.tags import remove_conflicting_tags
     from quorumshift._infra.task_role import TaskRole
     from quorumshift._infra.tokens import check_configuration, list_stacks_in_configuration
@@ -34,6 +32,7 @@ else:
 from aws_cdk import Environment, Stack, Stage, Token
 from aws_cdk import aws_ec2 as ec2
 from aws_cdk import aws_iam as iam
+from aws_cdk import aws_secretsmanager as secretsmanager
 from aws_cdk import aws_sns as sns
 from aws_cdk import aws_stepfunctions as sfn
 from constructs import Construct
@@ -71,9 +70,7 @@ class Deployments(Construct):
             configuration = load(service)
         folder = tempfile.TemporaryDirectory(prefix="quorumshift-code-")
         atexit.register(folder.cleanup)  # the app is synthesized after this returns
-        packages = LambdaPackages(Path(folder.name), libraries)
-        code, layer = packages.build_code(configuration), packages.build_layer(configuration)
-        artifacts = Artifacts(code, WORKFLOWS, layer)
+        artifacts = LambdaPackages(Path(folder.name), libraries).build(configuration)
         if env is None:
             env = _find_enclosing_environment(scope)
         self._configuration = configuration
@@ -115,6 +112,12 @@ class Deployments(Construct):
     def client_security_group(self) -> ec2.ISecurityGroup | None:
         """The group to attach to clients, or ``None`` if the stacks don't restrict who connects."""
         return self._stacks.network.client_group if self._stacks.network else None
+
+    @property
+    def client_secret(self) -> secretsmanager.ISecret | None:
+        """The secret with which applications connect, or ``None`` without ``raft.secure``."""
+        stack = self._stacks.service
+        return cast("secretsmanager.ISecret | None", stack.client_secret if stack else None)
 
     @cached_property
     def task_role(self) -> iam.IRole:

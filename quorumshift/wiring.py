@@ -54,13 +54,14 @@ if TYPE_CHECKING:
         Evidence,
         ExecutionSequence,
     )
-    from quorumshift.ports.raft import Fencing, MemberRestart, RaftControl
+    from quorumshift.ports.raft import Fencing, MemberRestart, RaftControl, TaskChecks
     from quorumshift.ports.system import Clock, Journal, Notifier, SentMessages, Storage
     from quorumshift.ports.tasks import TaskDiscovery
     from quorumshift.servers.base import ServerKind
     from quorumshift.usecases.approvals import ApprovalGate, Approver
     from quorumshift.usecases.blue_repair import BlueRepair
     from quorumshift.usecases.bootstrap import Bootstrapper
+    from quorumshift.usecases.cluster_warnings import ClusterWarnings
     from quorumshift.usecases.command_steps import CommandSteps
     from quorumshift.usecases.custom_checks import CustomCheckRunner, MetricAnalyzer
     from quorumshift.usecases.deployment_stopper import DeploymentStopper
@@ -411,6 +412,7 @@ class Wiring:
             policy=self.policy,
             custom_checks=None if self.blue_green.has_hook_per_step else self.own_checks,
             analyzer=self._analyzer() if self.metric_checks else None,
+            task_checks=self.task_checks,
         )
 
     @property
@@ -636,7 +638,7 @@ class Wiring:
             service=self.messages.service,
             observer=self.observer,
             store=BootstrapTable(self.client("dynamodb"), bootstrap_table(settings.store)),
-            tasks=BootstrapPort(settings.bootstrap_port),
+            tasks=BootstrapPort(settings.bootstrap_port, self._control_access),
             notifier=self.notifier,
             sent=self.sent,
             clock=self.clock,
@@ -688,7 +690,33 @@ class Wiring:
         from quorumshift.adapters.control_port import RecoveryPort
 
         port = self.settings.recovery_port
-        return RecoveryPort(port) if port else None
+        return RecoveryPort(port, self._control_access, self._find_used_revision) if port else None
+
+    @property
+    def _control_access(self) -> Access | None:
+        """The TLS of the launchers' control port, which only ``raft.secure`` guarantees."""
+        return self.access if self.settings.raft_secure else None
+
+    def _find_used_revision(self) -> int:
+        checks = self._restore_checks if self.settings.launcher else None
+        return checks.find_used_revision() if checks else 0
+
+    @property
+    def warnings(self) -> ClusterWarnings:
+        from quorumshift.usecases.cluster_warnings import ClusterWarnings
+
+        certificates = None
+        if self.access.speaks_tls:
+            from quorumshift.adapters.certificates import NodeCertificates
+
+            certificates = NodeCertificates(self.access, self.settings.raft_port)
+        tasks = self.task_checks if self.settings.raft_secret else None
+        return ClusterWarnings(self.raft, certificates, tasks)
+
+    @property
+    def task_checks(self) -> TaskChecks | None:
+        """Asks the launchers about their tasks, or is ``None`` unless they can answer."""
+        return self.server_kind.task_checks(self.settings, self.access)
 
     @cached_property
     def recovery(self) -> QuorumRecovery:
@@ -815,6 +843,7 @@ class Wiring:
             policy=self.policy,
             upgrades=self.upgrades_to_refuse,
             fetch_launchers=self.fetch_launchers,
+            tasks=self.task_checks if settings.raft_secret else None,
             addresses=ServiceEndpoints(
                 health_url=settings.health_url,
                 test_url=settings.test_url,

@@ -16,7 +16,6 @@ from quorumshift.domain.reconciler.gaps import (
 )
 from quorumshift.domain.serialization import to_json
 from quorumshift.logs import emit_metrics, logger
-from quorumshift.usecases.cluster_warnings import find_warnings
 from quorumshift.usecases.periodic import PeriodicResult
 from tasks.wiring import answers_ping, retry_budget, wiring
 
@@ -72,7 +71,7 @@ def send_warnings() -> None:
     """Notify the operator of each of the cluster's warnings, once a day. Raises ``Transient``."""
     app = wiring()
     day = app.clock.now() // SAME_PROBLEM_SECONDS
-    for warning in find_warnings(app.raft, lambda: app.observer.observe(deployment=None)):
+    for warning in app.warnings.find(lambda: app.observer.observe(deployment=None)):
         notice = build_warning_notice(app.messages.service, warning)
         app.alerter.notify_once(f"{warning.code}-{day:.0f}", notice)
 

@@ -12,7 +12,6 @@ from quorumshift.domain.releases import OLDEST_SUPPORTED, VERSION, StackRelease
 from quorumshift.domain.serialization import from_json, to_json
 from quorumshift.domain.upgrades import compare_releases, explain_refused_upgrade
 from quorumshift.names import LAUNCHERS, REVISIONS_IN_USE, TRY_HEALTH_CHECK, VARIABLES
-from quorumshift.usecases.cluster_warnings import find_warnings
 from quorumshift.usecases.handover import apply_degraded_override, excuse_accepted_alarms
 from tasks.wiring import answers_ping, evidence, wiring
 
@@ -90,7 +89,7 @@ def _add_details_for_cli(state: ClusterState, deployment_id: str) -> ClusterStat
     app = wiring()
     state = replace(state, release=StackRelease(VERSION, KEYS, OLDEST_SUPPORTED))
     if not deployment_id:
-        return replace(state, warnings=find_warnings(app.raft, lambda: state.cluster))
+        return replace(state, warnings=app.warnings.find(lambda: state.cluster))
     if app.engine.hooks:
         deployment = app.deployments.describe_briefly(deployment_id)
         if should_have_run_hooks(deployment, state.cluster) and not evidence().read(deployment.id):

@@ -45,6 +45,7 @@ def answers_ping(handler: Handler) -> Handler:
             ids["requestId"] = request_id
         with logging_ids(ids):
             try:
+                _expect_new_secret()
                 return handler(event, context)
             except Exception as error:  # Lambda logs the traceback, but without the IDs
                 fields = {"location": format_error_location(error)}
@@ -52,6 +53,12 @@ def answers_ping(handler: Handler) -> Handler:
                 raise
 
     return wrapped_handler
+
+
+def _expect_new_secret() -> None:
+    """Have this invocation read ``raft.secret`` again, so that a correction applies at once."""
+    if os.environ.get(f"{PREFIX}RAFT_SECRET") and wiring.cache_info().currsize:
+        wiring().access.expect_rotation()
 
 
 @functools.cache

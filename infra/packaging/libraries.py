@@ -23,6 +23,8 @@ from quorumshift.registry import SERVERS, server_kind
 
 REQUIREMENTS_FILE = Path(__file__).with_name("libraries.txt")
 """The ``functions`` dependency group, as ``uv export`` writes it."""
+CERTIFICATES_FILE = Path(__file__).with_name("certificates.txt")
+"""The ``certificates`` group, for the one function that creates a certificate authority."""
 PYTHON = "3.12"
 PLATFORMS = {"arm64": "aarch64-manylinux2014", "x86_64": "x86_64-manylinux2014"}
 """Lambda's name of the processor → the platform in the names of wheels."""
@@ -52,13 +54,17 @@ def find_unused(configuration: Configuration) -> tuple[str, ...]:
 
 
 def build_layer(
-    root: Path, target: Path, architecture: str = "arm64", without: Collection[str] = ()
+    root: Path,
+    target: Path,
+    architecture: str = "arm64",
+    without: Collection[str] = (),
+    requirements: Path = REQUIREMENTS_FILE,
 ) -> Path:
     """Install the layer's libraries into the folder ``target``, which must not exist, and return
     it.
 
     uv is looked for under the project's ``root``. ``architecture`` is a key of ``PLATFORMS``, and
-    ``without`` names the libraries to leave out.
+    ``without`` names the libraries in ``requirements`` to leave out.
 
     Needs the package registry for anything that isn't in uv's cache. Raises :class:`CannotBuild`.
     """
@@ -74,11 +80,8 @@ def build_layer(
             PLATFORMS[architecture],
         )
         pinning_options = ("--only-binary", ":all:", "--no-deps", "--require-hashes")
-        requirements = (
-            _write_requirements(work_folder / REQUIREMENTS_FILE.name, without)
-            if without
-            else REQUIREMENTS_FILE
-        )
+        if without:
+            requirements = _copy_without(requirements, work_folder / requirements.name, without)
         # Name the interpreter, because the PATH may not have a Python.
         inputs = ("--python", sys.executable, "--requirements", str(requirements))
         _run_command(uv, *install, *platform_options, *pinning_options, *inputs, folder=work_folder)
@@ -90,10 +93,10 @@ def build_layer(
     return target
 
 
-def _write_requirements(file: Path, without: Collection[str]) -> Path:
-    """Copy ``libraries.txt`` to ``file``, except for the libraries in ``without``. An entry starts
+def _copy_without(requirements: Path, file: Path, without: Collection[str]) -> Path:
+    """Copy ``requirements`` to ``file``, except for the libraries in ``without``. An entry starts
     at an unindented line, and includes the hashes below it."""
-    entries = re.split(r"(?m)^(?=\S)", REQUIREMENTS_FILE.read_text(encoding="utf-8"))
+    entries = re.split(r"(?m)^(?=\S)", requirements.read_text(encoding="utf-8"))
     needed_entries = (entry for entry in entries if entry.partition("==")[0] not in without)
     file.write_text("".join(needed_entries), encoding="utf-8")
     return file

@@ -28,11 +28,13 @@ class Artifacts:
     ``code``: the functions' zip.
     ``workflows``: the folder with the rendered state machines.
     ``libraries``: the zip of the layer, or ``None`` if the service needs none.
+    ``cryptography``: the zip of the layer that creates certificates, if the service needs it.
     """
 
     code: Path
     workflows: Path
     libraries: Path | None = None
+    cryptography: Path | None = None
 
 
 def write_code_zip(root: Path, target: Path, certificates: str = "") -> Path:

@@ -42,6 +42,7 @@ from ..permissions.actions import PULL_IMAGES
 from ..permissions.grants import Arns, Grants, allow
 from ..permissions.roles import WITHOUT_RESOURCE_REASON, accept, accept_wildcards, narrow
 from ..resources import NetworkResources, ServiceResources
+from .cluster_secrets import ClusterSecrets
 from .keep_revision import KeepRevision
 from .load_balancing import LoadBalancing
 from .stack_record import record_revision
@@ -66,11 +67,14 @@ class EcsService(Construct):
         network: NetworkResources,
         vpc: ec2.IVpc,
         balancing: LoadBalancing | None,
+        secrets: ClusterSecrets | None,
     ) -> None:
         super().__init__(scope, "Service")
         self._configuration = configuration
         self._names = names
-        definition = self._task_definition()
+        definition = self._task_definition(secrets.variables if secrets else {})
+        if secrets:  # no task can start until the secrets have their values
+            cast(ecs.CfnTaskDefinition, definition.node.default_child).node.add_dependency(secrets)
         self.task_role = definition.task_role
         record_revision(self, definition)
         cluster = self._cluster(vpc)
@@ -145,7 +149,7 @@ class EcsService(Construct):
             container_insights_v2=ecs.ContainerInsights.ENABLED,
         )
 
-    def _task_definition(self) -> ecs.FargateTaskDefinition:
+    def _task_definition(self, secrets: dict[str, ecs.Secret]) -> ecs.FargateTaskDefinition:
         service, raft = self._configuration.service, self._configuration.raft
         definition = ecs.FargateTaskDefinition(
             self,
@@ -184,7 +188,7 @@ class EcsService(Construct):
                 **self._configuration.provided_variables,
                 **self._kms_key(definition.task_role),
             },
-            secrets={**self._generated(), **self._adopted(), **self._of_database()},
+            secrets={**secrets, **self._generated(), **self._adopted(), **self._of_database()},
             port_mappings=[ecs.PortMapping(container_port=each) for each in ports],
             stop_timeout=Duration.seconds(service.stop_timeout_seconds),
             health_check=ecs.HealthCheck(

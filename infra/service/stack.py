@@ -8,7 +8,9 @@ from constructs import Construct
 from quorumshift.config import Configuration
 
 from .. import resources as imported_resources
+from ..packaging.packages import Artifacts
 from ..resources import NetworkResources, build_stack_properties
+from .cluster_secrets import ClusterSecrets
 from .ecs_service import EcsService
 from .load_balancing import LoadBalancing
 
@@ -22,6 +24,7 @@ class ServiceStack(Stack):
         scope: Construct,
         configuration: Configuration,
         network: NetworkResources,
+        artifacts: Artifacts,
         env: Environment | None,
     ) -> None:
         is_blue_green = configuration.is_blue_green
@@ -34,7 +37,12 @@ class ServiceStack(Stack):
         )
         vpc = imported_resources.import_vpc(self, network.vpc)
         balancing = LoadBalancing(self, configuration, network, vpc) if is_blue_green else None
-        service = EcsService(self, configuration, configuration.names, network, vpc, balancing)
+        secrets = (
+            ClusterSecrets(self, configuration, artifacts) if configuration.raft.secure else None
+        )
+        names = configuration.names
+        service = EcsService(self, configuration, names, network, vpc, balancing, secrets)
+        self.client_secret = secrets.client if secrets else None
         if balancing:
             balancing.output()
         self.traffic, self.service = balancing.resources if balancing else None, service.resources

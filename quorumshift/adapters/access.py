@@ -28,6 +28,7 @@ class NodeCredentials:
     ``certificate``, ``key``: the client's own.
     ``username``, ``password``: of a user who may change the members.
     ``token``: a bearer token.
+    ``token_key``: signs etcd's tokens. Only the secret that ``raft.secure`` creates has one.
     ``previous``: the secret's version before this one. While a deployment rotates the password or
     the CA, some nodes still use the previous version.
     """
@@ -38,6 +39,7 @@ class NodeCredentials:
     username: str = ""
     password: str = field(default="", repr=False)
     token: str = field(default="", repr=False)
+    token_key: str = field(default="", repr=False, kw_only=True)
     previous: NodeCredentials | None = field(default=None, repr=False)
 
     @property
@@ -54,7 +56,7 @@ _KEYS = tuple(
     attribute.name for attribute in fields(NodeCredentials) if attribute.name != "previous"
 )
 _PAIRS = (("certificate", "key"), ("username", "password"))
-SECRET_CONTENT = f"one or more of the keys {', '.join(_KEYS)}"
+SECRET_CONTENT = f"one or more of the keys {', '.join(_KEYS[:-1])}"
 
 
 def read_credentials(
@@ -99,10 +101,13 @@ class Access:
         self._read = credentials
         self._name = name
         self._fresh_until = 0.0
+        self._has_failed = False
 
     def expect_rotation(self) -> None:
-        """Expire the cache, because a deployment may bring a new secret."""
-        self._fresh_until = min(self._fresh_until, time.monotonic())
+        """Expire the cache, because the secret may have changed. If AWS failed to return it a
+        moment ago, another attempt would only delay the caller."""
+        if not self._has_failed:
+            self._fresh_until = min(self._fresh_until, time.monotonic())
 
     def refresh(self, ahead: float = 0.0) -> None:
         """Read the credentials, unless they stay cached for ``ahead`` more seconds.
@@ -118,8 +123,9 @@ class Access:
         except Transient:
             if not self._fresh_until:  # the secret was never loaded
                 raise
-            self._fresh_until = now + ahead + _RETRY_SECONDS
+            self._fresh_until, self._has_failed = now + ahead + _RETRY_SECONDS, True
             return
+        self._has_failed = False
         if credentials != self.known or not self._fresh_until:
             try:
                 tls = build_tls_context(credentials) if self.speaks_tls else None

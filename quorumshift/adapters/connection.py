@@ -10,6 +10,7 @@ from __future__ import annotations
 import contextlib
 import http.client
 import io
+import math
 import re
 import socket
 import ssl
@@ -55,6 +56,10 @@ class NoReply(CallFailed):
 
 class TimedOut(NoReply):
     """The response was not complete at the deadline."""
+
+
+class Stalled(NoReply):
+    """A long transfer stopped making progress."""
 
 
 class Closed(NoReply):
@@ -124,10 +129,12 @@ PLAIN = Security()
 
 class Deadline:
     """A time limit for a whole call. A socket's own timeout restarts with every byte, so a peer
-    that sends one byte at a time could hold the caller for ever."""
+    that sends one byte at a time could hold the caller for ever. ``stall_seconds`` limits each
+    single wait."""
 
-    def __init__(self, seconds: float) -> None:
+    def __init__(self, seconds: float, stall_seconds: float = math.inf) -> None:
         self.seconds = seconds
+        self._stall_seconds = stall_seconds
         self._end = time.monotonic() + seconds
 
     def timeout(self) -> float:
@@ -135,7 +142,7 @@ class Deadline:
         left = self._end - time.monotonic()
         if left <= 0:
             raise TimeoutError("timed out")
-        return left
+        return min(left, self._stall_seconds)
 
     def remaining(self) -> float:
         """Return the seconds that are left, but at least 0.01: a follow-up call gets a chance."""
@@ -163,8 +170,11 @@ class DeadlineReader(io.RawIOBase):
         return io.BufferedReader(self)
 
 
-def connect(host: str, port: int, seconds: float, security: Security) -> socket.socket:
-    """Return a new connection, after its TLS handshake if it has one. Raises ``NotSent``."""
+def connect(
+    host: str, port: int, seconds: float, security: Security, *, after_greeting: bool = False
+) -> socket.socket:
+    """Return a new connection, after its TLS handshake if it has one. With ``after_greeting``, the
+    server sends a line before that handshake. Raises ``NotSent``."""
     if not (security.token.isascii() and security.token.isprintable()):
         # A library's own error would quote the token.
         raise NotSent(
@@ -178,6 +188,8 @@ def connect(host: str, port: int, seconds: float, security: Security) -> socket.
         if security.tls is None:
             return connection
         with connection:  # wrapping detaches it
+            if after_greeting:
+                DeadlineReader(connection, deadline).readline(MOST_BYTES)
             connection.settimeout(deadline.timeout())
             name = None if security.has_patterns else security.name or host
             secured = security.tls.wrap_socket(connection, server_hostname=name)

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import contextlib
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 
-from quorumshift.adapters.connection import CallFailed, TimedOut, in_parallel
+from quorumshift.adapters.access import Access
+from quorumshift.adapters.connection import PLAIN, CallFailed, Security, TimedOut, in_parallel
 from quorumshift.adapters.http import SUCCESS, Upload, post
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.domain.reconciler.bootstrap import BootstrapRecord, Statuses, TaskStatus
@@ -15,36 +15,40 @@ from quorumshift.domain.snapshots.memory import TIMEOUT_ADVICE
 from quorumshift.domain.version_numbers import parse_version
 
 _TIMEOUT_SECONDS = 5.0
-_REDIRECT_SECONDS = 1.0
 _RESTART_SECONDS = 60.0
 _MAX_NODE_ID_LENGTH = 200
 
 
-def redirect_clients(address: str, port: int) -> None:
-    """Ask a task to move its clients off its member. Only etcd's launcher can do that, and a
-    removal must not depend on it, so any failure is ignored."""
-    with contextlib.suppress(CallFailed):
-        post(address, port, "/redirect-clients", {}, _REDIRECT_SECONDS)
+def _load_security(access: Access | None) -> Security:
+    if access is None:
+        return PLAIN
+    access.refresh()
+    return access.security
 
 
 class BootstrapPort:
-    """Implements ``ports.BootstrapTasks``. ``port``: the same on every task."""
+    """Implements ``ports.BootstrapTasks``. ``port``: the same on every task. With ``access``, the
+    calls use its TLS. A launcher that is too old to secure a cluster then can't start one."""
 
-    def __init__(self, port: int) -> None:
+    def __init__(self, port: int, access: Access | None = None) -> None:
         self._port = port
+        self._access = access
 
     def statuses(self, addresses: Sequence[str]) -> Statuses:
         """Query all tasks in parallel. A task without a valid response has the status ``None``."""
-        return dict(zip(addresses, in_parallel(self._fetch_status, addresses), strict=True))
+        security = _load_security(self._access)
+        statuses = in_parallel(lambda address: self._fetch_status(address, security), addresses)
+        return dict(zip(addresses, statuses, strict=True))
 
     def send(self, record: BootstrapRecord, addresses: Sequence[str]) -> Sequence[str]:
         """Send the bootstrap record to all tasks in parallel, and return a message for each
         failure."""
         body = {"cluster": record.cluster, "nodes": to_json(record.nodes)}
+        security = _load_security(self._access)
 
         def refusal(address: str) -> str:
             try:
-                response = post(address, self._port, "/bootstrap", body, _TIMEOUT_SECONDS)
+                response = post(address, self._port, "/bootstrap", body, _TIMEOUT_SECONDS, security)
             except CallFailed as error:
                 return f"{address} did not respond to POST /bootstrap: {error}."
             if response.status in SUCCESS:
@@ -53,14 +57,14 @@ class BootstrapPort:
 
         return list(filter(None, in_parallel(refusal, addresses)))
 
-    def _fetch_status(self, address: str) -> TaskStatus | None:
+    def _fetch_status(self, address: str, security: Security) -> TaskStatus | None:
         """Query a task's bootstrap status, or return ``None`` without a valid response.
 
         In the response, ``node`` identifies the process, ``data`` means that it has a member's data
         or has accepted a bootstrap, and the optional ``fresh`` that it has never seen a cluster.
         """
         try:
-            response = post(address, self._port, "/member", {}, _TIMEOUT_SECONDS)
+            response = post(address, self._port, "/member", {}, _TIMEOUT_SECONDS, security)
         except CallFailed:
             return None
         node_id, has_data = response.body.get("node"), response.body.get("data")
@@ -81,10 +85,19 @@ class BootstrapPort:
 
 
 class RecoveryPort:
-    """Implements ``ports.MemberRestart``. ``port``: the same on every task."""
+    """Implements ``ports.MemberRestart``. ``port``: the same on every task. With ``access``, a
+    snapshot is sent over its TLS. ``find_used_revision`` returns a revision that a restored cluster
+    must stay above although the clock doesn't, or 0."""
 
-    def __init__(self, port: int) -> None:
+    def __init__(
+        self,
+        port: int,
+        access: Access | None = None,
+        find_used_revision: Callable[[], int] = lambda: 0,
+    ) -> None:
         self._port = port
+        self._access = access
+        self._find_used_revision = find_used_revision
 
     def have_data(self, addresses: Sequence[str]) -> Mapping[str, bool | None]:
         """Return whether each task has a member's data, or ``None`` for a task without a valid
@@ -113,6 +126,13 @@ class RecoveryPort:
     def restore(self, address: str, size: int, pieces: Iterable[bytes], seconds: float) -> None:
         """Upload a snapshot of ``size`` bytes, from which the task starts a new cluster."""
         error_prefix = f"Cannot start {address} from the snapshot"
+        if revision := self._find_used_revision():
+            try:  # a launcher that responds with 404 uses a clock that is above it
+                post(
+                    address, self._port, "/used-revision", {"revision": revision}, _TIMEOUT_SECONDS
+                )
+            except CallFailed as error:
+                raise Transient(f"{error_prefix}: {error}") from None
         self._post_once(error_prefix, address, "/restore", Upload(size, pieces), seconds)
 
     def fetch_launchers(self, addresses: Sequence[str]) -> Launchers:
@@ -136,7 +156,7 @@ class RecoveryPort:
     ) -> None:
         """Send the request once: without a reply it may still have been received."""
         try:
-            response = post(address, self._port, path, body, seconds)
+            response = post(address, self._port, path, body, seconds, _load_security(self._access))
         except CallFailed as error:
             is_slow_upload = isinstance(body, Upload) and isinstance(error, TimedOut)
             advice = f". {TIMEOUT_ADVICE}" if is_slow_upload else ""

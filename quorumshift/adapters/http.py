@@ -29,6 +29,8 @@ from quorumshift.adapters.connection import (
     DeadlineReader,
     NoReply,
     Security,
+    Stalled,
+    TimedOut,
     awaiting_reply,
     connect,
     endpoint,
@@ -38,6 +40,10 @@ SUCCESS = range(200, 300)
 NO_PAGE, COMMON_NAME = "404 page not found", "CommonName of client"
 """How Go's plain-text errors begin. No other text is quoted: a server may echo our token."""
 _AUTH_FAILURES = (http.client.UNAUTHORIZED, http.client.FORBIDDEN)
+STALL_SECONDS = 60.0
+"""How long a snapshot's transfer may make no progress. A lost host never resets its connections."""
+_SLOWEST_LOAD_BYTES_PER_SECOND = 10_000_000
+"""The receiver of an upload loads it before it responds."""
 _WRONG_SERVER_HINT = "is another program listening on this port?"
 
 
@@ -127,19 +133,20 @@ def request(
     headers: Mapping[str, str] | None = None,
     connect_seconds: float = math.inf,
     reply_seconds: float = math.inf,
+    stall_seconds: float = math.inf,
     pool: ConnectionPool | None = None,
 ) -> Iterator[http.client.HTTPResponse]:
     """Send a request, and yield the response with its body unread.
 
     ``seconds`` covers connecting, sending and reading. ``connect_seconds`` and ``reply_seconds``
-    further limit the first and last of these. Pass ``pool`` only if the request is safe to send
-    twice.
+    further limit the first and last of these. ``stall_seconds`` limits each wait for the peer,
+    except for a reply with its own limit. Pass ``pool`` only if the request is safe to send twice.
 
     A 401 or 403 has changed nothing, so the request is repeated with any ``security.old_token``,
     unless it's an upload. Raises ``NotSent`` or ``NoReply``, the latter even if it's the caller
     that fails to read or parse the body.
     """
-    deadline = Deadline(seconds)
+    deadline = Deadline(seconds, stall_seconds)
     can_retry = security.old_token and not isinstance(body, Upload)
     fallbacks = [replace(security, token=security.old_token)] if can_retry else []
     for attempt in (security, *fallbacks):
@@ -239,18 +246,11 @@ def post(
     """
     deadline = Deadline(seconds)
     reused = pool is not None and pool.has(address)
-    connect_limit = CONNECT_SECONDS if isinstance(body, Upload) else seconds
     try:
-        with request(
-            address,
-            port,
-            path,
-            body,
-            seconds,
-            security,
-            method,
-            connect_seconds=connect_limit,
-            pool=pool,
+        with (
+            _transfer(address, port, path, body, seconds, security)
+            if isinstance(body, Upload)
+            else request(address, port, path, body, seconds, security, method, pool=pool)
         ) as response:
             text = response.read(MOST_BYTES)
             if security.token and not strict and response.status >= http.client.MULTIPLE_CHOICES:
@@ -263,6 +263,38 @@ def post(
             raise
     # A server may close an idle connection at any time (RFC 9112, section 9.5).
     return post(address, port, path, body, deadline.remaining(), security, method, strict=strict)
+
+
+@contextlib.contextmanager
+def _transfer(
+    address: str,
+    port: int,
+    path: str,
+    body: Mapping[str, object] | Upload,
+    seconds: float,
+    security: Security,
+) -> Iterator[http.client.HTTPResponse]:
+    """Send a :func:`request` that may take minutes. Raises ``Stalled`` if the peer goes silent."""
+    deadline, reply_seconds = Deadline(seconds), math.inf
+    if isinstance(body, Upload):
+        reply_seconds = STALL_SECONDS + body.size / _SLOWEST_LOAD_BYTES_PER_SECOND
+    try:
+        with request(
+            address,
+            port,
+            path,
+            body,
+            seconds,
+            security,
+            connect_seconds=CONNECT_SECONDS,
+            reply_seconds=reply_seconds,
+            stall_seconds=STALL_SECONDS,
+        ) as response:
+            yield response
+    except TimedOut as error:
+        if deadline.remaining() < 1:
+            raise
+        raise Stalled("the task has stopped responding", error.cause) from None
 
 
 def _parse_response(status: int, text: bytes, *, strict: bool) -> JsonResponse:
@@ -289,9 +321,7 @@ def stream(
 ) -> Iterator[Mapping[str, Any]]:
     """Send one :func:`request` to a gRPC gateway, and yield each message as it arrives. A stream
     that ends early looks complete, so the caller must know its end."""
-    with request(
-        address, port, path, {}, seconds, security, connect_seconds=CONNECT_SECONDS
-    ) as response:
+    with _transfer(address, port, path, {}, seconds, security) as response:
         while line := response.readline(MOST_BYTES):
             message = json.loads(line)
             if "result" not in message:

@@ -81,9 +81,10 @@ class Settings:
     daily_snapshot_days: int = _copy_from("raft.daily_snapshot_days", 0)
     raft_grpc: bool = _copy_from("raft.grpc", default=False)
     raft_max_learners: int = _copy_from("raft.max_learners", 1)
-    raft_tls: str = _copy_from("raft.tls", TLS_OFF)
+    raft_tls: str = _copy_from("nodes_tls", TLS_OFF)
     raft_tls_name: str = _copy_from("raft.tls_name", "")
-    raft_secret: str = _copy_from("raft.secret", "")
+    raft_secret: str = _copy_from("nodes_secret", "")
+    raft_secure: bool = _copy_from("raft.secure", default=False)
     raft_http: Mapping[str, str] | None = _copy_from("raft.admin_api", None)
     raft_waits_with: str = _copy_from("raft.waits_with", "")
     raft_options: Any = _copy_from("raft.options", None)  # noqa: RUF009 # a field

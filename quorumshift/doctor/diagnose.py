@@ -31,6 +31,7 @@ from quorumshift.doctor import (
     service,
     traffic,
     vpc,
+    warnings,
 )
 from quorumshift.doctor.checks import (
     Check,
@@ -49,7 +50,7 @@ T = TypeVar("T")
 
 SUBJECTS = (
     *(account, keys, vpc, network, clients, service, deployment, roles, role_quota, images),
-    *(notifications, raft, formation, launcher, deletions),
+    *(notifications, raft, formation, launcher, warnings, deletions),
 )
 GROUPS = (
     *("configuration", "account", "network", "service", "voters", "traffic", "deployment", "roles"),

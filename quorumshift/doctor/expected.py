@@ -14,6 +14,7 @@ from quorumshift.config.drift import Drift
 from quorumshift.config.keys import STATIC
 from quorumshift.config.load_balancer import LoadBalancer
 from quorumshift.config.raft import Raft
+from quorumshift.config.secure import SecureNames
 from quorumshift.config.service import Service
 from quorumshift.doctor.checks import NOT_CREATED, NOT_YET, REDEPLOY, REDEPLOY_OWN_APP
 from quorumshift.domain.cluster.policy import Capabilities
@@ -248,7 +249,9 @@ class Expected:
         """The secrets that the stacks make: none for an adopted service."""
         if self.adopt.service:
             return ()
-        return tuple(self.names.secret(one) for one in self.service.secrets.values())
+        secure = SecureNames(self.configuration)
+        of_cluster = (secure.admin_secret, secure.client_secret) if self.raft.secure else ()
+        return (*of_cluster, *(self.names.secret(one) for one in self.service.secrets.values()))
 
     @property
     def given_secrets(self) -> tuple[str, ...]:

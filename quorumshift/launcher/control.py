@@ -14,7 +14,8 @@ import asyncio
 import json
 import logging
 import re
-from collections.abc import AsyncIterator, Callable, Mapping
+import ssl
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from dataclasses import dataclass
 from typing import Any, Protocol
 
@@ -24,6 +25,10 @@ from quorumshift.launcher.task import Task
 
 log = logging.getLogger(__name__)
 _MAX_BODY_BYTES = 65536
+_STALL_SECONDS = 120.0
+"""How long an upload may make no progress. A lost host never resets its connections."""
+Handler = Callable[[Any], Awaitable[Mapping[str, object]]]
+"""Turns a request's JSON body into the response's."""
 
 
 class Conflict(Exception):
@@ -63,7 +68,7 @@ class ControlPort:
     """Answers ``POST`` of ``/member``, ``/bootstrap``, ``/restart-alone`` and ``/restore``.
 
     ``server_version``: the version of the server in the image, if the launcher knows it.
-    ``redirect_clients``: handles ``/redirect-clients``, which announces the member's removal.
+    ``handlers``: the server's own requests, by path.
     """
 
     def __init__(
@@ -71,18 +76,18 @@ class ControlPort:
         task: Task,
         member: ControlledMember,
         server_version: str = "",
-        redirect_clients: Callable[[], None] | None = None,
+        handlers: Mapping[str, Handler] | None = None,
     ) -> None:
         self._versions = {"launcher": VERSION, "server": server_version}
         self._task = task
         self._member = member
-        self._redirect_clients = redirect_clients
+        self._handlers = handlers or {}
         self._accepted_clusters: set[str] = set()
         self._warned_clusters: set[str] = set()
 
-    async def listen(self) -> asyncio.Server:
-        """Open the port."""
-        return await wire.serve(self._task.address, self._task.control_port, self._serve)
+    async def listen(self, tls: ssl.SSLContext | None = None) -> asyncio.Server:
+        """Open the port. With ``tls``, it accepts both TLS and plain text."""
+        return await wire.serve(self._task.address, self._task.control_port, self._serve, tls)
 
     async def _serve(self, reader: wire.Reader, writer: wire.Writer) -> None:
         """Handle one request, and turn any conflict or invalid body into an error response."""
@@ -103,11 +108,11 @@ class ControlPort:
 
     async def _dispatch_request(
         self, path: str, client: wire.Incoming
-    ) -> tuple[int, dict[str, Any]]:
+    ) -> tuple[int, Mapping[str, object]]:
         """Perform the request for ``path``, and return the response's status and JSON body."""
         member = self._member
         if path == "/restore":
-            snapshot = client.pieces()
+            snapshot = _limit_stalls(client.pieces())
             try:
                 await member.restore(snapshot)
             finally:
@@ -124,10 +129,8 @@ class ControlPort:
         if path == "/restart-alone":
             await member.restart_alone(str(body["raftId"]))
             return 202, {"restarts": body["raftId"]}
-        if path == "/redirect-clients" and self._redirect_clients:
-            log.info("this member is about to be removed; sending gRPC clients to the leader")
-            self._redirect_clients()
-            return 200, {"redirected": True}
+        if handler := self._handlers.get(path):
+            return 200, await handler(body)
         return 404, {"error": "POST to /member, /bootstrap, /restart-alone or /restore"}
 
     def _bootstrap(self, record: Bootstrap) -> None:
@@ -151,6 +154,18 @@ class ControlPort:
             raise Conflict("this task already has cluster data")
         self._accepted_clusters.add(record.cluster)
         self._member.bootstrap(record)
+
+
+async def _limit_stalls(pieces: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
+    """Yield the pieces of an upload. Raises :class:`Conflict` if the sender stops sending."""
+    while True:
+        try:
+            piece = await asyncio.wait_for(anext(pieces, None), _STALL_SECONDS)
+        except TimeoutError:
+            raise Conflict(f"the upload made no progress for {_STALL_SECONDS:.0f} s") from None
+        if piece is None:
+            return
+        yield piece
 
 
 def _parse_bootstrap(body: Any) -> Bootstrap:

@@ -225,6 +225,18 @@ class Certificate:
             context.load_cert_chain(self.certificate, self.key)
         return context
 
+    def build_server_context(self, *, checks_clients: bool = False) -> ssl.SSLContext:
+        """Build the TLS context for the launcher's own ports. With ``checks_clients``, it requires
+        a client certificate from the CA."""
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        context.load_cert_chain(self.certificate, self.key)
+        # Only gRPC clients offer nothing but HTTP/2. JSON requests are retried only over HTTP/1.1.
+        context.set_alpn_protocols(["http/1.1", "h2"])
+        if checks_clients:
+            context.load_verify_locations(self.authority)
+            context.verify_mode = ssl.CERT_REQUIRED
+        return context
+
 
 async def issue_certificate(
     task: Task, environment: Mapping[str, str] = os.environ

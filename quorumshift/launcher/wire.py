@@ -5,11 +5,12 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import json
+import socket
 import ssl
 from collections import defaultdict
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterable, Iterator
 from http import HTTPStatus
-from typing import Any
+from typing import Any, cast
 
 import h11
 
@@ -20,6 +21,9 @@ Headers = Iterable[tuple[bytes, bytes]]
 PIECE = 65536
 _HEAD_BYTES = 65536
 _CONNECT_SECONDS = 2.0
+_HANDSHAKE_SECONDS = 10.0
+TLS_HANDSHAKE = b"\x16"
+"""The first byte that a TLS client sends."""
 _IDLE_CONNECTIONS = 64
 """The most idle connections that are kept for one address."""
 _OF_ONE_HOP = frozenset(
@@ -34,6 +38,10 @@ class Malformed(Exception):
 
 class NotSent(OSError):
     """No connection could be opened, so the request has had no effect."""
+
+
+class NotTrusted(NotSent):
+    """The server's certificate could not be verified."""
 
 
 BROKEN = (OSError, EOFError, Malformed)
@@ -182,15 +190,44 @@ class Outgoing(_Connection):
 
 
 async def serve(
-    address: str, port: int, handle: Callable[[Reader, Writer], Awaitable[None]]
+    address: str,
+    port: int,
+    handle: Callable[[Reader, Writer], Awaitable[None]],
+    tls: ssl.SSLContext | None = None,
 ) -> asyncio.Server:
-    """Listen, and pass each connection to ``handle``. A broken one is closed silently."""
+    """Listen, and pass each connection to ``handle``. A broken one is closed silently. With
+    ``tls``, the port accepts both TLS and plain text; see :func:`is_encrypted`."""
 
     async def connected(reader: Reader, writer: Writer) -> None:
         with contextlib.closing(writer), contextlib.suppress(*BROKEN, asyncio.CancelledError):
+            if tls:
+                await _start_tls_on_request(writer, tls)
             await handle(reader, writer)
 
     return await asyncio.start_server(connected, address, port, backlog=1024)
+
+
+async def _start_tls_on_request(writer: Writer, tls: ssl.SSLContext) -> None:
+    """Wait for the client's first byte without consuming it, and start TLS if it asks for that."""
+    loop, is_readable = asyncio.get_running_loop(), asyncio.Event()
+    transport = cast("asyncio.Transport", writer.transport)
+    transport.pause_reading()
+    with writer.get_extra_info("socket").dup() as duplicate:  # the transport owns the original
+        loop.add_reader(duplicate, is_readable.set)
+        try:
+            await is_readable.wait()
+        finally:
+            loop.remove_reader(duplicate)
+        first_byte = duplicate.recv(1, socket.MSG_PEEK)
+    if first_byte == TLS_HANDSHAKE:
+        await writer.start_tls(tls, ssl_handshake_timeout=_HANDSHAKE_SECONDS)
+    else:
+        transport.resume_reading()
+
+
+def is_encrypted(writer: Writer) -> bool:
+    """Whether this connection uses TLS."""
+    return writer.get_extra_info("ssl_object") is not None
 
 
 class Connections:
@@ -206,6 +243,8 @@ class Connections:
         try:
             async with asyncio.timeout(_CONNECT_SECONDS):
                 return await asyncio.open_connection(address, self._port, ssl=self._tls)
+        except ssl.SSLCertVerificationError as error:
+            raise NotTrusted(f"cannot verify {address}: {error.verify_message}") from None
         except OSError as error:
             raise NotSent(f"{address} cannot be reached: {str(error) or 'timeout'}") from None
 

@@ -10,6 +10,7 @@ from quorumshift.domain.cluster.policy import Capabilities
 from quorumshift.domain.errors import Transient
 
 if TYPE_CHECKING:
+    from quorumshift.domain.cluster.credentials import CertificateExpiry
     from quorumshift.domain.cluster.replica_consistency import Comparison
     from quorumshift.domain.cluster.unfinished_restore import Fence
     from quorumshift.domain.cluster.warnings import DatabaseUsage
@@ -107,6 +108,16 @@ class Fencing(RaftControl, Protocol):
         """Return the oldest major and minor version that can open a snapshot, or an empty tuple if
         the snapshot names none. ``read`` takes an offset and a size."""
 
+    def read_used_revision(self, read: Callable[[int, int], bytes]) -> int:
+        """Return a revision that the snapshot's cluster had reached, if a restore wouldn't get past
+        it by following the clock. Otherwise, return 0."""
+
+    def is_open_after_restore(self, read: Callable[[int, int], bytes]) -> bool:
+        """Whether a cluster that is restored from the snapshot would accept anonymous clients."""
+
+    def requires_login(self, address: str) -> bool:
+        """Whether the working cluster of this member has authentication on."""
+
     def fetch_quota(self, address: str) -> int | None:
         """Return the database size in bytes at which the member rejects writes, if it's known."""
 
@@ -120,6 +131,30 @@ class HasQuota(Protocol):
 
     def fetch_usage(self, addresses: Sequence[str]) -> Sequence[DatabaseUsage]:
         """Ask these members in parallel, and leave out any that doesn't report. Never raises."""
+
+
+class TaskChecks(Protocol):
+    """Asks the tasks' launchers about themselves. Each method returns the first problem as a clause
+    that begins with the task's address, or an empty string."""
+
+    def find_access_problem(self, addresses: Sequence[str], *, requires_reply: bool) -> str:
+        """Find a task that can't log in to the cluster, or whose certificate isn't trusted. With
+        ``requires_reply``, a task that doesn't respond is a problem too."""
+
+    def find_client_problem(self, addresses: Sequence[str]) -> str:
+        """Find a voter that keeps failing a client's write although the cluster has a leader."""
+
+
+class Certificates(Protocol):
+    """Reads the certificates that the nodes and the Lambda functions use with each other. A node
+    that doesn't respond is left out. Each method raises ``Transient`` if the secret can't be read.
+    """
+
+    def list_expiries(self, addresses: Sequence[str]) -> Iterable[CertificateExpiry]:
+        """Return the expiry of each node's certificate, of its CAs', and of our own."""
+
+    def find_node_of_previous_ca(self, addresses: Sequence[str]) -> str:
+        """Return a node that only the secret's previous version trusts, or an empty string."""
 
 
 class MemberRestart(Protocol):

@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from quorumshift.domain.handover.steps import StepKind
     from quorumshift.domain.outage_risks import Outage
     from quorumshift.domain.upgrades import IrreversibleUpgrades
-    from quorumshift.ports.raft import CheckedRaft, RaftControl, SnapshotSource
+    from quorumshift.ports.raft import CheckedRaft, RaftControl, SnapshotSource, TaskChecks
     from quorumshift.probe.nodes import Nodes
 
     AwsClients = Callable[[str], Client]
@@ -146,6 +146,10 @@ class ServerKind:
         """Return the source of the cluster's snapshots. Only a kind that accepts
         ``raft.snapshot_days`` needs one."""
         raise NotImplementedError
+
+    def task_checks(self, settings: Settings, access: Access) -> TaskChecks | None:
+        """Return the client of the tasks' launchers, if they can check their own tasks."""
+        return None
 
     # Provisioning
 

@@ -2,22 +2,55 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
 from typing import cast
 
-from quorumshift.domain.cluster.observation import ClusterObservation
+from quorumshift.domain.cluster.credentials import (
+    warn_of_expiry,
+    warn_of_replaced_ca,
+    warn_of_task_access,
+)
+from quorumshift.domain.cluster.observation import ClusterObservation, RaftRole
 from quorumshift.domain.cluster.warnings import ClusterWarning, warn_of_low_space
-from quorumshift.ports.raft import HasQuota, RaftControl
+from quorumshift.domain.errors import MissingResource, Transient
+from quorumshift.ports.raft import Certificates, HasQuota, RaftControl, TaskChecks
 
 
-def find_warnings(
-    raft: RaftControl, observe: Callable[[], ClusterObservation]
-) -> tuple[ClusterWarning, ...]:
-    """Return the warnings, most urgent first. ``observe`` is only called if a check needs it."""
-    warnings = []
-    if hasattr(raft, "fetch_usage"):
-        warnings += _check_space(cast(HasQuota, raft), observe())
-    return tuple(warnings)
+@dataclass(frozen=True, slots=True)
+class ClusterWarnings:
+    """``certificates`` is ``None`` without TLS, and ``tasks`` unless the nodes have credentials
+    and a launcher that can check them."""
+
+    raft: RaftControl
+    certificates: Certificates | None = None
+    tasks: TaskChecks | None = None
+
+    def find(self, observe: Callable[[], ClusterObservation]) -> tuple[ClusterWarning, ...]:
+        """Return the warnings, most urgent first. ``observe`` is only called if a check needs it.
+        Raises ``Transient``."""
+        has_quota = hasattr(self.raft, "fetch_usage")
+        if not (has_quota or self.certificates or self.tasks):
+            return ()
+        cluster = observe()
+        space = _check_space(cast(HasQuota, self.raft), cluster) if has_quota else ()
+        return (*space, *self._check_credentials(cluster))
+
+    def _check_credentials(self, cluster: ClusterObservation) -> Iterator[ClusterWarning]:
+        # A member that didn't respond would only delay the result.
+        nodes = (node for node in cluster.nodes if node.report or node.role is RaftRole.NON_MEMBER)
+        addresses = [node.address for node in nodes if node.task]
+        try:
+            if self.certificates:
+                yield from warn_of_expiry(self.certificates.list_expiries(addresses), cluster.at)
+                yield from warn_of_replaced_ca(
+                    self.certificates.find_node_of_previous_ca(addresses)
+                )
+            if self.tasks and not cluster.restore:
+                problem = self.tasks.find_access_problem(addresses, requires_reply=False)
+                yield from warn_of_task_access(problem)
+        except (MissingResource, Transient):  # the observation reports an unreadable secret
+            return
 
 
 def _check_space(raft: HasQuota, cluster: ClusterObservation) -> list[ClusterWarning]:

@@ -12,6 +12,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from quorumshift.domain.arns import arn_suffix
+from quorumshift.domain.cluster.credentials import MANUAL as CREDENTIALS_MANUAL
 from quorumshift.domain.cluster.degraded import accepts_full_database
 from quorumshift.domain.cluster.health import Decision, assess_health
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, RaftRole
@@ -27,6 +28,7 @@ from quorumshift.domain.upgrades import (
     explain_refused_upgrade,
 )
 from quorumshift.ports.deployments import DeploymentReader
+from quorumshift.ports.raft import TaskChecks
 from quorumshift.ports.system import Clock
 from quorumshift.ports.tasks import ImageResolver, TaskDefinitions, TaskDiscovery
 from quorumshift.ports.traffic import Probe, TrialRoute
@@ -99,6 +101,7 @@ class HookChecks:
     allows_degraded: bool = False
     upgrades: IrreversibleUpgrades | None = None
     fetch_launchers: Callable[[Sequence[str]], Launchers] | None = None
+    tasks: TaskChecks | None = None
 
     def allow_degraded(self, allowed: bool) -> HookChecks:
         """Return checks that, if ``allowed``, require only a quorum of the old nodes and accept a
@@ -333,6 +336,8 @@ class HookChecks:
             reply = self.probe.get(f"http://{node.address}{self.addresses.health_url}")
             if not reply.ok:
                 return reply.text
+        if self.tasks and (problem := self.tasks.find_access_problem(ready, requires_reply=True)):
+            return f"the new task {problem}. See {CREDENTIALS_MANUAL}"
         return ""
 
     def _explain_refused_upgrade(self, deployment: str, cluster: ClusterObservation) -> str:

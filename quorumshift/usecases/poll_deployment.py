@@ -7,13 +7,13 @@ from typing import TypeVar
 
 from quorumshift.domain.cluster.degraded import excuse_full_database, relax_for_old_nodes
 from quorumshift.domain.cluster.health import Verdict, assess_health
-from quorumshift.domain.cluster.observation import ClusterObservation
+from quorumshift.domain.cluster.observation import ClusterObservation, Colour
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment.alarm_versions import assign_versions
 from quorumshift.domain.deployment.approval import is_unsafe_to_stop
 from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
 from quorumshift.domain.deployment.budgets import MAX_EARLY_POLLS
-from quorumshift.domain.deployment.checks import BETWEEN_STEPS, are_checks_due
+from quorumshift.domain.deployment.checks import BETWEEN_STEPS, CLIENTS, are_checks_due
 from quorumshift.domain.deployment.poll import (
     DeploymentDecision,
     DeploymentObservation,
@@ -47,6 +47,7 @@ from quorumshift.ports.deployments import (
     Handovers,
     TargetGroupReader,
 )
+from quorumshift.ports.raft import TaskChecks
 from quorumshift.ports.system import Clock
 from quorumshift.ports.tasks import TaskDiscovery
 from quorumshift.usecases.custom_checks import CustomCheckRunner, MetricAnalyzer
@@ -131,6 +132,7 @@ class DeploymentMonitor:
 
     ``custom_checks``: runs the user's checks between traffic steps, unless a hook does that.
     ``analyzer``: evaluates the user's metric checks.
+    ``task_checks``: has the new voters make a write, if their launchers can.
     ``allows_degraded``: the polled deployment was requested with ``allowDegraded``.
     """
 
@@ -146,6 +148,7 @@ class DeploymentMonitor:
     policy: Policy
     custom_checks: CustomCheckRunner | None = None
     analyzer: MetricAnalyzer | None = None
+    task_checks: TaskChecks | None = None
     allows_degraded: bool = False
 
     def poll(
@@ -171,6 +174,7 @@ class DeploymentMonitor:
             fresh = self._run_custom_checks(
                 self._observe_deployment(deployment, with_elapsed_time), baseline.checks
             )
+            fresh = self._check_clients(fresh)
             fresh = self.analyzer.analyze(fresh) if self.analyzer else fresh
         except Transient as error:
             fresh = replace(with_elapsed_time, at=self.clock.now(), aws_error=str(error))
@@ -271,6 +275,26 @@ class DeploymentMonitor:
             observation,
             checks=select_effective_results((*observation.checks, *step_results, result)),
         )
+
+    def _check_clients(self, observation: DeploymentObservation) -> DeploymentObservation:
+        """Add a failed result if a green voter rejects its clients' writes. The load balancer's
+        alarms don't see a client that connects through Cloud Map.
+
+        No check may block a rollback, which ignores the alarms. With ``allowDegraded``, the writes
+        may have been failing before the deployment.
+        """
+        deployment, cluster = observation.deployment, observation.cluster
+        is_exempt = deployment.ignores_alarms or self.allows_degraded
+        is_running = deployment.progress is DeploymentStatus.RUNNING
+        if self.task_checks is None or cluster is None or is_exempt or not is_running:
+            return observation
+        green = [node for node in cluster.voters if node.colour is Colour.GREEN and node.report]
+        if not (problem := self.task_checks.find_client_problem([node.address for node in green])):
+            return observation
+        # That took a while, so more votes may have moved.
+        observation = self._observe_deployment(deployment.id, observation)
+        failure = HookResult(CLIENTS, passed=False, reason=f"the new voter {problem}")
+        return replace(observation, checks=(*observation.checks, failure))
 
     def poll_rollback(
         self,

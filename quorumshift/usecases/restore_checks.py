@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import shlex
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
@@ -68,6 +69,7 @@ class RestoreChecks:
         try:
             why = self._why_no_default() if is_default else ""
             why = why or why_too_new(plan.snapshot, self._read_version(plan.snapshot), versions)
+            why = why or self._why_open(plan, plan.snapshot)
         except SnapshotFailed as error:
             why = as_sentence(str(error))
         if plan.overwrites:  # after a total loss, a cluster that only serves reads beats none
@@ -99,9 +101,40 @@ class RestoreChecks:
             )
         return why_no_default(snapshots, choice)
 
+    def find_used_revision(self) -> int:
+        """Return a revision that a restore must stay above, or 0 if the clock does. The latest
+        snapshot shows that even if the cluster is gone. Raises ``Transient``."""
+        for snapshot in self.snapshots.newest_first()[:1]:
+            with contextlib.suppress(SnapshotFailed):  # it may not be the one to restore
+                return self.raft.read_used_revision(self._open(snapshot))
+        return 0
+
+    def _why_open(self, plan: RecoveryPlan, snapshot: SavedSnapshot) -> str:
+        """Refuse a snapshot that would turn authentication off."""
+        if not self.raft.is_open_after_restore(self._open(snapshot)):
+            return ""
+        problem = (
+            f"{snapshot.location} has authentication turned off, so anyone who can reach the "
+            "restored cluster could read and write its data."
+        )
+        if plan.overwrites and self.raft.requires_login(plan.address):
+            return (
+                f"{problem} Choose a later snapshot. To restore this one anyway, first run "
+                "`etcdctl auth disable`, and add your users again afterwards."
+            )
+        latest = next(iter(self.snapshots.newest_first()), snapshot)
+        if not plan.overwrites and not self.raft.is_open_after_restore(self._open(latest)):
+            return f"{problem} Restore the latest snapshot first, with `quorumshift recover`."
+        return ""
+
     def _read_version(self, snapshot: SavedSnapshot) -> tuple[int, ...]:
+        return self.raft.read_snapshot_version(self._open(snapshot))
+
+    def _open(self, snapshot: SavedSnapshot) -> Callable[[int, int], bytes]:
+        """Return a function that reads a range of the snapshot, given its offset and size."""
+
         def read(start: int, size: int) -> bytes:
             is_in_file = size > 0 and start < snapshot.size
             return self.snapshots.read_range(snapshot.location, start, size) if is_in_file else b""
 
-        return self.raft.read_snapshot_version(read)
+        return read

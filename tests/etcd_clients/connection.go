@@ -2,6 +2,8 @@ package main
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"fmt"
 	"math/rand/v2"
 	"net"
@@ -14,10 +16,18 @@ import (
 
 // connect follows the manual: one endpoint, no auto-sync, and otherwise the client's defaults.
 func connect() (*clientv3.Client, error) {
-	return clientv3.New(clientv3.Config{
+	config := clientv3.Config{
 		Endpoints:   []string{*endpoint},
 		DialOptions: []grpc.DialOption{grpc.WithContextDialer(dial)},
-	})
+	}
+	config.Username, config.Password, _ = strings.Cut(*login, ":")
+	if *caFile != "" {
+		ca, err := os.ReadFile(*caFile)
+		must(err, "read the CA certificate")
+		config.TLS = &tls.Config{RootCAs: x509.NewCertPool()}
+		config.TLS.RootCAs.AppendCertsFromPEM(ca)
+	}
+	return clientv3.New(config)
 }
 
 // dial stands in for DNS. Like Go's own dialer, it tries each of the name's addresses in turn.

@@ -32,6 +32,8 @@ const (
 var (
 	endpoint = flag.String("endpoint", "", "the cluster's `host:port`")
 	hosts    = flag.String("hosts", "", "the simulated Cloud Map's hosts `file`, if the host is a name")
+	caFile   = flag.String("cacert", "", "the CA certificate's `file`, if the cluster has TLS")
+	login    = flag.String("user", "", "the `name:password` to log in with")
 	plant    = flag.String("plant", "", "a `fault` that tests the checks: stale-read, missed-event or repeated-event")
 
 	started    = time.Now()
@@ -45,13 +47,14 @@ type report struct {
 	mutex       sync.Mutex
 	Calls       int      `json:"calls"`
 	FailedCalls []string `json:"failed_calls"`
+	FailedOpens []string `json:"failed_opens"` // new watches that etcd didn't create
 	Events      int      `json:"events"`
 	LongestCall float64  `json:"longest_call_seconds"`
 	// Problems lists the violations by kind: history, watch, lease, lock or election.
 	Problems map[string][]string `json:"problems"`
 }
 
-var result = report{FailedCalls: []string{}, Problems: map[string][]string{}}
+var result = report{FailedCalls: []string{}, FailedOpens: []string{}, Problems: map[string][]string{}}
 
 func (r *report) addProblem(kind, format string, arguments ...any) {
 	r.mutex.Lock()
@@ -87,6 +90,7 @@ func main() {
 		workers.Go(func() { c.waitForLock(running, rival) })
 		workers.Go(func() { c.waitForElection(running, rival) })
 		workers.Go(func() { c.makeCalls(running) })
+		workers.Go(func() { c.openWatches(running) })
 	}
 	for _, c := range clients {
 		c.waitForRival(lockName(c.id))
@@ -113,6 +117,9 @@ func check(clients []*client) {
 
 	for _, c := range clients {
 		c.checkOwnership(ctx)
+		if err := c.openWatch(); err != nil {
+			result.addProblem("watch", "client %d can no longer open a watch: %v", c.id, err)
+		}
 		for key := range keyCount {
 			c.call(request{kind: get, key: dataKey(key)}) // a lost last write shows only in a later read
 		}

@@ -7,6 +7,8 @@ import shutil
 import subprocess
 from dataclasses import dataclass
 
+from quorumshift_rehearsal.security import fetch_credentials
+
 OWNERSHIP = ("lease", "lock", "election")
 
 
@@ -16,6 +18,7 @@ class Report:
 
     calls: int
     failed_calls: list[str]
+    failed_opens: list[str]
     events: int
     longest_call_seconds: float
     problems: dict[str, list[str]]
@@ -35,17 +38,21 @@ class EtcdClients:
 
     report: Report
 
-    def __init__(self, endpoint, hosts="", plant=""):
+    def __init__(self, endpoint, hosts="", plant="", cacert="", user=""):
         program = shutil.which("etcd-clients")
         assert program, "Run `scripts/servers.sh etcd-clients`, and put its bin/ on the PATH."
         self._command = [program, f"-endpoint={endpoint}", f"-hosts={hosts}", f"-plant={plant}"]
+        self._command += [f"-cacert={cacert}", f"-user={user}"]
 
     @classmethod
     def of(cls, service):
         """Connect to a rehearsal's service as the manual advises, by its Cloud Map name."""
         configuration = service.configuration
         endpoint = f"{configuration.peers_name}:{configuration.service.port}"
-        return cls(endpoint, service.ecs.cloud_map.hosts)
+        credentials = fetch_credentials(service.world, configuration)
+        variables = credentials.write_etcdctl_variables(service.world.directory)
+        cacert, user = (variables.get(f"ETCDCTL_{name}", "") for name in ("CACERT", "USER"))
+        return cls(endpoint, service.ecs.cloud_map.hosts, cacert=cacert, user=user)
 
     def __enter__(self):
         pipe = subprocess.PIPE

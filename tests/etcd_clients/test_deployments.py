@@ -109,6 +109,8 @@ def main(engine, folder):
         # The blue tasks keep running for long enough that `stop` never comes too late.
         settings = {"deployment.engine": engine, "deployment.termination_wait_minutes": 5}
         terminal.edit_configuration(SETTINGS | settings)
+    # Every scenario outlasts several logins.
+    terminal.edit_configuration({"service.environment.QUORUMSHIFT_LOGIN_SECONDS": "30"})
     with EmptyAccount(terminal) as service:
         ecr = service.world.client("ecr")
         ecr.create_repository(repositoryName="orders", imageTagMutability="IMMUTABLE")

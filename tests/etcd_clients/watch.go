@@ -2,7 +2,10 @@ package main
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"slices"
+	"time"
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -32,6 +35,29 @@ func (c *client) startWatch(revision int64) {
 		}
 		result.addProblem("watch", "client %d: the watch ended: %v", c.id, err)
 	}()
+}
+
+// openWatches keeps adding a short watch to the client's stream, which has the token that it was
+// opened with.
+func (c *client) openWatches(running context.Context) {
+	for running.Err() == nil {
+		if err := c.openWatch(); err != nil {
+			result.mutex.Lock()
+			result.FailedOpens = append(result.FailedOpens, timestamp()+fmt.Sprintf("client %d: %v", c.id, err))
+			result.mutex.Unlock()
+		}
+		time.Sleep(10 * callInterval)
+	}
+}
+
+func (c *client) openWatch() error {
+	ctx, cancel := context.WithTimeout(context.Background(), callTimeout)
+	defer cancel()
+	response := <-c.etcd.Watch(ctx, endKey, clientv3.WithCreatedNotify())
+	if err := errors.Join(response.Err(), ctx.Err()); err != nil || response.Created {
+		return err
+	}
+	return errors.New("the watch was closed")
 }
 
 // finishWatch returns the watch's events, or false if the watch didn't get as far as endKey.

@@ -4,7 +4,7 @@ import subprocess
 
 import pytest
 
-from quorumshift_rehearsal.programs.etcd import find_etcd
+from quorumshift_rehearsal.programs.etcd import build_loopback_tls_variables
 
 
 @pytest.fixture
@@ -16,10 +16,8 @@ def authority(tmp_path):
     subprocess.run(
         f"{command} {output_options}".split(), cwd=tmp_path, check=True, capture_output=True
     )
-    prefix = "ETCD_EXPERIMENTAL" if find_etcd().version.startswith("3.5.") else "ETCD"
     return {
         "QUORUMSHIFT_TLS_CA": (tmp_path / "ca.pem").read_text(),
         "QUORUMSHIFT_TLS_CA_KEY": (tmp_path / "ca.key").read_text(),
-        # On loopback every peer comes from 127.0.0.1, which no certificate names.
-        f"{prefix}_PEER_SKIP_CLIENT_SAN_VERIFICATION": "true",
+        **build_loopback_tls_variables(),
     }

@@ -10,10 +10,12 @@ import socket
 
 import pytest
 
+from quorumshift.config.secure import ADMIN_VARIABLES, CLIENT_VARIABLES
 from tests.launcher.tasks import PYTHON, launch_fleet, run_command
 
 pytestmark = pytest.mark.extended
 
+SECURE = dict.fromkeys(ADMIN_VARIABLES | CLIENT_VARIABLES, "x")
 VERSION_SCRIPT = 'case "$*" in *--version) echo "etcd Version: %s"; exit;; esac'
 
 
@@ -57,12 +59,31 @@ def test_launcher_refuses_a_variable_that_its_etcd_would_ignore(tmp_path):
 
 
 def test_launcher_reports_why_etcd_exited_during_startup(tmp_path):
+    etcd = tmp_path / "bin" / "etcd"
+    etcd.parent.mkdir()
+    etcd.write_text(f"#!/bin/sh\n{VERSION_SCRIPT % '3.7.5'}\necho no space left; exit 1\n")
+    etcd.chmod(0o755)
     with launch_fleet(tmp_path, 0) as fleet:
-        address = fleet.start(ETCD_ELECTION_TIMEOUT="1")
+        address = fleet.start(PATH=str(etcd.parent))
         fleet.bootstrap()
         said = wait_for_failure(fleet, address)
-    assert "election-timeout" in said
+    assert "no space left" in said
     assert "etcd exited with code 1 during startup" in said
+
+
+def test_a_variable_that_etcd_does_not_have_is_refused_without_logging_its_value(tmp_path):
+    with launch_fleet(tmp_path, 0) as fleet:
+        address = fleet.start(ETCD_ROOT_PASSWORD="plum-tree", ETCD_AUTO_COMPACTION_RETENTION="1h")
+        said = wait_for_failure(fleet, address)
+    assert "has no setting for ETCD_ROOT_PASSWORD, and" in said
+    assert "plum-tree" not in said
+
+
+def test_valid_variables_pass_the_trial_and_leave_no_files(tmp_path):
+    variables = {"ETCD_UNSUPPORTED_ARCH": "arm64", "ETCD_LOG_OUTPUTS": "stdout", "ETCD_METRICS": ""}
+    with launch_fleet(tmp_path, 0) as fleet:
+        fleet.listening(**variables, ETCD_QUOTA_BACKEND_BYTES="8000000000")
+        assert {file.name for file in fleet.disks[0].iterdir()} <= {"launcher.sock"}
 
 
 @pytest.mark.parametrize(
@@ -85,6 +106,14 @@ def test_port_in_use_is_reported_with_its_configuration_key(tmp_path, port, key)
         (["--force-new-cluster"], {}, "--force-new-cluster is managed by the launcher"),
         (["--no-such-option"], {}, "flag provided but not defined: -no-such-option"),
         (["--snapshot-count=x"], {}, 'invalid value "x" for flag -snapshot-count'),
+        ([], {"ETCD_QUOTA_BACKEND_BYTES": "8G"}, '"8G" for ETCD_QUOTA_BACKEND_BYTES'),
+        ([], {"ETCD_ELECTION_TIMEOUT": "1"}, "rejects its settings: --election-timeout"),
+        ([], {"ETCD_AUTO_COMPACTION_RETENTION": "1d"}, "rejects its settings: error parsing"),
+        ([], SECURE | {"ETCD_AUTH_TOKEN": "simple"}, "ETCD_AUTH_TOKEN is managed by the launcher"),
+        ([], SECURE | {"QUORUMSHIFT_CLIENT_PASSWORD": ""}, "QUORUMSHIFT_CLIENT_PASSWORD is empty"),
+        ([], SECURE | {"QUORUMSHIFT_ROOT_PASSWORD": "x" * 73}, "longer than the 72 bytes"),
+        ([], SECURE | {"QUORUMSHIFT_CLIENT_USER": "root"}, "must not be root"),
+        ([], SECURE | {"QUORUMSHIFT_LOGIN_SECONDS": "1h"}, "must be a number from 10 up"),
         ([], {"QUORUMSHIFT_PEERS": ""}, "The stack sets it when [discovery] cloud_map"),
         (
             [],

@@ -9,7 +9,7 @@ import pytest
 
 from quorumshift import starter
 from quorumshift.adapters.access import Access
-from quorumshift.adapters.control_port import redirect_clients
+from quorumshift.adapters.launcher_checks import LauncherChecks
 from quorumshift.config import load
 from quorumshift.config.settings import Settings
 from quorumshift.domain.errors import ChangeRefused, Transient
@@ -43,7 +43,11 @@ def build_raft(folder, **changes):
     """Return the client that the Lambda functions of the etcd starter use."""
     file = folder / starter.CONFIGURATION
     file.write_bytes(starter.build_files("etcd", "orders")[file.name])
-    return KIND.client(replace(Settings.unprovisioned(load(file)), **changes), Access(), None)
+    return KIND.client(
+        replace(Settings.unprovisioned(load(file, {"raft.secure": False})), **changes),
+        Access(),
+        None,
+    )
 
 
 def test_a_member_that_has_not_applied_its_promotion_gets_no_clients(tmp_path):
@@ -94,7 +98,7 @@ def test_clients_leave_a_member_whose_removal_is_announced_and_return_if_it_stay
 
         until(lambda: find_serving_member(follower) == ids[follower])
         with open_http2_connection(follower) as frames:
-            redirect_clients(follower, CONTROL_PORT)
+            LauncherChecks(CONTROL_PORT, Access()).redirect_clients(follower)
             assert receives_graceful_goaway(frames)
         assert find_serving_member(follower) == ids[leader]
         until(lambda: find_serving_member(follower) == ids[follower])

@@ -14,7 +14,7 @@ import pytest
 from quorumshift import starter
 from quorumshift.cli.main import main
 from quorumshift.config import LoadBalancer, load
-from quorumshift.servers.etcd.launcher.proxy import HEALTH_PATH
+from quorumshift.servers.etcd.launcher.proxy import CLIENT_CHECK_PATH, HEALTH_PATH
 from tests.etcd_releases import read_pinned_version
 
 GIT_FILES = [".gitattributes", ".gitignore"]
@@ -37,8 +37,6 @@ def test_init_writes_a_dockerfile_the_launcher_and_a_matching_configuration(fold
     written = load(folder / "quorumshift.toml")
     assert (written.raft.launcher, written.load_balancer.internal) == (True, True)
     assert written.service.health_path == HEALTH_PATH
-    text = (folder / "quorumshift.toml").read_text()
-    assert f"--endpoints {written.peers_name}:{written.service.port}" in text
 
 
 def test_the_rolling_cluster_has_no_load_balancer_and_sends_clients_to_the_launcher(folder):
@@ -55,8 +53,8 @@ def test_the_rolling_cluster_has_no_load_balancer_and_sends_clients_to_the_launc
         LoadBalancer(internal=False),
     )
     assert written.service == replace(usual.service, trial_path="")
-    assert f"--endpoints {written.peers_name}:23790 " in (folder / "quorumshift.toml").read_text()
-    assert written.raft == replace(usual.raft, lock_minutes=48 * 60, snapshot_daily=None)
+    assert [check.path for check in written.checks] == [CLIENT_CHECK_PATH]
+    assert written.raft == replace(usual.raft, lock_minutes=48 * 60)
     assert written.discovery == usual.discovery
 
 

@@ -6,16 +6,17 @@ from __future__ import annotations
 import base64
 import contextlib
 import itertools
-import json
 import re
 import threading
 import time
-import urllib.request
 
 from awsstage.core.limits import LoadAwareTimeout
+from quorumshift.adapters.connection import CallFailed
+from quorumshift.adapters.http import post
 from quorumshift.domain.cluster.observation import RaftRole
-from quorumshift.servers.etcd.client import EtcdClient
 from quorumshift.servers.etcd.control import EtcdRaft
+from quorumshift_rehearsal.security import fetch_credentials
+from tests.launcher.secure import Application
 
 TIMEOUT_SECONDS = 400
 _POLL_SECONDS = 0.5
@@ -33,15 +34,40 @@ def wait_for(condition):
     return result
 
 
+def read_credentials(service):
+    return fetch_credentials(service.world, service.configuration)
+
+
+def connect_as_root(service):
+    """Return a client of etcd's own port."""
+    return read_credentials(service).connect_as_root(service.configuration.raft.port)
+
+
+def post_as_application(service, address, path, body):
+    """Return the response of one task, after logging in if the service has ``raft.secure``. Raises
+    ``OSError`` unless the request succeeds."""
+    configuration, known = service.configuration, read_credentials(service)
+    port = configuration.service.port
+    try:
+        if known.username:
+            name = configuration.peers_name
+            application = Application(known.ca, known.username, known.password, name, port)
+            response = application.call(address, path, **body)
+        else:
+            response = post(address, port, path, body, 15)
+    except CallFailed as error:
+        raise OSError(error) from None
+    if not response.ok:
+        raise OSError(response)
+    return response.body
+
+
 def call_etcd(service, operation, key, **request):
     """Send a request to the next running task, as a client of the Cloud Map name would."""
     addresses = sorted(task.address for task in service.ecs.tasks() if task.pid)
     address = addresses[next(_requests) % len(addresses)]
-    url = f"http://{address}:{service.configuration.service.port}/v3/kv/{operation}"
-    body = json.dumps({"key": _encode(key), **request}).encode()
-    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-    with opener.open(url, body, 15) as response:
-        return json.load(response)
+    body = {"key": _encode(key), **request}
+    return post_as_application(service, address, f"/v3/kv/{operation}", body)
 
 
 def _encode(text):
@@ -53,7 +79,8 @@ def list_keys(service, prefix):
 
     def read():
         with contextlib.suppress(OSError):
-            return call_etcd(service, "range", prefix, range_end=_encode(f"{prefix}~"))
+            end = _encode(f"{prefix}~")
+            return call_etcd(service, "range", prefix, range_end=end, keys_only=True)
 
     entries = wait_for(read).get("kvs", ())
     return {base64.b64decode(entry["key"]).decode() for entry in entries}
@@ -86,7 +113,7 @@ def write_keys(service, prefix):
 
 
 def observe_cluster(service):
-    raft = EtcdRaft(EtcdClient(service.configuration.raft.port))
+    raft = EtcdRaft(connect_as_root(service))
     return raft.observe([task.address for task in service.ecs.tasks() if task.pid])
 
 

@@ -4,17 +4,18 @@ The test runs this module as a program, like ``test_acceptance.py``.
 """
 
 import base64
+import contextlib
 import json
 import re
 import subprocess
 import sys
-import urllib.request
 from dataclasses import replace
 from datetime import timedelta
 from pathlib import Path
 
 import pytest
 
+from tests.service_lifecycle.restoring import post_as_application
 from tests.service_lifecycle.terminal import Terminal
 from tests.service_lifecycle.test_outages import lose_every_task, wait_until
 
@@ -48,14 +49,10 @@ class Service:
 
     def call_etcd(self, operation, **request):
         """Send a request to the first task that accepts it. Return ``None`` if none does."""
-        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
         for task in self.account.ecs.tasks():
-            url = f"http://{task.address}:{self.account.configuration.service.port}/v3/kv"
-            try:
-                with opener.open(f"{url}/{operation}", json.dumps(request).encode(), 30) as reply:
-                    return json.load(reply)
-            except OSError:
-                continue
+            with contextlib.suppress(OSError):
+                path = f"/v3/kv/{operation}"
+                return post_as_application(self.account, task.address, path, request)
         return None
 
     def put(self, key, value="v"):

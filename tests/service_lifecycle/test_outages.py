@@ -143,6 +143,7 @@ def main(outage, engine, folder):
     terminal.install_quorumshift()
     terminal.run("quorumshift init --server etcd")
     settings = SETTINGS | {"deployment.engine": engine, QUOTA: "4000000"}
+    settings["raft.secure"] = False  # the client goes through the load balancer
     if outage == "every-task-is-gone":  # the default shift must not delay the fix
         del settings["deployment.config"]
     terminal.edit_configuration(settings)

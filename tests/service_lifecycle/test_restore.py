@@ -21,6 +21,7 @@ from quorumshift.servers.etcd.control import EtcdRaft
 from quorumshift.servers.statuses import leader_of, locate_member
 from tests.service_lifecycle.restoring import (
     call_etcd,
+    connect_as_root,
     find_deployment_snapshot,
     list_keys,
     observe_cluster,
@@ -116,7 +117,7 @@ def restore_snapshot_over_the_quota(service, terminal):
 
     terminal.update_stacks({QUOTA: "80000000"})
     terminal.run(deploy)
-    client, address = EtcdClient(2379), observe_cluster(service).members[0].address
+    client, address = connect_as_root(service), observe_cluster(service).members[0].address
     for alarm in client.post(address, ALARMS, {"action": "GET"}, 10).body["alarms"]:
         assert client.post(address, ALARMS, alarm | {"action": "DEACTIVATE"}, 10).ok
     call_etcd(service, "put", KEY)

@@ -198,7 +198,10 @@ def test_every_handler_module_belongs_to_a_state_a_hook_or_a_standalone_function
         get_handler_module(name)
         for name in (*task_states(DEPLOY), *task_states(HANDOVER), *STANDALONE_FUNCTIONS)
     }
-    assert list_handler_modules(ROOT / "tasks") == states | {"tasks.check_update"}
+    assert list_handler_modules(ROOT / "tasks") == states | {
+        "tasks.check_update",
+        "tasks.fill_secrets",
+    }
     assert list_handler_modules(ROOT / "tasks" / "hooks") == {
         get_handler_module(name) for name in HOOKS
     }

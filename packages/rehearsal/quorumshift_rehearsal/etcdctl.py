@@ -18,6 +18,7 @@ from typing import Any
 
 from awsstage.core.world import World
 from awsstage.ecs.tasks.processes import Reaper
+from quorumshift_rehearsal.credentials import load_credentials
 from quorumshift_rehearsal.programs.etcd import find_etcd
 from quorumshift_rehearsal.result import GrpcClient
 from quorumshift_rehearsal.waiting import NotSeen, wait_for
@@ -31,12 +32,16 @@ _CATCH_UP_SECONDS = 20.0
 
 class Etcdctl:
     """Runs the etcdctl workload. ``addresses`` resolves the service's Cloud Map name, and
-    ``endpoint`` is the relay's address, which any etcdctl can use."""
+    ``endpoint`` is the relay's address, which any etcdctl with the ``variables`` can use."""
 
     def __init__(self, world: World, addresses: Callable[[], Sequence[str]], port: int) -> None:
         self._world = world
         self._relay = _Relay(world.block.aws, addresses, port)
         self.endpoint = f"{world.block.aws}:{self._relay.server_address[1]}"
+        self.variables = load_credentials(world.directory).write_etcdctl_variables(world.directory)
+        if self.variables:  # no certificate names the relay. The load generator verifies them.
+            self.endpoint = f"https://{self.endpoint}"
+            self.variables["ETCDCTL_INSECURE_SKIP_TLS_VERIFY"] = "true"
         self._command = [str(find_etcd().files["etcdctl"]), f"--endpoints={self.endpoint}"]
         self._watch_log = world.directory / "etcdctl-watch.log"
         self._log = world.directory / "etcdctl.log"
@@ -99,7 +104,7 @@ class Etcdctl:
         """Run an etcdctl command until the rehearsal ends. The reaper finds the process by an
         environment variable, and stops it even if the rehearsal gets SIGKILL."""
         self._reaper.watch(f"{_REAPER_VARIABLE}={self.endpoint}")
-        variables = {_REAPER_VARIABLE: self.endpoint}
+        variables = self.variables | {_REAPER_VARIABLE: self.endpoint}
         self._world.processes.program([*self._command, *arguments], variables, log, log.parent)
 
     def _find_missed_keys(self) -> set[str]:
@@ -119,7 +124,11 @@ class Etcdctl:
         after five seconds."""
         with self._log.open("ab") as log:
             process = subprocess.run(
-                [*self._command, *arguments], stdout=subprocess.PIPE, stderr=log, env={}, text=True
+                [*self._command, *arguments],
+                stdout=subprocess.PIPE,
+                stderr=log,
+                env=self.variables,
+                text=True,
             )
         return None if process.returncode else process.stdout
 

@@ -30,7 +30,7 @@ def build_greenfield_overrides(configuration: Configuration) -> dict[str, Any]:
         if getattr(configuration.adopt, field.name) != default:
             overrides[f"adopt.{field.name}"] = _to_toml_default(default)
     for number, variable in enumerate(configuration.adopt.secrets, 1):
-        if variable not in (CA, CA_KEY, USER):  # a rehearsal has neither TLS nor users
+        if variable not in (CA, CA_KEY, USER):  # see ``security.py``
             overrides[f"service.secrets.{variable}"] = f"adopted-{number}"
     return overrides
 

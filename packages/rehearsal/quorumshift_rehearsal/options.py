@@ -20,7 +20,6 @@ from awsstage.ecs.tasks.relocation import can_mount
 from quorumshift.config import Configuration, OwnCheck, load, override
 from quorumshift.config.checks import parse_function_name
 from quorumshift.config.inheritance import FORMAT_KEY, read_config_file
-from quorumshift.config.keys import TLS_OFF
 from quorumshift.domain.deployment.analysis import LOAD_BALANCER_NAMESPACE, parse_metric
 from quorumshift.domain.serialization import to_json
 from quorumshift.files import BadFile, read_text
@@ -57,6 +56,7 @@ from quorumshift_rehearsal.samples import (
     Sample,
     sample_of,
 )
+from quorumshift_rehearsal.security import build_security_overrides
 from quorumshift_rehearsal.service.node import EXTENDED, LEGACY
 
 _ETCD_ONLY_ACTIONS = (Action.MOVE_LEADER, Action.DAMAGE_COPY, Action.LOSE_QUORUM)
@@ -201,8 +201,7 @@ class Options:
         if original.notifications.slack_secret:
             # Nothing leaves the machine.
             overrides["notifications.slack_secret"] = ""
-        if original.raft.tls != TLS_OFF or original.raft.secret:  # samples have no TLS or login
-            overrides |= {"raft.tls": TLS_OFF, "raft.tls_name": "", "raft.secret": ""}
+        overrides |= build_security_overrides(original, runs_launcher=self.program.launcher)
         if self.fault and self.fault.action in SPOT_INTERRUPTIONS:
             overrides |= ON_SPOT
         if self.fault and self.fault.action is Action.WITHOUT_FUNCTIONS:

@@ -25,6 +25,7 @@ from quorumshift_rehearsal.faults.table import Action, Fault
 from quorumshift_rehearsal.options import Options
 from quorumshift_rehearsal.programs import images
 from quorumshift_rehearsal.rolling.shapes import get_alarm_name
+from quorumshift_rehearsal.security import create_own_authority
 
 SHUTDOWN_SECONDS = 2.0
 """The real seconds of a task's stop timeout that are reserved for shutting down. A voter may keep
@@ -44,6 +45,7 @@ def create_prerequisites(
     """
     for name, code in options.functions:
         _add_function(aws.world, name, code)
+    create_own_authority(aws.world, configuration)
     if configuration.github.repository:  # `doctor` expects the account to have it
         aws.world.client("iam").create_open_id_connect_provider(
             Url="https://token.actions.githubusercontent.com", ClientIDList=["sts.amazonaws.com"]

@@ -249,6 +249,7 @@ class Result:
     ``losses``: a description of each unexpected loss.
     ``rate``: the offered load, in requests per second.
     ``bake``: ``None`` unless a guarded rolling deployment had a bake.
+    ``left_out``: the TLS and logins that the configuration has, but the rehearsal didn't run.
     """
 
     outcome: Outcome
@@ -280,6 +281,7 @@ class Result:
     losses: tuple[str, ...] = ()
     rate: int = 0
     bake: Bake | None = None
+    left_out: str = ""
 
 
 def list_losses(result: Result, *, in_outage: bool = False) -> tuple[str, ...]:

@@ -47,6 +47,7 @@ from quorumshift_rehearsal import greenfield
 from quorumshift_rehearsal.between_deployments.scenario_run import ScenarioRun
 from quorumshift_rehearsal.counting.protocols import ETCD_JSON, GET, KV
 from quorumshift_rehearsal.cpu_usage import CpuMeter
+from quorumshift_rehearsal.credentials import load_credentials
 from quorumshift_rehearsal.database.process import PORT as DATABASE_PORT
 from quorumshift_rehearsal.database.server import Database
 from quorumshift_rehearsal.deploying.execution import Execution, list_active_executions
@@ -84,6 +85,7 @@ from quorumshift_rehearsal.rolling.faults import RollingInjector
 from quorumshift_rehearsal.rolling.instances import add_instances_for, with_launch_type_ec2
 from quorumshift_rehearsal.rolling.services import NodeServices, create_network
 from quorumshift_rehearsal.running import RunningService
+from quorumshift_rehearsal.security import describe_left_out, fetch_credentials
 from quorumshift_rehearsal.service.node import CLIENT_PORT
 from quorumshift_rehearsal.synthesis import get_assembly
 from quorumshift_rehearsal.used_actions import collect_used_actions, write_used_actions
@@ -241,6 +243,7 @@ class Rehearsal:
             self._set_up_server()
         else:
             self._adopt_node_services()
+        fetch_credentials(world, self.configuration).save(world.directory)
         say("stage", f"waiting for {options.nodes} tasks to form a Raft cluster")
         instances = self._instances
         raft_port = self.configuration.raft.port
@@ -403,6 +406,19 @@ class Rehearsal:
         """The nodes' names in Cloud Map."""
         return self.services.hosts if self.services else [self.configuration.peers_name]
 
+    @property
+    def _left_out(self) -> str:
+        return describe_left_out(load(self.options.configuration), self.configuration)
+
+    @property
+    def _scheme(self) -> str:
+        return "https" if load_credentials(self.world.directory).ca else "http"
+
+    @property
+    def _clients_use_cloud_map(self) -> bool:
+        """Whether there's no load balancer, or it can't carry the clients' TLS."""
+        return self.options.rolls or self._scheme == "https"
+
     def _addresses(self) -> list[str]:
         """Resolve the nodes' Cloud Map names, and return the addresses in random order."""
         addresses = [address for name in self._hosts for address in self.ecs.resolve(name)]
@@ -424,8 +440,8 @@ class Rehearsal:
         say, protocol = world.events.say, self.program.protocol
         url = f"http://{world.block.balancer}:{self.configuration.load_balancer.listener_port}"
         target = url
-        if options.rolls:
-            url = f"http://{self._hosts[0]}:{service.port}"
+        if self._clients_use_cloud_map:
+            url = f"{self._scheme}://{self._hosts[0]}:{service.port}"
             target = ", ".join(self._hosts)
         mix = f"GET {service.trial}" if protocol == GET else f"{options.writes}% writes"
         say("stage", f"sending {options.rate} requests/s to {target} ({mix})")
@@ -437,7 +453,7 @@ class Rehearsal:
             "first": initial_digest,
         }
         load_options["overwrites"] = "no" if protocol == GET or self.program.server else "yes"
-        if options.rolls:
+        if self._clients_use_cloud_map:
             load_options |= {"hosts": self.ecs.cloud_map.hosts, "names": ",".join(self._hosts)}
         self.load = Load(world, url, options.rate, options.writes, **load_options)
         self.load.start()
@@ -613,6 +629,7 @@ class Rehearsal:
             overwrites=load.overwrites,
             rate=self.options.rate,
             bake=self._bake,
+            left_out=self._left_out,
         )
         if self.options.loses_quorum:
             return result
@@ -654,9 +671,12 @@ class Rehearsal:
                 f"http://{next(iter(self._addresses()), 'TASK')}:{self.configuration.service.port}"
             )
         path = "/kv" if self.program.protocol == KV else self.configuration.service.trial
-        grpc = (
-            f"  etcdctl --endpoints {self.etcdctl.endpoint} member list\n" if self.etcdctl else ""
-        )
+        grpc = ""
+        if self.etcdctl:
+            variables = "".join(
+                f"{name}={value} " for name, value in self.etcdctl.variables.items()
+            )
+            grpc = f"  {variables}etcdctl --endpoints {self.etcdctl.endpoint} member list\n"
         return (
             "the rehearsal keeps running until you press Ctrl-C. To inspect it:\n"
             f"  export AWS_ENDPOINT_URL={self.world.endpoint} AWS_REGION=us-east-1 "

@@ -208,7 +208,7 @@ def _synthesize(
 def _create_placeholder_layer(folder: Path) -> Path:
     """Create a placeholder for the Lambda layer, so that nothing has to be downloaded. In a
     rehearsal, the functions import third-party libraries from the local environment."""
-    readme = folder / "python" / "README"
+    readme = folder / "python" / "cryptography" / "README"
     readme.parent.mkdir(parents=True)
     readme.write_text(
         "In a rehearsal, the Lambda functions import their libraries from the local Python "

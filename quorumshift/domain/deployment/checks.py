@@ -28,6 +28,8 @@ the handover needs forty minutes of that hook's hour."""
 BETWEEN_STEPS = "AllowTraffic"
 """The stage in which CodeDeploy shifts the traffic and invokes no hook. The poll runs the checks
 then, and records their result under this name."""
+CLIENTS = "ClientCheck"
+"""The name under which the poll reports that a new voter fails its clients."""
 MAX_REASON_LENGTH = 300
 _RESULTS_KEY = "ownChecks"
 """The key of the evidence that holds the result of each check."""

@@ -14,6 +14,7 @@ if TYPE_CHECKING:
     from argparse import Namespace
 
     from quorumshift.adapters.access import Access
+    from quorumshift.adapters.launcher_checks import LauncherChecks
     from quorumshift.config.configuration import Configuration
     from quorumshift.config.settings import Settings
     from quorumshift.domain.outage_risks import Outage
@@ -21,6 +22,7 @@ if TYPE_CHECKING:
     from quorumshift.ports.raft import CheckedRaft, RaftControl, SnapshotSource
     from quorumshift.probe.nodes import Nodes
     from quorumshift.servers.base import AwsClients
+    from quorumshift.servers.etcd.client import EtcdClient
 
 
 class Etcd(ServerKind):
@@ -59,25 +61,33 @@ class Etcd(ServerKind):
         return check_upgrade(container, serving)
 
     def client(self, settings: Settings, access: Access, aws: AwsClients) -> RaftControl:
-        from quorumshift.servers.etcd.client import EtcdClient
         from quorumshift.servers.etcd.control import EtcdRaft
 
         return EtcdRaft(
-            EtcdClient(settings.raft_port, access, grpc=settings.raft_grpc),
+            _connect(settings, access),
             peer_port=settings.raft_peer_port,
             max_learners=settings.raft_max_learners,
-            control_port=settings.bootstrap_port if settings.launcher else 0,
+            launchers=self.task_checks(settings, access),
         )
 
-    def snapshots(self, settings: Settings, access: Access) -> SnapshotSource:
-        from quorumshift.servers.etcd.client import EtcdClient, EtcdSnapshots
+    def task_checks(self, settings: Settings, access: Access) -> LauncherChecks | None:
+        from quorumshift.adapters.launcher_checks import LauncherChecks
 
-        return EtcdSnapshots(EtcdClient(settings.raft_port, access, grpc=settings.raft_grpc))
+        if not settings.launcher:
+            return None
+        return LauncherChecks(settings.bootstrap_port, access, settings.raft_secure)
+
+    def snapshots(self, settings: Settings, access: Access) -> SnapshotSource:
+        from quorumshift.servers.etcd.client import EtcdSnapshots
+
+        return EtcdSnapshots(_connect(settings, access))
 
     # Provisioning
 
-    launcher = f"{__name__}.launcher.member"
-    launcher_imports = (f"{__name__}.experimental",)
+    launcher = f"{__name__}.launcher.main"
+    launcher_imports = tuple(
+        f"{__name__}.{module}" for module in ("experimental", "restored_revisions", "tokens")
+    )
 
     def needs_libraries(self, configuration: Configuration) -> bool:
         return configuration.raft.grpc
@@ -140,6 +150,14 @@ class Etcd(ServerKind):
         from quorumshift.servers.etcd import doctor
 
         return doctor
+
+
+def _connect(settings: Settings, access: Access) -> EtcdClient:
+    from quorumshift.servers.etcd.client import EtcdClient
+    from quorumshift.servers.etcd.signing_client import SigningEtcdClient
+
+    client_class = SigningEtcdClient if settings.raft_secure else EtcdClient
+    return client_class(settings.raft_port, access, grpc=settings.raft_grpc)
 
 
 KIND = Etcd()

@@ -153,6 +153,15 @@ class EtcdClient:
             return None
         return response.message if refuses_us(response.message) else "" if response.ok else None
 
+    def requires_login(self, address: str, seconds: float) -> bool:
+        """Whether authentication is on. If the node doesn't say, assume that it's on if we have a
+        user."""
+        try:
+            response = self.post(address, "/v3/auth/status", {}, seconds)
+        except (NotSent, NoReply):
+            return self.has_user
+        return bool(response.body.get("enabled")) if response.ok else self.has_user
+
     def refusal_of_changes(self, address: str, seconds: float) -> str:
         """Return the node's refusal if our user lacks the role root; empty: none. The test lists
         the roles, which only root may do. That changes nothing, but goes through the log, so a

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from quorumshift.config import secure
 from quorumshift.config.keys import ConfigExtension
 
 if TYPE_CHECKING:
@@ -19,6 +20,7 @@ def _check_launcher(configuration: Configuration, source: ConfigSource) -> None:
     use."""
     raft = configuration.raft
     key = "raft.launcher"
+    secure.check(configuration, source)
     if not raft.launcher:
         return
     # An adopted ECS service (``adopt.service``) already exists, with its own service discovery.
@@ -49,6 +51,7 @@ KEYS = ConfigExtension(
     exclusive={
         "raft.launcher": "the launcher only supports etcd and ZooKeeper",
         "raft.snapshot_days": "this dialect does not support snapshots",
+        "raft.secure": "quorumshift creates certificates and logins only for etcd",
         "raft.grpc": "the other dialects support only one protocol",
         "raft.max_learners": "this setting is specific to etcd",
         "raft.tls": "this dialect does not support TLS",

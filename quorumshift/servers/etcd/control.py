@@ -35,8 +35,8 @@ from quorumshift.adapters.connection import (
     in_parallel,
     url_host,
 )
-from quorumshift.adapters.control_port import redirect_clients
 from quorumshift.adapters.http import JsonResponse
+from quorumshift.adapters.launcher_checks import LauncherChecks
 from quorumshift.domain.cluster.observation import MemberListSource, RaftRole, RaftView
 from quorumshift.domain.cluster.replica_consistency import Comparison
 from quorumshift.domain.cluster.unfinished_restore import Fence
@@ -56,7 +56,12 @@ from quorumshift.servers.etcd.config import ETCD_PEER_PORT, ETCD_PORT
 from quorumshift.servers.etcd.copies import EtcdCopies
 from quorumshift.servers.etcd.nodes import EtcdNodes
 from quorumshift.servers.etcd.restore_records import build_fence_request, build_mark_request
-from quorumshift.servers.etcd.snapshot_file import read_storage_version
+from quorumshift.servers.etcd.restored_revisions import LONG_REVISIONS
+from quorumshift.servers.etcd.snapshot_file import (
+    has_authentication,
+    read_compacted_revision,
+    read_storage_version,
+)
 from quorumshift.servers.etcd.view import EtcdStatus, Peers, parse_members
 from quorumshift.servers.statuses import UnreachableReason, locate_member, voters_of
 
@@ -80,7 +85,7 @@ class EtcdRaft(HttpMembershipClient):
     afterwards.
     ``peer_port``: the peer port, which is the same on every node.
     ``max_learners``: how many learners the cluster accepts, which etcd doesn't report.
-    ``control_port``: the launcher's control port, or 0 if the tasks have none.
+    ``launchers``: calls the tasks' launchers, if they have any.
     ``spare``: the address of a node that will be admitted. If this includes a port, only
     ``peer_port`` distinguishes the node from other members on that host until it has started.
     ``spare_host``: the host in the spare's peer URL. etcd won't join as ``localhost`` if it was
@@ -94,7 +99,7 @@ class EtcdRaft(HttpMembershipClient):
         *,
         peer_port: int = ETCD_PEER_PORT,
         max_learners: int = 1,
-        control_port: int = 0,
+        launchers: LauncherChecks | None = None,
         spare: str = "",
         spare_host: str = "",
     ) -> None:
@@ -105,7 +110,7 @@ class EtcdRaft(HttpMembershipClient):
         self._nodes = EtcdNodes(client, timeout, peers)
         self._copies = EtcdCopies(client)
         self._peer_port = peer_port
-        self._control_port = control_port
+        self._launchers = launchers
         self._hosts = {spare: spare_host}
 
     def observe(self, addresses: Sequence[str]) -> RaftView:
@@ -128,6 +133,8 @@ class EtcdRaft(HttpMembershipClient):
             done=lambda view: _is_admitted(address, view),
         )
         addresses_to_observe = (*via, address)
+        if self._launchers:
+            self._launchers.lend_login(address)
         try:
             self._apply_change(change, via, addresses_to_observe)
         except ChangeRefused:
@@ -160,8 +167,10 @@ class EtcdRaft(HttpMembershipClient):
         view = self.observe(via)
         refuse_if_leader(change.what, raft_id, view)
         is_running, address = locate_member(raft_id, view)
-        if is_running and self._control_port:
-            redirect_clients(address, self._control_port)
+        if self._launchers and address:
+            self._launchers.lend_login(address)
+        if self._launchers and is_running:
+            self._launchers.redirect_clients(address)
             refuse_if_leader(change.what, raft_id, self.observe(via))  # that may have taken a while
         self._apply_change(change, via)
 
@@ -204,6 +213,20 @@ class EtcdRaft(HttpMembershipClient):
     def read_snapshot_version(self, read: Callable[[int, int], bytes]) -> tuple[int, ...]:
         """See ``ports.Fencing``."""
         return read_storage_version(read)
+
+    def read_used_revision(self, read: Callable[[int, int], bytes]) -> int:
+        """See ``ports.Fencing``."""
+        revision = read_compacted_revision(read)
+        return revision if revision >= LONG_REVISIONS else 0
+
+    def is_open_after_restore(self, read: Callable[[int, int], bytes]) -> bool:
+        """See ``ports.Fencing``."""
+        is_secured = self._launchers is not None and self._launchers.is_secure
+        return not (is_secured or has_authentication(read))
+
+    def requires_login(self, address: str) -> bool:
+        """See ``ports.Fencing``."""
+        return self._client.requires_login(address, _RESTORE_CHECK_SECONDS)
 
     def fetch_quota(self, address: str) -> int | None:
         """See ``ports.Fencing``."""

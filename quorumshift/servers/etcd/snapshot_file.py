@@ -1,4 +1,4 @@
-"""Reads the etcd version from a snapshot, without downloading the whole file.
+"""Reads a few facts from an etcd snapshot, without downloading the whole file.
 
 A snapshot is a bbolt database, which is a B+ tree of buckets (``internal/common/page.go`` and
 ``meta.go`` in etcd-io/bbolt). From 3.6 on, etcd stores its version in the ``meta`` bucket, and
@@ -34,6 +34,23 @@ def read_storage_version(read: Callable[[int, int], bytes]) -> tuple[int, ...]:
 
     The result is empty if etcd 3.5 saved the snapshot, or if the file isn't an etcd database.
     """
+    version = _read_value(read, b"meta", b"storageVersion")
+    return parse_version(version.decode(errors="replace"))[:2]
+
+
+def has_authentication(read: Callable[[int, int], bytes]) -> bool:
+    """Whether a cluster that is restored from the snapshot requires a login."""
+    return _read_value(read, b"auth", b"authEnabled") == b"\1"
+
+
+def read_compacted_revision(read: Callable[[int, int], bytes]) -> int:
+    """Return the revision of the last compaction, or 0. A restore that raises the revision counts
+    as one."""
+    return int.from_bytes(_read_value(read, b"meta", b"scheduledCompactRev")[:8])
+
+
+def _read_value(read: Callable[[int, int], bytes], bucket_name: bytes, key: bytes) -> bytes:
+    """Return a key's value, or no bytes if it's missing or the file isn't an etcd database."""
 
     def read_page(page_id: int) -> bytes:
         page = read(page_id * page_size, min(page_size, _MAX_PAGE_BYTES))
@@ -44,14 +61,13 @@ def read_storage_version(read: Callable[[int, int], bytes]) -> tuple[int, ...]:
     try:
         magic, page_size, root_id = _FILE_HEADER.unpack(read(0, _FILE_HEADER.size))
         if magic != _MAGIC:
-            return ()
-        bucket = _find_value(read_page(root_id), b"meta", read_page)
+            return b""
+        bucket = _find_value(read_page(root_id), bucket_name, read_page)
         (bucket_root_id,) = _BUCKET_HEADER.unpack_from(bucket)
         root = read_page(bucket_root_id) if bucket_root_id else bucket[_BUCKET_HEADER.size :]
-        version = _find_value(root, b"storageVersion", read_page)
+        return _find_value(root, key, read_page)
     except struct.error:
-        return ()
-    return parse_version(version.decode(errors="replace"))[:2]
+        return b""
 
 
 def _find_value(page: bytes, key: bytes, read_page: Callable[[int], bytes]) -> bytes:

@@ -4,15 +4,19 @@ from __future__ import annotations
 
 import base64
 import contextlib
+from dataclasses import replace
 
 from quorumshift.adapters.access import Access, NodeCredentials
 from quorumshift.adapters.clock import SystemClock
 from quorumshift.adapters.control_port import RecoveryPort
+from quorumshift.adapters.launcher_checks import LauncherChecks
 from quorumshift.domain.cluster.health import evaluate_health
 from quorumshift.domain.cluster.observation import RaftRole
 from quorumshift.domain.errors import Transient
 from quorumshift.servers.etcd.client import EtcdClient, EtcdSnapshots
 from quorumshift.servers.etcd.control import EtcdRaft
+from quorumshift.servers.etcd.signing_client import SigningEtcdClient
+from quorumshift.usecases.restore_checks import RestoreChecks
 from quorumshift_rehearsal.service.node import CLIENT_PORT, RECOVERY_PORT
 from tests.launcher.restore.bench import Bench
 from tests.launcher.tasks import b64, launch_fleet
@@ -32,16 +36,32 @@ class RealBench(Bench):
     def __init__(self, fleet, size, variables):
         super().__init__()
         self.fleet, self.size, self.variables = fleet, size, variables
-        self.clock, self.port = SystemClock(), RecoveryPort(RECOVERY_PORT)
-        self.credentials = NodeCredentials(ca=variables.get("QUORUMSHIFT_TLS_CA", ""))
-        self.speaks_grpc = False
+        self.is_secure = "QUORUMSHIFT_TOKEN_KEY" in variables
+        self.credentials = NodeCredentials(
+            ca=variables.get("QUORUMSHIFT_TLS_CA", ""),
+            username="root" * self.is_secure,
+            token_key=variables.get("QUORUMSHIFT_TOKEN_KEY", ""),
+        )
+        self.clock, self.speaks_grpc = SystemClock(), False
+        self.port = RecoveryPort(
+            RECOVERY_PORT,
+            self.build_access() if self.is_secure else None,
+            lambda: RestoreChecks(self.connect(), self.bucket).find_used_revision(),
+        )
 
-    def build_client(self):
-        access = Access(lambda: self.credentials, tls=bool(self.credentials.ca))
-        return EtcdClient(CLIENT_PORT, access, grpc=self.speaks_grpc)
+    def build_access(self):
+        return Access(lambda: self.credentials, tls=bool(self.credentials.ca))
+
+    def build_client(self, access=None):
+        client_class = SigningEtcdClient if self.is_secure else EtcdClient
+        return client_class(CLIENT_PORT, access or self.build_access(), grpc=self.speaks_grpc)
+
+    def build_launcher_checks(self, access=None):
+        return LauncherChecks(RECOVERY_PORT, access or self.build_access(), self.is_secure)
 
     def connect(self):
-        return EtcdRaft(self.build_client())
+        access = self.build_access()
+        return EtcdRaft(self.build_client(access), launchers=self.build_launcher_checks(access))
 
     def connect_to_snapshots(self):
         return EtcdSnapshots(self.build_client())
@@ -57,12 +77,19 @@ class RealBench(Bench):
         return until(lambda: evaluate_health(self.observe(), self.policy).leader).address
 
     def call_etcd(self, path, **body):
-        access = Access(lambda: self.credentials, tls=bool(self.credentials.ca))
-        response = EtcdClient(CLIENT_PORT, access).post(
-            self.find_leader(), path, body, TIMEOUT_SECONDS
-        )
+        client_class = SigningEtcdClient if self.is_secure else EtcdClient
+        client = client_class(CLIENT_PORT, self.build_access())
+        response = client.post(self.find_leader(), path, body, TIMEOUT_SECONDS)
         assert response.ok, response
         return response.body
+
+    def enable_authentication(self, **passwords):
+        """Give each user the root role, and put root's login in ``raft.secret``."""
+        for name, password in passwords.items():
+            self.call_etcd("/v3/auth/user/add", name=name, password=password)
+            self.call_etcd("/v3/auth/user/grant", user=name, role="root")
+        self.call_etcd("/v3/auth/enable")
+        self.credentials = replace(self.credentials, username="root", password=passwords["root"])
 
     def put(self, key):
         self.call_etcd("/v3/kv/put", key=b64(key))
@@ -98,7 +125,7 @@ class RealBench(Bench):
         return False
 
 
-def _build_earlier_launcher(release, folder):
+def build_earlier_launcher(release, folder):
     terminal = Terminal(folder)
     terminal.install_quorumshift(check_out(release, folder))
     terminal.run("quorumshift init --server etcd")
@@ -111,10 +138,11 @@ def launch_bench(folder, size=3, release="", **variables):
     launcher they run, if it isn't the current one."""
     with launch_fleet(folder, 0) as fleet:
         if release:
-            fleet.launcher = _build_earlier_launcher(release, folder)
+            fleet.launcher = build_earlier_launcher(release, folder)
         for _ in range(size):
             fleet.start(**variables)
-        fleet.bootstrap()
         bench = RealBench(fleet, size, variables)
-        bench.regrow()
+        if size:
+            fleet.bootstrap()
+            bench.regrow()
         yield bench

@@ -31,10 +31,7 @@ def enable_authentication(bench, password):
     client, leader = bench.build_client(), bench.find_leader()
     for _ in range(300):
         assert client.post(leader, "/v3/kv/put", {"key": b64("later")}, 10).ok
-    bench.call_etcd("/v3/auth/user/add", name="root", password=password)
-    bench.call_etcd("/v3/auth/user/grant", user="root", role="root")
-    bench.call_etcd("/v3/auth/enable")
-    bench.credentials = replace(bench.credentials, username="root", password=password)
+    bench.enable_authentication(root=password)
 
 
 def restore_and_regrow(bench):

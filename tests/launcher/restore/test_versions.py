@@ -14,8 +14,8 @@ from quorumshift.domain.releases import VERSION
 from quorumshift.domain.version_numbers import parse_version
 from quorumshift.servers.etcd.snapshot_file import read_storage_version
 from tests.etcd_releases import CURRENT, build_path, read_pinned_version
-from tests.launcher.restore.bench import GOOD
-from tests.launcher.restore.real import launch_bench
+from tests.launcher.restore.bench import GOOD, LAMBDA_SECONDS
+from tests.launcher.restore.real import build_earlier_launcher, launch_bench
 from tests.launcher.tasks import b64
 from tests.rehearsal.fleet import until
 
@@ -23,6 +23,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
 
 CURRENT_VERSION = tuple(map(int, CURRENT.split(".")))
 OLDER = "3.6"
+RELEASE_0_10_0 = "805c5df9"
 
 
 def read_header(bench):
@@ -152,3 +153,27 @@ def test_the_version_is_found_in_a_snapshot_whose_root_bucket_has_several_pages(
 
     assert read_storage_version(read) == CURRENT_VERSION
     assert len(offsets) == 3, "the file's header, a branch page and a leaf page"
+
+
+def test_a_restored_revision_has_14_digits_unless_0_10_0_has_restored_the_service(tmp_path):
+    with launch_bench(tmp_path, size=2, PATH=build_path()) as bench:
+        bench.delete_a_key_after_a_snapshot()
+        current_launcher = bench.fleet.launcher
+        lose_every_task(bench)
+        assert restore_after_total_loss(bench) < 10**14
+
+        bench.fleet.launcher = build_earlier_launcher(RELEASE_0_10_0, tmp_path)
+        lose_every_task(bench)
+        used = restore_after_total_loss(bench)
+        assert used > 10**15
+
+        bench.fleet.launcher = current_launcher
+        lose_every_task(bench)
+        assert restore_after_total_loss(bench) > used
+
+
+def restore_after_total_loss(bench):
+    """Restore the first snapshot, and return the revision."""
+    recovery = bench.build_recovery(snapshot_location=GOOD)
+    assert recovery.recover(recovery.plan().confirmation_key, LAMBDA_SECONDS).done
+    return int(read_header(bench)["revision"])

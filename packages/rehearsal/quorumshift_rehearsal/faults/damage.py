@@ -17,7 +17,7 @@ from typing import NamedTuple
 
 from awsstage.core.world import World
 from quorumshift.adapters.connection import CallFailed
-from quorumshift.servers.etcd.client import EtcdClient
+from quorumshift_rehearsal.credentials import load_credentials
 from quorumshift_rehearsal.service.node import CLIENT_PORT
 from quorumshift_rehearsal.waiting import wait_for
 
@@ -39,23 +39,26 @@ def lose_writes(world: World, container_pid: int, follower: str, leader: str) ->
     os.kill(pid, signal.SIGSTOP)
     try:
         wait_for(
-            world, lambda: _fetch_position(leader).revision > 0, "the leader", _DEADLINE_SECONDS
+            world,
+            lambda: _fetch_position(world, leader).revision > 0,
+            "the leader",
+            _DEADLINE_SECONDS,
         )
-        target_revision = _fetch_position(leader).revision + LOST_WRITES
+        target_revision = _fetch_position(world, leader).revision + LOST_WRITES
         wait_for(
             world,
-            lambda: _fetch_position(leader).revision >= target_revision,
+            lambda: _fetch_position(world, leader).revision >= target_revision,
             "writes",
             _DEADLINE_SECONDS,
         )
-        index = _fetch_position(leader).commit_index
+        index = _fetch_position(world, leader).commit_index
         claim_applied(data_dir, index)
     finally:
         os.kill(pid, signal.SIGKILL)
     world.events.say("fault", f"etcd at {follower} crashes and loses writes", node=follower)
     wait_for(
         world,
-        lambda: _fetch_position(follower).commit_index > index,
+        lambda: _fetch_position(world, follower).commit_index > index,
         "the crashed etcd to restart",
         _DEADLINE_SECONDS,
     )
@@ -66,10 +69,11 @@ class _Position(NamedTuple):
     commit_index: int
 
 
-def _fetch_position(address: str) -> _Position:
+def _fetch_position(world: World, address: str) -> _Position:
     """Return a member's revision and commit index, or zeros if it doesn't respond."""
+    client = load_credentials(world.directory).connect_as_root(CLIENT_PORT)
     with contextlib.suppress(CallFailed, KeyError):
-        status = EtcdClient(CLIENT_PORT).post(address, "/v3/maintenance/status", {}, 2).body
+        status = client.post(address, "/v3/maintenance/status", {}, 2).body
         return _Position(int(status["header"]["revision"]), int(status["raftIndex"]))
     return _Position(0, 0)
 

@@ -27,10 +27,10 @@ from quorumshift.config import Configuration
 from quorumshift.config.settings import PREFIX
 from quorumshift.domain.errors import DeploymentActive, Transient
 from quorumshift.domain.handover.steps import Step
-from quorumshift.servers.etcd.client import EtcdClient
 from quorumshift.servers.etcd.control import EtcdRaft
 from quorumshift.states import ACT
 from quorumshift_rehearsal import ECS
+from quorumshift_rehearsal.credentials import load_credentials
 from quorumshift_rehearsal.deploying.execution import Execution
 from quorumshift_rehearsal.deploying.scheduled import ScheduledExecution
 from quorumshift_rehearsal.faults.aftermath import DEPLOYMENT_SECONDS, Aftermath
@@ -368,7 +368,8 @@ class FaultInjector:
 
     def _move_leader(self, target: str = "") -> None:
         """Transfer etcd's leadership to the ``target`` address, or by default to any follower."""
-        raft = EtcdRaft(EtcdClient(CLIENT_PORT))  # samples without an etcd refuse this fault
+        # Samples without an etcd refuse this fault.
+        raft = EtcdRaft(load_credentials(self._world.directory).connect_as_root(CLIENT_PORT))
         timeout = LoadAwareTimeout(DEADLINE_SECONDS)
         while True:
             old, new = self._victims.leader(), target or self._victims.follower()

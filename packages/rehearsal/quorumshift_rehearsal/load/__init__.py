@@ -21,7 +21,7 @@ _FIRST_ANSWER_SECONDS = 1.0
 
 
 class Load:
-    """Sends ``rate`` requests per second to ``url`` (``http://host:port``).
+    """Sends ``rate`` requests per second to ``url`` (``scheme://host:port``).
 
     ``writes`` is the percentage of writes. The other requests read earlier writes back. Extra
     keyword arguments become command-line options of the child process.
@@ -41,6 +41,7 @@ class Load:
                 str(rate),
                 "--writes",
                 str(writes),
+                f"--folder={world.directory}",
                 *(f"--{name}={value}" for name, value in service.items()),
             ),
             LoadSnapshot,

@@ -34,7 +34,9 @@ def main() -> int:
         "--hosts", type=Path, help="the simulator's DNS, if there is no load balancer"
     )
     parser.add_argument("--names", default="", help="the nodes' DNS names, comma-separated")
+    parser.add_argument("--folder", type=Path, required=True, help="the rehearsal's folder")
     options = parser.parse_args()
+    from quorumshift_rehearsal.credentials import load_credentials
     from quorumshift_rehearsal.load.generator import ServiceOptions, run
     from quorumshift_rehearsal.load.stock import StockGenerator
 
@@ -46,6 +48,7 @@ def main() -> int:
         options.overwrites == "yes",
         options.hosts,
         tuple(options.names.split(",")),
+        load_credentials(options.folder),
     )
     generator_class = StockGenerator if options.protocol in NAMES else None
     return run(options.url, options.rate, options.writes, service, generator_class)

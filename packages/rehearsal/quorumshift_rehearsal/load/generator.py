@@ -14,7 +14,7 @@ import json
 import random
 import secrets
 import time
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 import aiohttp
@@ -31,8 +31,10 @@ from quorumshift_rehearsal.counting.protocols import (
     Request,
 )
 from quorumshift_rehearsal.counting.read_back import ReadBack, value_for_key
+from quorumshift_rehearsal.credentials import Credentials
 from quorumshift_rehearsal.instances import read_instances
 from quorumshift_rehearsal.load.discovery import CloudMapResolver, ResponseWithPeer
+from quorumshift_rehearsal.load.login import EtcdLogin
 from quorumshift_rehearsal.load.tally import Tally
 from quorumshift_rehearsal.reporting import open_standard_input, write_report
 
@@ -67,6 +69,7 @@ class ServiceOptions:
     hosts: Path | None = None
     """The simulator's DNS file, in which to look up ``names`` if there's no load balancer."""
     names: tuple[str, ...] = ()
+    credentials: Credentials = field(default_factory=Credentials)
 
 
 SAMPLE = ServiceOptions()
@@ -132,7 +135,9 @@ def _create_session(service: ServiceOptions = SAMPLE) -> aiohttp.ClientSession:
             keepalive_timeout=KEEP_ALIVE_SECONDS,
             resolver=CloudMapResolver(service.hosts, service.names) if service.hosts else None,
             use_dns_cache=False,
+            ssl=service.credentials.build_tls() or True,
         ),
+        middlewares=[EtcdLogin(service.credentials)] if service.credentials.username else (),
         response_class=ResponseWithPeer,
         timeout=aiohttp.ClientTimeout(total=TIMEOUT_SECONDS),
         cookie_jar=aiohttp.DummyCookieJar(),
@@ -155,7 +160,7 @@ class Generator:
         writes: int,
         service: ServiceOptions = SAMPLE,
     ) -> None:
-        self.tally = Tally()
+        self.tally = Tally(rate)
         self.acknowledged: list[str] = []
         self._session = session
         self._url = url.rstrip("/")

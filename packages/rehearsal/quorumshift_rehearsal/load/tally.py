@@ -110,9 +110,10 @@ class Latencies:
 
 
 class Tally:
-    """Counts requests as they complete. ``began`` is the epoch time at which the first was due."""
+    """Counts requests as they complete. ``began`` is the epoch time at which the first was due.
+    ``rate`` is in requests per second, and only the last second decides which version serves."""
 
-    def __init__(self) -> None:
+    def __init__(self, rate: int = _RECENT_RESPONSES) -> None:
         self.began = 0.0
         self.total = 0
         self.failed = 0
@@ -120,7 +121,7 @@ class Tally:
         self._latencies = Latencies()
         self._longest_write = 0.0
         self._versions: Counter[str] = Counter()
-        self._recent_versions: deque[str] = deque(maxlen=_RECENT_RESPONSES)
+        self._recent_versions: deque[str] = deque(maxlen=min(rate, _RECENT_RESPONSES))
         self._errors = Failures()
         self._seconds: dict[int, _SecondCounter] = {}
         self._at_last_snapshot = (0.0, 0, Counter[str]())

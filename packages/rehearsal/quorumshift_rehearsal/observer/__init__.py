@@ -56,6 +56,7 @@ class Observer:
             (
                 f"--instances={instances}",
                 f"--port={port}",
+                f"--folder={world.directory}",
                 f"--stock={stock}",
                 *([] if etcd else ["--no-etcd"]),
             ),

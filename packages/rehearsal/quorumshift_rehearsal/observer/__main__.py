@@ -20,10 +20,15 @@ def main() -> int:
     parser.add_argument("--no-etcd", action="store_true", help="poll GET /raft/status instead")
     parser.add_argument("--port", type=int, required=True, help="the port to poll on each member")
     parser.add_argument("--stock", default="", help="poll this type of server instead")
+    parser.add_argument("--folder", type=Path, required=True, help="the rehearsal's folder")
     options = parser.parse_args()
+    from quorumshift_rehearsal.credentials import load_credentials
     from quorumshift_rehearsal.observer.watch import run
 
-    return run(options.instances, options.port, etcd=not options.no_etcd, stock=options.stock)
+    credentials = load_credentials(options.folder)
+    return run(
+        options.instances, options.port, credentials, etcd=not options.no_etcd, stock=options.stock
+    )
 
 
 if __name__ == "__main__":

@@ -16,6 +16,7 @@ from awsstage.cloudmap.hosts import HOSTS_FILE as HOSTS
 from awsstage.cloudmap.hosts import read_hosts
 from quorumshift.domain.cluster.observation import RaftRole
 from quorumshift.servers.etcd.launcher.client import Gateway, Member, NoAnswer, Silent, Status
+from quorumshift_rehearsal.credentials import Credentials
 from quorumshift_rehearsal.instances import read_instances
 from quorumshift_rehearsal.observer.record import (
     GONE_SECONDS,
@@ -44,7 +45,9 @@ _MIN_STALL_SECONDS = 0.25
 _IP = re.compile(r"[\d.]+")
 
 
-def run(instances: Path, port: int, *, etcd: bool, stock: str = "") -> int:
+def run(
+    instances: Path, port: int, credentials: Credentials, *, etcd: bool, stock: str = ""
+) -> int:
     """Choose the client for the server type, and observe the cluster until the parent asks to
     finish. Return the exit code."""
     if stock:
@@ -53,9 +56,10 @@ def run(instances: Path, port: int, *, etcd: bool, stock: str = "") -> int:
         return asyncio.run(
             _observe_until_finished(instances, StockGateway(server, folder), server.asks_every)
         )
-    return asyncio.run(
-        _observe_until_finished(instances, Gateway(port) if etcd else ContractGateway(port))
-    )
+    gateway: Gateway = ContractGateway(port)
+    if etcd:
+        gateway = Gateway(port, credentials.build_tls(), token_key=credentials.token_key)
+    return asyncio.run(_observe_until_finished(instances, gateway))
 
 
 async def _observe_until_finished(

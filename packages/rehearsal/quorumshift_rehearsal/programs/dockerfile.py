@@ -1,8 +1,8 @@
 """Lays out an image's files in a folder from its Dockerfile, without Docker.
 
 It applies the last stage's ``COPY``, ``ENV``, ``WORKDIR``, ``ENTRYPOINT`` and ``CMD``, and ignores
-``RUN``. This machine's Python replaces the base image, and its etcd replaces the files from other
-stages.
+``RUN`` except for a ``chmod`` of a copied file. This machine's Python replaces the base image, and
+its etcd replaces the files from other stages.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from quorumshift.files import BadFile, read_text
 @dataclass(slots=True)
 class Layout:
     """The image that a Dockerfile describes. ``files`` maps each path in the image to its source
-    and its ``--chmod`` mode, if any."""
+    and its new mode, if any."""
 
     files: dict[PurePosixPath, tuple[Path, int | None]] = field(default_factory=dict)
     environment: dict[str, str] = field(default_factory=dict)
@@ -60,6 +60,8 @@ def read_dockerfile(file: Path, stage_files: Mapping[str, Path]) -> Layout:
                     layout = Layout()
                 case "COPY":
                     _apply_copy(layout, _split_copy_arguments(rest), file.parent, stage_files)
+                case "RUN":
+                    _apply_chmod(layout, rest)
                 case "ENV":
                     words = shlex.split(rest)
                     pairs = words if "=" in words[0] else [f"{words[0]}={' '.join(words[1:])}"]
@@ -132,3 +134,9 @@ def _apply_copy(
         path = layout.directory / target / (name if target.endswith(("/", ".")) else "")
         mode = int(flags["chmod"], 8) if "chmod" in flags else None
         layout.files[path] = local_file, mode
+
+
+def _apply_chmod(layout: Layout, command: str) -> None:
+    for mode, name in re.findall(r"\bchmod ([0-7]+) (\S+)", command):
+        if (path := layout.directory / name) in layout.files:
+            layout.files[path] = layout.files[path][0], int(mode, 8)

@@ -14,7 +14,8 @@ from awsstage.ecs.tasks import relocation
 from quorumshift import starter
 from quorumshift_rehearsal.folder import RELOCATED
 from quorumshift_rehearsal.programs.dockerfile import read_dockerfile
-from quorumshift_rehearsal.programs.etcd import find_etcd
+from quorumshift_rehearsal.programs.etcd import build_loopback_tls_variables, find_etcd
+from quorumshift_rehearsal.security import find_openssl
 from quorumshift_rehearsal.service.node import (
     BEHAVIOURS,
     CLIENT_PORT,
@@ -104,8 +105,11 @@ def push_launcher(
     layout.write(root)
     # The PATH has only the image's files, and a Python outside the rehearsal's virtual environment.
     _ensure_symlink(root / "usr/local/bin/python3", Path(sys.executable).resolve())
+    if openssl := find_openssl():  # the base image has it too
+        _ensure_symlink(root / "usr/bin/openssl", Path(openssl))
     path = os.pathsep.join(str(root / folder) for folder in _PATH_FOLDERS)
-    environment = {**_ONE_PROCESSOR, **layout.environment, "PATH": path, VERSION: version}
+    simulated = _ONE_PROCESSOR | build_loopback_tls_variables()
+    environment = {**simulated, **layout.environment, "PATH": path, VERSION: version}
     entrypoint = [
         layout.relocate_argument(root, word) for word in (*layout.entrypoint, *layout.command)
     ]

@@ -62,6 +62,7 @@ def _build_rows(result: Result) -> list[tuple[str, str]]:
     rate = f" ({result.rate}/s)" if result.rate else ""
     return [
         ("ran", result.program),
+        ("left out", result.left_out),
         ("initiator", result.initiator if result.initiator != INITIATOR else ""),
         ("took", f"{result.duration.seconds:.1f} s, with {result.api_calls:,} AWS API calls"),
         ("bake", str(result.bake or "")),

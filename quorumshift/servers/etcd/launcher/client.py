@@ -11,19 +11,21 @@ import contextlib
 import json
 import logging
 import ssl
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
 from dataclasses import dataclass
 from http import HTTPStatus
 from typing import Any
 from urllib.parse import urlsplit
 
 from quorumshift.launcher import wire
+from quorumshift.launcher.task import CA
+from quorumshift.servers.etcd.tokens import sign_root_token
 
 USER = "QUORUMSHIFT_ETCD_USER"
 """The variable with ``name:password``. From 3.5.28 on, an etcd with users gives its status and its
 members only to one of them."""
 _BODY_BYTES = 16 << 20
-_SIGN_IN = "/v3/auth/authenticate"
+SIGN_IN = "/v3/auth/authenticate"
 _INVALID_ARGUMENT = 3  # gRPC's code: no other member would take the request either
 _NEEDS_USER = ("user name is empty", "invalid auth token", "auth store is old", "authentication")
 
@@ -34,6 +36,10 @@ class NoAnswer(Exception):
 
 class Refused(NoAnswer):
     """Nobody listens there, or the connection broke."""
+
+
+class Untrusted(Refused):
+    """We don't trust the member's certificate, or it doesn't trust ours."""
 
 
 class Silent(NoAnswer):
@@ -90,12 +96,29 @@ class Status:
 
 
 class Gateway:
-    """A client of any member. It keeps its connections open. ``user``: see :data:`USER`."""
+    """A client of any member. It keeps its connections open. ``user``: see :data:`USER`. With a
+    ``token_key``, it signs its own tokens as root instead of logging in."""
 
-    def __init__(self, port: int, tls: ssl.SSLContext | None = None, user: str = "") -> None:
+    def __init__(
+        self, port: int, tls: ssl.SSLContext | None = None, user: str = "", token_key: str = ""
+    ) -> None:
         self.connections = wire.Connections(port, tls)
         self._user = user
+        self._lent_user = ""
+        self._token_key = token_key
         self._token = ""
+
+    def borrow_login(self, user: str) -> None:
+        """Use this ``name:password`` if etcd rejects our own. A task reads its secrets only when it
+        starts, so a new password or a restore can lock it out."""
+        self._lent_user, self._token = user, ""
+
+    @property
+    def login_advice(self) -> str:
+        """What to do if etcd rejects this client."""
+        if self._token_key:
+            return "Restore the token key that the members use in the service's secret"
+        return f"Set {USER} to name:password"
 
     def close(self) -> None:
         """Close all connections."""
@@ -111,32 +134,41 @@ class Gateway:
         try:
             return await self.send(address, path, self._headers(address), body, method)
         except Unauthenticated:
-            if not self._user:
+            if not (self._user or self._lent_user):
                 raise
         self._token = ""  # if users were switched off, the next request goes without it
         await self._sign_in(address)
         return await self.send(address, path, self._headers(address), body, method)
 
     async def _sign_in(self, address: str) -> None:
-        name, _, password = self._user.partition(":")
+        try:
+            await self._sign_in_as(self._user, address)
+        except Unauthenticated:
+            self._token = ""
+            if not self._lent_user:
+                raise
+            await self._sign_in_as(self._lent_user, address)
+
+    async def _sign_in_as(self, user: str, address: str) -> None:
+        name, _, password = user.partition(":")
         asked = json.dumps({"name": name, "password": password}).encode()
-        signed_in = await self.send(address, _SIGN_IN, [(b"host", address.encode())], asked)
+        signed_in = await self.send(address, SIGN_IN, [(b"host", address.encode())], asked)
         self._token = signed_in["token"]
 
     async def renew_token(self, address: str, seconds: float) -> None:
-        """Replace our token, if we have one, with one from this member. Keep it if that fails.
+        """Replace our token, if we have one, with one from this member. Keep it without a reply.
 
         A member holds a request back until its log is as long as it was when the token was issued.
         A restored cluster's log starts anew, so that cluster neither accepts nor rejects the token.
         """
         if self._token:
-            with contextlib.suppress(NoAnswer, TimeoutError), _expected(address):
+            with contextlib.suppress(NoAnswer, TimeoutError), expect_etcd_response(address):
                 async with asyncio.timeout(seconds):
                     await self._sign_in(address)
 
     def _headers(self, address: str) -> wire.Headers:
-        given = {b"host": address, b"authorization": self._token}
-        return [(name, value.encode()) for name, value in given.items() if value]
+        token = sign_root_token(self._token_key) if self._token_key else self._token
+        return _build_headers(address, token)
 
     async def send(
         self, address: str, path: str, headers: wire.Headers, body: bytes, method: str = "POST"
@@ -149,6 +181,9 @@ class Gateway:
             if status == HTTPStatus.OK:
                 return json.loads(answer)
         except (*wire.BROKEN, ValueError) as error:
+            is_alert = isinstance(error, ssl.SSLError) and "ALERT" in str(error.reason)
+            if is_alert or isinstance(error, wire.NotTrusted):
+                raise Untrusted(f"{address} returned {error}" if is_alert else str(error)) from None
             raise Refused(f"{address} did not respond: {error}") from None
         error = _error(answer)
         reason = str(error.get("message") or error.get("error") or "no reason given")
@@ -162,15 +197,19 @@ class Gateway:
         self, address: str, path: str, body: bytes, seconds: float, method: str = "POST"
     ) -> Any:
         """:meth:`post` that also raises :class:`Silent`, after ``seconds``."""
-        try:
-            async with asyncio.timeout(seconds):
-                return await self.post(address, path, body, method)
-        except TimeoutError:
-            raise Silent(f"{address} did not respond to {path} within {seconds:.2f} s") from None
+        async with _time_limit(address, path, seconds):
+            return await self.post(address, path, body, method)
+
+    async def call_with_token(
+        self, address: str, path: str, body: bytes, seconds: float, token: str
+    ) -> Any:
+        """Like :meth:`call`, with this token instead of ours. An empty one is anonymous."""
+        async with _time_limit(address, path, seconds):
+            return await self.send(address, path, _build_headers(address, token), body)
 
     async def status(self, address: str, seconds: float) -> Status:
         """Ask one member about itself; it needs no quorum to answer."""
-        with _expected(address):
+        with expect_etcd_response(address):
             parsed = await self.call(address, "/v3/maintenance/status", b"{}", seconds)
             leader = parsed.get("leader", "0")
             return Status(
@@ -186,7 +225,7 @@ class Gateway:
     async def members(self, address: str, seconds: float, *, confirmed: bool = False) -> Members:
         """The member list as this member has it, or ``confirmed`` by a quorum."""
         body = b'{"linearizable":true}' if confirmed else b"{}"
-        with _expected(address):
+        with expect_etcd_response(address):
             parsed = await self.call(address, "/v3/cluster/member/list", body, seconds)
             return Members(
                 told_by=parsed["header"]["member_id"],
@@ -195,8 +234,22 @@ class Gateway:
             )
 
 
+def _build_headers(address: str, token: str) -> wire.Headers:
+    given = {b"host": address, b"authorization": token}
+    return [(name, value.encode()) for name, value in given.items() if value]
+
+
+@contextlib.asynccontextmanager
+async def _time_limit(address: str, path: str, seconds: float) -> AsyncIterator[None]:
+    try:
+        async with asyncio.timeout(seconds):
+            yield
+    except TimeoutError:
+        raise Silent(f"{address} did not respond to {path} within {seconds:.2f} s") from None
+
+
 @contextlib.contextmanager
-def _expected(address: str) -> Iterator[None]:
+def expect_etcd_response(address: str) -> Iterator[None]:
     """Treat a response that is not etcd's as none. Anything may listen at an address that was used
     before, and the launcher of a voter must not end because of it."""
     try:
@@ -282,6 +335,7 @@ class View:
     ``watchful``: poll more often.
 
     ``peers``: gives the addresses of tasks. ``hasty``: instead of :data:`HASTY_SECONDS`.
+    ``prepare``: gets a leader's address and status, and must succeed before that leader is used.
     """
 
     def __init__(
@@ -289,6 +343,7 @@ class View:
         gateway: Gateway,
         peers: Callable[[], Awaitable[frozenset[str]]],
         hasty: float = HASTY_SECONDS,
+        prepare: Callable[[str, Status], Awaitable[None]] | None = None,
     ) -> None:
         self.members: tuple[Member, ...] = ()
         self.responder = ""
@@ -296,6 +351,8 @@ class View:
         self.locked_out = False
         """Whether etcd refuses us as a user, so that no leader can be found."""
         self._hasty = hasty
+        self._prepare = prepare
+        self._untrusted: set[str] = set()
         self._leader: Leader | None = None
         self._gateway = gateway
         self._peers = peers
@@ -423,6 +480,8 @@ class View:
             status = await self._gateway.status(address, _ASK_SECONDS)
             if not status.learner:
                 self.responder, self.locked_out = address, False
+            if status.leads and self._prepare:
+                await self._prepare(address, status)
             old = self._leader
             if status.leads and old is not None and status.term <= old.term:
                 if (old.raft_id, old.term) == (status.raft_id, status.term):
@@ -434,11 +493,14 @@ class View:
                 self._elect(Leader(status.raft_id, address, status.term))
         except Unauthenticated as error:
             if not self.locked_out:
-                log.error("cannot find the leader: %s. Set %s to name:password", error, USER)
+                log.error("cannot find the leader: %s. %s", error, self._gateway.login_advice)
             self.responder, self.locked_out = address, True
         except NoAnswer as error:
             if self.responder == address:
                 self.responder = ""
+            if isinstance(error, Untrusted) and address not in self._untrusted:
+                self._untrusted.add(address)
+                log.error("TLS with a member failed: %s. Check %s", error, CA)
             if isinstance(error, Silent):
                 await self._gateway.renew_token(address, _ASK_SECONDS)
 

@@ -34,57 +34,40 @@ import asyncio
 import contextlib
 import logging
 import os
-import re
 import shutil
-import signal
-import sys
 from collections.abc import AsyncIterator, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from quorumshift.launcher.control import Bootstrap, Conflict, ControlPort
+from quorumshift.launcher.control import Bootstrap, Conflict
 from quorumshift.launcher.task import (
     Certificate,
     LaunchError,
     Task,
-    check_ports,
     describe_exit,
-    issue_certificate,
-    read_task,
     run_tool,
     spawn,
     stop_process,
 )
-from quorumshift.servers.etcd import experimental
 from quorumshift.servers.etcd.launcher.client import (
-    USER,
     WATCHFUL_SECONDS,
     Gateway,
     Member,
     NoAnswer,
     View,
 )
-from quorumshift.servers.etcd.launcher.proxy import Proxy
 from quorumshift.servers.etcd.launcher.revisions import build_revision_flags
+from quorumshift.servers.etcd.launcher.security import Secrets
 
-MIN_VERSION = (3, 5)
-"""The first version in which a quorum confirms the member list."""
 _STOP_SECONDS = 1.0
 """The time allowed for etcd to transfer its leadership on shutdown, which takes a tenth of this."""
 _LOG_START_BYTES = 65536
 """How much of the log to compare. A restored log is far shorter, so any new entry lands in this."""
-_RESERVED_OPTIONS = re.compile(
-    "name|(data|wal)-dir|listen-(client|peer)-urls|advertise-client-urls|initial-advertise-peer-urls"
-    r"|initial-cluster.*|force-new-cluster|config-file|discovery.*|enable-grpc-gateway|proxy"
-    r"|(peer-)?(cert-file|key-file|trusted-ca-file|auto-tls)"
-)
 log = logging.getLogger(__name__)
 _QUERY_TIMEOUT_SECONDS = 2.0
 _MAX_CONSECUTIVE_FAILURES = 5
 _STEADY_SECONDS = 60.0
 """After etcd has run this long, its failures are counted from zero again."""
-_STOP_RESERVE_SECONDS = 3.0
-"""The part of the stop timeout that is reserved for stopping etcd."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -104,47 +87,6 @@ def member_name(address: str, node: str) -> str:
     return f"{address.replace('.', '-')}-{node}"
 
 
-def parse_version_output(text: str) -> tuple[int, ...]:
-    """Parse the output of ``etcd --version``. Return an empty tuple if it contains no version."""
-    match = re.search(r"etcd Version: (\d+)\.(\d+)\.(\d+)", text)
-    return tuple(map(int, match.groups())) if match else ()
-
-
-async def check_etcd_setup(
-    options: Sequence[str], environment: Mapping[str, str] = os.environ
-) -> str:
-    """Check the etcd binary and the user's settings, and return etcd's version.
-
-    Raises :class:`LaunchError` if etcd can't run or is too old, or if the user sets an option that
-    the launcher manages or etcd would ignore.
-    """
-    option_by_spelling = {
-        flag: flag.lstrip("-").partition("=")[0] for flag in options if flag.startswith("-")
-    }
-    for name in environment:
-        if name.startswith("ETCD_"):
-            option_by_spelling[name] = name.removeprefix("ETCD_").lower().replace("_", "-")
-    for spelling, option in option_by_spelling.items():
-        if _RESERVED_OPTIONS.fullmatch(option):
-            raise LaunchError(
-                f"{spelling.partition('=')[0]} is managed by the launcher. Remove it from the "
-                "container's settings"
-            )
-    # This validates the options too: etcd rejects unknown ones before it prints its version.
-    version = parse_version_output(await run_tool("etcd", *options, "--version"))
-    version_text = ".".join(map(str, version)) or "(unknown version)"
-    if version < MIN_VERSION:
-        raise LaunchError(f"etcd {version_text} is too old. Use 3.5 or later in the image")
-    ignored = experimental.list_experimental(environment)
-    if ignored and version >= experimental.REMOVED_IN:
-        replacements = "; ".join(map(experimental.describe_replacement, ignored))
-        raise LaunchError(
-            f"etcd {version_text} ignores experimental variables. In the container's settings, "
-            + replacements
-        )
-    return version_text
-
-
 class Etcd:
     """The etcd process. ``options`` are the user's extra flags, and ``program`` is the command."""
 
@@ -154,12 +96,14 @@ class Etcd:
         options: Sequence[str] = (),
         certificate: Certificate | None = None,
         program: Sequence[str] = ("etcd",),
+        secrets: Secrets | None = None,
     ) -> None:
         self.name = member_name(task.address, task.node)
         self._task = task
         self._user_options = options
         self._certificate = certificate
         self._program = program
+        self._secrets = secrets
         self._directory = task.directory / "etcd"
         self._process: asyncio.subprocess.Process | None = None
         self._restored_log = b""
@@ -173,6 +117,13 @@ class Etcd:
     def has_data(self) -> bool:
         """Whether etcd has written a log, so that it may have voted or acknowledged a write."""
         return (self._directory / "member" / "wal").exists()
+
+    @property
+    def requires_client_certificates(self) -> bool:
+        """Whether the user has turned on ``--client-cert-auth``."""
+        by_variable = os.environ.get("ETCD_CLIENT_CERT_AUTH", "").lower() in ("1", "t", "true")
+        flags = {"--client-cert-auth", "--client-cert-auth=true"}
+        return by_variable or not flags.isdisjoint(self._user_options)
 
     @property
     def has_only_snapshot(self) -> bool:
@@ -247,7 +198,8 @@ class Etcd:
         }
 
     def _build_server_options(self, start: InitialCluster) -> dict[str, object]:
-        """Build the options that only the server takes: the cluster state, listeners and TLS."""
+        """Build the options that only the server takes: the cluster state, listeners, TLS and
+        tokens."""
         task = self._task
         flags: dict[str, object] = {
             "initial-cluster-state": "new" if start.token else "existing",
@@ -260,15 +212,15 @@ class Etcd:
                 flags |= {f"{prefix}cert-file": tls.certificate, f"{prefix}key-file": tls.key}
             # A trusted CA makes etcd require certificates, so for clients it's set only on request.
             flags["peer-trusted-ca-file"] = tls.authority
-            wants_client_certs = os.environ.get("ETCD_CLIENT_CERT_AUTH", "").lower() in (
-                "1",
-                "t",
-                "true",
-            )
-            if wants_client_certs or {"--client-cert-auth", "--client-cert-auth=true"} & set(
-                self._user_options
-            ):
+            if self.requires_client_certificates:
                 flags["trusted-ca-file"] = tls.authority
+            if secrets := self._secrets:
+                key_file = tls.key.with_name("token.key")
+                key_file.write_text(secrets.token_key)
+                lifetime = f"ttl={secrets.login_seconds}s"
+                flags["auth-token"] = f"jwt,priv-key={key_file},sign-method=HS256,{lifetime}"
+                # The passwords are long and random, and the Go client logs in for each new stream.
+                flags["bcrypt-cost"] = 4
         return flags
 
 
@@ -308,6 +260,8 @@ class Membership:
         self._removed: set[str] = set()
         self._alone = False
         self._restoring = False
+        self.used_revision = 0
+        """A revision that the service has reached, which a restore must stay above."""
 
     @property
     def has_data(self) -> bool:
@@ -466,7 +420,7 @@ class Membership:
                     stream.write(chunk)
             # Each of these takes seconds, during which no cluster accepts writes.
             members, revision_flags = await asyncio.gather(
-                self.fetch_confirmed_members(), build_revision_flags(file)
+                self.fetch_confirmed_members(), build_revision_flags(file, self.used_revision)
             )
             if members is not None:
                 raise Conflict("cannot restore a snapshot, because the cluster still has a quorum")
@@ -478,66 +432,3 @@ class Membership:
             file.unlink(missing_ok=True)
             self._restoring = False
         log.warning("starting etcd from a snapshot at the operator's request")
-
-
-def launch(options: Sequence[str], health_socket: str) -> int:
-    """Run the launcher, passing ``options`` to etcd. Return 0 after SIGTERM, or 1 after an
-    error."""
-    logging.basicConfig(stream=sys.stdout, level=logging.INFO, format="launcher: %(message)s")
-    try:
-        asyncio.run(_run_launcher(read_task(), options, health_socket))
-    except LaunchError as error:
-        log.error("%s", error)
-        return 1
-    return 0
-
-
-async def _run_launcher(task: Task, options: Sequence[str], health_socket: str) -> None:
-    """Validate the setup, open the proxy, control port and health socket, and supervise etcd until
-    a stop signal arrives or a background job fails."""
-    stopping = asyncio.Event()
-    for signal_number in (signal.SIGTERM, signal.SIGINT):
-        asyncio.get_running_loop().add_signal_handler(signal_number, stopping.set)
-    version = await check_etcd_setup(options)
-    ports = {
-        "service.port": task.service_port,
-        "raft.port": task.raft_port,
-        "raft.peer_port": task.peer_port,
-        "raft.bootstrap_port": task.control_port,
-    }
-    check_ports(task.address, ports)
-    if not os.access(task.directory, os.W_OK):
-        raise LaunchError(f"cannot write to {task.directory}, where etcd stores its data")
-    certificate = await issue_certificate(task)
-    etcd = Etcd(task, options, certificate)
-    tls_context = certificate.build_client_context() if certificate else None
-    gateway = Gateway(task.raft_port, tls_context, os.environ.get(USER, ""))
-    view = View(gateway, task.peers)
-    membership = Membership(task, etcd, gateway, view)
-    proxy = Proxy(task, view, certificate)
-    if task.service_port != task.raft_port:  # else users connect to etcd itself
-        await proxy.listen()
-    await ControlPort(task, membership, version, proxy.redirect_clients).listen()
-    # The container's health check only tests that this socket accepts a connection.
-    await asyncio.start_unix_server(lambda _, writer: writer.close(), health_socket)
-    log.info("using etcd %s, client endpoint %s:%d", version, task.address, task.service_port)
-
-    async def shut_down() -> None:
-        """After SIGTERM keep etcd running, so that its vote can be removed first."""
-        await stopping.wait()
-        log.info("stopping")
-        with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(task.stop_seconds - _STOP_RESERVE_SECONDS):
-                await proxy.drain()
-                await etcd.wait_for_exit()
-                await proxy.drain()  # of requests that came meanwhile
-
-    jobs = [
-        asyncio.create_task(job) for job in (shut_down(), membership.supervise(), view.follow())
-    ]
-    finished, _ = await asyncio.wait(jobs, return_when=asyncio.FIRST_COMPLETED)
-    for job in jobs:
-        job.cancel()
-    await etcd.stop()
-    for job in finished:
-        job.result()

@@ -8,7 +8,10 @@ of a connection say what it is:
   if that votes, where ``defrag`` and ``endpoint status`` belong, and else to the leader. It gets a
   GOAWAY when that choice changes, or when the member is about to be removed: its client then sends
   new calls over a new connection.
-- A TLS connection goes the same way, unread, so etcd itself checks the client's certificate.
+- With ``raft.secure``, the launcher decrypts a TLS connection, and then treats it in the same way.
+  In plain text, it serves only the health checks.
+- Any other TLS connection goes the way of a gRPC connection, unread, so etcd itself checks the
+  client's certificate.
 
 JSON goes to the leader because a follower silently loses a write when leadership moves. etcd's own
 ``grpc-proxy`` has no JSON API.
@@ -33,6 +36,7 @@ import h11
 
 from quorumshift.launcher import wire
 from quorumshift.launcher.task import Certificate, Task
+from quorumshift.servers.etcd.launcher.checks import TaskChecks
 from quorumshift.servers.etcd.launcher.client import (
     CALM_SECONDS,
     Gateway,
@@ -41,9 +45,12 @@ from quorumshift.servers.etcd.launcher.client import (
     NoAnswer,
     View,
 )
+from quorumshift.servers.etcd.launcher.security import ClusterSecurity
 
 HEALTH_PATH = "/livez"
 """Answered by the launcher itself, with a quorum or without."""
+CLIENT_CHECK_PATH = "/client-check"
+"""Fails if this task's own member rejects a client's write. It's for a guard's ``[[checks]]``."""
 _REQUEST_BYTES = 16 << 20
 """etcd advises requests of at most 10 MiB, and base64 adds a third."""
 _HELD_BYTES = 4 * _REQUEST_BYTES
@@ -58,6 +65,9 @@ _GREETING_SECONDS = 1.5
 _REMOVAL_SECONDS = 10.0
 """How long an announced removal may take. If it fails, the member then gets connections again."""
 _NO_MEMBER = "no etcd member responded"
+_NEEDS_TLS = "this cluster requires TLS and a login"
+_TRIAL_PATH = "/health"
+"""The only request that a secure cluster forwards in plain text, for the lifecycle hooks."""
 
 
 class _Full(Exception):
@@ -77,8 +87,18 @@ class _Upstream:
 class Proxy:
     """Serves ``task.service_port``."""
 
-    def __init__(self, task: Task, view: View, certificate: Certificate | None = None) -> None:
+    def __init__(
+        self,
+        task: Task,
+        view: View,
+        certificate: Certificate | None = None,
+        security: ClusterSecurity | None = None,
+        checks: TaskChecks | None = None,
+    ) -> None:
         self._task = task
+        self._security = security
+        self._checks = checks
+        self._server_tls = certificate.build_server_context() if certificate and security else None
         self._view = view
         self._tls, tls2 = (
             certificate.build_client_context(protocol, anonymous=True) if certificate else None
@@ -96,7 +116,8 @@ class Proxy:
 
     async def listen(self) -> asyncio.Server:
         """Open the port."""
-        return await wire.serve(self._task.address, self._task.service_port, self._serve)
+        task = self._task
+        return await wire.serve(task.address, task.service_port, self._serve, self._server_tls)
 
     async def drain(self) -> None:
         """Ask clients to leave, and return when no JSON request is in progress."""
@@ -116,12 +137,19 @@ class Proxy:
     async def _serve(self, reader: wire.Reader, writer: wire.Writer) -> None:
         first = await reader.readexactly(2)
         if first == PREFACE[:2]:
-            await self._grpc(first + await reader.readexactly(len(PREFACE) - 2), reader, writer)
-        elif first[0] == 0x16:  # a TLS handshake
+            preface = first + await reader.readexactly(len(PREFACE) - 2)
+            if self._lacks_tls(writer):
+                await refuse(reader, writer, _NEEDS_TLS)
+            else:
+                await self._grpc(preface, reader, writer)
+        elif first.startswith(wire.TLS_HANDSHAKE):
             if upstream := await self._to_voter(self._raw):
                 await self._tunnel(upstream, first, reader, writer)
         else:
             await self._http(wire.Incoming(reader, writer, first))
+
+    def _lacks_tls(self, writer: wire.Writer) -> bool:
+        return self._server_tls is not None and not wire.is_encrypted(writer)
 
     async def _http(self, client: wire.Incoming) -> None:
         with contextlib.closing(Gateway(self._task.raft_port, self._tls)) as gateway:
@@ -143,6 +171,13 @@ class Proxy:
             await client.body(wire.PIECE)
             healthy = not self._draining.is_set()
             client.respond_json(200 if healthy else 503, healthy)
+        elif path == CLIENT_CHECK_PATH and self._checks:
+            await client.body(wire.PIECE)
+            problem = await self._checks.find_client_problem()
+            client.respond_json(503 if problem else 200, {"problem": problem})
+        elif self._lacks_tls(client.writer) and (path != _TRIAL_PATH or _upgrades(head)):
+            client.closing = True
+            client.respond_json(403, {"error": _NEEDS_TLS})
         elif routed and not self._view.locked_out:
             async with self._body(client) as body:
                 with self._in_progress():
@@ -181,7 +216,7 @@ class Proxy:
         """Give the rest of the connection to a request that may last, such as a watch."""
         path, missing = wire.path_of(head), _NO_MEMBER
         if _OF_THIS_MEMBER.match(path):
-            upstream = await _open(self._http1, self._task.address)
+            upstream = await self._open(self._http1, self._task.address)
             missing = (
                 f"{path} is a per-member endpoint, and task {self._task.address} is not running "
                 "an etcd member"
@@ -200,7 +235,7 @@ class Proxy:
     async def _to_voter(self, connections: wire.Connections) -> _Upstream | None:
         """A connection to this task's member if that votes and runs, or else to the leader."""
         own = self._task.address
-        upstream = await _open(connections, own) if await self._can_member_serve() else None
+        upstream = await self._open(connections, own) if await self._can_member_serve() else None
         return upstream or await self._to_leader(connections)
 
     async def _can_member_serve(self) -> bool:
@@ -217,10 +252,22 @@ class Proxy:
             async with asyncio.timeout(0 if view.locked_out else _LEADER_SECONDS):
                 while True:
                     if leader := await view.find_leader(None):
-                        if upstream := await _open(connections, leader.address, leader):
+                        if upstream := await self._open(connections, leader.address, leader):
                             return upstream
                         view.doubt(leader)
-        return await _open(connections, view.responder) if view.responder else None
+        return await self._open(connections, view.responder) if view.responder else None
+
+    async def _open(
+        self, connections: wire.Connections, address: str, leader: Leader | None = None
+    ) -> _Upstream | None:
+        """Connect to a member. The leader has been secured, but another member may be starting from
+        a snapshot without authentication, or may not have caught up."""
+        if self._security and not leader and not await self._security.is_closed(address):
+            return None
+        try:
+            return _Upstream(address, *await connections.open(address), leader)
+        except wire.NotSent:
+            return None
 
     async def _tunnel(
         self, upstream: _Upstream, first: bytes, reader: wire.Reader, writer: wire.Writer
@@ -263,9 +310,19 @@ class Proxy:
                 return await refuse(reader, writer, _NO_MEMBER)
             try:
                 frames = relay.requests(reader, upstream.writer), relay.answers(upstream.reader)
-                return await _first_of(*frames, send_away(), self._removal(upstream.address))
+                ends = send_away(), self._removal(upstream.address), self._renew(relay)
+                return await _first_of(*frames, *ends)
             finally:
                 relay.end()
+
+    async def _renew(self, relay: Relay) -> None:
+        """Return when a connection must close, so that its client logs in again."""
+        if self._security is None:
+            await asyncio.Event().wait()
+        else:
+            await self._security.wait_until_logins_are_stale()
+            relay.send_away()
+            await relay.wait_for_calls()
 
     async def _removal(self, address: str) -> None:
         """Return when the member at ``address`` has been removed. One whose host is lost closes no
@@ -279,20 +336,15 @@ class Proxy:
             listed = now
 
 
-async def _open(
-    connections: wire.Connections, address: str, leader: Leader | None = None
-) -> _Upstream | None:
-    try:
-        return _Upstream(address, *await connections.open(address), leader)
-    except wire.NotSent:
-        return None
+def _upgrades(head: h11.Request) -> bool:
+    return any(name == b"upgrade" for name, _ in head.headers)
 
 
 def _as_last_request(head: h11.Request) -> bytes:
     """Encode a head so that etcd closes the connection after its answer, unless it is upgraded. It
     keeps its version, which h11 cannot send: a client of HTTP/1.0 takes no chunks."""
     headers = list(head.headers)
-    if all(name != b"upgrade" for name, _ in headers):
+    if not _upgrades(head):
         headers = [*(one for one in headers if one[0] != b"connection"), (b"connection", b"close")]
     line = b"%b %b HTTP/%b" % (head.method, head.target, head.http_version)
     return b"\r\n".join((line, *(b": ".join(pair) for pair in headers), b"", b""))
@@ -526,13 +578,19 @@ class Relay:
         self._client = client
         self._streams: set[int] = set()
         """The streams whose response has begun and not ended: watches and leases."""
+        self._calls: set[int] = set()
+        """The streams whose response hasn't begun."""
+        self._is_going_away = False
 
     async def requests(self, reader: wire.Reader, upstream: wire.Writer) -> None:
         """Pass the client's frames on. Raises one of ``wire.BROKEN`` at their end."""
         while True:
             head = await reader.readexactly(9)
-            if head[3] == _RST_STREAM:
+            if head[3] == _HEADERS:
+                self._calls.add(_stream(head))
+            elif head[3] == _RST_STREAM:
                 self._streams.discard(_stream(head))
+                self._calls.discard(_stream(head))
             async for piece in _in_pieces(head, reader):
                 upstream.write(piece)
                 await upstream.drain()
@@ -541,16 +599,29 @@ class Relay:
         """Pass the server's frames on. Raises as :meth:`requests` does."""
         while True:
             frame = await _whole_frame(reader)
+            if frame[3] in (_HEADERS, _RST_STREAM):
+                self._calls.discard(_stream(frame))
+                self._streams.discard(_stream(frame))
             if frame[3] == _HEADERS and not frame[4] & _END_STREAM:
                 self._streams.add(_stream(frame))
-            elif frame[3] in (_HEADERS, _RST_STREAM):
-                self._streams.discard(_stream(frame))
+            elif frame[3] == _GOAWAY:
+                self._is_going_away = True
             self._client.write(frame)
             await self._client.drain()
 
     def send_away(self) -> None:
         """Have the client open another connection for new calls. No call fails by that."""
-        self._client.write(_goaway(_LAST_STREAM))
+        if not self._is_going_away:  # a later GOAWAY must not name a higher stream (RFC 9113, 6.8)
+            self._is_going_away = True
+            self._client.write(_goaway(_LAST_STREAM))
+
+    async def wait_for_calls(self) -> None:
+        """After :meth:`send_away`, wait until etcd has responded to every call, or has given up."""
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(_RETRY_SECONDS):
+                await asyncio.sleep(CALM_SECONDS)  # for the calls that crossed the GOAWAY
+                while self._calls:
+                    await asyncio.sleep(CALM_SECONDS)
 
     def end(self) -> None:
         """End open streams with UNAVAILABLE, after which etcd's client resumes a watch. If the

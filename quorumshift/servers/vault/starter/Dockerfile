@@ -5,10 +5,11 @@ USER root
 # Copying the binary drops its IPC_LOCK file capability. Fargate can't grant that capability, so the
 # original binary wouldn't start.
 RUN cp /bin/vault /usr/local/bin/vault
-COPY --chmod=755 vault-task.sh /usr/local/bin/vault-task
+COPY vault-task.sh /usr/local/bin/vault-task
 
 # Vault keeps its data in the working directory.
-RUN install -d -o vault -g vault -m 700 /vault/raft
+RUN chmod 755 /usr/local/bin/vault-task \
+    && install -d -o vault -g vault -m 700 /vault/raft
 USER vault
 WORKDIR /vault/raft
 ENTRYPOINT ["vault-task"]

@@ -1,0 +1,83 @@
+"""Names what ``raft.secure`` adds to a service, and rejects the keys that conflict with it."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from quorumshift.config.configuration import Configuration
+    from quorumshift.config.schema import ConfigSource
+
+ADMIN_VARIABLES = {
+    "QUORUMSHIFT_TLS_CA": "ca",
+    "QUORUMSHIFT_TLS_CA_KEY": "ca_key",
+    "QUORUMSHIFT_TOKEN_KEY": "token_key",
+    "QUORUMSHIFT_ROOT_PASSWORD": "password",
+}
+CLIENT_VARIABLES = {
+    "QUORUMSHIFT_CLIENT_USER": "username",
+    "QUORUMSHIFT_CLIENT_PASSWORD": "password",
+}
+"""The launcher's variables, and the keys of the two secrets that they come from."""
+_KEY = "raft.secure"
+_OWN_CREDENTIALS = "To manage TLS and users yourself, remove raft.secure instead"
+
+
+@dataclass(frozen=True, slots=True)
+class SecureNames:
+    """The names of a service's two secrets, and its clients' URL."""
+
+    configuration: Configuration
+
+    @property
+    def admin_secret(self) -> str:
+        return self.configuration.names.secret("etcd-admin")
+
+    @property
+    def client_secret(self) -> str:
+        return self.configuration.names.secret("etcd-client")
+
+    @property
+    def endpoint(self) -> str:
+        return f"https://{self.configuration.peers_name}:{self.configuration.service.port}"
+
+
+def check(configuration: Configuration, source: ConfigSource) -> None:
+    """Raise ``InvalidConfiguration`` if the service can't have ``raft.secure``."""
+    raft, service, adopt = configuration.raft, configuration.service, configuration.adopt
+    if not raft.secure:
+        return
+    if not raft.launcher:
+        source.refuse(
+            _KEY, "requires raft.launcher = true, because the launcher sets up the logins"
+        )
+    if adopt.service:
+        source.refuse(_KEY, "applies only to a new service, so it can't be used with adopt.service")
+    if service.port == raft.port:
+        source.refuse(
+            "service.port",
+            f"must differ from raft.port (both are {raft.port}) with {_KEY}, because only the "
+            "launcher keeps clients out until authentication is on. Use 23790",
+        )
+    if configuration.load_balancer.grpc:
+        source.refuse(
+            "load_balancer.grpc",
+            f"can't be used with {_KEY}, whose clients connect to {configuration.peers_name} "
+            "instead of the load balancer. Remove the key",
+        )
+    for key, value in (("secret", raft.secret), ("grpc", raft.grpc), ("tls_name", raft.tls_name)):
+        if value:
+            source.refuse(
+                f"raft.{key}", f"can't be used with {_KEY}. Remove the key. {_OWN_CREDENTIALS}"
+            )
+    tables = {
+        "service.environment": service.environment,
+        "service.secrets": service.secrets,
+        "adopt.secrets": adopt.secrets,
+    }
+    for table, variables in tables.items():
+        for name in variables.keys() & (ADMIN_VARIABLES | CLIENT_VARIABLES):
+            source.refuse(
+                f"{table}.{name}", f"is set by {_KEY}. Remove the key. {_OWN_CREDENTIALS}"
+            )

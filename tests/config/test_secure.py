@@ -1,0 +1,46 @@
+"""Tests ``raft.secure``: what it implies, and the keys that it can't be combined with."""
+
+import pytest
+
+from quorumshift import starter
+from quorumshift.config import load
+from quorumshift.config.secure import ADMIN_VARIABLES, CLIENT_VARIABLES
+from quorumshift.domain.errors import InvalidConfiguration
+from quorumshift.launcher.task import CA, CA_KEY
+from quorumshift.servers.etcd.launcher import security
+
+
+@pytest.fixture(params=["codedeploy", "rolling"])
+def file(request, tmp_path):
+    path = tmp_path / starter.CONFIGURATION
+    path.write_bytes(starter.build_files("etcd", "orders", request.param)[path.name])
+    return path
+
+
+def test_the_starter_is_secure_and_deleting_one_line_opens_it(file):
+    secure = load(file)
+    assert (secure.nodes_tls, secure.nodes_secret) == ("verify-full", "orders/etcd-admin")
+    lines = file.read_text().splitlines(keepends=True)
+    file.write_text("".join(line for line in lines if not line.startswith("secure = ")))
+    assert (load(file).nodes_tls, load(file).nodes_secret) == ("off", "")
+
+
+@pytest.mark.parametrize(
+    ("overrides", "message"),
+    [
+        ({"raft.launcher": False}, "raft.secure .*requires raft.launcher"),
+        ({"raft.secret": "orders/raft"}, "raft.secret .*can't be used with raft.secure"),
+        ({"raft.grpc": True}, "raft.grpc .*can't be used with raft.secure"),
+        ({"service.port": 2379}, "must differ from raft.port"),
+        ({"adopt.secrets": {CA: "orders/ca"}}, "QUORUMSHIFT_TLS_CA .*is set by raft.secure"),
+    ],
+)
+def test_a_conflicting_key_is_refused(file, overrides, message):
+    with pytest.raises(InvalidConfiguration, match=message):
+        load(file, overrides)
+
+
+def test_the_stack_sets_the_variables_that_the_launcher_reads():
+    variables = ADMIN_VARIABLES | CLIENT_VARIABLES
+    assert security.read_secrets(variables) is not None
+    assert CA_KEY in variables
