@@ -70,7 +70,8 @@ def test_declared_handlers_match_the_files_that_define_a_handler() -> None:
         if re.search(r"^(def handler\(|handler = )", file.read_text(encoding="utf-8"), re.M)
     }
     assert files == {
-        f"{module.replace('.', '/')}.py" for module in (*HANDLERS, "tasks.check_update")
+        f"{module.replace('.', '/')}.py"
+        for module in (*HANDLERS, "tasks.check_update", "tasks.fill_secrets")
     }
 
 
