@@ -149,6 +149,9 @@ REASONS_BY_FUNCTION: Mapping[str, Mapping[str, str]] = {
         "iam:PassRole": _REGISTER,
     },
     "VerifyRaft": {
+        "elasticloadbalancing:DescribeRules": (
+            "finds other listeners, as in tests/tasks/test_other_listeners.py"
+        ),
         "elasticloadbalancing:DescribeListeners": _DEGRADED,
         "elasticloadbalancing:DescribeTargetHealth": _DEGRADED,
         "cloudwatch:DescribeAlarms": _FIRING,
@@ -220,6 +223,9 @@ REASONS_BY_FUNCTION: Mapping[str, Mapping[str, str]] = {
     "BeforeInstall": {**_HEALTH, "ecs:UntagResource": _LOCK_TAG},
     "AfterInstall": {**_HEALTH, **_LOCKS, "ecs:UpdateTaskProtection": _STRAY_VOTE},
     "AfterAllowTestTraffic": {
+        "cloudwatch:GetMetricData": (
+            "only if a check depends on the test listener, such as a load test"
+        ),
         **_HEALTH,
         "logs:GetLogEvents": _APPROVAL,
         "sns:Publish": _APPROVAL,
