@@ -46,6 +46,8 @@ WITHOUT_TRANSFER = {
     "service.desired_count": 5,
 }
 BOOTSTRAPPED = {"raft.bootstrap_port": 2381}
+FORMAT_3 = {"format": 3}
+IDLE_TIMEOUT = {"load_balancer.idle_timeout_seconds": 4000}
 BY_ECS = {"deployment.engine": "ecs"}
 MOVED_TO_ECS_ENGINE = {**BY_ECS, "deployment.moved_from_codedeploy": True}
 HOOK_ROLE = "arn:aws:iam::123456789012:role/its-hooks"
@@ -250,6 +252,7 @@ def _variants() -> list[ConfigInput]:
         (ETCD, ADOPTED_FROM_ECS),
         (ETCD, CUSTOM_ALARMS_AND_CHECKS),
         (LAUNCHED, BY_ECS),
+        *((LAUNCHED, overrides) for overrides in (FORMAT_3, IDLE_TIMEOUT)),
         (ETCD, WITHOUT_TRANSFER),
         (ETCD, OTHER_IMAGES),
         (ETCD, DAILY_SNAPSHOTS),

@@ -5,6 +5,7 @@ import re
 
 import pytest
 
+from quorumshift import starter
 from quorumshift.adopt.drafting import draft_new_service
 from quorumshift.config import Configuration, LoadBalancer, Service, checked, load
 from quorumshift.config.effects import read_checked_keys
@@ -98,6 +99,15 @@ def test_a_format_3_file_can_create_a_public_application_but_no_public_server_ap
     assert not load(file).service.creation_refusal
     refusal = load(file, {"raft.dialect": "http", "raft.port": 8080}).service.creation_refusal
     assert "Anyone on the internet" in refusal
+
+
+def test_the_etcd_starter_never_becomes_public_by_losing_a_line(write):
+    text = starter.build_files("etcd", "orders")[starter.CONFIGURATION].decode()
+    text = re.sub(r"(?m)^(internal|secure) = .*\n", "", text)
+    assert get_access(load(write(text))) == (True, ())
+    for old_format in ("format = 3", ""):
+        older = load(write(re.sub(r"(?m)^format = .*", old_format, text)))
+        assert "Anyone on the internet" in older.service.creation_refusal
 
 
 def test_plain_init_drafts_a_private_service(write):

@@ -8,13 +8,13 @@ from quorumshift.adapters.aws.listener_guard import route_name
 from quorumshift.domain.releases import VERSION
 from tests.infra.template import Template, merge_stacks
 from tests.releases.recordings import SUPPORTED, load_recorded_interface
-from tests.synthesized import LAUNCHED, synthesized
+from tests.synthesized import FORMAT_3, LAUNCHED, synthesized
 
 
 @pytest.mark.extended
 @pytest.mark.parametrize("release", SUPPORTED)
 def test_every_stack_output_of_a_supported_release_still_exists(release):
-    today = Template(merge_stacks(synthesized(LAUNCHED)))
+    today = Template(merge_stacks(synthesized(LAUNCHED, FORMAT_3)))
     removed = load_recorded_interface(release)["outputs"] - today.outputs.keys()
     assert removed <= {"HandOver"}  # the changelog has the upgrade step
 
@@ -40,3 +40,15 @@ def test_listener_guard_lists_each_listeners_port_certificate_and_tls_policy(sna
         for one in weighted
     ]
     assert {tag["Key"] for tag in guard["StackTags"]} == {"environment", "service"}
+
+
+@pytest.mark.extended
+def test_only_an_older_file_that_would_publish_etcd_has_a_creation_refusal():
+    def list_refusals(*overrides):
+        template = Template(merge_stacks(synthesized(LAUNCHED, *overrides)))
+        checks = template.of("AWS::CloudFormation::CustomResource").values()
+        return [check["CreationRefusal"] for check in checks if "CreationRefusal" in check]
+
+    (refusal,) = list_refusals(FORMAT_3)
+    assert "Anyone on the internet" in refusal
+    assert list_refusals() == []

@@ -3,11 +3,16 @@ client security group. ``miniature.refuse`` checks that a command exits with 4 a
 """
 
 import json
+from types import SimpleNamespace
 
 import pytest
 
 from awsstage.testing.service import engine
+from quorumshift import starter
+from quorumshift.cli.commands.install.new_service import describe_access
+from quorumshift.config import load
 from quorumshift.doctor.checks import Check, CheckState, Group
+from quorumshift.install.connecting import describe_connection
 from tests.install.miniature import build_resource, build_ssm_parameter, miniature
 
 __all__ = ["engine", "miniature"]
@@ -69,3 +74,15 @@ def test_the_client_group_is_printed_and_cannot_be_deleted_while_a_client_has_it
     assert f"is still attached to {interface}" in miniature.refuse(uninstall)
     ec2.delete_network_interface(NetworkInterfaceId=interface)
     miniature.run(uninstall)
+
+
+def test_a_secure_service_ends_with_commands_that_can_be_pasted(tmp_path):
+    file = tmp_path / "quorumshift.toml"
+    file.write_bytes(starter.build_files("etcd", "orders")[starter.CONFIGURATION])
+    account = SimpleNamespace(command=lambda *words: " ".join(("aws", *words)))
+    service = SimpleNamespace(configuration=load(file), account=account)
+    lines = describe_access(service, "sg-0123abcd")
+    commands = describe_connection(service.configuration, account)[1:]
+    assert lines[0] == "clients  Attach the security group sg-0123abcd to each client."
+    assert lines[1].startswith("connect  The secret ")
+    assert lines[-len(commands) :] == commands

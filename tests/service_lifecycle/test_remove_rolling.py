@@ -34,6 +34,7 @@ def main(folder):
         assert "No one would be alerted" in terminal.run(INSTALL, REFUSED)
         output = terminal.run(f"{INSTALL} --skip-check subscriptions")
         assert re.search(r"Attach the security group sg-\w+ to each client", output)
+        assert "etcdctl put greeting hello" in output
         assert "set notifications.email" in terminal.run_for_json("quorumshift status")["next"]
 
         output = terminal.run("quorumshift uninstall --yes", REFUSED)

@@ -11,6 +11,7 @@ from quorumshift.doctor.checks import CheckState, Group
 from quorumshift.doctor.notifications import SUBSCRIPTIONS_CHECK
 from quorumshift.domain.text import and_list
 from quorumshift.install.changes import Obstacle
+from quorumshift.install.connecting import describe_connection
 from quorumshift.report.wrapping import get_page_width, wrap_with_prefix
 
 
@@ -60,10 +61,14 @@ def read_client_group(installer: Installer) -> str:
 
 
 def describe_access(service: Service, client_group: str) -> list[str]:
-    """Return the lines that say how to let a client connect."""
-    if not client_group:
-        return []
-    text = f"Attach the security group {client_group} to each client."
-    if listed := list_clients(service.configuration):
-        text += f" Clients in {and_list(listed)} can connect without it."
-    return wrap_with_prefix("clients  ", text, get_page_width())
+    """Return the lines that say how to let a client in, and how it connects."""
+    configuration, width, lines = service.configuration, get_page_width(), []
+    if client_group:
+        text = f"Attach the security group {client_group} to each client."
+        if listed := list_clients(configuration):
+            text += f" Clients in {and_list(listed)} can connect without it."
+        lines += wrap_with_prefix("clients  ", text, width)
+    if connection := describe_connection(configuration, service.account):
+        sentence, *commands = connection
+        lines += [*wrap_with_prefix("connect  ", sentence, width), *commands]
+    return lines
