@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import argparse
 import random
+import re
 import sys
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
@@ -37,11 +38,13 @@ class Model:
     stack_setting: str = "initial"
     nodes: int = 3
     previous: tuple[str, str] = ("", "")
+    has_failed_release: bool = False
     migrations: list[str] = field(default_factory=list)
 
     def serve(self, image: str, setting: str) -> None:
         self.previous = self.image, self.setting
         self.image, self.setting = image, setting
+        self.has_failed_release = False
 
     def release(self, image: str) -> None:
         self.migrations.append(image)
@@ -93,11 +96,17 @@ def deploy_bad_version(service, model, rng):
     service.expect_end(release, "RolledBack")
     service.aws.alarms.clear()
     model.migrations.append(image)
+    model.has_failed_release = True
 
 
 def roll_back(service, model, rng):
-    """A rollback to a deleted image must leave the serving version alone."""
+    """After a failed release, it takes the revision that the refusal names. A rollback to a deleted
+    image must leave the serving version alone."""
     rollback = service.start(taskDefinition="previous")
+    if model.has_failed_release:
+        service.expect_end(rollback, "Failed")
+        (revision,) = re.findall(r"rollback --to (\S+)`", rollback.ended.cause)
+        rollback = service.start(taskDefinition=revision, asServed=True)
     image, setting = model.previous
     if image in service.crashing:
         service.expect_end(rollback, "Failed", "RolledBack")

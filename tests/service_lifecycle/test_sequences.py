@@ -13,8 +13,9 @@ from tests.service_lifecycle.sequences import ENGINES, OPERATIONS, choose_operat
 
 pytestmark = pytest.mark.extended
 
-SEEDS = (*range(10), 32)
-"""In seed 32, a node is lost just after a rollback, which starts a reverse handover."""
+SEEDS = (*range(11), 32)
+"""In seed 10, a rollback follows a failed release. In seed 32, a node is lost just after a
+rollback, which starts a reverse handover."""
 
 
 @pytest.mark.parametrize("engine", ENGINES)
