@@ -34,6 +34,7 @@ _SAVING_SECONDS = 20
 _QUIET_SECONDS = 10
 _WRITE_PAUSE_SECONDS = 0.01
 _NAT_PRICE, _STORAGE_PRICE, _REQUEST_PRICE, _SCHEDULER_PRICE = 0.045, 0.023, 5e-6, 1e-6
+_SECRET_PRICE = 5e-6
 _CROSS_ZONE_PRICE = 0.02 * 2 / 3 * 4 / 3
 """The leader is in another zone two times out of three, and etcd sends Base64."""
 _SECOND_PRICE = PRICES["GB-seconds"] * DEFAULT_MEGABYTES / 1024
@@ -82,6 +83,7 @@ def _estimate_monthly_cost(run: Run, interval: int) -> float:
     """Assume that the data always changes, and that each minute's check takes a second."""
     gigabytes = run.size / 2**30
     check = PRICES["invocations"] + PRICES["traces"] + _SCHEDULER_PRICE + _SECOND_PRICE
+    check += _SECRET_PRICE
     requests = 3 + math.ceil(run.size / PART_BYTES)  # it starts and ends an upload, and lists
     snapshot = (
         gigabytes * (_NAT_PRICE + _CROSS_ZONE_PRICE)
@@ -113,8 +115,9 @@ def _run_once(megabytes: int) -> Run:
                     durations.append(run_function("save", fleet.world.endpoint, addresses).seconds)
                 began = time.monotonic() - durations[-1]  # leave out Python's start
                 saving += (latency for at, latency in writes if at >= began)
+                (saved,) = s3.list_objects_v2(Bucket=BUCKET)["Contents"]
+                s3.delete_object(Bucket=BUCKET, Key=saved["Key"])  # moto can't overwrite it
             quiet += _measure_quiet_writes(leader)
-            (saved,) = s3.list_objects_v2(Bucket=BUCKET)["Contents"]
         return Run(saved["Size"], statistics.median(durations), quiet, saving)
 
 

@@ -47,7 +47,7 @@ COMMANDS: Mapping[tuple[str, ...], CallerPermissions] = {
         "codedeploy:ListDeployments BatchGetDeployments GetDeployment GetDeploymentTarget "
         "GetDeploymentGroup ecs:DescribeServices DescribeTaskDefinition ListTasks DescribeTasks "
         "elasticloadbalancing:DescribeListeners DescribeRules DescribeTargetHealth "
-        "logs:GetLogEvents ecr:DescribeImages",
+        "logs:GetLogEvents ecr:DescribeImages sns:ListSubscriptionsByTopic dynamodb:GetItem",
         ("watch", "verify"),
         "If the service saves snapshots, `status` and `recover` also list them, provided you grant "
         "`lambda:GetFunction` on `<name>-save-snapshot` and `s3:ListBucket` on their bucket.",
@@ -134,7 +134,7 @@ COMMANDS: Mapping[tuple[str, ...], CallerPermissions] = {
         "CreateStack CreateChangeSet DescribeChangeSet ExecuteChangeSet DeleteChangeSet "
         "DeleteStack UpdateTerminationProtection GetTemplate s3:CreateBucket PutBucketTagging "
         "ListBucket PutObject GetObject DeleteObject DeleteBucket logs:DescribeLogGroups "
-        "cloudwatch:GetDashboard",
+        "cloudwatch:GetDashboard ec2:DescribeNetworkInterfaces",
         ("doctor", "unlock"),
         "The Lambda packages are uploaded to the `<name>-guard-<account>-<region>` bucket. "
         "CloudFormation creates the resources with your credentials, unless you set "

@@ -155,6 +155,7 @@ def build_restore_steps(service: Service, snapshot: SavedSnapshot) -> tuple[Manu
     if service.configuration.is_blue_green:  # the steps below need a guard
         manual = ("quorumshift manual recovery#by-hand",)
         return download, ManualStep("Restore it with your server's own tools.", manual)
+    now = service.clock.now()
     target = RestoreTarget(
         _read_static_containers(service),
         stop=ManualStep(
@@ -162,7 +163,8 @@ def build_restore_steps(service: Service, snapshot: SavedSnapshot) -> tuple[Manu
             (*commands_if_guarded("unlock --all --reason restore"), *scale_commands(0)),
         ),
         start=ManualStep("Start all nodes.", (*scale_commands(1), *commands_if_guarded("resume"))),
-        stamp=format_snapshot_timestamp(service.clock.now()),
+        stamp=format_snapshot_timestamp(now),
+        now=now,
     )
     return (
         download,

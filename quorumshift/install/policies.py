@@ -234,6 +234,7 @@ class Policies:
         yield allow(
             "ecs:Describe* List* GetTaskProtection ec2:DescribeInstances DescribeNatGateways "
             "DescribeRouteTables DescribeSecurityGroups DescribeSubnets DescribeVpc* "
+            "DescribeNetworkInterfaces "
             "ecr:DescribeImages DescribeRepositories cloudformation:DescribeStacks ListStacks "
             "cloudwatch:DescribeAlarms lambda:GetAccountSettings logs:DescribeLogGroups "
             "application-autoscaling:Describe* iam:GetRole SimulatePrincipalPolicy "

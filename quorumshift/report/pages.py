@@ -129,6 +129,7 @@ def format_status_page(
             ("warning", _describe_warning(warning, status))
             for warning in status.get("warnings", ())
         ),
+        ("alerts", status.get("alerts")),
         ("risk", status.get("risk")),
         ("nodes", status["tasks"]),
         *(("locks", text) for text in describe_unusual_locks(nodes)),
@@ -142,7 +143,8 @@ def format_status_page(
         ]
         for part in ([("env", status.get("environment")), *format_summary_rows(status)], rows)
     )
-    parts = (summary, format_node_table(nodes, width=width) if nodes else [], details)
+    table = format_node_table(nodes, width=width) if nodes else []
+    parts = (summary, table, details, status.get("taskLogs") or [])
     return "\n\n".join("\n".join(lines) for lines in parts if lines)
 
 

@@ -25,3 +25,5 @@ class RestoreTarget(NamedTuple):
     """The step that starts all static nodes."""
     stamp: str
     """Makes the names of new folders unique."""
+    now: float
+    """When the steps are printed, in epoch seconds."""

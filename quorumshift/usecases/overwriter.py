@@ -64,7 +64,7 @@ class Overwriter:
     clock: Clock
     policy: Policy
     before_new_cluster: Callable[[], None] | None = None
-    before_fence: Callable[[], None] = lambda: None
+    before_fence: Callable[[], None] | None = None
 
     def why_unusable(self, snapshot: SavedSnapshot) -> str:
         """Read the whole snapshot, and return why it can't be restored, or an empty string."""
@@ -118,9 +118,8 @@ class Overwriter:
         fences = []
 
         def fence_cluster() -> None:
-            self.before_fence()
-            if self.before_new_cluster:
-                self.before_new_cluster()
+            for prepare in filter(None, (self.before_fence, self.before_new_cluster)):
+                prepare()
             fence = Fence(target, undo, int(self.clock.now()))
             fences.append(self._fence(snapshot.location, fence, leader))
 

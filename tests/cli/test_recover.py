@@ -72,7 +72,7 @@ def restart(world, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> MemoryRes
     monkeypatch.setenv("QUORUMSHIFT_CONFIG", str(file))
     world.configure(recovery_port=2381)
     restart = MemoryRestart(SimpleNamespace(cluster=world.cluster, clock=Clock(world.functions)))
-    monkeypatch.setattr("quorumshift.adapters.control_port.RecoveryPort", lambda _: restart)
+    monkeypatch.setattr("quorumshift.adapters.control_port.RecoveryPort", lambda *_: restart)
     monkeypatch.setattr("quorumshift.adapters.aws.account.Account.client", lambda *_: FakeLambda())
     world.lose(BLUE_2, BLUE_3)
     world.sleep(20)

@@ -1,5 +1,6 @@
 """Turns the manual restore steps that ``recover`` prints into a shell script."""
 
+import time
 from importlib import import_module
 
 from quorumshift import registry
@@ -10,6 +11,6 @@ from quorumshift.servers.restore import RestoreTarget
 def build_restore_script(server, **containers):
     """Join the commands of the server's restore steps. ``containers`` holds each node's ECS
     container definition, and the timestamp in paths is "now"."""
-    target = RestoreTarget(containers, ManualStep("stop"), ManualStep("start"), "now")
+    target = RestoreTarget(containers, ManualStep("stop"), ManualStep("start"), "now", time.time())
     steps = import_module(f"{registry.SERVERS[server]}.restore").steps(target)
     return "\n".join(line for step in steps for line in step.commands)

@@ -5,10 +5,12 @@ in paths.
 """
 
 import subprocess
+import time
 
 import pytest
 
 from quorumshift import registry
+from quorumshift.servers.etcd.restored_revisions import choose_revision_bump
 from quorumshift.servers.restore import SNAPSHOT_FILE
 from tests.servers.restore_script import build_restore_script
 
@@ -31,11 +33,12 @@ def test_etcd_restore_copies_known_options_and_requires_shell_variables_for_the_
     container = {
         "command": ["sh", "-c", "etcd --name 'one' --initial-advertise-peer-urls=http://$IP:2380"],
         "environment": [{"name": "ETCD_DATA_DIR", "value": "/my data/"}],
-        "secrets": [{"name": "ETCD_INITIAL_CLUSTER_TOKEN", "valueFrom": "arn"}],
+        "secrets": [{"name": "ETCD_INITIAL_CLUSTER", "valueFrom": "arn"}],
     }
     commands = build_restore_script("etcd", node=container)
-    assert "--data-dir '/my data'/restored-now \\\n  --name one \\" in commands
-    for variable in ("CLUSTER", "CLUSTER_TOKEN", "ADVERTISE_PEER_URLS"):
+    assert "--data-dir '/my data'/restored-now \\" in commands
+    assert "--name one \\" in commands
+    for variable in ("CLUSTER", "ADVERTISE_PEER_URLS"):
         assert f"${{ETCD_INITIAL_{variable}:?" in commands
 
 
@@ -46,10 +49,10 @@ def test_etcd_restore_takes_the_nodes_peer_urls_from_initial_cluster():
 
 
 @pytest.mark.parametrize(
-    ("version", "code"), [("3.5.0", 1), ("3.5.5", 1), ("3.5.6", 0), ("3.5.21", 0), ("3.6.0", 0)]
+    ("version", "code"), [("3.5.0", 1), ("3.5.9", 1), ("3.5.10", 0), ("3.5.21", 0), ("3.6.0", 0)]
 )
-def test_first_restore_step_rejects_etcdutl_older_than_3_5_6(version, code):
-    """Those versions try to resolve the members' hostnames."""
+def test_first_restore_step_rejects_etcdutl_older_than_3_5_10(version, code):
+    """Those versions can't raise the revision."""
     tool = f"etcdutl() {{ echo etcdutl version: {version}; echo API version: {version[:3]}; }}"
     check = build_restore_script("etcd", node={}).splitlines()[0]
     assert subprocess.run(["sh", "-c", f"{tool}\n{check}"], check=False).returncode == code
@@ -76,7 +79,25 @@ def test_etcds_old_data_are_moved_only_after_a_restore_and_never_deleted(tmp_pat
     commands = build_restore_script(
         "etcd", node={"command": [flags, "--initial-advertise-peer-urls=c"]}
     )
-    etcdutl = f"etcdutl() {{ [ $1 = snapshot ] || return; {tool}; }}"
+    etcdutl = f'etcdutl() {{ [ "$2" = restore ] || return; {tool}; }}'
     subprocess.run(["sh", "-c", f"{etcdutl}\n{commands}"], check=False)
     files = (path for path in tmp_path.rglob("*") if path.is_file())
     assert {str(path.relative_to(tmp_path)) for path in files} == left
+
+
+@pytest.mark.parametrize(
+    "revision",
+    [5, 10**12, 10**14 - 10**10, 1_790_000_000_000_000],
+    ids=["never restored", "restored before", "ahead of the clock", "restored by 0.10.0"],
+)
+def test_the_printed_revision_is_the_one_that_the_launcher_would_choose(
+    tmp_path, monkeypatch, revision
+):
+    monkeypatch.setattr(time, "time", lambda: 1_800_000_000.0)
+    flags = f"--data-dir {tmp_path} --name a --initial-cluster a=b"
+    etcdutl = (
+        f"""etcdutl() {{ [ "$2" = status ] && echo '{{"revision":{revision}}}' || echo "$@"; }}"""
+    )
+    script = f"{etcdutl}\n{build_restore_script('etcd', node={'command': [flags]})}"
+    printed = subprocess.run(["sh", "-c", script], capture_output=True, text=True).stdout
+    assert f"--bump-revision {choose_revision_bump(revision, time.time())} " in printed

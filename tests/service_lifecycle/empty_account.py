@@ -29,6 +29,7 @@ class EmptyAccount(TerminalRehearsal):
         self.aws = EmbeddedAws(world, engines)
         self.aws.schedules.hold(self.configuration.names.canary)
         self.aws.schedules.hold(self.configuration.names.pings)
+        self.aws.schedules.keep_real_pace(self.configuration.names.backup)
         self._exits.callback(self.aws.stop)
         self.aws.start()
         return self

@@ -15,7 +15,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.service_lifecycle.restoring import post_as_application
+from tests.service_lifecycle.restoring import call_etcd, list_keys
 from tests.service_lifecycle.terminal import Terminal
 from tests.service_lifecycle.test_outages import lose_every_task, wait_until
 
@@ -47,20 +47,12 @@ class Service:
         endpoint = topic["TopicArn"].replace(":sns:", ":sqs:").rpartition(":")[0] + ":mailbox"
         self._client("sns").subscribe(**topic, Protocol="sqs", Endpoint=endpoint)
 
-    def call_etcd(self, operation, **request):
-        """Send a request to the first task that accepts it. Return ``None`` if none does."""
-        for task in self.account.ecs.tasks():
-            with contextlib.suppress(OSError):
-                path = f"/v3/kv/{operation}"
-                return post_as_application(self.account, task.address, path, request)
-        return None
-
     def put(self, key, value="v"):
-        wait_until(lambda: self.call_etcd("put", key=encode(key), value=encode(value)), key)
+        def try_put():
+            with contextlib.suppress(OSError):
+                return call_etcd(self.account, "put", key, value=encode(value))
 
-    def count_keys(self):
-        everything = {"key": encode("\0"), "range_end": encode("\0"), "count_only": True}
-        return int((self.call_etcd("range", **everything) or {}).get("count", 0))
+        wait_until(try_put, key)
 
     def fire(self, name):
         """Do what a schedule does, and wait for its function."""
@@ -124,14 +116,13 @@ def survive_a_total_loss(service, terminal):
     wait_until(lambda: len(service.account.list_tasks()) == 3, "new tasks")
     command = service.wait_for_alert("`(quorumshift recover[^`]*)`")[1]
     terminal.run(f"{command} --confirm orders")
-    wait_until(service.count_keys, "the restored data")
-    assert service.count_keys() >= MINUTES - 5
+    assert list_keys(service.account, "order/") >= {f"order/{n}" for n in range(MINUTES - 5)}
     assert "--allow-degraded" not in terminal.run("quorumshift status")
 
     service.fire(service.names.backup)
     listed = terminal.run_for_json("quorumshift snapshot")
     assert [entry["precedesLoss"] for entry in listed[:2]] == [False, True]
-    assert "/manual/" in terminal.run("quorumshift snapshot --save")
+    assert "/manual/" in terminal.run("quorumshift snapshot --save --name orders")
 
 
 def raise_the_quota_in_time(service, terminal):
@@ -149,7 +140,7 @@ def raise_the_quota_in_time(service, terminal):
     terminal.edit_configuration({f"service.environment.{variable}": value})
     terminal.run(f"{command} --yes")
     write(range(62, 90))  # more than the old quota
-    assert service.count_keys() == 90
+    assert len(list_keys(service.account, "large/")) == 90
     assert "warnings" not in terminal.run_for_json("quorumshift status")
 
 

@@ -51,6 +51,7 @@ def add_status(command: Any) -> None:
 
 
 def _status(service: Service, options: argparse.Namespace) -> int:
+    from quorumshift.cli.status_problems import check_formation, check_recipients
     from quorumshift.domain.serialization import to_json
     from quorumshift.report.pages import format_status_page
     from quorumshift.report.status_summary import summarize_status
@@ -81,6 +82,8 @@ def _status(service: Service, options: argparse.Namespace) -> int:
         found["pendingSettings"] = pending
     found, nodes = service.views.complete_status(found, nodes, hold)
     found |= summarize_status(found)
+    found |= check_formation(service, found, nodes)
+    found |= check_recipients(service, found)
     put(
         options.output,
         found,

@@ -8,22 +8,20 @@ from collections.abc import Mapping
 from typing import Any
 
 from quorumshift.domain.recovery.quorum_recovery import ManualStep
+from quorumshift.servers.etcd.restored_revisions import LONG_REVISIONS, choose_revision_bump
 from quorumshift.servers.restore import SNAPSHOT_FILE, RestoreTarget
 
 _NAME, _CLUSTER, _URLS = "name", "initial-cluster", "initial-advertise-peer-urls"
 _IDENTITY = (_NAME, _CLUSTER, _URLS)
-_TOKEN, _DATA, _WAL = "initial-cluster-token", "data-dir", "wal-dir"
+_DATA, _WAL = "data-dir", "wal-dir"
 _RESTART_CLIENTS = ManualStep(
-    "Restart any clients that watch or cache keys, because etcd is now at an earlier revision."
+    "Restart your clients, because their watches, locks and login tokens belong to the old cluster."
 )
-# The restore compares a member's advertised URLs with its entries in --initial-cluster. Since 3.5.6
-# it resolves them only if their texts differ (`urlsEqual` in etcd's `pkg/netutil/netutil.go`).
 _CHECK_TOOL = ManualStep(
     "Download etcdutl for your etcd minor version from https://github.com/etcd-io/etcd/releases. "
-    "Use at least 3.5.6, even if your etcd is older: earlier versions fail because a stopped "
-    "node's name does not resolve. Run this on the machine where you will restore, and continue "
-    "only if it prints a version.",
-    (r"etcdutl version | grep '^etcdutl' | grep -v ' 3\.5\.[0-5]$'",),
+    "Use at least 3.5.10, even if your etcd is older: earlier versions can't raise the revision. "
+    "Run this on the machine where you will restore, and continue only if it prints a version.",
+    (r"etcdutl version | grep '^etcdutl' | grep -v ' 3\.5\.[0-9]$'",),
 )
 
 
@@ -38,37 +36,45 @@ def steps(target: RestoreTarget) -> list[ManualStep]:
             "In one new task, download the snapshot and run this command, then start etcd as the "
             "only member. The other tasks will join it."
         )
-        return [ManualStep(text, _build_restore_commands({}, target.stamp)), _RESTART_CLIENTS]
+        return [
+            _CHECK_TOOL,
+            ManualStep(text, _build_restore_commands({}, target)),
+            _RESTART_CLIENTS,
+        ]
     restore_steps = (
         ManualStep(
             f"Mount the volume for {service} at the same path as in its task, then run this as "
             f"root in the directory that contains {SNAPSHOT_FILE}. "
             "The command moves the old data aside. "
             "Continue only if it succeeds.",
-            _build_restore_commands(container, target.stamp),
+            _build_restore_commands(container, target),
         )
         for service, container in target.containers.items()
     )
     return [_CHECK_TOOL, target.stop, *restore_steps, target.start, _RESTART_CLIENTS]
 
 
-def _build_restore_commands(container: Mapping[str, Any], stamp: str) -> tuple[str, ...]:
+def _build_restore_commands(container: Mapping[str, Any], target: RestoreTarget) -> tuple[str, ...]:
     """Return one chain of commands, which moves nothing unless the restore has worked. The data
     directory itself stays, because it may be the mount point.
 
-    ``stamp`` makes the names of new directories unique.
+    Every node gets the same new revision and cluster token. The token changes the cluster's ID.
     """
+    stamp = target.stamp
     options = _read_etcd_options(container)
     if urls := _find_own_peer_urls(options):
         options[_URLS] = urls
     data_dir = _format_shell_value(_DATA, options)
     restored_dir = f"{data_dir}/restored-{stamp}"
-    flags = (*_IDENTITY, *([_TOKEN] if _TOKEN in options else []))
     lines = [
+        f"revision=$(etcdutl snapshot status {SNAPSHOT_FILE} --write-out json |",
+        r"""  sed 's/.*"revision":\([0-9]*\).*/\1/') &&""",
         f"mkdir -p {data_dir}/member &&",
         f"etcdutl snapshot restore {SNAPSHOT_FILE} --data-dir {restored_dir} \\",
-        *(f"  --{flag} {_format_shell_value(flag, options)} \\" for flag in flags[:-1]),
-        f"  --{flags[-1]} {_format_shell_value(flags[-1], options)} &&",
+        f"  --initial-cluster-token restored-{stamp} --mark-compacted \\",
+        f"  --bump-revision {_format_revision_bump(target.now)} \\",
+        *(f"  --{flag} {_format_shell_value(flag, options)} \\" for flag in _IDENTITY[:-1]),
+        f"  --{_URLS} {_format_shell_value(_URLS, options)} &&",
         f"chown -R --reference={data_dir} {restored_dir} &&",
     ]
     if _WAL in options:
@@ -79,6 +85,16 @@ def _build_restore_commands(container: Mapping[str, Any], stamp: str) -> tuple[s
     return (*lines, f"mv {restored_dir}/member {data_dir}/member && rmdir {restored_dir}")
 
 
+def _format_revision_bump(now: float) -> str:
+    """Return ``choose_revision_bump`` as shell arithmetic on the snapshot's ``$revision``. The
+    clock is read here, so that every node computes the same value."""
+    clock, long_clock = choose_revision_bump(0, now), choose_revision_bump(0, now, LONG_REVISIONS)
+    return (
+        f"$((revision < {clock} ? {clock} - revision : revision < {LONG_REVISIONS} ? "
+        f"{choose_revision_bump(clock, now)} : {long_clock} - revision))"
+    )
+
+
 def _read_etcd_options(container: Mapping[str, Any]) -> dict[str, str]:
     """Return the restore-related etcd options that the container sets through flags or variables.
     An option that comes from a secret has an empty value."""
@@ -86,7 +102,7 @@ def _read_etcd_options(container: Mapping[str, Any]) -> dict[str, str]:
     variables = {entry["name"]: entry.get("value", "") for entry in entries}
     command_line = " ".join((*container.get("entryPoint", ()), *container.get("command", ())))
     options = {}
-    for option in (*_IDENTITY, _TOKEN, _DATA, _WAL):
+    for option in (*_IDENTITY, _DATA, _WAL):
         if flag := re.search(rf"(?<!\S)--?{option}[=\s]+([^\s;]+)", command_line):
             options[option] = flag[1].strip("'\"")
         elif _to_variable_name(option) in variables:

@@ -166,6 +166,8 @@ class Terminal:
             return {"Payload": io.BytesIO(json.dumps(response).encode())}
 
         world.aws.operations["lambda"] = {"invoke": invoke}
+        subscriptions = {"Subscriptions": [{"SubscriptionArn": "arn:aws:sns:on-call"}]}
+        world.aws.operations["sns"]["list_subscriptions_by_topic"] = lambda **_: subscriptions
 
     def run(self, code: int, line: str) -> str:
         """Run a command that must exit with ``code``. Return its stderr and stdout, joined into one
@@ -273,7 +275,7 @@ def keyboard(world: RollingWorld) -> Iterator[None]:
     )
     account = SimpleNamespace(
         client=lambda name, *_: stacks if name == "cloudformation" else world.calls.client(name),
-        arn=lambda _, resource: ARNS[resource.rpartition("-")[2]],
+        arn=lambda _, resource: ARNS.get(resource.rpartition("-")[2], resource),
         repository=lambda _: REPOSITORY,
         id=ACCOUNT,
         region="us-east-1",

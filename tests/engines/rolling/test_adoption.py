@@ -17,7 +17,6 @@ import re
 import pytest
 
 from quorumshift.config import load
-from quorumshift.config.reading import as_stored
 from tests.cli.accounts import ACCOUNT, BALANCER, BLUE, ECR, NIGHTLY, OTHER, add_scheduled_scaling
 from tests.cli.running import run_in_account
 from tests.engines.rolling.accounts import RollingAccount
@@ -36,13 +35,6 @@ def put_behind_load_balancer(kind, *targets):
         account.services["ledger"]["loadBalancers"] = [*targets]
 
     return change
-
-
-def test_init_writes_daily_snapshots_as_a_commented_out_option(file):
-    assert RollingAccount("ledger").init(file, "main/ledger") == (0, "")
-    assert "snapshot_daily" not in as_stored(load(file))
-    file.write_text(file.read_text().replace("# snapshot_da", "snapshot_da"))
-    assert load(file).raft.daily_snapshot_days == 30  # the value in the commented-out line
 
 
 def move_to_ec2(account):
@@ -214,7 +206,7 @@ def test_doctor_only_warns_about_a_missing_volume_for_an_unknown_server(file):
     account = RollingAccount(*NODES)
     del account.definitions["db-3"]["volumes"]
     account.init(file, "main/db-1")
-    file.write_text(file.read_text().replace('"etcd"', '"http"'))
+    file.write_text(file.read_text().replace('"etcd"', '"http"').replace("snapshot_days", "# "))
     code, page, _ = run_in_account(account, file, "doctor")
     assert code == 0
     assert "SKIP disk (db-3): WARNING: there is no persistent volume" in page

@@ -59,6 +59,7 @@ def while_nothing_runs(stage: Stage) -> None:
         "was not found among this service's snapshots"
         in stage.run(2, "recover", "--snapshot", "s3://a/b")[1]
     )
+    assert "snapshots are off" in stage.run(2, "snapshot", "--save", *profile)[1]
     assert stage.json(0, "recover")["plan"]["decision"] == "nothing"
     stdout, _ = stage.run(0, "plan", *profile)
     assert stdout.startswith("No deployment is in progress, so this plan assumes 3 new tasks.")

@@ -69,6 +69,7 @@ DOCUMENTED_COMMAND_EXIT_CODES = {
     "report": 0,
     "replace": 2,  # no node has the address in the manual
     "rollback": 4,
+    "snapshot": 2,  # the sample has no snapshots
     "stop": 0,
     "watch": 3,
 }
@@ -369,6 +370,7 @@ STEPS = (
             f"status {COMMON_OPTIONS}",
             f"verify {COMMON_OPTIONS}",
             f"recover --confirm --no-snapshot --snapshot {COMMON_OPTIONS}",
+            f"snapshot --save {COMMON_OPTIONS}",
             f"plan --goal --observation {COMMON_OPTIONS}",
         ),
         marks=SEAM,
@@ -464,6 +466,7 @@ def test_every_command_and_option_is_covered_by_a_step():
     of_stacks = (
         "install --apply-settings --restore-deleted --allow-downgrade",
         "recover --overwrite",
+        "snapshot --name --guard",
         "uninstall --delete-service --no-snapshot",
     )
     assert (

@@ -148,6 +148,30 @@ def test_a_held_schedule_does_not_fire_and_others_do(
             scheduler.delete_schedule(Name=name)
 
 
+def test_a_schedule_with_a_real_pace_fires_once_in_a_real_minute_and_is_not_reported(
+    aws: EmbeddedAws, world: World, role: str, functions: Functions, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    target, scheduler = functions(ECHO, "echo")["echo"], world.client("scheduler")
+    paced, free = (f"schedule-{uuid.uuid4().hex[:8]}" for _ in range(2))
+    fired = []
+    monkeypatch.setattr(aws.schedules, "_fire", lambda schedule: fired.append(schedule.name))
+    aws.schedules.keep_real_pace(paced)
+    for name in (paced, free):
+        scheduler.create_schedule(
+            Name=name,
+            ScheduleExpression="rate(1 minute)",
+            FlexibleTimeWindow={"Mode": "OFF"},
+            Target={"Arn": function_arn(target), "RoleArn": role, "Input": "{}"},
+        )
+    try:
+        wait_for_event(world, "schedule", lambda _: fired.count(free) >= 2)
+        assert fired.count(paced) == 1
+        assert not [event for event in world.events.all("schedule") if paced in event.text]
+    finally:
+        for name in (paced, free):
+            scheduler.delete_schedule(Name=name)
+
+
 def test_approach_moves_the_clock_to_a_held_schedule_and_fires_it_once(
     aws: EmbeddedAws, world: World, role: str, functions: Functions
 ) -> None:

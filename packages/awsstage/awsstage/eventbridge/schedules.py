@@ -10,6 +10,7 @@ One-time schedules use real time, as do the code that creates them and ECS's tim
 from __future__ import annotations
 
 import json
+import math
 import random
 import re
 import threading
@@ -27,6 +28,7 @@ from awsstage.eventbridge.cron import Cron, parse_cron
 from awsstage.eventbridge.events import send_to_target
 
 _TICK_SECONDS = 0.05
+_REAL_PACE_SECONDS = 60.0
 _UPDATE_SERVICE = "arn:aws:scheduler:::aws-sdk:ecs:updateService"
 """The only universal target that the simulator supports."""
 
@@ -54,6 +56,8 @@ class SchedulesEngine:
         self.clock = ScheduleClock(world.speed)
         self._next_invocations: dict[str, _NextInvocation] = {}
         self._held: set[str] = set()
+        self._real_paces: dict[str, float] = {}
+        """When each schedule with a real pace last fired, by the monotonic clock."""
         self._lock = threading.Lock()
         self._thread = threading.Thread(target=self._run, name="schedules", daemon=True)
 
@@ -89,6 +93,12 @@ class SchedulesEngine:
         yet."""
         with self._lock:
             self._held.add(name)
+
+    def keep_real_pace(self, name: str) -> None:
+        """Fire a frequent schedule at most once in a real minute, and don't report that it fired.
+        Use it if the target decides by the real time whether to act. It needn't exist yet."""
+        with self._lock:
+            self._real_paces[name] = -math.inf
 
     def approach(self, name: str, seconds: float) -> None:
         """Move the clock forward to ``seconds`` before a schedule next fires, and stop holding that
@@ -135,7 +145,7 @@ class SchedulesEngine:
                 invocation = self._plan_invocation(schedule, now)
                 if invocation.due is None or invocation.fires is None or invocation.fires > now:
                     continue
-                self._fire(schedule)
+                self._fire_at_its_pace(schedule)
                 invocation.due = (
                     None if invocation.times.once else invocation.times.after(invocation.due)
                 )
@@ -161,11 +171,20 @@ class SchedulesEngine:
             self._next_invocations[schedule.arn] = invocation
         return invocation
 
+    def _fire_at_its_pace(self, schedule: Any) -> None:
+        last_fired = self._real_paces.get(schedule.name)
+        if last_fired is None:
+            self.world.events.say("schedule", f"{schedule.name} fired", schedule=schedule.name)
+        elif time.monotonic() - last_fired < _REAL_PACE_SECONDS:
+            return
+        else:
+            self._real_paces[schedule.name] = time.monotonic()
+        self._fire(schedule)
+
     def _fire(self, schedule: Any) -> None:
         """Invoke the schedule's target. On failure, try the dead-letter queue and log an error."""
         arn = schedule.target["Arn"]
         body = schedule.target.get("Input", "{}")
-        self.world.events.say("schedule", f"{schedule.name} fired", schedule=schedule.name)
         if failure := _try_deliver(self.world, schedule, arn, body):
             message = f"schedule {schedule.name}: delivery to {arn} failed: {failure}"
             queue = schedule.target.get("DeadLetterConfig", {}).get("Arn")

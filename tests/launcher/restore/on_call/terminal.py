@@ -125,6 +125,8 @@ class Terminal:
         with (
             mock.patch("quorumshift.cli.service.Service", self._build_service),
             mock.patch("quorumshift.cli.service.enable_interrupts"),
+            mock.patch("quorumshift.cli.status_problems.check_recipients", return_value={}),
+            mock.patch("quorumshift.cli.status_problems.read_unformed", return_value=None),
             mock.patch.dict("os.environ", COLUMNS="200"),
             mock.patch("sys.stdin", keyboard),
             contextlib.redirect_stdout(screen),
