@@ -17,10 +17,13 @@ _CLI_ONLY_FILE_NAMES = ("doctor.py", "restore.py")
 """The files in which an engine or a server extends the ``doctor`` or ``recover`` command."""
 _CLI_ONLY_MODULES = (
     "_infra.py",
+    "bundle.py",
     "cdk.py",
     "starter.py",
     "adapters/aws/ecs/architecture.py",
+    "adapters/aws/keep_revision.py",
     "config/drift.py",
+    "config/edit_warnings.py",
     "config/inheritance.py",
     "config/migration.py",
     "config/reading.py",

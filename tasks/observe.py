@@ -5,13 +5,16 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
+from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.cluster.state import COMPARE, ClusterState
+from quorumshift.domain.deployment.approval import is_unsafe_to_stop
 from quorumshift.domain.handover.steps import HandoverInput
 from quorumshift.domain.reconciler.gaps import should_have_run_hooks
 from quorumshift.domain.releases import OLDEST_SUPPORTED, VERSION, StackRelease
 from quorumshift.domain.serialization import from_json, to_json
 from quorumshift.domain.upgrades import compare_releases, explain_refused_upgrade
 from quorumshift.names import LAUNCHERS, REVISIONS_IN_USE, TRY_HEALTH_CHECK, VARIABLES
+from quorumshift.usecases.client_check import find_failing_voter
 from quorumshift.usecases.handover import apply_degraded_override, excuse_accepted_alarms
 from tasks.wiring import answers_ping, evidence, wiring
 
@@ -36,6 +39,9 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     if handover_input.deployment and app.engine.hooks:
         state = apply_degraded_override(state, handover_input.deployment, evidence())
         state = _flag_unmarked_upgrade(state, handover_input.deployment)
+        # Once the handover has turned back, the check would only delay it.
+        if (event.get("plan") or event).get("goal") == Colour.GREEN.value:
+            state = _flag_failing_voter(state, handover_input.deployment)
     if handover_input.goal is None:  # the caller is the CLI, not a handover
         state = _add_details_for_cli(state, handover_input.deployment)
     else:
@@ -47,7 +53,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
 
 
 def _flag_unmarked_upgrade(state: ClusterState, deployment: str) -> ClusterState:
-    """Set ``unmarked_upgrade`` if green's release skips a minor version, or rules out a rollback
+    """Set ``veto`` if green's release skips a minor version, or rules out a rollback
     that the deployment allows. The deployment is read only if there is such an upgrade."""
     app = wiring()
     upgrades = app.server_kind.find_irreversible_upgrades(app.settings)
@@ -56,7 +62,23 @@ def _flag_unmarked_upgrade(state: ClusterState, deployment: str) -> ClusterState
         return state
     is_marked = app.deployments.describe_briefly(deployment).irreversible
     reason = explain_refused_upgrade(upgrades, old, new, is_marked=is_marked)
-    return replace(state, unmarked_upgrade=reason)
+    return replace(state, veto=reason)
+
+
+def _flag_failing_voter(state: ClusterState, deployment: str) -> ClusterState:
+    """Set ``veto`` if a green voter fails its clients, and blue can take the votes back.
+
+    The pipeline's polls check this too, but ECS may stop blue before the next one.
+    """
+    app = wiring()
+    if state.veto or state.stopped or state.allows_degraded:
+        return state
+    if not (problem := find_failing_voter(app.task_checks, state.cluster)):
+        return state
+    details = app.deployments.describe(deployment)
+    if details.ignores_alarms or is_unsafe_to_stop(details, state.cluster):
+        return state
+    return replace(state, veto=problem)
 
 
 def _report_launchers() -> dict[str, Any]:

@@ -45,6 +45,7 @@ WITHOUT_TRANSFER = {
     "raft.without": ["transfer"],
     "service.desired_count": 5,
 }
+SECURE = {"service.name": "secure", "raft.secure": True}
 BOOTSTRAPPED = {"raft.bootstrap_port": 2381}
 FORMAT_3 = {"format": 3}
 IDLE_TIMEOUT = {"load_balancer.idle_timeout_seconds": 4000}
@@ -251,8 +252,7 @@ def _variants() -> list[ConfigInput]:
         *((ETCD, {**BY_ECS, **more}) for more in (SCALING, CUSTOM_ALARMS_AND_CHECKS, SLOW_CANARY)),
         (ETCD, ADOPTED_FROM_ECS),
         (ETCD, CUSTOM_ALARMS_AND_CHECKS),
-        (LAUNCHED, BY_ECS),
-        *((LAUNCHED, overrides) for overrides in (FORMAT_3, IDLE_TIMEOUT)),
+        *((LAUNCHED, overrides) for overrides in (BY_ECS, SECURE, FORMAT_3, IDLE_TIMEOUT)),
         (ETCD, WITHOUT_TRANSFER),
         (ETCD, OTHER_IMAGES),
         (ETCD, DAILY_SNAPSHOTS),

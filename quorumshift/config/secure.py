@@ -5,6 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from quorumshift.domain.deleted_resources import SECURE_SECRETS
+
 if TYPE_CHECKING:
     from quorumshift.config.configuration import Configuration
     from quorumshift.config.schema import ConfigSource
@@ -20,6 +22,7 @@ CLIENT_VARIABLES = {
     "QUORUMSHIFT_CLIENT_PASSWORD": "password",
 }
 """The launcher's variables, and the keys of the two secrets that they come from."""
+_ADMIN_SECRET, _CLIENT_SECRET = SECURE_SECRETS
 _KEY = "raft.secure"
 _OWN_CREDENTIALS = "To manage TLS and users yourself, remove raft.secure instead"
 
@@ -32,11 +35,11 @@ class SecureNames:
 
     @property
     def admin_secret(self) -> str:
-        return self.configuration.names.secret("etcd-admin")
+        return self.configuration.names.secret(_ADMIN_SECRET)
 
     @property
     def client_secret(self) -> str:
-        return self.configuration.names.secret("etcd-client")
+        return self.configuration.names.secret(_CLIENT_SECRET)
 
     @property
     def endpoint(self) -> str:

@@ -33,7 +33,7 @@ from quorumshift.doctor.fix_snippets import build_secret_fix
 from quorumshift.doctor.queries import Aws, Facts, look_up, query, query_each, read_identity
 from quorumshift.doctor.resource_types import SECRET, describe_resource, is_scheduled_for_deletion
 from quorumshift.doctor.service import read_service
-from quorumshift.domain.deleted_resources import REPLACE_SECRET
+from quorumshift.domain.deleted_resources import advise_on_deleted_secret
 from quorumshift.domain.request.safeguards import UPDATE_STACKS
 
 BOOTSTRAP_PARAMETER = "/cdk-bootstrap/hnb659fds/version"
@@ -200,7 +200,7 @@ def check_secrets(
         pending_reason = (
             pending.service if name in expected.before_update.generated_secrets else NOT_CREATED
         )
-        fix = checks.advise_if_missing(REPLACE_SECRET)
+        fix = checks.advise_if_missing(advise_on_deleted_secret(name))
         usable = checks.require_value(fact, label, "secret not found", fix, pending_reason)
         if usable is not None:
             checks.require(

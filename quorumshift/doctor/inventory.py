@@ -24,7 +24,12 @@ from quorumshift.doctor import resource_types as types
 from quorumshift.doctor.checks import QueryResult
 from quorumshift.doctor.queries import look_up
 from quorumshift.doctor.resource_types import RESOURCE_TYPES, Recreation
-from quorumshift.domain.deleted_resources import REBUILD, RECREATE, RECREATE_ROLE, REPLACE_SECRET
+from quorumshift.domain.deleted_resources import (
+    REBUILD,
+    RECREATE,
+    RECREATE_ROLE,
+    advise_on_deleted_secret,
+)
 from quorumshift.domain.text import and_list, format_count
 
 Json = dict[str, Any]
@@ -248,7 +253,9 @@ def _advise(resource: StackResource, profile: str | None) -> str:
         region = resource.stack_id.split(":")[3]
         rest = shlex.join((resource.physical_id, *cli_options(region, profile)))
         return "run " + and_list([f"`aws {command} {rest}`" for command in commands])
-    return {types.ROLE: RECREATE_ROLE, types.SECRET: REPLACE_SECRET}.get(resource.type, REBUILD)
+    if resource.type == types.SECRET:
+        return advise_on_deleted_secret(str(resource.properties.get("Name")))
+    return RECREATE_ROLE if resource.type == types.ROLE else REBUILD
 
 
 def parse_reference(value: Json) -> tuple[str, str]:

@@ -4,12 +4,19 @@ _MANUAL = "`quorumshift manual troubleshooting`"
 
 RECREATE = "run `quorumshift install --restore-deleted`"
 RECREATE_ROLE = f"create a role with the same name and policies (see {_MANUAL})"
-REPLACE_SECRET = (
+_REPLACE_SECRET = (
     "give the secret a new name in [service.secrets], add its old full name to "
     "adopt.retired_secrets, and run `quorumshift install --apply-settings`, which deploys a new "
     "value"
 )
 REBUILD = f"reinstall the service and restore its data (see {_MANUAL})"
+SECURE_SECRETS = ("etcd-admin", "etcd-client")
+"""The names of the secrets of ``raft.secure``, after the service's prefix."""
+
+
+def advise_on_deleted_secret(name: str) -> str:
+    """A secret of ``raft.secure`` has values that the running members and their clients share."""
+    return REBUILD if name.rpartition("/")[2] in SECURE_SECRETS else _REPLACE_SECRET
 
 
 def describe_missing_alarm(name: str) -> str:

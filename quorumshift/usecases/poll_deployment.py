@@ -7,7 +7,7 @@ from typing import TypeVar
 
 from quorumshift.domain.cluster.degraded import excuse_full_database, relax_for_old_nodes
 from quorumshift.domain.cluster.health import Verdict, assess_health
-from quorumshift.domain.cluster.observation import ClusterObservation, Colour
+from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment.alarm_versions import assign_versions
 from quorumshift.domain.deployment.approval import is_unsafe_to_stop
@@ -50,6 +50,7 @@ from quorumshift.ports.deployments import (
 from quorumshift.ports.raft import TaskChecks
 from quorumshift.ports.system import Clock
 from quorumshift.ports.tasks import TaskDiscovery
+from quorumshift.usecases.client_check import find_failing_voter
 from quorumshift.usecases.custom_checks import CustomCheckRunner, MetricAnalyzer
 from quorumshift.usecases.missing_rollback import confirm_left_on_green
 from quorumshift.usecases.observer import Observer
@@ -277,23 +278,17 @@ class DeploymentMonitor:
         )
 
     def _check_clients(self, observation: DeploymentObservation) -> DeploymentObservation:
-        """Add a failed result if a green voter rejects its clients' writes. The load balancer's
-        alarms don't see a client that connects through Cloud Map.
-
-        No check may block a rollback, which ignores the alarms. With ``allowDegraded``, the writes
-        may have been failing before the deployment.
-        """
+        """Add a failed result if a green voter rejects its clients' writes."""
         deployment, cluster = observation.deployment, observation.cluster
         is_exempt = deployment.ignores_alarms or self.allows_degraded
         is_running = deployment.progress is DeploymentStatus.RUNNING
-        if self.task_checks is None or cluster is None or is_exempt or not is_running:
+        if cluster is None or is_exempt or not is_running:
             return observation
-        green = [node for node in cluster.voters if node.colour is Colour.GREEN and node.report]
-        if not (problem := self.task_checks.find_client_problem([node.address for node in green])):
+        if not (problem := find_failing_voter(self.task_checks, cluster)):
             return observation
         # That took a while, so more votes may have moved.
         observation = self._observe_deployment(deployment.id, observation)
-        failure = HookResult(CLIENTS, passed=False, reason=f"the new voter {problem}")
+        failure = HookResult(CLIENTS, passed=False, reason=problem)
         return replace(observation, checks=(*observation.checks, failure))
 
     def poll_rollback(

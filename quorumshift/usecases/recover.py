@@ -290,9 +290,10 @@ class QuorumRecovery:
                     "again. Check the task's logs, or choose another snapshot with --snapshot"
                 )
             if self.clock.now() >= deadline:
+                advice = " ".join(cluster.unsupported) or "Check the task's logs."
                 raise Transient(
                     f"{plan.address} is restarting as a single-node cluster but has not become the "
-                    "leader yet. Check the task's logs, then run `quorumshift recover` again"
+                    f"leader yet. {advice} Then run `quorumshift recover` again"
                 )
             self.clock.sleep(PAUSE)
 

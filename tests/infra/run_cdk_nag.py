@@ -46,7 +46,8 @@ def main(folder: Path, services: list[tuple[str, dict[str, Any]]]) -> None:
     """Print the faulty stack's violations (``awake``), all others (``found``), and the
     templates."""
     (layer := folder / "layer" / "python").mkdir(parents=True)
-    (layer / "README").write_text("Stands for the layer.\n")
+    (layer / "cryptography").mkdir()
+    (layer / "cryptography" / "README").write_text("Stands for the layers.\n")
     output = folder / "assembly"
     configurations = [load(file, overrides) for file, overrides in services]
     try:

@@ -71,7 +71,7 @@ class Template:
         """Map logical IDs to properties for all Lambda functions, except custom resource
         handlers."""
         functions = self.of("AWS::Lambda::Function").items()
-        custom = ("LoadBalancingGuard", "KeepRevision", "UpdateCheck")
+        custom = ("LoadBalancingGuard", "KeepRevision", "UpdateCheck", "SecretsFunction")
         return {
             name: properties
             for name, properties in functions

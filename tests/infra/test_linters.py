@@ -17,11 +17,13 @@ from tests.synthesized import (
     BY_ECS,
     CREATED_ROLLING,
     ETCD,
+    LAUNCHED,
     NINE_SERVICE_GUARD,
     OTHER_IMAGES,
     ROLLING,
     ROOT,
     SCALING,
+    SECURE,
     SECURED,
     SLACK_SECRET,
     SMALLEST,
@@ -52,6 +54,7 @@ def test_cdk_nag_finds_nothing(tmp_path: Path) -> None:
         (ADOPT, {}),
         (ETCD, {"service.name": "by-ecs", **BY_ECS, **SCALING, **BOOTSTRAPPED}),
         (ETCD, {"service.name": "beside", **ADOPTED_NETWORK, **SECURED, **OTHER_IMAGES}),
+        (LAUNCHED, SECURE),
         (SMALLEST, STOCK),
         (SMALLEST, STOCK_BY_ECS),
     ]
@@ -80,6 +83,7 @@ def test_cfn_lint_finds_nothing(snaketron_assembly: Path, adopting_assembly: Pat
     rolling = (synthesized(ROLLING, NINE_SERVICE_GUARD), synthesized(SMALLEST, CREATED_ROLLING))
     assemblies = (snaketron_assembly, adopting_assembly, scaling, *stock, *rolling)
     templates = [file for one in assemblies for file in sorted(one.glob("*.template.json"))]
+    templates += synthesized(LAUNCHED, SECURE).glob("*-service.template.json")
     assert len(templates) >= len(assemblies)
     done = subprocess.run(
         [Path(sys.executable).with_name("cfn-lint"), *templates],

@@ -169,7 +169,7 @@ OTHERS = (
     Row(
         "blue-green",
         r"^tests/rehearsal/.*test_(adopting|baseline|bootstrap|by_ecs|every_verb|moving_to_ecs"
-        r"|incident|documented_service|own_checks|programs|pysyncobj|rehearsal)\.py",
+        r"|incident|documented_service|own_checks|programs|pysyncobj|rehearsal|security)\.py",
         0.65,
     ),
     Row("etcd", r"^tests/(launcher/|servers/(etcd/|test_contract))", 0.5),

@@ -20,6 +20,7 @@ from quorumshift_rehearsal.options import Options
 from quorumshift_rehearsal.programs.dockerfile import read_dockerfile
 from quorumshift_rehearsal.programs.etcd import BUNDLED, find_etcd
 from quorumshift_rehearsal.samples import ETCD, HTTP
+from quorumshift_rehearsal.security import find_openssl
 from tests.etcd_releases import build_path, read_pinned_version
 from tests.rehearsal.command_runner import COMMAND
 from tests.rehearsal.quick_config import write_quick_config
@@ -38,6 +39,9 @@ def write_script(file, text, mode=0o755):
     return file
 
 
+WITHOUT_SECURITY = {"raft.secure": False, "raft.tls": "off"}
+
+
 @pytest.fixture
 def started(tmp_path):
     """The configuration in a folder that ``init --server etcd`` has filled."""
@@ -49,7 +53,7 @@ def started(tmp_path):
 def test_project_from_init_is_rehearsed_without_a_stand_in_or_overrides(started):
     rehearsal_options = make_options(started, "stop@promote-2")
     assert not rehearsal_options.program.stand_in
-    assert rehearsal_options.overrides == {}
+    assert rehearsal_options.overrides == ({} if find_openssl() else WITHOUT_SECURITY)
 
 
 def test_rehearsal_says_if_its_etcd_has_another_minor_version_than_the_dockerfile(started):

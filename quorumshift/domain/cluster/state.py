@@ -115,9 +115,9 @@ class ClusterState:
     """The duration of a guard's locks, or ``None`` for blue/green."""
     allows_degraded: bool = False
     """Whether the named deployment was requested with ``allowDegraded``."""
-    unmarked_upgrade: str = ""
-    """Why the named deployment's upgrade is refused: it skips a minor version, or it had to be
-    marked irreversible."""
+    veto: str = field(default="", metadata=stored_as("unmarkedUpgrade"))
+    """Why green must not have the votes: its upgrade skips a minor version or had to be marked
+    irreversible, or it fails its clients."""
     warnings: tuple[ClusterWarning, ...] = ()
     """Between deployments, for a command: the problems that will cause an outage later."""
 

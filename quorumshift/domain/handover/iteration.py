@@ -162,8 +162,8 @@ def next_iteration(
     if veto:
         course = replace(course, colour=Colour.BLUE, rollback_reason=veto)
     # A green member reports its release once it's a learner, which is before it gets a vote.
-    if state.unmarked_upgrade and course.colour is Colour.GREEN:
-        course = replace(course, colour=Colour.BLUE, rollback_reason=state.unmarked_upgrade)
+    if state.veto and course.colour is Colour.GREEN:
+        course = replace(course, colour=Colour.BLUE, rollback_reason=state.veto)
     # The last step found that the members' data differs. ``refused`` has the explanation.
     if last_result and last_result.copies_differ and course.colour is Colour.GREEN:
         course = replace(course, colour=Colour.BLUE, rollback_reason=last_result.refused)

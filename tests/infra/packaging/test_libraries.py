@@ -70,12 +70,16 @@ def test_only_services_that_need_more_libraries_get_a_layer() -> None:
     assert not libraries.needs_libraries(load(ETCD))
 
 
-def test_layer_requirements_file_matches_uv_lock() -> None:
-    export = ("export", "--frozen", "--only-group", "functions", "--no-emit-project")
+@pytest.mark.parametrize(
+    ("group", "file"),
+    [("functions", libraries.REQUIREMENTS_FILE), ("certificates", libraries.CERTIFICATES_FILE)],
+)
+def test_layer_requirements_file_matches_uv_lock(group: str, file: Path) -> None:
+    export = ("export", "--frozen", "--only-group", group, "--no-emit-project")
     quiet = ("--no-header", "--no-annotate", "--quiet", "--offline", "--project", str(ROOT))
     uv = Path(sys.executable).with_name("uv")
     said = subprocess.run([uv, *export, *quiet], check=True, capture_output=True, text=True)
-    listed = libraries.REQUIREMENTS_FILE.read_text(encoding="utf-8").split("\n", 1)[1]
+    listed = file.read_text(encoding="utf-8").split("\n", 1)[1]
     assert listed == said.stdout, "run `make libraries`"
 
 
