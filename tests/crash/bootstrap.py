@@ -205,7 +205,7 @@ class BootstrapWorld(World):
         cluster.log.append(dict.fromkeys(ids, RaftRole.VOTER))
         self._first_entry = len(cluster.log)
 
-    def _post(self, address, port, path, body, seconds):
+    def _post(self, address, port, path, body, seconds, security=None):
         """Replace the HTTP request that the real control port adapter makes."""
         operation = "get_member" if path == "/member" else "bootstrap"
         try:

@@ -13,10 +13,10 @@ class Launchers(Scripted):
     """Each green task has the problem ``cannot_join``. Once all of them vote, each has the problem
     ``fails_clients``."""
 
-    def __init__(self, engine, monkeypatch, cannot_join="", fails_clients="", **request):
+    def __init__(self, engine, monkeypatch, cannot_join="", fails_clients=""):
         super().__init__(engine=engine, strict=True)
         self.configure(raft_secret="orders/raft")
-        self.request = {"image": IMAGE, **request}
+        self.request = {"image": IMAGE}
         self._cannot_join, self._fails_clients = cannot_join, fails_clients
         monkeypatch.setattr(Wiring, "task_checks", self)
         monkeypatch.setattr(
@@ -51,9 +51,14 @@ def test_a_version_that_fails_its_clients_after_the_handover_is_rolled_back(engi
     assert "failed a client's write" in world.cause
 
 
-@pytest.mark.parametrize("key", ["allowDegraded", "ignoreAlarms"])
-def test_that_blocks_neither_a_fix_nor_a_rollback(engine, monkeypatch, key):
-    world = Launchers(engine, monkeypatch, fails_clients="failed a write", **{key: True})
+@pytest.mark.parametrize(
+    "execution_input",
+    [{"image": IMAGE, "allowDegraded": True}, {"taskDefinition": "sample:1", "ignoreAlarms": True}],
+    ids=["fix", "rollback"],
+)
+def test_that_blocks_neither_a_fix_nor_a_rollback(engine, monkeypatch, execution_input):
+    world = Launchers(engine, monkeypatch, fails_clients="failed a write")
+    world.request = execution_input
     assert world.run_to_end() == ("Deployed", {*GREEN})
 
 

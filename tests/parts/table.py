@@ -155,13 +155,14 @@ OTHERS = (
     Row("rolling", r"/rehearsal/rolling/test_(rolling|copies|serial_hotfix)\.py", 0.65, by_test),
     Row(
         "rolling",
-        r"^tests/service_lifecycle/test_(stack_updates|restore|install|backups).*rolling",
+        r"^tests/service_lifecycle/test_(stack_updates|restore|install|backups|secure).*rolling",
         0.65,
         by_test,
     ),
     Row(
         "blue-green",
-        r"^tests/service_lifecycle/test_(acceptance|backups|cdk|deleted|install|outages|restore|stack)",
+        r"^tests/service_lifecycle/test_(acceptance|backups|cdk|deleted|install|outages|restore"
+        r"|secure|stack)",
         0.65,
         by_test,
     ),

@@ -291,6 +291,7 @@ class Rehearsal:
         # periodic reconciler's schedule keeps running.
         aws.schedules.hold(self.configuration.names.canary)
         aws.schedules.hold(self.configuration.names.pings)
+        aws.schedules.keep_real_pace(self.configuration.names.backup)
         self._exits.callback(aws.stop)
         aws.start()
         self.aws = aws
