@@ -230,7 +230,7 @@ def test_the_snapshot_and_the_migration_run_despite_an_old_alarm(engine):
         mock.patch("quorumshift.wiring.Wiring._saved") as bucket,
         mock.patch.object(type(server_kind(world.settings.dialect)), "snapshots") as source,
     ):
-        bucket.save.return_value = ("s3://bucket/one.db", 1)
+        bucket.save.side_effect = lambda _, pieces: ("s3://bucket/one.db", len([*pieces]))
         run_with_invariants(world)
     assert world.end == ("Deployed", "")
     source().snapshot.assert_called_once_with(BLUE_1, mock.ANY)

@@ -163,6 +163,8 @@ IDEMPOTENT = "sets what is so already"
 SAFE_TO_RETRY = {
     "create_log_stream": "is refused as there already, which is no error",
     "invoke": "the function that is asked looks, or sees that it has been done",
+    "modify_listener": IDEMPOTENT,
+    "modify_rule": IDEMPOTENT,
     "publish": "people read it twice, which is better than never",
     "put_lifecycle_event_hook_execution_status": "is refused as answered, which is no error",
     "put_log_events": "of several answers by one hook the first counts",

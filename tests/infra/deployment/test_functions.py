@@ -177,9 +177,10 @@ NOT_CALLED = {
 CALLED_ELSEWHERE = {"codedeploy:GetDeploymentConfig", "ecs:UpdateService"}
 """Actions in ``NOT_CALLED`` that are also called directly: the first by the CLI, and the second by
 the periodic reconciler."""
+ONLY_IN_CLI = {"states:StopExecution"}
 
 
-EXCLUDED_ADAPTERS = {"doctor", "executions", "history", "keep_revision", "listener_guard"}
+EXCLUDED_ADAPTERS = {"doctor", "history", "keep_revision", "listener_guard"}
 """Adapters that only the CLI and the custom resources use."""
 
 
@@ -190,7 +191,7 @@ def test_granted_actions_match_the_aws_calls_in_the_adapters_source() -> None:
     granted.add("ecs:DescribeServiceRevisions")  # from the ecs engine's ``extra_actions``
     assert {
         strip_grant_suffix(each) for each in granted - NOT_CALLED
-    } == scan_adapters_for_actions() - CALLED_ELSEWHERE
+    } == scan_adapters_for_actions() - CALLED_ELSEWHERE - ONLY_IN_CLI
 
 
 def test_no_function_in_the_vpc_reads_the_owner_table() -> None:

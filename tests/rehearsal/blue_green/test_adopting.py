@@ -139,7 +139,17 @@ class Adoption(Rehearsal):
         keys = dict.fromkeys(("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"), "rehearsal")
         os.environ.update(keys, AWS_ENDPOINT_URL=self.world.endpoint)
         where = ("--config", str(file), "--region", REGION)
-        assert run_cli("init", "--from-service", "sample-cluster/ledger", *where) == ""
+        assert (
+            run_cli(
+                "init",
+                "--from-service",
+                "sample-cluster/ledger",
+                "--email",
+                "on-call@example.com",
+                *where,
+            )
+            == ""
+        )
         own = f"own = {json.dumps([ALARM])}\n"
         assert own in file.read_text()
         file.write_text(relax_alarms(file.read_text()) + own)
@@ -173,7 +183,7 @@ class Adoption(Rehearsal):
             stacks.update_termination_protection(
                 StackName=stack["StackName"], EnableTerminationProtection=False
             )
-        run_cli("uninstall", "--yes", *self.where)
+        run_cli("uninstall", "--yes", "--keep-service", *self.where)
         left = {stack["StackName"] for stack in stacks.describe_stacks()["Stacks"]}
         assert left == {"sample-network", "sample-service"}
         tasks = {task.arn: task.protected for task in self.ecs.tasks() if task.pid}
