@@ -29,6 +29,7 @@ _CLI_ONLY_MODULES = (
     "config/reading.py",
     "domain/overview.py",
     "engines/codedeploy/adopt.py",
+    "guard/command_ports.py",
     "guard/commands.py",
     "guard/operator_overrides.py",
     "servers/declared/only_copy.py",
