@@ -87,7 +87,8 @@ class Service:
                 key.last_modified -= timedelta(minutes=1)
         record = self._open_backup_record()
         last = record.read()
-        record.write(replace(last, at=last.at - 60, current_at=last.current_at - 60))
+        times = ("at", "current_at", "retry_at")
+        record.write(replace(last, **{name: getattr(last, name) - 60 for name in times}))
 
     def _open_backup_record(self):
         from quorumshift.config.settings import Settings
@@ -95,7 +96,9 @@ class Service:
         from quorumshift.wiring import Wiring
 
         configuration = self.account.configuration
-        app = Wiring(Settings.of(configuration), lambda name, *_: self._client(name))
+        unused = ("deploy", "handover", "topic", "repository", "listener", "test_url")
+        settings = Settings.of(configuration, **dict.fromkeys(unused, ""))
+        app = Wiring(settings, lambda name, *_: self._client(name))
         return app.backup_log if configuration.is_blue_green else app.storage.named(Journal.BACKUP)
 
 
