@@ -15,6 +15,7 @@ from quorumshift.domain.cluster.health import Decision, assess_health
 from quorumshift.domain.cluster.replica_consistency import Agreement
 from quorumshift_rehearsal.service.node import RECOVERY_PORT
 from tests.etcd_releases import CURRENT, build_path
+from quorumshift.servers.etcd.launcher.proxy import PREFACE
 from tests.launcher.restore.bench import GOOD, LAMBDA_SECONDS
 from tests.launcher.restore.real import RealBench, launch_bench
 from tests.launcher.secure import PORT, Application, anonymous_client, build_secure_variables
@@ -63,6 +64,27 @@ def test_a_new_cluster_admits_only_the_application_and_logs_no_secret(tmp_path):
         logs = "".join(fleet.log(address).read_text() for address in tasks)
     secret_names = "TOKEN_KEY", "ROOT_PASSWORD", "CLIENT_PASSWORD"
     assert not [name for name in secret_names if variables[f"QUORUMSHIFT_{name}"] in logs]
+
+
+def test_a_grpc_client_is_not_let_in_to_fail_its_login_during_an_election(tmp_path):
+    variables = build_variables()
+    tls = Application.of(variables).anonymous.tls
+    tls.set_alpn_protocols(["h2"])
+    with launch_bench(tmp_path, **variables) as bench:
+        leader = bench.find_leader()
+        follower = next(address for address in bench.list_running() if address != leader)
+
+        def read_term():
+            status = bench.build_client().post(follower, "/v3/maintenance/status", {}, 20)
+            return int(status.body["raftTerm"])
+
+        old_term = read_term()
+        bench.end_task(leader)
+        connection = socket.create_connection((follower, PORT), 60)
+        with tls.wrap_socket(connection, server_hostname=PEERS) as client:
+            client.sendall(PREFACE)
+            assert client.recv(9)
+            assert read_term() > old_term
 
 
 def take_foreign_snapshot(folder, path, *, has_users):

@@ -280,6 +280,9 @@ class Proxy:
 
     async def _grpc(self, preface: bytes, reader: wire.Reader, writer: wire.Writer) -> None:
         view, own = self._view, self._task.address
+        if self._security:
+            # An election fails the login that comes next, and the Go client then ends its watches.
+            await view.confirm_leader(_RETRY_SECONDS)
         votes, announced = view.votes(own), self._announced
         if (upstream := await self._to_voter(self._http2)) is None:
             return await refuse(reader, writer, _NO_MEMBER)
