@@ -52,6 +52,7 @@ def describe_cost(configuration: Configuration) -> str:
         f"Estimated cost once you create the stacks: about {_format_total(costs)} a month "
         f"({parts}), or {_format_total(estimate_costs(staging))} if environment.name is "
         f'"staging". This uses us-east-1 prices, and excludes {excluded}.'
+        f"{_describe_snapshot_cost(configuration)}"
     )
 
 
@@ -61,7 +62,15 @@ def describe_installed_cost(configuration: Configuration) -> str:
     return (
         f"Estimated cost: about {_format_total(costs)} a month ({_format_parts(costs)}). This uses "
         "on-demand x86 prices in us-east-1, and excludes traffic and storage."
+        f"{_describe_snapshot_cost(configuration)}"
     )
+
+
+def _describe_snapshot_cost(configuration: Configuration) -> str:
+    """Return a sentence to append. benchmarks/README.md derives the amounts."""
+    if not configuration.raft.daily_snapshot_days:
+        return ""
+    return " Snapshots add $1 to $30 a month for a database of up to 600 MB."
 
 
 def _format_parts(costs: dict[str, float]) -> str:

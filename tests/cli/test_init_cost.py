@@ -59,3 +59,7 @@ def test_the_guide_quotes_the_estimate(init):
     prod, staging = re.search(r"about (\S+) a month .* or (\S+) if", estimate).groups()
     text = f"about {staging} a month for this guide's staging cluster, or about {prod} with"
     assert text in guide.read_text()
+
+
+def test_the_estimate_names_the_cost_of_snapshots(init):
+    assert "Snapshots add $1 to $30 a month" in init("--server etcd")
