@@ -73,7 +73,6 @@ def check_wrong_templates(terminal, account):
 
 
 def wait_for_repair(terminal):
-    """Wait for much less than the ten minutes after which the schedule would make the repair."""
     deadline = time.monotonic() + 120
     while terminal.run_for_json("quorumshift status").get("misrouted"):
         assert time.monotonic() < deadline
@@ -100,6 +99,8 @@ def main(engine, folder):
         if engine == "codedeploy":  # ECS starts a new service's tasks in green
             terminal.run("quorumshift deploy --yes")
 
+        # Only the stack's event can trigger the repair.
+        account.aws.schedules.hold(account.configuration.names.reconciler)
         add_outside_tag(account)
         wait_for_repair(terminal)
         assert terminal.run_for_json(INSTALL)["ending"] == "unchanged"
