@@ -275,7 +275,7 @@ class _Installation:
             changes,
             " ".join(filter(None, sentences)),
             cluster.nodes,
-            notes + new_service.describe_access(service, client_group),
+            notes + (new_service.describe_access(service, client_group) if cluster.voters else []),
             address=address,
             clientSecurityGroup=client_group,
         )

@@ -360,7 +360,7 @@ def _finish_guarded(
     )
     locks = cluster.error or cluster.describe_locks()
     client_group = new_service.read_client_group(installer)
-    notes = new_service.describe_access(service, client_group)
+    notes = new_service.describe_access(service, client_group) if cluster.voters else []
     notes += wrap_with_prefix("", settings_note, get_page_width())
     message = f"Installed, but {locks}. {advise(installer, cluster)}"
     if cluster.all_locked:

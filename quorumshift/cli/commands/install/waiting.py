@@ -73,6 +73,8 @@ class ClusterStatus:
 
     def describe_locks(self) -> str:
         """Return a clause such as ``3 of 3 voters are locked``."""
+        if not self.voters:
+            return "no node is known to be a voter"
         locked = sum(node.locked_until is not None for node in self.voters)
         return f"{locked} of {len(self.voters)} voters are locked"
 
