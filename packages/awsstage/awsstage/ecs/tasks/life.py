@@ -10,13 +10,12 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any
 
-from botocore.exceptions import ClientError
-
 from awsstage.core.limits import LoadAwareTimeout
 from awsstage.core.world import World
 from awsstage.ecr import images
 from awsstage.ecs.tasks import environment, health, processes, targets
 from awsstage.ecs.tasks.container import CannotRun, Container, prepare_volumes
+from awsstage.ecs.tasks.log_driver import LogDriver
 from awsstage.ecs.tasks.record import (
     CONTAINER_EXITED,
     FAILED_TO_START,
@@ -75,6 +74,7 @@ class TaskLife:
         self._bridge: subprocess.Popen[bytes] | None = None
         self._container: Container | None = None
         self._sidecars: list[Sidecar] = []
+        self._log_driver = LogDriver(world, task, self.log)
         self._finished = threading.Event()
         self._thread = threading.Thread(target=self._run, name=f"task-{task.number}", daemon=True)
 
@@ -245,6 +245,7 @@ class TaskLife:
             return
         seconds_to_prove = None if task.container.get("healthCheck") else PROVED_SECONDS
         while process.poll() is None and not task.stopping.wait(EXIT_POLL_REAL_SECONDS):
+            self._log_driver.flush_if_due()
             if any(sidecar.ends_task for sidecar in self._sidecars):
                 task.end("Essential container in task exited", CONTAINER_EXITED)
             if seconds_to_prove is not None and not task.proved:
@@ -288,7 +289,7 @@ class TaskLife:
         self._set_status("DEPROVISIONING")
         if self._process is not None and not world.stopping.is_set():
             targets.deregister(world, self._balancers, task.address)
-            deliver_logs(world, task, self.log)
+            self._log_driver.close()
         shutil.rmtree(self._disk, ignore_errors=True)
         task.times["stoppedAt"] = now()
         self._set_status(STOPPED)
@@ -301,16 +302,6 @@ class TaskLife:
     def _set_status(self, status: str) -> None:
         self.task.last_status = status
         self._on_change(self.task)
-
-
-# The `awslogs` log driver, which sends a container's output to CloudWatch Logs.
-#
-# Fargate sends the lines while the container runs. The simulator sends them after it has exited.
-# https://docs.aws.amazon.com/AmazonECS/latest/developerguide/using_awslogs.html
-
-
-MAX_LOG_LINES = 200
-"""Only the last lines are delivered, because tasks write more than anybody reads."""
 
 
 def _check_log_groups(world: World, task: TaskRecord) -> None:
@@ -331,26 +322,3 @@ def _check_log_groups(world: World, task: TaskRecord) -> None:
                 "been retried 1 times: failed to create Cloudwatch log stream: "
                 "ResourceNotFoundException: The specified log group does not exist."
             )
-
-
-def deliver_logs(world: World, task: TaskRecord, output: Path) -> None:
-    """Send the end of the container's output to CloudWatch Logs, if it uses the awslogs driver."""
-    configuration: dict[str, Any] = task.container.get("logConfiguration") or {}
-    if configuration.get("logDriver") != "awslogs" or not output.exists():
-        return
-    options = configuration["options"]
-    stream = {
-        "logGroupName": options["awslogs-group"],
-        "logStreamName": f"{options['awslogs-stream-prefix']}/{task.container['name']}/{task.id}",
-    }
-    timestamp = int(now().timestamp() * 1000)
-    lines = output.read_text(encoding="utf-8", errors="replace").splitlines()[-MAX_LOG_LINES:]
-    events = [{"timestamp": timestamp, "message": line} for line in lines if line]
-    logs = world.client("logs")
-    try:
-        logs.create_log_stream(**stream)
-        if events:
-            logs.put_log_events(**stream, logEvents=events)
-    except ClientError as error:
-        message = f"task {task.id}: failed to deliver logs: {error}"
-        world.events.say("error", message, task=task.arn)
