@@ -48,10 +48,11 @@ class LauncherChecks:
         return _find_first(self._check_clients, addresses)
 
     def redirect_clients(self, address: str) -> None:
-        """Ask a task to move its clients off its member. A removal must not depend on that, so any
-        failure is ignored."""
+        """Have a task move its clients off its member, and wait for their open calls. A removal
+        must not depend on that, so any failure is ignored."""
         with contextlib.suppress(CallFailed):
-            post(address, self.port, "/redirect-clients", {}, _QUICK_SECONDS)
+            post(address, self.port, "/member", {}, _QUICK_SECONDS)  # the task may be gone
+            post(address, self.port, "/redirect-clients", {}, _TIMEOUT_SECONDS)
 
     def lend_login(self, address: str) -> None:
         """Give a task our own login if etcd rejects the task's. It couldn't otherwise learn that it

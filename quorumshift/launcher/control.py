@@ -11,6 +11,7 @@ reuses an address, or whose launcher restarts, is never mistaken for a bootstrap
 from __future__ import annotations
 
 import asyncio
+import functools
 import json
 import logging
 import re
@@ -21,6 +22,8 @@ from typing import Any, Protocol
 
 from quorumshift.domain.releases import VERSION
 from quorumshift.launcher import wire
+from quorumshift.launcher.channel import TLS_HANDSHAKE, Channel
+from quorumshift.launcher.listener import Listener
 from quorumshift.launcher.task import Task
 
 log = logging.getLogger(__name__)
@@ -85,16 +88,19 @@ class ControlPort:
         self._accepted_clusters: set[str] = set()
         self._warned_clusters: set[str] = set()
 
-    async def listen(self, tls: ssl.SSLContext | None = None) -> asyncio.Server:
+    def listen(self, tls: ssl.SSLContext | None = None) -> Listener:
         """Open the port. With ``tls``, it accepts both TLS and plain text."""
-        return await wire.serve(self._task.address, self._task.control_port, self._serve, tls)
+        serve = functools.partial(self._serve, tls)
+        return Listener(self._task.address, self._task.control_port, serve)
 
-    async def _serve(self, reader: wire.Reader, writer: wire.Writer) -> None:
+    async def _serve(self, tls: ssl.SSLContext | None, channel: Channel) -> None:
         """Handle one request, and turn any conflict or invalid body into an error response."""
-        client = wire.Incoming(reader, writer)
-        client.closing = True
+        if tls and await channel.peek(1) == TLS_HANDSHAKE:
+            await channel.start_tls(tls)
+        client = wire.Incoming(channel)
         request = await client.request()
-        path = wire.path_of(request)
+        client.is_closing = True
+        path = request.path
         try:
             status, body = await self._dispatch_request(
                 path if request.method == b"POST" else "", client
@@ -104,7 +110,6 @@ class ControlPort:
         except (ValueError, LookupError, TypeError, RecursionError, wire.Malformed) as error:
             status, body = 400, {"error": f"invalid request body for {path}: {error!r}"}
         client.respond_json(status, body)
-        await writer.drain()
 
     async def _dispatch_request(
         self, path: str, client: wire.Incoming

@@ -1,38 +1,43 @@
-"""HTTP/1.1 on asyncio's streams. The library h11 parses and frames every message."""
+"""HTTP/1.1 on the launcher's connections.
+
+h11 parses every head, and decodes every body that has no ``Content-Length``. That takes longer than
+etcd needs for a whole request, so a head isn't parsed again if only its length has changed.
+"""
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
+import functools
 import json
+import re
 import socket
 import ssl
-from collections import defaultdict
-from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterable, Iterator
+from collections.abc import AsyncIterator, Iterable
 from http import HTTPStatus
-from typing import Any, cast
+from typing import Any, NamedTuple
 
 import h11
 
-Reader = asyncio.StreamReader
-Writer = asyncio.StreamWriter
+from quorumshift.launcher.channel import PIECE, Channel, ClientQueue
+
 Headers = Iterable[tuple[bytes, bytes]]
-"""Names are in small letters, as h11 gives them."""
-PIECE = 65536
-_HEAD_BYTES = 65536
+"""The names are in lower case."""
 _CONNECT_SECONDS = 2.0
-_HANDSHAKE_SECONDS = 10.0
-TLS_HANDSHAKE = b"\x16"
-"""The first byte that a TLS client sends."""
 _IDLE_CONNECTIONS = 64
 """The most idle connections that are kept for one address."""
-_OF_ONE_HOP = frozenset(
+_CACHED_HEADS, _CACHED_HEAD_BYTES = 1024, 2048
+_END_OF_HEAD = re.compile(rb"\n\r?\n")
+_LENGTH = re.compile(rb"\r\n[Cc]ontent-[Ll]ength: (\d{1,18})(?=\r\n[^ \t])")
+_CHUNKED = b"transfer-encoding: chunked\r\n"
+_NOT_PASSED_ON = frozenset(
     {b"connection", b"expect", b"http2-settings", b"keep-alive", b"trailer", b"upgrade"}
+    | {b"content-length", b"transfer-encoding"}
 )
-_FRAMING = frozenset({b"content-length", b"transfer-encoding"})
+"""The headers that apply to only one connection (RFC 9110, 7.6.1)."""
 
 
-class Malformed(Exception):
+class Malformed(OSError):
     """The received bytes are not HTTP/1.1, or exceed a size limit."""
 
 
@@ -44,239 +49,311 @@ class NotTrusted(NotSent):
     """The server's certificate could not be verified."""
 
 
-BROKEN = (OSError, EOFError, Malformed)
+BROKEN = (OSError, EOFError)
 """What reading from a connection, or writing to it, may raise."""
 
 
-def path_of(request: h11.Request) -> str:
-    """The request's path, without its query."""
-    return request.target.decode().partition("?")[0]
+class Head(NamedTuple):
+    """The start of a request or a response."""
+
+    length: int | None
+    """The value of ``Content-Length``, which isn't in ``headers``."""
+    is_chunked: bool
+    is_last: bool
+    """Whether the connection ends after this request and its response."""
+    first_line: bytes
+    headers: tuple[tuple[bytes, bytes], ...]
+    passed_on: bytes
+    """The first line and the headers that a proxy passes on."""
+    method: bytes = b""
+    path: str = ""
+    """The request's target, without its query."""
+    status: int = 0
+
+    def with_body(self, body: bytes) -> bytes:
+        """Return the whole message to pass on."""
+        return b"%bcontent-length: %d\r\n\r\n%b" % (self.passed_on, len(body), body)
 
 
-def end_to_end(headers: Headers) -> list[tuple[bytes, bytes]]:
-    """The headers that a proxy passes on (RFC 9110, 7.6.1)."""
-    return [pair for pair in headers if pair[0] not in _OF_ONE_HOP]
+def encode_headers(headers: Headers) -> bytes:
+    """Return the headers' lines."""
+    return b"".join(b"%b: %b\r\n" % pair for pair in headers)
 
 
-def sized(headers: Headers, body: bytes) -> list[tuple[bytes, bytes]]:
-    """The headers of a message that has exactly this body."""
-    kept = (pair for pair in end_to_end(headers) if pair[0] not in _FRAMING)
-    return [*kept, (b"content-length", b"%d" % len(body))]
+def parse_head(role: Any, raw: bytes) -> Head:
+    """Parse a head that an ``h11.SERVER`` or ``h11.CLIENT`` received. Raises :class:`Malformed`."""
+    if len(raw) > _CACHED_HEAD_BYTES:
+        return _parse(role, raw)
+    if not (length := _LENGTH.search(raw)):
+        return _parse_cached(role, raw)
+    head = _parse_cached(role, raw[: length.start()] + raw[length.end() :])
+    if head.length is not None or head.is_chunked:  # h11 decides between the two
+        return _parse(role, raw)
+    return Head(int(length[1]), *head[1:])
 
 
-@contextlib.contextmanager
-def _as_malformed() -> Iterator[None]:
+def _parse(role: Any, raw: bytes) -> Head:
+    parser = h11.Connection(role, PIECE)
+    if role is h11.CLIENT:
+        parser.send(h11.Request(method="GET", target="/", headers=[("host", "")]))
+    parser.receive_data(raw)
+    event = _next_event(parser)
+    if isinstance(event, h11.Request):
+        first_line = b"%b %b HTTP/%b\r\n" % (event.method, event.target, event.http_version)
+        details = event.method, event.target.decode().partition("?")[0], 0
+    else:
+        first_line = b"HTTP/1.1 %d %b\r\n" % (event.status_code, event.reason)
+        details = b"", "", event.status_code
+    values = dict(event.headers)
+    is_chunked = b"transfer-encoding" in values
+    length = None if is_chunked else values.get(b"content-length")
+    return Head(
+        None if length is None else int(length),
+        is_chunked,
+        event.http_version < b"1.1" or b"close" in values.get(b"connection", b"").lower(),
+        first_line,
+        tuple(pair for pair in event.headers if pair[0] != b"content-length"),
+        first_line + encode_headers(_list_passed_on(event.headers)),
+        *details,
+    )
+
+
+_parse_cached = functools.lru_cache(_CACHED_HEADS)(_parse)
+
+
+def _list_passed_on(headers: Headers) -> list[tuple[bytes, bytes]]:
+    return [pair for pair in headers if pair[0] not in _NOT_PASSED_ON]
+
+
+def _next_event(parser: h11.Connection) -> Any:
     try:
-        yield
+        return parser.next_event()
     except h11.ProtocolError as error:
         raise Malformed(str(error)[:200]) from None
 
 
 class _Connection:
-    """One end of a connection. Each method that reads or sends raises one of :data:`BROKEN`."""
+    """One end of a connection. Each coroutine raises one of :data:`BROKEN`."""
 
-    def __init__(self, role: Any, reader: Reader, writer: Writer) -> None:
-        self.reader = reader
-        self.writer = writer
-        self._http = h11.Connection(role, _HEAD_BYTES)
+    def __init__(self, channel: Channel) -> None:
+        self.channel = channel
+        self.has_read_body = False
+        self.is_closing = False
+        """Whether the connection ends after the current request."""
+        self._bytes_left = 0
+        self._decoder: h11.Connection | None = None
 
-    @property
-    def reusable(self) -> bool:
-        """Whether request and response are complete, and another request may follow."""
-        return self._http.our_state is self._http.their_state is h11.DONE
+    async def read_piece(self) -> bytes:
+        """Return the next piece of the body. It's empty only at the end."""
+        while not (piece := self.take_piece()) and not self.has_read_body:
+            await self._receive_body()
+        return piece
 
-    async def pieces(self) -> AsyncGenerator[bytes]:
-        """The body that follows the head, piece by piece."""
-        if self._http.they_are_waiting_for_100_continue:
-            self._send(h11.InformationalResponse(status_code=100, headers=[], reason="Continue"))
-        while isinstance(event := await self._receive(), h11.Data):
-            yield bytes(event.data)
+    def take_piece(self) -> bytes:
+        """Return as much of the body as has arrived."""
+        if self._decoder:
+            return self._decode(self._decoder)
+        piece = self.channel.take(self._bytes_left)
+        self._bytes_left -= len(piece)
+        self.has_read_body = not self._bytes_left
+        return piece
+
+    async def pieces(self) -> AsyncIterator[bytes]:
+        """Yield the body, piece by piece."""
+        while piece := await self.read_piece():
+            yield piece
 
     async def body(self, limit: int) -> bytes:
-        """The whole body, of ``limit`` bytes at most."""
+        """Return the whole body, which may have at most ``limit`` bytes."""
         body = bytearray()
-        async for piece in self.pieces():
-            body += piece
+        while not self.has_read_body:
+            body += await self.read_piece()
             if len(body) > limit:
                 raise Malformed(f"the body exceeds {limit:,} bytes")
         return bytes(body)
 
-    async def _receive(self) -> Any:
-        with _as_malformed():
-            while (event := self._http.next_event()) is h11.NEED_DATA:
-                self._http.receive_data(await self.reader.read(PIECE))
-        if isinstance(event, h11.ConnectionClosed):
-            raise EOFError("the connection was closed")
-        return event
+    async def _receive_body(self) -> None:
+        if self._decoder and isinstance(self.channel.read_error, EOFError):
+            self._decoder.receive_data(b"")  # this may be how the body ends
+        else:
+            await self.channel.receive()
 
-    def _send(self, *events: h11.Event) -> None:
-        with _as_malformed():
-            self.writer.write(b"".join(self._http.send(event) or b"" for event in events))
+    def _decode(self, decoder: h11.Connection) -> bytes:
+        if self.channel.received:
+            decoder.receive_data(self.channel.take(len(self.channel.received)))
+        pieces = []
+        while isinstance(event := _next_event(decoder), h11.Data):
+            pieces.append(event.data)
+        if isinstance(event, h11.EndOfMessage):
+            self.channel.received, _ = decoder.trailing_data
+            self._decoder, self.has_read_body = None, True
+        return b"".join(pieces)
+
+    async def _read_head(self, role: Any) -> Head:
+        channel = self.channel
+        while not (end := _END_OF_HEAD.search(channel.received)):
+            if len(channel.received) > PIECE or b"" < channel.received < b"!":
+                raise Malformed("the head is too long, or is not HTTP")
+            await channel.receive()
+        head = parse_head(role, channel.take(end.end()))
+        self.is_closing, self.has_read_body = head.is_last, False
+        self._bytes_left = head.length or 0
+        if head.is_chunked or (head.length is None and head.status >= HTTPStatus.OK):
+            self._decoder = decoder = h11.Connection(h11.CLIENT, PIECE)
+            decoder.receive_data(b"HTTP/1.1 200\r\n%b\r\n" % (_CHUNKED * head.is_chunked))
+            decoder.next_event()
+        return head
 
 
 class Incoming(_Connection):
-    """A client's connection. ``first``: its bytes that were already read."""
+    """A client's connection."""
 
-    def __init__(self, reader: Reader, writer: Writer, first: bytes = b"") -> None:
-        super().__init__(h11.SERVER, reader, writer)
-        self.closing = False
-        """Whether the next response asks the client to close the connection."""
-        self._method = b""
-        if first:
-            self._http.receive_data(first)
+    _head: Head | None = None
+    _has_continued = False
 
-    @property
-    def unread(self) -> bytes:
-        """What was received after the last head or piece."""
-        return self._http.trailing_data[0]
+    async def request(self) -> Head:
+        """Return the head of the next request."""
+        self._head, self._has_continued = None, False
+        self._head = await self._read_head(h11.SERVER)
+        return self._head
 
-    async def request(self) -> h11.Request:
-        """The head of the next request."""
-        if self.reusable:
-            self._http.start_next_cycle()
-        self._method = b""
-        request = await self._receive()
-        self._method = request.method
-        return request
+    async def _receive_body(self) -> None:
+        if not self._has_continued and self._head:
+            self._has_continued = True
+            if dict(self._head.headers).get(b"expect", b"").lower() == b"100-continue":
+                self.channel.write(b"HTTP/1.1 100 Continue\r\n\r\n")
+        await super()._receive_body()
 
-    def respond(self, status: int, headers: Headers, body: bytes) -> None:
-        """Send a whole response."""
-        data = [] if self._method == b"HEAD" else [h11.Data(body)]
-        self._send(self._head(status, sized(headers, body)), *data, h11.EndOfMessage())
+    def respond(self, start: bytes, body: bytes) -> None:
+        """Send a whole response. ``start`` is its first line and headers."""
+        is_head = self._head and self._head.method == b"HEAD"
+        self.channel.write(self._end_head(start, len(body)) + (b"" if is_head else body))
 
     def respond_json(self, status: int, body: object) -> None:
         """Send a whole response with a JSON body."""
-        self.respond(status, [(b"content-type", b"application/json")], json.dumps(body).encode())
+        start = f"HTTP/1.1 {status} {HTTPStatus(status).phrase}\r\n"
+        self.respond(
+            f"{start}content-type: application/json\r\n".encode(), json.dumps(body).encode()
+        )
 
-    async def stream(self, status: int, headers: Headers, pieces: AsyncIterator[bytes]) -> None:
-        """Send a response whose body is never held whole."""
-        head = [self._head(status, end_to_end(headers))]
-        async for piece in pieces:
-            self._send(*head, h11.Data(piece))
-            head = []
-            await self.writer.drain()
-        self._send(*head, h11.EndOfMessage())
+    async def pass_on(self, head: Head, first_piece: bytes, server: Outgoing) -> None:
+        """Send a server's response without ever holding its whole body."""
+        channel, piece = self.channel, first_piece
+        length = len(piece) if server.has_read_body else head.length
+        start = self._end_head(head.passed_on, length)
+        while True:
+            if length is None:
+                chunk = b"%x\r\n%b\r\n" % (len(piece), piece) if piece else b""
+                piece = chunk + b"0\r\n\r\n" * server.has_read_body
+            channel.write(start + piece)
+            if server.has_read_body:
+                return
+            await channel.drain()
+            start, piece = b"", await server.read_piece()
 
-    def _head(self, status: int, headers: Headers) -> h11.Response:
-        closing = [(b"connection", b"close")] if self.closing else []
-        reason = _REASONS.get(status, "")
-        return h11.Response(status_code=status, headers=[*headers, *closing], reason=reason)
-
-
-_REASONS = {status.value: status.phrase for status in HTTPStatus}
+    def _end_head(self, start: bytes, length: int | None) -> bytes:
+        framing = _CHUNKED if length is None else b"content-length: %d\r\n" % length
+        return b"%b%b%b\r\n" % (start, framing, b"connection: close\r\n" * self.is_closing)
 
 
 class Outgoing(_Connection):
     """A connection to a server."""
 
-    def __init__(self, reader: Reader, writer: Writer) -> None:
-        super().__init__(h11.CLIENT, reader, writer)
-
     @property
-    def closed(self) -> bool:
-        """Whether the server is known to have closed it."""
-        return self.reader.at_eof() or self.writer.is_closing()
+    def is_reusable(self) -> bool:
+        """Whether the last response is complete, and another request may follow."""
+        channel = self.channel
+        has_leftovers = channel.received or channel.unsent or channel.read_error
+        return self.has_read_body and not (self.is_closing or has_leftovers)
 
-    async def ask(self, method: str, target: str, headers: Headers, body: bytes) -> h11.Response:
+    async def ask(self, method: str, target: str, headers: Headers, body: bytes) -> Head:
         """Send a request, and return the head of its response."""
-        if self.reusable:
-            self._http.start_next_cycle()
-        with _as_malformed():
-            request = h11.Request(method=method, target=target, headers=sized(headers, body))
-        self._send(request, h11.Data(body), h11.EndOfMessage())
-        while not isinstance(response := await self._receive(), h11.Response):
-            pass  # 100 Continue and the like
-        return response
-
-
-async def serve(
-    address: str,
-    port: int,
-    handle: Callable[[Reader, Writer], Awaitable[None]],
-    tls: ssl.SSLContext | None = None,
-) -> asyncio.Server:
-    """Listen, and pass each connection to ``handle``. A broken one is closed silently. With
-    ``tls``, the port accepts both TLS and plain text; see :func:`is_encrypted`."""
-
-    async def connected(reader: Reader, writer: Writer) -> None:
-        with contextlib.closing(writer), contextlib.suppress(*BROKEN, asyncio.CancelledError):
-            if tls:
-                await _start_tls_on_request(writer, tls)
-            await handle(reader, writer)
-
-    return await asyncio.start_server(connected, address, port, backlog=1024)
-
-
-async def _start_tls_on_request(writer: Writer, tls: ssl.SSLContext) -> None:
-    """Wait for the client's first byte without consuming it, and start TLS if it asks for that."""
-    loop, is_readable = asyncio.get_running_loop(), asyncio.Event()
-    transport = cast("asyncio.Transport", writer.transport)
-    transport.pause_reading()
-    with writer.get_extra_info("socket").dup() as duplicate:  # the transport owns the original
-        loop.add_reader(duplicate, is_readable.set)
+        sized = [*_list_passed_on(headers), (b"content-length", b"%d" % len(body))]
         try:
-            await is_readable.wait()
-        finally:
-            loop.remove_reader(duplicate)
-        first_byte = duplicate.recv(1, socket.MSG_PEEK)
-    if first_byte == TLS_HANDSHAKE:
-        await writer.start_tls(tls, ssl_handshake_timeout=_HANDSHAKE_SECONDS)
-    else:
-        transport.resume_reading()
+            request = h11.Request(method=method, target=target, headers=sized)
+        except h11.ProtocolError as error:
+            raise Malformed(str(error)[:200]) from None
+        return await self.send(h11.Connection(h11.CLIENT).send(request) + body)
 
-
-def is_encrypted(writer: Writer) -> bool:
-    """Whether this connection uses TLS."""
-    return writer.get_extra_info("ssl_object") is not None
+    async def send(self, message: bytes) -> Head:
+        """Like :meth:`ask`, for a request that's already encoded."""
+        self.has_read_body = False
+        self.channel.write(message)
+        while (head := await self._read_head(h11.CLIENT)).status < HTTPStatus.OK:
+            pass  # 100 Continue and the like
+        return head
 
 
 class Connections:
-    """One caller's reusable connections to one port of any task."""
+    """One caller's reusable connections to one port of any task.
 
-    def __init__(self, port: int, tls: ssl.SSLContext | None = None) -> None:
+    With a ``queue``, the caller is a client, and keeps only its connection to the latest address.
+    """
+
+    def __init__(
+        self, port: int, tls: ssl.SSLContext | None = None, queue: ClientQueue | None = None
+    ) -> None:
         self._port = port
         self._tls = tls
-        self._idle: dict[str, list[Outgoing]] = defaultdict(list)
+        self._queue = queue
+        self._idle: dict[str, list[Outgoing]] = {}
 
-    async def open(self, address: str) -> tuple[Reader, Writer]:
-        """A new connection, which the caller closes. Raises :class:`NotSent`."""
+    async def open(self, address: str) -> Channel:
+        """Return a new connection, which the caller closes. Raises :class:`NotSent`."""
         try:
-            async with asyncio.timeout(_CONNECT_SECONDS):
-                return await asyncio.open_connection(address, self._port, ssl=self._tls)
+            with contextlib.ExitStack() as on_failure:
+                channel = Channel(socket.socket(), self._queue)
+                on_failure.callback(channel.close)
+                async with asyncio.timeout(_CONNECT_SECONDS):
+                    await channel.connect(address, self._port)
+                    if self._tls:
+                        await channel.start_tls(self._tls, address)
+                on_failure.pop_all()
         except ssl.SSLCertVerificationError as error:
             raise NotTrusted(f"cannot verify {address}: {error.verify_message}") from None
         except OSError as error:
             raise NotSent(f"{address} cannot be reached: {str(error) or 'timeout'}") from None
+        return channel
+
+    async def borrow(self, address: str) -> Outgoing:
+        """Return a connection for one request, and then :meth:`give_back`. Raises
+        :class:`NotSent`."""
+        idle = self._idle.get(address)
+        while idle:
+            if (server := idle.pop()).is_reusable:
+                return server
+            server.channel.close()
+        self._close_unused()
+        return Outgoing(await self.open(address))
+
+    def give_back(self, address: str, server: Outgoing) -> None:
+        """Keep a connection if its whole response was read, and otherwise close it."""
+        idle = self._idle.setdefault(address, [])
+        if server.is_reusable and len(idle) < _IDLE_CONNECTIONS:
+            idle.append(server)
+        else:
+            server.channel.close()
 
     @contextlib.asynccontextmanager
     async def to(self, address: str) -> AsyncIterator[Outgoing]:
-        """A connection for one request. It is used again only if the whole response was read.
-        Raises :class:`NotSent`."""
-        server = self._take(address) or Outgoing(*await self.open(address))
+        """Borrow a connection for the duration of a ``with`` block."""
+        server = await self.borrow(address)
         try:
             yield server
         finally:
-            if server.reusable and len(self._idle[address]) < _IDLE_CONNECTIONS:
-                self._idle[address].append(server)
-            else:
-                server.writer.close()
+            self.give_back(address, server)
 
-    def _take(self, address: str) -> Outgoing | None:
-        for other in self._idle.keys() - {address}:
-            self._prune(other, 0)  # else connections to a stopped task would stay forever
-        self._prune(address, -1)
-        return self._idle[address].pop() if self._idle[address] else None
+    def _close_unused(self) -> None:
+        """Without this, the connections to a stopped task would stay forever."""
+        for address, idle in list(self._idle.items()):
+            if self._queue or not any(server.is_reusable for server in idle):
+                self._close(address)
 
-    def _prune(self, address: str, end: int) -> None:
-        """Close idle connections that the other side has closed, from one end of the list."""
-        idle = self._idle[address]
-        while idle and idle[end].closed:
-            idle.pop(end).writer.close()
-        if not idle:
-            del self._idle[address]
+    def _close(self, address: str) -> None:
+        for server in self._idle.pop(address):
+            server.channel.close()
 
     def close(self) -> None:
         """Close the idle connections."""
-        while self._idle:
-            for server in self._idle.popitem()[1]:
-                server.writer.close()
+        for address in list(self._idle):
+            self._close(address)

@@ -14,6 +14,7 @@ import asyncio
 import pytest
 
 from quorumshift.launcher import wire
+from quorumshift.launcher.listener import Listener
 from quorumshift.launcher.task import Task
 from quorumshift.servers.etcd.launcher.client import Gateway, Leader, NoAnswer, View
 from quorumshift.servers.etcd.launcher.proxy import Proxy
@@ -28,8 +29,8 @@ def fleet(tmp_path_factory):
         yield fleet
 
 
-async def read_request(reader, writer):
-    client = wire.Incoming(reader, writer)
+async def read_request(channel):
+    client = wire.Incoming(channel)
     await client.request()
     await client.body(1000)
 
@@ -55,15 +56,15 @@ def send_to_dying_leader(
         async def ask(path, body):
             return (await asyncio.to_thread(request_json, dying, path, body))[0]
 
-        async def die(reader, writer):
-            await read_request(reader, writer)
+        async def die(channel):
+            await read_request(channel)
             if applied:
                 request_json(etcd, path, body, port=2379)
             meanwhile(etcd)
             view._elect(Leader("next", etcd, term))
 
         view._elect(Leader("first", etcd, 100))
-        async with await proxy.listen(), await wire.serve(dying, 2379, die):
+        with proxy.listen(), Listener(dying, 2379, die):
             assert await ask("/v3/kv/range", {"key": b64("any")}) == 200
             view._elect(Leader("dying", dying, 1000))
             return await ask(path, body)
@@ -149,13 +150,13 @@ def test_unanswered_read_is_retried_but_an_unanswered_delete_is_not(fleet):
 )
 @pytest.mark.parametrize("call", [Gateway.status, Gateway.members])
 def test_gateway_client_raises_no_answer_for_an_invalid_response(call, answer):
-    async def stranger(reader, writer):
-        await read_request(reader, writer)
-        writer.write(answer)
+    async def stranger(channel):
+        await read_request(channel)
+        channel.write(answer)
 
     async def ask():
-        async with await wire.serve("127.0.0.1", 0, stranger) as server:
-            await call(Gateway(server.sockets[0].getsockname()[1]), "127.0.0.1", 60)
+        with Listener("127.0.0.1", 0, stranger) as server:
+            await call(Gateway(server.socket.getsockname()[1]), "127.0.0.1", 60)
 
     with pytest.raises(NoAnswer):
         asyncio.run(ask())

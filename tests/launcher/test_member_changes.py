@@ -14,6 +14,7 @@ from quorumshift.config import load
 from quorumshift.config.settings import Settings
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.launcher import wire
+from quorumshift.launcher.listener import Listener
 from quorumshift.launcher.task import Task
 from quorumshift.servers.etcd import KIND
 from quorumshift.servers.etcd.launcher.client import Gateway, Leader, Member, View
@@ -55,8 +56,8 @@ def test_a_member_that_has_not_applied_its_promotion_gets_no_clients(tmp_path):
     learners = {"2"}
 
     def fake_etcd(raft_id):
-        async def serve(reader, writer):
-            client = wire.Incoming(reader, writer)
+        async def serve(channel):
+            client = wire.Incoming(channel)
             while await client.request():
                 await client.body(100)
                 header = {"member_id": raft_id, "cluster_id": "9"}
@@ -75,10 +76,10 @@ def test_a_member_that_has_not_applied_its_promotion_gets_no_clients(tmp_path):
         view = View(Gateway(2379), None)
         view.members = Member("1", "leader", leader, False), Member("2", "own", own, False)
         view._elect(Leader("1", leader, 1))
-        async with (
-            await Proxy(Task(own, "", 8080, 2379, 2380, 2381, 30), view).listen(),
-            await wire.serve(leader, 2379, fake_etcd("1")),
-            await wire.serve(own, 2379, fake_etcd("2")),
+        with (
+            Proxy(Task(own, "", 8080, 2379, 2380, 2381, 30), view).listen(),
+            Listener(leader, 2379, fake_etcd("1")),
+            Listener(own, 2379, fake_etcd("2")),
         ):
             before = await ask(own)
             learners.clear()

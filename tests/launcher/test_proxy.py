@@ -24,6 +24,7 @@ from grpclib.const import Status
 from grpclib.exceptions import GRPCError
 
 from quorumshift.launcher import wire
+from quorumshift.launcher.listener import Listener
 from quorumshift.launcher.task import Task
 from quorumshift.servers.etcd.launcher.client import Gateway, Leader, View
 from quorumshift.servers.etcd.launcher.proxy import Proxy
@@ -107,20 +108,24 @@ def test_non_member_task_rejects_a_defragment_request_instead_of_forwarding_it(o
 def test_clients_share_no_connection_to_etcd(tmp_path):
     """A fake etcd responds with the request's source port, which identifies the connection."""
 
-    async def etcd(reader, writer):
-        client = wire.Incoming(reader, writer)
+    async def etcd(channel):
+        client = wire.Incoming(channel)
         while await client.request():
             await client.body(100)
-            client.respond_json(200, writer.get_extra_info("peername")[1])
+            client.respond_json(200, channel.socket.getpeername()[1])
 
     async def ports(address):
         view = View(Gateway(2379), None)
         view._elect(Leader("1", address, 1))
         proxy = Proxy(Task(address, "", 8080, 2379, 2380, 2381, 30), view)
         one, other = Gateway(8080), Gateway(8080)
-        async with await proxy.listen(), await wire.serve(address, 2379, etcd):
-            with contextlib.closing(one), contextlib.closing(other):
-                return [await by.post(address, "/v3/kv/put", b"") for by in (one, other, one)]
+        with (
+            proxy.listen(),
+            Listener(address, 2379, etcd),
+            contextlib.closing(one),
+            contextlib.closing(other),
+        ):
+            return [await by.post(address, "/v3/kv/put", b"") for by in (one, other, one)]
 
     with launch_fleet(tmp_path, 0) as fleet:
         first, other, again = asyncio.run(ports(fleet.world.block.task(0)))

@@ -13,9 +13,9 @@ from quorumshift.adapters.control_port import BootstrapPort
 from quorumshift.adapters.http import post
 from quorumshift.domain.cluster.health import Decision, assess_health
 from quorumshift.domain.cluster.replica_consistency import Agreement
+from quorumshift.servers.etcd.launcher.http2 import PREFACE
 from quorumshift_rehearsal.service.node import RECOVERY_PORT
 from tests.etcd_releases import CURRENT, build_path
-from quorumshift.servers.etcd.launcher.proxy import PREFACE
 from tests.launcher.restore.bench import GOOD, LAMBDA_SECONDS
 from tests.launcher.restore.real import RealBench, launch_bench
 from tests.launcher.secure import PORT, Application, anonymous_client, build_secure_variables

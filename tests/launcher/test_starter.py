@@ -14,7 +14,7 @@ import pytest
 from quorumshift import starter
 from quorumshift.cli.main import main
 from quorumshift.config import LoadBalancer, load
-from quorumshift.servers.etcd.launcher.proxy import CLIENT_CHECK_PATH, HEALTH_PATH
+from quorumshift.servers.etcd.launcher.json_clients import CLIENT_CHECK_PATH, HEALTH_PATH
 from tests.etcd_releases import read_pinned_version
 
 GIT_FILES = [".gitattributes", ".gitignore"]

@@ -18,6 +18,7 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from quorumshift.launcher import wire
+from quorumshift.launcher.channel import ClientQueue
 from quorumshift.launcher.task import CA
 from quorumshift.servers.etcd.tokens import sign_root_token
 
@@ -100,9 +101,14 @@ class Gateway:
     ``token_key``, it signs its own tokens as root instead of logging in."""
 
     def __init__(
-        self, port: int, tls: ssl.SSLContext | None = None, user: str = "", token_key: str = ""
+        self,
+        port: int,
+        tls: ssl.SSLContext | None = None,
+        user: str = "",
+        token_key: str = "",
+        queue: ClientQueue | None = None,
     ) -> None:
-        self.connections = wire.Connections(port, tls)
+        self.connections = wire.Connections(port, tls, queue)
         self._user = user
         self._lent_user = ""
         self._token_key = token_key
@@ -176,7 +182,7 @@ class Gateway:
         """Like :meth:`post`, with exactly these headers."""
         try:
             async with self.connections.to(address) as server:
-                status = (await server.ask(method, path, headers, body)).status_code
+                status = (await server.ask(method, path, headers, body)).status
                 answer = await server.body(_BODY_BYTES)
             if status == HTTPStatus.OK:
                 return json.loads(answer)
@@ -308,23 +314,15 @@ class Leader:
         self.term = term
         self.superseded = asyncio.Event()
         self.poll: asyncio.Task[bool] | None = None
-        self._limits: dict[asyncio.Timeout, float] = {}
-
-    @contextlib.contextmanager
-    def trying(self, limit: asyncio.Timeout, grace: float = 0.0) -> Iterator[None]:
-        """Let ``limit`` expire ``grace`` seconds after another one leads: the answer may never
-        come."""
-        self._limits[limit] = grace
-        try:
-            yield
-        finally:
-            del self._limits[limit]
+        self.requests: dict[asyncio.Timeout, float] = {}
+        """Each time limit expires this many seconds after another member leads, because the
+        response may never come."""
 
     def supersede(self) -> None:
         """Mark this leader as superseded by the leader of another term."""
         self.superseded.set()
         now = asyncio.get_running_loop().time()
-        for limit, grace in self._limits.items():
+        for limit, grace in self.requests.items():
             if not limit.expired():
                 limit.reschedule(now + grace)
 
@@ -410,6 +408,12 @@ class View:
         """Return as soon as :meth:`votes` gives another answer than ``votes``."""
         while self.votes(address) == votes:
             await self._listed_anew.wait()
+
+    async def member_leaves(self, address: str) -> None:
+        """Return once a member has been listed at this address, and no longer is."""
+        for is_listed in (False, True):
+            while any(one.address == address for one in self.members) == is_listed:
+                await self._listed_anew.wait()
 
     def doubt(self, leader: Leader) -> None:
         """Distrust a leader that refused a request: poll again before sending it another."""

@@ -70,13 +70,13 @@ async def _run_launcher(task: Task, options: Sequence[str], health_socket: str) 
     checks = TaskChecks(task, view, connect, certificate, secrets)
     proxy = Proxy(task, view, certificate, security, checks)
     if task.service_port != task.raft_port:  # else users connect to etcd itself
-        await proxy.listen()
+        proxy.listen()
     handlers = _build_handlers(membership, gateway, proxy, checks)
     control_tls = None
     if certificate:  # with etcd's requirements, so that the functions can try their certificate
         checks_clients = etcd.requires_client_certificates
         control_tls = certificate.build_server_context(checks_clients=checks_clients)
-    await ControlPort(task, membership, version, handlers).listen(control_tls)
+    ControlPort(task, membership, version, handlers).listen(control_tls)
     # The container's health check only tests that this socket accepts a connection.
     await asyncio.start_unix_server(lambda _, writer: writer.close(), health_socket)
     log.info("using etcd %s, client endpoint %s:%d", version, task.address, task.service_port)
@@ -111,7 +111,8 @@ def _build_handlers(
 
     async def redirect_clients(_request: object) -> dict[str, object]:
         log.info("this member is about to be removed; sending gRPC clients to the leader")
-        proxy.redirect_clients()
+        if busy := await proxy.grpc.redirect():
+            log.warning("%d connections still have open calls, which the removal will fail", busy)
         return {"redirected": True}
 
     async def borrow_login(request: Mapping[str, str]) -> dict[str, object]:

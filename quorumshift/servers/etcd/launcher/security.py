@@ -96,6 +96,7 @@ class ClusterSecurity:
         self._secured_clusters: set[str] = set()
         self._auth_revision = 1
         self._users_changed = asyncio.Event()
+        self._anonymous_reads: dict[str, asyncio.Task[bool]] = {}
 
     async def secure_once(self, address: str, leader: Status) -> None:
         """Secure the cluster that the member at ``address`` leads, unless this task already has."""
@@ -112,7 +113,14 @@ class ClusterSecurity:
 
     async def is_closed(self, address: str) -> bool:
         """Whether the member is known to reject anonymous requests. This needs no quorum, and never
-        raises."""
+        raises. Clients that connect at the same time share one request."""
+        reads = self._anonymous_reads
+        if address not in reads:
+            reads[address] = asyncio.create_task(self._rejects_anonymous_read(address))
+            reads[address].add_done_callback(lambda _: reads.pop(address))
+        return await asyncio.shield(reads[address])
+
+    async def _rejects_anonymous_read(self, address: str) -> bool:
         try:
             await self._read_a_key(address, token="")
         except NoAnswer as error:

@@ -309,7 +309,7 @@ async def _run(task: Task, options: Mapping[str, str], health_socket: str) -> No
     member_task = asyncio.create_task(member.live())
     for signal_number in (signal.SIGTERM, signal.SIGINT):
         asyncio.get_running_loop().add_signal_handler(signal_number, member_task.cancel)
-    await ControlPort(task, member).listen()
+    ControlPort(task, member).listen()
     # The container's health check only tests that this socket accepts a connection.
     await asyncio.start_unix_server(lambda _, writer: writer.close(), health_socket)
     with contextlib.suppress(asyncio.CancelledError):

@@ -1,0 +1,126 @@
+"""Relays gRPC connections, and tells their clients when to open another one.
+
+A connection is relayed whole, and its calls aren't read. So it goes to this task's member if that
+votes, where ``defrag`` and ``endpoint status`` belong, and otherwise to the leader. It gets a
+GOAWAY when that choice changes, and its client then sends new calls over a new connection.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+from collections.abc import Collection, Coroutine
+from typing import Any
+
+from quorumshift.launcher import wire
+from quorumshift.launcher.channel import Channel
+from quorumshift.servers.etcd.launcher import http2
+from quorumshift.servers.etcd.launcher.forwarder import RETRY_SECONDS
+from quorumshift.servers.etcd.launcher.security import ClusterSecurity
+from quorumshift.servers.etcd.launcher.upstreams import NO_MEMBER, Upstream, Upstreams, first_of
+
+_GREETING_SECONDS = 1.5
+"""With the wait for a leader, this is less than a load balancer gives its gRPC health check."""
+_REDIRECT_SECONDS = 5.0
+"""How long a removal waits for the open calls. Some never end, such as one that awaits a lock."""
+_REMOVAL_SECONDS = 10.0
+"""How long an announced removal may take. If it fails, the member then gets connections again."""
+
+
+class GrpcClients:
+    """Serves this task's gRPC connections."""
+
+    def __init__(self, upstreams: Upstreams, connections: wire.Connections) -> None:
+        self._upstreams = upstreams
+        self._connections = connections
+        self._relays: dict[http2.Relay, Upstream] = {}
+
+    def send_all_away(self) -> None:
+        """Ask the connected clients to leave. A client that connects later would only come back."""
+        for relay in self._relays:
+            relay.send_away()
+
+    async def redirect(self) -> int:
+        """Move the clients off this task's member, whose calls fail when it learns of its removal.
+
+        Wait for their open calls, and return how many connections may still have one.
+        """
+        upstreams = self._upstreams
+        upstreams.avoid_own_member(_REDIRECT_SECONDS + _REMOVAL_SECONDS)
+        relays = [
+            relay
+            for relay, upstream in self._relays.items()
+            if upstream.address == upstreams.own_address
+        ]
+        await _drain(relays, _REDIRECT_SECONDS)
+        upstreams.avoid_own_member(_REMOVAL_SECONDS)
+        return sum(not relay.is_drained.is_set() for relay in relays)
+
+    async def serve(self, client: Channel) -> None:
+        """Serve a connection whose preface has been read."""
+        upstreams = self._upstreams
+        if upstreams.security:
+            # An election fails the login that comes next, and the Go client then ends its watches.
+            await upstreams.view.confirm_leader(RETRY_SECONDS)
+        votes = upstreams.view.votes(upstreams.own_address)
+        if (upstream := await upstreams.to_voter(self._connections)) is None:
+            await http2.refuse(client, NO_MEMBER)
+            return
+        with contextlib.closing(upstream.channel) as server:
+            server.write(http2.PREFACE)
+            try:  # a frozen member must not make this task fail its health check
+                async with asyncio.timeout(_GREETING_SECONDS):
+                    client.write(await http2.read_first_frame(server))
+            except wire.BROKEN:
+                await http2.refuse(client, NO_MEMBER)
+            else:
+                await self._relay(client, upstream, votes)
+
+    async def _relay(self, client: Channel, upstream: Upstream, votes: bool) -> None:
+        upstreams, server, relay = self._upstreams, upstream.channel, http2.Relay(client)
+        parts: list[Coroutine[Any, Any, object]] = [
+            client.relay_to(server, relay.inspect_requests),
+            server.relay_to(client, relay.inspect_responses),
+            self._send_away_when_outdated(relay, upstream, votes),
+            upstreams.wait_for_removal(upstream),
+        ]
+        if upstreams.security:
+            parts.append(_end_before_login_is_stale(relay, upstreams.security))
+        self._relays[relay] = upstream
+        try:
+            await first_of(*parts)
+        finally:
+            del self._relays[relay]
+            relay.end()
+
+    async def _send_away_when_outdated(
+        self, relay: http2.Relay, upstream: Upstream, votes: bool
+    ) -> None:
+        """Never returns. ``votes`` is whether this task's member voted when the choice was made."""
+        view, own = self._upstreams.view, self._upstreams.own_address
+        if upstream.leader and upstream.address == own and not votes:
+            await upstream.leader.superseded.wait()  # to gain a vote changes nothing here
+        elif upstream.leader:
+            await first_of(view.vote_changes(own, votes), upstream.leader.superseded.wait())
+        elif upstream.address != own:
+            await first_of(view.vote_changes(own, votes), view.find_leader(None))
+        elif not self._upstreams.is_member_leaving:
+            await (view.vote_changes(own, votes) if votes else asyncio.Future())
+        relay.send_away()
+        await asyncio.Future()
+
+
+async def _end_before_login_is_stale(relay: http2.Relay, security: ClusterSecurity) -> None:
+    """Return when the connection must close, so that its client logs in again."""
+    await security.wait_until_logins_are_stale()
+    await _drain([relay], RETRY_SECONDS)
+
+
+async def _drain(relays: Collection[http2.Relay], seconds: float) -> None:
+    """Send the clients away, and wait at most ``seconds`` for their open calls."""
+    for relay in relays:
+        relay.send_away()
+    with contextlib.suppress(TimeoutError):
+        async with asyncio.timeout(seconds):
+            for relay in relays:
+                await relay.is_drained.wait()

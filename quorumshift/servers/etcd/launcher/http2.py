@@ -1,0 +1,158 @@
+"""As much of HTTP/2 (RFC 9113) as it takes to relay a gRPC connection and end it gracefully.
+
+Only the nine bytes before each frame are read. etcd judges the rest.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import struct
+
+from quorumshift.launcher import wire
+from quorumshift.launcher.channel import PIECE, Channel
+
+PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
+_HEADERS, _RST_STREAM, _SETTINGS, _PING, _GOAWAY, _CONTINUATION = 1, 3, 4, 6, 7, 9
+_END_STREAM, _ACK, _END_HEADERS = 1, 1, 4
+_HEAD = struct.Struct("!IBI")
+"""The start of a frame: its length and type in one number, its flags and its stream."""
+_HEAD_BYTES = _HEAD.size
+_LAST_STREAM = 2**31 - 1
+_FRAME_BYTES = 2**24 + 8
+"""The longest frame that HTTP/2 can express."""
+_OUR_PING = b"launcher"
+_CLIENT_SECONDS = 2.5
+
+
+class Relay:
+    """Follows one client's connection. The client gets only whole frames, so ours can go between
+    any two.
+
+    ``is_drained`` is set when the client has seen our GOAWAY, and etcd has responded to every call
+    that came before that. Watches and leases don't count.
+    """
+
+    def __init__(self, client: Channel) -> None:
+        self.is_drained = asyncio.Event()
+        self._client = client
+        self._calls: set[int] = set()
+        """The streams whose response hasn't begun."""
+        self._streams: set[int] = set()
+        """The streams whose response has begun and not ended, such as watches and leases."""
+        self._has_goaway = False
+        self._has_ping = False
+        self._has_ping_reply = False
+        self._request_start = b""
+        self._request_bytes_left = 0
+        self._held_response = b""
+
+    def inspect_requests(self, piece: bytes) -> bytes:
+        """Note the calls that begin in a piece from the client, and return the whole piece."""
+        data = self._request_start + piece
+        size, position = len(data), self._request_bytes_left
+        while position + _HEAD_BYTES <= size:
+            length_and_type, flags, stream = _HEAD.unpack_from(data, position)
+            kind = length_and_type & 0xFF
+            if kind == _HEADERS:
+                self._calls.add(stream)
+            elif kind == _RST_STREAM:
+                self._calls.discard(stream)
+                self._streams.discard(stream)
+            elif self._has_ping and kind == _PING and flags & _ACK:
+                payload = data[position + _HEAD_BYTES :][: len(_OUR_PING)]
+                if len(payload) < len(_OUR_PING):
+                    break
+                self._has_ping_reply |= payload == _OUR_PING
+            position += _HEAD_BYTES + (length_and_type >> 8)
+        self._request_start, self._request_bytes_left = data[position:], max(position - size, 0)
+        if self._has_ping_reply and not self._calls:
+            self.is_drained.set()
+        return piece
+
+    def inspect_responses(self, piece: bytes) -> bytes | memoryview:
+        """Note the responses in a piece from etcd, and return the frames that are complete. Nothing
+        may come between a HEADERS frame and those that continue it."""
+        data = self._held_response + piece
+        size, position, whole = len(data), 0, 0
+        while position + _HEAD_BYTES <= size:
+            length_and_type, flags, stream = _HEAD.unpack_from(data, position)
+            position += _HEAD_BYTES + (length_and_type >> 8)
+            if position > size:
+                break
+            if kind := length_and_type & 0xFF:  # anything but DATA
+                self._note_response(kind, flags, stream)
+                if kind in (_HEADERS, _CONTINUATION) and not flags & _END_HEADERS:
+                    continue
+            whole = position
+        self._held_response = data[whole:]
+        if size - whole > _FRAME_BYTES:
+            raise wire.Malformed("the header block is too large")
+        return data if whole == size else memoryview(data)[:whole]
+
+    def _note_response(self, kind: int, flags: int, stream: int) -> None:
+        if kind == _HEADERS and not flags & _END_STREAM:
+            self._calls.discard(stream)
+            self._streams.add(stream)
+        elif kind in (_HEADERS, _RST_STREAM):
+            self._calls.discard(stream)
+            self._streams.discard(stream)
+        elif kind == _GOAWAY:
+            self._has_goaway = True
+        if self._has_ping_reply and not self._calls:
+            self.is_drained.set()
+
+    def send_away(self) -> None:
+        """Have the client open another connection for new calls. No call fails because of that."""
+        if not self._has_goaway:  # a later GOAWAY must not name a higher stream (section 6.8)
+            self._has_goaway = True
+            self._client.write(_encode_goaway(_LAST_STREAM))
+        if not self._has_ping:  # its reply follows any call that crossed the GOAWAY
+            self._has_ping = True
+            self._client.write(_encode_frame(_PING, payload=_OUR_PING))
+
+    def end(self) -> None:
+        """End the open streams with UNAVAILABLE, after which etcd's client resumes a watch. If the
+        connection just closed after a GOAWAY, the client of 3.5.1 would cancel the watch."""
+        reason = "the etcd member is no longer available"
+        self._client.write(b"".join(_encode_status(one, b"", reason) for one in self._streams))
+        self.is_drained.set()
+
+
+async def read_first_frame(server: Channel) -> bytes:
+    """Return the server's SETTINGS, which must reach the client before anything else."""
+    head = await server.read_exactly(_HEAD_BYTES)
+    return head + await server.read_exactly(min(int.from_bytes(head[:3]), PIECE))
+
+
+async def refuse(client: Channel, reason: str) -> None:
+    """Answer the first call with UNAVAILABLE. Any status passes a load balancer's health check."""
+    client.write(_encode_frame(_SETTINGS) + _encode_frame(_SETTINGS, _ACK))
+    async with asyncio.timeout(_CLIENT_SECONDS):
+        while (head := await client.read_exactly(_HEAD_BYTES))[3] != _HEADERS:
+            await client.read_exactly(min(int.from_bytes(head[:3]), PIECE))
+        _, _, stream = _HEAD.unpack(head)
+        opening = _encode_field(":status", "200")
+        opening += _encode_field("content-type", "application/grpc")
+        client.write(_encode_status(stream, opening, reason) + _encode_goaway(stream))
+        with contextlib.suppress(EOFError):
+            while True:  # closing with unread bytes would reset the connection
+                await client.read_exactly(PIECE)
+
+
+def _encode_status(stream: int, opening: bytes, reason: str) -> bytes:
+    fields = opening + _encode_field("grpc-status", "14") + _encode_field("grpc-message", reason)
+    return _encode_frame(_HEADERS, _END_STREAM | _END_HEADERS, stream, fields)
+
+
+def _encode_field(name: str, value: str) -> bytes:
+    """Encode a short literal that leaves HPACK's table unchanged (RFC 7541, 6.2.2)."""
+    return b"\0%c%b%c%b" % (len(name), name.encode(), len(value), value.encode())
+
+
+def _encode_goaway(last_stream: int) -> bytes:
+    return _encode_frame(_GOAWAY, payload=last_stream.to_bytes(4) + bytes(4))
+
+
+def _encode_frame(kind: int, flags: int = 0, stream: int = 0, payload: bytes = b"") -> bytes:
+    return _HEAD.pack(len(payload) << 8 | kind, flags, stream) + payload
