@@ -53,7 +53,10 @@ def test_a_version_that_fails_its_clients_after_the_handover_is_rolled_back(engi
 
 @pytest.mark.parametrize(
     "execution_input",
-    [{"image": IMAGE, "allowDegraded": True}, {"taskDefinition": "sample:11", "ignoreAlarms": True}],
+    [
+        {"image": IMAGE, "allowDegraded": True},
+        {"taskDefinition": "sample:11", "ignoreAlarms": True},
+    ],
     ids=["fix", "rollback"],
 )
 def test_that_blocks_neither_a_fix_nor_a_rollback(engine, monkeypatch, execution_input):

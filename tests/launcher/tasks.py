@@ -9,7 +9,6 @@ from __future__ import annotations
 import base64
 import contextlib
 import json
-import socket
 import subprocess
 import sys
 from http import client as http_client
@@ -112,21 +111,3 @@ def build_etcdctl_command(address, *arguments):
 
 def run_command(command):
     return subprocess.run(command, capture_output=True, text=True, env={})
-
-
-def open_http2_connection(address):
-    """Connect to the proxy, wait for the first relayed frame, and return the stream of incoming
-    frames."""
-    with socket.create_connection((address, 8080), 60) as connection:
-        connection.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + b"\0\0\0\4\0\0\0\0\0")
-        frames = connection.makefile("rb")
-    frames.peek(9)
-    return frames
-
-
-def receives_graceful_goaway(frames):
-    """Read up to the next GOAWAY frame (type 7), and return whether it lets every running call
-    finish."""
-    while (head := frames.read(9))[3] != 7:
-        frames.read(int.from_bytes(head[:3]))
-    return frames.read(8) == b"\x7f\xff\xff\xff\0\0\0\0"

@@ -17,19 +17,23 @@ from pathlib import Path
 
 import pytest
 
+from tests.launcher.frames import (
+    CONTINUATION,
+    DATA,
+    END_HEADERS,
+    HEADERS,
+    PREFACE,
+    RST_STREAM,
+    SETTINGS,
+    encode_frame,
+)
 from tests.launcher.tasks import b64, get_key, launch_fleet, put_key, request_json
 from tests.rehearsal.fleet import post_to_control_port, until
 
 pytestmark = pytest.mark.extended
 
 MB = 1 << 20
-PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
-DATA, HEADERS, RST_STREAM, SETTINGS, CONTINUATION = 0, 1, 3, 4, 9
 BODY = json.dumps({"key": b64("script")}).encode()
-
-
-def build_http2_frame(kind, stream, payload=b"", flags=0):
-    return len(payload).to_bytes(3) + bytes((kind, flags)) + stream.to_bytes(4) + payload
 
 
 def build_request(line, *headers, body=BODY, end=b"\r\n"):
@@ -54,11 +58,11 @@ SEED_REQUESTS = {
         build_request(b"HEAD /livez HTTP/1.1", body=b"")
         + build_request(b"CONNECT /livez HTTP/1.1"),
         PREFACE
-        + build_http2_frame(SETTINGS, 0)
-        + build_http2_frame(HEADERS, 1, b"\x83\x86")
-        + build_http2_frame(CONTINUATION, 1, b"\x84", flags=4)
-        + build_http2_frame(DATA, 1, bytes(5))
-        + build_http2_frame(RST_STREAM, 1, bytes(4)),
+        + encode_frame(SETTINGS)
+        + encode_frame(HEADERS, 0, 1, b"\x83\x86")
+        + encode_frame(CONTINUATION, END_HEADERS, 1, b"\x84")
+        + encode_frame(DATA, 0, 1, bytes(5))
+        + encode_frame(RST_STREAM, 0, 1, bytes(4)),
     ],
     2381: [
         build_request(b"POST /member HTTP/1.1", CHUNKED, body=CHUNKS),
@@ -143,8 +147,8 @@ def test_malformed_requests_never_affect_another_clients_response(fleet, seed, c
     [
         (
             8080,
-            PREFACE + build_http2_frame(SETTINGS, 0) + build_http2_frame(HEADERS, 1),
-            build_http2_frame(CONTINUATION, 1, bytes(MB)),
+            PREFACE + encode_frame(SETTINGS) + encode_frame(HEADERS, 0, 1),
+            encode_frame(CONTINUATION, 0, 1, bytes(MB)),
         ),
         (8080, RANGE + b"\r\n", b"Name: value\r\n" * 80_000),
         (8080, build_request(RANGE, CHUNKED, body=b"0\r\n"), b"Name: value\r\n" * 80_000),

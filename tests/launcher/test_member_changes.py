@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import json
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 
 import pytest
@@ -19,11 +20,11 @@ from quorumshift.launcher.task import Task
 from quorumshift.servers.etcd import KIND
 from quorumshift.servers.etcd.launcher.client import Gateway, Leader, Member, View
 from quorumshift.servers.etcd.launcher.proxy import Proxy
+from tests.launcher.frames import ACK, DATA, END_STREAM, PING, RawClient
 from tests.launcher.tasks import (
     build_etcdctl_command,
     launch_fleet,
-    open_http2_connection,
-    receives_graceful_goaway,
+    put_key,
     run_command,
 )
 from tests.rehearsal.fleet import find_etcd_leader, get_etcd_status, list_etcd_members, until
@@ -32,6 +33,7 @@ pytestmark = pytest.mark.extended
 
 CONTROL_PORT, CLOSED_PORT = 2381, 2382
 REDIRECTED = "sending gRPC clients to the leader"
+STILL_OPEN = "connections still have open calls"
 
 
 def find_serving_member(address):
@@ -98,11 +100,33 @@ def test_clients_leave_a_member_whose_removal_is_announced_and_return_if_it_stay
         (follower,) = set(ids) - {leader}
 
         until(lambda: find_serving_member(follower) == ids[follower])
-        with open_http2_connection(follower) as frames:
+        with RawClient(follower) as client:  # it never confirms the GOAWAY
             LauncherChecks(CONTROL_PORT, Access()).redirect_clients(follower)
-            assert receives_graceful_goaway(frames)
+            assert client.receives_graceful_goaway()
+        assert f"1 {STILL_OPEN}" in fleet.log(follower).read_text()
         assert find_serving_member(follower) == ids[leader]
         until(lambda: find_serving_member(follower) == ids[follower])
+
+
+def test_an_announced_removal_waits_for_an_open_call_but_not_for_a_watch(tmp_path):
+    with launch_fleet(tmp_path, 1) as fleet, ThreadPoolExecutor() as pool:
+        (address,) = fleet.tasks
+        redirect = LauncherChecks(CONTROL_PORT, Access()).redirect_clients
+        with RawClient(address) as watcher, RawClient(address) as reader:
+            watcher.begin_call("Watch/Watch")
+            watcher.send_key(b"key", is_watch=True)
+            watcher.read_until(DATA)
+            reader.begin_call("KV/Range")
+            redirecting = pool.submit(redirect, address)
+            for client in (watcher, reader):
+                assert client.receives_graceful_goaway()
+                client.send(PING, ACK, 0, client.read_until(PING))
+            assert put_key(address, "key", "value") == 200
+            assert not redirecting.done()
+            reader.send_key(b"key", END_STREAM)
+            redirecting.result()
+            assert b"value" in reader.read_until(DATA)
+            assert STILL_OPEN not in fleet.log(address).read_text()
 
 
 @pytest.mark.slow

@@ -28,14 +28,13 @@ from quorumshift.launcher.listener import Listener
 from quorumshift.launcher.task import Task
 from quorumshift.servers.etcd.launcher.client import Gateway, Leader, View
 from quorumshift.servers.etcd.launcher.proxy import Proxy
+from tests.launcher.frames import RawClient
 from tests.launcher.tasks import (
     b64,
     build_etcdctl_command,
     get_key,
     launch_fleet,
-    open_http2_connection,
     put_key,
-    receives_graceful_goaway,
     request_json,
     run_command,
 )
@@ -200,10 +199,10 @@ def test_voter_serves_its_own_status_and_a_grpc_watch_survives_its_removal(tmp_p
 
             assert sees("before")
             until(lambda: get_key(outside, "key") == "before")
-            to_leader = stack.enter_context(open_http2_connection(outside))
+            to_leader = stack.enter_context(RawClient(outside))
             target = {"targetID": get_etcd_status(new).raft_id}
             assert request_json(new, "/v3/maintenance/transfer-leadership", target)[0] == 200
-            assert receives_graceful_goaway(to_leader)
+            assert to_leader.receives_graceful_goaway()
             change_membership(new, "remove", ID=get_etcd_status(old).raft_id)
             fleet.says(old, "this member was removed")
             assert sees("after")

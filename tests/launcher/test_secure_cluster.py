@@ -3,30 +3,25 @@ functions' real adapters. The restores' keys are those of restore/test_overwrite
 
 from __future__ import annotations
 
-import contextlib
-import socket
-import ssl
-
 import pytest
 
 from quorumshift.adapters.control_port import BootstrapPort
 from quorumshift.adapters.http import post
 from quorumshift.domain.cluster.health import Decision, assess_health
 from quorumshift.domain.cluster.replica_consistency import Agreement
-from quorumshift.servers.etcd.launcher.http2 import PREFACE
 from quorumshift_rehearsal.service.node import RECOVERY_PORT
 from tests.etcd_releases import CURRENT, build_path
+from tests.launcher.frames import RawClient
 from tests.launcher.restore.bench import GOOD, LAMBDA_SECONDS
 from tests.launcher.restore.real import RealBench, launch_bench
 from tests.launcher.secure import PORT, Application, anonymous_client, build_secure_variables
 from tests.launcher.tasks import (
     build_etcdctl_command,
     launch_fleet,
-    receives_graceful_goaway,
     request_json,
     run_command,
 )
-from tests.rehearsal.fleet import PEERS, until
+from tests.rehearsal.fleet import until
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
 
@@ -68,8 +63,6 @@ def test_a_new_cluster_admits_only_the_application_and_logs_no_secret(tmp_path):
 
 def test_a_grpc_client_is_not_let_in_to_fail_its_login_during_an_election(tmp_path):
     variables = build_variables()
-    tls = Application.of(variables).anonymous.tls
-    tls.set_alpn_protocols(["h2"])
     with launch_bench(tmp_path, **variables) as bench:
         leader = bench.find_leader()
         follower = next(address for address in bench.list_running() if address != leader)
@@ -80,10 +73,7 @@ def test_a_grpc_client_is_not_let_in_to_fail_its_login_during_an_election(tmp_pa
 
         old_term = read_term()
         bench.end_task(leader)
-        connection = socket.create_connection((follower, PORT), 60)
-        with tls.wrap_socket(connection, server_hostname=PEERS) as client:
-            client.sendall(PREFACE)
-            assert client.recv(9)
+        with RawClient(follower, variables["QUORUMSHIFT_TLS_CA"]):
             assert read_term() > old_term
 
 
@@ -199,17 +189,6 @@ def fleet_log(bench, address):
     return bench.fleet.log(address).read_text()
 
 
-@contextlib.contextmanager
-def open_grpc_connection(address, ca):
-    tls = ssl.create_default_context(cadata=ca)
-    tls.set_alpn_protocols(["h2"])
-    with tls.wrap_socket(socket.create_connection((address, PORT), 60), server_hostname=PEERS) as s:
-        s.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + b"\0\0\0\4\0\0\0\0\0")
-        with s.makefile("rb") as frames:
-            frames.peek(9)
-            yield frames
-
-
 @pytest.mark.parametrize("cause", ["a user changes", "the login ages"])
 def test_a_grpc_connection_is_closed_gracefully_before_its_token_goes_stale(tmp_path, cause):
     variables = build_variables()
@@ -218,11 +197,11 @@ def test_a_grpc_connection_is_closed_gracefully_before_its_token_goes_stale(tmp_
     with launch_bench(tmp_path, size=1, **variables) as bench:
         leader = bench.find_leader()
         until(lambda: Application.of(variables).can_write(leader))
-        with open_grpc_connection(leader, variables["QUORUMSHIFT_TLS_CA"]) as frames:
+        with RawClient(leader, variables["QUORUMSHIFT_TLS_CA"]) as client:
             if cause == "a user changes":
                 bench.call_etcd("/v3/auth/user/add", name="reports", password="secret")
-            assert receives_graceful_goaway(frames)
-            frames.read()  # returns only once the launcher has closed the connection
+            assert client.receives_graceful_goaway()
+            client.wait_until_closed()
 
 
 def test_a_voter_that_rejects_writes_is_reported(tmp_path):
