@@ -73,8 +73,8 @@ def _parse_options() -> argparse.Namespace:
     parser.add_argument(
         "--match",
         default="",
-        help="only faults (a regular expression), scenarios, servers or shapes of this name; "
-        "for the comparison, a scenario's number or part of its title",
+        help="only faults or loads (a regular expression), scenarios, servers or shapes of this "
+        "name; for the comparison, a scenario's number or part of its title",
     )
     parser.add_argument("--jobs", type=int, default=2, help="stages side by side (default 2)")
     parser.add_argument(
@@ -118,9 +118,9 @@ def measure_packaging(_options: argparse.Namespace) -> Section:
     return packages.measure("make bench ARGS='--only package'")
 
 
-def measure_launcher(_options: argparse.Namespace) -> Section:
-    """Measure the launcher's memory, and the latency that it adds to a forwarded write."""
-    return launcher.measure("make bench ARGS='--only launcher'")
+def measure_launcher(options: argparse.Namespace) -> Section:
+    """Compare the launcher's cost per request with etcd's own port and with other proxies."""
+    return launcher.measure("make bench ARGS='--only launcher'", options.match, options.runs or 3)
 
 
 def measure_restore(_options: argparse.Namespace) -> Section:

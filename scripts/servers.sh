@@ -187,6 +187,7 @@ for requested in "$@"; do
         ;;
     etcd-3.4) extract_from_deb etcd-server bookworm usr/bin/etcd "$servers_dir/etcd-3.4/bin" ;; # has no Go module
     etcd-*) build_etcd "${requested#etcd-}" ;;
+    haproxy) command -v haproxy >/dev/null || apt_install haproxy ;;
     nats) from_debian nats-server bookworm trixie sid ;;
     consul) from_conda consul 1.7.3 ;;
     nomad) from_conda nomad 1.7.7 1.9.7 1.11.3 ;;

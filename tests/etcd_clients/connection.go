@@ -21,13 +21,20 @@ func connect() (*clientv3.Client, error) {
 		DialOptions: []grpc.DialOption{grpc.WithContextDialer(dial)},
 	}
 	config.Username, config.Password, _ = strings.Cut(*login, ":")
-	if *caFile != "" {
-		ca, err := os.ReadFile(*caFile)
-		must(err, "read the CA certificate")
-		config.TLS = &tls.Config{RootCAs: x509.NewCertPool()}
-		config.TLS.RootCAs.AppendCertsFromPEM(ca)
-	}
+	config.TLS = buildTLS()
 	return clientv3.New(config)
+}
+
+// buildTLS returns nil if the cluster has no TLS.
+func buildTLS() *tls.Config {
+	if *caFile == "" {
+		return nil
+	}
+	ca, err := os.ReadFile(*caFile)
+	must(err, "read the CA certificate")
+	config := &tls.Config{RootCAs: x509.NewCertPool()}
+	config.RootCAs.AppendCertsFromPEM(ca)
+	return config
 }
 
 // dial stands in for DNS. Like Go's own dialer, it tries each of the name's addresses in turn.

@@ -3,6 +3,8 @@
 // Several clients connect to one endpoint. Each holds a lease, a lock and an election, watches the
 // test's keys, and reads and writes them. The program prints "ready" when all of them have started.
 // When its standard input closes, it checks what they saw and prints a report as JSON.
+//
+// With -load, it generates load instead. See load.go.
 package main
 
 import (
@@ -79,6 +81,10 @@ func timestamp() string {
 
 func main() {
 	flag.Parse()
+	if *loadKind != "" {
+		generateLoad()
+		return
+	}
 	clients := make([]*client, clientCount)
 	for id := range clients {
 		clients[id] = startClient(id)

@@ -30,47 +30,66 @@ class Report:
         assert not violations, self.problems
 
 
-class EtcdClients:
-    """Official etcd clients that run for the duration of a ``with`` block, and then set ``report``.
+class _Program:
+    """The Go program, which runs for the duration of a ``with`` block. ``options`` are its flags.
 
     ``hosts`` is the simulated Cloud Map's hosts file, which is needed if ``endpoint`` is a name.
     """
 
-    report: Report
-
-    def __init__(self, endpoint, hosts="", plant="", cacert="", user=""):
+    def __init__(self, endpoint, **options):
         program = shutil.which("etcd-clients")
         assert program, "Run `scripts/servers.sh etcd-clients`, and put its bin/ on the PATH."
-        self._command = [program, f"-endpoint={endpoint}", f"-hosts={hosts}", f"-plant={plant}"]
-        self._command += [f"-cacert={cacert}", f"-user={user}"]
+        flags = {"endpoint": endpoint, **options}
+        self._command = [program, *(f"-{name}={value}" for name, value in flags.items())]
 
     @classmethod
-    def of(cls, service):
+    def of(cls, service, **options):
         """Connect to a rehearsal's service as the manual advises, by its Cloud Map name."""
         configuration = service.configuration
         endpoint = f"{configuration.peers_name}:{configuration.service.port}"
         credentials = fetch_credentials(service.world, configuration)
         variables = credentials.write_etcdctl_variables(service.world.directory)
         cacert, user = (variables.get(f"ETCDCTL_{name}", "") for name in ("CACERT", "USER"))
-        return cls(endpoint, service.ecs.cloud_map.hosts, cacert=cacert, user=user)
+        hosts = service.ecs.cloud_map.hosts
+        return cls(endpoint, hosts=hosts, cacert=cacert, user=user, **options)
 
     def __enter__(self):
         pipe = subprocess.PIPE
         quiet = {"ETCD_CLIENT_DEBUG": "error"}  # the report lists the failed calls
-        self._process = subprocess.Popen(
+        self.process = subprocess.Popen(
             self._command, stdin=pipe, stdout=pipe, text=True, env=quiet
         )
-        assert self._process.stdout
-        if self._process.stdout.readline() != "ready\n":
-            self._process.communicate()
+        assert self.process.stdout
+        if self.process.stdout.readline() != "ready\n":
+            self.process.communicate()
             raise AssertionError("the clients did not start; see their log above")
         return self
 
+
+class EtcdLoad(_Program):
+    """Official etcd clients that generate load. load.go has the options."""
+
+    def read_results(self):
+        """Return the ``count``, ``failures`` and ``p99_seconds`` since the last call."""
+        assert self.process.stdout
+        print(file=self.process.stdin, flush=True)
+        return json.loads(self.process.stdout.readline())
+
+    def __exit__(self, *_):
+        self.process.kill()
+        self.process.communicate()
+
+
+class EtcdClients(_Program):
+    """Official etcd clients that check their guarantees, and set ``report`` when they end."""
+
+    report: Report
+
     def __exit__(self, error_type, *_):
         if error_type:
-            self._process.kill()
-        output, _ = self._process.communicate()  # closing its input ends the run
+            self.process.kill()
+        output, _ = self.process.communicate()  # closing its input ends the run
         if not error_type:
-            assert self._process.returncode == 0, "the clients did not finish; see their log above"
+            assert self.process.returncode == 0, "the clients did not finish; see their log above"
             print(f"etcd clients: {output}", flush=True)
             self.report = Report(**json.loads(output))

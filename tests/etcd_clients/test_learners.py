@@ -27,7 +27,7 @@ def move_clients_to_a_learner(folder, port):
         change_membership(leader, "add", peerURLs=[f"http://{learner}:2380"], isLearner=True)
         learner_id = until(lambda: get_etcd_status(learner)).raft_id
         write_hosts(hosts, {NAME: [follower]})
-        with EtcdClients(f"{NAME}:{port}", hosts) as clients:
+        with EtcdClients(f"{NAME}:{port}", hosts=hosts) as clients:
             write_hosts(hosts, {NAME: [learner]})
             change_membership(leader, "remove", ID=get_etcd_status(follower).raft_id)
             fleet.says(follower, "this member was removed")

@@ -10,13 +10,21 @@ A task listens on 8080 (the proxy, which the helpers call by default), 2379 (etc
 from __future__ import annotations
 
 import asyncio
+import json
 
 import pytest
 
 from quorumshift.launcher import wire
 from quorumshift.launcher.listener import Listener
 from quorumshift.launcher.task import Task
-from quorumshift.servers.etcd.launcher.client import Gateway, Leader, NoAnswer, View
+from quorumshift.servers.etcd.launcher.client import (
+    SIGN_IN,
+    Gateway,
+    Leader,
+    NoAnswer,
+    Unauthenticated,
+    View,
+)
 from quorumshift.servers.etcd.launcher.proxy import Proxy
 from tests.launcher.tasks import b64, get_key, launch_fleet, put_key, request_json
 
@@ -160,3 +168,29 @@ def test_gateway_client_raises_no_answer_for_an_invalid_response(call, answer):
 
     with pytest.raises(NoAnswer):
         asyncio.run(ask())
+
+
+def test_gateway_client_does_not_repeat_a_rejected_password_in_every_request():
+    logins = []
+
+    async def etcd(channel):
+        client = wire.Incoming(channel)
+        while True:
+            is_login = (await client.request()).path == SIGN_IN
+            body = json.loads(await client.body(100))
+            if is_login:
+                logins.append(body["password"])
+            reason = "authentication failed" if is_login else "user name is empty"
+            client.respond_json(400, {"message": f"etcdserver: {reason}"})
+
+    async def poll():
+        with Listener("127.0.0.1", 0, etcd) as server:
+            gateway = Gateway(server.socket.getsockname()[1], user="root:old")
+            for lent_login in ("", "", "root:lent", "root:lent"):
+                gateway.borrow_login(lent_login)
+                with pytest.raises(Unauthenticated, match="authentication failed"):
+                    await gateway.status("127.0.0.1", 60)
+            gateway.close()
+
+    asyncio.run(poll())
+    assert logins == ["old", "lent"]

@@ -27,6 +27,8 @@ USER = "QUORUMSHIFT_ETCD_USER"
 members only to one of them."""
 _BODY_BYTES = 16 << 20
 SIGN_IN = "/v3/auth/authenticate"
+_LOGIN_BACKOFF_SECONDS = 5.0
+"""etcd hashes a password for every attempt, so a wrong one in each poll would overload it."""
 _INVALID_ARGUMENT = 3  # gRPC's code: no other member would take the request either
 _NEEDS_USER = ("user name is empty", "invalid auth token", "auth store is old", "authentication")
 
@@ -113,6 +115,8 @@ class Gateway:
         self._lent_user = ""
         self._token_key = token_key
         self._token = ""
+        self._rejections: dict[tuple[str, str], tuple[float, str]] = {}
+        """When to try a member with a login again, and why it rejected that login."""
 
     def borrow_login(self, user: str) -> None:
         """Use this ``name:password`` if etcd rejects our own. A task reads its secrets only when it
@@ -156,9 +160,18 @@ class Gateway:
             await self._sign_in_as(self._lent_user, address)
 
     async def _sign_in_as(self, user: str, address: str) -> None:
+        now = asyncio.get_running_loop().time()
+        retry_at, rejection = self._rejections.get((address, user), (now, ""))
+        if now < retry_at:
+            raise Unauthenticated(rejection)
         name, _, password = user.partition(":")
         asked = json.dumps({"name": name, "password": password}).encode()
-        signed_in = await self.send(address, SIGN_IN, [(b"host", address.encode())], asked)
+        try:
+            signed_in = await self.send(address, SIGN_IN, [(b"host", address.encode())], asked)
+        except Unauthenticated as error:
+            if "authentication failed" in str(error):
+                self._rejections[address, user] = now + _LOGIN_BACKOFF_SECONDS, str(error)
+            raise
         self._token = signed_in["token"]
 
     async def renew_token(self, address: str, seconds: float) -> None:
