@@ -117,7 +117,7 @@ class Deployments(Construct):
     def client_secret(self) -> secretsmanager.ISecret | None:
         """The secret with which applications connect, or ``None`` without ``raft.secure``."""
         stack = self._stacks.service
-        return cast("secretsmanager.ISecret | None", stack.client_secret if stack else None)
+        return stack.client_secret if stack else None
 
     @cached_property
     def task_role(self) -> iam.IRole:

@@ -51,6 +51,14 @@ def save_if_due(
     app = wiring()
     # Lambda may deliver an event after a stack update has turned the schedule off.
     if days := app.settings.daily_snapshot_days:
+        is_daily = app.server_kind.snapshots_leave_files and not app.settings.launcher
         ScheduledSnapshots(
-            app.snapshots, app.dialect, app.clock, days, record, is_deploying, read_identity
+            app.snapshots,
+            app.dialect,
+            app.clock,
+            days,
+            record,
+            is_deploying,
+            read_identity,
+            is_daily,
         ).save_if_due(seconds)

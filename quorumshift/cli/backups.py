@@ -11,6 +11,7 @@ from collections.abc import Mapping, Sequence
 from importlib import import_module
 from typing import TYPE_CHECKING, Any, cast
 
+from quorumshift import registry
 from quorumshift.adapters.aws.account import readable_errors
 from quorumshift.adapters.aws.snapshot_bucket import SnapshotBucket
 from quorumshift.cli.service import Service, tell
@@ -18,7 +19,7 @@ from quorumshift.config.choices import SERVERS
 from quorumshift.config.settings import PREFIX
 from quorumshift.domain.errors import ObservationFailed, QuorumshiftError, SnapshotFailed
 from quorumshift.domain.recovery.quorum_recovery import ManualStep
-from quorumshift.domain.snapshots.backups import why_missing
+from quorumshift.domain.snapshots.backups import compute_interval, why_missing
 from quorumshift.domain.snapshots.occasions import list_default_candidates
 from quorumshift.domain.snapshots.retention import (
     SavedSnapshot,
@@ -107,7 +108,10 @@ def read_snapshot_status(service: Service) -> SnapshotStatus | None:
             failure = service.backup_log.describe_failure()
         elif last_backup := _get_rolling_deployments(service).store.named(Journal.BACKUP).read():
             failure = why_missing(last_backup, now)
+    raft = service.configuration.raft
+    is_once_a_day = registry.server_kind(raft.dialect).snapshots_leave_files and not raft.launcher
     return SnapshotStatus(
+        interval_seconds=compute_interval(newest.size if newest else 0, is_daily=is_once_a_day),
         daily=True,
         newest=newest,
         age_seconds=age,

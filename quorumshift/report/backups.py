@@ -8,7 +8,6 @@ from dataclasses import dataclass
 from itertools import takewhile
 
 from quorumshift.domain.recovery.quorum_recovery import ManualRestore
-from quorumshift.domain.snapshots.backups import compute_interval
 from quorumshift.domain.snapshots.occasions import (
     ListedSnapshot,
     Occasion,
@@ -54,6 +53,8 @@ class SnapshotStatus:
     """Why the scheduled snapshot failed, or empty if it didn't."""
     kept: tuple[SavedSnapshot, ...]
     """The snapshots that don't expire, because the cluster may have lost data after them."""
+    interval_seconds: int = 0
+    """How often a scheduled snapshot is saved if the data changes."""
 
 
 def format_snapshot_status(status: SnapshotStatus) -> str:
@@ -61,8 +62,8 @@ def format_snapshot_status(status: SnapshotStatus) -> str:
     age = "none yet"
     if status.age_seconds is not None:
         age = f"the latest is {_format_age(status.age_seconds)} old"
-    minutes = compute_interval(status.newest.size if status.newest else 0) // 60
-    when = f"every {minutes} min if the data changes" if status.daily else "only before deployments"
+    every = f"every {_format_age(status.interval_seconds)} if the data changes"
+    when = every if status.daily else "only before deployments"
     text = f"{age} (saved {when})."
     if status.failure:
         text += f" The scheduled snapshot FAILED: {status.failure.rstrip('. ')}."

@@ -142,6 +142,10 @@ class ServerKind:
         definition to ``container``. Both modes call this, and it may be given a sidecar."""
         return ()
 
+    snapshots_leave_files = False
+    """Whether each snapshot also stays on the server's disk. Only our starter is known to purge
+    them, so other clusters get one scheduled snapshot a day."""
+
     def snapshots(self, settings: Settings, access: Access) -> SnapshotSource:
         """Return the source of the cluster's snapshots. Only a kind that accepts
         ``raft.snapshot_days`` needs one."""

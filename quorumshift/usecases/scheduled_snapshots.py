@@ -45,6 +45,7 @@ class ScheduledSnapshots:
     record: BackupRecord
     is_deploying: Callable[[], bool]
     read_identity: Callable[[], Identity | None]
+    is_daily: bool = False
 
     def save_if_due(self, seconds: float) -> None:
         """Save a snapshot within ``seconds`` if one is due. A failed attempt is recorded, and
@@ -70,7 +71,7 @@ class ScheduledSnapshots:
         guarded = self.read_identity() or Identity()
         cluster = self.snapshots.observer.observe(deployment=None)
         analysis = analyse_cluster(cluster, self.capabilities, self.snapshots.policy)
-        last = backups.update_record(stored, analysis, guarded)
+        last = backups.update_record(replace(stored, is_daily=self.is_daily), analysis, guarded)
         # A deployment takes nodes down on purpose, and has saved a snapshot first.
         is_urgent = backups.has_become_fragile(last, analysis) and not self.is_deploying()
         if not (is_urgent or backups.is_due(last, now)):

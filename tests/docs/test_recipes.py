@@ -92,9 +92,7 @@ NOT_RUN_HERE = {
         "needs etcd and S3; tests/service_lifecycle/test_restore.py runs it",
     ),
     **dict.fromkeys(
-        find_recipes(
-            "(?s)curl .*/alarm.*|etcdctl .* alarm disarm|.* --apply-settings --allow-degraded"
-        ),
+        find_recipes("(?s)etcdctl alarm disarm|.* --apply-settings --allow-degraded"),
         "needs etcd; tests/service_lifecycle/test_outages.py runs it",
     ),
 }

@@ -28,7 +28,8 @@ class Service:
     ``during_transfer``: is called in each transfer, and may take time or raise.
     """
 
-    def __init__(self, size=MB):
+    def __init__(self, size=MB, is_daily=False):
+        self.is_daily = is_daily
         self.size, self.index, self.is_busy = size, 1000, True
         self.silent, self.is_deploying = "", False
         self.clock, self.seconds, self.stored = self, 0.0, None
@@ -76,7 +77,7 @@ class Service:
 
     def fire(self):
         scheduled = ScheduledSnapshots(
-            self.saver, ETCD, self, 30, self, lambda: self.is_deploying, Identity
+            self.saver, ETCD, self, 30, self, lambda: self.is_deploying, Identity, self.is_daily
         )
         scheduled.save_if_due(860)
 
@@ -106,6 +107,14 @@ def test_a_larger_database_is_saved_less_often(megabytes, minutes):
     service = Service(megabytes * MB)
     service.run(2 * minutes + 1)
     assert service.starts == [0, minutes, 2 * minutes]
+
+
+def test_a_server_that_keeps_each_snapshot_on_its_disk_is_saved_daily_and_is_not_overdue():
+    service = Service(is_daily=True)
+    service.run(DAY - 1)
+    assert (service.starts, service.failure) == ([0], "")
+    service.run(2)
+    assert service.starts == [0, DAY]
 
 
 def test_unchanged_data_is_saved_once_a_day_and_is_not_overdue():

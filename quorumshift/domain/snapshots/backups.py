@@ -66,10 +66,14 @@ class Backup:
     """No attempt starts before this time, because one is running or has just failed."""
     was_fragile: bool = False
     """Whether it was saved while the cluster couldn't survive a failure, and that may last."""
+    is_daily: bool = False
+    """Whether more frequent snapshots could fill the server's disk."""
 
 
-def compute_interval(size: int) -> int:
+def compute_interval(size: int, *, is_daily: bool = False) -> int:
     """Return the seconds between the snapshots of a database with this many bytes."""
+    if is_daily:
+        return DAY_SECONDS
     return min(max(60 * round(size / _BYTES_PER_MINUTE), MIN_INTERVAL_SECONDS), HOUR_SECONDS)
 
 
@@ -97,7 +101,8 @@ def _is_fragile(analysis: ClusterAnalysis) -> bool:
 
 def is_due(last: Backup, now: float) -> bool:
     """Whether the interval has passed, or the current cluster has no snapshot."""
-    return not last.series or now - last.current_at >= compute_interval(last.size) - _JITTER_SECONDS
+    interval = compute_interval(last.size, is_daily=last.is_daily)
+    return not last.series or now - last.current_at >= interval - _JITTER_SECONDS
 
 
 def has_become_fragile(last: Backup, analysis: ClusterAnalysis) -> bool:
@@ -116,7 +121,8 @@ def next_backup(last: Backup, analysis: ClusterAnalysis, guarded: Identity, now:
     if (identity := identity_by_leader(analysis)) is None:
         return replace(last, error=NO_LEADER)
     series = last.series or format_snapshot_timestamp(now)
-    return Backup(series, now, identity, current_at=now, was_fragile=_is_fragile(analysis))
+    planned = Backup(series, now, identity, current_at=now, was_fragile=_is_fragile(analysis))
+    return replace(planned, is_daily=last.is_daily)
 
 
 def is_redundant(planned: Backup, last: Backup) -> bool:
@@ -153,7 +159,7 @@ def is_overdue(last: Backup, now: float) -> bool:
 
 
 def _is_late(last: Backup, now: float) -> bool:
-    interval = compute_interval(last.size) if last.current_at else DAY_SECONDS
+    interval = compute_interval(last.size, is_daily=last.is_daily or not last.current_at)
     return now - max(last.at, last.current_at) > interval + _ATTEMPT_SECONDS
 
 

@@ -37,6 +37,8 @@ class ZooKeeper(ServerKind):
     def client(self, settings: Settings, access: Access, aws: AwsClients) -> RaftControl:
         return _build_client(settings.raft_port, access, managed=settings.membership != STATIC)
 
+    snapshots_leave_files = True
+
     def snapshots(self, settings: Settings, access: Access) -> SnapshotSource:
         from quorumshift.servers.zookeeper.snapshots import AdminServer
 
