@@ -86,6 +86,9 @@ NOT_RUN_HERE = {
     "aws ecs stop-task --cluster CLUSTER --task ARN": (
         "needs a restore; tests/launcher/restore/on_call stops the tasks that recover names"
     ),
+    "quorumshift uninstall --delete-service NAME --no-snapshot": (
+        "needs CloudFormation; tests/service_lifecycle/test_install_without_cluster.py runs it"
+    ),
     "etcdctl member remove": "needs etcd; tests/launcher/restore/test_setups.py runs it",
     **dict.fromkeys(
         find_recipes("quorumshift recover --snapshot .*"),

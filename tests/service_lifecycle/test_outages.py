@@ -106,7 +106,7 @@ def survive_the_loss_of_every_task(account, terminal):
     deploy_and_recover(account, terminal, "v3")
 
 
-def raise_the_quota(account, terminal, engine):
+def raise_the_quota(account, terminal):
     from quorumshift_rehearsal.programs.etcd import find_etcd
 
     client = Client(account)
@@ -121,14 +121,11 @@ def raise_the_quota(account, terminal, engine):
     assert terminal.run_for_json("quorumshift watch")["next"] == FULL_DATABASE_MANUAL
     assert "space exceeded" in client.put("later")
 
-    # Either command works with either engine. The Cloud Map name resolves to the tasks' addresses.
+    # The Cloud Map name resolves to the tasks' addresses.
     task = next(task for task in account.ecs.tasks() if task.pid and task.protected)
-    terminal.variables["URL"] = client.url
-    terminal.variables["ENDPOINT"] = f"{task.address}:{account.configuration.service.port}"
+    terminal.variables["ETCDCTL_ENDPOINTS"] = f"{task.address}:{account.configuration.service.port}"
     terminal.variables["PATH"] += f":{find_etcd().files['etcdctl'].parent}"
-    (disarm,) = find_recipes(
-        "(?s)curl .*" if engine == "codedeploy" else "etcdctl --endpoints .* disarm"
-    )
+    (disarm,) = find_recipes("etcdctl alarm disarm")
     terminal.run(disarm)
     assert client.put("later", LARGE_VALUE) == ""
     assert client.has("large/0")
@@ -157,7 +154,7 @@ def main(outage, engine, folder):
         if outage == "every-task-is-gone":
             survive_the_loss_of_every_task(account, terminal)
         else:
-            raise_the_quota(account, terminal, engine)
+            raise_the_quota(account, terminal)
 
 
 if __name__ == "__main__":
