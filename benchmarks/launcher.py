@@ -11,6 +11,7 @@ import re
 import socket
 import statistics
 import subprocess
+import sys
 import tempfile
 import time
 from collections.abc import Iterator, Mapping
@@ -66,6 +67,7 @@ def measure(command: str, match: str, runs: int) -> Section:
             if re.search(match, label):
                 samples = _measure_load(options, runs, is_secure=is_secure)
                 rows.append(_format_row(label, samples))
+                print(*rows[-1], sep=" | ", file=sys.stderr)  # the whole table takes a while
                 missed += [f"{label}: {goal}" for goal in _list_missed_goals(samples)]
     head = (
         f"Load and connections, etcd {find_etcd().version}",
@@ -176,7 +178,8 @@ def _build_grpc_proxy_command(address: str, folder: Path, tls: Path) -> list[str
     }
     if tls.exists():
         flags["cacert"] = tls / "ca.pem"
-        flags |= {"cert-file": tls / "task.pem", "key-file": tls / "task.key"}
+        for suffix in ("", "-file"):  # its two sides
+            flags |= {f"cert{suffix}": tls / "task.pem", f"key{suffix}": tls / "task.key"}
     options = (f"--{name}={value}" for name, value in flags.items())
     return [str(find_etcd().files["etcd"]), "grpc-proxy", "start", *options]
 

@@ -4,6 +4,7 @@ Each test installs one service and runs all the scenarios on it. It runs this mo
 because a process can hold only one simulated AWS. Pass ``-s`` to pytest to see the reports.
 """
 
+import contextlib
 import os
 import re
 import subprocess
@@ -95,7 +96,9 @@ def run_scenarios(service, terminal):
             assert all(map(LEADER_CHANGE.search, clients.report.failed_calls))
 
 
-def main(engine, folder):
+@contextlib.contextmanager
+def install_starter(engine, folder, **variables):
+    """Yield the service, whose tasks get these variables, and its operator's terminal."""
     from tests.service_lifecycle.empty_account import EmptyAccount  # slow to import
     from tests.service_lifecycle.service import SETTINGS
 
@@ -109,8 +112,8 @@ def main(engine, folder):
         # The blue tasks keep running for long enough that `stop` never comes too late.
         settings = {"deployment.engine": engine, "deployment.termination_wait_minutes": 5}
         terminal.edit_configuration(SETTINGS | settings)
-    # Every scenario outlasts several logins.
-    terminal.edit_configuration({"service.environment.QUORUMSHIFT_LOGIN_SECONDS": "30"})
+    for name, value in variables.items():
+        terminal.edit_configuration({f"service.environment.{name}": value})
     with EmptyAccount(terminal) as service:
         ecr = service.world.client("ecr")
         ecr.create_repository(repositoryName="orders", imageTagMutability="IMMUTABLE")
@@ -118,6 +121,12 @@ def main(engine, folder):
             service.push_image(tag)
         terminal.run("quorumshift install --yes")
         wait_until_whole(service, terminal, nodes=3)
+        yield service, terminal
+
+
+def main(engine, folder):
+    # Every scenario outlasts several logins.
+    with install_starter(engine, folder, QUORUMSHIFT_LOGIN_SECONDS="30") as (service, terminal):
         run_scenarios(service, terminal)
 
 

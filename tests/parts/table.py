@@ -113,7 +113,7 @@ OTHERS = (
     Row("models", r"^tests/(config/|usecases/|workflows/|report/test_)", BACKGROUND, together),
     Row(
         "etcd-clients",
-        r"^tests/etcd_clients/test_(deployments|upgrade.py::test_the_manual)",
+        r"^tests/etcd_clients/test_(deployments|heavy_load|upgrade.py::test_the_manual)",
         1,
         by_test,
     ),

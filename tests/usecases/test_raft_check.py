@@ -202,10 +202,10 @@ def test_nodes_that_deny_access_fail_the_status_check_and_get_no_changes() -> No
 def test_a_missing_member_list_is_reported_instead_of_an_unknown_leader_id() -> None:
     nodes = Nodes()
     nodes.distort = hide_member_list
-    assert (
-        list_failed_or_skipped(nodes.check().reads())[0]
-        == "ng member list: unknown. No list. Wait."
-    )
+    assert list_failed_or_skipped(nodes.check().reads())[:2] == [
+        "skip every node answers: because no task is known to be a member",
+        "ng member list: unknown. No list. Wait.",
+    ]
 
 
 def test_all_change_checks_pass_via_the_leader_and_restore_the_cluster() -> None:

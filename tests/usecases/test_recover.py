@@ -261,7 +261,7 @@ def test_restore_timeout_is_the_lambda_functions_remaining_time_minus_a_reserve(
         lost.add(f"new-{address}")
     tasks, given = MemoryRestart(lost), list[float]()
 
-    def post(address: str, port: int, path: str, body: Upload, seconds: float) -> JsonResponse:
+    def post(address, _port, _path, body, seconds, _security):
         given.append(seconds)
         MemoryRestart(lost).restore(address, body.size, body.pieces, seconds)
         return JsonResponse(202, {})
