@@ -23,6 +23,7 @@ _READ, _WRITE = 1, 4
 """The values of ``EPOLLIN`` and ``EPOLLOUT``."""
 _NOT_READY = (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError)
 _HANDSHAKE_SECONDS = 10.0
+_TLS_RECORD_BYTES = 16384
 _SOCKETS_PER_TURN = 32
 
 
@@ -102,11 +103,11 @@ class Channel:
 
     # These four prepare the connection, and must come before the first read or write.
 
-    async def connect(self, address: str, port: int) -> None:
-        """Connect the socket."""
+    async def connect(self, address: str, port: int, seconds: float) -> None:
+        """Connect the socket, which the peer has ``seconds`` to accept."""
         with contextlib.suppress(BlockingIOError):
             self.socket.connect((address, port))
-        await self._wait_until_ready(_WRITE)
+        await self._wait_until_ready(_WRITE, seconds)
         if code := self.socket.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
             raise OSError(code, os.strerror(code))
 
@@ -122,22 +123,27 @@ class Channel:
         self._poller = queue
         await self._wait_until_ready(_READ)
 
-    async def start_tls(self, context: ssl.SSLContext, server_name: str | None = None) -> None:
-        """Complete a TLS handshake, as the server unless there is a ``server_name`` to verify."""
+    async def start_tls(
+        self,
+        context: ssl.SSLContext,
+        server_name: str | None = None,
+        seconds: float = _HANDSHAKE_SECONDS,
+    ) -> None:
+        """Complete a TLS handshake, as the server unless there is a ``server_name`` to verify. The
+        peer has ``seconds`` for each of its messages."""
         self.socket = connection = context.wrap_socket(
             self.socket,
             server_side=server_name is None,
             server_hostname=server_name,
             do_handshake_on_connect=False,
         )
-        async with asyncio.timeout(_HANDSHAKE_SECONDS):
-            while True:
-                try:
-                    return connection.do_handshake()
-                except ssl.SSLWantReadError:
-                    await self._wait_until_ready(_READ)
-                except ssl.SSLWantWriteError:
-                    await self._wait_until_ready(_WRITE)
+        while True:
+            try:
+                return connection.do_handshake()
+            except ssl.SSLWantReadError:
+                await self._wait_until_ready(_READ, seconds)
+            except ssl.SSLWantWriteError:
+                await self._wait_until_ready(_WRITE, seconds)
 
     def receive(self) -> asyncio.Future[None]:
         """Wait until :attr:`received` may have grown."""
@@ -156,10 +162,11 @@ class Channel:
             self._update()
         return received[:size]
 
-    async def read_exactly(self, size: int) -> bytes:
-        """Wait for ``size`` bytes, which must not be more than :data:`PIECE`, and take them."""
+    async def read_exactly(self, size: int, seconds: float | None = None) -> bytes:
+        """Wait for ``size`` bytes, which must not be more than :data:`PIECE`, and take them. The
+        peer may be silent for ``seconds``."""
         while len(self.received) < size:
-            await self.receive()
+            await self._wait_for_peer(self.receive(), seconds)
         return self.take(size)
 
     def write(self, data: bytes | memoryview) -> None:
@@ -216,6 +223,8 @@ class Channel:
         try:
             if not (data := self.socket.recv(PIECE)):
                 raise EOFError("the connection was closed")
+            if len(data) == _TLS_RECORD_BYTES:
+                data = self._add_waiting_records(data)
             if sink := self._sink:
                 if passed := self._inspect(data):
                     sink.write(passed)
@@ -229,6 +238,14 @@ class Channel:
         if self.read_error or len(self.received) > PIECE:
             self._update()
         self._wake()
+
+    def _add_waiting_records(self, first: bytes) -> bytes:
+        """TLS returns one record for each read. The next read reports any error again."""
+        records = [first]
+        with contextlib.suppress(OSError):
+            while len(records) < PIECE // _TLS_RECORD_BYTES:
+                records.append(self.socket.recv(_TLS_RECORD_BYTES))
+        return b"".join(records)
 
     def _send(self) -> None:
         unsent = self.unsent
@@ -265,12 +282,24 @@ class Channel:
             self._events = events
             self._poller.watch(self._descriptor, events, self._on_ready)
 
-    async def _wait_until_ready(self, events: int) -> None:
+    async def _wait_until_ready(self, events: int, seconds: float | None = None) -> None:
         self._watch(events)
         try:
-            await self._wait()
+            await self._wait_for_peer(self._wait(), seconds)
         finally:
             self._watch(0)
+
+    async def _wait_for_peer(self, waiter: asyncio.Future[None], seconds: float | None) -> None:
+        """Don't blame the peer for a wait in our own queue. In a rush of new clients, every attempt
+        would time out, and be repeated."""
+        while True:
+            await asyncio.wait([waiter], timeout=seconds)
+            if waiter.done():
+                return
+            poll = select.poll()
+            poll.register(self._descriptor, self._events)
+            if not poll.poll(0):
+                raise TimeoutError
 
     def _wait(self) -> asyncio.Future[None]:
         self._waiter = asyncio.Future()

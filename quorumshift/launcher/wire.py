@@ -6,7 +6,6 @@ etcd needs for a whole request, so a head isn't parsed again if only its length 
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
 import functools
 import json
@@ -304,10 +303,9 @@ class Connections:
             with contextlib.ExitStack() as on_failure:
                 channel = Channel(socket.socket(), self._queue)
                 on_failure.callback(channel.close)
-                async with asyncio.timeout(_CONNECT_SECONDS):
-                    await channel.connect(address, self._port)
-                    if self._tls:
-                        await channel.start_tls(self._tls, address)
+                await channel.connect(address, self._port, _CONNECT_SECONDS)
+                if self._tls:
+                    await channel.start_tls(self._tls, address, _CONNECT_SECONDS)
                 on_failure.pop_all()
         except ssl.SSLCertVerificationError as error:
             raise NotTrusted(f"cannot verify {address}: {error.verify_message}") from None

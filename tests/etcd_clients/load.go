@@ -119,6 +119,7 @@ func openConnection(results *meter) []func(context.Context) error {
 	default:
 		log.Fatalf("unknown load %q", *loadKind)
 	}
+	must(call(context.Background()), "make the first call")
 	return slices.Repeat([]func(context.Context) error{call}, *callers)
 }
 

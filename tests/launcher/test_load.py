@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from quorumshift.launcher.channel import PIECE, Channel, ClientQueue
+from quorumshift.launcher.channel import PIECE, Channel, ClientQueue, Poller
 from quorumshift.launcher.listener import Listener
 from quorumshift.launcher.task import Task
 from quorumshift.servers.etcd.launcher.client import Gateway, Leader, View
@@ -115,6 +115,22 @@ def test_the_kernel_probes_an_idle_client_within_a_minute(connect):
 
     kind, ticks = asyncio.run(read_timer())
     assert (kind, int(ticks, 16) <= 60 * 100) == ("02", True)
+
+
+def test_a_wait_in_the_queue_does_not_count_as_the_peers_silence(connect):
+    class BackedUpQueue(Poller):
+        def watch(self, _descriptor, events, callback):
+            if events:
+                asyncio.get_running_loop().call_later(0.05, callback)
+
+    async def open_connection(server):
+        channel = Channel(socket.socket(), BackedUpQueue())
+        with contextlib.closing(channel):
+            await channel.connect(*server.getsockname(), seconds=0.01)
+            with pytest.raises(TimeoutError):  # this time, the peer is silent
+                await channel.read_exactly(1, seconds=0.01)
+
+    asyncio.run(open_connection(connect(socket.create_server(("127.0.0.1", 0)))))
 
 
 def test_a_client_that_stops_reading_holds_back_the_server_and_loses_nothing(connect):

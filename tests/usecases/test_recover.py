@@ -14,7 +14,7 @@ from types import SimpleNamespace
 import pytest
 
 from quorumshift.adapters.control_port import RecoveryPort
-from quorumshift.adapters.http import JsonResponse, Upload
+from quorumshift.adapters.http import JsonResponse
 from quorumshift.domain.cluster.observation import MemberListSource
 from quorumshift.domain.errors import (
     Transient,

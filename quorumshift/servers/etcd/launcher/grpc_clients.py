@@ -69,8 +69,7 @@ class GrpcClients:
         with contextlib.closing(upstream.channel) as server:
             server.write(http2.PREFACE)
             try:  # a frozen member must not make this task fail its health check
-                async with asyncio.timeout(_GREETING_SECONDS):
-                    client.write(await http2.read_first_frame(server))
+                client.write(await http2.read_first_frame(server, _GREETING_SECONDS))
             except wire.BROKEN:
                 await http2.refuse(client, NO_MEMBER)
             else:

@@ -119,10 +119,10 @@ class Relay:
         self.is_drained.set()
 
 
-async def read_first_frame(server: Channel) -> bytes:
+async def read_first_frame(server: Channel, seconds: float) -> bytes:
     """Return the server's SETTINGS, which must reach the client before anything else."""
-    head = await server.read_exactly(_HEAD_BYTES)
-    return head + await server.read_exactly(min(int.from_bytes(head[:3]), PIECE))
+    head = await server.read_exactly(_HEAD_BYTES, seconds)
+    return head + await server.read_exactly(min(int.from_bytes(head[:3]), PIECE), seconds)
 
 
 async def refuse(client: Channel, reason: str) -> None:
