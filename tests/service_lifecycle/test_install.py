@@ -61,7 +61,7 @@ def create(account, terminal):
     interrupt(terminal, INSTALL, at="orders-service: CREATE_IN_PROGRESS")
     output = terminal.run(INSTALL)
     assert "about $250 a month" in output
-    assert "address http://" in output
+    assert "ETCDCTL_ENDPOINTS=https://orders.orders.internal:23790" in output
     assert READY in output
     assert list(account.list_tasks().values()) == [True] * 3  # each task is protected
 
