@@ -136,7 +136,8 @@ class ControlPort:
             return 202, {"restarts": body["raftId"]}
         if handler := self._handlers.get(path):
             return 200, await handler(body)
-        return 404, {"error": "POST to /member, /bootstrap, /restart-alone or /restore"}
+        paths = ("/member", "/bootstrap", "/restart-alone", "/restore", *self._handlers)
+        return 404, {"error": f"POST to one of {', '.join(paths)}"}
 
     def _bootstrap(self, record: Bootstrap) -> None:
         """Start the member if the record lists this task. Repeating an accepted request does

@@ -16,7 +16,6 @@ import pytest
 
 from quorumshift.domain.cluster.unfinished_restore import Fence
 from quorumshift.domain.errors import Transient
-from quorumshift.servers.etcd.client import EtcdClient
 from quorumshift.servers.etcd.control import EtcdRaft
 from quorumshift.servers.statuses import leader_of, locate_member
 from tests.service_lifecycle.restoring import (
@@ -140,9 +139,7 @@ def finish_interrupted_restore(service, terminal):
     """The test takes the function's first steps itself, so that it can stop after each."""
     delete_a_key_after_a_deployment(service, terminal)
     location, view = find_deployment_snapshot(terminal), observe_cluster(service)
-    raft = EtcdRaft(
-        EtcdClient(service.configuration.raft.port), peer_port=service.configuration.raft.peer_port
-    )
+    raft = EtcdRaft(connect_as_root(service), peer_port=service.configuration.raft.peer_port)
     _, leader = locate_member(leader_of(view), view)
     others = [member for member in view.members if member.address != leader]
 
