@@ -41,7 +41,7 @@ class Core:
         asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, self._stop_requested.set)
         if self._relay is not None:
             await self._relay.start()
-        await ControlPort(self.node.task, self.membership).listen()
+        ControlPort(self.node.task, self.membership).listen()
 
     async def live(
         self, others: Iterable[Coroutine[Any, Any, Any]], drain: Callable[[], Awaitable[None]]
