@@ -114,7 +114,7 @@ class Deployments(Construct):
         return self._stacks.network.client_group if self._stacks.network else None
 
     @property
-    def client_secret(self) -> secretsmanager.ISecret | None:
+    def client_secret(self) -> secretsmanager.Secret | None:
         """The secret with which applications connect, or ``None`` without ``raft.secure``."""
         stack = self._stacks.service
         return stack.client_secret if stack else None

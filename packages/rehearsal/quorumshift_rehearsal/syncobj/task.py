@@ -119,7 +119,7 @@ async def _serve(node: Node) -> None:
     await api.setup()
     await web.TCPSite(api, node.address, node.task.raft_port).start()
     await front.start()
-    await ControlPort(node.task, membership).listen()
+    ControlPort(node.task, membership).listen()
     loops = [view.follow, membership.live]
     if node.relayed:
         PeerFiles(node.network).etcd_file(node.address).write_text(str(os.getpid()))

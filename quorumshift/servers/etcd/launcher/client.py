@@ -327,15 +327,23 @@ class Leader:
         self.term = term
         self.superseded = asyncio.Event()
         self.poll: asyncio.Task[bool] | None = None
-        self.requests: dict[asyncio.Timeout, float] = {}
-        """Each time limit expires this many seconds after another member leads, because the
-        response may never come."""
+        self._limits: dict[asyncio.Timeout, float] = {}
+
+    @contextlib.contextmanager
+    def trying(self, limit: asyncio.Timeout, grace: float = 0.0) -> Iterator[None]:
+        """Let ``limit`` expire ``grace`` seconds after another one leads: the answer may never
+        come."""
+        self._limits[limit] = grace
+        try:
+            yield
+        finally:
+            del self._limits[limit]
 
     def supersede(self) -> None:
         """Mark this leader as superseded by the leader of another term."""
         self.superseded.set()
         now = asyncio.get_running_loop().time()
-        for limit, grace in self.requests.items():
+        for limit, grace in self._limits.items():
             if not limit.expired():
                 limit.reschedule(now + grace)
 

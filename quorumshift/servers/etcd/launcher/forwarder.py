@@ -100,20 +100,17 @@ class Forwarder:
         before, is_read, is_responding = self._revision, head.path == _READ, False
         try:
             async with asyncio.timeout(_ANSWER_SECONDS) as limit:
-                server = None
-                leader.requests[limit] = 0.0 if is_read else RETRY_SECONDS
-                try:
+                with leader.trying(limit, 0.0 if is_read else RETRY_SECONDS):
                     server = await gateway.connections.borrow(leader.address)
-                    response = await server.send(head.with_body(body))
-                    if response.status < _SERVER_ERROR:
-                        first_piece = server.take_piece() or await server.read_piece()
-                        self._note_header(first_piece, leader)
-                        is_responding = True
-                        return await client.pass_on(response, first_piece, server)
-                    error = await server.body(_ERROR_BYTES)
-                finally:
-                    del leader.requests[limit]
-                    if server:
+                    try:
+                        response = await server.send(head.with_body(body))
+                        if response.status < _SERVER_ERROR:
+                            first_piece = server.take_piece() or await server.read_piece()
+                            self._note_header(first_piece, leader)
+                            is_responding = True
+                            return await client.pass_on(response, first_piece, server)
+                        error = await server.body(_ERROR_BYTES)
+                    finally:
                         gateway.connections.give_back(leader.address, server)
         except wire.NotSent as unsent:
             raise _Retry(str(unsent)) from None
