@@ -15,12 +15,15 @@ from typing import Any
 from urllib.parse import urlsplit
 from urllib.request import Request, urlopen
 
+import pytest
+
 from awsstage.core.world import REGION
 from awsstage.testing.service import until
 from quorumshift.cli.live_page import WebView
 from quorumshift.cli.main import build_parser, main
 from quorumshift.cli.service import Service
 from quorumshift.domain.deployment.approval import PAUSES
+from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.messages.notice import list_approval_commands
 from quorumshift.report.forecast import NEW_IMAGE
 from quorumshift_rehearsal.used_actions import FILE
@@ -59,7 +62,8 @@ def while_nothing_runs(stage: Stage) -> None:
         "was not found among this service's snapshots"
         in stage.run(2, "recover", "--snapshot", "s3://a/b")[1]
     )
-    assert "snapshots are off" in stage.run(2, "snapshot", "--save", *profile)[1]
+    with pytest.raises(InvalidRequest, match="snapshots are off"):  # because of --debug
+        stage.run(2, "snapshot", "--save", "--output", "json", *profile)
     assert stage.json(0, "recover")["plan"]["decision"] == "nothing"
     stdout, _ = stage.run(0, "plan", *profile)
     assert stdout.startswith("No deployment is in progress, so this plan assumes 3 new tasks.")

@@ -94,6 +94,10 @@ def a_description_of_what_runs(stage: Stage) -> None:
         "to do: adopt.service: this service appears to be managed by quorumshift"
     )
     assert todo.count("to do:") == 1
+    # The draft backs up nodes without volumes, but the sample's stacks have no snapshots.
+    draft, count = re.subn(r"(?m)^snapshot_days = 30 .*\n", "", Path(target).read_text())
+    assert count == 1
+    Path(target).write_text(draft)
     stdout, _ = stage.run(0, "doctor", "--config", target)
     assert "FAIL " not in stdout
     new = ("--name", "sample", "--server", "etcd", "--engine", "rolling")
