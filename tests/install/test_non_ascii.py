@@ -76,6 +76,7 @@ def test_recreating_keeps_configured_text_and_refuses_any_that_it_cannot_read(mi
 def unreachable_guard(miniature, monkeypatch):
     """The miniature stacks as a guard, which can't reach the nodes after any update."""
     tables = {
+        "format": 4,
         "service": {"name": miniature.name, "environment": {"SITE": CONFIGURED}},
         "deployment": {"engine": "rolling"},
         "discovery": {"cloud_map": "shop.internal"},
