@@ -18,10 +18,10 @@ app = cdk.App()
 env = cdk.Environment(account="123456789012", region="us-east-1")  # replace with your own
 
 configuration = Configuration(
-    service=Service(name="orders", port=8080, health_path="/health", desired_count=5),
+    service=Service(name="orders", port=8080, health_path="/health", desired_count=5, clients=()),
     environment=Environment(name="staging"),
     raft=Raft(dialect="etcd", port=2379, tolerance=2),
-    load_balancer=LoadBalancer(plain_http=True),
+    load_balancer=LoadBalancer(plain_http=True, internal=True),
 )
 orders = Deployments(app, "Orders", configuration, env=env)
 cdk.Tags.of(orders).add("team", "shop")

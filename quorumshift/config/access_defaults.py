@@ -32,20 +32,21 @@ def choose_access(configuration: Configuration, file_format: int | None) -> Conf
         configuration = replace(configuration, load_balancer=balancer)
         serves_own_api = raft.launcher or raft.port == service.port
         if is_old and configuration.creates_load_balancer and (serves_own_api or not file_format):
-            refusal = _explain_old_default("on the internet", "load_balancer.internal", False)
+            refusal = _explain_old_default("on the internet", "load_balancer.internal", True, False)
     # The ranges of an adopted VPC always had to be listed.
     has_own_vpc = is_private(configuration) and not configuration.adopt.vpc
     if is_old and has_own_vpc and isinstance(service.clients, UnsetList):
         service = replace(service, clients=(configuration.environment.vpc_range,))
         if not file_format:
-            refusal = _explain_old_default("in the VPC", "service.clients", service.clients)
-    return replace(configuration, service=replace(service, creation_refusal=refusal))
+            refusal = _explain_old_default("in the VPC", "service.clients", (), service.clients)
+    service = replace(service, clients=(*service.clients,), creation_refusal=refusal)  # now set
+    return replace(configuration, service=service)
 
 
-def _explain_old_default(where: str, key: str, value: object) -> str:
+def _explain_old_default(where: str, key: str, private: object, public: object) -> str:
     return (
         f"Anyone {where} could connect to the new service, because that was the default "
         f"before format {_FIRST_PRIVATE_FORMAT}. To admit only your clients, start the "
-        f"configuration file with format = {FORMAT}. To admit everyone, set {key} = "
-        f"{json.dumps(value)}."
+        f"configuration file with format = {FORMAT}, or use {key} = {json.dumps(private)}. To "
+        f"admit everyone, set {key} = {json.dumps(public)}."
     )

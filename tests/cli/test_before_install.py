@@ -42,7 +42,7 @@ COMMANDS_THAT_NEED_A_GUARD = [
 ]
 EXIT_CODES_WITHOUT_GUARD = {
     **dict.fromkeys(("approve", "reject", "pause", "resume"), 4),
-    **dict.fromkeys(("rollback", "recover", "unlock"), 2),
+    **dict.fromkeys(("rollback", "recover", "snapshot", "unlock"), 2),
 }
 
 

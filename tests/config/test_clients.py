@@ -55,9 +55,26 @@ def test_an_older_file_can_choose_its_clients(write, clients):
     assert not configuration.service.creation_refusal
 
 
-def test_a_configuration_built_in_python_is_private():
-    built = Configuration(Service("orders"), load_balancer=LoadBalancer(plain_http=True))
-    assert get_access(checked(built)) == (True, ())
+@pytest.mark.parametrize(
+    ("internal", "service", "access", "is_refused"),
+    [
+        (None, Service("orders"), (False, ()), True),
+        (False, Service("orders"), (False, ()), False),
+        (True, Service("orders"), (True, VPC), True),
+        (True, Service("orders", clients=()), (True, ()), False),
+    ],
+)
+def test_python_keeps_an_existing_services_access_and_creates_no_open_one_by_omission(
+    internal, service, access, is_refused
+):
+    balancer = LoadBalancer(plain_http=True, internal=internal)
+    configuration = checked(Configuration(service, load_balancer=balancer))
+    assert get_access(configuration) == access
+    assert bool(configuration.service.creation_refusal) is is_refused
+
+
+def test_a_private_file_stays_private_when_a_cdk_app_loads_it(write):
+    assert get_access(checked(load(write(f"format = 4\n{BLUE_GREEN}")))) == (True, ())
 
 
 @pytest.mark.parametrize(

@@ -143,6 +143,6 @@ def test_a_rolling_configuration_built_in_python_equals_the_one_loaded_from_a_fi
     file = tmp_path / "quorumshift.toml"
     file.write_text('format = 4\n[service]\nname = "orders"\n[deployment]\nengine = "rolling"\n')
     built = Configuration(
-        Service("orders"), raft=Raft(**raft), deployment=Deployment(engine="rolling")
+        Service("orders", clients=()), raft=Raft(**raft), deployment=Deployment(engine="rolling")
     )
     assert checked(built) == load(file, keys)

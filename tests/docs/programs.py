@@ -29,7 +29,7 @@ CDK_OPTIONS = {
 UNCHECKED_PROGRAMS = {
     *(".", "cd", "curl", "cut", "date", "docker", "export", "git", "gh", "jq", "kill"),
     *("done", "for", "while", "./target/debug/kv"),
-    *("mkdir", "openssl", "pip", "pipx", "printenv", "python3", "pytest", "uv", "vault"),
+    *("mkdir", "openssl", "pip", "pipx", "printenv", "printf", "python3", "pytest", "uv", "vault"),
 }
 """Programs whose arguments aren't checked. tests/wheels/test_readme.py runs the README's uses."""
 

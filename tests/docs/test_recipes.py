@@ -491,7 +491,7 @@ def test_recover_rebuilds_the_cluster_from_the_survivor(shell, script, monkeypat
     suspend_invariants(shell)
     world = shell.world
     port = MemoryRestart(SimpleNamespace(cluster=world.cluster, clock=Clock(world.functions)))
-    monkeypatch.setattr("quorumshift.adapters.control_port.RecoveryPort", lambda _: port)
+    monkeypatch.setattr("quorumshift.adapters.control_port.RecoveryPort", lambda *_: port)
     survivor, *lost = all_tasks(shell)
     for task in lost:
         world.service.end(task, LOST)

@@ -64,6 +64,7 @@ CONTEXTS = [
     BASE | {"service.capacity_providers": {"FARGATE_SPOT": 1}},
     BASE | {"raft.tls": "verify-full", "raft.snapshot_days": 30},
     BASE | LAUNCHER | {"raft.recovery_port": 2381},
+    BASE | LAUNCHER | {"raft.recovery_port": 2381, "raft.launcher": True},
     BASE | POSTGRES,
     BASE | {"raft.dialect": "http", "service.desired_count": 5, "scaling.minimum": 5},
     BASE | {"raft.dialect": "vault", "raft.vault.role": "guard"},

@@ -94,10 +94,21 @@ def test_a_test_rule_that_stays_on_blue_rolls_the_deployment_back(run):
 )
 def test_unreadable_rules_roll_the_deployment_back(run, error, reason):
     world, listener = build_world_and_listener()
-    listener.error = error
-    assert run(world) == set(BLUE)
+
+    def fail_once_deploying(_function):
+        listener.error = error if world.engine.all else None
+
+    assert run(world, fail_once_deploying) == set(BLUE)
     assert "green" not in world.handovers
     assert_rolled_back(world, reason)
+
+
+@pytest.mark.parametrize("error", [ACCESS_DENIED, SERVER_ERROR], ids=["denied", "unavailable"])
+def test_no_deployment_starts_while_the_rules_are_unreadable(run, error):
+    world, listener = build_world_and_listener()
+    listener.error = error
+    assert run(world) == set(BLUE)
+    assert (world.end[0], world.engine.all) == ("Failed", {})
 
 
 def test_an_approval_cannot_start_the_handover_while_a_rule_is_on_blue(run):

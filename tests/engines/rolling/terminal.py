@@ -113,11 +113,14 @@ def record_histories(world: Any) -> dict[str, _History]:
         description, end = describe(executionArn), world.machines.named(executionArn).ended
         return description | ({"error": end.error, "cause": end.cause} if end else {})
 
+    def read_history(executionArn: str, **_: Any) -> dict[str, Any]:
+        if executionArn not in histories:
+            describe(executionArn)  # raises ExecutionDoesNotExist
+        return {"events": histories[executionArn].events[::-1]}
+
     world.machines.start = started
     steps["describe_execution"] = described
-    steps["get_execution_history"] = lambda executionArn, **_: {
-        "events": histories[executionArn].events[::-1]
-    }
+    steps["get_execution_history"] = read_history
     return histories
 
 

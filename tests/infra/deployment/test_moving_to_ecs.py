@@ -110,9 +110,11 @@ def test_cleanup_functions_may_describe_listeners_only_for_a_moved_service(
             in template.granted(template.target(function["Role"]))
         }
 
-    measuring = map(NAMES.function, ("VerifyRollback", "NotifyFailed", "Watchdog", "Keep"))
+    measuring = map(
+        NAMES.function, ("VerifyRaft", "VerifyRollback", "NotifyFailed", "Watchdog", "Keep")
+    )
     assert readers(Template(merge_stacks(synthesized(ETCD, MOVED_TO_ECS_ENGINE)))) == set(measuring)
-    assert readers(by_ecs) == set()
+    assert readers(by_ecs) == {NAMES.function("VerifyRaft")}  # it looks for other listeners
 
 
 def test_adopted_codedeploy_service_moves_to_ecs_with_its_production_listener() -> None:

@@ -132,7 +132,9 @@ def test_kafka_python_is_packaged_only_for_kafka(file, tmp_path):
     assert libraries.find_unused(load(file)) == ()
     three = {"cluster.services": NAMES[:3], "service.desired_count": 3}
     unused = libraries.find_unused(load(file, three | {"raft.dialect": "zookeeper"}))
-    listed = libraries._write_requirements(tmp_path / "list", unused).read_text()
+    listed = libraries._copy_without(
+        libraries.REQUIREMENTS_FILE, tmp_path / "list", unused
+    ).read_text()
     assert "kafka" not in listed
     assert "kazoo==" in listed  # ZooKeeper's client library
 
