@@ -120,7 +120,9 @@ def measure_packaging(_options: argparse.Namespace) -> Section:
 
 def measure_launcher(options: argparse.Namespace) -> Section:
     """Compare the launcher's cost per request with etcd's own port and with other proxies."""
-    return launcher.measure("make bench ARGS='--only launcher'", options.match, options.runs or 3)
+    runs = options.runs or 3
+    command = f"make bench ARGS='--only launcher --runs {runs}'"
+    return launcher.measure(command, options.match, runs)
 
 
 def measure_restore(_options: argparse.Namespace) -> Section:

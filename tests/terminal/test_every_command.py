@@ -103,6 +103,7 @@ BLUE_GREEN_COMMANDS = (
     CommandCase("status", "tag v2"),
     CommandCase("verify", "Healthy"),
     CommandCase("recover", "The cluster has a quorum"),
+    CommandCase("snapshot", "snapshots are off", 2),
     CommandCase("plan", "promote g1"),
     CommandCase("watch", "╭─ Deployed"),
     CommandCase("history", "Deployed"),
