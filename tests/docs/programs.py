@@ -10,6 +10,7 @@ import re
 import runpy
 import sys
 from collections.abc import Callable, Sequence
+from fnmatch import fnmatch
 from typing import Any
 
 import pytest
@@ -154,7 +155,14 @@ def _check_npx(words: list[str]) -> str:
     return ""
 
 
+def _check_servers(names: list[str]) -> str:
+    cases = re.findall(r"^    ([\w.-]+\*?)\)", (ROOT / "scripts/servers.sh").read_text(), re.M)
+    unknown = [name for name in names if not any(fnmatch(name, case) for case in cases)]
+    return f"servers.sh can't install {unknown}" if unknown else ""
+
+
 _CHECKS = {
+    "servers.sh": _check_servers,
     "quorumshift": _check_quorumshift,
     "make": _check_make,
     "aws": _check_aws,

@@ -74,6 +74,7 @@ def test_toml_and_python_blocks_have_valid_syntax(block: Block) -> None:
         ("quorumshift deploy --imgae v2", "--imgae"),
         ("quorumshift rehearse --nodes 4", "refuses"),
         ("make rehearsal", "no target"),
+        ("scripts/servers.sh haprox", "can't install"),
         ("make rehearse ARGS='--fualt stop'", "--fualt"),
         ("make bench ARGS='--only nothing'", "refuses"),
         ("make soak ARGS=--sede", "refuses"),
