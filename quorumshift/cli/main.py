@@ -85,9 +85,10 @@ For example, to guard services node-1 to node-3 in the ECS cluster named main:
 _SHARED_MODULES = {
     "approval": ("approve", "reject"),
     "build": ("synth", "package"),
+    "history": ("history", "report"),
     "install": ("install", "uninstall"),
     "overrule": ("unlock", "pause"),
-    "status": ("status", "verify", "history", "report"),
+    "status": ("status", "verify"),
     "tooling": ("schema", "complete"),
     "undo": ("stop", "rollback"),
 }

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from quorumshift.cli.commands import status as report
+from quorumshift.cli.commands import history as report
 from quorumshift.domain.errors import Transient
 from quorumshift.names import Names
 from tests.adapters.aws.api import make_client_error

@@ -20,8 +20,8 @@ from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus,
 from quorumshift.domain.errors import Transient
 from quorumshift.domain.messages.execution import Position
 from quorumshift.domain.serialization import to_json
-from quorumshift.report import pages as history
 from quorumshift.report import record as chronicle
+from quorumshift.report.render import history
 from quorumshift_rehearsal.samples import ETCD
 from tests.usecases.stop_account import FAILED, STOP_REQUEST, Account, run_stop
 

@@ -12,7 +12,7 @@ from hypothesis import given
 
 from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.cluster.policy import Capabilities, Policy
-from quorumshift.domain.serialization import from_json, to_json
+from quorumshift.domain.serialization import INLINE, OPTIONAL, from_json, stored_as, to_json
 from tests.domain.strategies import dialects, observations, policies
 
 
@@ -189,3 +189,22 @@ def test_policies_and_capabilities_round_trip_through_json(
 ) -> None:
     assert from_json(Policy, json.loads(json.dumps(to_json(policy)))) == policy
     assert from_json(Capabilities, json.loads(json.dumps(to_json(dialect)))) == dialect
+
+
+def test_optional_key_is_written_only_if_it_differs_from_its_default() -> None:
+    @dataclass(frozen=True)
+    class Document:
+        old: str | None = field(default=None, metadata=OPTIONAL | stored_as("from"))
+
+    assert to_json(Document()) == {}
+    assert to_json(Document("")) == {"from": ""}
+
+
+def test_inline_field_adds_its_keys_to_the_enclosing_object() -> None:
+    @dataclass(frozen=True)
+    class Document:
+        count: int
+        part: Inner | None = field(default=None, metadata=INLINE)
+
+    assert to_json(Document(1)) == {"count": 1}
+    assert to_json(Document(1, Inner("a"))) == {"count": 1, "someText": "a"}

@@ -34,12 +34,12 @@ from quorumshift.domain.messages.notice import Notification, build_unreconciled_
 from quorumshift.domain.messages.outcome import Messages
 from quorumshift.domain.messages.slack import build_slack_payload
 from quorumshift.domain.request.preview import Change, Preview
-from quorumshift.report import pages as history
 from quorumshift.report import pages as preview
 from quorumshift.report import pages as status
 from quorumshift.report import record as records
 from quorumshift.report.github import JobLog, format_job_summary
 from quorumshift.report.nodes import build_node_rows
+from quorumshift.report.render import history
 from quorumshift.report.terminal import live_display
 from quorumshift.report.timeline import Timeline
 from quorumshift.report.watch_screen import Picture, build_scene

@@ -13,8 +13,9 @@ from quorumshift.domain.cluster.health import assess_health
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.serialization import to_json
 from quorumshift.report.nodes import build_node_rows, format_node_table
-from quorumshift.report.pages import describe_previous_rollback, format_status_page, format_verdict
-from quorumshift.report.pages import format_history_page as history
+from quorumshift.report.pages import format_status_page, format_verdict
+from quorumshift.report.render.history import describe_previous_rollback
+from quorumshift.report.render.history import format_history_page as history
 from quorumshift.report.status_summary import summarize_status
 from tests.domain.strategies import fleet
 

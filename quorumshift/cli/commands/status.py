@@ -1,26 +1,22 @@
-"""The read-only commands ``status``, ``verify``, ``history`` and ``report``."""
+"""The read-only commands ``status`` and ``verify``."""
 
 from __future__ import annotations
 
 import argparse
 import contextlib
-import functools
-import sys
 import time
 from collections.abc import Sequence
-from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from quorumshift.cli.errors import ExitCode, report_exit
+from quorumshift.cli.errors import ExitCode
 from quorumshift.cli.service import (
     Service,
-    add_execution,
     add_options,
     put,
     tell,
     with_service,
 )
-from quorumshift.domain.errors import ObservationFailed, QuorumshiftError, Transient
+from quorumshift.domain.errors import ObservationFailed, Transient
 from quorumshift.domain.serialization import get_mapping
 from quorumshift.report.wrapping import get_page_width
 
@@ -31,7 +27,6 @@ if TYPE_CHECKING:
     from quorumshift.report.nodes import NodeRow
 
 
-_MOST_LISTED = 1000
 _ECR_SECONDS = 3
 
 
@@ -269,120 +264,3 @@ def _names(service: Service, seen: ClusterObservation) -> dict[str, str]:
     except ObservationFailed as error:
         tell(f"Could not look up the node names: {error}")
         return {}
-
-
-def add_history(command: Any) -> None:
-    """Define ``quorumshift history``."""
-    command.description = "List recent deployments or the guard's recent actions, newest first."
-    command.epilog = "exit codes: 0 success; 1 AWS was unreachable; 2 bad usage."
-    command.add_argument(
-        "--limit",
-        type=_limit,
-        metavar="N",
-        help=f"the maximum number of entries, from 1 to {_MOST_LISTED} (default: 10, or 100 with "
-        "--actions)",
-    )
-    command.add_argument(
-        "--actions",
-        action="store_true",
-        help="list the guard's actions and any manual overrides, including who made each override "
-        "and why",
-    )
-    add_options(command)
-    command.set_defaults(run=with_service("history", _history))
-
-
-def _limit(text: str) -> int:
-    if not text.isdigit() or not 1 <= int(text) <= _MOST_LISTED:
-        raise argparse.ArgumentTypeError(f"{text!r} is not a number from 1 to {_MOST_LISTED}")
-    return int(text)
-
-
-def _history(service: Service, options: argparse.Namespace) -> int:
-    from quorumshift.domain.serialization import to_json
-    from quorumshift.report.pages import format_actions_page, format_history_page
-    from quorumshift.report.record import build_execution_record
-
-    columns = get_page_width() if sys.stdout.isatty() else 0
-    if options.actions:
-        actions = service.views.list_actions(options.limit or 100)
-        put(options.output, to_json(actions), lambda: format_actions_page(actions, columns))
-        return ExitCode.OK
-    now = time.time()
-    records = [
-        build_execution_record(one, service.executions.read_position(one.id), now)
-        for one in service.executions.newest(options.limit or 10)
-    ]
-    put(options.output, records, lambda: format_history_page(records, columns))
-    return ExitCode.OK
-
-
-def add_report(command: Any) -> None:
-    """Define ``quorumshift report``."""
-    command.description = (
-        "Save a deployment report as a single HTML file. Its interactive timeline shows the "
-        "traffic, the state of the Raft cluster, how the votes moved, and the result of each "
-        "lifecycle hook."
-    )
-    command.epilog = (
-        "exit codes: 0 success; 1 AWS was unreachable, or the file could not be written; 2 bad "
-        "usage."
-    )
-    add_execution(command)
-    command.add_argument(
-        "-o",
-        "--file",
-        type=Path,
-        metavar="FILE",
-        help="the file to write (default: the execution's name plus .html, in the current folder)",
-    )
-    command.add_argument(
-        "--share",
-        action="store_true",
-        help="omit account IDs, addresses and the deployment's initiator, so that you can share "
-        "the report",
-    )
-    add_options(command)
-    command.set_defaults(run=with_service("report", _report))
-
-
-def _report(service: Service, options: argparse.Namespace) -> int:
-    from quorumshift.report.web.page import read_page_model, remove_report_advice, render_html
-    from quorumshift.report.web.sharing import shared
-
-    execution = service.execution(options.execution)
-    policy = service.configuration.raft.policy
-    model = read_page_model(
-        service.executions, service.handover_histories, execution.id, policy, service.names.cluster
-    )
-    model.installed_environment = service.installed_environment
-    document = remove_report_advice(model.build_full_data(execution, time.time()))
-    if document["tasks"] and not options.share:
-        document["tasks"] = _with_logs(service, document["tasks"])
-    if options.share:
-        document = shared(document)
-    file = options.file or Path(f"{document['execution']}.html")
-    try:
-        file.write_text(render_html(document), encoding="utf-8")
-    except OSError as error:
-        return report_exit("report", f"cannot write {file}: {error.strerror}", ExitCode.BROKEN)
-    written = {"file": str(file), "execution": execution.name, "ending": document["ending"]}
-    put(options.output, written, lambda: f"{document['title']}: {file}")
-    return ExitCode.OK
-
-
-def _with_logs(service: Service, tasks: list[dict[str, Any]]) -> list[dict[str, Any]]:
-    """Attach to each task the log that its own revision names. An unreadable log does not fail the
-    report."""
-    from quorumshift.adapters.aws.account import readable_errors
-
-    logs = functools.cache(service.task_logs)
-
-    def log_of(task: dict[str, Any]) -> str:
-        try:
-            with readable_errors(service.names):
-                return logs(task["revision"]).read_tail(task["task"])
-        except QuorumshiftError as error:
-            return f"(could not read the task's log: {error})"
-
-    return [{**one, "log": log_of(one)} for one in tasks]

@@ -15,7 +15,7 @@ import pytest
 
 from quorumshift.domain.errors import Transient
 from quorumshift.domain.logged_action import LoggedAction
-from quorumshift.report.pages import format_actions_page
+from quorumshift.report.render.history import format_actions_page
 from tests.crash.service import LOST
 from tests.engines.rolling.scenarios import cluster, list_old_followers
 

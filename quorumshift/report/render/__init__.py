@@ -1,0 +1,1 @@
+"""Formats the documents of ``report.model`` as text. Nothing here calls AWS."""
