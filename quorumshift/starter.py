@@ -20,6 +20,7 @@ from quorumshift.adopt.team_tables import insert_team_tables
 from quorumshift.domain.errors import InvalidRequest
 
 CONFIGURATION = "quorumshift.toml"
+DEFAULT_SERVER = "http"
 DOCKERFILE = "Dockerfile"
 LAUNCHER = "launcher.pyz"
 _SOURCES = Path(__file__).parents[1]
@@ -131,13 +132,15 @@ def refuse_existing(file: Path, advice: str) -> None:
 
 
 def write_new_files(contents: Mapping[Path, bytes]) -> None:
-    """Create all the files, or none if one already exists or can't be written. Raises
-    ``InvalidRequest``."""
+    """Create all the files, or none if one already exists or can't be written. Only the first
+    file's folder has to exist. Raises ``InvalidRequest``."""
     for file in contents:
         refuse_existing(file, "move the file, or use an empty directory")
     written: list[Path] = []
     for file, content in contents.items():
         try:
+            if written:
+                file.parent.mkdir(parents=True, exist_ok=True)
             with file.open("xb") as stream:
                 written.append(file)
                 stream.write(content)

@@ -1,5 +1,5 @@
-# Deploys when you push to the release branch, or run the workflow manually.
-# Set these variables in the "production" environment (see docs/guides/github-actions.md):
+# Deploys when you push to the release branch. Run it manually to deploy or to roll back.
+# Set these variables in the job's environment (see `quorumshift manual github-actions`):
 #   AWS_REGION
 #   AWS_ROLE_ARN       the stack's GitHubRole output
 #   STATE_MACHINE_ARN  the stack's Deploy output
@@ -12,6 +12,11 @@ on:
     branches: [release]
   workflow_dispatch:
     inputs:
+      action:
+        description: Deploy what you enter below, or roll back to the previous release
+        type: choice
+        options: [deploy, rollback]
+        default: deploy
       task-definition:
         description: >-
           The task definition (current, previous, family:revision or an ARN). Defaults to current
@@ -70,11 +75,20 @@ jobs:
           # Set this to true to deploy the image that the task definition names, such as a
           # third-party server's, instead of the pushed commit's image.
           PINNED_IMAGE: false
+          ACTION: ${{ inputs.action }}
+          TARGET: ${{ inputs.task-definition || inputs.image }}
         run: |
           # Refuse a commit that needs a stack update first, for example to add a migration.
           if [ -e quorumshift.toml ] || [ -n "$CONFIG" ]; then
             echo "config=${CONFIG:-quorumshift.toml}"
           fi >>"$GITHUB_OUTPUT"
+          if [ "$ACTION" = rollback ]; then
+            if [ -n "$TARGET" ]; then
+              echo "::error::A rollback takes no task definition or image. Leave both empty, or choose deploy."
+              exit 2
+            fi
+            echo "task-definition=previous" >>"$GITHUB_OUTPUT"
+          fi
           if [ "$GITHUB_EVENT_NAME" = workflow_dispatch ]; then
             exit 0 # a manual run deploys its own inputs
           fi
@@ -112,7 +126,7 @@ jobs:
           allow-degraded: ${{ inputs.allow-degraded }}
           skip-pre-deploy: ${{ inputs.skip-pre-deploy }}
       - if: steps.deploy.outcome == 'skipped'
-        run: echo "::warning::Nothing was deployed. Set AWS_REGION, AWS_ROLE_ARN and STATE_MACHINE_ARN in the production environment (see docs/guides/github-actions.md)."
+        run: echo "::warning::Nothing was deployed. Set AWS_REGION, AWS_ROLE_ARN and STATE_MACHINE_ARN in the job's environment (see the manual's github-actions page)."
       # Upload the HTML report. Anyone with read access to the repository can open it.
       - uses: actions/upload-artifact@cf430e030ddbb5b0abf93d22962f4752f3646cd9 # v7.0.2
         if: ${{ !cancelled() && steps.deploy.outputs.report != '' }}

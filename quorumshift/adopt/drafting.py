@@ -1,4 +1,4 @@
-"""Drafts a first ``quorumshift.toml``, for a new service or from a running one.
+"""Drafts a first ``quorumshift.toml`` from a running service.
 
 Anything that couldn't be read becomes a comment. A guessed server type gets ``guessed = true``,
 which ``doctor`` reports. Most ``_draft_…`` functions yield the lines of one TOML table.
@@ -30,7 +30,7 @@ from quorumshift import registry
 from quorumshift.adapters.aws.ecs.instances import FIRST_DYNAMIC, LAST_DYNAMIC
 from quorumshift.adopt.backups import draft_snapshot_keys
 from quorumshift.adopt.obstacles import SECRETS_MANAGER, list_to_dos
-from quorumshift.adopt.running_service import RunningService, usual_raft_keys
+from quorumshift.adopt.running_service import RunningService
 from quorumshift.adopt.team_tables import insert_team_tables
 from quorumshift.config.deployment import MAX_DEADLINE_MINUTES, MAX_OWN_ALARMS, Deployment
 from quorumshift.config.keys import ARM64
@@ -47,13 +47,6 @@ _MAX_ON_DEMAND_BASE = 9
 _SPARE_MINUTES = 120
 """The part of a deadline that is reserved for green's start and for the handover."""
 _GUESSED_LINE = "guessed = true # TO DO: review the settings in [raft], then delete this line"
-
-
-def draft_new_service(name: str) -> str:
-    """Draft the configuration of a new service with this name."""
-    server_lines = _draft_server_keys(Raft().dialect, usual_raft_keys(Raft().dialect))
-    text = _NEW_SERVICE_TEMPLATE.replace("SERVER", "\n".join(server_lines)).replace("NAME", name)
-    return insert_team_tables(text)
 
 
 def draft_running_service(running: RunningService) -> str:
@@ -381,49 +374,3 @@ def _format_key(name: str, value: str | int | bool | tuple[str, ...]) -> str:
     """Format a TOML ``name = value`` line, quoting the name if necessary."""
     key = name if re.fullmatch(r"[A-Za-z0-9_-]+", name) else json.dumps(name, ensure_ascii=False)
     return f"{key} = {json.dumps(value, ensure_ascii=False)}"
-
-
-_NEW_SERVICE_TEMPLATE = """\
-# Configures an ECS service and its deployments. See `quorumshift manual configuration` for all
-# keys, and run `quorumshift doctor` to check your AWS account.
-format = 4
-
-[service]
-# AWS resource names are derived from this name.
-name = "NAME"
-# The container and port that receive traffic from the load balancer.
-container = "app"
-port = 8080
-# This path must return a 2xx status when the task is ready for traffic.
-health_path = "/health"
-# The number of tasks: 3, 5, 7 or 9. Each task runs one voting node.
-desired_count = 3
-cpu = 256
-memory = 512
-# The initial image tag. It must already exist in the ECR repository NAME.
-image_tag = "v1"
-
-# The container's plain-text environment variables. Don't put secrets here.
-[service.environment]
-
-# Secrets to generate and pass to the container, as VARIABLE = "secret-name".
-[service.secrets]
-
-# The server type and its ports. If your service has its own Raft implementation, see
-# `quorumshift manual your-own-raft`.
-[raft]
-SERVER
-
-[load_balancer]
-# Only clients with the security group that `quorumshift install` prints can connect. To let anyone
-# on the internet connect instead, set this to false before you install.
-internal = true
-# For HTTPS, set your AWS Certificate Manager certificate and the hostname that it covers:
-# certificate = "arn:aws:acm:REGION:ACCOUNT:certificate/ID"
-# host = "NAME.example.com"
-# Without a certificate, clients connect over unencrypted HTTP:
-plain_http = true
-
-[deployment]
-config = "CodeDeployDefault.ECSLinear10PercentEvery1Minutes"
-"""

@@ -52,4 +52,5 @@ def test_a_terminal_is_asked_until_it_gives_an_address_or_nothing(
 
 def test_a_script_is_not_asked(file, capsys):
     assert init(file) == 0
-    assert (capsys.readouterr().err, load(file).notifications.email) == ("", "")
+    assert "Email address" not in capsys.readouterr().err
+    assert load(file).notifications.email == ""

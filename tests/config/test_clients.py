@@ -6,7 +6,6 @@ import re
 import pytest
 
 from quorumshift import starter
-from quorumshift.adopt.drafting import draft_new_service
 from quorumshift.config import Configuration, LoadBalancer, Service, checked, load
 from quorumshift.config.effects import read_checked_keys
 from quorumshift.config.reading import as_stored, differences, from_stored
@@ -128,7 +127,8 @@ def test_the_etcd_starter_never_becomes_public_by_losing_a_line(write):
 
 
 def test_plain_init_drafts_a_private_service(write):
-    assert get_access(load(write(draft_new_service("orders")))) == (True, ())
+    text = starter.build_files("http", "orders")[starter.CONFIGURATION].decode()
+    assert get_access(load(write(text))) == (True, ())
 
 
 @pytest.mark.parametrize(

@@ -9,7 +9,7 @@ import tomllib
 import pytest
 
 from quorumshift import starter
-from quorumshift.adopt.drafting import RunningService, draft_new_service, draft_running_service
+from quorumshift.adopt.drafting import RunningService, draft_running_service
 from quorumshift.config import load
 from quorumshift.config.reading import checked, load_raft
 from quorumshift.domain.errors import InvalidConfiguration
@@ -65,7 +65,6 @@ def test_every_example_and_generated_file_declares_the_current_format():
             starter.build_files(one, "a1")[starter.CONFIGURATION].decode()
             for one in starter.list_servers()
         ),
-        draft_new_service("orders"),
         draft_running_service(RunningService("shop", "orders", "ECS", 3)),
     ]
     assert {tomllib.loads(text).get("format") for text in texts} == {FORMAT}

@@ -3,6 +3,10 @@
 A part is a named group of tests (see tests/parts/table.py).
 """
 
+import subprocess
+
+import pytest
+
 from tests.github.push_inputs import compute_push_inputs, load_workflow_jobs
 from tests.parts.table import PARTS
 from tests.python_versions import MINORS
@@ -46,3 +50,11 @@ def test_a_manual_run_passes_only_the_configuration_file(tmp_path):
     (tmp_path / "task-definition.json").touch()
     variables = {"GITHUB_EVENT_NAME": "workflow_dispatch", "CONFIG": "production.toml"}
     assert compute_push_inputs(tmp_path, "0a1b2c3", **variables) == {"config": "production.toml"}
+
+
+def test_a_manual_rollback_deploys_the_previous_release_and_refuses_another_target(tmp_path):
+    variables = {"GITHUB_EVENT_NAME": "workflow_dispatch", "ACTION": "rollback"}
+    assert compute_push_inputs(tmp_path, "0a1b2c3", **variables) == {"task-definition": "previous"}
+    with pytest.raises(subprocess.CalledProcessError) as refusal:
+        compute_push_inputs(tmp_path, "0a1b2c3", **variables, TARGET="orders:1")
+    assert "::error::A rollback takes no task definition" in refusal.value.output

@@ -98,7 +98,7 @@ def test_a_message_links_to_the_dashboard_of_its_region():
 
 @pytest.mark.parametrize(
     ("server", "engine"),
-    [*((server, "rolling") for server in starter.list_servers()), ("etcd", "")],
+    [*((server, "") for server in starter.list_servers()), ("etcd", "rolling")],
 )
 def test_starter_configuration_sets_names_by_region(tmp_path, server, engine):
     file = tmp_path / starter.CONFIGURATION

@@ -24,8 +24,9 @@ _SERVICE = re.compile(r"(?:arn:[\w-]+:ecs:([\w-]+):\d{12}:(?:service|cluster)/)?
 def add_to(verb: Any) -> None:
     """Define the command's description and options."""
     verb.description = (
-        "Create a commented quorumshift.toml for a new or existing cluster. This command never "
-        "overwrites a file, and changes nothing in AWS."
+        "Create a commented quorumshift.toml for a new or existing cluster. By default, it's for "
+        "your own Raft service, and comes with a GitHub workflow that deploys it. This command "
+        "never overwrites a file, and changes nothing in AWS."
     )
     verb.epilog = (
         "exit codes: 0 file created; 1 couldn't read the ECS service; 2 bad usage, the file "
@@ -56,7 +57,8 @@ def add_to(verb: Any) -> None:
         "--server",
         choices=starter.list_servers(),
         metavar="NAME",
-        help="the server that the cluster runs. If the server has built-in support, init also "
+        help=f"the server that the cluster runs (default: {starter.DEFAULT_SERVER}, which is your "
+        "own Raft service). For another server with built-in support, init also "
         "creates the files for building its container image. If it has a preset (a ready-made set "
         "of checks), init copies the preset into the configuration. With --from-service, you can "
         "choose only a server that has a preset. "
@@ -102,7 +104,7 @@ def _run(options: argparse.Namespace) -> int:
     from quorumshift.adopt import presets
     from quorumshift.adopt.backups import explain_missing_backup
     from quorumshift.adopt.cost import describe_cost
-    from quorumshift.adopt.drafting import draft_new_service
+    from quorumshift.adopt.github_workflow import connect_to_github
     from quorumshift.adopt.running_service import short_name
     from quorumshift.cli.recipient import add_recipient, parse_email
     from quorumshift.config import load
@@ -129,35 +131,36 @@ def _run(options: argparse.Namespace) -> int:
     preset = "" if options.server in registry.SERVERS else options.server or ""
     which = "" if target == default_configuration() else f" --config {target}"
     has_volumes = options.server in presets.list_names()  # an example that knows no service
-    if options.server and not options.from_service:
+    github = None
+    if options.from_service:
+        text, left, preset, has_volumes = _from_service(options)
+        files = {target: escape_control_characters(text).encode()}
+        doctor = command_line("doctor", options, with_file=True)
+        then = f"{'resolve the to-do items above, then ' if left else ''}run `{doctor}`"
+    else:
+        server = options.server or starter.DEFAULT_SERVER
         files = {
             target if file == starter.CONFIGURATION else target.with_name(file): content
-            for file, content in starter.build_files(
-                options.server, name, options.engine or ""
-            ).items()
+            for file, content in starter.build_files(server, name, options.engine or "").items()
         }
         then = f"run `quorumshift rehearse{which}`, then `quorumshift install{which}`"
-        if options.server in presets.list_names():
+        if server in presets.list_names():
             left = presets.list_caveats(preset)
             then = f"resolve the TO DO comments in the file, then run `quorumshift doctor{which}`"
-    else:
-        text, left, preset, has_volumes = (
-            _from_service(options)
-            if options.from_service
-            else (draft_new_service(name), (), "", False)
-        )
-        files = {target: escape_control_characters(text).encode()}
-        first = "" if options.from_service else "edit the file for your service, then "
-        doctor = command_line("doctor", options, with_file=True)
-        then = f"{'resolve the to-do items above, then ' if left else first}run `{doctor}`"
+        elif server == starter.DEFAULT_SERVER:
+            github = connect_to_github(target, files[target].decode())
+            files, left = github.files, github.to_dos
+            then = "follow `quorumshift manual from-a-repository`"
     files[target] = add_recipient(files[target], email)
     starter.write_new_files(files)
-    for sentence in (*left, *(_unreadable(target, left) if options.from_service else ())):
+    for sentence in (*left, *(_unreadable(target, left) if options.from_service or github else ())):
         tell(f"to do: {sentence}")
     if limits := describe_preset_limits(preset):
         tell(f"note: {limits}")
     lines = [f"Created {and_list([str(file) for file in files])}"]
-    if image_files := [file for file in files if file != target]:
+    if github:
+        lines.append(github.summary)
+    elif image_files := [file for file in files if file != target]:
         lines.append(git_settings.protect_files(image_files))
     with contextlib.suppress(InvalidConfiguration):  # the next command reports it
         configuration = load(target)

@@ -16,7 +16,7 @@ from typing import Any
 import pytest
 
 from quorumshift import starter
-from quorumshift.adopt.drafting import draft_new_service, draft_running_service
+from quorumshift.adopt.drafting import draft_running_service
 from quorumshift.adopt.obstacles import list_to_dos
 from quorumshift.adopt.running_service import (
     RunningContainer,
@@ -76,7 +76,8 @@ def load_draft(text: str, folder: Path) -> Configuration:
 
 @pytest.mark.parametrize("name", ["orders", "a-very-long-name-of-25-cha"[:25], "x1"])
 def test_draft_for_a_new_service_loads(name: str, tmp_path: Path) -> None:
-    assert load_draft(draft_new_service(name), tmp_path).service.name == name
+    text = starter.build_files("http", name)[starter.CONFIGURATION].decode()
+    assert load_draft(text, tmp_path).service.name == name
 
 
 def test_a_service_under_codedeploy_is_adopted_as_it_is(tmp_path: Path) -> None:
@@ -283,13 +284,9 @@ def test_environment_name_comes_from_tags_then_the_cluster_name_then_defaults_to
     assert tomllib.loads(drafted)["environment"] == {"name": name}
 
 
-@pytest.mark.parametrize("server", ["", *starter.list_servers()])
+@pytest.mark.parametrize("server", starter.list_servers())
 def test_every_draft_loads_with_its_environment_and_notifications_filled_in(server, tmp_path):
-    text = (
-        starter.build_files(server, "shop")[starter.CONFIGURATION].decode()
-        if server
-        else draft_new_service("shop")
-    )
+    text = starter.build_files(server, "shop")[starter.CONFIGURATION].decode()
     for key in ("email", "slack_secret"):
         text = text.replace(f"# {key} =", f"{key} =")
     file = tmp_path / "quorumshift.toml"

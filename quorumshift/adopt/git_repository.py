@@ -1,0 +1,60 @@
+"""Reads what ``init`` needs from a Git repository: its root, and its name on GitHub."""
+
+from __future__ import annotations
+
+import json
+import re
+import subprocess
+from importlib import metadata
+from pathlib import Path
+from urllib.parse import urlsplit
+from urllib.request import url2pathname
+
+_GITHUB_URL = re.compile(
+    r"(?:[a-z+]+://)?(?:[^/]*@)?(?:www\.|ssh\.)?github\.com(?::\d+)?[:/]+"
+    r"(?P<name>[\w.-]+/[\w.-]+?)(?:\.git)?/*",
+    re.ASCII | re.IGNORECASE,
+)
+"""An HTTPS or SSH URL. It may contain a token, so nothing but ``name`` may be copied or printed."""
+
+
+def find_root(folder: Path) -> Path:
+    """Return the root of the repository that contains the folder, or else the folder itself."""
+    return next((path for path in (folder, *folder.parents) if (path / ".git").exists()), folder)
+
+
+def find_github_name(folder: Path) -> str:
+    """Return ``owner/name`` if the repository's only remote, or else ``origin``, is on GitHub.
+    Otherwise, return an empty string."""
+    remotes = _run_git(folder, "remote").split()
+    remote = remotes[0] if len(remotes) == 1 else "origin"
+    return _parse_github_url(_run_git(folder, "remote", "get-url", "--", remote))
+
+
+def find_own_source() -> tuple[str, str]:
+    """Return the GitHub repository and the commit from which quorumshift was installed. Either is
+    empty if it's unknown, as it is for a wheel. Installers record the source (PEP 610)."""
+    source = json.loads(metadata.distribution("quorumshift").read_text("direct_url.json") or "{}")
+    url, commit = source.get("url", ""), source.get("vcs_info", {}).get("commit_id", "")
+    if not url.startswith("file:"):
+        return _parse_github_url(url), commit
+    clone = Path(url2pathname(urlsplit(url).path))
+    if not (clone / ".git").exists():  # Git would describe any repository that contains it
+        return "", commit
+    if source.get("dir_info", {}).get("editable"):
+        commit = _run_git(clone, "rev-parse", "HEAD")
+    return find_github_name(clone), commit
+
+
+def _parse_github_url(url: str) -> str:
+    found = _GITHUB_URL.fullmatch(url)
+    return found["name"] if found else ""
+
+
+def _run_git(folder: Path, *arguments: str) -> str:
+    """Return the command's output, or an empty string if Git is missing or fails."""
+    try:
+        result = subprocess.run(["git", *arguments], cwd=folder, capture_output=True, check=True)
+    except (OSError, subprocess.CalledProcessError):
+        return ""
+    return result.stdout.decode(errors="replace").strip()
