@@ -40,10 +40,15 @@ _COMMON_OPTIONS = ("--output", "--config", "--guard", "--region", "--profile", "
 _COMMON_CODES = re.compile(r"; (1 the command failed|2 bad usage|130 interrupted)(?=[;.])")
 _REFUSED = "a precondition wasn't met or you cancelled, so nothing was changed"
 _DEFINITIONS = re.compile(r" \((ECS task scale-in protection|halt(ed|s it) without a rollback)\)")
-"""Each command's ``--help`` defines *lock* and *held*. The page defines them once, at the top."""
+"""Each command's ``--help`` defines *lock* and *held*. The page refers to the glossary."""
 _ON_PATH = " (must be on your PATH)"
 _AWS_NAME_RULE = re.compile(r"up to (100|255) characters from A-Z")
 """The page omits the limits on AWS names. The few users who exceed them see them in the error."""
+_USUAL_FORMAT = re.compile(
+    r"the name or ARN of a secret|a secret name or ARN|an IAM role ARN|an ID such as \S+"
+    r"|a path that starts with /, with an optional query string|no shell expansion"
+)
+"""The formats that many keys share, which the introduction states once."""
 _STATED_ELSEWHERE = re.compile(
     r"[,;] or empty$| in Secrets Manager|one of the command's arguments, with "
     r"| \(removal is required.*\)"
@@ -107,7 +112,7 @@ def render_commands_page() -> str:
     ]
     section_by_option = dict.fromkeys(common, "common-options")
     first_command_by_codes: dict[str, str] = {}
-    parts = []
+    parts, with_common = [], []
     for name, command in parsers.items():
         assert command.epilog, f"{name} is not installed; `quorumshift {name}` says why"
         own, shared = [], []
@@ -121,7 +126,7 @@ def render_commands_page() -> str:
             elif not (has_common and option in common):
                 shared.append(f"[`{syntax.split()[0].rstrip(',')}`](#{section_by_option[option]})")
         if has_common:
-            shared.append("[common options](#common-options)")
+            with_common.append(name)
         shared_line = (
             f"{'Other options' if own else 'Options'}: {', '.join(shared)}." if shared else ""
         )
@@ -143,10 +148,8 @@ def render_commands_page() -> str:
     return _format_page(
         "Commands",
         "This page lists every command and its options. For examples, see "
-        "[Operations](../guides/operations.md). An option that several commands share is "
-        "described once, and linked from the other commands. To print the version, run "
-        "`quorumshift --version`. "
-        "A *lock* is ECS task scale-in protection, and *held* means halted without a rollback.",
+        "[Operations](../guides/operations.md). The [glossary](glossary.md) defines terms such as "
+        "*lock* and *held*. To print the version, run `quorumshift --version`.",
         "Commands write progress to standard error and results to standard output. Like the AWS "
         "CLI, they respect `AWS_ENDPOINT_URL`. With `--output json`, a command prints a single "
         "JSON document, whose format you can look up with [`schema`](#schema). If the command "
@@ -157,6 +160,7 @@ def render_commands_page() -> str:
         "exit code corresponds to the `ending` field in the JSON output:",
         "\n".join(f"- {code:d}: {_format_code_list(results)}" for code, results in endings),
         "## Common options",
+        f"These commands take all of the following options: {_format_code_list(with_common)}.",
         "\n".join(f"- `{syntax}`: {description}" for syntax, description in common),
         *parts,
     )
@@ -193,7 +197,8 @@ def _describe_allowed_values(rule: KeyRule) -> str:
     if _AWS_NAME_RULE.match(rule.allowed or ""):
         return ""
     if rule.allowed:
-        return _to_markdown(_STATED_ELSEWHERE.sub("", rule.allowed))
+        allowed = _STATED_ELSEWHERE.sub("", rule.allowed)
+        return "" if _USUAL_FORMAT.fullmatch(allowed) else _to_markdown(allowed)
     if rule.most is None or rule == KeyRule(**PORT):
         return ""
     return f"{rule.least:,}\N{EN DASH}{rule.most:,}"
@@ -205,7 +210,7 @@ def _describe_keys(table: str, config_class: type[Any]) -> Iterator[str]:
     )
     for field in get_key_fields(config_class).values():
         assert field.name in meanings, f"{table}.{field.name} needs a docstring below it"
-        effect = f"*{field.metadata['effect']}*"
+        effect = "" if field.metadata["effect"] == "safe" else f"*{field.metadata['effect']}*"
         details = "; ".join(
             filter(
                 None,
@@ -213,7 +218,7 @@ def _describe_keys(table: str, config_class: type[Any]) -> Iterator[str]:
             )
         )
         meaning = _to_markdown(meanings[field.name]).replace(r"\*\*", "**")  # keep warnings bold
-        yield f"- `{field.name}` ({details}): {meaning}"
+        yield f"- `{field.name}` ({details}): {meaning}".replace("` ():", "`:", 1)
 
 
 def _describe_engine_specific_keys() -> str:
@@ -256,9 +261,12 @@ def render_configuration_page() -> str:
         "the key is empty or unset by default. For a list or a table, the allowed values apply to "
         "each item. `<name>` stands for your `service.name`, *the stacks* are quorumshift's "
         "CloudFormation stacks, and a *secret* is a secret in AWS Secrets Manager.",
-        "The last item in the parentheses is the [effect of editing the key](../guides/changes.md) "
-        "while the service is running: *safe* at once, applied by the *next deployment*, *checked* "
-        "against the serving tasks, or *fixed* at creation.",
+        "Refer to an existing secret by its name or ARN, to an IAM role by its ARN, and to a VPC, "
+        "subnet or security group by its ID. An HTTP path starts with `/`, and can have a query "
+        "string. A command is a list of arguments, without shell expansion.",
+        "[Editing a key](../guides/changes.md) while the service is running is *safe*, unless the "
+        "key is marked as applied by the *next deployment*, *checked* against the serving tasks, "
+        "or *fixed* at creation.",
         "Whitespace around a value is ignored, and predefined values such as `rolling` aren't "
         "case-sensitive. The container's environment variables and commands are passed on exactly "
         "as you write them, and can total 64 KiB. The one exception is a `{{resolve:…}}` reference "
@@ -320,8 +328,8 @@ def render_permissions_page() -> str:
         "## Commands",
         "To keep the lists short, each service "
         "prefix appears once: `ecs:ListTasks`, `StopTask` means `ecs:ListTasks` and "
-        "`ecs:StopTask`. `<name>` is your `service.name`. The *evidence log group*, "
-        "`/quorumshift/<ECS service>/evidence`, records hook results, approvals and stops.",
+        "`ecs:StopTask`. `<name>` is your `service.name`. The monitoring guide has the name of the "
+        "[*evidence log group*](../guides/monitoring.md#logs-and-records).",
         "The lists assume the `codedeploy` engine. Adjust them if you use "
         "[the `ecs` engine](#with-the-ecs-engine) or [the guard](#with-the-guard).",
         f"These commands don't need an AWS account: {_format_code_list(callers.WITHOUT_AWS)}.",
