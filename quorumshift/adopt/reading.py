@@ -34,6 +34,7 @@ from quorumshift.adopt.running_service import (
     Safeguards,
     short_name,
 )
+from quorumshift.doctor.inventory import list_stack_names
 from quorumshift.domain.deployment.existing_service import hook_roles, listener_of
 from quorumshift.domain.deployment.strategy import get_shift_minutes, identify_strategy
 from quorumshift.domain.errors import InvalidRequest
@@ -47,7 +48,6 @@ Ask = Callable[[str], Any]
 
 _KINDS = {"app": "application", "net": "network", "gwy": "gateway"}
 """A part of a load balancer's ARN → the load balancer's type."""
-_STACKS = ("deployment", "network", "service")
 _AT_ONCE = 10
 """The most services that one call of DescribeServices takes."""
 
@@ -309,7 +309,7 @@ class ServiceReader:
     def with_namesakes(self, seen: RunningService) -> RunningService:
         """``cdk deploy`` would replace the resources of a stack that is named like one of ours."""
         name = short_name(seen.stem)
-        for stack in (f"{name}-{part}" for part in _STACKS):
+        for stack in sorted(list_stack_names(name)):  # the deployment stack first
             try:
                 (found,) = self.ask("cloudformation").describe_stacks(StackName=stack)["Stacks"]
             except ClientError as error:

@@ -201,7 +201,9 @@ def check_secrets(
             pending.service if name in expected.before_update.generated_secrets else NOT_CREATED
         )
         fix = checks.advise_if_missing(advise_on_deleted_secret(name))
-        usable = checks.require_value(fact, label, "secret not found", fix, pending_reason)
+        usable = checks.require_value(
+            fact, label, "secret not found", fix, pending_reason, (SECRET, name)
+        )
         if usable is not None:
             checks.require(
                 usable,

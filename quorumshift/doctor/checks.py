@@ -21,6 +21,8 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 FixSnippet = tuple[tuple[str, ...], tuple[str, ...]]
 """A fix that the operator can paste, as (shell commands, lines of Terraform)."""
+Resource = tuple[str, str]
+"""A resource's CloudFormation type, and its name."""
 
 NOT_YET = "not provisioned yet: run `quorumshift install` or `cdk deploy`"
 WARNING = "WARNING: "
@@ -148,10 +150,14 @@ class Checklist:
 
     A result has the check's ``name``, a ``finding`` that describes what was observed, and possibly
     a ``fix``. ``redeploy`` is the advice on how to update the stack, for use in fixes.
+    ``missing`` collects the resources that have been reported as not found. All groups share it.
     """
 
-    def __init__(self, group: str, redeploy: str = REDEPLOY) -> None:
+    def __init__(
+        self, group: str, redeploy: str = REDEPLOY, missing: set[Resource] | None = None
+    ) -> None:
         self.redeploy = redeploy
+        self.missing = set() if missing is None else missing
         self._group = group
         self._checks: list[Check] = []
 
@@ -221,6 +227,7 @@ class Checklist:
         missing_message: str,
         fix: str,
         pending_reason: str = "",
+        resource: Resource | None = None,
     ) -> T | None:
         """Return the query's value, or record why there is none and return ``None``.
 
@@ -231,6 +238,8 @@ class Checklist:
             self.skip(fact.unknown or pending_reason, name)
         elif fact.absent:
             self.fail(name, missing_message, fix)
+            if resource:
+                self.missing.add(resource)
         return fact.value
 
     def group(self) -> Group:

@@ -33,7 +33,7 @@ from quorumshift.doctor.checks import (
 )
 from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.queries import Aws, Facts, look_up, query, query_each, read_identity
-from quorumshift.doctor.resource_types import FUNCTION, STATE_MACHINE, describe_resource
+from quorumshift.doctor.resource_types import ALARM, FUNCTION, STATE_MACHINE, describe_resource
 from quorumshift.doctor.service import Placement
 from quorumshift.domain.deleted_resources import RECREATE
 
@@ -227,6 +227,7 @@ def check_named_alarms(
                 f"create {join_sorted(own)}, or else remove your alarm from `[alarms] own` and "
                 f"{checks.redeploy}"
             )
+        checks.missing.update((ALARM, name) for name in missing)
         checks.fail("alarms", f"alarm not found: {join_sorted(missing)}", ". Also ".join(fixes))
         return
     if disabled and not firing:
@@ -288,6 +289,7 @@ def _check_function_group(
     elif missing:
         finding = f"Lambda function not found: {join_sorted(missing)}"
         checks.fail(check_name, finding, checks.advise_if_missing())
+        checks.missing.update((FUNCTION, name) for name in missing)
     elif broken:
         fix = f"if the function is Pending, wait. Otherwise, fix the error and {checks.redeploy}"
         checks.fail(check_name, join_sorted(broken), fix)
@@ -307,8 +309,9 @@ def check_machines(
         label = f"state machine {name}"
         is_new = pending.upgrades or name not in expected.before_update.machines
         pending_reason = NOT_CREATED if is_new else pending.deployment
+        fix, machine = checks.advise_if_missing(), (STATE_MACHINE, name)
         status = checks.require_value(
-            fact, label, "state machine not found", checks.advise_if_missing(), pending_reason
+            fact, label, "state machine not found", fix, pending_reason, machine
         )
         if status is not None:
             fix = f"wait for the deletion to finish, then {RECREATE}"

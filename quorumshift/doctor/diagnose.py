@@ -6,7 +6,7 @@ configured engine and server kind.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from types import ModuleType
 from typing import Any, TypeVar
@@ -40,6 +40,7 @@ from quorumshift.doctor.checks import (
     GroupCheck,
     PendingStacks,
     QueryResult,
+    Resource,
     because,
 )
 from quorumshift.doctor.expected import Expected
@@ -92,12 +93,9 @@ def diagnose(expected: Expected, facts: Facts) -> tuple[Group, ...]:
     # The load balancer's checks (``traffic``) run only for the engines that ask for them.
     names = [name for name in GROUPS if name != "traffic" or traffic in expected.engine.subjects]
     if not facts.services:
-        return tuple(diagnose_group(name, expected, facts, pending) for name in names)
+        return _diagnose_groups(names, expected, facts, pending)
     groups_by_service = {
-        service: [
-            diagnose_group(name, replace(expected, chosen=service), service_facts, pending)
-            for name in names
-        ]
+        service: _diagnose_groups(names, replace(expected, chosen=service), service_facts, pending)
         for service, service_facts in facts.services.items()
     }
     merged = []
@@ -126,9 +124,26 @@ def _merge_service_results(group_by_service: Mapping[str, Group]) -> Iterator[Ch
             yield replace(result, name=result.name + suffix, commands=tuple(commands[result]))
 
 
-def diagnose_group(name: str, expected: Expected, facts: Facts, pending: PendingStacks) -> Group:
+def _diagnose_groups(
+    names: Sequence[str], expected: Expected, facts: Facts, pending: PendingStacks
+) -> tuple[Group, ...]:
+    """Run these groups. ``deployment`` runs last, because it ends by listing the deleted resources
+    that no other check has reported."""
+    missing: set[Resource] = set()
+    order = sorted(names, key=lambda name: name == "deployment")
+    groups = {name: diagnose_group(name, expected, facts, pending, missing) for name in order}
+    return tuple(groups[name] for name in names)
+
+
+def diagnose_group(
+    name: str,
+    expected: Expected,
+    facts: Facts,
+    pending: PendingStacks,
+    missing: set[Resource] | None = None,
+) -> Group:
     """Run the checks of one group."""
-    checks = Checklist(name, expected.redeploy)
+    checks = Checklist(name, expected.redeploy, missing)
     if facts[read_identity].value is None and name not in _GROUPS_WITHOUT_ACCOUNT:
         checks.skip(because("the AWS account could not be identified"), "all of it")
         return checks.group()

@@ -380,8 +380,9 @@ def check_build(
         checks.skip(reason, "project")
         return
     missing = f"CodeBuild project {project} not found"
+    fix = checks.advise_if_missing()
     deployed_project = checks.require_value(
-        facts[read_project], "project", missing, checks.advise_if_missing(), pending.deployment
+        facts[read_project], "project", missing, fix, pending.deployment, (PROJECT, project)
     )
     if deployed_project is not None:
         checks.require(

@@ -68,6 +68,13 @@ class StackResource:
         return str(self.template["Resources"][self.logical_id]["Type"])
 
     @property
+    def name(self) -> str:
+        """The resource's name. Its physical ID may be an ARN, which for a secret has a suffix."""
+        if self.type == types.SECRET:
+            return str(self.properties.get("Name"))
+        return self.physical_id.rpartition(":")[2]
+
+    @property
     def properties(self) -> Json:
         return dict(self.template["Resources"][self.logical_id].get("Properties", {}))
 
@@ -254,7 +261,7 @@ def _advise(resource: StackResource, profile: str | None) -> str:
         rest = shlex.join((resource.physical_id, *cli_options(region, profile)))
         return "run " + and_list([f"`aws {command} {rest}`" for command in commands])
     if resource.type == types.SECRET:
-        return advise_on_deleted_secret(str(resource.properties.get("Name")))
+        return advise_on_deleted_secret(resource.name)
     return RECREATE_ROLE if resource.type == types.ROLE else REBUILD
 
 

@@ -97,8 +97,9 @@ def check_notifications(
         topic = checks.require_value(facts[read_topic], "topic", missing, fix)
     else:
         pending_reason = pending.deployment or expected.why_new(lambda config: config.names.topic)
+        fix, resource = checks.advise_if_missing(), (TOPIC, expected.names.topic)
         topic = checks.require_value(
-            facts[read_topic], "topic", missing, checks.advise_if_missing(), pending_reason
+            facts[read_topic], "topic", missing, fix, pending_reason, resource
         )
     # The topic doesn't exist yet, but the configuration already shows that nobody will subscribe.
     if pending_reason and facts[read_topic].absent and _lacks_recipient(expected, pending_reason):
@@ -168,8 +169,9 @@ def check_schedule(
         return
     missing = f"schedule {expected.names.canary} not found"
     pending_reason = pending.deployment or expected.why_new(lambda config: config.schedule.enabled)
+    fix, resource = checks.advise_if_missing(), (SCHEDULE, expected.names.canary)
     schedule = checks.require_value(
-        facts[read_schedule], "canary", missing, checks.advise_if_missing(), pending_reason
+        facts[read_schedule], "canary", missing, fix, pending_reason, resource
     )
     if schedule is not None and not schedule.enabled:
         checks.skip("the schedule is disabled in AWS, although schedule.enabled is true", "canary")

@@ -17,6 +17,7 @@ from botocore.exceptions import ClientError
 from quorumshift.adapters.aws.client import aws_error_code, paginate
 
 ALARM = "AWS::CloudWatch::Alarm"
+APPLICATION = "AWS::CodeDeploy::Application"
 BUCKET = "AWS::S3::Bucket"
 DEPLOYMENT_GROUP = "AWS::CodeDeploy::DeploymentGroup"
 FUNCTION = "AWS::Lambda::Function"
@@ -130,7 +131,7 @@ RESOURCE_TYPES: Mapping[str, ResourceType] = {
         Recreation.ALWAYS,
         "cloudwatch:{region}:{account}:alarm:{name}",
     ),
-    "AWS::CodeDeploy::Application": ResourceType(
+    APPLICATION: ResourceType(
         "codedeploy",
         "codedeploy:GetApplication",
         _get("get_application", "applicationName"),

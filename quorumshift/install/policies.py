@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 
 from quorumshift.config import Configuration
 from quorumshift.config.settings import evidence_group, guard_table
+from quorumshift.doctor.inventory import list_stack_names
 from quorumshift.install.arns import GuardArns
 from quorumshift.install.kms_key import MANAGE_KEY_ACTIONS
 from quorumshift.install.lookups import DiscoveredResources
@@ -155,8 +156,9 @@ class Policies:
     def _stack_names(self) -> list[str]:
         """The guard's stack, and the network and service stacks unless it adopts an existing
         service."""
-        others = () if self.configuration.adopt.service else ("network", "service")
-        return [self._names.stack, *(f"{self._names.root}-{part}" for part in others)]
+        if self.configuration.adopt.service:
+            return [self._names.stack]
+        return sorted(list_stack_names(self._names.root))
 
     @property
     def _stack_arns(self) -> list[str]:

@@ -22,6 +22,7 @@ from quorumshift.doctor.checks import (
 from quorumshift.doctor.deployment import DeploymentSetup, check_active, check_alarms, read_setup
 from quorumshift.doctor.expected import SECOND_SERVICE, Expected
 from quorumshift.doctor.queries import Aws, Facts, query, read_identity
+from quorumshift.doctor.resource_types import APPLICATION, DEPLOYMENT_GROUP
 from quorumshift.doctor.roles import Permission, build_invoke_permission, list_pass_role_permissions
 from quorumshift.doctor.service import read_definition
 from quorumshift.doctor.traffic import (
@@ -208,7 +209,12 @@ def check_codedeploy(
     pending_reason = "" if adopted else pending.deployment
     missing = f"CodeDeploy application {application_name} not found"
     platform = checks.require_value(
-        facts[read_application], "application", missing, fix, pending_reason
+        facts[read_application],
+        "application",
+        missing,
+        fix,
+        pending_reason,
+        (APPLICATION, application_name),
     )
     if platform is not None and pending_reason:
         problem = f"{application_name} already exists, so the stack can't create it"
@@ -223,7 +229,12 @@ def check_codedeploy(
         )
     missing = f"deployment group {group_name} not found in application {application_name}"
     group = checks.require_value(
-        facts[read_setup], "deployment group", missing, fix, pending_reason
+        facts[read_setup],
+        "deployment group",
+        missing,
+        fix,
+        pending_reason,
+        (DEPLOYMENT_GROUP, group_name),
     )
     if group is None:
         reason = because("the deployment group is missing or unreadable")

@@ -139,7 +139,6 @@ def test_doctor_reports_a_broken_health_check_listener_hook_and_role(
         "traffic/test listener",
         "deployment/listeners of the group",
         "deployment/functions of the hooks",
-        "deployment/stack resources",
         "roles/deployment role",
     }
     assert (
@@ -148,7 +147,6 @@ def test_doctor_reports_a_broken_health_check_listener_hook_and_role(
     )
     assert "no listener on port 9090; found listeners on 8080" in findings["traffic/test listener"]
     assert "not found: sample-after-install" in findings["deployment/functions of the hooks"]
-    assert "sample-after-install" in findings["deployment/stack resources"]
     assert (
         "add codedeploy.amazonaws.com to the role's trust policy"
         in findings["roles/deployment role"]
