@@ -33,6 +33,9 @@ from quorumshift.guard.model.journals import Journal
 from quorumshift.guard.model.poll_state import PollState, RepairLoopState
 from quorumshift.guard.model.state import GuardState
 from quorumshift.ports.deployments import StartedDeployment
+from quorumshift.report.model.execution import Revision
+from quorumshift.report.read.execution import ExecutionData
+from quorumshift.report.read.execution_guard import GuardPoll
 from quorumshift.updates.model import HealthCheck
 from quorumshift.usecases.make_room import Preemption
 from quorumshift.usecases.periodic import PeriodicResult
@@ -72,6 +75,9 @@ ROOT_TYPES = {
     "secret/credentials": NodeCredentials,
     "action/baseline": Baseline,
     **{f"output/{command}": document for command, document in COMMAND_OUTPUT.items()},
+    "screens/deploy": ExecutionData,
+    "screens/guard": GuardPoll,
+    "screens/revision": Revision,
 }
 
 

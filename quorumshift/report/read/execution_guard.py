@@ -1,0 +1,178 @@
+"""Reads the parts of an execution's data that only a rolling deployment has.
+
+The guard reuses the colours blue and green for old and new tasks.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
+
+from quorumshift.domain.arns import arn_suffix
+from quorumshift.domain.cluster.observation import ClusterObservation, Colour
+from quorumshift.domain.deployment.approval import PAUSES, find_approval
+from quorumshift.domain.deployment.progress import StageStatus
+from quorumshift.domain.messages.execution import ExecutionResult
+from quorumshift.domain.rules import DueNode, Phase, Rule
+from quorumshift.domain.serialization import from_partial_json, get_mapping
+from quorumshift.guard.model.poll_state import DoneStep, Label
+from quorumshift.guard.views.messages import GuardMessages
+from quorumshift.report.model.execution import NodeProgress
+from quorumshift.report.model.progress import Progress, StoppedTask, Terms
+from quorumshift.report.read.execution import ExecutionData
+
+_ROLLING_TERMS = Terms(
+    check="check",
+    stages="nodes",
+    new_task="new task",
+    colours={"blue": "old", "green": "new", "none": "missing"},
+    rollback="Stop this deployment and roll it back, one node at a time.",
+    approve={
+        name: f"Continue the deployment: {GuardMessages.after_approval(point)}."
+        for name, point in PAUSES.items()
+    },
+    reject=dict.fromkeys(PAUSES, "Do not deploy this version to any more nodes."),
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Memory:
+    """See ``PollHistory``."""
+
+    began: float | None = None
+    down_since: float | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class GuardPoll:
+    """See ``PollState``. Earlier releases didn't store a phase, labels or ``outage``."""
+
+    phase: Phase | None = None
+    waits_for: str = ""
+    rule: Rule | None = None
+    due: tuple[DueNode, ...] = ()
+    unblock: str = ""
+    outage: bool | None = None
+    memory: Memory = Memory()
+    steps: tuple[DoneStep, ...] = ()
+    labels: Mapping[str, Label] = field(default_factory=dict)
+
+
+@dataclass(frozen=True, slots=True)
+class GuardPolls:
+    """The latest polls of a deployment and of its rollback. ``last`` is the more recent one, and is
+    blank if the deployment has stopped and the rollback hasn't been polled yet."""
+
+    forward: GuardPoll
+    rollback: GuardPoll | None
+    last: GuardPoll
+
+    @classmethod
+    def read(cls, data: ExecutionData) -> GuardPolls:
+        forward = from_partial_json(GuardPoll, data.data.get("observation"))
+        stored = get_mapping(data.data, "rollback").get("poll")
+        rollback = from_partial_json(GuardPoll, stored) if stored else None
+        return cls(forward, rollback, rollback or (GuardPoll() if data.stop else forward))
+
+    @property
+    def labels(self) -> dict[str, Label]:
+        """Each node's label by address, and each failed task's by ARN."""
+        return {**self.forward.labels, **(self.rollback.labels if self.rollback else {})}
+
+
+def adapt_progress(progress: Progress, data: ExecutionData) -> Progress:
+    """Replace the parts of ``progress`` that describe a blue/green deployment."""
+    polls = GuardPolls.read(data)
+    last, labels = polls.last, polls.labels
+    colours, cluster = dict(_ROLLING_TERMS.colours), progress.cluster
+    if data.rollback_poll.cluster:
+        colours |= {"blue": "restored", "green": "to replace"}
+    elif data.deployment.reverts:  # the good version is the one being deployed, so it's green
+        colours |= {"blue": "to replace", "green": "restored"}
+    elif cluster:
+        cluster = _colour_old_tasks_blue(cluster, labels)
+    progress = replace(
+        progress,
+        terms=replace(_ROLLING_TERMS, colours=colours),
+        traffic=None,
+        stopped_tasks=tuple(
+            _name_task(task, labels.get(task.failure.task, Label("")))
+            for task in progress.stopped_tasks
+        ),
+        cluster=cluster,
+        rollback_id="",
+        handover_id="",
+        expects_unhealthy=True,
+        node_names={key: label.name for key, label in labels.items()},
+        waits_for=last.waits_for,
+        rule=last.rule,
+        outage=bool(last.memory.down_since) if last.outage is None else last.outage,
+    )
+    # An approval isn't tied to a stage, and only the deployment's own deadline limits it.
+    approval = find_approval(progress.checks)
+    if not (approval.is_open and progress.forward_wait):
+        return replace(progress, approval=None)
+    began = polls.forward.memory.began
+    until = began and began + data.timing.deadline_seconds
+    return replace(progress, approval=replace(approval, until=until))
+
+
+def _colour_old_tasks_blue(
+    cluster: ClusterObservation, labels: Mapping[str, Label]
+) -> ClusterObservation:
+    """The guard marks a task green unless ECS wants to replace it. That includes the tasks of
+    services that a tool hasn't updated yet."""
+    old = {address for address, label in labels.items() if not label.new}
+    nodes = (
+        replace(node, colour=Colour.BLUE)
+        if node.colour is Colour.GREEN and node.address in old
+        else node
+        for node in cluster.nodes
+    )
+    return replace(cluster, nodes=tuple(nodes))
+
+
+def _name_task(task: StoppedTask, label: Label) -> StoppedTask:
+    """Name a new task after its node, or by its ID if the node has no other name."""
+    subject = f"a new task for {label.name}"
+    if label.name == label.task:
+        subject = f"{label.name or arn_suffix(task.failure.task)}, a new task,"
+    return StoppedTask(task.failure, subject, label.revision or task.revision, label.name)
+
+
+def read_node_progress(
+    data: ExecutionData, progress: Progress, result: ExecutionResult
+) -> NodeProgress:
+    """Summarize a rolling deployment for its record. Each stage is one node."""
+    polls = GuardPolls.read(data)
+    is_running = result is ExecutionResult.RUNNING
+    last = polls.last if is_running else GuardPoll()
+    deployments = (data.poll.deployment, data.rollback_poll.deployment)
+    superseded = any(deployment and deployment.replaced_by for deployment in deployments)
+    phases = {
+        ExecutionResult.RUNNING: find_running_phase(data, polls),
+        ExecutionResult.DEPLOYED: Phase.ROLLED_BACK if data.reverts else Phase.DEPLOYED,
+        ExecutionResult.ROLLED_BACK: Phase.SUPERSEDED if superseded else Phase.ROLLED_BACK,
+    }
+    return NodeProgress(
+        services=data.deployment.services,
+        nodes=len(progress.stages),
+        replaced=len(progress.list_stages(StageStatus.DONE)),
+        waits_for=(progress.forward_wait or progress.rollback_reason) if is_running else "",
+        restores=data.reverts,
+        undoes_hold=data.deployment.undoes_hold,
+        adopts_leftovers=data.deployment.adopts_leftovers,
+        superseded=superseded,
+        held=data.outcome.held,
+        phase=Phase.HELD if data.outcome.held else phases.get(result, Phase.ENDED),
+        rule=last.rule,
+        due=last.due,
+        unblock=last.unblock,
+    )
+
+
+def find_running_phase(data: ExecutionData, polls: GuardPolls) -> Phase:
+    """Return the phase of a running deployment, inferring it if none is stored."""
+    if data.stop or data.deployment.reverts:
+        return Phase.ROLLING_BACK
+    return polls.forward.phase or (Phase.REPLACING if data.deployment.id else Phase.PREPARING)
