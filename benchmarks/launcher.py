@@ -127,11 +127,13 @@ def _measure_load(
             commands[_GRPC_PROXY] = _build_grpc_proxy_command(address, folder, tls)
         for route, command in commands.items():
             proxies[route] = stack.enter_context(_run_proxy(command, address, _PORTS[route]))
+        etcd = psutil.Process(fleet.etcd(address))
         samples: dict[str, list[Sample]] = {route: [] for route in proxies}
         for _ in range(runs):
             for route, pid in proxies.items():
                 with EtcdLoad(f"{address}:{_PORTS[route]}", **options) as load:
-                    samples[route].append(_take_sample(load, fleet.etcd(address), pid))
+                    samples[route].append(_take_sample(load, etcd.pid, pid))
+    etcd.wait()  # with a large database, it's slow to free the address that the next load uses
     return {
         route: Sample(*map(statistics.median, zip(*taken, strict=True)))
         for route, taken in samples.items()
