@@ -4,7 +4,8 @@ COPY Cargo.toml Cargo.lock ./
 COPY src src
 RUN cargo build --release --locked
 
-FROM public.ecr.aws/docker/library/debian:bookworm-slim
+# This image has curl, which the container's health check needs.
+FROM public.ecr.aws/docker/library/buildpack-deps:bookworm-curl
 COPY --from=build /build/target/release/kv /usr/local/bin/kv
 USER 65532:65532
 ENTRYPOINT ["kv"]
