@@ -9,7 +9,7 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Mapping
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from quorumshift.adapters.aws.account import readable_errors
 from quorumshift.adapters.aws.installed_services import read_installed_service
@@ -18,12 +18,10 @@ from quorumshift.config import Configuration
 from quorumshift.config.drift import Drift, apply_function_settings
 from quorumshift.config.settings import Settings
 from quorumshift.domain.errors import InvalidConfiguration, ObservationFailed
-
-if TYPE_CHECKING:
-    from quorumshift.cli.service import Service
+from quorumshift.report.read.live_service import LiveService
 
 
-def read_drift(service: Service) -> Drift | None:
+def read_drift(service: LiveService) -> Drift | None:
     """Compare the configuration file with the deployed blue/green stacks.
 
     Returns ``None`` if there is no file, and for a guard, whose commands have made that comparison
@@ -37,7 +35,7 @@ def read_drift(service: Service) -> Drift | None:
     return Drift(str(service.options.config), service.configuration, deployed)
 
 
-def _read_deployed_configuration(service: Service) -> Configuration | None:
+def _read_deployed_configuration(service: LiveService) -> Configuration | None:
     """Return the configuration stored in the template, or else rebuild it from the Lambda
     functions' variables. Return ``None`` if there is neither."""
     with contextlib.suppress(ObservationFailed), readable_errors(service.names):
@@ -49,7 +47,7 @@ def _read_deployed_configuration(service: Service) -> Configuration | None:
     return _rebuild_from_variables(service, variables) if variables else None
 
 
-def _rebuild_from_variables(service: Service, variables: Mapping[str, Any]) -> Configuration:
+def _rebuild_from_variables(service: LiveService, variables: Mapping[str, Any]) -> Configuration:
     """Return the file's configuration, overridden by the Lambda functions' variables.
 
     Of the team's custom alarms (``alarms.own``), only those that deployments really watch are kept.

@@ -3,8 +3,6 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 from quorumshift.adapters.aws.account import readable_errors
 from quorumshift.domain.releases import (
     UNREPORTED,
@@ -12,9 +10,7 @@ from quorumshift.domain.releases import (
     StackRelease,
     is_too_old,
 )
-
-if TYPE_CHECKING:
-    from quorumshift.cli.service import Service
+from quorumshift.report.read.live_service import LiveService
 
 ALWAYS_ALLOWED = (
     *("unlock", "install", "uninstall", "doctor", "policy"),
@@ -24,7 +20,7 @@ ALWAYS_ALLOWED = (
 cluster has a quorum, and the buttons of ``watch --web`` make it too."""
 
 
-def read_release(service: Service) -> StackRelease:
+def read_release(service: LiveService) -> StackRelease:
     """Take the release from the template that the command has read, or else ask ``Observe``. Only
     that function knows which CLIs a later release supports. Raises ``ObservationFailed``."""
     if service.stack_version and not is_too_old(VERSION, service.stack_version):

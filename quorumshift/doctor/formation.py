@@ -1,91 +1,13 @@
-"""Explains why the tasks of a service that the stacks created haven't formed a cluster.
-
-The Lambda functions only see that no node has a member list, which looks like a network problem.
-The cause is usually in the tasks' logs, so ``install``, ``status`` and ``doctor`` show those.
-"""
+"""Checks that the tasks of a service that the stacks created have formed a cluster."""
 
 from __future__ import annotations
 
-import contextlib
-from collections.abc import Callable, Sequence
-from dataclasses import dataclass
-from typing import Any
-
-from botocore.exceptions import BotoCoreError, ClientError
-
-from quorumshift.adapters.aws.bootstrap_table import BootstrapTable
-from quorumshift.adapters.aws.logs import TaskLogs
-from quorumshift.config import Configuration
-from quorumshift.config.settings import bootstrap_table
+from quorumshift.adapters.aws.formation import Unformed, find_unformed
 from quorumshift.doctor.checks import Checklist, PendingStacks, check
 from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.queries import Aws, Facts, query
 from quorumshift.doctor.raft import read_observation
-from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.cluster.degraded import has_members
-from quorumshift.domain.errors import Transient
-from quorumshift.domain.reconciler.bootstrap import BootstrapState
-from quorumshift.domain.text import escape_control_characters
-
-_MAX_TASKS = 3
-_LINES_PER_TASK = 10
-
-
-@dataclass(frozen=True, slots=True)
-class Unformed:
-    """Running tasks, none of which is a member of a cluster."""
-
-    is_new: bool
-    """Whether the bootstrap record proves that there has never been a cluster."""
-    log: tuple[str, ...]
-    """The last lines of a few tasks, below a heading for each task."""
-
-    @property
-    def cause(self) -> str:
-        if self.is_new:
-            return "the first tasks are running, but haven't formed a cluster"
-        return "the tasks are running, but none reports being a member of a cluster"
-
-
-def find_unformed(
-    client: Callable[..., Any], configuration: Configuration, tasks: Sequence[str]
-) -> Unformed | None:
-    """Read the logs of ``tasks``, which the caller has found to have no member among them.
-
-    Return ``None`` for an adopted service, or if a cluster is known to have run. That is an outage
-    with its own advice.
-    """
-    if configuration.adopt.service or not tasks:
-        return None
-    is_new = False
-    if configuration.raft.bootstrap_port:
-        table = BootstrapTable(client("dynamodb"), bootstrap_table(configuration.names.store))
-        with contextlib.suppress(Transient, BotoCoreError):  # the logs are still useful
-            record = table.read()
-            if record and record.state is BootstrapState.RUNNING:
-                return None
-            is_new = True
-    log = []
-    for task in tasks[:_MAX_TASKS]:
-        log.append(f"The log of task {arn_suffix(task)} ends with:")
-        lines = read_task_log(client, configuration.names.cluster, task).splitlines()
-        log += [f"  {escape_control_characters(line)}" for line in lines[-_LINES_PER_TASK:]]
-    return Unformed(is_new, tuple(log))
-
-
-def read_task_log(client: Callable[..., Any], cluster: str, task: str) -> str:
-    """Return the end of a task's output, or the reason why it can't be read."""
-    ecs = client("ecs")
-    try:
-        described = ecs.describe_tasks(cluster=cluster, tasks=[task])["tasks"]
-        if not described:
-            return "(ECS no longer knows this task)"
-        revision = described[0]["taskDefinitionArn"]
-        definition = ecs.describe_task_definition(taskDefinition=revision)["taskDefinition"]
-        container = definition["containerDefinitions"][0]["name"]  # the stacks define only one
-        return TaskLogs(client("logs"), definition, container).read_tail(arn_suffix(task))
-    except (BotoCoreError, ClientError, Transient) as error:
-        return f"(could not read the logs: {error})"
 
 
 @query("dynamodb:GetItem", "ecs:DescribeTasks", "ecs:DescribeTaskDefinition", "logs:GetLogEvents")

@@ -14,9 +14,8 @@ Here, the *canary* is a scheduled redeployment of the current revision, not the 
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import Any
 
-from quorumshift.adapters.aws.client import paginate
+from quorumshift.adapters.aws.sns import count_subscriptions
 from quorumshift.doctor.checks import Checklist, PendingStacks, because, check
 from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.queries import Aws, Facts, query, read_identity
@@ -55,18 +54,6 @@ def read_topic(aws: Aws) -> Topic | None:
         return None
     key = topic.get("Attributes", {}).get("KmsMasterKeyId", "")
     return Topic(*count_subscriptions(aws("sns"), arn), key)
-
-
-def count_subscriptions(sns: Any, arn: str) -> tuple[int, int]:
-    """Count a topic's confirmed and pending subscriptions. A subscription has no ARN until it's
-    confirmed (Amazon SNS API Reference, "ListSubscriptionsByTopic")."""
-    subscriptions = paginate(
-        sns.list_subscriptions_by_topic, "Subscriptions", "NextToken", TopicArn=arn
-    )
-    confirmed = [
-        str(subscription["SubscriptionArn"]).startswith("arn:") for subscription in subscriptions
-    ]
-    return confirmed.count(True), confirmed.count(False)
 
 
 @query("scheduler:GetSchedule")

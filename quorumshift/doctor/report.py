@@ -9,7 +9,7 @@ from __future__ import annotations
 import itertools
 from collections import Counter
 from collections.abc import Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import Any
 
 from quorumshift.doctor.checks import (
@@ -31,18 +31,43 @@ COLOURS = {f"{_MARGIN}OK": "32", f"{_MARGIN}SKIP": "33", f"{_MARGIN}FAIL": "31;1
 2."""
 
 
-def as_json(groups: Sequence[Group]) -> dict[str, Any]:
-    """Build the JSON report: the overall state, the number of checks in each state, and every
-    group's results."""
+@dataclass(frozen=True, slots=True)
+class CheckedGroup:
+    """The checks of one subject.
+
+    ``name``: the subject.
+    ``state``: the worst of the checks that could be made.
+    ``checks``: each check.
+    """
+
+    name: str
+    state: CheckState
+    checks: tuple[Check, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Diagnosis:
+    """The results of all checks.
+
+    ``state``: ``ng`` if anything is wrong.
+    ``counts``: how many checks have each state.
+    ``groups``: the checks by subject.
+    """
+
+    state: CheckState
+    counts: dict[str, int]
+    groups: tuple[CheckedGroup, ...]
+
+
+def as_json(groups: Sequence[Group]) -> Any:
+    """Build the JSON of the ``Diagnosis``."""
     counts = _count_states(groups)
-    return {
-        "state": CheckState.FAIL if counts[CheckState.FAIL] else CheckState.OK,
-        "counts": {state.value: counts[state] for state in CheckState},
-        "groups": [
-            {"name": group.name, "state": group.state, "checks": to_json(group.checks)}
-            for group in groups
-        ],
-    }
+    diagnosis = Diagnosis(
+        CheckState.FAIL if counts[CheckState.FAIL] else CheckState.OK,
+        {state.value: counts[state] for state in CheckState},
+        tuple(CheckedGroup(group.name, group.state, group.checks) for group in groups),
+    )
+    return to_json(diagnosis)
 
 
 def as_text(groups: Sequence[Group], *, brief: bool = False) -> str:

@@ -78,3 +78,19 @@ class Unguarded:
     services: tuple[str, ...]
     server: str
     nodes: int
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Listed:
+    """The result of ``list``.
+
+    ``guards``: the region's guards.
+    ``pipelines``: the region's blue/green pipelines.
+    ``unguarded``: the services that look like a cluster, and have no guard.
+    ``trouble``: why the search for clusters without a guard failed, or empty if it didn't.
+    """
+
+    guards: tuple[GuardRow, ...]
+    pipelines: tuple[PipelineRow, ...] = ()
+    unguarded: tuple[Unguarded, ...]
+    trouble: str = ""

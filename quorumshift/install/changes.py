@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
 from enum import StrEnum
+from typing import Any
 
+from quorumshift.domain.serialization import OPTIONAL
+from quorumshift.report.nodes import NodeRow
 from quorumshift.report.wrapping import wrap_with_prefix
 
 
@@ -88,3 +91,32 @@ def format_stack_changes(
             if matching:
                 lines += wrap_with_prefix(f"  {action:<8} ", ", ".join(descriptions), width)
     return "\n".join(lines)
+
+
+@dataclass(frozen=True, slots=True)
+class Installed:
+    """The result of ``install`` or ``uninstall``.
+
+    ``ending``: how it ended.
+    ``message``: the same in words.
+    ``changes``: what CloudFormation has changed, or would change.
+    ``nodes``: after an installation, the nodes with their locks.
+    ``keys``: each key of the configuration that an update changes, with ``from`` and ``to``, and
+    for blue/green its ``effect``. It has a ``warning`` if the edit deletes or silences something.
+    ``address``: the URL of a blue/green service, or empty if its load balancer is adopted.
+    ``client_security_group``: the ID of the security group to attach to clients, or empty.
+    ``obstacles``: why the command was refused.
+    ``kept``: the resources that remain after all the stacks were deleted.
+    ``snapshot``: the S3 location of the final snapshot, or empty if none was saved.
+    """
+
+    ending: StackEnding
+    message: str
+    changes: tuple[ResourceChange, ...]
+    nodes: tuple[NodeRow, ...]
+    keys: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)
+    address: str | None = field(default=None, metadata=OPTIONAL)
+    client_security_group: str | None = field(default=None, metadata=OPTIONAL)
+    obstacles: tuple[Obstacle, ...] | None = field(default=None, metadata=OPTIONAL)
+    kept: tuple[str, ...] | None = field(default=None, metadata=OPTIONAL)
+    snapshot: str | None = field(default=None, metadata=OPTIONAL)

@@ -7,7 +7,9 @@ account (``rehearse --uncertain NAME=VALUE``).
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+
+from quorumshift.domain.serialization import INLINE
 
 
 @dataclass(frozen=True, slots=True)
@@ -486,3 +488,24 @@ def infer_rollback_order(state: SandboxState) -> str:
     if not state.new_count:
         return "move-end-ask"
     return "ask-move-end" if state.new_traffic_percent else "move-ask-end"
+
+
+@dataclass(frozen=True, slots=True)
+class Questions:
+    """The probes that can be run in an account.
+
+    ``questions``: each with its possible answers.
+    """
+
+    questions: tuple[Question, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Probed:
+    """The result of running a probe.
+
+    ``left``: the probe's resources that could not be removed.
+    """
+
+    finding: Finding = field(metadata=INLINE)
+    left: tuple[LeftoverResource, ...]

@@ -32,7 +32,6 @@ from quorumshift.domain.text import and_list, format_count
 from quorumshift.guard.decisions.nodes import can_canary_lead, next_move
 from quorumshift.guard.decisions.rules import GATES
 from quorumshift.guard.model.services import ServiceTasks
-from quorumshift.report.execution_data import Document, format_wait_with_rule, get_last_poll
 from quorumshift.report.forecast import (
     NodeTurn,
     PlanPreview,
@@ -40,6 +39,9 @@ from quorumshift.report.forecast import (
     TaskLoss,
     TaskLosses,
 )
+from quorumshift.report.model.forecast import RollingPlan, UnguardedPlan
+from quorumshift.report.model.phrases import format_wait
+from quorumshift.report.model.progress import Progress
 from quorumshift.report.nodes import (
     NodeNames,
     NodeRow,
@@ -139,23 +141,20 @@ def preview_rolling_deployment(
     )
 
 
-def apply_active_gate(preview: PlanPreview, document: Document) -> PlanPreview:
+def apply_active_gate(preview: PlanPreview, progress: Progress) -> PlanPreview:
     """Change a safe preview to "wait" if the execution's latest poll was blocked by a slow gate.
 
     A *slow* gate lasts minutes or more: a bake, a pause, an approval, a freeze or a snapshot. The
-    simulation can't see those waits, so they're read from the execution's data (``document``), in
-    which a poll's ``rule`` names what blocked it. An unsafe preview is blocked already, and keeps
-    its own reason.
+    simulation can't see those waits, so they come from the execution's ``progress``. An unsafe
+    preview is blocked already, and keeps its own reason.
     """
-    poll = get_last_poll(document)
     slow_gates = [rule for rule, gate in GATES.items() if gate.is_slow]
-    if not preview.safe or poll.get("rule") not in slow_gates:
+    if not preview.safe or progress.rule not in slow_gates:
         return preview
-    waiting = replace(
-        preview.plan, decision=PlanDecision.WAIT, step=None, reason=format_wait_with_rule(poll)
-    )
+    reason = format_wait(progress.waits_for, progress.rule)
+    waiting = replace(preview.plan, decision=PlanDecision.WAIT, step=None, reason=reason)
     # A gate blocks all nodes, so show it as the rule for every node that is due.
-    due = tuple(replace(node, rule=Rule(poll["rule"])) for node in preview.due)
+    due = tuple(replace(node, rule=progress.rule) for node in preview.due)
     return replace(preview, plan=waiting, due=due)
 
 
@@ -499,19 +498,25 @@ def summarize_replacement_order(preview: PlanPreview) -> str:
     return text
 
 
-def format_rolling_plan(
-    preview: PlanPreview, heading: str, rows: Sequence[NodeRow], width: int, duration_text: str = ""
-) -> str:
-    """Format the output of ``quorumshift plan`` for a rolling deployment.
+def _introduce_plan(rolling: RollingPlan) -> str:
+    deployment = rolling.preview.deployment
+    if rolling.is_held:
+        return f"Deployment {deployment} is held. This is what `quorumshift resume` would do."
+    if deployment:
+        phase = "being rolled back" if rolling.preview.stopped else "in progress"
+        return f"Deployment {deployment} is {phase}."
+    return "No deployment is in progress, so this plan is for the next one."
 
-    ``heading`` identifies the deployment, and ``rows`` comes from :func:`build_plan_node_rows`.
-    """
+
+def format_rolling_plan(rolling: RollingPlan, width: int) -> str:
+    """Format the output of ``quorumshift plan`` for a rolling deployment."""
+    preview, rows = rolling.preview, rolling.nodes
     plan = preview.plan
     names = {row.address: row.name for row in apply_stable_names(rows)}
     nodes = StableNodeNames(preview.observation, names)
     step_prefix = f"{format_step(plan.step, nodes)}. " if plan.step else ""
     reason = replace_addresses_with_names(plan.sentence, names)
-    intro = [heading, f"{DECISION_HEADINGS[plan.decision]}: {step_prefix}{reason}"]
+    intro = [_introduce_plan(rolling), f"{DECISION_HEADINGS[plan.decision]}: {step_prefix}{reason}"]
     if not preview.safe:
         intro.append("No more nodes will be unlocked until this is resolved.")
     if preview.irreversible:
@@ -524,7 +529,7 @@ def format_rolling_plan(
     details = {
         "order": summarize_replacement_order(preview),
         "baking": bake_text if preview.bake_seconds else "",
-        "takes": duration_text,
+        "takes": rolling.duration,
         "waits": ", ".join(
             f"{nodes[node.address]} ({node.rule})" for node in preview.due if node.rule
         ),
@@ -563,13 +568,13 @@ def describe_guard_behaviour(bake_seconds: int, *, rolls_back: bool) -> str:
     )
 
 
-def format_unguarded_plan(plan: Document, width: int) -> str:
+def format_unguarded_plan(plan: UnguardedPlan, width: int) -> str:
     """Format the plan for services that have no guard yet, showing what a guard would change."""
     rows = [
-        ("today", plan["unguarded"]),
-        ("guarded", plan["guarded"]),
-        ("takes", plan["takes"]),
-        *(("first", f"{fix}.") for fix in plan["fixes"]),
+        ("today", plan.unguarded),
+        ("guarded", plan.guarded),
+        ("takes", plan.duration),
+        *(("first", f"{fix}.") for fix in plan.fixes),
         ("next", "run `quorumshift install`"),
     ]
     heading = "No guard is installed. This is what the next deployment would do."

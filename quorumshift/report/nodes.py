@@ -175,6 +175,11 @@ class NodeRow:
     """For a declared server: ``ready`` or ``not ready``. The text shows it instead of the role."""
 
 
+def get_stable_names(rows: Sequence[NodeRow]) -> dict[str, str]:
+    """Return the stable names by address. Blue/green nodes have none."""
+    return {row.address: row.stable_name for row in rows if row.stable_name}
+
+
 def apply_stable_names(rows: Sequence[NodeRow]) -> list[NodeRow]:
     """Switch to stable names, if the rows have any, and sort by service and address.
 

@@ -10,7 +10,7 @@ import pytest
 
 from quorumshift.cli.main import main
 from quorumshift.domain.serialization import to_json
-from quorumshift.report.pages import format_preview_page
+from quorumshift.report.render.preview import format_preview_page
 from quorumshift_rehearsal.samples import ETCD
 from tests.domain.strategies import fleet
 from tests.rehearsal.quick_config import write_quick_config

@@ -3,14 +3,15 @@
 The ``world`` fixture is a simulated service with three blue voters.
 """
 
+from functools import partial
 from unittest.mock import Mock
 
 import pytest
 
 from quorumshift.cli import preview
-from quorumshift.cli.views import Views
 from quorumshift.config import Deployment
 from quorumshift.domain.request.request import Request
+from quorumshift.report.read.live_service import LiveService
 from tasks.wiring import wiring
 from tests.crash.aws import ALARM
 from tests.crash.scripted import BLUE, BLUE_1, BLUE_2, BLUE_3
@@ -24,12 +25,12 @@ def build_preview(**options):
     shared = ("alarms", "definitions", "images", "deployments", "find_blue_alarms")
     shared += ("dialect", "policy", "routing_check", "upgrades_to_refuse", "server_kind")
     service = Mock(engine=wired.engine, **{name: getattr(wired, name) for name in shared})
-    raft = Mock(policy=wired.policy, dialect="etcd", without=())
-    service.configuration = Mock(deployment=Deployment(), checks=(), raft=raft)
+    service.configuration = Mock(deployment=Deployment(), checks=())
     service.executions.newest.return_value = iter(())
     service.executions.latest.return_value = None
-    service.observe.observe = wired.handover.observe
-    service.views = Views(service)
+    service.look = partial(wired.handover.observe, None)
+    service.verdict = partial(LiveService.verdict, service)
+    service.find_hold.return_value = None
     service.blue_green.all_at_once = "all at once"
     return preview.build_preview(service, Request("config", image="v2", **options))
 

@@ -5,6 +5,7 @@ on purpose, run ``python -m tests.cli.test_frozen_status`` and review the differ
 """
 
 import json
+import re
 import tempfile
 from pathlib import Path
 from unittest import mock
@@ -19,6 +20,8 @@ from tests.engines.rolling.terminal import terminal
 FROZEN = Path(__file__).with_name("frozen_status")
 OTHER_DOCUMENTS = ("cluster", "execution", "last", "nodes", "serving")
 """These have their own tests, so only their presence is recorded."""
+TIMES = re.compile(r"\d+:\d\d(:\d\d)?(?=Z|:| UTC)|(?<=T)\d{6}(?=Z)|\d{10}\.\d+")
+"""The simulated time depends on how many calls the commands have made."""
 
 
 def record(cli, situation):
@@ -87,7 +90,7 @@ def record_mode(mode, folder):
         mock.patch("getpass.getuser", return_value="operator"),
         mock.patch("socket.gethostname", return_value="laptop"),
     ):
-        return "\n".join(MODES[mode](folder))
+        return TIMES.sub("TIME", "\n".join(MODES[mode](folder)))
 
 
 @pytest.mark.extended

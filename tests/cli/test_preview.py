@@ -12,10 +12,11 @@ from unittest.mock import Mock
 import pytest
 
 from quorumshift.cli import preview
-from quorumshift.cli.views import DeploymentForecast, Views
 from quorumshift.config import Deployment
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.request.request import Request
+from quorumshift.report.model.forecast import DeploymentForecast
+from quorumshift.report.read import blue_green_forecast
 from tasks.wiring import wiring
 from tests.sample import DEFINITION, DIGEST, REPOSITORY
 from tests.tasks.stubs import stub_revision
@@ -23,7 +24,7 @@ from tests.tasks.stubs import stub_revision
 
 def build_preview(monkeypatch, other=None, freeze=(), image="v2", **request):
     """Preview a deployment of an image. ``other`` is the data of another running execution."""
-    monkeypatch.setattr(Views, "forecast_deployment", lambda *_: DeploymentForecast())
+    monkeypatch.setattr(blue_green_forecast, "forecast_deployment", lambda *_: DeploymentForecast())
     wired = wiring()
     service = Mock(
         alarms=wired.alarms,
@@ -40,7 +41,7 @@ def build_preview(monkeypatch, other=None, freeze=(), image="v2", **request):
         id="arn", name="release", running=True, request={"initiator": "alice"}
     )
     service.executions.read_position.return_value.document = other
-    service.views = Views(service)
+    service.find_hold.return_value = None
     return preview.build_preview(service, Request("config", image=image, **request))
 
 

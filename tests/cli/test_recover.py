@@ -174,7 +174,9 @@ def test_recover_warns_of_a_snapshot_taken_after_data_loss_and_accepts_an_older_
     good = "s3://kept/daily/1/1.db"
     # Each folder is a series of snapshots, and a new series may follow a data loss.
     kept.saved |= {good: b"data", "s3://kept/daily/2/2.db": b"none"}
-    monkeypatch.setattr("quorumshift.cli.views.Views.list_snapshots", lambda _: kept.newest_first())
+    monkeypatch.setattr(
+        "quorumshift.report.read.snapshots.fetch_snapshots", lambda _: kept.newest_first()
+    )
     chosen = ["recover", "--confirm", "sample", "--snapshot", good, "--output", "json"]
     assert main(chosen) == 2
     assert "a voter still has its data" in capsys.readouterr().err

@@ -54,7 +54,7 @@ def bench(monkeypatch, tmp_path):
     client = SimpleNamespace(invoke=invoke, get_function=get_function, get_template=get_template)
     monkeypatch.setattr("quorumshift.adapters.aws.account.Account.client", lambda *_: client)
     monkeypatch.setenv("AWS_REGION", "us-east-1")
-    monkeypatch.setattr("quorumshift.cli.backups.SnapshotBucket", lambda *_: bench.bucket)
+    monkeypatch.setattr("quorumshift.report.read.snapshots.SnapshotBucket", lambda *_: bench.bucket)
     monkeypatch.chdir(tmp_path)
     monkeypatch.delenv("QUORUMSHIFT_CONFIG", raising=False)
     with contextlib.redirect_stdout(io.StringIO()):
@@ -202,7 +202,7 @@ def test_a_refused_snapshot_changes_nothing_and_the_others_are_listed(
     bench.quota_bytes = 1
     if not may_list:
         empty = SimpleNamespace(newest_first=list)
-        monkeypatch.setattr("quorumshift.cli.backups.SnapshotBucket", lambda *_: empty)
+        monkeypatch.setattr("quorumshift.report.read.snapshots.SnapshotBucket", lambda *_: empty)
     assert (main([*SCRIPT, "--overwrite"]), list(bench.bucket.saved)) == (4, [GOOD])
     output = " ".join(capsys.readouterr().out.split())
     assert "would reject every write" in output

@@ -16,6 +16,7 @@ import pytest
 
 from quorumshift.adapters.aws.ecr import fetch_image_tags
 from quorumshift.cli.service import Service
+from quorumshift.report.read.blue_green import describe_serving
 from quorumshift_rehearsal.samples import ETCD
 from tasks import wiring as functions
 from tests.adapters.aws.api import Api, make_client_error
@@ -34,7 +35,7 @@ def describe_traffic(world, *pairs: dict[str, Any]) -> str:
     world.answer("codedeploy.get_deployment_group", {"deploymentGroupInfo": group})
     service = Service(argparse.Namespace(config=ETCD.configuration, region=None, profile=None))
     service.__dict__["account"] = SimpleNamespace(client=functions.client)
-    return service.serving()["users"]
+    return describe_serving(service, None)[1]
 
 
 @pytest.mark.parametrize(

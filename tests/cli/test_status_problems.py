@@ -7,16 +7,18 @@ from types import SimpleNamespace
 import pytest
 
 from quorumshift.cli.commands.install import waiting
-from quorumshift.cli.status_problems import check_formation, check_recipients
 from quorumshift.config import load
 from quorumshift.doctor import formation
 from quorumshift.doctor.checks import Checklist, QueryResult
 from quorumshift.doctor.queries import Facts
 from quorumshift.doctor.report import format_problems
 from quorumshift.domain.cluster.observation import RaftRole
-from quorumshift.domain.reconciler.gaps import MEMBERSHIP_UNKNOWN
+from quorumshift.domain.reconciler.gaps import MEMBERSHIP_UNKNOWN, ProtectionGap
+from quorumshift.report.model.status import Advice
 from quorumshift.report.nodes import NodeRow
+from quorumshift.report.read.status import check_formation, check_recipients
 from tests.adapters.aws.api import make_client_error
+from tests.report.sample_status import IDLE, with_health
 from tests.synthesized import SMALLEST
 
 CONFIRMED, PENDING = "arn:aws:sns:us-east-1:123456789012:orders:1", "PendingConfirmation"
@@ -27,7 +29,8 @@ ERROR = "rejected connection on peer endpoint"
 OUTSIDER = NodeRow(
     "b1", "10.0.0.1", "task/main/a1", "", RaftRole.NON_MEMBER, False, True, False, None, False, ""
 )
-NETWORK_ADVICE = {"code": MEMBERSHIP_UNKNOWN, "cause": "no node responded", "fix": "the network"}
+NETWORK_ADVICE = ProtectionGap(MEMBERSHIP_UNKNOWN, "no node responded", "the network")
+UNFORMED = with_health(nodes=(OUTSIDER,), gaps=(NETWORK_ADVICE,))
 
 
 class Account:
@@ -80,43 +83,47 @@ class Account:
 )
 def test_a_topic_without_a_confirmed_subscriber_is_a_problem(keys, subscriptions, advice):
     service = Account(subscriptions).as_service(keys)
-    problem = check_recipients(service, {"next": "nothing"})
-    assert "no confirmed subscriber" in problem["alerts"]
-    assert problem["next"].startswith(advice)
-    assert check_recipients(service, {"next": "run `quorumshift recover`"}).keys() == {"alerts"}
+    problem = check_recipients(service, IDLE)
+    assert "no confirmed subscriber" in problem.alerts
+    assert problem.advice.text.startswith(advice)
+    outage = replace(IDLE, advice=Advice.of("run `quorumshift recover`"))
+    assert check_recipients(service, outage) == replace(outage, alerts=problem.alerts)
 
 
 @pytest.mark.parametrize(("keys", "subscriptions"), [({}, [PENDING, CONFIRMED]), (STAGING, [])])
 def test_one_subscriber_is_enough_and_staging_needs_none(keys, subscriptions):
-    assert check_recipients(Account(subscriptions).as_service(keys), {"next": "nothing"}) == {}
+    assert check_recipients(Account(subscriptions).as_service(keys), IDLE) == IDLE
 
 
 def test_an_unreadable_topic_is_reported_as_unknown():
     service = Account(make_client_error("AuthorizationError")).as_service({})
-    assert "cannot tell" in check_recipients(service, {"next": "nothing"})["alerts"]
+    assert "cannot tell" in check_recipients(service, IDLE).alerts
 
 
-def find_formation_problem(account, keys=BOOTSTRAPPED, node=OUTSIDER):
-    return check_formation(account.as_service(keys), {"gaps": [NETWORK_ADVICE]}, [node])
+def find_formation_problem(account, keys=BOOTSTRAPPED, status=UNFORMED):
+    return check_formation(account.as_service(keys), status)
 
 
 def test_status_shows_the_first_tasks_logs_instead_of_blaming_the_network():
     problem = find_formation_problem(Account())
-    assert problem["taskLogs"] == ["The log of task a1 ends with:", f"  {ERROR}\\x1b[2J"]
-    assert problem["next"].startswith("read the tasks' logs")
-    assert "haven't formed a cluster" in problem["gaps"][0]["cause"]
+    assert problem.task_logs == ("The log of task a1 ends with:", f"  {ERROR}\\x1b[2J")
+    assert problem.advice.text.startswith("read the tasks' logs")
+    assert "haven't formed a cluster" in problem.health.gaps[0].cause
 
 
 @pytest.mark.parametrize(
     ("bootstrap", "keys"), [(make_client_error("AccessDeniedException"), BOOTSTRAPPED), ("", {})]
 )
 def test_the_advice_stays_if_a_cluster_may_have_run(bootstrap, keys):
-    assert find_formation_problem(Account(bootstrap=bootstrap), keys).keys() == {"taskLogs"}
+    problem = find_formation_problem(Account(bootstrap=bootstrap), keys)
+    assert problem.task_logs
+    assert replace(problem, task_logs=()) == UNFORMED
 
 
 def test_a_lost_or_running_cluster_is_not_taken_for_a_new_one():
-    assert find_formation_problem(Account(bootstrap="running")) == {}
-    assert find_formation_problem(Account(), node=replace(OUTSIDER, standing=RaftRole.VOTER)) == {}
+    assert find_formation_problem(Account(bootstrap="running")) == UNFORMED
+    running = with_health(nodes=(replace(OUTSIDER, standing=RaftRole.VOTER),))
+    assert find_formation_problem(Account(), status=running) == running
 
 
 def test_doctor_fails_with_the_first_tasks_logs():

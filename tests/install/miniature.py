@@ -16,9 +16,8 @@ from awsstage.lambdas.code import build_zip_package as zipped
 from awsstage.testing.service import prepare_sample_service as create_stage
 from awsstage.testing.service import until
 from quorumshift.adapters.aws.ecs import service as ecs_service
-from quorumshift.cli.commands.install import blue_green, installer, waiting
+from quorumshift.cli.commands.install import blue_green, installer, settings, waiting
 from quorumshift.cli.main import main
-from quorumshift.cli.service import Service
 from quorumshift.config import load, override
 from quorumshift.config.reading import as_stored
 from quorumshift.config.settings import Settings
@@ -210,7 +209,7 @@ def miniature(world, engine, role, tmp_path, capsys, monkeypatch):
     monkeypatch.setattr(installer.Installer, "synthesize", lambda *_: (0, stacks.synthesize()))
     monkeypatch.setattr(blue_green.doctor, "run_checks", lambda _: stacks.doctor_groups)
     monkeypatch.setattr(blue_green, "wait_for_cluster", stacks.wait_for_cluster)
-    monkeypatch.setattr(Service, "describe_pending_settings", lambda _: "")
+    monkeypatch.setattr(settings, "describe_pending_settings", lambda _: "")
     monkeypatch.setattr("quorumshift.install.stacks.PAUSE_SECONDS", 0.2)
     yield stacks
     if ecs_service.find(service.ecs, service.name, service.name):

@@ -19,7 +19,7 @@ def test_up_to_date_guard_runs_its_reconciler_only_without_dry_run(
         monkeypatch.setattr(module, "invoke_function", invoke)
     monkeypatch.setattr(waiting, "_read_status", lambda _: READY if invoke.called else UNLOCKED)
     monkeypatch.setattr(waiting.clock.SystemClock, "sleep", Mock())
-    monkeypatch.setattr(guard, "look_at_cluster", lambda *_: ({}, (), None))
+    monkeypatch.setattr(guard, "read_cluster", Mock())
     monkeypatch.setattr(guard, "offer_pending_settings", lambda _: (0, ""))
     monkeypatch.setattr(guard, "estimate_deployment_time", Mock())
     installer = Mock(options=Mock(dry_run=dry_run), has_failing_new_service=lambda: False)

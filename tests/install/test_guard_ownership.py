@@ -277,7 +277,7 @@ def test_uninstall_refuses_to_strand_a_cluster_whose_members_the_guard_manages(
 ):
     monkeypatch.setattr("quorumshift.install.stacks.Stacks.resources", lambda *_: [])
     monkeypatch.setattr(
-        "quorumshift.cli.guard_views.GuardViews.why_uninstall_must_wait", lambda _: ""
+        "quorumshift.cli.commands.install.guard.why_uninstall_must_wait", lambda _: ""
     )
     account.draft(prod, key=("[cluster]\n", '[cluster]\nmembership = "managed"\n'))
     account.guard(prod)

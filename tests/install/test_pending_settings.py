@@ -28,11 +28,11 @@ def offer(monkeypatch):
         monkeypatch.setattr(deploy, "run", record_deployment)
         monkeypatch.setattr(deploy, "ask_yes_no", lambda _: answer)
         monkeypatch.setattr(settings.StackSettings, "describe_pending", lambda _: pending)
+        monkeypatch.setattr(settings, "describe_pending_settings", lambda _: pending)
         service = SimpleNamespace(
             options=build_parser("install").parse_args(["install", *options.split()]),
             configuration=SimpleNamespace(environment=SimpleNamespace(name="prod")),
             definitions=SimpleNamespace(live=lambda: "orders:1"),
-            describe_pending_settings=lambda: pending,
         )
         return *settings.offer_pending_settings(service), deployments
 

@@ -33,6 +33,7 @@ from tests.install.miniature import (
     build_ssm_parameter,
     miniature,
 )
+from tests.report.sample_status import HEALTHY
 
 __all__ = ["engine", "miniature"]
 
@@ -182,9 +183,9 @@ def test_install_fails_unless_production_traffic_reaches_the_tasks(miniature):
 
 
 def test_the_cluster_status_includes_the_routing_problem_that_status_reports(monkeypatch):
-    misrouted = {"code": MISROUTED, "cause": "The group is empty", "fix": "change the listener"}
-    status = {"trouble": "", "misrouted": misrouted}
-    monkeypatch.setattr(waiting, "look_at_cluster", lambda *_: (status, (), ""))
+    misrouted = ProtectionGap(MISROUTED, "The group is empty", "change the listener")
+    health = replace(HEALTHY, misrouted=misrouted)
+    monkeypatch.setattr(waiting, "read_cluster", lambda _: (health, None, ""))
     assert waiting._read_status(Mock()).needs_rerouting
 
 

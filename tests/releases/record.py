@@ -29,8 +29,9 @@ import yaml
 
 import quorumshift.config
 from quorumshift import starter
-from quorumshift.cli.documents import DOCUMENTS, schema
+from quorumshift.cli.documents import DOCUMENTS
 from quorumshift.cli.errors import ExitCode
+from quorumshift.cli.json_schema import build_schema
 from quorumshift.cli.main import build_parser
 from quorumshift.config.keys import get_key_fields
 from quorumshift.config.schema import get_sections
@@ -99,7 +100,7 @@ def _list_cli_promises() -> Promises:
 def _list_json_promises() -> Promises:
 
     for command, document in DOCUMENTS.items():
-        json_schema = schema(command, document)
+        json_schema = build_schema(command, document)
         yield from _list_key_promises(f"json {command} ", json_schema, json_schema["$defs"], ())
 
 

@@ -10,7 +10,8 @@ import typing
 from pathlib import Path
 
 from quorumshift.adapters.access import NodeCredentials
-from quorumshift.cli.documents import DOCUMENTS, Together, schema
+from quorumshift.cli.documents import DOCUMENTS
+from quorumshift.cli.json_schema import build_schema
 from quorumshift.cli.waiting import Baseline
 from quorumshift.config.checks import OwnCheck
 from quorumshift.domain.cluster.policy import Policy
@@ -33,7 +34,6 @@ from quorumshift.guard.model.journals import Journal
 from quorumshift.guard.model.poll_state import PollState, RepairLoopState
 from quorumshift.guard.model.state import GuardState
 from quorumshift.ports.deployments import StartedDeployment
-from quorumshift.report.model.execution import Revision
 from quorumshift.report.read.execution import ExecutionData
 from quorumshift.report.read.execution_guard import GuardPoll
 from quorumshift.updates.model import HealthCheck
@@ -77,16 +77,19 @@ ROOT_TYPES = {
     **{f"output/{command}": document for command, document in COMMAND_OUTPUT.items()},
     "screens/deploy": ExecutionData,
     "screens/guard": GuardPoll,
-    "screens/revision": Revision,
 }
 
 
 def get_key_types(stored_type):
-    """Return the type of each JSON key of a dataclass or a ``TypedDict``."""
-    hints = typing.get_type_hints(stored_type, include_extras=True)
-    if typing.is_typeddict(stored_type):
-        return hints
-    return {key_of(field): hints[field.name] for field in stored_fields(stored_type)}
+    """Return the type of each JSON key of a dataclass, including those of its inline fields."""
+    hints, key_types = typing.get_type_hints(stored_type), {}
+    for field in stored_fields(stored_type):
+        hint = hints[field.name]
+        if field.metadata.get("inline"):
+            key_types |= get_key_types(next(iter(typing.get_args(hint)), hint))  # maybe `X | None`
+        else:
+            key_types[key_of(field)] = hint
+    return key_types
 
 
 def describe_types(roots):
@@ -94,15 +97,12 @@ def describe_types(roots):
     lines = {}
 
     def visit(path, hint):
-        if isinstance(hint, Together):
-            for part in hint.kinds:
-                visit(path, part)
-        elif not isinstance(hint, type):
+        if not isinstance(hint, type):
             for argument in typing.get_args(hint):
                 visit(path, argument)
         elif issubclass(hint, enum.Enum):
             lines.setdefault(hint, f"{path} = {' | '.join(str(item.value) for item in hint)}")
-        elif hint not in lines and (dataclasses.is_dataclass(hint) or typing.is_typeddict(hint)):
+        elif hint not in lines and dataclasses.is_dataclass(hint):
             key_types = get_key_types(hint)
             lines[hint] = f"{path}: {' '.join(key_types)}"
             for key, key_type in key_types.items():
@@ -117,7 +117,7 @@ def build_list():
     """Return the types' lines, followed by the type names that ``quorumshift schema`` prints."""
     lines = list(describe_types(ROOT_TYPES).values())
     for command, document in COMMAND_OUTPUT.items():
-        lines.append(" ".join([f"schema/{command}:", *schema(command, document)["$defs"]]))
+        lines.append(" ".join([f"schema/{command}:", *build_schema(command, document)["$defs"]]))
     return lines
 
 

@@ -9,7 +9,8 @@ from typing import Any
 from jsonschema import Draft202012Validator
 
 from quorumshift.cli.commands.tooling import find_plugin_output_type
-from quorumshift.cli.documents import DOCUMENTS, schema
+from quorumshift.cli.documents import DOCUMENTS
+from quorumshift.cli.json_schema import build_schema
 
 
 def forbid_extra_keys(schema: Any) -> Any:
@@ -25,7 +26,7 @@ def forbid_extra_keys(schema: Any) -> Any:
 
 @functools.cache
 def build_validator(command: str) -> Any:
-    json_schema = schema(command, DOCUMENTS.get(command) or find_plugin_output_type(command))
+    json_schema = build_schema(command, DOCUMENTS.get(command) or find_plugin_output_type(command))
     Draft202012Validator.check_schema(json_schema)
     return Draft202012Validator(forbid_extra_keys(json_schema))
 

@@ -26,7 +26,6 @@ from quorumshift.cli.output import print_result
 from quorumshift.doctor import report as doctor
 from quorumshift.doctor.checks import Check as Finding
 from quorumshift.doctor.checks import CheckState, Group
-from quorumshift.domain.cluster.health import assess_health
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment.progress import TrafficStep
 from quorumshift.domain.execution_state import DeployState
@@ -34,12 +33,11 @@ from quorumshift.domain.messages.notice import Notification, build_unreconciled_
 from quorumshift.domain.messages.outcome import Messages
 from quorumshift.domain.messages.slack import build_slack_payload
 from quorumshift.domain.request.preview import Change, Preview
-from quorumshift.report import pages as preview
-from quorumshift.report import pages as status
 from quorumshift.report import record as records
 from quorumshift.report.github import JobLog, format_job_summary
+from quorumshift.report.model.status import Serving, Verification
 from quorumshift.report.nodes import build_node_rows
-from quorumshift.report.render import history
+from quorumshift.report.render import history, preview, status
 from quorumshift.report.terminal import live_display
 from quorumshift.report.timeline import Timeline
 from quorumshift.report.watch_screen import Picture, build_scene
@@ -47,6 +45,7 @@ from quorumshift_rehearsal.views.live import KeepRunningView, LogView
 from tests.domain.strategies import fleet
 from tests.domain.unsafe_text import find_unsafe_characters
 from tests.report.recorded import RECORDING_NAMES, Replay, replay_recording
+from tests.report.sample_status import HEALTHY, RECORD, with_health
 
 ROOT = Path(__file__).parents[2]
 HOSTILE = (
@@ -231,25 +230,18 @@ def test_watch_screen_escapes_hostile_text(name: str) -> None:
 def test_verify_status_doctor_and_preview_output_escape_hostile_text(
     capsys: pytest.CaptureFixture[str],
 ) -> None:
-    print_result(
-        status.format_verdict(
-            replace(assess_health(fleet(3, 0), Policy()), reasons=(HOSTILE,)), HOSTILE
-        )
+    verdict = replace(HEALTHY.verdict, reasons=(HOSTILE,))
+    print_result(status.format_verification(Verification(verdict, HOSTILE), {}))
+    found = replace(
+        with_health(verdict=verdict, tasks=HOSTILE, error=HOSTILE),
+        serving=Serving(HOSTILE, HOSTILE, HOSTILE, (HOSTILE,)),
+        last=replace(RECORD, execution=HOSTILE, cause=HOSTILE),
     )
-    found: dict[str, Any] = {
-        "service": "app",
-        "serving": {"taskDefinition": HOSTILE, "image": HOSTILE, "users": HOSTILE},
-        "deployment": None,
-        "execution": None,
-        "last": build_hostile_record(replay_with_hostile_text("stopped")),
-        "cluster": {"reasons": [HOSTILE]},
-        "tasks": HOSTILE,
-        "trouble": HOSTILE,
-    }
     first, *rest = fleet(3, 0).nodes
     seen = replace(fleet(3, 0), nodes=(replace(first, zone=HOSTILE, address=HOSTILE), *rest))
-    print_result(status.format_status_page(found, build_node_rows(seen, Policy(), deploying=False)))
-    print_result(status.format_status_page({**found, "cluster": None}))
+    nodes = build_node_rows(seen, Policy(), deploying=False)
+    print_result(status.format_status_page(with_health(found, nodes=nodes)))
+    print_result(status.format_status_page(with_health(found, verdict=None)))
     groups = [Group("Raft", (Finding("health", CheckState.FAIL, HOSTILE, HOSTILE),))]
     print_result(doctor.as_text(groups))
     service.put("json", doctor.as_json(groups), str)

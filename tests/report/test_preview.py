@@ -14,7 +14,7 @@ from quorumshift.domain.deployment.progress import (
     build_canary_steps,
 )
 from quorumshift.domain.request.preview import Change
-from quorumshift.report.pages import format_preview_page
+from quorumshift.report.render.preview import format_preview_page
 from tests.report.sample_results import PREVIEW
 
 

@@ -8,23 +8,23 @@ and ``world.messages`` lists the notifications (see ``conftest.py``).
 from __future__ import annotations
 
 import json
+from argparse import Namespace
 from dataclasses import replace
-from types import SimpleNamespace
 from typing import NamedTuple
 
 import pytest
 from botocore.exceptions import ClientError
 
-from quorumshift.cli import service as cluster
-from quorumshift.cli.commands import status
-from quorumshift.cli.views import Views
+from quorumshift.cli.service import Service
 from quorumshift.domain.cluster.state import parse_cluster_state
 from quorumshift.domain.errors import ChangeRefused, MissingResource, Transient
 from quorumshift.domain.reconciler.periodic import (
     RECONCILER_INTERVAL_SECONDS,
     WATCHDOG_GRACE_SECONDS,
 )
-from quorumshift.report.pages import format_status_page
+from quorumshift.report.read.status import read_cluster
+from quorumshift.report.render.status import format_status_page
+from quorumshift_rehearsal.samples import ETCD
 from tasks.wiring import wiring
 from tests.crash.scripted import (
     ACCESS_DENIED,
@@ -36,6 +36,7 @@ from tests.crash.scripted import (
     GREEN_1,
     SERVER_ERROR,
 )
+from tests.report.sample_status import IDLE
 from tests.sample import SETTINGS
 
 FULL_LOCK_MINUTES = SETTINGS.policy.lock_minutes
@@ -300,25 +301,13 @@ def test_malformed_lock_and_auto_scaling_tags_are_reported_in_one_notification(w
     )
 
 
-def test_status_reports_a_deployment_without_hooks_and_too_few_tasks_as_unguarded(
-    world, monkeypatch
-):
+def test_status_reports_a_deployment_without_hooks_and_too_few_tasks_as_unguarded(world):
     start_external_deployment(world, has_hooks=False)
     world.service.desired = 1
-    services = wiring()
-
-    def init_cluster(self, _):
-        self.policy, self.dialect = services.policy, services.dialect
-        self._function = SimpleNamespace(
-            observe=lambda deployment: parse_cluster_state(
-                world.call("Observe", {"deploymentId": deployment})
-            )
-        )
-
-    monkeypatch.setattr(cluster.Cluster, "__init__", init_cluster)
-    monkeypatch.setattr(services, "views", Views(services), raising=False)
-    report, _, _ = status.look_at_cluster(services, services.deployments.describe(DEPLOYMENT))
-    assert [gap["code"] for gap in report["gaps"]] == [f"no-hooks-{DEPLOYMENT}", "too-few-tasks"]
-    empty_fields = dict.fromkeys(("service", "deployment", "execution", "last"))
-    serving = {"taskDefinition": "sample:11", "image": "", "users": ""}
-    assert "unguarded" in format_status_page({**report, **empty_fields, "serving": serving})
+    service = Service(Namespace(config=ETCD.configuration))
+    service.look = lambda deployment: parse_cluster_state(
+        world.call("Observe", {"deploymentId": deployment})
+    )
+    health = read_cluster(service, wiring().deployments.describe(DEPLOYMENT)).health
+    assert [gap.code for gap in health.gaps] == [f"no-hooks-{DEPLOYMENT}", "too-few-tasks"]
+    assert "unguarded" in format_status_page(replace(IDLE, health=health))

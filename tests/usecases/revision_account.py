@@ -4,20 +4,19 @@ from __future__ import annotations
 
 import json
 from types import SimpleNamespace
-from typing import get_type_hints
 
 from quorumshift import registry
 from quorumshift.adapters.aws.client import Client
 from quorumshift.adapters.aws.ecr import EcrImages
 from quorumshift.adapters.aws.ecs.task_definitions import EcsTaskDefinitions
 from quorumshift.adapters.aws.keep_revision import keep_revision
-from quorumshift.cli.documents import Revision
 from quorumshift.domain.deployment.metadata import append_metadata, build_metadata, parse_metadata
 from quorumshift.domain.deployment.serving import SuccessfulDeployment
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.request.provenance import RECORD_LABEL, STACK_TAG, name_record_family
 from quorumshift.domain.request.request import parse_request
-from quorumshift.domain.serialization import to_json
+from quorumshift.domain.serialization import key_of, stored_fields, to_json
+from quorumshift.report.model.execution import Revision
 from quorumshift.usecases.stack_settings import MAX_REVISIONS_FOR_ADVICE, StackSettings
 from quorumshift.wiring import Wiring
 from tasks import register_task_definition
@@ -138,7 +137,9 @@ class Account:
         if "source" in request:  # the test has pushed the commit's image
             state["build"] = {"image": self.images.resolve(request["source"]["commit"])}
         revision = state["revision"] = register_task_definition.handler(state, None)
-        assert revision.keys() <= get_type_hints(Revision).keys(), "the schema must name each key"
+        assert revision.keys() <= {*map(key_of, stored_fields(Revision))}, (
+            "the schema must name each key"
+        )
         metadata = build_metadata(
             "e",
             revision["to"],

@@ -17,7 +17,6 @@ import pytest
 
 from quorumshift.cli.commands.undo import _build_rollback_request as rollback_request
 from quorumshift.cli.main import build_parser
-from quorumshift.cli.views import Views
 from quorumshift.config import load
 from quorumshift.domain.deployment.budgets import MAX_FAILED_POLLS
 from quorumshift.domain.errors import ClusterUnsettled, SnapshotFailed, Transient
@@ -423,7 +422,7 @@ def test_a_failed_snapshot_blocks_both_deploy_and_rollback_but_rollback_offers_t
     def roll_back(*arguments):
         options = build_parser("rollback").parse_args(["rollback", "--to", "sample:11", *arguments])
         alarms, settings = SimpleNamespace(describe=list), SimpleNamespace(services=())
-        service = SimpleNamespace(alarms=alarms, settings=settings, views=Views(None))
+        service = SimpleNamespace(alarms=alarms, settings=settings)
         service.configuration = load(ETCD.configuration)
         return deploy_with_failing_snapshot(rollback_request(options, service, None))
 

@@ -13,7 +13,6 @@ import pytest
 
 from quorumshift.cli.commands.undo import _build_rollback_request
 from quorumshift.cli.main import build_parser
-from quorumshift.cli.views import Views
 from quorumshift.config import OwnCheck, load
 from quorumshift.domain.errors import InvalidConfiguration, Transient
 from quorumshift_rehearsal.options import Options
@@ -155,9 +154,7 @@ def test_a_rollback_skips_the_steps(key):
 
 @pytest.mark.extended
 def test_the_rollback_command_skips_the_steps():
-    service = Mock(
-        configuration=load(ETCD.configuration, {"checks": [FUNCTION_STEP]}), views=Views(None)
-    )
+    service = Mock(configuration=load(ETCD.configuration, {"checks": [FUNCTION_STEP]}))
     service.alarms.describe.return_value = ()
     options = build_parser("rollback").parse_args(["rollback", "--to", "sample:11"])
     request = {

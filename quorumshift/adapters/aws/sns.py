@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
+from quorumshift.adapters.aws.client import paginate
 from quorumshift.domain.messages.notice import (
     Notification,
     add_environment_to_subject,
@@ -51,3 +52,15 @@ class SnsNotifier:
             Message=message.encode(errors="replace").decode(),
             **({"MessageAttributes": typed} if typed else {}),
         )
+
+
+def count_subscriptions(sns: Any, arn: str) -> tuple[int, int]:
+    """Count a topic's confirmed and pending subscriptions. A subscription has no ARN until it's
+    confirmed (Amazon SNS API Reference, "ListSubscriptionsByTopic")."""
+    subscriptions = paginate(
+        sns.list_subscriptions_by_topic, "Subscriptions", "NextToken", TopicArn=arn
+    )
+    confirmed = [
+        str(subscription["SubscriptionArn"]).startswith("arn:") for subscription in subscriptions
+    ]
+    return confirmed.count(True), confirmed.count(False)

@@ -66,8 +66,10 @@ def _record_decision(service: Service, options: argparse.Namespace, *, approved:
     The decision is refused if the deployment is held, isn't the one that the operator named, or
     isn't waiting for an approval.
     """
+    from quorumshift.report.model.results import Answer
+
     command = "approve" if approved else "reject"
-    if hold := service.views.find_hold():
+    if hold := service.find_hold():
         return report_exit(command, f"no approval is pending; {hold.sentence}", ExitCode.REFUSED)
     active_id = service.deployments.active()
     if active_id is None or options.deployment not in (None, active_id):
@@ -85,13 +87,7 @@ def _record_decision(service: Service, options: argparse.Namespace, *, approved:
         )
     except InvalidRequest as error:
         return report_exit(command, error, ExitCode.REFUSED)
-    service.views.log_override(command, active_id, options.initiator or somebody(), options.comment)
-    document = {
-        "deployment": active_id,
-        "at": approval_point.name,
-        "approved": approved,
-        "reason": decision.reason,
-    }
+    service.log_override(command, active_id, options.initiator or somebody(), options.comment)
     if approved:
         next_step = f"next, {service.messages.after_approval(approval_point)}"
     else:
@@ -101,7 +97,11 @@ def _record_decision(service: Service, options: argparse.Namespace, *, approved:
         "`quorumshift watch`."
     )
     show_environment(service.installed_environment)
-    put(options.output, document, lambda: text)
+    put(
+        options.output,
+        Answer(active_id, approval_point.name, approved, decision.reason),
+        lambda: text,
+    )
     return ExitCode.OK
 
 

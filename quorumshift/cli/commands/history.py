@@ -61,7 +61,9 @@ def _history(service: Service, options: argparse.Namespace) -> int:
 
     columns = get_page_width() if sys.stdout.isatty() else 0
     if options.actions:
-        actions = service.views.list_actions(options.limit or 100)
+        from quorumshift.report.read.fleet import list_actions
+
+        actions = list_actions(service, options.limit or 100)
         put(options.output, to_json(actions), lambda: format_actions_page(actions, columns))
         return ExitCode.OK
     now = time.time()

@@ -14,6 +14,7 @@ from quorumshift.cli.errors import ExitCode, report_exit, run_reporting_errors
 from quorumshift.cli.output import print_result
 from quorumshift.cli.service import add_account, add_output, tell
 from quorumshift.domain.errors import ObservationFailed
+from quorumshift.domain.overview import Listed
 from quorumshift.domain.text import as_json
 
 if TYPE_CHECKING:
@@ -86,12 +87,13 @@ def _run_list(options: argparse.Namespace) -> int:
     except ObservationFailed as error:
         search_error = f"could not search for unguarded clusters: {error}"
     if options.output == "json":
-        lists = {
-            "guards": to_json(rows),
-            "pipelines": to_json(pipeline_rows),
-            "unguarded": to_json(tuple(unguarded)),
-        }
-        print_result(as_json({**lists, "trouble": search_error}))
+        listed = Listed(
+            guards=tuple(rows),
+            pipelines=tuple(pipeline_rows),
+            unguarded=tuple(unguarded),
+            trouble=search_error,
+        )
+        print_result(as_json(to_json(listed)))
     elif unguarded:
         print_result(_format_unguarded(account.region, unguarded))
     if search_error:

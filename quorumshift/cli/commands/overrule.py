@@ -94,7 +94,7 @@ def add_unlock(command: Any) -> None:
 
 def _run_unlock(service: Service, options: argparse.Namespace) -> int:
     """Show the risk, ask for confirmation, unlock the chosen nodes, and return the exit code."""
-    from quorumshift.domain.serialization import to_json
+    from quorumshift.report.model.results import Unlocked
 
     if bool(options.nodes) == options.all:
         raise InvalidRequest(
@@ -117,10 +117,9 @@ def _run_unlock(service: Service, options: argparse.Namespace) -> int:
         format_prompt(service.installed_environment, f"Unlock {unlock.nodes}?")
     ):
         return report_exit("unlock", "cancelled; nothing was changed", ExitCode.REFUSED)
-    # `overrides.unlock` removes the locks, and returns the tasks that it released.
-    document = {**to_json(unlock), "released": overrides.unlock(unlock)}
+    released = overrides.unlock(unlock)
     text = f"{unlock.text} When you are done, run `quorumshift resume`."
-    put(options.output, document, lambda: text)
+    put(options.output, Unlocked(unlock, tuple(released)), lambda: text)
     return ExitCode.OK
 
 
@@ -143,6 +142,8 @@ def add_pause(command: Any) -> None:
 
 def _run_pause(service: Service, options: argparse.Namespace) -> int:
     """Pause the unfinished deployment, log who did so and why, and return the exit code."""
+    from quorumshift.report.model.results import Paused
+
     overrides = build_overruler(service)
     initiator = to_description(options.initiator or somebody())
     reason = to_description(options.reason)
@@ -153,10 +154,10 @@ def _run_pause(service: Service, options: argparse.Namespace) -> int:
             "no deployment is rolling out, so there is nothing to pause; see `quorumshift status`"
         )
         return report_exit("pause", text, ExitCode.REFUSED)
-    service.views.log_override("pause", record.id, initiator, reason)
+    service.log_override("pause", record.id, initiator, reason)
     text = (
         f"Deployment {record.id} will pause before the next node. To continue, run "
         "`quorumshift resume`."
     )
-    put(options.output, {"deployment": record.id, "message": text}, lambda: text)
+    put(options.output, Paused(record.id, text), lambda: text)
     return ExitCode.OK

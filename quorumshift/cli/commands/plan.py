@@ -9,8 +9,9 @@ from quorumshift.cli.errors import ExitCode, report_exit, report_unexpected_erro
 from quorumshift.cli.output import print_result
 from quorumshift.cli.prompts import show_environment
 from quorumshift.cli.service import Service, add_options
-from quorumshift.cli.views import BadObservation
 from quorumshift.domain.errors import InvalidConfiguration, InvalidRequest, ObservationFailed
+from quorumshift.report.read.modes import choose_forecaster
+from quorumshift.report.wrapping import get_page_width
 
 EXIT_SAFE = 0
 """The exit code if the next step is safe, or no steps remain."""
@@ -60,7 +61,7 @@ def run(options: argparse.Namespace) -> int:
         return _print_plan(options)
     try:
         return _print_plan(options)
-    except (InvalidConfiguration, InvalidRequest, BadObservation) as error:
+    except (InvalidConfiguration, InvalidRequest) as error:
         return report_exit("plan", error, ExitCode.USAGE)
     except ObservationFailed as error:
         return report_exit("plan", error, ExitCode.BROKEN)
@@ -71,6 +72,9 @@ def run(options: argparse.Namespace) -> int:
 
 
 def _print_plan(options: argparse.Namespace) -> int:
+    from quorumshift.report.model.forecast import RollingPlan, UnguardedPlan
+    from quorumshift.report.plan import format_handover_plan, format_plan_json
+
     service = Service(options)
     # Without the template, the check would invoke ``Observe`` once more for a read-only command.
     if (
@@ -79,9 +83,20 @@ def _print_plan(options: argparse.Namespace) -> int:
         and (reason := service.why_other_release())
     ):
         return report_exit("plan", reason, ExitCode.REFUSED)
-    text, is_next_step_safe = service.views.render_plan(options)
+    plan = choose_forecaster(service).read_plan(service)
     show_environment(service.installed_environment)
-    print_result(text)
-    if is_next_step_safe is None:  # no plan could be made
+    if isinstance(plan, UnguardedPlan):
+        from quorumshift.report.guard_plan import format_unguarded_plan
+
+        print_result(format_unguarded_plan(plan, get_page_width()))
         return ExitCode.BROKEN
-    return EXIT_SAFE if is_next_step_safe else ExitCode.REFUSED
+    preview = plan.preview if isinstance(plan, RollingPlan) else plan
+    if options.output == "json":
+        print_result(format_plan_json(preview))
+    elif isinstance(plan, RollingPlan):
+        from quorumshift.report.guard_plan import format_rolling_plan
+
+        print_result(format_rolling_plan(plan, get_page_width()))
+    else:
+        print_result(format_handover_plan(plan, get_page_width()))
+    return EXIT_SAFE if preview.safe else ExitCode.REFUSED

@@ -81,12 +81,11 @@ def run(options: argparse.Namespace) -> int:
 
 
 def _list_probes(options: argparse.Namespace) -> int:
-    from quorumshift.domain.serialization import to_json
-    from quorumshift.probe.questions import QUESTIONS
+    from quorumshift.probe.questions import QUESTIONS, Questions
     from quorumshift.probe.report import format_questions
 
     questions = list(QUESTIONS.values())
-    put(options.output, {"questions": to_json(questions)}, lambda: format_questions(questions))
+    put(options.output, Questions(tuple(questions)), lambda: format_questions(questions))
     return EXIT_ANSWERED
 
 
@@ -95,7 +94,7 @@ def _confirm_and_probe(service: Service, options: argparse.Namespace) -> int:
 
     The command succeeds only if the probe found an answer and all its resources were deleted.
     """
-    from quorumshift.domain.serialization import to_json
+    from quorumshift.probe.questions import Probed
     from quorumshift.probe.report import format_finding
     from quorumshift.report.wrapping import wrap_with_prefix
 
@@ -108,8 +107,7 @@ def _confirm_and_probe(service: Service, options: argparse.Namespace) -> int:
     ):
         return report_exit(COMMAND, "cancelled; nothing was created", ExitCode.REFUSED)
     finding, leftovers = _probe_in_sandbox(service, options, cluster, name)
-    document = {**to_json(finding), "left": to_json(leftovers)}
-    put(options.output, document, lambda: format_finding(finding))
+    put(options.output, Probed(finding, tuple(leftovers)), lambda: format_finding(finding))
     return EXIT_ANSWERED if finding.answer and not leftovers else ExitCode.BROKEN
 
 

@@ -156,7 +156,7 @@ def _log_override(
 ) -> None:
     """Log who overrode the guard, and why. ``subject`` is the affected deployment or nodes."""
     initiator = to_description(options.initiator or somebody())
-    service.views.log_override(action, subject, initiator, to_description(options.reason))
+    service.log_override(action, subject, initiator, to_description(options.reason))
 
 
 def _end_unlock_or_pause(

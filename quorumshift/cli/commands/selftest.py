@@ -22,7 +22,6 @@ from quorumshift.cli.prompts import NO_TERMINAL, has_terminal
 from quorumshift.cli.service import add_account, add_output, command_line, put, tell
 from quorumshift.cli.signals import enable_interrupts
 from quorumshift.domain.errors import InvalidRequest
-from quorumshift.domain.serialization import to_json
 from quorumshift.domain.text import and_list
 from quorumshift.report.wrapping import format_log_line
 from quorumshift.selftest.names import PATTERN, PREFIX, RunNames
@@ -175,7 +174,7 @@ def _confirm_and_test(account: Account, names: RunNames, options: argparse.Names
         report_progress=progress,
     ).run(debug=options.debug)
     report_note = _write_report(result, report_file, options)
-    put(options.output, to_json(result), lambda: report.format_text(result))
+    put(options.output, result, lambda: report.format_text(result))
     tell(report_note)
     return _choose_exit_code(result)
 
@@ -241,7 +240,7 @@ def _remove_test_resources(account: Account, options: argparse.Namespace) -> int
         if remover.interrupted:
             tell(format_leftovers(leftovers))
             return ExitCode.INTERRUPTED
-    document = to_json(SelftestCleaning(run_names, leftovers))
+    document = SelftestCleaning(run_names, leftovers)
     put(options.output, document, lambda: format_leftovers(leftovers) if leftovers else text)
     return ExitCode.BROKEN if leftovers else ExitCode.OK
 

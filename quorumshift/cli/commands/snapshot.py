@@ -31,11 +31,10 @@ def add_to(command: Any) -> None:
 
 
 def _run(service: Service, options: argparse.Namespace) -> int:
-    from quorumshift.cli.backups import fetch_snapshots
     from quorumshift.cli.snapshot_saving import save_leader_snapshot
-    from quorumshift.domain.serialization import to_json
     from quorumshift.domain.snapshots.occasions import Occasion, list_snapshots
     from quorumshift.report.backups import format_all_snapshots
+    from quorumshift.report.read.snapshots import fetch_snapshots
 
     if not service.configuration.raft.snapshot_days:
         raise InvalidRequest(
@@ -46,10 +45,10 @@ def _run(service: Service, options: argparse.Namespace) -> int:
         tell("Saving a snapshot...")
         saved = save_leader_snapshot(service, Occasion.MANUAL)
         text = f"Saved {saved.location} ({saved.size:,} bytes)."
-        put(options.output, to_json(list_snapshots([saved])), lambda: text)
+        put(options.output, list_snapshots([saved]), lambda: text)
         return ExitCode.OK
     if (snapshots := fetch_snapshots(service)) is None:  # it has printed the reason
         return ExitCode.BROKEN
     listed, command = list_snapshots(snapshots), command_line("recover", options, with_file=True)
-    put(options.output, to_json(listed), lambda: format_all_snapshots(listed, command))
+    put(options.output, listed, lambda: format_all_snapshots(listed, command))
     return ExitCode.OK

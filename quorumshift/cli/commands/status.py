@@ -3,9 +3,6 @@
 from __future__ import annotations
 
 import argparse
-import contextlib
-import time
-from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
 from quorumshift.cli.errors import ExitCode
@@ -16,18 +13,12 @@ from quorumshift.cli.service import (
     tell,
     with_service,
 )
-from quorumshift.domain.errors import ObservationFailed, Transient
-from quorumshift.domain.serialization import get_mapping
+from quorumshift.domain.errors import ObservationFailed
 from quorumshift.report.wrapping import get_page_width
 
 if TYPE_CHECKING:
     from quorumshift.domain.cluster.observation import ClusterObservation
-    from quorumshift.domain.deployment.progress import Deployment
-    from quorumshift.domain.maintenance.plan import DuePlan
-    from quorumshift.report.nodes import NodeRow
-
-
-_ECR_SECONDS = 3
+    from quorumshift.domain.cluster.state import ClusterState
 
 
 def add_status(command: Any) -> None:
@@ -46,161 +37,12 @@ def add_status(command: Any) -> None:
 
 
 def _status(service: Service, options: argparse.Namespace) -> int:
-    from quorumshift.cli.status_problems import check_formation, check_recipients
-    from quorumshift.domain.serialization import to_json
-    from quorumshift.report.pages import format_status_page
-    from quorumshift.report.status_summary import summarize_status
+    from quorumshift.report.read.status import read_status
+    from quorumshift.report.render.status import format_status_page
 
-    hold = service.views.find_hold()
-    deployment = _under_way(service)
-    cluster, nodes, busy = look_at_cluster(service, deployment)
-    if busy:  # a deployment started after we queried the engine
-        deployment = service.deployments.describe(busy)
-    last = service.executions.latest()
-    record = _record(service, last)
-    running = record if last is not None and last.running else None
-    serving = service.serving(_healthy_tasks(cluster, nodes))
-    tags = _tags(service, serving["image"])
-    found: dict[str, Any] = {
-        "service": service.names.service,
-        "environment": service.installed_environment,
-        "serving": {**serving, "imageTags": tags or []},
-        "deployment": _deployment(service, deployment),
-        "execution": running,
-        "last": None if running else record,
-        "due": to_json(_due(service, nodes)),
-        **cluster,
-    }
-    if tags is None:
-        found["missingImage"] = serving["image"]
-    if not (deployment or running) and (pending := service.describe_pending_settings()):
-        found["pendingSettings"] = pending
-    found, nodes = service.views.complete_status(found, nodes, hold)
-    found |= summarize_status(found)
-    found |= check_formation(service, found, nodes)
-    found |= check_recipients(service, found)
-    put(
-        options.output,
-        found,
-        lambda: format_status_page(_without_old_advice(found), nodes, get_page_width()),
-    )
-    return ExitCode.BROKEN if found["trouble"] else ExitCode.OK
-
-
-def _without_old_advice(status: dict[str, Any]) -> dict[str, Any]:
-    """Drop the last execution's advice, which may contradict the advice for the current state."""
-    if not (last := status["last"]):
-        return status
-    return {**status, "last": {**last, "cause": last["cause"].partition(" Next: ")[0]}}
-
-
-def _tags(service: Service, image: str) -> list[str] | None:
-    """Return the tags of an image that only a digest names, or ``None`` if the image is missing.
-    The rest of the status must show without ECR."""
-    from quorumshift.adapters.aws.account import readable_errors
-    from quorumshift.adapters.aws.ecr import fetch_image_tags
-
-    try:
-        with readable_errors(service.names):
-            return fetch_image_tags(
-                service.client("ecr", _ECR_SECONDS), service.account.region, image
-            )
-    except ObservationFailed as error:
-        tell(f"Could not look up the image tags: {error}")
-        return []
-
-
-def _healthy_tasks(found: dict[str, Any], nodes: Sequence[NodeRow]) -> set[str] | None:
-    """The tasks of the healthy voters; ``None``: the cluster was not observed."""
-    healthy = get_mapping(get_mapping(found, "cluster"), "evidence").get("healthy") or ()
-    return {str(one.task) for one in nodes if one.address in healthy} if found["cluster"] else None
-
-
-def _due(service: Service, nodes: Sequence[NodeRow]) -> DuePlan | None:
-    """Return the reconciler's last plan, without the nodes that are gone. The rest of the status
-    must show while the guard's table is down."""
-    from dataclasses import replace
-
-    from quorumshift.domain.maintenance.plan import MAX_PLAN_AGE_SECONDS
-
-    plan = None
-    with contextlib.suppress(Transient):
-        plan = next(service.due_plans.newest_first(time.time() - MAX_PLAN_AGE_SECONDS), None)
-    if plan is None or not plan.is_recent(time.time()):
-        return None
-    left = tuple(one for one in plan.nodes if any(row.task == one.task for row in nodes))
-    return replace(plan, nodes=left) if left else None
-
-
-def _under_way(service: Service) -> Deployment | None:
-    active = service.deployments.active()
-    return service.deployments.describe(active) if active else None
-
-
-def _record(service: Service, last: Any) -> dict[str, Any] | None:
-    from quorumshift.report.record import build_execution_record
-
-    if last is None:
-        return None
-    return build_execution_record(last, service.executions.read_position(last.id), time.time())
-
-
-def _deployment(service: Service, deployment: Deployment | None) -> dict[str, Any] | None:
-    from quorumshift.domain.deployment.progress import StageStatus
-    from quorumshift.domain.serialization import to_json
-
-    if deployment is None:
-        return None
-    began = [one.name for one in deployment.stages if one.status is not StageStatus.PENDING]
-    waits = service.approver.find_pending_pause(deployment.id) if deployment.approve else ""
-    return {**to_json(deployment), "stage": began[-1] if began else None, "waits": waits}
-
-
-def look_at_cluster(
-    service: Service, deployment: Deployment | None
-) -> tuple[dict[str, Any], tuple[NodeRow, ...], str]:
-    """Return the cluster's state, its nodes, and a deployment that has started since the last
-    call."""
-    from quorumshift.cli.service import Cluster
-    from quorumshift.domain.reconciler.gaps import (
-        RESTORE_UNFINISHED,
-        apply_deployed_lock_minutes,
-        find_gaps,
-    )
-    from quorumshift.domain.serialization import to_json
-
-    try:
-        cluster = Cluster(service)
-        look = cluster.look((deployment.undoes or deployment.id) if deployment else None)
-    except ObservationFailed as error:
-        unknown: dict[str, Any] = {"cluster": None, "tasks": "", "nodes": None, "gaps": []}
-        return {**unknown, "trouble": str(error)}, (), ""
-    seen = look.cluster
-    nodes, tasks = service.views.build_node_rows(
-        seen, cluster.policy, deploying=bool(deployment or look.busy)
-    )
-    gaps = find_gaps(seen, apply_deployed_lock_minutes(cluster.policy, look), look.unguarded)
-    found: dict[str, Any] = {
-        "cluster": to_json(cluster.verdict(seen)),
-        "tasks": tasks,
-        "nodes": to_json(nodes),
-        **service.views.describe_health(seen, gaps),
-        "trouble": "",
-    }
-    if look.warnings:
-        found["warnings"] = to_json(look.warnings)
-    if not (deployment or look.busy):
-        found |= service.views.diagnose(seen)
-    if seen.restore:  # any other advice would be about what the restore does on purpose
-        found["cluster"]["reasons"] = [f"{seen.restore.cause}."]
-        found.pop("nextCommand", None)
-        found["next"] = seen.restore.advice
-        for gap in found["gaps"]:
-            if gap["code"] == RESTORE_UNFINISHED:
-                gap["fix"] = seen.restore.advice
-        if seen.restore.blocks_writes:
-            found["quorum"] = False
-    return found, nodes, look.busy
+    status = read_status(service)
+    put(options.output, status, lambda: format_status_page(status, get_page_width()))
+    return ExitCode.BROKEN if status.health.error else ExitCode.OK
 
 
 def add_verify(command: Any) -> None:
@@ -220,47 +62,51 @@ def add_verify(command: Any) -> None:
 
 
 def _verify(service: Service, options: argparse.Namespace) -> int:
-    from quorumshift.adapters.clock import SystemClock
-    from quorumshift.cli.service import Cluster
     from quorumshift.domain.cluster.health import Decision
-    from quorumshift.domain.serialization import to_json
-    from quorumshift.report.pages import format_verdict
+    from quorumshift.report.model.status import Verification
+    from quorumshift.report.read.modes import choose_status_reader
+    from quorumshift.report.render.status import format_verification
     from quorumshift.usecases.observer import HealthWait
 
-    cluster = Cluster(service)
-    seconds = cluster.policy.stabilisation_seconds
-    polls = []
+    polls: list[ClusterState] = []
 
     def look(deployment: str | None) -> ClusterObservation:
-        polls.append(cluster.look(deployment))
+        polls.append(service.look(deployment))
         if len(polls) == 1:
-            tell(f"Checking the cluster twice, {seconds:g} s apart...")
+            tell(f"Checking the cluster twice, {service.policy.stabilisation_seconds:g} s apart...")
         return polls[-1].cluster
 
-    settling = HealthWait(look, cluster.dialect.limited_contract, SystemClock(), cluster.policy)
+    settling = HealthWait(look, service.dialect.limited_contract, service.clock, service.policy)
     verdict = settling.wait_until_whole(
         None, lambda _: service.observe.observe(None, compare=True).copies
     ).verdict
-    busy = polls[-1].busy
-    document = {**to_json(verdict), "busy": busy}
-    held = bool(busy and service.views.find_hold())
-    names = _names(service, polls[-1].cluster) if options.output == "text" else {}
-    repair = service.views.recommend_repair(polls[-1].cluster)
-    put(
-        options.output,
-        document,
-        lambda: format_verdict(verdict, busy, held=held, names=names, repair=repair),
-    )
+    last = polls[-1]
+    verification = Verification(verdict, last.busy)
+
+    def format_text() -> str:
+        return format_verification(
+            verification,
+            _read_node_names(service, last.cluster),
+            held=bool(last.busy and service.find_hold()),
+            repair=choose_status_reader(service).recommend_repair(service, last.cluster),
+        )
+
+    put(options.output, verification, format_text)
     return ExitCode.OK if verdict.decision is Decision.PROCEED else ExitCode.REFUSED
 
 
-def _names(service: Service, seen: ClusterObservation) -> dict[str, str]:
-    """Return address → name. The verdict needs only Lambda, so it must show without ECS."""
+def _read_node_names(service: Service, observation: ClusterObservation) -> dict[str, str]:
+    """Return the nodes' stable names by address. The verdict must show even if ECS is down."""
     from quorumshift.adapters.aws.account import readable_errors
+    from quorumshift.report.nodes import get_stable_names
+    from quorumshift.report.read.modes import choose_status_reader
 
     try:
         with readable_errors(service.names):
-            return service.views.read_node_names(seen)
+            rows, _ = choose_status_reader(service).read_nodes(
+                service, observation, deploying=False
+            )
     except ObservationFailed as error:
         tell(f"Could not look up the node names: {error}")
         return {}
+    return get_stable_names(rows)

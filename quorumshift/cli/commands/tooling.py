@@ -6,7 +6,7 @@ import argparse
 from pathlib import Path
 from typing import Any
 
-from quorumshift.cli.documents import DOCUMENTS, schema
+from quorumshift.cli.documents import DOCUMENTS
 from quorumshift.cli.errors import ExitCode, report_exit
 from quorumshift.cli.output import print_result
 from quorumshift.domain.text import as_json
@@ -37,12 +37,13 @@ def _print_schema(options: argparse.Namespace) -> int:
 
     Only ``rehearse`` can lack a schema, because it comes from an optional package.
     """
+    from quorumshift.cli.json_schema import build_schema
     from quorumshift.cli.missing_extras import why_no_rehearsals
 
     output_type = DOCUMENTS.get(options.of) or find_plugin_output_type(options.of)
     if output_type is None:
         return report_exit("schema", why_no_rehearsals(), ExitCode.USAGE)
-    print_result(as_json(schema(options.of, output_type)))
+    print_result(as_json(build_schema(options.of, output_type)))
     return ExitCode.OK
 
 

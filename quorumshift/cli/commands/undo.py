@@ -27,6 +27,7 @@ from quorumshift.cli.service import (
 )
 from quorumshift.domain.errors import InvalidRequest, ObservationFailed
 from quorumshift.domain.request.request import FOR_ROLLBACK, PREVIOUS
+from quorumshift.report.read.modes import choose_forecaster
 
 if TYPE_CHECKING:
     from quorumshift.domain.messages.execution import Execution
@@ -78,7 +79,7 @@ def _run_stop(service: Service, options: argparse.Namespace) -> int:
     A rolling deployment can outlive its execution, for example when it's held. The guard then
     starts a new execution for the rollback, whose success is reported as ``ROLLED_BACK``.
     """
-    from quorumshift.domain.serialization import to_json
+    from quorumshift.report.model.results import Stopped
     from quorumshift.usecases.deployment_stopper import StopEffect
 
     execution = service.execution(options.execution)
@@ -103,12 +104,12 @@ def _run_stop(service: Service, options: argparse.Namespace) -> int:
             )
             return report_exit("stop", reason, ExitCode.BROKEN)
         result = replace(result, text=f"deployment {result.deployment} was rolled back")
-        put(options.output, {"execution": execution.name, **to_json(result)}, lambda: result.text)
+        put(options.output, Stopped(execution.name, result), lambda: result.text)
         return ExitCode.ROLLED_BACK
     if options.wait and execution.running:
         tell(result.text)
         return follow_execution("stop", service, execution, options, from_now=True)
-    put(options.output, {"execution": execution.name, **to_json(result)}, lambda: result.text)
+    put(options.output, Stopped(execution.name, result), lambda: result.text)
     return ExitCode.OK
 
 
@@ -149,7 +150,7 @@ def _warn_if_still_deploying(service: Service, result: StopResult) -> StopResult
     except ObservationFailed as error:  # what was done must still be reported
         text = f"{result.text}. Could not check whether another deployment is in progress: {error}"
         return replace(result, text=text)
-    if hold := service.views.find_hold():
+    if hold := service.find_hold():
         return replace(result, text=f"{result.text}. However, {hold.sentence}")
     text = (
         f"{result.text}. Deployment {active_id} is still in progress. To stop it, pass its "
@@ -258,5 +259,5 @@ def _resolve_revision(
     if existing is not None and revision in (None, PREVIOUS):
         return {"taskDefinition": existing.request.get("taskDefinition")}
     if revision in (None, PREVIOUS):
-        return {"taskDefinition": service.views.find_previous_revision()}
+        return {"taskDefinition": choose_forecaster(service).find_previous_revision(service)}
     return {"taskDefinition": revision}

@@ -83,6 +83,8 @@ class Traffic:
 class Deployment:
     """One deployment, as the engine reports it.
 
+    ``id``: its ID.
+    ``progress``: whether it is running, or how it ended.
     ``stages``: the lifecycle stages, in order.
     ``traffic``: the split between blue and green, if it's known.
     ``ended_by``: what ended it, if it did not succeed.

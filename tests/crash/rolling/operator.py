@@ -6,7 +6,7 @@ import json
 import re
 from typing import TYPE_CHECKING, Any
 
-from quorumshift.report.status_summary import find_first_command
+from quorumshift.report.model.status import Advice
 from tests.crash.rolling.everyday import ASLEEP
 
 if TYPE_CHECKING:
@@ -156,7 +156,7 @@ class Operator:
 def _extract_advised_command(message: str) -> str | None:
     """Return the command that a notification suggests, in the form that ``status`` prints."""
     advice = re.search(r"Next: (.*?)\.(\s|$)", " ".join(message.split()))
-    command = advice and "deploy a fix" not in advice[1] and find_first_command(advice[1])
+    command = advice and "deploy a fix" not in advice[1] and Advice.of(advice[1]).command
     if not command:
         return None
     assert " --guard " in command, command

@@ -29,11 +29,11 @@ from __future__ import annotations
 
 import pytest
 
-from quorumshift.cli import guard_views as commands
 from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.guard.decisions import advice, problem_nodes, rescue, verdict
 from quorumshift.guard.decisions.due_nodes import ReplacementPlanner
 from quorumshift.guard.decisions.duties import warnings
+from quorumshift.report.read import guard as commands
 from tests.crash.campaign import tally_of_seeds
 from tests.crash.faults import read
 from tests.crash.rolling.attended import (

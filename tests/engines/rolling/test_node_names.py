@@ -72,7 +72,7 @@ def test_verify_falls_back_to_addresses_if_the_name_lookup_is_denied(tmp_path, m
     with terminal("static", tmp_path) as cli:
         assert "voters node-1, node-2, node-3; leader node-" in cli.run(0, "verify")
         assert cli.json(0, "verify")["evidence"]["voters"][0] == "10.0.0.1"
-        monkeypatch.setattr("quorumshift.cli.guard_views.add_service_details", denied)
+        monkeypatch.setattr("quorumshift.report.read.guard.add_service_details", denied)
         assert re.search(
             r"Could not look up the node names: .* voters 10\.0\.0\.1", cli.run(0, "verify")
         )

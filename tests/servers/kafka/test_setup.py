@@ -13,6 +13,7 @@ from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.errors import InvalidConfiguration
 from quorumshift.guard.model.services import ServiceTasks
 from quorumshift.report import guard_plan
+from quorumshift.report.model.forecast import RollingPlan
 from quorumshift.servers.kafka import KIND
 from quorumshift.servers.kafka.model import Cluster, Metadata, Partition, Quorum, Server
 from quorumshift.servers.kafka.view import build_view
@@ -161,9 +162,8 @@ def test_plan_lists_unreplicated_topics_and_puts_the_active_controller_last():
         seen, services, KIND.full_capabilities, Policy(), managed=False
     )
     assert plan.order[-1].service == "node-1"
-    assert "scratch" in guard_plan.format_rolling_plan(
-        plan, "", guard_plan.build_plan_node_rows(plan), 100
-    )
+    rolling = RollingPlan(plan, guard_plan.build_plan_node_rows(plan), is_held=False, duration="")
+    assert "scratch" in guard_plan.format_rolling_plan(rolling, 100)
 
 
 @pytest.mark.slow

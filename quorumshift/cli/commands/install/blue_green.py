@@ -277,7 +277,7 @@ class _Installation:
             cluster.nodes,
             notes + (new_service.describe_access(service, client_group) if cluster.voters else []),
             address=address,
-            clientSecurityGroup=client_group,
+            client_security_group=client_group,
         )
         return exit_code if is_ready and not deleted else ExitCode.BROKEN
 

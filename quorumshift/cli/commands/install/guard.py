@@ -31,9 +31,7 @@ from quorumshift.cli.commands.install.stranding import check_not_stranded
 from quorumshift.cli.commands.install.switching import unlock_during_update, why_must_guard
 from quorumshift.cli.commands.install.waiting import advise, wait_for_cluster
 from quorumshift.cli.commands.overrule import build_overruler
-from quorumshift.cli.commands.status import look_at_cluster
 from quorumshift.cli.errors import ExitCode
-from quorumshift.cli.guard_fleet import estimate_deployment_time
 from quorumshift.cli.service import Service, command_line, somebody, tell
 from quorumshift.cli.snapshot_saving import back_up_new_installation
 from quorumshift.cli.stored_configuration import find_changed_keys, find_stored_configuration
@@ -47,6 +45,8 @@ from quorumshift.install.lambda_memory import warn_of_less_memory
 from quorumshift.install.service_stacks import InstalledStack, ServiceStacks
 from quorumshift.install.stacks import Existing, StackFailed
 from quorumshift.names import KEEP
+from quorumshift.report.read.fleet import estimate_deployment_time, why_uninstall_must_wait
+from quorumshift.report.read.status import read_cluster
 from quorumshift.report.wrapping import get_page_width, wrap_with_prefix
 
 _LOCK_TIMEOUT_SECONDS = 180.0
@@ -335,7 +335,7 @@ def _finish_observe_only(
     """
     if not installer.options.dry_run:
         invoke_function(installer.service.client("lambda"), installer.service.names, KEEP, "{}")
-    _, nodes, _ = look_at_cluster(installer.service, None)
+    nodes = read_cluster(installer.service).health.nodes or ()
     return installer.print_result(ending, changes, f"Installed. {NOT_GUARDED}", nodes)
 
 
@@ -373,7 +373,7 @@ def _finish_guarded(
         if cluster.is_deploying:
             message = f"Guarded: {locks}. A deployment is unfinished; see `quorumshift status`."
     installer.print_result(
-        ending, changes, message, cluster.nodes, notes, clientSecurityGroup=client_group
+        ending, changes, message, cluster.nodes, notes, client_security_group=client_group
     )
     return exit_code if cluster.all_locked or cluster.is_deploying else ExitCode.BROKEN
 
@@ -406,7 +406,7 @@ def uninstall(service: Service) -> int:
         )
     guard = installer.read_installed_service(guard_stack)  # raises if a CDK app manages it
     changes = installer.stacks.resources(guard_stack)
-    if refusal := installer.service.views.why_uninstall_must_wait():
+    if refusal := why_uninstall_must_wait(installer.service):
         return installer.print_result(StackEnding.REFUSED, (), refusal)
     installed = find_stored_configuration(service.installed) or service.configuration
     is_running = guard is not None and has_services(service.client("ecs"), guard)
@@ -415,7 +415,7 @@ def uninstall(service: Service) -> int:
     if ending := installer.preview_and_ask(changes):
         return installer.print_result(ending, changes, "Nothing was changed.")
     # Check again, because the prompt may have taken a long time.
-    if refusal := installer.service.views.why_uninstall_must_wait():
+    if refusal := why_uninstall_must_wait(installer.service):
         return installer.print_result(StackEnding.REFUSED, (), refusal)
     if not installer.observes:  # an observe-only guard sets no locks
         tell(build_overruler(installer.service).unlock_for_removal(somebody()))

@@ -21,12 +21,17 @@ from quorumshift.cli.service import Service, put, tell
 from quorumshift.cli.stored_configuration import format_changed_keys
 from quorumshift.domain.errors import InvalidRequest, Transient
 from quorumshift.domain.releases import VERSION
-from quorumshift.domain.serialization import to_json
 from quorumshift.domain.text import and_list
 from quorumshift.install import stack_tags, versions
 from quorumshift.install.assembly import Stack, stacks_of
 from quorumshift.install.bucket import PackageBucket
-from quorumshift.install.changes import Obstacle, ResourceChange, StackEnding, format_stack_changes
+from quorumshift.install.changes import (
+    Installed,
+    Obstacle,
+    ResourceChange,
+    StackEnding,
+    format_stack_changes,
+)
 from quorumshift.install.first_tasks import compute_creation_minutes
 from quorumshift.install.recreation import repair_non_ascii, with_template
 from quorumshift.install.service_stacks import (
@@ -296,18 +301,13 @@ class Installer:
     ) -> int:
         """Print the result, and return its exit code.
 
-        In text, the lines in ``notes`` come before ``message``. In JSON, ``details`` are added.
+        In text, the lines in ``notes`` come before ``message``. ``details`` are for ``Installed``.
         """
         lines = [*format_node_table(nodes, width=get_page_width())] if nodes else []
         lines += [*notes, *wrap_with_prefix("", message, get_page_width())]
-        document = {
-            "ending": ending,
-            "message": message,
-            "changes": to_json(tuple(changes)),
-            "nodes": to_json(tuple(nodes)),
-            "keys": self.changed_keys,
-            **details,
-        }
+        document = Installed(
+            ending, message, tuple(changes), tuple(nodes), self.changed_keys, **details
+        )
         put(self.options.output, document, lambda: "\n".join(lines))
         return _EXIT_CODES.get(ending, ExitCode.OK)
 
@@ -317,7 +317,6 @@ class Installer:
         for obstacle in obstacles:
             lines += wrap_with_prefix("", obstacle.reason, get_page_width())
             lines += [f"  {command}" for command in obstacle.commands]
-        details = to_json(tuple(obstacles))
         return self.print_result(
-            StackEnding.REFUSED, (), "Nothing was changed.", notes=lines, obstacles=details
+            StackEnding.REFUSED, (), "Nothing was changed.", notes=lines, obstacles=tuple(obstacles)
         )

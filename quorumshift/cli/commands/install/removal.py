@@ -26,6 +26,7 @@ from quorumshift.install import creation, final_snapshot, removal_checks
 from quorumshift.install.changes import Obstacle, ResourceChange, StackEnding
 from quorumshift.install.service_stacks import LOAD_BALANCER, ServiceStacks
 from quorumshift.install.teardown import Teardown
+from quorumshift.report.read.fleet import why_uninstall_must_wait
 
 _SKIP_SNAPSHOT_HINT = "To continue without one, add --no-snapshot."
 
@@ -189,7 +190,7 @@ class _Removal:
         if not (self._installed.pipeline and self._ecs_service):
             return []
         if not self._service.configuration.is_blue_green:  # a guard's watch outlasts a deployment
-            reason = self._service.views.why_uninstall_must_wait()
+            reason = why_uninstall_must_wait(self._service)
             return [Obstacle(reason)] if reason else []
         if obstacles := check_no_deployment(self._service):
             return obstacles
@@ -228,5 +229,5 @@ class _Removal:
         always_retained = "your images, task definition revisions and any adopted resources"
         notes = ["kept", *(f"  {resource}" for resource in (*retained, always_retained))]
         return self._installer.print_result(
-            StackEnding.DONE, changes, message, notes=notes, kept=list(retained), snapshot=snapshot
+            StackEnding.DONE, changes, message, notes=notes, kept=tuple(retained), snapshot=snapshot
         )

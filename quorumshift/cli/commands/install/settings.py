@@ -10,6 +10,7 @@ from quorumshift.cli.commands import deploy
 from quorumshift.cli.errors import ExitCode
 from quorumshift.cli.prompts import format_prompt
 from quorumshift.cli.service import Service, command_line, tell
+from quorumshift.report.read.status import describe_pending_settings
 from quorumshift.usecases.stack_settings import APPLY_COMMAND, StackSettings
 
 
@@ -20,7 +21,7 @@ def offer_pending_settings(service: Service) -> tuple[int, str]:
     if options.apply_settings:  # read directly, so that an error isn't taken for "nothing pending"
         pending = StackSettings(service.definitions, service.definitions.live()).describe_pending()
     else:
-        pending = service.describe_pending_settings()
+        pending = describe_pending_settings(service)
     if not pending:
         return ExitCode.OK, ""
     command = command_line("deploy", options, with_file=True) + " --apply-settings"

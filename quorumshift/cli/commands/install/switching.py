@@ -9,9 +9,9 @@ import contextlib
 from collections.abc import Iterator
 
 from quorumshift.cli.commands.overrule import build_overruler
-from quorumshift.cli.guard_fleet import get_guard_reader
 from quorumshift.cli.service import Service, somebody, tell
 from quorumshift.install.stacks import StackFailed
+from quorumshift.report.read.fleet import get_guard_reader
 
 _UNLOCK_SECONDS = 3 * 3600
 """How long the nodes stay unlocked, which is longer than a stack update takes."""

@@ -3,8 +3,8 @@ fail."""
 
 from __future__ import annotations
 
+from quorumshift.adapters.aws.formation import read_task_log
 from quorumshift.cli.service import Service, command_line, tell
-from quorumshift.doctor.formation import read_task_log
 from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.errors import ObservationFailed, Transient
 from quorumshift.domain.text import escape_control_characters

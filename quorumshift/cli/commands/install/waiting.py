@@ -10,16 +10,14 @@ from quorumshift.adapters import clock
 from quorumshift.adapters.aws.functions import invoke_function
 from quorumshift.cli.commands.install.installer import Installer
 from quorumshift.cli.commands.install.task_watcher import explain_how_to_start_over
-from quorumshift.cli.commands.status import look_at_cluster
 from quorumshift.cli.service import Service, command_line, tell
-from quorumshift.cli.status_problems import read_unformed
 from quorumshift.domain.cluster.observation import RaftRole, quorum
 from quorumshift.domain.errors import ObservationFailed
 from quorumshift.domain.reconciler.gaps import ProtectionGap
 from quorumshift.domain.reconciler.routing import MISROUTED, may_be_temporary
-from quorumshift.domain.serialization import from_json, get_mapping
 from quorumshift.names import KEEP
 from quorumshift.report.nodes import NodeRow
+from quorumshift.report.read.status import read_cluster, read_unformed
 
 _POLL_SECONDS = 2.0
 _FORMATION_SECONDS = 60.0
@@ -127,15 +125,13 @@ def _show_logs(service: Service, status: ClusterStatus) -> bool:
 
 
 def _read_status(service: Service) -> ClusterStatus:
-    """Read the cluster as ``quorumshift status`` does. Its ``trouble`` key holds any read error."""
-    status, nodes, deployment = look_at_cluster(service, None)  # not for a specific deployment
-    healthy = get_mapping(get_mapping(status, "cluster"), "evidence").get("healthy") or ()
-    misrouted = status.get("misrouted")
+    """Read the cluster as ``quorumshift status`` does."""
+    health, _, deployment = read_cluster(service)
     return ClusterStatus(
-        nodes,
-        healthy,
+        health.nodes or (),
+        health.verdict.evidence.healthy if health.verdict else (),
         is_deploying=bool(deployment),
-        error=status["trouble"],
-        misrouting=from_json(ProtectionGap, misrouted) if misrouted else None,
-        routing_error=status.get("trafficUnchecked", ""),
+        error=health.error,
+        misrouting=health.misrouted,
+        routing_error=health.traffic_unchecked,
     )

@@ -90,12 +90,13 @@ def _plan_and_recover(service: Service, options: argparse.Namespace) -> int:
     """
     from quorumshift.adapters.aws.functions import RecoverFunction
     from quorumshift.cli.commands.recover import choice, confirmation, manual
+    from quorumshift.report.read.snapshots import fetch_snapshots
 
     if options.overwrite and not options.snapshot:
         raise InvalidRequest(
             "--overwrite requires --snapshot. Run `quorumshift recover` to list the snapshots"
         )
-    snapshots = service.views.list_snapshots() or ()
+    snapshots = fetch_snapshots(service) or ()
     is_unlisted = options.snapshot not in ("", *(saved.location for saved in snapshots))
     if is_unlisted and choice.explain_copy(service, options):
         return ExitCode.USAGE

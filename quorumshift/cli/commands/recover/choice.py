@@ -11,11 +11,11 @@ import shlex
 from datetime import UTC, datetime
 from pathlib import Path
 
-from quorumshift.cli.backups import fetch_bucket_name
 from quorumshift.cli.commands.recover.output import build_restore_command
 from quorumshift.cli.service import Service, tell
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.snapshots.occasions import build_copy_location
+from quorumshift.report.read.snapshots import fetch_bucket_name
 
 
 def explain_copy(service: Service, options: argparse.Namespace) -> bool:

@@ -9,7 +9,7 @@ from quorumshift.cli.commands.deploy import ask_yes_no
 from quorumshift.cli.prompts import format_prompt, has_terminal, show_environment
 from quorumshift.cli.service import Service, tell
 from quorumshift.domain.recovery.quorum_recovery import RecoveryPlan
-from quorumshift.report.pages import format_recovery_page
+from quorumshift.report.render.recovery import format_recovery_page
 
 
 def may_overwrite(options: argparse.Namespace) -> bool:

@@ -7,9 +7,8 @@ import shlex
 
 from quorumshift.cli.service import command_line, put
 from quorumshift.domain.recovery.quorum_recovery import Recovered, RecoveryDecision, RecoveryPlan
-from quorumshift.domain.serialization import to_json
 from quorumshift.report.backups import format_restore_page, format_snapshot_list
-from quorumshift.report.pages import format_recovery_page
+from quorumshift.report.render.recovery import format_recovery_page
 
 _VERIFY_FIRST = "Do not deploy until `quorumshift verify` reports that the cluster is healthy."
 _RESTART_CLIENTS = (
@@ -61,7 +60,7 @@ def describe_interruption(plan: RecoveryPlan, saved: str, options: argparse.Name
 
 def print_result(options: argparse.Namespace, result: Recovered) -> None:
     """Print the result as text or JSON."""
-    put(options.output, to_json(result), lambda: _format_result(result, options))
+    put(options.output, result, lambda: _format_result(result, options))
 
 
 def _format_result(result: Recovered, options: argparse.Namespace) -> str:

@@ -20,12 +20,13 @@ from unittest import mock
 
 from quorumshift import starter
 from quorumshift.cli.main import build_parser
-from quorumshift.cli.views import Views
 from quorumshift.config import load
 from quorumshift.domain.cluster.state import ClusterState
 from quorumshift.domain.errors import QuorumshiftError
 from quorumshift.logs import logger
 from quorumshift.names import RECOVER
+from quorumshift.report.read import blue_green, snapshots, status
+from quorumshift.report.read.live_service import LiveService
 from tasks.recover import run_recovery
 from tests.launcher.restore.bench import LAMBDA_SECONDS, Killed, Watched
 
@@ -95,20 +96,22 @@ class Functions:
         return {"location": location}
 
 
-class _Views(Views):
-    """Leaves out the load balancer, and reads the bench's bucket."""
-
-    def list_snapshots(self):
-        return self.service.bench.bucket.newest_first()
-
-    def follows_restore(self):
-        return bool(self.service.bench.stopping)
-
-    def check_traffic(self, observation):
-        return None, ""
-
-    def complete_status(self, status, nodes, hold):
-        return status, nodes
+def _leave_out_aws(bench):
+    """Make the readers skip the load balancer and the alerts, and read the bench's bucket."""
+    stand_ins = (
+        (snapshots, "fetch_snapshots", lambda _: bench.bucket.newest_first()),
+        (blue_green, "_follows_restore", lambda _: bool(bench.stopping)),
+        (blue_green, "check_traffic", lambda *_: (None, "")),
+        (blue_green, "describe_serving", lambda *_: (f"{NAME}:1", "")),
+        (blue_green, "complete_status", lambda _, document: document),
+        (status, "check_recipients", lambda _, document: document),
+        (status, "read_unformed", lambda *_: None),
+        (status, "describe_pending_settings", lambda _: ""),
+    )
+    patches = contextlib.ExitStack()
+    for module, name, function in stand_ins:
+        patches.enter_context(mock.patch.object(module, name, function))
+    return patches
 
 
 class Terminal:
@@ -125,8 +128,7 @@ class Terminal:
         with (
             mock.patch("quorumshift.cli.service.Service", self._build_service),
             mock.patch("quorumshift.cli.service.enable_interrupts"),
-            mock.patch("quorumshift.cli.status_problems.check_recipients", return_value={}),
-            mock.patch("quorumshift.cli.status_problems.read_unformed", return_value=None),
+            _leave_out_aws(self._bench),
             mock.patch.dict("os.environ", COLUMNS="200"),
             mock.patch("sys.stdin", keyboard),
             contextlib.redirect_stdout(screen),
@@ -139,7 +141,6 @@ class Terminal:
     def _build_service(self, options):
         bench, configuration = self._bench, _load_configuration()
         service = SimpleNamespace(
-            bench=bench,
             options=options,
             configuration=configuration,
             names=configuration.names,
@@ -154,9 +155,9 @@ class Terminal:
             deployments=SimpleNamespace(active=lambda: None),
             executions=SimpleNamespace(latest=lambda: None),
             due_plans=SimpleNamespace(newest_first=lambda since: iter(())),
-            serving=lambda _: {"taskDefinition": f"{NAME}:1", "image": "etcd:v1", "users": ""},
-            describe_pending_settings=lambda: "",
+            definitions=SimpleNamespace(image=lambda _: "etcd:v1"),
             why_no_guard=lambda: "",
         )
-        service.views = _Views(service)
+        service.look = functools.partial(LiveService.look, service)
+        service.verdict = functools.partial(LiveService.verdict, service)
         return service

@@ -5,24 +5,26 @@ The *fleet* is the set of ECS services that run the cluster's nodes.
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, cast
 
 from quorumshift.adapters.aws.table import NoTable, TableDenied
-from quorumshift.cli.service import Cluster, Service
 from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.cluster.naming import build_node_names, match_absent_members_to_services
-from quorumshift.domain.cluster.observation import ClusterObservation, RaftRole
+from quorumshift.domain.cluster.observation import ClusterObservation, Node, RaftRole
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.domain.errors import ObservationFailed, Transient
+from quorumshift.domain.errors import InvalidRequest, MissingResource, ObservationFailed, Transient
 from quorumshift.domain.handover.cluster_analysis import analyse_cluster
 from quorumshift.domain.identity import Identity
+from quorumshift.domain.logged_action import LoggedAction
 from quorumshift.domain.reconciler.gaps import ProtectionGap, apply_deployed_lock_minutes
 from quorumshift.guard.aws.alerts import build_gap_for_error
 from quorumshift.guard.aws.store import STATE
 from quorumshift.guard.command_ports import RollingServices
 from quorumshift.guard.decisions.identity import find_unguarded_voters
+from quorumshift.guard.decisions.problem_nodes import find_hung_nodes
 from quorumshift.guard.model.observation import GuardSettings, Observation
 from quorumshift.guard.model.services import ServiceTasks
 from quorumshift.guard.service_requirements import build_guard_settings
@@ -30,6 +32,7 @@ from quorumshift.report.duration import DurationEstimate, estimate_duration
 from quorumshift.report.forecast import PlanPreview
 from quorumshift.report.guard_plan import preview_rolling_deployment, simulate_deployment
 from quorumshift.report.nodes import NodeRow
+from quorumshift.report.read.live_service import LiveService
 
 if TYPE_CHECKING:
     from quorumshift.guard.deployments import RollingDeployments
@@ -54,20 +57,23 @@ class FleetState:
         return {service.name: service.tasks for service in self.services}
 
 
-def get_guard_reader(service: Service) -> RollingServices:
+def get_guard_reader(service: LiveService) -> RollingServices:
     """Return the reader of the guard's state. The service must use the rolling engine."""
     return cast("RollingServices", service.node_by_node)
 
 
-def observe_fleet(service: Service) -> FleetState:
+def get_guard_deployments(service: LiveService) -> RollingDeployments:
+    return cast("RollingDeployments", service.deployments)
+
+
+def observe_fleet(service: LiveService) -> FleetState:
     """Observe the nodes through the guard's Lambda function, and list their tasks in ECS.
 
     Tasks can start or stop between the two reads, so both are repeated until they agree. Raises
     ``ObservationFailed``.
     """
-    cluster = Cluster(service)
     for _ in range(_MAX_OBSERVATION_ATTEMPTS):
-        state = cluster.look(None)  # not for a specific deployment
+        state = service.look()
         services = get_guard_reader(service).services()
         tasks = {node.task for node in state.cluster.nodes if node.task}
         if tasks == {task for ecs_service in services for task in ecs_service.tasks}:
@@ -75,23 +81,22 @@ def observe_fleet(service: Service) -> FleetState:
                 state.cluster,
                 services,
                 state.busy,
-                apply_deployed_lock_minutes(cluster.policy, state),
+                apply_deployed_lock_minutes(service.policy, state),
             )
     raise ObservationFailed("tasks started or stopped during the cluster check; try again")
 
 
 def build_guard_inputs(
-    service: Service, cluster: ClusterObservation, service_tasks: Sequence[ServiceTasks]
+    service: LiveService, cluster: ClusterObservation, service_tasks: Sequence[ServiceTasks]
 ) -> tuple[Observation, GuardSettings]:
     """Build the observation and settings that the guard's decision functions take.
 
     This adds the ECS services, the guard's stored state and any ``quorumshift unlock`` to
     ``cluster``, so that a command reaches the same conclusions as the guard.
     """
-    deployments = cast("RollingDeployments", service.deployments)
+    deployments = get_guard_deployments(service)
     settings = service.settings
     services = deployments.fleet.read_services_with_tasks()
-    cluster_reader = Cluster(service)
     state = deployments.read_full_state(services).with_unlock_tags(services, cluster.at)
     if unlock := state.get_active_unlock(cluster.at):
         service_tasks = unlock.annotate_tasks(service_tasks)
@@ -99,11 +104,28 @@ def build_guard_inputs(
     unguarded_voters = find_unguarded_voters(
         cluster, Identity(), services, managed=settings.manages_members
     )
-    analysis = analyse_cluster(cluster, cluster_reader.dialect, cluster_reader.policy)
+    analysis = analyse_cluster(cluster, service.dialect, service.policy)
     observation = Observation(
         analysis, services, tuple(service_tasks), state, outsiders=unguarded_voters
     )
     return observation, build_guard_settings(settings)
+
+
+def list_hung_nodes(service: LiveService, state: FleetState) -> Sequence[Node]:
+    """Return the nodes that are hung and can be stopped at once."""
+    if all(node.report and node.report.leader for node in state.cluster.nodes):
+        return ()
+    return find_hung_nodes(*build_guard_inputs(service, state.cluster, state.services))
+
+
+def list_actions(service: LiveService, limit: int) -> Sequence[LoggedAction]:
+    """Return the guard's latest actions, newest first. Blue/green raises ``InvalidRequest``."""
+    if service.configuration.is_blue_green:
+        raise InvalidRequest(
+            '--actions requires the "rolling" engine. To see the steps of a blue/green '
+            "deployment, run `quorumshift report`"
+        )
+    return get_guard_deployments(service).executor.log.read_newest(limit)
 
 
 def find_table_gap(deployments: RollingDeployments) -> ProtectionGap | None:
@@ -127,15 +149,31 @@ def find_table_gap(deployments: RollingDeployments) -> ProtectionGap | None:
     return None
 
 
+def why_uninstall_must_wait(service: LiveService) -> str:
+    """Return why the guard can't be removed yet, or an empty string if it can. No deployment
+    depends on a guard that only observes."""
+    with contextlib.suppress(MissingResource):  # the services are gone
+        if not service.settings.observe_only and get_guard_reader(service).is_deploying():
+            return (
+                "Nothing was removed, because a deployment is in progress or held. Without the "
+                "locks, ECS would stop the old voters immediately. Wait for the deployment to "
+                "finish, or run `quorumshift stop`."
+            )
+    return ""
+
+
 def predict_deployment(
-    service: Service, state: FleetState, deployed_services: Collection[str], *, bakes: bool = False
+    service: LiveService,
+    state: FleetState,
+    deployed_services: Collection[str],
+    *,
+    bakes: bool = False,
 ) -> PlanPreview:
     """Predict the node replacements that would follow if these ECS services were deployed now."""
-    cluster = Cluster(service)
     return preview_rolling_deployment(
         state.cluster,
         simulate_deployment(state.services, deployed_services),
-        cluster.dialect,
+        service.dialect,
         state.policy,
         managed=service.settings.manages_members,
         under_way=bool(state.busy),
@@ -143,14 +181,13 @@ def predict_deployment(
     )
 
 
-def estimate_deployment_time(service: Service) -> DurationEstimate:
+def estimate_deployment_time(service: LiveService) -> DurationEstimate:
     """Estimate how long the next deployment will take. This queries only ECS, not the nodes."""
-    deployments = cast("RollingDeployments", service.deployments)
-    return estimate_duration(service.settings, deployments.fleet.read_services())
+    return estimate_duration(service.settings, get_guard_deployments(service).fleet.read_services())
 
 
 def add_service_details(
-    service: Service, services: Sequence[ServiceTasks], rows: Sequence[NodeRow]
+    service: LiveService, services: Sequence[ServiceTasks], rows: Sequence[NodeRow]
 ) -> tuple[NodeRow, ...]:
     """Return the rows with each node's ECS service, revision and display name filled in.
 

@@ -1,0 +1,188 @@
+"""The ``Forecaster`` for a blue/green pipeline."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
+
+from quorumshift.domain.cluster.degraded import (
+    accepts_full_database,
+    excuse_full_database,
+    has_members,
+    is_degraded,
+    suggest_override,
+)
+from quorumshift.domain.cluster.health import Decision
+from quorumshift.domain.cluster.observation import ClusterObservation, Colour
+from quorumshift.domain.cluster.state import ClusterState, parse_cluster_state
+from quorumshift.domain.errors import InvalidRequest
+from quorumshift.domain.handover.steps import PlanDecision
+from quorumshift.domain.reconciler.repair import recommend_repair
+from quorumshift.domain.request.request import PREVIOUS, Request
+from quorumshift.files import BadFile, read_json
+from quorumshift.report.forecast import (
+    Change,
+    PlanPreview,
+    list_deployment_changes,
+    preview_handover,
+)
+from quorumshift.report.model.forecast import DeploymentForecast
+from quorumshift.report.plan import summarize_handover
+from quorumshift.report.read.live_service import LiveService
+
+if TYPE_CHECKING:
+    from quorumshift.domain.request.preview import Preview
+    from quorumshift.usecases.revisions import RevisionChoice
+
+_EMPTY_START_WARNING = (
+    "no Raft member responds, so this deployment starts only if no task has data. It then ignores "
+    "all alarms and sends no test requests. The new tasks stay empty until you run "
+    "`quorumshift recover`"
+)
+_FULL_DATABASE_WARNING = (
+    "the database is full (NOSPACE). Writes will still fail after this deployment, until you "
+    "disarm the alarm"
+)
+
+
+def read_plan(service: LiveService) -> PlanPreview:
+    """Plan the handover for the live cluster, or for the file in ``--observation``."""
+    from quorumshift.usecases.handover import excuse_accepted_alarms
+
+    options = service.options
+    irreversible = service.configuration.deployment.irreversible
+    if options.observation:
+        deployment, state = None, _read_observation_file(options.observation)
+    else:
+        deployment, state = _observe_live_cluster(service)
+        if deployment:
+            irreversible = service.deployments.describe(deployment).irreversible
+    state = excuse_accepted_alarms(state)
+    goal = Colour(options.goal) if options.goal else state.goal
+    plan_preview = preview_handover(state.cluster, goal, service.dialect, service.policy)
+    # `imagined` has the green tasks that the plan assumes, because they don't exist yet.
+    is_next_deployment = (
+        plan_preview.imagined and plan_preview.safe and not (deployment or state.busy)
+    )
+    return replace(
+        plan_preview,
+        deployment=deployment,
+        stopped=state.stopped,
+        irreversible=irreversible,
+        bake_minutes=service.configuration.deployment.bake_minutes,
+        busy=state.busy,
+        changes=_list_planned_changes(plan_preview, service) if is_next_deployment else (),
+    )
+
+
+def _list_planned_changes(plan_preview: PlanPreview, service: LiveService) -> tuple[Change, ...]:
+    """List the mutating AWS and Raft calls that the next deployment would make."""
+    configuration = service.configuration
+    return list_deployment_changes(
+        plan_preview.plan.path,
+        service.blue_green,
+        has_build=bool(configuration.build_project),
+        saves_snapshots=bool(configuration.raft.snapshot_days),
+        has_lambda_checks=any(check.function for check in configuration.checks),
+        runs_commands=configuration.has_command_steps,
+    )
+
+
+def _read_observation_file(path: str) -> ClusterState:
+    try:
+        return parse_cluster_state(read_json(path))
+    except (BadFile, ValueError) as error:
+        source = "standard input" if path == "-" else path
+        problem = error.located if isinstance(error, BadFile) else error
+        raise InvalidRequest(f"{source}: not a valid observation: {problem}") from None
+
+
+def _observe_live_cluster(service: LiveService) -> tuple[str | None, ClusterState]:
+    """Return the ID of the requested or running deployment, if any, and the cluster's state."""
+    deployment = service.options.deployment or service.observe.under_way()
+    state = service.look(deployment)
+    if state.busy:  # a deployment started after we queried the engine
+        return state.busy, service.look(state.busy)
+    return deployment, state
+
+
+def find_previous_revision(service: LiveService) -> str:
+    return service.definitions.resolve(PREVIOUS)
+
+
+def is_repair(service: LiveService, request: Request) -> bool:
+    return False
+
+
+def forecast_deployment(service: LiveService, request: Request) -> DeploymentForecast:
+    state = service.look()
+    if state.busy:
+        return DeploymentForecast(busy=state.busy)
+    observation, warnings = state.cluster, []
+    if request.allow_degraded and observation.desired and not has_members(observation):
+        return DeploymentForecast(warnings=[_EMPTY_START_WARNING], may_start_empty=True)
+    if request.allow_degraded and accepts_full_database(observation):
+        observation, warnings = excuse_full_database(observation), [_FULL_DATABASE_WARNING]
+    verdict = service.verdict(observation)
+    reason = suggest_override(verdict.sentence, observation, service.policy)
+    refusals = [reason] if verdict.decision is Decision.ABORT else []
+    waits = (
+        [f"the deployment will wait for the cluster to settle: {reason}"]
+        if verdict.decision is Decision.WAIT
+        else []
+    )
+    if request.allow_degraded and is_degraded(observation, service.policy):
+        evidence = verdict.evidence
+        refusals = []
+        waits = [
+            f"the cluster is degraded (healthy voters: {len(evidence.healthy)}, needed for a "
+            f"quorum: {evidence.quorum})"
+        ]
+    plan_preview = preview_handover(observation, Colour.GREEN, service.dialect, service.policy)
+    if plan_preview.plan.decision is PlanDecision.BLOCKED and not refusals:
+        refusals.append(f"the vote handover is blocked: {plan_preview.plan.sentence}")
+    summary = f"{summarize_handover(plan_preview)}; `quorumshift plan` shows each step"
+    # The path's first row is the present, so a path of one row has no steps to summarise.
+    forecast = DeploymentForecast(
+        summary if len(plan_preview.plan.path) > 1 else "", refusals, waits, warnings=warnings
+    )
+    return _add_advice(service, forecast, observation)
+
+
+def _add_advice(
+    service: LiveService, forecast: DeploymentForecast, observation: ClusterObservation
+) -> DeploymentForecast:
+    """Add routing warnings and repair advice to the forecast.
+
+    This never adds a refusal, because the deployment may be the fix for an outage.
+    """
+    from quorumshift.report.read.blue_green import check_traffic  # `plan` may run without AWS
+
+    problem, check_error = check_traffic(service, observation)
+    refusals = list(forecast.refusals)
+    notes = list(forecast.waits)
+    warnings = list(forecast.warnings)
+    if problem:
+        warnings.append(f"{problem.cause}. Before you deploy, {problem.fix}")
+    if check_error:
+        notes.append(check_error)
+    repair = recommend_repair(observation, service.dialect, service.policy)
+    if repair and refusals:
+        refusals[-1] += f" Next: {repair}"
+    elif repair and forecast.waits:
+        notes.append(repair)
+    return replace(forecast, refusals=refusals, waits=notes, warnings=warnings)
+
+
+def complete_preview(
+    service: LiveService,
+    preview: Preview,
+    request: Request,
+    choice: RevisionChoice,
+    file: Mapping[str, Any] | None,
+) -> Preview:
+    """Add the traffic shifts and the termination wait."""
+    traffic_plan = service.blue_green.traffic_plan(service.context)
+    steps = traffic_plan.steps(preview.config)
+    return replace(preview, steps=steps, termination_minutes=traffic_plan.termination_minutes())

@@ -1,0 +1,258 @@
+"""The ``Forecaster`` for a guard.
+
+In a ``RevisionChoice``, ``base`` is the revision to deploy or copy.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
+
+from quorumshift.adapters.aws.account import readable_errors
+from quorumshift.adapters.aws.functions import find_aws_error_code
+from quorumshift.domain.cluster.degraded import is_degraded
+from quorumshift.domain.cluster.health import Decision
+from quorumshift.domain.cluster.naming import replace_addresses_with_names
+from quorumshift.domain.errors import (
+    DeploymentRefused,
+    InvalidRequest,
+    ObservationFailed,
+)
+from quorumshift.domain.observe_only_text import NOT_GUARDED
+from quorumshift.domain.request.request import PREVIOUS
+from quorumshift.domain.text import and_list
+from quorumshift.guard.decisions.availability import can_deploy_while_unhealthy
+from quorumshift.guard.decisions.requests import is_rollback_request
+from quorumshift.guard.decisions.revisions import (
+    edits_first_service,
+    find_rollback_versions,
+    list_services_to_roll_back,
+)
+from quorumshift.guard.other_nodes import OtherNodes
+from quorumshift.report import guard_plan as plan
+from quorumshift.report.model.forecast import DeploymentForecast, RollingPlan, UnguardedPlan
+from quorumshift.report.nodes import build_node_rows, get_stable_names
+from quorumshift.report.read.execution import ExecutionData, read_progress
+from quorumshift.report.read.fleet import (
+    add_service_details,
+    build_guard_inputs,
+    estimate_deployment_time,
+    get_guard_deployments,
+    get_guard_reader,
+    observe_fleet,
+    predict_deployment,
+)
+from quorumshift.report.read.live_service import LiveService
+
+if TYPE_CHECKING:
+    from quorumshift.domain.request.preview import Preview
+    from quorumshift.domain.request.request import Request
+    from quorumshift.usecases.revisions import RevisionChoice
+
+
+def read_plan(service: LiveService) -> RollingPlan | UnguardedPlan:
+    options = service.options
+    if service.settings.observe_only:
+        service.warn(
+            f"{NOT_GUARDED} This plan shows what the guard would do if you turned off "
+            "deployment.observe_only."
+        )
+    if options.goal:
+        raise InvalidRequest("--goal applies only to blue/green deployments; remove this option")
+    if options.observation:
+        raise InvalidRequest(
+            "--observation applies only to blue/green deployments, because the file lacks "
+            "the ECS service data that a rolling plan needs; remove this option"
+        )
+    with readable_errors(service.names):
+        if options.output == "text" and not _is_installed(service):
+            return _read_unguarded_plan(service)
+        if why := service.why_no_guard():
+            raise ObservationFailed(why)
+        return _read_installed_plan(service)
+
+
+def _is_installed(service: LiveService) -> bool:
+    """Return whether the guard's Lambda function exists, even if invoking it fails."""
+    try:
+        service.observe_at_once.observe(None)
+    except ObservationFailed as failure:
+        return find_aws_error_code(failure) != "ResourceNotFoundException"
+    return True
+
+
+def _read_installed_plan(service: LiveService) -> RollingPlan:
+    """Plan the rest of the active deployment, or else a new deployment of every service."""
+    requested = service.options.deployment
+    hold = service.find_hold()
+    state = observe_fleet(service)
+    active = service.deployments.describe(state.busy) if state.busy else None
+    # A rollback is shown under the ID of the deployment that it undoes.
+    deployment = (active.undoes or active.id) if active else None
+    if requested not in (None, deployment):
+        current_state = (
+            f"the current deployment is {deployment}" if deployment else "no deployment is running"
+        )
+        raise InvalidRequest(f"--deployment: {requested} is not in progress; {current_state}")
+    services_to_deploy = () if active else service.settings.ecs_services
+    plan_preview = replace(
+        predict_deployment(service, state, services_to_deploy, bakes=not active),
+        deployment=deployment,
+        stopped=bool(hold or (active and active.undoes)),
+        irreversible=(active or service.configuration.deployment).irreversible,
+    )
+    execution = service.executions.latest() if active else None
+    if execution and execution.running:
+        # Only the execution knows whether it's waiting for a bake, an approval or the like.
+        data = ExecutionData.read(service.executions.read_position(execution.id).document)
+        plan_preview = plan.apply_active_gate(plan_preview, read_progress(data))
+    duration_text = ""
+    if plan_preview.safe and not active:
+        estimate = estimate_deployment_time(service)
+        plan_preview = replace(plan_preview, minutes=estimate.minutes)
+        duration_text = estimate.text
+    rows = add_service_details(service, state.services, plan.build_plan_node_rows(plan_preview))
+    return RollingPlan(plan_preview, rows, hold is not None, duration_text)
+
+
+def _read_unguarded_plan(service: LiveService) -> UnguardedPlan:
+    """No Lambda function can reach the nodes yet, so this uses only ECS and isn't a real plan. With
+    JSON output, which scripts use, a missing guard is therefore an error."""
+    settings, reader = service.settings, get_guard_reader(service)
+    guarded = plan.describe_guard_behaviour(
+        settings.node_bake_seconds, rolls_back=bool(settings.roll_back_others)
+    )
+    return UnguardedPlan(
+        reader.unguarded(), guarded, reader.risks(), estimate_deployment_time(service).text
+    )
+
+
+def find_previous_revision(service: LiveService) -> str:
+    return get_guard_reader(service).previous()
+
+
+def is_repair(service: LiveService, request: Request) -> bool:
+    return get_guard_reader(service).is_repair(request)
+
+
+def forecast_deployment(service: LiveService, request: Request) -> DeploymentForecast:
+    """An unhealthy cluster doesn't always cause a refusal. The guard can accept a fix during an
+    outage or an unlock, and a failed node may be the very reason for a rollback."""
+    state = observe_fleet(service)
+    if state.busy:
+        return DeploymentForecast(busy=state.busy)
+    verdict = service.verdict(state.cluster)
+    rows = build_node_rows(state.cluster, service.policy, deploying=False)
+    names = get_stable_names(add_service_details(service, state.services, rows))
+    reason = replace_addresses_with_names(verdict.sentence, names)
+    is_unhealthy = verdict.decision is not Decision.PROCEED
+    if is_unhealthy and can_deploy_while_unhealthy(
+        *build_guard_inputs(service, state.cluster, state.services)
+    ):
+        return DeploymentForecast(
+            waits=[
+                "the cluster is unhealthy (check `quorumshift status` for any manual steps): "
+                f"{reason}"
+            ]
+        )
+    # `unsupported` lists problems that keep the guard from making or checking any change.
+    has_failed_nodes = is_degraded(state.cluster, service.settings.policy)
+    if (has_failed_nodes and request.allow_degraded) or (
+        is_unhealthy and is_repair(service, request) and not state.cluster.unsupported
+    ):
+        return DeploymentForecast(waits=[f"an unhealthy node will be replaced first: {reason}"])
+    if has_failed_nodes:
+        reason += " To deploy a fix anyway, add --allow-degraded."
+    if verdict.decision is Decision.ABORT:
+        return DeploymentForecast(refusals=[reason])
+    if verdict.decision is Decision.WAIT:
+        return DeploymentForecast(
+            waits=[f"the deployment will wait for the cluster to settle: {reason}"]
+        )
+    bakes = not request.skip_bake  # a bake moves the leadership, so it changes the plan
+    plan_preview = predict_deployment(
+        service, state, _list_services_to_deploy(service, request), bakes=bakes
+    )
+    if not plan_preview.safe:
+        return DeploymentForecast(
+            refusals=[f"some nodes cannot be replaced safely: {plan_preview.plan.sentence}"]
+        )
+    return DeploymentForecast(
+        f"{plan.summarize_replacement_order(plan_preview)}; `quorumshift plan` shows each step"
+    )
+
+
+def _list_services_to_deploy(service: LiveService, request: Request) -> Sequence[str]:
+    """Return the names of the ECS services that the request deploys.
+
+    That's all of them, except that a rollback skips those that already run its target version.
+    """
+    if not is_rollback_request(request):
+        return service.settings.ecs_services
+    deployments = get_guard_deployments(service)
+    services = deployments.fleet.read_services_with_tasks()
+    requested_revision = str(request.task_definition)
+    revision = (
+        find_previous_revision(service)
+        if requested_revision == PREVIOUS
+        else service.definitions.resolve(requested_revision)
+    )
+    state = deployments.read_full_state(services)
+    return list_services_to_roll_back(
+        services, find_rollback_versions(state, services, request, revision)
+    )
+
+
+def complete_preview(
+    service: LiveService,
+    preview: Preview,
+    request: Request,
+    choice: RevisionChoice,
+    file: Mapping[str, Any] | None,
+) -> Preview:
+    """Add the guard's refusals to a preview, and the effect on the ECS services after the first.
+
+    A task definition ``file`` is checked for refusals only once it's registered.
+    """
+    refusals = (
+        [] if file else get_guard_reader(service).refusals(request, choice.base, choice.image)
+    )
+    effect_on_others = get_guard_reader(service).describe_other_services(
+        request, choice.base, same=preview.after == preview.before
+    )
+    preview = replace(preview, refusals=(*preview.refusals, *refusals), others=effect_on_others)
+    return (
+        _check_other_services(service, preview, request, choice, file)
+        if effect_on_others
+        else preview
+    )
+
+
+def _check_other_services(
+    service: LiveService,
+    preview: Preview,
+    request: Request,
+    choice: RevisionChoice,
+    file: Mapping[str, Any] | None,
+) -> Preview:
+    """Add the warnings or the refusal that a new task definition causes for the other services.
+
+    A request names only the first ECS service's task definition, so the others may lack its
+    edits unless ``--every-node`` copies them.
+    """
+    services = get_guard_deployments(service).fleet.read_services_with_tasks()
+    state = get_guard_deployments(service).read_full_state(services)
+    if not (file or edits_first_service(state, services, request, choice.base)):
+        return preview
+    contents = file or service.definitions.contents(choice.base, choice.image)
+    new_definition = {key: value for key, value in contents.items() if key != "tags"}
+    others = OtherNodes(get_guard_deployments(service).definitions, state, services, new_definition)
+    if request.every_node:
+        names = and_list([service.name for service in services[1:]])
+        preview = replace(preview, others=f"the same image and changes will be applied to {names}")
+    try:
+        warnings = others.list_warnings(every_node=bool(request.every_node))
+    except DeploymentRefused as error:
+        return replace(preview, refusals=(*preview.refusals, str(error)))
+    return replace(preview, warnings=(*preview.warnings, *warnings))

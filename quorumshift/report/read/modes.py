@@ -1,0 +1,102 @@
+"""Chooses the readers for a service's mode. Each reader is a module, and is imported only if it's
+chosen."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, Protocol
+
+if TYPE_CHECKING:
+    from collections.abc import Collection, Mapping
+
+    from quorumshift.domain.cluster.observation import ClusterObservation
+    from quorumshift.domain.request.preview import Preview
+    from quorumshift.domain.request.request import Request
+    from quorumshift.report.forecast import PlanPreview
+    from quorumshift.report.model.forecast import DeploymentForecast, RollingPlan, UnguardedPlan
+    from quorumshift.report.model.status import Advice, ClusterHealth, Status
+    from quorumshift.report.nodes import NodeRow
+    from quorumshift.report.read.live_service import LiveService
+    from quorumshift.usecases.revisions import RevisionChoice
+
+
+class StatusReader(Protocol):
+    """The parts of ``status`` and ``verify`` that depend on the mode."""
+
+    def read_nodes(
+        self, service: LiveService, observation: ClusterObservation, *, deploying: bool
+    ) -> tuple[tuple[NodeRow, ...], str]:
+        """Return a table row for each node, and the line that counts the tasks."""
+
+    def diagnose(
+        self,
+        service: LiveService,
+        health: ClusterHealth,
+        observation: ClusterObservation,
+        *,
+        deploying: bool,
+    ) -> tuple[ClusterHealth, Advice]:
+        """Add the mode's problems to ``health``. The advice replaces the default one, unless its
+        text is empty."""
+
+    def recommend_repair(self, service: LiveService, observation: ClusterObservation) -> str:
+        """Return the advice for an unhealthy cluster between deployments, if there is any."""
+
+    def describe_serving(
+        self, service: LiveService, healthy: Collection[str] | None
+    ) -> tuple[str, str]:
+        """Return the live revision's ARN, and a sentence about what is serving. ``healthy`` has the
+        tasks of the healthy nodes, if they're known."""
+
+    def complete_status(self, service: LiveService, status: Status) -> Status:
+        """Add the mode's own sections to the status."""
+
+
+class Forecaster(Protocol):
+    """Predicts deployments, for ``plan`` and for a deployment's preview."""
+
+    def read_plan(self, service: LiveService) -> PlanPreview | RollingPlan | UnguardedPlan:
+        """Plan the rest of the active deployment, or else the next one, according to the options of
+        ``plan``. Raises ``InvalidRequest`` if they don't apply."""
+
+    def find_previous_revision(self, service: LiveService) -> str:
+        """Return the ARN of the revision that ``rollback`` deploys. Raises ``InvalidRequest``."""
+
+    def is_repair(self, service: LiveService, request: Request) -> bool:
+        """Return whether the request may deploy despite an unhealthy cluster or firing alarms."""
+
+    def forecast_deployment(self, service: LiveService, request: Request) -> DeploymentForecast:
+        """Predict whether a deployment would start now, wait or be refused."""
+
+    def complete_preview(
+        self,
+        service: LiveService,
+        preview: Preview,
+        request: Request,
+        choice: RevisionChoice,
+        file: Mapping[str, Any] | None,
+    ) -> Preview:
+        """Add the mode's details. ``file`` is a task definition that has yet to be registered."""
+
+
+def choose_status_reader(service: LiveService) -> StatusReader:
+    if service.configuration.is_blue_green:
+        from quorumshift.report.read import blue_green
+
+        return blue_green
+    if service.settings.observe_only:
+        from quorumshift.report.read import observer
+
+        return observer
+    from quorumshift.report.read import guard
+
+    return guard
+
+
+def choose_forecaster(service: LiveService) -> Forecaster:
+    if service.configuration.is_blue_green:
+        from quorumshift.report.read import blue_green_forecast
+
+        return blue_green_forecast
+    from quorumshift.report.read import guard_forecast
+
+    return guard_forecast
