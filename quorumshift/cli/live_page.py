@@ -15,8 +15,7 @@ import json
 import secrets
 import sys
 import threading
-import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator, Sequence
 from http import HTTPStatus
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import TYPE_CHECKING, Any
@@ -25,12 +24,13 @@ from urllib.parse import parse_qs, urlsplit
 from quorumshift.cli.service import Service, somebody, tell
 from quorumshift.domain.deployment.approval import HANDOVER, TRAFFIC, ApprovalPoint
 from quorumshift.domain.errors import InvalidRequest, QuorumshiftError
-from quorumshift.domain.serialization import get_mapping
-from quorumshift.report.views import choose_view
-from quorumshift.report.web.page import render_html
+from quorumshift.report.web.page import PageModel, add_handovers, render_html
 
 if TYPE_CHECKING:
     from quorumshift.domain.messages.execution import Execution
+    from quorumshift.report.model.progress import Progress
+    from quorumshift.report.model.scene import Scene
+    from quorumshift.report.model.timeline import TimelineEntry
 
 
 HOST = "127.0.0.1"
@@ -44,7 +44,6 @@ MOST_BYTES = 1000
 """The largest request body that a page may send."""
 _GROWS = ("frames", "news", "load")
 """The keys of the page's data that are sent incrementally."""
-_UNTOLD = object()
 _HEADERS = {
     "Cache-Control": "no-store",
     "Cross-Origin-Opener-Policy": "same-origin",
@@ -80,8 +79,8 @@ class LivePage:
         """Publish an update from ``PageModel.build_update``. Unchanged values are not stored again,
         because a deployment may wait for days."""
         with self._changed:
-            known = {key: [] if key in _GROWS else self._whole.get(key, _UNTOLD) for key in more}
-            more = {key: new for key, new in more.items() if new != known[key]}
+            known = self._whole | {key: [] for key in _GROWS}
+            more = {key: new for key, new in more.items() if key not in known or new != known[key]}
             if not more:
                 return
             grown = {key: [*self._whole.get(key, ()), *more.get(key, ())] for key in _GROWS}
@@ -234,33 +233,26 @@ class _Request(BaseHTTPRequestHandler):
         """Log nothing, because the terminal is in use."""
 
 
-_STOP = {
-    "name": "stop",
-    "label": "Stop",
-    "does": "Stop this deployment and move the traffic and the votes back to blue.",
-}
-_APPROVE = {"label": "Approve", "style": "go"}
-_REJECT = {"label": "Reject", "style": "back"}
 _ANSWERS = {
-    "approve": (
-        TRAFFIC,
-        True,
-        "Shift traffic to the new version. The Raft cluster is checked first.",
-    ),
-    "reject": (
-        TRAFFIC,
-        False,
-        "Roll this deployment back. The new version gets no production traffic.",
-    ),
-    "approve-handover": (
-        HANDOVER,
-        True,
-        "Move the Raft votes to the new tasks. The old tasks then stop.",
-    ),
-    "reject-handover": (HANDOVER, False, "Roll this deployment back. Traffic returns to blue."),
+    "approve": (TRAFFIC, True),
+    "reject": (TRAFFIC, False),
+    "approve-handover": (HANDOVER, True),
+    "reject-handover": (HANDOVER, False),
 }
-"""Button → its pause, whether it approves, and what it does. Each pause has its own buttons, so
-that a stale page cannot decide the next pause."""
+"""Button → its pause, and whether it approves. Each pause has its own buttons, so that a stale page
+cannot decide the next pause."""
+
+
+def list_buttons(progress: Progress) -> Iterator[dict[str, str]]:
+    """Yield the buttons of a running deployment."""
+    terms = progress.terms
+    for name, (pause, approves) in _ANSWERS.items():
+        if progress.approval and progress.approval.pause is pause:
+            label, style = ("Approve", "go") if approves else ("Reject", "back")
+            does = (terms.approve if approves else terms.reject)[pause.name]
+            yield {"name": name, "label": label, "style": style, "does": does}
+    if not progress.is_stopping:
+        yield {"name": "stop", "label": "Stop", "does": terms.rollback}
 
 
 class WebView:
@@ -268,8 +260,6 @@ class WebView:
     address."""
 
     def __init__(self, service: Service, execution: Execution) -> None:
-        from quorumshift.report.web.page import PageModel
-
         self.model = PageModel(service.configuration.raft.policy, service.names.cluster)
         self.model.installed_environment = service.installed_environment
         self._service = service
@@ -277,28 +267,12 @@ class WebView:
         self._page = LivePage(self._act)
         self.url = self._page.url
 
-    def show(self, execution: Execution) -> None:
+    def show(self, scene: Scene, entries: Sequence[TimelineEntry]) -> None:
         """Publish what the model has received since the last call."""
-        from quorumshift.report.web.page import add_handovers
-
-        self._execution, model = execution, self.model
-        add_handovers(model, self._service.handover_histories)
-        actions: list[dict[str, str]] = []
-        if execution.running:
-            view = choose_view(model.document)
-            waits = view.find_pending_approval()
-            actions = [
-                {
-                    "name": name,
-                    "does": view.describe_button(does, pause, approves=approves),
-                    **(_APPROVE if approves else _REJECT),
-                }
-                for name, (pause, approves, does) in _ANSWERS.items()
-                if pause is waits
-            ]
-            stop = {**_STOP, "does": view.describe_button(_STOP["does"], None)}
-            actions += [] if "stop" in model.document else [stop]
-        self._page.tell({**model.build_update(execution, time.time()), "actions": actions})
+        self._execution = execution = scene.execution
+        add_handovers(self.model, self._service.handover_histories)
+        actions = list(list_buttons(scene.progress)) if execution.running else []
+        self._page.tell({**self.model.build_update(execution, scene.at), "actions": actions})
 
     def complain(self, text: str) -> None:
         """Show that AWS does not respond, until it does."""
@@ -318,13 +292,13 @@ class WebView:
             if action == "stop":
                 return self._service.stopping(tell).stop(self._execution).text
             if action in _ANSWERS:
-                pause, approves, _ = _ANSWERS[action]
+                pause, approves = _ANSWERS[action]
                 return self._answer(pause, approved=approves)
         raise InvalidRequest(f"unknown action: {action}")
 
     def _answer(self, pause: ApprovalPoint, *, approved: bool) -> str:
         running = self._service.deployments.active()
-        if running is None or running != get_mapping(self.model.document, "deployment").get("id"):
+        if running is None or running != self.model.data.deployment.id:
             raise QuorumshiftError("the deployment on this page is no longer running")
         _, said = self._service.approver.decide(running, pause, approved=approved, who=somebody())
         return f"Deployment {running} was {said.reason}"

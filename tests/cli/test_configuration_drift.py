@@ -20,9 +20,11 @@ from quorumshift.domain.errors import ObservationFailed
 from quorumshift.domain.request.preview import Preview
 from quorumshift.domain.request.request import Request
 from quorumshift.names import BLUE_GREEN_CONFIG_KEY, VARIABLES
+from quorumshift.report.model.execution import Revision
 from quorumshift.usecases.revisions import RevisionChoice
 from quorumshift_rehearsal.samples import ETCD
 from tasks import observe
+from tests.report.sample_status import RECORD
 
 MIGRATION = {"checks": [{"name": "migrate", "when": "pre-deploy", "function": "migrate"}]}
 SAFEGUARDS = {
@@ -171,7 +173,7 @@ def test_a_rollback_warns_only_if_it_would_undo_the_previous_rollback(
 ):
     """The last execution, with the request ``asked``, went from app:2 to ``live``. The new rollback
     returns to app:2. ``asServed`` marks a request as a rollback."""
-    past = {"revision": {"from": "app:2", "to": live}, "request": asked}
+    past = replace(RECORD, revision=Revision("app:2", live, "", registered=False), request=asked)
     monkeypatch.setattr(preview, "_read_recent_executions", lambda _: [past])
     request, choice = Request("config", as_served=True), RevisionChoice(live, "app:2", "v2")
     assert bool(preview._warn_of_second_rollback(None, request, choice)) is warns

@@ -12,12 +12,15 @@ from types import SimpleNamespace
 
 import pytest
 
-from quorumshift.report.github import format_job_summary
-from quorumshift.report.timeline import Timeline
+from quorumshift.domain.serialization import from_json
+from quorumshift.report.model.execution import ExecutionRecord
+from quorumshift.report.render.github import format_job_summary
 from tests.crash.faults import read
 from tests.crash.rolling.world import KINDS, RollingWorld
 from tests.engines.rolling.override_scenarios import hang_services
 from tests.engines.rolling.terminal import terminal
+from tests.report.recorded import replay_recording
+from tests.report.screens import build_latest_scene
 
 pytestmark = pytest.mark.extended
 
@@ -120,7 +123,11 @@ def test_a_deployment_reports_the_environment_that_it_ran_in(tmp_path, staging):
         assert "env staging execution" in cli.run(0, "watch")
         assert read_report_environment(cli) == "staging"
         (record,) = cli.json(0, "history")
-        assert format_job_summary(record, Timeline()).startswith("## ✅ staging · Deployed")
+        scene = replace(
+            build_latest_scene(replay_recording("deployed")),
+            record=from_json(ExecutionRecord, record),
+        )
+        assert format_job_summary(scene).startswith("## ✅ staging · Deployed")
         aws = cli.world.aws
         assert [subject for _, subject, _ in aws.messages] == [
             "shop: started [staging]",

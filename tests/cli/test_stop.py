@@ -20,8 +20,9 @@ from quorumshift.domain.deployment.progress import Deployment, DeploymentStatus,
 from quorumshift.domain.errors import Transient
 from quorumshift.domain.messages.execution import Position
 from quorumshift.domain.serialization import to_json
-from quorumshift.report import record as chronicle
+from quorumshift.report.read.record import read_record
 from quorumshift.report.render import history
+from quorumshift.report.render.record import describe_record_fields
 from quorumshift_rehearsal.samples import ETCD
 from tests.usecases.stop_account import FAILED, STOP_REQUEST, Account, run_stop
 
@@ -118,9 +119,7 @@ def test_the_operator_and_the_reason_are_in_the_cause_of_the_rollback():
 )
 def test_history_and_the_report_show_who_stopped_an_execution_and_why(cause, data):
     """The stop request is either in the execution's cause, or among the checks in its data."""
-    record = chronicle.build_execution_record(
-        replace(FAILED, cause=cause), Position("Failed", data), 0
-    )
+    record = read_record(replace(FAILED, cause=cause), Position("Failed", data), 0)
     assert history.format_history_page([record]).endswith("\n  stopped by ada: the menu: empty")
-    facts = chronicle.describe_record_fields(record)
+    facts = describe_record_fields(record)
     assert (facts["stopped by"], facts["reason"]) == ("ada", "the menu: empty")

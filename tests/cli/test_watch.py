@@ -10,7 +10,7 @@ import pytest
 
 from quorumshift.cli.commands import watch
 from quorumshift.domain.errors import Transient
-from quorumshift.report.timeline import Timeline
+from quorumshift.report.read.timeline import Timeline
 from tests.report.recorded import replay_recording
 from tests.report.web.histories import simulate_histories
 
@@ -35,7 +35,7 @@ def test_watch_retries_the_final_display_update_after_a_transient_aws_error(
 
     view: Any = SimpleNamespace(show=show, complain=complaints.append)
     service: Any = SimpleNamespace(executions=executions)
-    assert watch._poll_execution(service, execution, Timeline(), view) == execution
+    assert watch._poll_execution(service, execution, Timeline(), [view]) == execution
     assert answers == []  # show() was called twice
     assert complaints == ["no reply (retrying; the deployment continues)"]
 
@@ -55,5 +55,5 @@ def test_the_terminal_shows_an_event_at_once(monkeypatch: pytest.MonkeyPatch) ->
     monkeypatch.setattr("sys.stderr", terminal)
     with watch._open_terminal_view(recording.execution, "text", from_now=False) as view:
         assert "VerifyRaft" not in terminal.getvalue()
-        view.show(recording.execution, recording.timeline, [])
+        view.show(recording.timeline.read_scene(recording.execution, 0), [])
         assert "VerifyRaft" in terminal.getvalue()

@@ -18,7 +18,7 @@ from botocore.exceptions import ClientError
 from quorumshift.config.checks import OwnCheck
 from quorumshift.domain.errors import ChangeRefused
 from quorumshift.domain.messages.execution import Execution, Position
-from quorumshift.report.record import build_execution_record
+from quorumshift.report.read.record import read_record
 from tests.crash.faults import read
 from tests.crash.rolling.world import KINDS, ROLLING, RollingWorld
 from tests.crash.world import World
@@ -348,12 +348,9 @@ def get_failed_execution(scenario: str) -> tuple[Execution, Position]:
 
 def format_failure_messages() -> str:
     """Return the golden file's text, which has a paragraph for each scenario."""
-    records = {
-        scenario: build_execution_record(*get_failed_execution(scenario), 0)
-        for scenario in FAILURES
-    }
+    records = {scenario: read_record(*get_failed_execution(scenario), 0) for scenario in FAILURES}
     return "\n".join(
-        f"{scenario}\n{record['error']}: {record['cause']}\nnext: {record['next']}\n"
+        f"{scenario}\n{record.error}: {record.cause}\nnext: {record.next}\n"
         for scenario, record in records.items()
     )
 

@@ -19,10 +19,12 @@ from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment import poll
 from quorumshift.domain.messages.execution import Event, EventType
 from quorumshift.domain.messages.failure import HOW_TO_END_A_HOLD
+from quorumshift.domain.serialization import to_json
 from quorumshift.guard.decisions import verdict
-from quorumshift.report.github import format_job_summary
-from quorumshift.report.record import build_execution_record, format_record, get_failure
-from quorumshift.report.timeline import Timeline
+from quorumshift.report.read.execution import ExecutionData
+from quorumshift.report.read.record import read_failure, read_record
+from quorumshift.report.render.github import format_job_summary
+from quorumshift.report.render.record import format_record
 from quorumshift.report.web.page import PageModel, remove_report_advice, render_html
 from tests.docs.blocks import ROOT
 from tests.docs.failures import (
@@ -80,7 +82,7 @@ def test_every_output_format_has_the_error_name_cause_and_next_command(
     assert execution.error == failure.name
     assert failure.seen in execution.cause
     assert failure.done in execution.cause
-    record, model = build_execution_record(execution, position, 0), PageModel(Policy())
+    record, model = read_record(execution, position, 0), PageModel(Policy())
     model.add_event(Event(1, execution.started, EventType.LEFT, position.state, position.document))
     page = model.build_full_data(execution, execution.started) | {
         "news": []
@@ -92,8 +94,8 @@ def test_every_output_format_has_the_error_name_cause_and_next_command(
     outputs = {
         "message": message,
         "terminal": format_record(record),
-        "JSON": json.dumps(record),
-        "GitHub's summary": format_job_summary(record, Timeline()),
+        "JSON": json.dumps(to_json(record)),
+        "GitHub's summary": format_job_summary(model.read_scene(execution, 0)),
         "page": " ".join(str(page[key]) for key in ("title", "cause", "next")),
         "report": render_html(page).replace(r"\n", " "),  # its data is JSON
     }
@@ -102,16 +104,16 @@ def test_every_output_format_has_the_error_name_cause_and_next_command(
     cause_on_page = details if details and clause in page["heading"] else execution.cause
     for output, text in outputs.items():
         cause = cause_on_page if output in ("page", "report") else execution.cause
-        for part in (failure.name, cause, record["next"]):
+        for part in (failure.name, cause, record.next):
             assert keep_alphanumerics(part) in keep_alphanumerics(text), output
-    assert f"\nCommands:\n  {record['next']} " in message
+    assert f"\nCommands:\n  {record.next} " in message
     assert "quorumshift report" not in json.dumps(remove_report_advice(page))
 
 
 @pytest.mark.parametrize("what", FAILURES)
 def test_failure_text_mentions_only_the_recommended_next_command(what: str) -> None:
     execution, position = get_failed_execution(what)
-    failure = get_failure(execution, position)
+    failure = read_failure(execution, position.state, ExecutionData.read(position.document))
     assert failure.state, "it is the stored value"
     text = failure.text().replace(HOW_TO_END_A_HOLD[1:], "")  # the operator chooses
     for named in re.findall(r"`(quorumshift (?!manual )\w+)", text):  # a page isn't a next step
@@ -125,9 +127,7 @@ def test_older_execution_without_a_stored_failure_produces_the_same_record(what:
         key: value for key, value in position.document["outcome"].items() if key != "failure"
     }
     earlier = replace(position, document={**position.document, "outcome": outcome})
-    assert build_execution_record(execution, earlier, 0) == build_execution_record(
-        execution, position, 0
-    )
+    assert read_record(execution, earlier, 0) == read_record(execution, position, 0)
 
 
 def _strip_guard_details(message: str) -> str:

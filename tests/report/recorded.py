@@ -16,14 +16,14 @@ from typing import Any
 
 from quorumshift.adapters.aws.stepfunctions.history import read_event, read_execution
 from quorumshift.domain.messages.execution import Execution, ExecutionResult, classify_execution
-from quorumshift.report.github import format_job_summary
-from quorumshift.report.record import (
-    build_execution_record,
+from quorumshift.report.model.execution import ExecutionRecord
+from quorumshift.report.read.record import read_record
+from quorumshift.report.read.timeline import Timeline
+from quorumshift.report.render.github import format_job_summary
+from quorumshift.report.render.record import (
     format_entry,
     format_record,
-    select_notable_entries,
 )
-from quorumshift.report.timeline import Timeline
 
 RECORDED = Path(__file__).parents[1] / "testdata" / "executions"
 RECORDING_NAMES = tuple(sorted(path.stem for path in RECORDED.glob("*.json")))
@@ -45,13 +45,14 @@ class Replay:
     @property
     def lines(self) -> list[str]:
         """The progress lines that the CLI prints."""
-        return [format_entry(entry) for entry in select_notable_entries(self.timeline.entries)]
+        return [
+            format_entry(entry)
+            for entry in [entry for entry in self.timeline.entries if entry.is_notable]
+        ]
 
     @property
-    def record(self) -> dict[str, Any]:
-        return build_execution_record(
-            self.execution, self.timeline.position, self.execution.started + 60
-        )
+    def record(self) -> ExecutionRecord:
+        return read_record(self.execution, self.timeline.position, self.execution.started + 60)
 
     @property
     def page(self) -> str:
@@ -60,7 +61,8 @@ class Replay:
 
     def markdown(self, console: str = "", footer: str = "") -> str:
         """Return the GitHub Actions job summary."""
-        return format_job_summary(self.record, self.timeline, console, footer)
+        scene = self.timeline.read_scene(self.execution, self.execution.started + 60)
+        return format_job_summary(scene, console, footer)
 
 
 def load_recording(name: str) -> dict[str, Any]:

@@ -21,16 +21,15 @@ from quorumshift.doctor.report import as_json
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.messages.execution import Event, EventType, Execution
 from quorumshift.domain.serialization import to_json
-from quorumshift.report.github import format_job_summary
 from quorumshift.report.plan import format_plan_json as plan_as_json
-from quorumshift.report.record import (
-    build_execution_record,
+from quorumshift.report.read.record import read_record
+from quorumshift.report.read.timeline import Timeline
+from quorumshift.report.render.github import format_job_summary
+from quorumshift.report.render.record import (
     format_entry,
     format_record,
-    select_notable_entries,
 )
-from quorumshift.report.timeline import Timeline
-from quorumshift.report.watch_screen import Picture, build_scene
+from quorumshift.report.render.watch import Picture
 from quorumshift.report.web.page import PageModel, render_html
 from tests.doctor.sample_report import SAMPLE_CHECK_GROUPS
 from tests.report.recorded import RECORDING_NAMES, replay_recording
@@ -59,11 +58,11 @@ def test_every_command_with_json_output_has_a_schema() -> None:
 @pytest.mark.parametrize("name", RECORDING_NAMES)
 def test_recorded_executions_match_the_watch_deploy_and_history_schemas(name: str) -> None:
     replay = replay_recording(name)
-    followed = {**replay.record, "timeline": to_json(replay.timeline.entries)}
+    followed = {**to_json(replay.record), "timeline": to_json(replay.timeline.entries)}
     for verb, document in {
         "watch": followed,
         "deploy": followed,
-        "history": [replay.record],
+        "history": [to_json(replay.record)],
     }.items():
         assert list_schema_errors(verb, json.loads(json.dumps(document))) == []
 
@@ -87,7 +86,7 @@ def test_refused_deploy_doctor_and_plan_outputs_match_their_schemas() -> None:
 def test_schema_validation_reports_a_wrong_value_wrong_type_or_unknown_key(
     change: dict[str, Any], said: str
 ) -> None:
-    (found,) = list_schema_errors("watch", {**replay_recording("deployed").record, **change})
+    (found,) = list_schema_errors("watch", to_json(replay_recording("deployed").record) | change)
     assert said in found
 
 
@@ -146,7 +145,9 @@ ARBITRARY_JSON_VALUES = (
     "[{}]",
 )
 
-RECORDED = {name: json.dumps(replay_recording(name).timeline.document) for name in RECORDING_NAMES}
+RECORDED = {
+    name: json.dumps(replay_recording(name).timeline.position.document) for name in RECORDING_NAMES
+}
 
 
 def list_locations(value: Any) -> list[tuple[Any, Any]]:
@@ -188,15 +189,15 @@ def test_every_report_renders_corrupted_execution_data_and_unknown_states(
     timeline = Timeline()
     timeline.add_event(Event(1, 0.0, EventType.ENTERED, "FromTomorrow"))
     news = timeline.add_event(Event(2, 1.0, EventType.LEFT, "FromTomorrow", document))
-    assert all(isinstance(format_entry(one), str) for one in select_notable_entries(news))
+    assert all(isinstance(format_entry(one), str) for one in news)
     execution = Execution("arn:e", "e", status, 0.0, None, {}, "", "")
-    found = build_execution_record(execution, timeline.position, 2.0)
+    found = read_record(execution, timeline.position, 2.0)
     assert format_record(found)
-    assert format_job_summary(found, timeline)
+    assert format_job_summary(timeline.read_scene(execution, 2.0))
     model = PageModel(Policy())
     model.add_histories(
         [Event(2, 1.0, EventType.LEFT, "FromTomorrow", document)], build_handover_events(document)
     )
     assert render_html(model.build_full_data(execution, 2.0))
     console = Console(file=io.StringIO(), width=80)
-    console.print(Picture(build_scene(execution, timeline, 2.0), 2.0))
+    console.print(Picture(timeline.read_scene(execution, 2.0), 2.0))

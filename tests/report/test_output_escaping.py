@@ -33,14 +33,17 @@ from quorumshift.domain.messages.notice import Notification, build_unreconciled_
 from quorumshift.domain.messages.outcome import Messages
 from quorumshift.domain.messages.slack import build_slack_payload
 from quorumshift.domain.request.preview import Change, Preview
-from quorumshift.report import record as records
-from quorumshift.report.github import JobLog, format_job_summary
+from quorumshift.domain.serialization import to_json
+from quorumshift.report.model.execution import ExecutionRecord
 from quorumshift.report.model.status import Serving, Verification
 from quorumshift.report.nodes import build_node_rows
+from quorumshift.report.read.record import read_record
+from quorumshift.report.read.timeline import Timeline
 from quorumshift.report.render import history, preview, status
+from quorumshift.report.render import record as records
+from quorumshift.report.render.github import JobLog, format_job_summary
+from quorumshift.report.render.watch import Picture
 from quorumshift.report.terminal import live_display
-from quorumshift.report.timeline import Timeline
-from quorumshift.report.watch_screen import Picture, build_scene
 from quorumshift_rehearsal.views.live import KeepRunningView, LogView
 from tests.domain.strategies import fleet
 from tests.domain.unsafe_text import find_unsafe_characters
@@ -119,7 +122,7 @@ def test_every_print_call_uses_an_escaping_function() -> None:
 def replay_with_hostile_text(name: str) -> Replay:
     """Replay a recorded execution, with ``HOSTILE`` appended to all of its free text."""
     replay = replay_recording(name)
-    replay.timeline.document = append_hostile_text(dict(replay.timeline.document))
+    replay.timeline.set_data(append_hostile_text(dict(replay.timeline.position.document)))
     entries = [replace(entry, text=f"{entry.text}{HOSTILE}") for entry in replay.timeline.entries]
     replay.timeline.entries[:] = entries
     return replay
@@ -148,11 +151,11 @@ def append_hostile_text(value: Any, is_free_text: bool = False) -> Any:
     return f"{value}{HOSTILE}" if is_free_text and isinstance(value, str) else value
 
 
-def build_hostile_record(replay: Replay) -> dict[str, Any]:
+def build_hostile_record(replay: Replay) -> ExecutionRecord:
     """Build the execution record as the CLI does, with a hostile cause and request."""
     request = {"image": HOSTILE, "initiator": HOSTILE, "description": HOSTILE}
     execution = replace(replay.execution, cause=f"it failed{HOSTILE}", request=request)
-    return records.build_execution_record(execution, replay.timeline.position, 2.0)
+    return read_record(execution, replay.timeline.position, 2.0)
 
 
 def read_safe_output(capsys: pytest.CaptureFixture[str]) -> str:
@@ -175,7 +178,7 @@ def test_execution_summary_history_table_and_json_escape_hostile_text(
     assert rows[0].startswith("started")
     assert rows[1] == rows[2], "a word of one row makes no other row"
     service.put("json", record, str)
-    assert json.loads(read_safe_output(capsys)) == record, "JSON tells what was said"
+    assert json.loads(read_safe_output(capsys)) == to_json(record), "JSON tells what was said"
 
 
 @pytest.mark.parametrize("name", RECORDING_NAMES)
@@ -203,7 +206,8 @@ def test_hostile_text_cannot_inject_commands_into_the_github_log_or_job_summary(
     lines = (line.lstrip() for line in text.splitlines())
     commands = {line.split("::")[1].split(" ")[0] for line in lines if line.startswith("::")}
     assert commands <= {"group", "endgroup", "error", "notice"}
-    page = format_job_summary(build_hostile_record(found), found.timeline)
+    scene = found.timeline.read_scene(found.execution, 2.0)
+    page = format_job_summary(replace(scene, record=build_hostile_record(found)))
     assert set(find_unsafe_characters(page)) <= {"\n"}
     assert not any(line.startswith("::") for line in page.splitlines())
 
@@ -215,8 +219,8 @@ def test_watch_screen_escapes_hostile_text(name: str) -> None:
     stream.isatty = lambda: True
     execution = replace(found.execution, cause=f"[/]{HOSTILE}", request={"image": f"[b]{HOSTILE}"})
     drawn = (
-        Picture(build_scene(execution, Timeline(), 1.0), 2.0),
-        Picture(build_scene(execution, found.timeline, 1.0), 2.0),
+        Picture(Timeline().read_scene(execution, 1.0), 2.0),
+        Picture(found.timeline.read_scene(execution, 1.0), 2.0),
     )
     for picture in (*drawn, Text(HOSTILE)):
         with live_display(stream, lambda picture=picture: picture, screen=True):

@@ -10,7 +10,7 @@ import pytest
 from quorumshift.cli.action.follow import ExecutionFollower
 from quorumshift.domain.messages.remaining_problem import find_remaining_problem
 from quorumshift.domain.serialization import to_json
-from quorumshift.report.github import JobLog
+from quorumshift.report.render.github import JobLog
 from tests.domain.cluster.alarmed import NOSPACE, observe_with_errors
 from tests.domain.handover.model.worlds import observe
 from tests.report.recorded import replay_recording
@@ -33,7 +33,9 @@ def replay_success(cluster):
     """Replay a successful deployment that left the cluster in this state."""
     replay = replay_recording("deployed")
     if problem := find_remaining_problem(cluster, started_empty=True, is_deployed=True):
-        replay.timeline.position.document["outcome"]["problem"] = to_json(problem)
+        document = replay.timeline.position.document
+        document["outcome"]["problem"] = to_json(problem)
+        replay.timeline.set_data(document)
     return replay
 
 
@@ -49,7 +51,7 @@ def test_the_cli_prints_the_problem_and_the_next_command(cluster, summary, comma
     replay = replay_success(cluster)
     assert replay.page.startswith(f"Deployed ({summary})\n")
     assert f"\n  next       {command}\n" in replay.page
-    assert replay.record["next"] == replay.record["problem"]["command"] == command
+    assert replay.record.next == replay.record.problem.command == command
 
 
 @PROBLEMS

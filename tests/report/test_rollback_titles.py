@@ -15,11 +15,14 @@ from quorumshift.domain.deployment.metadata import build_metadata
 from quorumshift.domain.deployment.poll import REPLACED
 from quorumshift.domain.messages.execution import Execution, Position
 from quorumshift.domain.messages.rollback import without_repeated_digest
-from quorumshift.domain.serialization import to_json
+from quorumshift.domain.serialization import from_json, to_json
 from quorumshift.guard.model.record import DeploymentRecord
 from quorumshift.guard.model.versions import Image, Version
-from quorumshift.report.record import build_execution_record, format_full_title, format_record
+from quorumshift.report.model.execution import ExecutionRecord
+from quorumshift.report.read.record import read_record
+from quorumshift.report.render.record import format_full_title, format_record
 from tests.docs.playground import playground
+from tests.report.execution_data import build_rollout
 from tests.report.recorded import replay_recording
 
 OLD, NEW = "sha256:" + "a" * 64, "sha256:" + "b" * 64
@@ -53,7 +56,7 @@ def build_rollback_title(tried, state="RolledBack", status="FAILED", stored=(), 
         "stop": {"wasRunning": True},
     }
     execution = Execution("arn", "follow-1", status, 0, 1, {}, "", "")
-    record = build_execution_record(execution, Position(state, data | sections), 1)
+    record = read_record(execution, Position(state, data | sections), 1)
     return format_full_title(record)
 
 
@@ -111,7 +114,7 @@ def test_an_incomplete_rollback_does_not_claim_that_the_old_image_is_running():
 
 
 def test_a_superseded_deployment_does_not_claim_a_rollback():
-    observation = {"rollout": {"replacedBy": "r-2"}}
+    observation = {"rollout": build_rollout(replacedBy="r-2")}
     assert (
         build_rollback_title(BAD, "Superseded", observation=observation) == "Superseded: etcd:bad"
     )
@@ -153,7 +156,7 @@ def test_simulated_rollback_has_the_same_title_in_all_outputs_and_repeats_no_dig
     with playground(shape, tmp_path, "bad:voter@0+60") as cli:
         cli.somebody_deploys()
         cli.until_ended()
-        record = cli.json(0, "history")[0]
+        record = from_json(ExecutionRecord, cli.json(0, "history")[0])
         title = format_full_title(record)
         assert re.fullmatch(r"Rolled back to \S+: \S+ failed on node-\d \(VoterCrashed\)", title)
         assert title in cli.run(0, f"report -o {tmp_path}/page.html")
@@ -169,8 +172,8 @@ def test_a_rollback_to_an_old_version_that_no_longer_starts_is_reported_as_held(
     with playground("static,outside,tagged", tmp_path, "decayed@0+60#0 bad:voter@0+60") as cli:
         cli.somebody_deploys()
         cli.until_ended()
-        record = cli.json(0, "history")[0]
+        record = from_json(ExecutionRecord, cli.json(0, "history")[0])
     assert format_full_title(record).startswith(
         "Held while rolling back to sample:stable@sha256:2222"  # the simulation's initial image
     )
-    assert "node-2 didn't recover on the old version either" in record["cause"]
+    assert "node-2 didn't recover on the old version either" in record.cause

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import json
 import re
+from dataclasses import replace
 
 import pytest
 
@@ -18,20 +19,20 @@ from quorumshift.domain.cluster.health import assess_health
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.messages.execution import Execution, ExecutionResult, Position
 from quorumshift.domain.serialization import to_json
-from quorumshift.report.guard_view import GuardView
-from quorumshift.report.record import (
-    RESULT_HEADINGS,
-    build_execution_record,
+from quorumshift.report.model.execution import RESULT_NAMES
+from quorumshift.report.read.record import read_record
+from quorumshift.report.render.record import (
     describe_record_fields,
     format_elapsed,
     format_entry,
     format_full_title,
     format_record,
     format_title,
-    select_notable_entries,
 )
 from tests.domain.strategies import fleet
+from tests.report.execution_data import findings_of
 from tests.report.recorded import RECORDING_NAMES, assert_matches_golden_file, replay_recording
+from tests.report.sample_status import RECORD
 
 
 def test_progress_lines_are_built_from_the_execution_history_alone() -> None:
@@ -81,7 +82,7 @@ def test_stopped_deployment_reports_the_failed_stage_and_the_restored_revision()
 
 
 def test_execution_record_is_json_serializable_and_describes_the_rollback() -> None:
-    document = replay_recording("rolled-back").record
+    document = to_json(replay_recording("rolled-back").record)
     assert json.loads(json.dumps(document)) == document
     assert document["ending"] == "rolledBack"
     assert document["deployment"] == "d-JHGCRM6DJ"
@@ -100,10 +101,10 @@ def test_elapsed_time_is_formatted_as_hours_minutes_and_seconds(seconds: float, 
 
 def test_every_execution_result_has_a_title() -> None:
     for ending in ExecutionResult:
-        assert format_full_title({"ending": ending.value, "revision": {"to": "app:2"}}).startswith(
-            f"{RESULT_HEADINGS[ending]}: app:2"
-        )
-    assert format_title({"ending": "refused"}) == "Refused (nothing was changed)"
+        record = replace(RECORD, ending=ending, request={"image": "v2"})
+        assert format_full_title(record).startswith(f"{RESULT_NAMES[ending]}: image v2")
+    refused = replace(RECORD, ending=ExecutionResult.REFUSED)
+    assert format_title(refused) == "Refused (nothing was changed)"
 
 
 @pytest.mark.parametrize(
@@ -111,14 +112,14 @@ def test_every_execution_result_has_a_title() -> None:
 )
 def test_aborted_or_timed_out_execution_gets_a_default_cause(status: str, cause: str) -> None:
     replay = replay_recording("deployed", "WaitForDeployment", status=status)
-    assert replay.record["cause"] == f"the execution {cause}"
+    assert replay.record.cause == f"the execution {cause}"
     assert "the deployment's result is unknown" in replay.page
 
 
 def test_final_output_of_a_stopped_deployment_matches_the_golden_file() -> None:
     replay = replay_recording("stopped")
     began = replay.execution.started
-    news = select_notable_entries(replay.timeline.entries)
+    news = [entry for entry in replay.timeline.entries if entry.is_notable]
     lines = [f"{format_elapsed(one.at - began):>8}  {format_entry(one)}" for one in news]
     page = "\n".join([*lines[-8:], replay.page]) + "\n"
     assert_matches_golden_file("stopped.txt", page)
@@ -127,7 +128,7 @@ def test_final_output_of_a_stopped_deployment_matches_the_golden_file() -> None:
 def test_summary_labels_fit_their_column() -> None:
     """The column is 11 characters wide, including the space before the value."""
     request = {"overrideFreeze": "a fix", "description": "why"}
-    record = build_execution_record(
+    record = read_record(
         Execution("arn:e", "e", "RUNNING", 0.0, None, request, "", ""),
         Position("", {}),
         1.0,
@@ -149,4 +150,5 @@ def test_summary_fits_an_80_column_terminal_except_for_image_digests(
 def test_a_guard_omits_the_leaders_address_before_nodes_have_names() -> None:
     """``fleet(3, 0)`` observes three healthy voters in term 7."""
     verdict = to_json(assess_health(fleet(3, 0), Policy()))
-    assert "healthy (one leader, term 7)" in GuardView({}).describe_initial_health(verdict)
+    (finding,) = findings_of({"nodeByNode": True, "verification": verdict})
+    assert "healthy (one leader, term 7)" in finding.text

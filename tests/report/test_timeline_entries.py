@@ -18,7 +18,8 @@ from quorumshift.domain.messages.execution import (
     ExecutionResult,
     classify_execution,
 )
-from quorumshift.report.timeline import Timeline, TimelineEntry, Visit
+from quorumshift.report.model.timeline import TimelineEntry, Visit
+from quorumshift.report.read.timeline import Timeline
 from tests.report.recorded import (
     RECORDING_NAMES,
     find_state_entries,
@@ -234,7 +235,7 @@ def test_enter_events_and_empty_outputs_do_not_overwrite_the_execution_data() ->
     timeline.add_event(Event(1, 0.0, EventType.LEFT, "StartBuild", {"build": {"id": "b:1"}}))
     timeline.add_event(Event(2, 0.0, EventType.ENTERED, "VerifyRaft", {"build": {"id": "b:2"}}))
     assert timeline.add_event(Event(3, 0.0, EventType.LEFT, "VerifyRaft", {})) == []
-    assert timeline.document == {"build": {"id": "b:1"}}
+    assert timeline.progress.build == "b:1 running"
     assert timeline.position.document == {"build": {"id": "b:1"}}
     assert timeline.position.state == "VerifyRaft"
 

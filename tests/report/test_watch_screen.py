@@ -20,16 +20,17 @@ from rich.console import Console
 
 from quorumshift.domain.deployment.approval import build_handover_approval_request
 from quorumshift.domain.serialization import to_json
+from quorumshift.report.read.timeline import Timeline
+from quorumshift.report.render.watch import Picture, WatchScreen
 from quorumshift.report.terminal import can_draw, live_display
-from quorumshift.report.timeline import Timeline
-from quorumshift.report.watch_screen import Picture, WatchScreen, build_scene
+from tests.report.execution_data import REVISION, build_rollout
 from tests.report.recorded import assert_matches_golden_file, replay_recording
 from tests.report.screens import build_latest_scene, render_screen
 
 
 def test_screen_shows_the_request_and_stop_command_before_the_first_event() -> None:
     replay = replay_recording("deployed", "Receive")
-    text = render_screen(build_scene(replay.execution, Timeline(), replay.execution.started))
+    text = render_screen(Timeline().read_scene(replay.execution, replay.execution.started))
     assert "In progress" in text
     assert "image v1" in text
     assert "quorumshift stop github-1001-deploy" in text
@@ -37,9 +38,9 @@ def test_screen_shows_the_request_and_stop_command_before_the_first_event() -> N
 
 def test_screen_shows_the_build_until_a_revision_is_registered() -> None:
     replay = replay_recording("deployed", "Receive")
-    replay.timeline.document = {"build": {"id": "b:1", "status": "running", "phase": "BUILD"}}
+    replay.timeline.set_data({"build": {"id": "b:1", "status": "running", "phase": "BUILD"}})
     assert "build    b:1 running, phase BUILD" in render_screen(build_latest_scene(replay))
-    replay.timeline.document = {**replay.timeline.document, "revision": {"to": "app:2"}}
+    replay.timeline.set_data({**replay.timeline.position.document, "revision": REVISION})
     assert "build " not in render_screen(build_latest_scene(replay))
 
 
@@ -54,10 +55,12 @@ def test_screen_shows_approve_and_reject_commands_only_while_approval_is_pending
     replay = replay_recording("deployed", "WaitForDeployment", times=8)
     stages = [{"name": "AfterAllowTraffic", "status": "running"}]
     checks = [to_json(build_handover_approval_request("", 0))]
-    replay.timeline.document = {"observation": {"rollout": {"stages": stages}, "checks": checks}}
+    document = {"observation": {"rollout": build_rollout(stages=stages), "checks": checks}}
+    replay.timeline.set_data(document)
     wanted = "approval  waiting for `quorumshift approve` or `quorumshift reject`"
     assert wanted in render_screen(build_latest_scene(replay))
     checks.clear()
+    replay.timeline.set_data(document)
     assert wanted not in render_screen(build_latest_scene(replay))
 
 
@@ -68,10 +71,10 @@ def test_screen_shows_stages_weights_alarms_and_voters_during_the_traffic_shift(
     assert "✔ BeforeAllowTraffic" in text
     assert "· AfterAllowTraffic" in text
     traffic = next(line for line in text.splitlines() if "traffic  █" in line)
-    weights = replay.record["traffic"]
-    assert f"blue {weights['blue']:g}%, green {weights['green']:g}%" in traffic
+    weights = replay.record.traffic
+    assert f"blue {weights.blue:g}%, green {weights.green:g}%" in traffic
     # The bar is 40 characters wide, with █ for blue and ▒ for green.
-    assert traffic.count("▒") == round(40 * weights["green"] / 100)
+    assert traffic.count("▒") == round(40 * weights.green / 100)
     assert traffic.count("█") + traffic.count("▒") == 40
     assert "AfterInstall pass" in text
     assert "4 not firing" in text
@@ -134,26 +137,29 @@ def test_screen_shows_how_many_green_tasks_stopped_and_why() -> None:
 
 def test_screen_shows_a_firing_alarm_and_whether_alarms_are_ignored() -> None:
     replay = replay_recording("deployed", "WaitForDeployment", times=8)
-    document = replay.timeline.document
+    document = replay.timeline.position.document
     observation = document["observation"]
     alarm = {**observation["alarms"][0], "ringing": True, "reason": "too slow"}
-    replay.timeline.document = {
-        **document,
-        "observation": {**observation, "alarms": [alarm, *observation["alarms"][1:]]},
-    }
+    replay.timeline.set_data(
+        {
+            **document,
+            "observation": {**observation, "alarms": [alarm, *observation["alarms"][1:]]},
+        }
+    )
     assert f"{alarm['name']} in ALARM: too slow" in render_screen(build_latest_scene(replay))
     rollout = {**observation["rollout"], "ignoresAlarms": True}
-    replay.timeline.document["observation"] |= {"rollout": rollout}
+    observation = replay.timeline.position.document["observation"] | {"rollout": rollout}
+    replay.timeline.set_data({**document, "observation": observation})
     unwrapped = " ".join(render_screen(build_latest_scene(replay)).replace("│", "").split())
     assert f"{alarm['name']} in ALARM (all alarms are ignored): too slow" in unwrapped
 
 
 def test_screen_labels_disabled_alarms_as_disabled() -> None:
     replay = replay_recording("deployed", "WaitForDeployment", times=8)
-    document = replay.timeline.document
+    document = replay.timeline.position.document
     observation = document["observation"]
     alarms = [{**one, "off": True} for one in observation["alarms"]]
-    replay.timeline.document = {**document, "observation": {**observation, "alarms": alarms}}
+    replay.timeline.set_data({**document, "observation": {**observation, "alarms": alarms}})
     assert f"{len(alarms)} disabled in the deployment group" in render_screen(
         build_latest_scene(replay)
     )
@@ -175,14 +181,10 @@ def test_screen_fits_the_width_and_fills_spare_lines_with_up_to_eight_events(
 def test_stop_command_with_an_80_character_execution_name_is_not_truncated(monkeypatch) -> None:
     monkeypatch.setenv("COLUMNS", "80")
     monkeypatch.setenv("TERM", "xterm-256color")
-    now, name, stream = (
-        build_latest_scene(replay_recording("deployed", "VerifyRaft")),
-        "n" * 80,
-        io.StringIO(),
-    )
-    now = replace(now, execution=replace(now.execution, name=name))
+    replay, name, stream = replay_recording("deployed", "VerifyRaft"), "n" * 80, io.StringIO()
+    now = build_latest_scene(replace(replay, execution=replace(replay.execution, name=name)))
     stream.isatty = lambda: True
-    with live_display(stream, lambda: Picture(now, now.polled_at), screen=True) as redraw:
+    with live_display(stream, lambda: Picture(now, now.at), screen=True) as redraw:
         redraw()
         assert name in "".join(stream.getvalue().split())
     assert f"  next  quorumshift stop {name}\n" in stream.getvalue()
@@ -195,19 +197,18 @@ def test_screen_warns_while_aws_is_slow_or_failing() -> None:
     replay = replay_recording("deployed", "VerifyRaft")
     assert "No response from AWS" not in render_screen(build_latest_scene(replay), after=9)
     assert "No response from AWS for 0:42" in render_screen(build_latest_scene(replay), after=42)
-    view = WatchScreen(replay.execution)
-    view.show(replay.execution, replay.timeline, [])
+    scene = build_latest_scene(replay)
+    assert "note     no reply from AWS" in render_screen(scene, note="no reply from AWS")
+    view = WatchScreen(scene)
     view.complain("no reply from AWS")
-    text = render_screen(replace(build_latest_scene(replay), note="no reply from AWS"))
-    assert "note     no reply from AWS" in text
-    assert "no reply from AWS" in render_screen(view.build_picture().scene)
-    view.show(replay.execution, replay.timeline, [])
-    assert "no reply from AWS" not in render_screen(view.build_picture().scene)
+    assert view.build_picture().note == "no reply from AWS"
+    view.show(scene, [])
+    assert view.build_picture().note == ""
 
 
 def test_screen_renders_execution_data_with_unexpected_types() -> None:
     replay = replay_recording("deployed", "VerifyRaft")
-    replay.timeline.document = {"observation": {"rollout": "?", "checks": 1}, "revision": []}
+    replay.timeline.set_data({"observation": {"rollout": "?", "checks": 1}, "revision": []})
     assert "VerifyRaft" in render_screen(build_latest_scene(replay))
 
 
@@ -240,5 +241,5 @@ def test_live_screen_is_disabled_for_pipes_and_dumb_terminals(
 
 def test_screen_shows_the_environment_in_its_heading() -> None:
     replay = replay_recording("deployed", "Receive")
-    replay.timeline.document = {"safeguards": {"environment": "staging"}}
+    replay.timeline.set_data({"safeguards": {"environment": "staging"}})
     assert "In progress · staging · " in render_screen(build_latest_scene(replay))

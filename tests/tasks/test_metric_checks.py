@@ -21,10 +21,10 @@ from quorumshift.domain.deployment.analysis import (
 )
 from quorumshift.domain.deployment.progress import HookResult, build_step_evidence
 from quorumshift.domain.errors import Transient
-from quorumshift.report.findings import list_findings
 from tasks.wiring import evidence
 from tests.crash.aws import when
 from tests.crash.scripted import AFTER_BAKE, DEPLOYMENT, SERVER_ERROR
+from tests.report.execution_data import findings_of
 from tests.tasks.conftest import ECS_ENGINE
 from tests.tasks.stubs import shift_traffic
 
@@ -114,7 +114,7 @@ def test_the_handover_waits_until_the_metrics_pass_with_all_traffic_on_green(can
     assert canary.list_percent_and_passed() == [(10, True)]
     assert canary.last_hook_starts_handover() is False
     (waiting_message,) = (
-        finding.text for finding in list_findings(canary.world.state) if finding.kind == "metrics"
+        finding.text for finding in findings_of(canary.world.state) if finding.kind == "metrics"
     )
     assert f"{ORDERS_CHECK.name}, {LATENCY_CHECK.name}" in waiting_message
     canary.poll_for_failure(minutes=1, green_percent=100)

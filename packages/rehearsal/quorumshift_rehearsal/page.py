@@ -32,7 +32,7 @@ def write_page(world: World, configuration: Configuration, arn: str, load: LoadR
     model = read_page_model(executions, handovers, arn, configuration.raft.policy, names.cluster)
     document = remove_report_advice(model.build_full_data(executions.describe(arn), time.time()))
     if document["tasks"]:
-        logs = _create_log_reader(world, configuration, str(model.document["revision"]["to"]))
+        logs = _create_log_reader(world, configuration, model.data.revision.new)
         document["tasks"] = [
             {**task, "log": logs.read_tail(task["task"])} for task in document["tasks"]
         ]

@@ -16,7 +16,7 @@ from quorumshift.cli.action.aws_cli import (
 )
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.messages.execution import Execution, ExecutionResult, classify_execution
-from quorumshift.report.timeline import Timeline
+from quorumshift.report.read.timeline import Timeline
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,7 +58,7 @@ class History:
         for event in retry_transient_failures(reader.read_end, self._pause_seconds):
             timeline.add_event(event)
         result = classify_execution(status, timeline.position)
-        return PastExecution(name, result, DeployState.read(timeline.position.document))
+        return PastExecution(name, result, timeline.data)
 
     def read_each(self, names: Iterable[str]) -> Iterator[PastExecution]:
         """Read these executions one at a time, so that a caller can stop early."""

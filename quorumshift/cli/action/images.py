@@ -16,7 +16,7 @@ from quorumshift.cli.definition_file import (
 from quorumshift.domain.request.containers import PENDING_IMAGE
 from quorumshift.domain.request.images import digest_of
 from quorumshift.domain.request.request import parse_image
-from quorumshift.domain.serialization import get_mapping
+from quorumshift.report.model.execution import ExecutionRecord
 
 _SHORT_SHA_LENGTH = 7
 _HOW_TO_PIN = (
@@ -63,10 +63,10 @@ def warn_of_unchanged_image(
     ]
 
 
-def build_image_outputs(record: Mapping[str, Any]) -> dict[str, str]:
+def build_image_outputs(record: ExecutionRecord) -> dict[str, str]:
     """Return a deployment's ``image`` and ``digest`` outputs. Both are empty if only the image's
     tag is known, because a tag could move before another job promotes it."""
-    image = str(get_mapping(record, "revision").get("image") or "")
+    image = record.revision.image if record.revision else ""
     digest = digest_of(image)
     return {"image": image if digest else "", "digest": digest}
 

@@ -18,7 +18,7 @@ from quorumshift.cli.action.request import BadInput, asked
 from quorumshift.cli.action.wait import wait
 from quorumshift.cli.errors import ExitCode, install_traceback_escaping
 from quorumshift.domain.text import escape_job_log_line
-from quorumshift.report.github import JobLog
+from quorumshift.report.render.github import JobLog
 
 
 def main() -> int:

@@ -38,10 +38,9 @@ from quorumshift.domain.cluster.state import ACTIVITY_SINCE
 from quorumshift.domain.messages.console import link_to_execution
 from quorumshift.domain.messages.execution import ExecutionResult
 from quorumshift.domain.text import escape_markdown
-from quorumshift.report.execution_data import Document
-from quorumshift.report.github import JobLog
-from quorumshift.report.guard_view import is_outage
-from quorumshift.report.record import format_full_title
+from quorumshift.report.model.execution import ExecutionRecord
+from quorumshift.report.render.github import JobLog
+from quorumshift.report.render.record import format_full_title
 
 _DEPLOYMENT_CONTINUES = (
     "Any deployment in progress will continue. Check it with `quorumshift status`."
@@ -101,10 +100,8 @@ class _WaitingStep:
             "Waiting for an earlier deployment to finish. For an urgent fix or revert, cancel "
             "this job and set skip-queue: true on this step."
         )
-        if (
-            self._create_follower(execution).follow(until=is_outage)["ending"]
-            != ExecutionResult.RUNNING
-        ):
+        record = self._create_follower(execution).follow(until=lambda progress: progress.outage)
+        if record.ending is not ExecutionResult.RUNNING:
             return True
         self._log.write_line(NO_QUEUE_IN_OUTAGE)
         return False
@@ -129,12 +126,11 @@ class _WaitingStep:
 
     def _report_outcome(self, outcome: Outcome) -> None:
         """Write the outcome to the step's outputs, the job's log and its summary."""
-        # `outcome.record` is the JSON summary of the execution that decided the result, if any.
         ending = ExecutionResult.FAILED
         if record := outcome.record:
-            ending = ExecutionResult(record["ending"])
-            set_output(self._environment, "execution-arn", record["executionArn"])
-            self._followers[record["executionArn"]].report(record, footer="")
+            ending = record.ending
+            set_output(self._environment, "execution-arn", record.execution_arn)
+            self._followers[record.execution_arn].report(record, footer="")
         elif outcome.unchanged:
             ending = ExecutionResult.SKIPPED
             self._log.notice("quorumshift", UNCHANGED)
@@ -150,7 +146,7 @@ class _WaitingStep:
             self._log.notice("quorumshift", format_full_title(record))
         elif record:
             self._log.error(
-                format_full_title(record), record["cause"] or "Rolled back to the previous version."
+                format_full_title(record), record.cause or "Rolled back to the previous version."
             )
         for error in outcome.errors:
             self._log.error("quorumshift", error)
@@ -171,7 +167,7 @@ class _WaitingStep:
         """Return the ARNs of the executions that started after ``last``, newest first."""
         return list(takewhile(lambda arn: arn != last, self._list_recent_executions()))
 
-    def follow(self, execution: str) -> Document:
+    def follow(self, execution: str) -> ExecutionRecord:
         return self._create_follower(execution).follow()
 
     def _create_follower(self, execution: str) -> ExecutionFollower:

@@ -7,7 +7,7 @@ import functools
 import sys
 import time
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from quorumshift.cli.errors import ExitCode, report_exit
 from quorumshift.cli.service import (
@@ -18,11 +18,8 @@ from quorumshift.cli.service import (
     with_service,
 )
 from quorumshift.domain.errors import QuorumshiftError
+from quorumshift.domain.messages.execution import ExecutionResult
 from quorumshift.report.wrapping import get_page_width
-
-if TYPE_CHECKING:
-    pass
-
 
 _MOST_LISTED = 1000
 
@@ -55,8 +52,7 @@ def _limit(text: str) -> int:
 
 
 def _history(service: Service, options: argparse.Namespace) -> int:
-    from quorumshift.domain.serialization import to_json
-    from quorumshift.report.record import build_execution_record
+    from quorumshift.report.read.record import fetch_record
     from quorumshift.report.render.history import format_actions_page, format_history_page
 
     columns = get_page_width() if sys.stdout.isatty() else 0
@@ -64,13 +60,10 @@ def _history(service: Service, options: argparse.Namespace) -> int:
         from quorumshift.report.read.fleet import list_actions
 
         actions = list_actions(service, options.limit or 100)
-        put(options.output, to_json(actions), lambda: format_actions_page(actions, columns))
+        put(options.output, actions, lambda: format_actions_page(actions, columns))
         return ExitCode.OK
-    now = time.time()
-    records = [
-        build_execution_record(one, service.executions.read_position(one.id), now)
-        for one in service.executions.newest(options.limit or 10)
-    ]
+    executions = service.executions
+    records = [fetch_record(executions, one) for one in executions.newest(options.limit or 10)]
     put(options.output, records, lambda: format_history_page(records, columns))
     return ExitCode.OK
 
@@ -105,6 +98,7 @@ def add_report(command: Any) -> None:
 
 
 def _report(service: Service, options: argparse.Namespace) -> int:
+    from quorumshift.report.model.execution import Written
     from quorumshift.report.web.page import read_page_model, remove_report_advice, render_html
     from quorumshift.report.web.sharing import shared
 
@@ -124,7 +118,7 @@ def _report(service: Service, options: argparse.Namespace) -> int:
         file.write_text(render_html(document), encoding="utf-8")
     except OSError as error:
         return report_exit("report", f"cannot write {file}: {error.strerror}", ExitCode.BROKEN)
-    written = {"file": str(file), "execution": execution.name, "ending": document["ending"]}
+    written = Written(str(file), execution.name, ExecutionResult(document["ending"]))
     put(options.output, written, lambda: f"{document['title']}: {file}")
     return ExitCode.OK
 

@@ -19,7 +19,7 @@ from quorumshift.domain.errors import InvalidRequest
 
 if TYPE_CHECKING:
     from quorumshift.domain.messages.execution import Execution
-    from quorumshift.report.execution_data import Document
+    from quorumshift.report.model.execution import ExecutionRecord
 
 
 def add_to(command: Any) -> None:
@@ -84,13 +84,12 @@ def _queue(
     service: Service, running: Execution, options: argparse.Namespace, deadline: float
 ) -> bool:
     """Wait until the running execution ends or reports an outage. Return false on a timeout."""
-    from quorumshift.report.guard_view import is_outage
-
     tell(
         f"Waiting for an earlier deployment ({running.name}) to finish. For an urgent fix or "
         "revert, cancel this command and run it again with --skip-queue."
     )
-    if not show_progress(service, running, options, _left(deadline), until=is_outage).running:
+    running = show_progress(service, running, options, _left(deadline), lambda seen: seen.outage)
+    if not running.running:
         return True
     if time.monotonic() >= deadline:
         return False
@@ -98,27 +97,25 @@ def _queue(
     return True
 
 
-def _print_others(records: list[Document], outcome: waiting.Outcome) -> None:
+def _print_others(records: list[ExecutionRecord], outcome: waiting.Outcome) -> None:
     """Report the executions that were followed but don't decide the outcome."""
-    from quorumshift.report.record import format_full_title
+    from quorumshift.report.render.record import format_full_title
 
     for other in records:
         if other != outcome.record:
-            tell(
-                f"{format_full_title(other)}, execution {other['execution']}. "
-                f"{other['cause']}".strip()
-            )
+            tell(f"{format_full_title(other)}, execution {other.execution}. {other.cause}".strip())
 
 
 def _print(outcome: waiting.Outcome, tool_code: int, form: str) -> None:
-    from quorumshift.report.record import format_record
+    from quorumshift.report.model.execution import FollowedExecution, WaitResult
+    from quorumshift.report.model.results import Unchanged
+    from quorumshift.report.render.record import format_record
 
-    of_tool = {"toolExitCode": tool_code} if tool_code else {}
-    if outcome.record:
-        document = {**outcome.record, **of_tool}
-        put(form, document, lambda: format_record(document))
+    if record := outcome.record:
+        document = WaitResult(FollowedExecution(record), tool_code)
+        put(form, document, lambda: format_record(record))
     elif outcome.unchanged:
-        put(form, {"unchanged": True, **of_tool}, lambda: waiting.UNCHANGED)
+        put(form, Unchanged(True, tool_code), lambda: waiting.UNCHANGED)
     for error in outcome.errors:
         report_exit("wait", error, outcome.code)
 
@@ -134,7 +131,7 @@ class _Guard:
     service: Service
     options: argparse.Namespace
     deadline: float
-    unreported: list[Document] = field(default_factory=list)
+    unreported: list[ExecutionRecord] = field(default_factory=list)
     """The records of the executions whose progress was shown without their result."""
 
     def active(self) -> str:
@@ -144,8 +141,8 @@ class _Guard:
         newest = self.service.executions.newest(waiting.MAX_EXECUTIONS)
         return list(takewhile(lambda arn: arn != last, (execution.id for execution in newest)))
 
-    def follow(self, execution: str) -> Document:
-        from quorumshift.report.record import build_execution_record
+    def follow(self, execution: str) -> ExecutionRecord:
+        from quorumshift.report.read.record import fetch_record
 
         executions = self.service.executions
         described = executions.describe(execution)
@@ -153,12 +150,10 @@ class _Guard:
         described = show_progress(
             self.service, described, self.options, _left(self.deadline), show_result=is_json
         )
-        document = build_execution_record(
-            described, executions.read_position(execution), time.time()
-        )
+        record = fetch_record(executions, described)
         if not is_json:
-            self.unreported.append(document)
-        return document
+            self.unreported.append(record)
+        return record
 
     def is_held(self) -> bool:
         reader = self.service.node_by_node

@@ -1,7 +1,6 @@
 """``quorumshift watch``: follows an execution by polling its Step Functions history.
 
-A ``Timeline`` turns the history's events into entries to display, and keeps the execution's latest
-data in ``document``. A *view* displays those entries.
+A ``Timeline`` turns the history's events into entries and a ``Scene``, which *views* display.
 """
 
 from __future__ import annotations
@@ -10,7 +9,7 @@ import argparse
 import contextlib
 import sys
 import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Any, Protocol
 
@@ -29,18 +28,14 @@ from quorumshift.cli.service import (
 )
 from quorumshift.domain.errors import InvalidRequest, Transient
 from quorumshift.domain.text import quote_argument
-from quorumshift.report.timeline import (
-    APPROVAL_WAIT_POINTS,
-    WAIT_POINTS,
-    Timeline,
-    TimelineEntry,
-    has_reached,
-)
+from quorumshift.report.model.progress import APPROVAL_WAIT_POINTS, WAIT_POINTS, Progress
 from quorumshift.report.wrapping import format_log_line
 
 if TYPE_CHECKING:
-    from quorumshift.cli.live_page import WebView
     from quorumshift.domain.messages.execution import Execution
+    from quorumshift.report.model.scene import Scene
+    from quorumshift.report.model.timeline import TimelineEntry
+    from quorumshift.report.read.timeline import Timeline
 
 PAUSE_SECONDS = 2.0
 """The pause between two polls of the history."""
@@ -126,7 +121,6 @@ def follow_execution(
     ``from_now`` skips past entries. Ctrl-C leaves the deployment running, and prints how to stop
     it.
     """
-    timeline = Timeline()
     name = quote_argument(execution.name)
     still_running_note = (
         f"the deployment is still running. Follow it with `quorumshift watch {name}`, or stop it "
@@ -134,12 +128,12 @@ def follow_execution(
     )
     timeout = getattr(options, "timeout", None)  # `stop` has no --timeout
     try:
-        with _open_view(service, execution, options, from_now) as (timeline, view):
-            should_stop = partial(has_reached, point=until) if until else None
-            execution = _poll_execution(service, execution, timeline, view, should_stop, timeout)
+        with _open_views(service, execution, options, from_now) as (timeline, views):
+            should_stop = partial(Progress.has_reached, point=until) if until else None
+            execution = _poll_execution(service, execution, timeline, views, should_stop, timeout)
     except KeyboardInterrupt:
         return report_exit(command, still_running_note, ExitCode.INTERRUPTED)
-    if execution.running and not (until and has_reached(timeline.document, until)):
+    if execution.running and not (until and timeline.progress.has_reached(until)):
         print_execution_result(service, execution, options.output, timeline.entries)
         return report_exit(
             command,
@@ -156,35 +150,39 @@ def show_progress(
     execution: Execution,
     options: argparse.Namespace,
     timeout: float | None = None,
-    until: Callable[[Mapping[str, Any]], bool] | None = None,
+    until: Callable[[Progress], bool] | None = None,
     *,
     show_result: bool = True,
 ) -> Execution:
     """Show an execution's progress, for a command that prints its own result.
 
-    Returns the execution once it has ended, its data satisfies ``until``, or ``timeout`` seconds
-    have passed.
+    Returns the execution once it has ended, its progress satisfies ``until``, or ``timeout``
+    seconds have passed.
     """
+    from quorumshift.report.read.timeline import Timeline
+
     with _open_terminal_view(
         execution, options.output, from_now=False, show_result=show_result
     ) as view:
-        return _poll_execution(service, execution, Timeline(), view, until, timeout)
+        return _poll_execution(service, execution, Timeline(), [view], until, timeout)
 
 
 def print_execution_result(
-    service: Service, execution: Execution, output_format: str, entries: list[Any] | None = None
+    service: Service,
+    execution: Execution,
+    output_format: str,
+    entries: Sequence[TimelineEntry] | None = None,
 ) -> int:
     """Print a summary of the execution, which may still be running, and return the matching exit
     code. JSON output includes the timeline's ``entries``, if they're passed."""
-    from quorumshift.domain.messages.execution import classify_execution
-    from quorumshift.domain.serialization import to_json
-    from quorumshift.report.record import build_execution_record, format_record
+    from quorumshift.report.model.execution import FollowedExecution
+    from quorumshift.report.read.record import fetch_record
+    from quorumshift.report.render.record import format_record
 
-    position = service.executions.read_position(execution.id)
-    document = build_execution_record(execution, position, time.time())
-    timeline = {} if entries is None else {"timeline": to_json(entries)}
-    put(output_format, {**document, **timeline}, lambda: format_record(document))
-    return exit_code_for(classify_execution(execution.status, position))
+    record = fetch_record(service.executions, execution)
+    document = FollowedExecution(record, None if entries is None else tuple(entries))
+    put(output_format, document, lambda: format_record(record))
+    return exit_code_for(record.ending)
 
 
 class _View(Protocol):
@@ -194,9 +192,7 @@ class _View(Protocol):
     itself.
     """
 
-    def show(
-        self, execution: Execution, timeline: Timeline, entries: Sequence[TimelineEntry]
-    ) -> None: ...
+    def show(self, scene: Scene, entries: Sequence[TimelineEntry]) -> None: ...
 
     def complain(self, text: str) -> None: ...
 
@@ -212,65 +208,40 @@ class _LineView:
         self._silent = silent
         self._show_result = show_result
 
-    def show(
-        self, execution: Execution, timeline: Timeline, entries: Sequence[TimelineEntry]
-    ) -> None:
-        from quorumshift.report.record import format_elapsed, format_entry, select_notable_entries
+    def show(self, scene: Scene, entries: Sequence[TimelineEntry]) -> None:
+        from quorumshift.report.render.record import format_elapsed, format_entry
 
         if self._silent:
             self._silent = False
             return
-        for entry in select_notable_entries(entries):
-            if entry.kind == "outcome" and not self._show_result:
-                continue
-            tell(
-                format_log_line(
-                    f"{format_elapsed(entry.at - execution.started):>8}  ",
-                    format_entry(entry),
-                    sys.stderr,
-                )
-            )
+        for entry in entries:
+            if entry.is_notable and (self._show_result or entry.kind != "outcome"):
+                elapsed = format_elapsed(entry.at - scene.execution.started)
+                tell(format_log_line(f"{elapsed:>8}  ", format_entry(entry), sys.stderr))
 
     def complain(self, text: str) -> None:
         tell(text)
 
 
-class _TerminalAndWebView:
-    """A view that forwards each update to a terminal view and to the ``--web`` page."""
-
-    def __init__(self, view: _View, page: WebView) -> None:
-        self._view = view
-        self._page = page
-
-    def show(
-        self, execution: Execution, timeline: Timeline, entries: Sequence[TimelineEntry]
-    ) -> None:
-        self._view.show(execution, timeline, entries)
-        self._page.show(execution)
-
-    def complain(self, text: str) -> None:
-        self._view.complain(text)
-        self._page.complain(text)
-
-
 @contextlib.contextmanager
-def _open_view(
+def _open_views(
     service: Service, execution: Execution, options: argparse.Namespace, from_now: bool
-) -> Iterator[tuple[Timeline, _View]]:
-    """Yield a timeline and the view that displays it in the terminal and, with ``--web``, on a
+) -> Iterator[tuple[Timeline, list[_View]]]:
+    """Yield a timeline and the views that display it in the terminal and, with ``--web``, on a
     local web page. The page's model then serves as the timeline."""
+    from quorumshift.report.read.timeline import Timeline
 
     tell(f"watching {execution.name} (Ctrl-C won't stop the deployment)")
     if not options.web:
         with _open_terminal_view(execution, options.output, from_now) as view:
-            yield Timeline(), view
+            yield Timeline(), [view]
         return
     from quorumshift.cli.live_page import WebView
 
     with contextlib.closing(WebView(service, execution)) as page:
         tell(f"live page (this machine only): {page.url}")
         with _open_terminal_view(execution, options.output, from_now, page.url) as view:
-            yield page.model, _TerminalAndWebView(view, page)
+            yield page.model, [view, page]
 
 
 @contextlib.contextmanager
@@ -287,10 +258,11 @@ def _open_terminal_view(
     if output_format == "json" or not supports_live_display(sys.stderr):
         yield _LineView(silent=from_now, show_result=show_result)
         return
+    from quorumshift.report.read.timeline import Timeline
+    from quorumshift.report.render.watch import WatchScreen
     from quorumshift.report.terminal import live_display
-    from quorumshift.report.watch_screen import WatchScreen
 
-    live_view = WatchScreen(execution, page_url)
+    live_view = WatchScreen(Timeline().read_scene(execution, time.time()), page_url)
     visible = True
     with live_display(
         sys.stderr, lambda: live_view.build_picture() if visible else "", screen=True
@@ -304,12 +276,12 @@ def _poll_execution(
     service: Service,
     execution: Execution,
     timeline: Timeline,
-    view: _View,
-    until: Callable[[Mapping[str, Any]], bool] | None = None,
+    views: Sequence[_View],
+    until: Callable[[Progress], bool] | None = None,
     timeout: float | None = None,
 ) -> Execution:
-    """Poll the execution and update ``view``. Return the execution's current state once it ends or
-    its data satisfies ``until``.
+    """Poll the execution and update the views. Return the execution's current state once it ends or
+    its progress satisfies ``until``.
 
     After ``timeout`` seconds, return ``execution`` as it was passed in. Raises ``Transient`` if AWS
     stays unreachable.
@@ -325,14 +297,17 @@ def _poll_execution(
             if events:
                 last_event_number = events[-1].number
             entries = [entry for event in events for entry in timeline.add_event(event)]
-            view.show(current, timeline, entries)
+            scene = timeline.read_scene(current, time.time())
+            for view in views:
+                view.show(scene, entries)
         except Transient as error:
             if time.monotonic() - last_response_at >= MAX_UNREACHABLE_SECONDS:
                 raise
-            view.complain(f"{error} (retrying; the deployment continues)")
+            for view in views:
+                view.complain(f"{error} (retrying; the deployment continues)")
         else:
             last_response_at = time.monotonic()
-            if not current.running or (until and until(timeline.document)):
+            if not current.running or (until and until(timeline.progress)):
                 return current
         if time.monotonic() >= deadline:
             return execution

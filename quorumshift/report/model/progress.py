@@ -6,13 +6,14 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from quorumshift.domain.cluster.health import Verdict
-from quorumshift.domain.cluster.observation import ClusterObservation
+from quorumshift.domain.cluster.observation import ClusterObservation, Node, RaftRole
 from quorumshift.domain.deployment.approval import HANDOVER, TRAFFIC, Approval, find_approval
 from quorumshift.domain.deployment.poll import DeploymentDecision
 from quorumshift.domain.deployment.progress import (
     Alarm,
     DeploymentStage,
     HookResult,
+    MeasuredVersion,
     StageStatus,
     TaskFailure,
     Traffic,
@@ -64,6 +65,7 @@ class Progress:
     ``build``: the image build's status, or empty if there is no build.
     ``decision``: whether the deployment continues, or ``None`` before the first poll.
     ``overrides``: a clause for each firing alarm that the request has overridden, by name.
+    ``alarm_version``: the version that all the triggered alarms measure, if there is one.
     ``cluster``: the nodes, with the old version's tasks in blue.
     ``verdict``: the cluster's health. A rollback has none until it ends.
     ``expects_unhealthy``: whether voters are stopped on purpose, so that a verdict's advice to
@@ -84,6 +86,7 @@ class Progress:
     checks: tuple[HookResult, ...]
     alarms: tuple[Alarm, ...]
     overrides: Mapping[str, str]
+    alarm_version: MeasuredVersion
     stopped_tasks: tuple[StoppedTask, ...]
     cluster: ClusterObservation | None
     verdict: Verdict | None
@@ -103,6 +106,12 @@ class Progress:
         """What the deployment is waiting for, or empty if it has ended or is being stopped."""
         continues = self.decision is DeploymentDecision.WAIT and not self.is_stopping
         return self.waits_for if continues else ""
+
+    @property
+    def members(self) -> list[Node]:
+        """The voters and the learners."""
+        nodes = self.cluster.nodes if self.cluster else ()
+        return [node for node in nodes if node.role is not RaftRole.NON_MEMBER]
 
     def list_stages(self, *statuses: StageStatus) -> list[str]:
         """Return the names of the stages that have one of these statuses."""

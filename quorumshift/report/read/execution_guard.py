@@ -74,6 +74,13 @@ class GuardPolls:
         rollback = from_partial_json(GuardPoll, stored) if stored else None
         return cls(forward, rollback, rollback or (GuardPoll() if data.stop else forward))
 
+    def list_steps(self) -> list[tuple[DoneStep, bool]]:
+        """Return the completed steps in order, each with whether it belongs to the rollback."""
+        rollback_steps = self.rollback.steps if self.rollback else ()
+        return [(step, False) for step in self.forward.steps] + [
+            (step, True) for step in rollback_steps
+        ]
+
     @property
     def labels(self) -> dict[str, Label]:
         """Each node's label by address, and each failed task's by ARN."""

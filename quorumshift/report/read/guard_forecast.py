@@ -33,7 +33,7 @@ from quorumshift.guard.other_nodes import OtherNodes
 from quorumshift.report import guard_plan as plan
 from quorumshift.report.model.forecast import DeploymentForecast, RollingPlan, UnguardedPlan
 from quorumshift.report.nodes import build_node_rows, get_stable_names
-from quorumshift.report.read.execution import ExecutionData, read_progress
+from quorumshift.report.read.execution import ExecutionData
 from quorumshift.report.read.fleet import (
     add_service_details,
     build_guard_inputs,
@@ -44,6 +44,7 @@ from quorumshift.report.read.fleet import (
     predict_deployment,
 )
 from quorumshift.report.read.live_service import LiveService
+from quorumshift.report.read.progress import read_progress
 
 if TYPE_CHECKING:
     from quorumshift.domain.request.preview import Preview

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import contextlib
+import time
 from dataclasses import replace
 from datetime import UTC, datetime
+from typing import TYPE_CHECKING
 
 from quorumshift.domain.deployment.poll import REPLACED
 from quorumshift.domain.messages.execution import (
@@ -17,16 +19,25 @@ from quorumshift.domain.messages.failure import STATUS, Command, Failure, sugges
 from quorumshift.domain.messages.rollback import VersionNames, name_versions_by_revision
 from quorumshift.domain.serialization import from_json, get_mapping
 from quorumshift.domain.text import quote_argument
-from quorumshift.report.model.execution import ExecutionRecord, Revision
+from quorumshift.report.model.execution import ExecutionRecord
 from quorumshift.report.model.progress import Progress
-from quorumshift.report.read.execution import ExecutionData, read_progress
+from quorumshift.report.read.execution import ExecutionData
+from quorumshift.report.read.progress import read_progress
 from quorumshift.states import SKIPPED
+
+if TYPE_CHECKING:
+    from quorumshift.adapters.aws.stepfunctions.executions import StepFunctionsExecutions
 
 _STATUS_DESCRIPTIONS = {
     "ABORTED": "was stopped manually",
     "TIMED_OUT": "timed out",
     "FAILED": "failed without an error message",
 }
+
+
+def fetch_record(executions: StepFunctionsExecutions, execution: Execution) -> ExecutionRecord:
+    """Read an execution's record from the end of its history."""
+    return read_record(execution, executions.read_position(execution.id), time.time())
 
 
 def read_record(execution: Execution, position: Position, now: float) -> ExecutionRecord:
@@ -48,7 +59,7 @@ def read_record(execution: Execution, position: Position, now: float) -> Executi
         error=execution.error,
         cause=read_failure(execution, position.state, data).text(),
         request=get_mapping(data.data, "request") or execution.request,
-        revision=_read_revision(data),
+        revision=data.chosen_revision,
         replaces=data.preempted or None,
         deployment=data.deployment.id or None,
         rollback=data.rollback.undo if "undo" in get_mapping(data.data, "rollback") else None,
@@ -72,13 +83,6 @@ def read_record(execution: Execution, position: Position, now: float) -> Executi
         record = replace(record, rolling=read_node_progress(data, progress, result))
         names = version_names(data)
     return replace(record, summary=_build_summary(record, data, names))
-
-
-def _read_revision(data: ExecutionData) -> Revision | None:
-    try:
-        return from_json(Revision, data.data.get("revision"))
-    except ValueError:  # the execution hasn't chosen one
-        return None
 
 
 def _build_summary(record: ExecutionRecord, data: ExecutionData, names: VersionNames) -> str:

@@ -28,7 +28,7 @@ from quorumshift.report.nodes import NodeRow
 from quorumshift.report.read.advice import NOTHING, choose_advice
 from quorumshift.report.read.live_service import LiveService
 from quorumshift.report.read.modes import choose_status_reader
-from quorumshift.report.read.record import read_record
+from quorumshift.report.read.record import fetch_record
 from quorumshift.usecases.stack_settings import MAX_REVISIONS_FOR_ADVICE, StackSettings
 
 _READ_SECONDS = 3
@@ -52,7 +52,7 @@ def read_status(service: LiveService) -> Status:
         deployment = service.deployments.describe(busy)
     running = last = None
     if latest := service.executions.latest():
-        record = read_record(latest, service.executions.read_position(latest.id), time.time())
+        record = fetch_record(service.executions, latest)
         running, last = (record, None) if latest.running else (None, record)
     revision, users = reader.describe_serving(service, _list_healthy_tasks(health))
     image = revision and service.definitions.image(revision)

@@ -3,20 +3,16 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from datetime import UTC, datetime
-from typing import Any
 
 from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.logged_action import LoggedAction
 from quorumshift.domain.maintenance.plan import DUE
 from quorumshift.domain.messages.execution import ExecutionResult
-from quorumshift.domain.serialization import get_mapping
 from quorumshift.domain.text import one_line, quote_argument
-from quorumshift.report.execution_data import (
-    find_stop_request,
-)
-from quorumshift.report.record import describe_request, describe_result, format_elapsed
+from quorumshift.report.model.execution import ExecutionRecord
+from quorumshift.report.render.record import format_elapsed
 from quorumshift.report.tables import lay_out_rows
 from quorumshift.report.wrapping import measure_width, wrap_with_prefix
 
@@ -24,7 +20,7 @@ _HISTORY_HEADER = ("started", "outcome", "revision", "took", "started by", "exec
 _MAX_REQUEST_CHARACTERS = 24
 
 
-def format_history_page(records: Sequence[Mapping[str, Any]], width: int = 0) -> str:
+def format_history_page(records: Sequence[ExecutionRecord], width: int = 0) -> str:
     """Format a table of executions, newest first, with any remarks below each row.
 
     Columns that don't fit in ``width`` continue on further lines. A width of 0 means no limit.
@@ -74,54 +70,37 @@ def _format_action_row(action: LoggedAction) -> tuple[str, ...]:
     )
 
 
-def _list_history_remarks(record: Mapping[str, Any]) -> list[str]:
+def _list_history_remarks(record: ExecutionRecord) -> list[str]:
     """List why an automatic node-maintenance execution started, and who stopped the execution and
     why, where those apply."""
-    is_maintenance = str(record["execution"]).startswith(f"{DUE}-")
-    maintenance_reason = record["request"].get("description") if is_maintenance else ""
-    stop = find_stop_request(record)
-    return [
-        text for text in (str(maintenance_reason or ""), stop.describe() if stop else "") if text
-    ]
+    maintenance_reason = record.description if record.execution.startswith(f"{DUE}-") else ""
+    return list(filter(None, (maintenance_reason, record.stop.describe() if record.stop else "")))
 
 
-def describe_previous_rollback(records: Iterable[Mapping[str, Any]], image: str) -> str:
+def describe_previous_rollback(records: Iterable[ExecutionRecord], image: str) -> str:
     """Return a warning if the latest deployment of ``image`` was rolled back, or an empty string.
 
     ``records`` must be newest first. Being superseded by another deployment doesn't count.
     """
-    last = next(
-        (record for record in records if (record["revision"] or {}).get("image") == image), None
-    )
-    if last is None or last["ending"] != ExecutionResult.ROLLED_BACK:
+    last = next((one for one in records if one.revision and one.revision.image == image), None)
+    if last is None or last.ending is not ExecutionResult.ROLLED_BACK or last.is_superseded:
         return ""
-    if get_mapping(last, "nodeByNode").get("superseded"):
-        return ""
-    error_note = f" ({last['error']})" if last["error"] else ""
+    minute = last.started.replace("T", " ")[:16]
+    error_note = f" ({last.error})" if last.error else ""
     return (
-        f"this image was rolled back when it was deployed on {_format_start_minute(last)} "
-        f"UTC{error_note}; `quorumshift report {quote_argument(last['execution'])}` shows what "
-        "happened"
+        f"this image was rolled back when it was deployed on {minute} UTC{error_note}; "
+        f"`quorumshift report {quote_argument(last.execution)}` shows what happened"
     )
 
 
-def _format_start_minute(record: Mapping[str, Any]) -> str:
-    """Format the start time like ``2026-11-23 06:48``."""
-    return str(record["started"]).replace("T", " ")[:16]
-
-
-def _format_history_row(record: Mapping[str, Any]) -> tuple[str, ...]:
-    revision = record["revision"] or {}
-    target = arn_suffix(revision.get("to")) or _truncate_request(
-        describe_request(record["request"])
-    )
+def _format_history_row(record: ExecutionRecord) -> tuple[str, ...]:
     return (
-        str(record["started"]).replace("T", " ").removesuffix("Z"),
-        describe_result(record),
-        target,
-        format_elapsed(float(record["seconds"])),
-        str(record["request"].get("initiator") or "-"),
-        str(record["execution"]),
+        record.started.replace("T", " ").removesuffix("Z"),
+        record.result_name,
+        arn_suffix(record.revision.new) if record.revision else _truncate_request(record.requested),
+        format_elapsed(record.seconds),
+        record.initiator or "-",
+        record.execution,
     )
 
 

@@ -7,11 +7,10 @@ error name, and the details of the cause. The full title, which names the versio
 
 from __future__ import annotations
 
-from quorumshift.domain.deployment.alarm_versions import add_version_clause, list_triggered_alarms
-from quorumshift.domain.deployment.poll import DeploymentObservation
-from quorumshift.domain.serialization import from_json, get_mapping
-from quorumshift.report.execution_data import Document
-from quorumshift.report.record import describe_result, format_full_title
+from quorumshift.domain.deployment.alarm_versions import add_version_clause
+from quorumshift.report.model.execution import ExecutionRecord
+from quorumshift.report.model.progress import Progress
+from quorumshift.report.render.record import format_full_title
 
 _ALARM_ERROR = "AlarmRang"
 SHORT_CAUSES = {
@@ -57,32 +56,18 @@ SHORT_CAUSES = {
 """Error name → its meaning in docs/reference/troubleshooting.md, as a short clause."""
 
 
-def format_heading(record: Document, data: Document) -> str:
-    """Return a heading such as ``Rolled back: an alarm fired on the new version``.
-
-    ``record`` is the execution's record, and ``data`` is its latest data. Without an error, the
-    record's title is short enough.
-    """
-    error = str(record["error"] or "")
-    if not error:
+def format_heading(record: ExecutionRecord, progress: Progress) -> str:
+    """Return a heading such as ``Rolled back: an alarm fired on the new version``. Without an
+    error, the record's title is short enough."""
+    if not record.error:
         return format_full_title(record)
-    cause = SHORT_CAUSES.get(error, error)
-    if error == _ALARM_ERROR:
-        cause = add_version_clause(cause, _find_alarm_version(data))
-    return f"{describe_result(record)}: {cause}"
+    cause = SHORT_CAUSES.get(record.error, record.error)
+    if record.error == _ALARM_ERROR:
+        cause = add_version_clause(cause, progress.alarm_version)
+    return f"{record.result_name}: {cause}"
 
 
-def remove_repeated_cause(record: Document, cause: str) -> str:
+def remove_repeated_cause(error: str, cause: str) -> str:
     """Remove an opening clause such as ``an alarm fired:`` if the heading already has it."""
-    clause = SHORT_CAUSES.get(str(record["error"]))
+    clause = SHORT_CAUSES.get(error)
     return cause.removeprefix(f"{clause}: ") if clause else cause
-
-
-def _find_alarm_version(data: Document) -> str:
-    """Return the version that all triggered alarms measure, or "" if there is no such version."""
-    try:
-        poll = from_json(DeploymentObservation, get_mapping(data, "observation"))
-    except ValueError:  # the data is missing, truncated, or from another release
-        return ""
-    versions = {alarm.measures for alarm in list_triggered_alarms(poll.alarms, poll.deployment)}
-    return versions.pop() if len(versions) == 1 else ""

@@ -1,8 +1,7 @@
 """Builds a deployment's web page as a single, self-contained HTML file.
 
 In the page's data, ``news`` holds the timeline entries, and ``frames`` holds the changes to the
-deployment's state over time, which the page replays. *Snapshots* here are those states, and not
-backups of the cluster's data.
+deployment's state over time, which the page replays.
 """
 
 from __future__ import annotations
@@ -17,31 +16,27 @@ from typing import TYPE_CHECKING, Any
 from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.messages.console import link_to_execution
-from quorumshift.domain.messages.execution import Event, Execution, ExecutionResult
-from quorumshift.domain.serialization import get_mapping
+from quorumshift.domain.messages.execution import Event, Execution
+from quorumshift.domain.serialization import to_json
 from quorumshift.domain.text import as_json
-from quorumshift.report.execution_data import list_failed_tasks
-from quorumshift.report.record import (
-    build_execution_record,
+from quorumshift.report.model.timeline import TimelineEntry
+from quorumshift.report.read.frames import FrameSeries
+from quorumshift.report.read.record import read_failure, read_record
+from quorumshift.report.read.timeline import Timeline
+from quorumshift.report.render.record import (
+    INCONCLUSIVE_RESULTS,
     describe_record_fields,
     format_cause,
     format_full_title,
     format_remarks,
-    get_entry_label,
-    get_failure,
-    select_notable_entries,
 )
-from quorumshift.report.timeline import Timeline, TimelineEntry
-from quorumshift.report.views import choose_view
 from quorumshift.report.web.heading import format_heading, remove_repeated_cause
-from quorumshift.report.web.snapshots import SnapshotSeries
 
 if TYPE_CHECKING:
     from quorumshift.adapters.aws.stepfunctions.executions import (
         HandoverHistories,
         StepFunctionsExecutions,
     )
-    from quorumshift.domain.cluster.policy import Policy
 
 
 _ASSETS = files("quorumshift.report.web") / "assets"
@@ -102,7 +97,6 @@ def _format_csp_hash(text: str) -> str:
     return f"'sha256-{digest}'"
 
 
-_INCONCLUSIVE_RESULTS = (ExecutionResult.FAILED, ExecutionResult.STOPPED, ExecutionResult.TIMED_OUT)
 _LAST_KNOWN_STATE_NOTE = (
     "The execution ended without recording the deployment's result, so this page shows the last "
     "known state. Run `quorumshift status` to see what is running now."
@@ -120,14 +114,14 @@ class PageModel(Timeline):
         self._cluster = cluster
         self.installed_environment = ""
         """The environment to show if the execution didn't record one."""
-        self._snapshots = SnapshotSeries(policy)
+        self._series = FrameSeries(policy)
         self._pending: list[tuple[Event, Callable[[Event], None]]] = []
-        """The events that the snapshots do not include yet, each with the method that adds it."""
+        """The events that the frames do not include yet, each with the method that adds it."""
         self._frames_sent = self._entries_sent = 0
 
     def add_event(self, event: Event) -> list[TimelineEntry]:
         """Add one event of ``deploy``, and return the new timeline entries."""
-        self._pending.append((event, self._snapshots.add_event))
+        self._pending.append((event, self._series.add_event))
         return super().add_event(event)
 
     def add_histories(self, events: Iterable[Event], handover_events: Iterable[Event]) -> None:
@@ -138,7 +132,7 @@ class PageModel(Timeline):
 
     def add_handover_events(self, events: Iterable[Event]) -> None:
         """Queue events of ``handover`` executions. They affect the frames, but not the timeline."""
-        self._pending += [(event, self._snapshots.add_handover_event) for event in events]
+        self._pending += [(event, self._series.add_handover_event) for event in events]
 
     def build_full_data(self, execution: Execution, now: float) -> dict[str, Any]:
         """Build the page's JSON data with all frames and entries. ``now`` is in epoch seconds."""
@@ -147,53 +141,51 @@ class PageModel(Timeline):
 
     def build_update(self, execution: Execution, now: float) -> dict[str, Any]:
         """Build the page's JSON data with only the ``frames`` and ``news`` not yet returned."""
-        execution_record = build_execution_record(execution, self.position, now)
+        record = read_record(execution, self.position, now)
         self._apply_pending_events()
-        frames = self._snapshots.frames
-        entries = self.entries
+        frames = self._series.frames[self._frames_sent :]
+        entries = self.entries[self._entries_sent :]
+        self._frames_sent += len(frames)
+        self._entries_sent += len(entries)
         # A held rolling deployment also fails its execution, but its result is known.
-        is_held = get_mapping(execution_record, "nodeByNode").get("held")
-        is_inconclusive = execution_record["ending"] in _INCONCLUSIVE_RESULTS and not is_held
-        title = format_full_title(execution_record)
-        heading = format_heading(execution_record, self.position.document)
-        cause = format_cause(execution_record, get_failure(execution, self.position).text("\n"))
+        is_inconclusive = record.ending in INCONCLUSIVE_RESULTS and not record.is_held
+        title, heading = format_full_title(record), format_heading(record, self.progress)
+        cause = format_cause(record, read_failure(execution, self.state, self.data).text("\n"))
         is_shortened = heading != title
-        page_data = {
-            **choose_view(execution_record).build_page_extras(),
+        return {
+            **({"nodeByNode": True} if record.rolling else {}),
             "title": title,
             "heading": heading,
-            "remarks": format_remarks(execution_record) if is_shortened else "",
+            "remarks": format_remarks(record) if is_shortened else "",
             "note": _LAST_KNOWN_STATE_NOTE if is_inconclusive else "",
-            "ending": execution_record["ending"],
-            "cause": remove_repeated_cause(execution_record, cause),
+            "ending": record.ending.value,
+            "cause": remove_repeated_cause(record.error, cause),
             "execution": execution.name,
             **_parse_name_and_region(execution),
             "cluster": self._cluster,
-            "environment": execution_record.get("environment", self.installed_environment),
+            "environment": record.environment or self.installed_environment,
             "console": link_to_execution(execution.id),
             "began": execution.started,
             "ended": execution.stopped,
             "now": round(now if execution.stopped is None else execution.stopped, 2),
-            "facts": ({"summary": title} if is_shortened else {})
-            | describe_record_fields(execution_record),
-            "checks": execution_record["checks"],
+            "facts": ({"summary": title} if is_shortened else {}) | describe_record_fields(record),
+            "checks": to_json(record.checks),
             "tasks": [
-                {"task": arn_suffix(failure["task"]), "reason": failure["reason"]}
-                | choose_view(self.document).get_failed_task_details(str(failure["task"]))
-                for failure in list_failed_tasks(self.document)
+                {
+                    "task": arn_suffix(task.failure.task),
+                    "reason": task.failure.reason,
+                    "revision": task.revision,
+                    **({"node": task.node} if task.node else {}),
+                }
+                for task in self.progress.stopped_tasks
             ],
-            "next": execution_record["next"],
-            "frames": frames[self._frames_sent :],
-            "news": list(
-                map(_serialize_entry, select_notable_entries(entries[self._entries_sent :]))
-            ),
+            "next": record.next,
+            "frames": frames,
+            "news": [_serialize_entry(entry) for entry in entries if entry.is_notable],
         }
-        self._frames_sent = len(frames)
-        self._entries_sent = len(entries)
-        return page_data
 
     def _apply_pending_events(self) -> None:
-        """Add the queued events to the snapshots in chronological order.
+        """Add the queued events to the frames in chronological order.
 
         They need sorting because a viewer who joins late reads one whole history and then the
         other.
@@ -212,7 +204,7 @@ def _parse_name_and_region(execution: Execution) -> dict[str, str]:
 def _serialize_entry(entry: TimelineEntry) -> dict[str, Any]:
     """Convert a timeline entry to JSON, flagging failures and failed tasks as ``bad``."""
     is_bad = entry.is_failure or entry.kind == "task"
-    fields = {"at": round(entry.at, 2), "kind": get_entry_label(entry), "text": entry.text}
+    fields = {"at": round(entry.at, 2), "kind": entry.label, "text": entry.text}
     return {**fields, "bad": True} if is_bad else fields
 
 
@@ -233,5 +225,5 @@ def read_page_model(
 
 def add_handovers(model: PageModel, handovers: HandoverHistories) -> None:
     """Add the events of the deployment's handovers since the last call."""
-    if deployment := choose_view(model.document).get_handover_deployment_id():
+    if deployment := model.progress.handover_id:
         model.add_handover_events(handovers.read_new_events(deployment))

@@ -9,7 +9,7 @@ from types import SimpleNamespace
 from quorumshift.cli.action import aws_cli
 from quorumshift.cli.action.request import asked
 from quorumshift.cli.action.wait import wait
-from quorumshift.report.github import JobLog
+from quorumshift.report.render.github import JobLog
 from tests.crash.machines import ARNS, DEPLOY
 
 _PARAMETERS = {

@@ -10,7 +10,7 @@ from awsstage.core.world import World
 from awsstage.testing.machines import Machines, list_event_types, start, wait_for_execution
 from awsstage.testing.service import until
 from quorumshift.adapters.aws.stepfunctions.executions import StepFunctionsExecutions
-from quorumshift.report.timeline import Timeline
+from quorumshift.report.read.timeline import Timeline
 
 
 def test_no_event_is_read_twice_if_the_history_grows_between_pages(

@@ -1,6 +1,7 @@
 """Tests the heading of a finished deployment's page."""
 
 import re
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -15,14 +16,16 @@ from quorumshift.domain.deployment.progress import (
 from quorumshift.domain.messages.execution import ExecutionResult
 from quorumshift.domain.serialization import to_json
 from quorumshift.report.web.heading import SHORT_CAUSES, format_heading, remove_repeated_cause
+from tests.report.execution_data import progress_of
+from tests.report.sample_status import RECORD
 
 TROUBLESHOOTING = Path(__file__).parents[3] / "docs" / "reference" / "troubleshooting.md"
 NEW, OLD, UNKNOWN = MeasuredVersion.NEW, MeasuredVersion.OLD, MeasuredVersion.UNKNOWN
 
 
 def format_rollback_heading(error, **data):
-    record = {"ending": ExecutionResult.ROLLED_BACK, "error": error}
-    return format_heading(record, data)
+    record = replace(RECORD, ending=ExecutionResult.ROLLED_BACK, error=error)
+    return format_heading(record, progress_of(data))
 
 
 @pytest.mark.parametrize(
@@ -62,7 +65,7 @@ def test_an_unfamiliar_error_is_shown_by_name():
     ids=["the heading's clause", "a longer sentence", "a clause that the heading lacks"],
 )
 def test_the_cause_loses_only_a_clause_that_the_heading_has(error, cause, shown):
-    assert remove_repeated_cause({"error": error}, cause) == shown
+    assert remove_repeated_cause(error, cause) == shown
 
 
 def test_every_documented_error_has_a_short_cause():

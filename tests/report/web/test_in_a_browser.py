@@ -26,9 +26,8 @@ from quorumshift.cli.live_page import LivePage, WebView
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment.approval import TRAFFIC, ApprovalPoint
 from quorumshift.names import Names
-from quorumshift.report.views import choose_view
+from quorumshift.report.read.frames import STAGE_CAPTIONS
 from quorumshift.report.web.page import render_html
-from quorumshift.report.web.snapshots import STAGE_CAPTIONS
 from tests.browser import CHROMIUM, CHROMIUM_MISSING, chromium
 from tests.engines.rolling.command_scenarios import (
     APPROVALS,
@@ -285,10 +284,10 @@ def test_deployment_can_be_approved_with_the_keyboard_after_a_confirmation(page:
     with contextlib.closing(WebView(service, running)) as view:
         for event in deploy:
             view.model.add_event(event)
-            view.show(running)
-            if choose_view(view.model.document).find_pending_approval():
+            view.show(view.model.read_scene(running, event.at), [])
+            if view.model.progress.approval:
                 break
-        which.append(str(view.model.document["deployment"]["id"]))
+        which.append(view.model.data.deployment.id)
         page.goto(view.url)
         wait_for_text(page, "says", "Waiting for approval")
         assert get_visible_text(page, "environment") == "Environment: prod"

@@ -11,8 +11,7 @@ from awsstage.core.world import ACCOUNT, REGION, Event, World
 from quorumshift.adapters.aws.stepfunctions.history import read_event
 from quorumshift.domain.messages.execution import ExecutionResult, classify_execution
 from quorumshift.names import WATCH, Names
-from quorumshift.report.execution_data import list_check_results
-from quorumshift.report.timeline import Timeline
+from quorumshift.report.read.timeline import Timeline
 from quorumshift.states import STATES, StateType
 from quorumshift_rehearsal.result import INITIATOR, Hook, Outcome
 
@@ -83,8 +82,8 @@ class Execution:
     def hooks(self) -> tuple[Hook, ...]:
         """Return the lifecycle hooks' results, from the latest state that reports them."""
         return tuple(
-            Hook(check["name"], "proceed" if check["passed"] else "abort", check["reason"])
-            for check in list_check_results(self._get_timeline().document)
+            Hook(check.name, "proceed" if check.passed else "abort", check.reason)
+            for check in self._get_timeline().progress.checks
         )
 
     def initiator(self) -> str:

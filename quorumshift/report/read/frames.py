@@ -2,7 +2,7 @@
 
 ``deploy`` polls everything every half minute, and ``handover`` observes the Raft cluster before
 each step. Each observation becomes a *frame*. A frame holds only what has changed, so that the page
-stays small. A *snapshot* here is such a state, and not a backup. A node's ``standing`` is its role.
+stays small. A node's ``standing`` is its role.
 """
 
 from __future__ import annotations
@@ -10,33 +10,31 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from quorumshift.domain.cluster.health import assess_health, measure_lag
-from quorumshift.domain.cluster.observation import ClusterObservation, Node, RaftRole
+from quorumshift.domain.cluster.health import Verdict, assess_health, measure_lag
+from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, RaftRole
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.cluster.state import ClusterState
-from quorumshift.domain.deployment.approval import TRAFFIC
+from quorumshift.domain.deployment.alarm_versions import add_version_clause
+from quorumshift.domain.deployment.approval import HOOK_MINUTES, TRAFFIC
+from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
+from quorumshift.domain.deployment.poll import DeploymentDecision
+from quorumshift.domain.deployment.progress import StageStatus
 from quorumshift.domain.handover.locks import is_locked
 from quorumshift.domain.handover.memory import Iteration, IterationDecision, StepResult
 from quorumshift.domain.handover.steps import PathRow
 from quorumshift.domain.messages.execution import Event, EventType
-from quorumshift.domain.serialization import from_json, get_mapping, to_json
-from quorumshift.report.execution_data import (
-    Document,
-    explain_wait,
-    format_alarm,
-    get_approval,
-    get_health_verdict,
-    get_rollout,
-    get_strings,
-    list_alarms,
-    list_observed_nodes,
-    list_stages,
-)
+from quorumshift.domain.messages.outcome import Messages
+from quorumshift.domain.rules import Phase
+from quorumshift.domain.serialization import from_json, to_json
+from quorumshift.guard.model.poll_state import Label
+from quorumshift.guard.views.messages import GuardMessages
+from quorumshift.report.model.progress import Progress
 from quorumshift.report.nodes import NodeNames
 from quorumshift.report.plan import format_step
-from quorumshift.report.view import View
-from quorumshift.report.views import choose_view
-from quorumshift.states import ACT, OBSERVE, PLAN, STATES, WAITS
+from quorumshift.report.read.execution import ExecutionData
+from quorumshift.report.read.execution_guard import GuardPolls
+from quorumshift.report.read.progress import read_progress
+from quorumshift.states import ACT, OBSERVE, PLAN, ROLLING_COMMENTS, STATES, WAITS
 
 STAGE_CAPTIONS = {
     "BeforeInstall": "Checking the cluster and locking its voters",
@@ -48,10 +46,9 @@ STAGE_CAPTIONS = {
     "AllowTraffic": "Shifting traffic to green",
     "AfterAllowTraffic": "Moving the votes to green",
 }
-_HANDOVER_STAGE = "AfterAllowTraffic"
 
 
-class SnapshotSeries:
+class FrameSeries:
     """Collects ``frames``: JSON objects, oldest first, with ``at`` (epoch seconds) and those of
     these keys that have changed.
 
@@ -87,27 +84,28 @@ class SnapshotSeries:
         """The time of the last poll before the traffic approval's hook started. The hook's one-hour
         timeout is counted from here, so that the displayed deadline is early rather than late."""
         self._handover_caption = ""
-        self._view = View({})
-        """The engine-specific view of the latest event's data."""
-        self._old_tasks: set[str] = set()
+        self._is_rolling = False
+        self._labels: Mapping[str, Label] = {}
         self._observed_at = 0.0
         """When the displayed state of the cluster was observed."""
 
     def add_event(self, event: Event) -> None:
         """Add a ``deploy`` event. Entering a state sets the caption, and leaving one adds data."""
-        # An event without data doesn't identify the engine, so default to the previous view's type.
-        self._view = choose_view(event.document, type(self._view))
         if event.type is EventType.ENTERED and event.state in STATES:
             if not STATES[event.state].is_hidden_in_reports:
-                self._add_frame(
-                    event.at, says=_get_first_sentence(self._view.describe_state(event.state))
-                )
+                comments = ROLLING_COMMENTS if self._is_rolling else {}
+                comment = comments.get(event.state, STATES[event.state].comment)
+                self._add_frame(event.at, says=comment.partition(". ")[0].rstrip(".?"))
         # A wait state's output repeats the previous poll, and the handover may have newer data.
         elif event.type is EventType.LEFT and event.document and event.state not in WAITS:
+            data = ExecutionData.read(event.document)
+            progress, polls = read_progress(data), GuardPolls.read(data)
+            self._is_rolling, self._labels = data.is_rolling, polls.labels
             self._add_frame(
                 event.at,
-                **self._build_deployment_fields(event.document),
-                **self._track_approval(event),
+                **self._build_deployment_fields(data, progress),
+                **(_build_rolling_fields(data, progress, polls) if data.is_rolling else {}),
+                **self._track_approval(event.at, progress),
             )
 
     def add_handover_event(self, event: Event) -> None:
@@ -133,104 +131,77 @@ class SnapshotSeries:
             previous_at = self.frames[-1]["at"] if self.frames else 0.0
             self.frames.append({"at": max(previous_at, round(at, 2)), **changed})
 
-    def _build_deployment_fields(self, document: Document) -> dict[str, Any]:
-        """Build the frame fields that can be read from the ``deploy`` execution's data."""
+    def _build_deployment_fields(self, data: ExecutionData, progress: Progress) -> dict[str, Any]:
+        """Build the frame fields that both modes have."""
         fields: dict[str, Any] = {}
-        if stage_rows := list_stages(document):
+        if progress.stages:  # ECS reports none during a rollback
             fields["stages"] = [
-                {"name": stage["name"], "status": stage["status"]} for stage in stage_rows
+                {"name": stage.name, "status": stage.status.value} for stage in progress.stages
             ]
-        if get_rollout(document):  # ECS reports no stages during a rollback
-            fields["says"] = self._choose_caption(document, stage_rows)
-        if weights := self._view.get_traffic():
-            fields["traffic"] = {colour: weights[colour] for colour in ("blue", "green")}
-        if alarm_rows := list_alarms(document):
-            fields["alarms"] = [format_alarm(alarm) for alarm in alarm_rows if alarm["ringing"]]
-        fields |= self._parse_cluster_fields(document)
-        return fields | self._view.build_frame_extras()
+        if data.poll.deployment:
+            fields["says"] = self._choose_caption(data, progress)
+        if progress.traffic:
+            fields["traffic"] = to_json(progress.traffic)
+        if progress.alarms:
+            firing = (alarm for alarm in progress.alarms if alarm.firing)
+            fields["alarms"] = [add_version_clause(alarm.name, alarm.measures) for alarm in firing]
+        if progress.cluster:
+            fields |= self._build_cluster_fields(progress.cluster, progress.verdict)
+        return fields
 
-    def _track_approval(self, event: Event) -> dict[str, Any]:
+    def _track_approval(self, at: float, progress: Progress) -> dict[str, Any]:
         """Return the ``approval`` field while an approval is pending, and clear it afterwards."""
-        document = event.document
-        stage_statuses = {stage["name"]: stage["status"] for stage in list_stages(document)}
-        if (
-            self._before_hook_at is None
-            or stage_statuses.get(TRAFFIC.stage, "pending") == "pending"
-        ):
-            self._before_hook_at = event.at
-        if not self._view.find_pending_approval():
+        statuses = {stage.name: stage.status for stage in progress.stages}
+        hook_status = statuses.get(TRAFFIC.stage, StageStatus.PENDING)
+        if self._before_hook_at is None or hook_status is StageStatus.PENDING:
+            self._before_hook_at = at
+        if not progress.approval:
             return {"approval": {}} if "approval" in self._current_fields else {}
-        until = self._view.get_approval_deadline(self._before_hook_at)
-        return {"approval": {"testUrl": get_approval(document).test_url, "until": until}}
+        until = progress.approval.until or self._before_hook_at + HOOK_MINUTES * 60
+        return {"approval": {"testUrl": progress.approval.test_url, "until": until}}
 
-    def _choose_caption(self, document: Document, stage_rows: list[Document]) -> str:
+    def _choose_caption(self, data: ExecutionData, progress: Progress) -> str:
         """Describe what the deployment is doing, defaulting to the previous caption."""
-        stop = get_mapping(document, "stop")
-        if stop.get("unstoppable"):
+        if data.stop and data.stop.unstoppable:
             return "The deployment can no longer be stopped, and will run to completion"
-        if rollback := get_mapping(document, "rollback").get("reason"):
-            return f"Rolling back: {rollback}"
-        if stop and stop.get("progress") != "succeeded":  # else it was too late to stop it
+        if progress.rollback_reason:
+            return f"Rolling back: {progress.rollback_reason}"
+        if data.stop and not data.stop_came_too_late:
             return "The deployment is being rolled back"
-        if approval_point := self._view.find_pending_approval():
-            next_action = self._view.messages.after_approval(approval_point)
-            return f"Waiting for approval before {next_action}"
-        running_stage = next(
-            (str(stage["name"]) for stage in stage_rows if stage["status"] == "running"), ""
-        )
-        if wait_reason := explain_wait(document):
-            return wait_reason
-        if running_stage == _HANDOVER_STAGE:
+        if progress.approval:
+            messages = GuardMessages if data.is_rolling else Messages
+            return f"Waiting for approval before {messages.after_approval(progress.approval.pause)}"
+        if progress.forward_wait:
+            return progress.forward_wait
+        running_stage = next(iter(progress.list_stages(StageStatus.RUNNING)), "")
+        if running_stage == HANDOVER_STAGE:
             if self._handover_caption:
                 return self._handover_caption
-            if get_mapping(get_mapping(document, "observation"), "analysis").get("waits"):
+            if data.poll.analysis.waits:
                 return "Green has all the traffic. Checking its metrics before the handover"
-            if self._iteration is None and _are_all_members_blue(document):
+            # With the ``ecs`` engine, this stage starts with ``termination_wait_minutes``.
+            colours = {node.colour for node in progress.members}
+            if self._iteration is None and colours == {Colour.BLUE}:
                 return "Green has all the traffic, but the blue tasks are still the voters"
         return STAGE_CAPTIONS.get(running_stage, str(self._current_fields.get("says", "")))
 
-    def _parse_cluster_fields(self, document: Document) -> dict[str, Any]:
-        """Build the ``nodes`` and ``cluster`` fields from the latest poll's observation, if valid.
-
-        The first observation also determines which tasks are displayed as the old version.
-        """
-        candidates = (
-            get_mapping(document, key).get("cluster") for key in ("rollback", "observation")
-        )
-        cluster_json = next(
-            (candidate for candidate in candidates if isinstance(candidate, Mapping)), None
-        )
-        if cluster_json is None:
-            return {}
-        try:
-            observation = from_json(ClusterObservation, cluster_json)
-        except ValueError:  # the data is truncated, or from another release
-            return {}
-        if not self._names:
-            self._old_tasks = self._view.find_old_tasks(observation)
-        observation = self._view.recolour_old_tasks(observation, self._old_tasks)
-        return self._build_cluster_fields(
-            observation, get_mapping(get_health_verdict(document), "evidence")
-        )
-
     def _build_cluster_fields(
-        self, observation: ClusterObservation, stored_evidence: Document
+        self, observation: ClusterObservation, verdict: Verdict | None = None
     ) -> dict[str, Any]:
         """Name any new nodes, and build the ``nodes`` and ``cluster`` fields.
 
         Return no fields if a later observation is already displayed, because ``deploy`` carries a
-        stale one from state to state. Without ``stored_evidence`` from a health verdict, assess the
-        cluster here.
+        stale one from state to state. Without a stored ``verdict``, assess the cluster here.
         """
-        self._names = self._view.assign_short_names(observation, self._names)
+        # In a rolling deployment, a task's colour can change.
+        self._names = NodeNames(observation, self._names, by_task=self._is_rolling)
         if observation.at < self._observed_at:
             return {}
         self._observed_at = observation.at
-        evidence = stored_evidence or to_json(assess_health(observation, self._policy).evidence)
-        healthy = set(get_strings(evidence, "healthy"))
-        leader = str(evidence.get("leader") or "")
+        evidence = (verdict or assess_health(observation, self._policy)).evidence
+        healthy, leader = set(evidence.healthy), evidence.leader or ""
         labels = {
-            node.address: self._view.build_node_label(node.address, self._names[node.address])
+            node.address: self._label_node(node.address, self._names[node.address])
             for node in observation.nodes
         }
         return {
@@ -240,15 +211,23 @@ class SnapshotSeries:
             ],
             "cluster": {
                 "leader": labels[leader]["name"] if leader in labels else None,
-                "term": evidence.get("term"),
+                "term": evidence.term,
                 "voters": len(observation.voters),
                 "healthy": len(healthy),
-                "quorum": evidence.get("quorum"),
-                "tolerance": evidence.get("tolerance"),
+                "quorum": evidence.quorum,
+                "tolerance": evidence.tolerance,
             },
         }
 
-    def _track_handover(self, state: str, document: Document) -> dict[str, Any]:
+    def _label_node(self, address: str, short_name: str) -> dict[str, Any]:
+        """Return a node's ``name``, and in a rolling deployment the rest of its ``Label``."""
+        if not self._is_rolling:
+            return {"name": short_name}
+        if address in self._labels:
+            return dict(to_json(self._labels[address]))
+        return {"name": address, "new": short_name.startswith("g")}  # from an earlier release
+
+    def _track_handover(self, state: str, document: Mapping[str, Any]) -> dict[str, Any]:
         """Update the handover's progress from one state's output, and return the frame fields.
 
         A plan replaces the remaining steps, and a successful action completes the first of them.
@@ -256,7 +235,7 @@ class SnapshotSeries:
         """
         if state == OBSERVE:
             return self._build_cluster_fields(
-                from_json(ClusterState, document["observation"]).cluster, stored_evidence={}
+                from_json(ClusterState, document["observation"]).cluster
             )
         refusal = ""
         if state == PLAN:
@@ -344,18 +323,28 @@ def _serialize_node(
     }
 
 
-def _are_all_members_blue(document: Document) -> bool:
-    """Whether the last poll found members (voters or learners), and all of them are blue.
-
-    This shows that the handover hasn't begun. Its stage can be running already, because with the
-    ``ecs`` engine that stage includes ``termination_wait_minutes``, while green has all the
-    traffic.
-    """
-    members = (
-        node for node in list_observed_nodes(document) if node["standing"] in ("voter", "learner")
-    )
-    return {node["colour"] for node in members} == {"blue"}
-
-
-def _get_first_sentence(text: str) -> str:
-    return text.partition(". ")[0].rstrip(".?")
+def _build_rolling_fields(
+    data: ExecutionData, progress: Progress, polls: GuardPolls
+) -> dict[str, Any]:
+    assessment = data.poll.assessment
+    verdict = ""
+    if assessment and assessment.decision is not DeploymentDecision.WAIT:
+        is_good = assessment.decision is DeploymentDecision.SUCCEEDED
+        verdict = "good" if is_good else assessment.error or "bad"
+    fields = {
+        "sides": {side: progress.terms.colours[side].capitalize() for side in ("blue", "green")},
+        "bakes": polls.last.phase is Phase.BAKING,
+        "verdict": verdict,
+    }
+    if not (steps := polls.list_steps()):
+        return fields
+    cause = data.observation.assessment.cause
+    turn = {"done": len(polls.forward.steps), "goal": "blue", "why": cause}
+    return fields | {
+        "steps": [
+            {"step": f"{step.kind} {step.node or step.address}", "why": step.reason}
+            for step, _ in steps
+        ],
+        "votes": {"done": len(steps)},
+        "turns": [turn] if polls.rollback else [],
+    }

@@ -23,8 +23,14 @@ from quorumshift.domain.deployment.approval import (
 from quorumshift.domain.deployment.progress import HookResult
 from quorumshift.domain.deployment.strategy import infer_stage_statuses
 from quorumshift.domain.serialization import to_json
-from quorumshift.report.timeline import WAIT_POINTS, Timeline, has_reached
+from quorumshift.report.model.progress import WAIT_POINTS
+from quorumshift.report.read.timeline import Timeline
+from tests.report.execution_data import build_rollout, progress_of
 from tests.report.recorded import RECORDING_NAMES, load_recording
+
+
+def has_reached(document, point):
+    return progress_of(document).has_reached(point)
 
 
 def replay_documents(name: str) -> Iterator[Any]:
@@ -33,7 +39,7 @@ def replay_documents(name: str) -> Iterator[Any]:
     for event in load_recording(name)["events"]:
         if parsed_event := read_event(event):
             timeline.add_event(parsed_event)
-            yield timeline.document
+            yield timeline.position.document
 
 
 def list_reached_points(name: str) -> list[tuple[str, ...]]:
@@ -65,7 +71,7 @@ def build_document(
     """Build an execution's data at the ECS stage ``at``, by default the stage of the traffic
     approval."""
     stages = infer_stage_statuses(at)
-    observation = {"rollout": {"stages": to_json(stages)}, "checks": to_json(checks)}
+    observation = {"rollout": build_rollout(stages=to_json(stages)), "checks": to_json(checks)}
     return {"observation": {**observation, "meaning": {"decision": decision}}}
 
 

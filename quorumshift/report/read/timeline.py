@@ -6,61 +6,17 @@ The history is the only store. ``watch``, reports and later queries all read the
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
 from typing import Any
 
-from quorumshift.domain.deployment.approval import HANDOVER, TRAFFIC
-from quorumshift.domain.deployment.poll import DeploymentDecision
-from quorumshift.domain.deployment.progress import StageStatus
-from quorumshift.domain.deployment.strategy import STAGES
-from quorumshift.domain.messages.execution import Event, EventType, Position
-from quorumshift.domain.serialization import get_mapping
-from quorumshift.report.execution_data import Document, get_approval, list_stages
-from quorumshift.report.findings import list_findings
+from quorumshift.domain.messages.execution import Event, EventType, Execution, Position
+from quorumshift.report.model.scene import Scene
+from quorumshift.report.model.timeline import TimelineEntry, Visit
+from quorumshift.report.read.execution import ExecutionData
+from quorumshift.report.read.findings import list_findings
+from quorumshift.report.read.progress import read_progress
+from quorumshift.report.read.record import read_record, suggest_next_command
 from quorumshift.states import DEPLOYMENT, STATES, WAITS
-
-
-@dataclass(frozen=True, slots=True)
-class TimelineEntry:
-    """One line of an execution's timeline.
-
-    ``at``: epoch seconds.
-    ``kind``: ``state``, ``request``, ``build``, ``revision``, ``raft``, ``deployment``, ``stage``,
-    ``traffic``, ``hook``, ``alarm``, ``task``, ``votes``, ``error``, ``stop``, ``rollback``,
-    ``metrics``, ``outcome``, ``redrive`` or ``end``; in a rolling deployment also ``step``,
-    ``check``, ``phase`` and ``waits``.
-    ``text``: one line.
-    ``data``: the same as JSON values.
-    ``chapter``: the part of the deployment that it belongs to, such as ``Deployment: Install``.
-    """
-
-    at: float
-    kind: str
-    text: str
-    data: dict[str, Any] = field(default_factory=dict)
-    chapter: str = ""
-
-    @property
-    def is_failure(self) -> bool:
-        """Whether it reports an error, or a failed hook or check."""
-        failed = self.kind in ("hook", "check") and not self.data.get("passed")
-        return self.kind == "error" or failed
-
-
-@dataclass(frozen=True, slots=True)
-class Visit:
-    """One period that the execution spent in a state.
-
-    ``state``: its name.
-    ``entered``: epoch seconds.
-    ``left``: epoch seconds, or ``None`` if the execution is still there.
-    ``failures``: how many attempts have failed.
-    """
-
-    state: str
-    entered: float
-    left: float | None = None
-    failures: int = 0
 
 
 class Timeline:
@@ -68,13 +24,14 @@ class Timeline:
 
     ``visits``: the states that it went through, in order.
     ``entries``: all entries so far.
-    ``document``: the execution's data, as far as it is known.
+    ``data``, ``progress``: the execution's latest data, and what the screens show of it.
     """
 
     def __init__(self) -> None:
         self.visits: list[Visit] = []
         self.entries: list[TimelineEntry] = []
-        self.document: Mapping[str, Any] = {}
+        self.data = ExecutionData()
+        self.progress = read_progress(self.data)
         self._base_chapter = ""
         self._stage = ""
         self._text_by_subject: dict[str, str] = {}
@@ -87,13 +44,29 @@ class Timeline:
     @property
     def position(self) -> Position:
         """The execution's current state and a copy of its data."""
-        return Position(self.state, dict(self.document))
+        return Position(self.state, dict(self.data.data))
 
     @property
     def chapter(self) -> str:
         """The heading under which new entries are grouped, such as ``Deployment: Install``."""
         has_stage = self._base_chapter == DEPLOYMENT and self._stage
         return f"{DEPLOYMENT}: {self._stage}" if has_stage else self._base_chapter
+
+    def read_scene(self, execution: Execution, now: float) -> Scene:
+        """Return an immutable copy of all that is known at ``now`` (epoch seconds)."""
+        return Scene(
+            at=now,
+            execution=execution,
+            record=read_record(execution, self.position, now),
+            progress=self.progress,
+            visits=tuple(self.visits),
+            entries=tuple(entry for entry in self.entries if entry.is_notable),
+            next=suggest_next_command(execution, self.position, self.data, self.progress),
+        )
+
+    def set_data(self, document: Mapping[str, Any]) -> None:
+        self.data = ExecutionData.read(document)
+        self.progress = read_progress(self.data)
 
     def add_event(self, event: Event) -> list[TimelineEntry]:
         """Add one event, and return the new entries."""
@@ -146,8 +119,8 @@ class Timeline:
             yield "redrive", text, {"count": event.count}
         if event.type is EventType.ENDED:
             yield "end", event.error, {"error": event.error, "cause": event.cause}
-        if event.type is EventType.LEFT and event.document:
-            self.document = event.document
+        if event.type is EventType.LEFT and event.document and event.document != self.data.data:
+            self.set_data(event.document)
             yield from self._collect_changed_findings()
 
     def _collect_changed_findings(self) -> Iterator[tuple[str, str, dict[str, Any]]]:
@@ -155,7 +128,7 @@ class Timeline:
 
         Also remember the latest stage, which becomes part of the chapter's name.
         """
-        for finding in list_findings(self.document):
+        for finding in list_findings(self.data, self.progress):
             previous_text = self._text_by_subject.get(finding.subject)
             self._text_by_subject[finding.subject] = finding.text
             if previous_text == finding.text or (previous_text is None and finding.quiet_at_first):
@@ -163,35 +136,3 @@ class Timeline:
             if finding.kind == "stage":
                 self._stage = str(finding.data["name"])
             yield finding.kind, finding.text, finding.data
-
-
-APPROVAL_WAIT_POINTS = {"approval": TRAFFIC, "handover-approval": HANDOVER}
-WAIT_POINTS = (*STAGES, *APPROVAL_WAIT_POINTS)
-"""What ``--wait-until`` accepts: the start of a stage, or a pending approval."""
-_HEALTHY_DECISIONS = (DeploymentDecision.WAIT, DeploymentDecision.SUCCEEDED)
-_STARTED_STATUSES = (StageStatus.RUNNING, StageStatus.DONE)
-
-
-def has_reached(document: Document, point: str) -> bool:
-    """Whether the deployment has reached or passed ``point``, a value of ``--wait-until``.
-
-    A deployment that has failed or is being stopped never counts, however far it got. Nor does an
-    approval that was rejected.
-    """
-    # `meaning` holds the latest poll's decision on whether the deployment continues.
-    assessment = get_mapping(get_mapping(document, "observation"), "meaning")
-    if "stop" in document or assessment.get("decision") not in _HEALTHY_DECISIONS:
-        return False
-    started_stages = {
-        stage["name"] for stage in list_stages(document) if stage["status"] in _STARTED_STATUSES
-    }
-    if point not in APPROVAL_WAIT_POINTS:
-        return not started_stages.isdisjoint(STAGES[STAGES.index(point) :])
-    approval_state = get_approval(document, APPROVAL_WAIT_POINTS[point])
-    finished_stages = [
-        stage["name"] for stage in list_stages(document) if stage["status"] == StageStatus.DONE
-    ]
-    if approval_state.answer:
-        return approval_state.answer.passed
-    # Without an answer, the approval is either pending, or the stage that asks for it is over.
-    return approval_state.is_open or approval_state.pause.stage in finished_stages

@@ -14,6 +14,7 @@ from datetime import UTC, datetime
 from itertools import pairwise
 from typing import TextIO
 
+from quorumshift.domain.deployment.progress import HookResult
 from quorumshift.domain.messages.execution import ExecutionResult
 from quorumshift.domain.text import (
     as_json,
@@ -22,17 +23,15 @@ from quorumshift.domain.text import (
     escape_markdown,
     escape_workflow_data,
 )
-from quorumshift.report.execution_data import Document
-from quorumshift.report.record import (
+from quorumshift.report.model.execution import ExecutionRecord
+from quorumshift.report.model.scene import Scene
+from quorumshift.report.model.timeline import TimelineEntry, Visit
+from quorumshift.report.render.record import (
     describe_record_fields,
     format_cause,
     format_entry,
     format_full_title,
-    get_entry_label,
-    select_notable_entries,
 )
-from quorumshift.report.timeline import Timeline, TimelineEntry, Visit
-from quorumshift.report.views import choose_view
 
 
 class JobLog:
@@ -46,7 +45,7 @@ class JobLog:
 
     def show(self, entries: Iterable[TimelineEntry], chapter: str) -> None:
         """Write the notable entries under their chapters, then open the group for ``chapter``."""
-        for entry in select_notable_entries(entries):
+        for entry in (entry for entry in entries if entry.is_notable):
             self._open_group(entry.chapter)
             at = datetime.fromtimestamp(entry.at, UTC)
             self._write(f"{at:%H:%M:%S}  {escape_job_log_line(format_entry(entry))}")
@@ -58,24 +57,19 @@ class JobLog:
         self._write(escape_job_log_line(text))
 
     def error(self, title: str, text: str) -> None:
-        """Annotate the run with an error."""
-        self.close()
-        self._write(
-            f"::error title={escape_workflow_data(title, ':,')}::{escape_workflow_data(text)}"
-        )
+        self._annotate("error", title, text)
 
     def warning(self, title: str, text: str) -> None:
-        """Annotate the run with a warning."""
-        self.close()
-        self._write(
-            f"::warning title={escape_workflow_data(title, ':,')}::{escape_workflow_data(text)}"
-        )
+        self._annotate("warning", title, text)
 
     def notice(self, title: str, text: str) -> None:
-        """Annotate the run with a notice."""
+        self._annotate("notice", title, text)
+
+    def _annotate(self, level: str, title: str, text: str) -> None:
+        """Add an annotation to the workflow run."""
         self.close()
         self._write(
-            f"::notice title={escape_workflow_data(title, ':,')}::{escape_workflow_data(text)}"
+            f"::{level} title={escape_workflow_data(title, ':,')}::{escape_workflow_data(text)}"
         )
 
     def close(self) -> None:
@@ -113,23 +107,18 @@ _COLOURS = {
 _MAX_EVIDENCE_CHARACTERS = 4000
 
 
-def format_job_summary(
-    record: Document, timeline: Timeline, console_url: str = "", footer: str = ""
-) -> str:
-    """Format the job summary in Markdown: the result, the checks, the states and the timeline.
-
-    ``record`` is the execution's JSON summary from ``build_execution_record``.
-    """
-    result = ExecutionResult(record["ending"])
-    icon = "⚠️" if record.get("problem") else _RESULT_ICONS.get(result, "❌")
-    title = " · ".join(filter(None, (record.get("environment"), format_full_title(record))))
+def format_job_summary(scene: Scene, console_url: str = "", footer: str = "") -> str:
+    """Format the job summary in Markdown: the result, the checks, the states and the timeline."""
+    record = scene.record
+    icon = "⚠️" if record.problem else _RESULT_ICONS.get(record.ending, "❌")
+    title = " · ".join(filter(None, (record.environment, format_full_title(record))))
     parts = [
         f"## {icon} {escape_markdown(title)}",
-        escape_markdown(format_cause(record, record["cause"])),
+        escape_markdown(format_cause(record)),
         _format_details_table(record, console_url),
-        _format_checks(record["checks"], choose_view(record).check_noun),
-        "### States\n\n" + draw_state_diagram(timeline.visits, _COLOURS.get(result, "#cf222e")),
-        _format_timeline(select_notable_entries(timeline.entries)),
+        _format_checks(record.checks, scene.progress.terms.check),
+        "### States\n\n" + draw_state_diagram(scene.visits, _COLOURS.get(record.ending, "#cf222e")),
+        _format_timeline(scene.entries),
         footer,
     ]
     page = "\n\n".join(part for part in parts if part) + "\n"
@@ -156,8 +145,8 @@ def draw_state_diagram(visits: Sequence[Visit], last_state_colour: str) -> str:
     return "\n".join([*lines, "```"])
 
 
-def _format_details_table(record: Document, console_url: str) -> str:
-    name = escape_markdown(record["execution"])
+def _format_details_table(record: ExecutionRecord, console_url: str) -> str:
+    name = escape_markdown(record.execution)
     execution = f"[{name}]({console_url})" if console_url else name
     rows = [
         f"| {name} | {escape_markdown(text)} |"
@@ -166,26 +155,26 @@ def _format_details_table(record: Document, console_url: str) -> str:
     return "\n".join(["| | |", "| --- | --- |", *rows, f"| execution | {execution} |"])
 
 
-def _format_checks(checks: Sequence[Document], kind: str) -> str:
+def _format_checks(checks: Sequence[HookResult], kind: str) -> str:
     """Format a table of results followed by their evidence. ``kind`` is "hook" or "check"."""
     if not checks:
         return ""
     rows = []
     for check in checks:
-        name, reason = escape_markdown(check["name"]), escape_markdown(check["reason"])
-        rows.append(f"| {name} | {'pass' if check['passed'] else '**FAIL**'} | {reason} |")
-    evidence_blocks = [_format_evidence(check) for check in checks if check.get("evidence")]
+        name, reason = escape_markdown(check.name), escape_markdown(check.reason)
+        rows.append(f"| {name} | {'pass' if check.passed else '**FAIL**'} | {reason} |")
+    evidence_blocks = [_format_evidence(check) for check in checks if check.evidence]
     header = [f"### {kind.title()}s", "", f"| {kind} | result | reason |", "| --- | --- | --- |"]
     return "\n".join([*header, *rows, "", *evidence_blocks]).rstrip()
 
 
-def _format_evidence(check: Document) -> str:
+def _format_evidence(check: HookResult) -> str:
     """Format a check's evidence as a collapsible JSON block that its own text can't close."""
-    text = as_json(check["evidence"], indent=1)[:_MAX_EVIDENCE_CHARACTERS]
+    text = as_json(check.evidence, indent=1)[:_MAX_EVIDENCE_CHARACTERS]
     escaped = text.replace("```", "` ` `")
     return (
         "<details><summary>Evidence for "
-        f"{escape_markdown(check['name'])}</summary>\n\n```json\n{escaped}\n```\n\n</details>"
+        f"{escape_markdown(check.name)}</summary>\n\n```json\n{escaped}\n```\n\n</details>"
     )
 
 
@@ -208,9 +197,7 @@ def _format_timeline_rows(entries: Sequence[TimelineEntry]) -> Iterator[str]:
     for entry in entries:
         days = (_get_utc_time(entry).date() - first_date).days
         timestamp = f"{_get_utc_time(entry):%H:%M:%S}" + (f" +{days} d" if days else "")
-        cells = " | ".join(
-            map(escape_markdown, (entry.chapter, get_entry_label(entry), entry.text))
-        )
+        cells = " | ".join(map(escape_markdown, (entry.chapter, entry.label, entry.text)))
         yield f"| {timestamp} | {cells} |"
 
 

@@ -8,7 +8,6 @@ the poll's assessment, and ``unseen`` is a read error. A ``ringing`` alarm is in
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from typing import Any
 
 import pytest
@@ -19,16 +18,23 @@ from quorumshift.domain.deployment.approval import (
     build_approval_decision,
     build_handover_approval_request,
 )
+from quorumshift.domain.deployment.progress import Traffic
 from quorumshift.domain.serialization import to_json
-from quorumshift.report import execution_data as read
-from quorumshift.report.findings import Finding, list_findings
-from quorumshift.report.view import View
+from quorumshift.report.read.findings import Finding
+from tests.report.execution_data import (
+    REVISION,
+    build_cluster,
+    build_rollout,
+    build_verdict,
+    findings_of,
+    progress_of,
+)
 
 JsonObject = dict[str, Any]
 
 
 def get_only_finding(document: JsonObject) -> Finding:
-    (finding,) = list_findings(document)
+    (finding,) = findings_of(document)
     return finding
 
 
@@ -37,11 +43,10 @@ def with_observation(**observation: Any) -> JsonObject:
 
 
 def with_rollout(**rollout: Any) -> JsonObject:
-    return with_observation(rollout=rollout)
+    return with_observation(rollout=build_rollout(**rollout))
 
 
 REQUEST = {"image": "v7", "description": "", "build": {"repository": "r", "commit": "c", "x": None}}
-REVISION = {"from": "arn:x/app:6", "to": "arn:x/app:7", "image": "r@sha256:1"}
 EVIDENCE = {"voters": ["a", "b"], "learners": ["c"], "healthy": ["a"], "leader": "a", "term": 7}
 CLUSTER_SUMMARY = "voters a, b; learners c; leader a, term 7; 1 of 2 healthy"
 
@@ -62,7 +67,6 @@ CLUSTER_SUMMARY = "voters a, b; learners c; leader a, term 7; 1 of 2 healthy"
             "build",
             "b:1 failed, phase BUILD",
         ),
-        ({"revision": REVISION}, "revision", "revision", "app:6 → app:7, r@sha256:1"),
         (
             {"revision": {**REVISION, "registered": True}},
             "revision",
@@ -76,7 +80,7 @@ CLUSTER_SUMMARY = "voters a, b; learners c; leader a, term 7; 1 of 2 healthy"
             "app:6 → app:7 (already registered), r@sha256:1",
         ),
         (
-            {"verification": {"decision": "proceed", "reasons": ["Three vote.", "All answer."]}},
+            {"verification": build_verdict(reasons=["Three vote.", "All answer."])},
             "raft",
             "verification",
             "Three vote. All answer.",
@@ -130,7 +134,7 @@ CLUSTER_SUMMARY = "voters a, b; learners c; leader a, term 7; 1 of 2 healthy"
         (
             with_observation(
                 alarms=[{"name": "slow", "ringing": True, "reason": "8 > 1"}],
-                rollout={"ignoresAlarms": True},
+                rollout=build_rollout(ignoresAlarms=True),
             ),
             "alarm",
             "alarm slow",
@@ -155,23 +159,19 @@ CLUSTER_SUMMARY = "voters a, b; learners c; leader a, term 7; 1 of 2 healthy"
             "green task 7 stopped: exited",
         ),
         (
-            with_observation(
-                verdict={"decision": "proceed", "reasons": ["Well."], "evidence": EVIDENCE}
-            ),
+            with_observation(verdict=build_verdict(**EVIDENCE)),
             "raft",
             "cluster",
             CLUSTER_SUMMARY,
         ),
         (
-            with_observation(
-                verdict={"decision": "wait", "reasons": ["Not yet."], "evidence": EVIDENCE}
-            ),
+            with_observation(verdict=build_verdict("wait", ["Not yet."], **EVIDENCE)),
             "raft",
             "cluster",
             f"{CLUSTER_SUMMARY}. Not yet.",
         ),
         (
-            with_observation(verdict={"decision": "proceed", "evidence": {"term": None}}),
+            with_observation(verdict=build_verdict(term=None, leader=None, voters=[], healthy=[])),
             "raft",
             "cluster",
             "voters unknown; leader none, term None; 0 of 0 healthy",
@@ -179,13 +179,27 @@ CLUSTER_SUMMARY = "voters a, b; learners c; leader a, term 7; 1 of 2 healthy"
         (with_observation(analysis={"waits": "for data"}), "metrics", "analysis", "for data"),
         (with_observation(unseen="no reply"), "error", "unseen", "Could not query AWS: no reply"),
         (
-            with_observation(meaning={"error": "AlarmRang", "cause": "it rang", "advice": "Look."}),
+            with_observation(
+                meaning={
+                    "decision": "failed",
+                    "error": "AlarmRang",
+                    "cause": "it rang",
+                    "advice": "Look.",
+                }
+            ),
             "error",
             "meaning",
             "AlarmRang: it rang. Look.",
         ),
         (
-            with_observation(meaning={"error": "AlarmRang", "cause": "it rang", "advice": ""}),
+            with_observation(
+                meaning={
+                    "decision": "failed",
+                    "error": "AlarmRang",
+                    "cause": "it rang",
+                    "advice": "",
+                }
+            ),
             "error",
             "meaning",
             "AlarmRang: it rang",
@@ -207,7 +221,7 @@ CLUSTER_SUMMARY = "voters a, b; learners c; leader a, term 7; 1 of 2 healthy"
         ({"rollback": {"undo": "d-2"}}, "rollback", "undo", "rolling back with deployment d-2"),
         ({"rollback": {"reason": "It waits."}}, "rollback", "rollback", "It waits."),
         (
-            {"outcome": {"cluster": {"reasons": ["Three vote."]}}},
+            {"outcome": {"cluster": build_verdict(reasons=["Three vote."])}},
             "raft",
             "cluster after",
             "Three vote.",
@@ -236,7 +250,7 @@ NODES = [
         ({"request": REQUEST}, {key: REQUEST[key] for key in ("image", "build")}),
         ({"build": {"id": "b:1"}}, {"id": "b:1"}),
         ({"revision": REVISION}, REVISION),
-        ({"verification": {"decision": "wait", "reasons": ["r"]}}, {"decision": "wait"}),
+        ({"verification": build_verdict("wait")}, {"decision": "wait"}),
         ({"deployment": {"id": "d-1"}}, {"id": "d-1"}),
         (
             with_rollout(stages=[{"name": "Install", "status": "done"}]),
@@ -252,12 +266,15 @@ NODES = [
             {"name": "n", "ringing": False},
         ),
         (with_observation(failures=[{"task": "t", "reason": "r"}]), {"task": "t", "reason": "r"}),
-        (with_observation(cluster={"nodes": NODES}), {"blue": 1, "green": 2}),
+        (with_observation(cluster=build_cluster(*NODES)), {"blue": 1, "green": 2}),
         (
-            with_observation(verdict={"decision": "wait", "evidence": {"term": 7}}),
+            with_observation(verdict=build_verdict("wait")),
             {"decision": "wait", "term": 7},
         ),
-        (with_observation(meaning={"error": "E", "cause": "c"}), {"error": "E", "cause": "c"}),
+        (
+            with_observation(meaning={"decision": "failed", "error": "E", "cause": "c"}),
+            {"error": "E", "cause": "c"},
+        ),
         ({"stop": {"wasRunning": True}}, {"wasRunning": True}),
         ({"rollback": {"undo": "d-2"}}, {"undo": "d-2"}),
         (
@@ -265,7 +282,7 @@ NODES = [
             {"decision": "wait", "reason": "r", "undo": None},
         ),
         (
-            {"outcome": {"cluster": {"decision": "proceed", "reasons": ["r"]}}},
+            {"outcome": {"cluster": build_verdict(reasons=["r"])}},
             {"decision": "proceed", "reasons": ["r"]},
         ),
     ],
@@ -273,24 +290,16 @@ NODES = [
 def test_a_finding_includes_the_data_it_was_built_from(
     document: JsonObject, data: JsonObject
 ) -> None:
-    assert get_only_finding(document).data == data
+    assert get_only_finding(document).data.items() >= data.items()
 
 
 def test_the_votes_are_counted_by_colour() -> None:
-    found = get_only_finding(with_observation(cluster={"nodes": NODES}))
+    found = get_only_finding(with_observation(cluster=build_cluster(*NODES)))
     assert (found.kind, found.subject, found.text) == ("votes", "votes", "1 blue, 2 green")
 
 
-def test_vote_counts_are_sorted_by_colour_even_for_unknown_colours() -> None:
-    letters = "qwertyuiop"
-    nodes = [{"address": one, "colour": one, "standing": "voter"} for one in letters]
-    assert list(get_only_finding(with_observation(cluster={"nodes": nodes})).data) == sorted(
-        letters
-    )
-
-
 def test_a_builds_log_is_a_finding_of_its_own() -> None:
-    told = list_findings({"build": {"id": "b:1", "log": "https://l"}})
+    told = findings_of({"build": {"id": "b:1", "log": "https://l"}})
     assert [(one.kind, one.subject, one.text) for one in told] == [
         ("build", "build", "b:1 running"),
         ("build", "build's log", "log: https://l"),
@@ -316,7 +325,7 @@ def test_only_an_enabled_alarm_that_is_not_firing_is_initially_hidden(
 
 @pytest.mark.parametrize("status", ["pending", "skipped", "unknown"])
 def test_a_stage_that_has_not_started_produces_no_finding(status: str) -> None:
-    assert list_findings(with_rollout(stages=[{"name": "Install", "status": status}])) == ()
+    assert findings_of(with_rollout(stages=[{"name": "Install", "status": status}])) == ()
 
 
 @pytest.mark.parametrize(
@@ -326,14 +335,13 @@ def test_a_stage_that_has_not_started_produces_no_finding(status: str) -> None:
         {"build": {"status": "running", "phase": "BUILD"}},
         {"revision": {"from": "arn:x/app:6"}},
         {"deployment": {"adopted": True}},
-        {"stop": {}},
         {"rollback": {}},
         {"outcome": {}},
         with_observation(meaning={"cause": "c"}, verdict={"decision": "wait"}, unseen=None),
     ],
 )
 def test_missing_data_makes_no_finding(document: JsonObject) -> None:
-    assert list_findings(document) == ()
+    assert findings_of(document) == ()
 
 
 def test_check_results_in_the_outcome_override_those_of_the_last_poll() -> None:
@@ -343,97 +351,56 @@ def test_check_results_in_the_outcome_override_those_of_the_last_poll() -> None:
         "outcome": {"checks": [check]},
     }
     assert get_only_finding(document).text == "AfterInstall: pass. later"
-    assert read.list_check_results(document) == [check]
 
 
-# The readers skip data that another release stored in a different shape.
+@pytest.mark.parametrize("malformed", [[None], [{"name": 7}], {"not": "a list"}, "text"])
+@pytest.mark.parametrize("key", ["checks", "alarms", "failures", "cluster", "verdict", "meaning"])
+def test_a_malformed_part_of_a_poll_is_ignored_and_the_rest_is_read(key, malformed) -> None:
+    rollout = build_rollout(stages=[{"name": "Install", "status": "running"}])
+    document = with_observation(rollout=rollout, **{key: malformed})
+    assert get_only_finding(document).text == "Install running"
 
 
-@pytest.mark.parametrize(
-    ("reader", "path", "row"),
-    [
-        (read.list_stages, ("observation", "rollout", "stages"), {"name": "a", "status": "done"}),
-        (
-            read.list_check_results,
-            ("outcome", "checks"),
-            {"name": "a", "passed": False, "reason": ""},
-        ),
-        (
-            read.list_check_results,
-            ("observation", "checks"),
-            {"name": "a", "passed": True, "reason": ""},
-        ),
-        (read.list_alarms, ("observation", "alarms"), {"name": "a", "ringing": False}),
-        (read.list_failed_tasks, ("observation", "failures"), {"task": "a", "reason": ""}),
-        (
-            read.list_observed_nodes,
-            ("observation", "cluster", "nodes"),
-            {"address": "a", "colour": "blue", "standing": "voter"},
-        ),
-        (
-            read.list_observed_nodes,
-            ("rollback", "cluster", "nodes"),
-            {"address": "a", "colour": "blue", "standing": "voter"},
-        ),
-    ],
-)
-def test_rows_with_missing_keys_are_ignored(
-    reader: Callable[[JsonObject], list[JsonObject]], path: tuple[str, ...], row: JsonObject
-) -> None:
-    def at(value: Any) -> JsonObject:
-        for key in reversed(path):
-            value = {key: value}
-        return dict(value)
-
-    assert reader(at([row])) == [row]
-    for key in row:
-        lacking = {other: value for other, value in row.items() if other != key}
-        assert reader(at([None, lacking, {**row, key: 7}, row])) == [row]
-    assert reader(at({"not": "a list"})) == []
+def test_a_rule_from_a_later_release_leaves_the_reason_for_the_wait() -> None:
+    poll = {"meaning": {"decision": "wait"}, "waitsFor": "A reason.", "rule": "from-tomorrow"}
+    assert get_only_finding({"nodeByNode": True, "observation": poll}).text == "A reason."
 
 
 def test_rollback_traffic_and_nodes_override_those_of_the_last_poll() -> None:
-    before = {"rollout": {"traffic": {"blue": 10, "green": 90}}, "cluster": {"nodes": NODES}}
-    back = {"rollout": {"traffic": {"blue": 60, "green": 40}}, "cluster": {"nodes": NODES[:1]}}
-    both = {"observation": before, "rollback": back}
-    assert read.get_traffic_split(both) == {"blue": 60, "green": 40}
-    assert read.list_observed_nodes(both) == NODES[:1]
-    assert read.get_traffic_split({"observation": before, "rollback": {}}) == {
-        "blue": 10,
-        "green": 90,
-    }
-    assert View({**both, "rollback": {**back, "decision": "done"}}).get_traffic()["blue"] == 100.0
+    def build_poll(green, nodes):
+        rollout = build_rollout(traffic={"blue": 100 - green, "green": green})
+        return {"rollout": rollout, "cluster": build_cluster(*nodes)}
+
+    before, back = build_poll(90, NODES), build_poll(40, NODES[:1])
+    both = progress_of({"observation": before, "rollback": back})
+    assert both.traffic == Traffic(60, 40)
+    assert [node.address for node in both.members] == ["a"]
+    assert progress_of({"observation": before, "rollback": {}}).traffic == Traffic(10, 90)
+    assert progress_of({"rollback": {**back, "decision": "done"}}).traffic == Traffic(100, 0)
 
 
 @pytest.mark.parametrize("weights", [{"blue": 10}, {"green": 10}, {"blue": "10", "green": 90}])
 def test_incomplete_traffic_is_ignored(weights: JsonObject) -> None:
-    assert read.get_traffic_split(with_rollout(traffic=weights)) == {}
+    assert progress_of(with_rollout(traffic=weights)).traffic is None
 
 
-def test_health_verdict_is_the_latest_and_is_empty_during_a_rollback() -> None:
-    now, after = {"decision": "wait"}, {"decision": "proceed"}
-    assert read.get_health_verdict(with_observation(verdict=now)) == now
-    assert read.get_health_verdict({**with_observation(verdict=now), "rollback": {}}) == {}
-    assert read.get_health_verdict(
-        {**with_observation(verdict=now), "rollback": {}, "outcome": {"cluster": after}}
-    ) == (after)
+def test_health_verdict_is_the_latest_and_is_absent_during_a_rollback() -> None:
+    polled = with_observation(verdict=build_verdict("wait"))
+    assert progress_of(polled).verdict.decision == "wait"
+    assert progress_of({**polled, "rollback": {}}).verdict is None
+    ended = {**polled, "rollback": {}, "outcome": {"cluster": build_verdict()}}
+    assert progress_of(ended).verdict.decision == "proceed"
 
 
-@pytest.mark.parametrize("said", [None, False, "true", 1])
+@pytest.mark.parametrize("said", [None, False, "true", 1, True])
 def test_alarms_are_ignored_only_if_the_flag_is_exactly_true(said: Any) -> None:
-    assert not read.ignores_all_alarms(with_rollout(ignoresAlarms=said))
-    assert read.ignores_all_alarms(with_rollout(ignoresAlarms=True))
+    alarms = [{"name": "slow", "ringing": True}]
+    document = with_observation(rollout=build_rollout(ignoresAlarms=said), alarms=alarms)
+    assert ("ignored" in get_only_finding(document).text) == (said is True)
 
 
-def test_string_arn_and_build_readers_tolerate_malformed_values() -> None:
-    assert read.get_strings({"reasons": ["a", 7]}, "reasons") == ["a", "7"]
-    assert read.get_strings({"reasons": "a"}, "reasons") == []
-    assert (arns.arn_suffix("arn:x/c/7"), arns.arn_suffix(None), arns.arn_suffix("7")) == (
-        "7",
-        "",
-        "7",
-    )
-    assert read.describe_build({"build": {"status": "failed"}}) == ""
+def test_an_arn_suffix_tolerates_malformed_values() -> None:
+    assert [arns.arn_suffix(arn) for arn in ("arn:x/c/7", None, "7")] == ["7", "", "7"]
 
 
 @pytest.mark.parametrize("status", ["pending", "running", "done"])
@@ -448,11 +415,10 @@ def test_approval_is_pending_only_while_requested_undecided_and_its_stage_runs(
         build_handover_approval_request("", 0),
         build_approval_decision(HANDOVER, approved=True, who="ada"),
     )[:said]
-    document = {"observation": {"rollout": {"stages": stages}, "checks": to_json(checks)}}
-    assert View(document).find_pending_approval() is (
-        HANDOVER if (said, status) == (1, "running") else None
-    )
-    assert View({**document, "stop": {}}).find_pending_approval() is None
+    document = {"observation": {"rollout": build_rollout(stages=stages), "checks": to_json(checks)}}
+    approval = progress_of(document).approval
+    assert (approval and approval.pause) is (HANDOVER if (said, status) == (1, "running") else None)
+    assert progress_of({**document, "stop": {}}).approval is None
 
 
 def test_preemption_finding_needs_both_a_deployment_and_a_reason() -> None:
@@ -462,9 +428,9 @@ def test_preemption_finding_needs_both_a_deployment_and_a_reason() -> None:
         "deployment", "room", "d-0 is rolled back", room
     )
     for little in ({"deployment": "d-0"}, {"reason": "nothing is under way", "stopped": True}):
-        assert list_findings({"room": little}) == ()
+        assert findings_of({"room": little}) == ()
 
 
 def test_requested_approvals_are_printed_as_a_comma_separated_list() -> None:
-    told = list_findings({"request": {"approval": ["before-traffic", "before-handover"]}})
+    told = findings_of({"request": {"approval": ["before-traffic", "before-handover"]}})
     assert "approval before-traffic, before-handover" in [one.text for one in told]

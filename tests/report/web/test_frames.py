@@ -1,4 +1,4 @@
-"""Tests ``SnapshotSeries``, which turns execution events into frames for the HTML report.
+"""Tests ``FrameSeries``, which turns execution events into frames for the HTML report.
 
 A frame holds the keys that changed at the time ``at``. ``says`` is the headline, ``steps`` is the
 handover plan, ``votes`` is its progress, and ``turns`` lists its reversals. A schedule such as
@@ -19,7 +19,8 @@ from quorumshift.domain.messages.execution import Event, EventType
 from quorumshift.domain.serialization import to_json
 from quorumshift.engines.ecs import deployments as reading
 from quorumshift.names import HOOKS
-from quorumshift.report.web.snapshots import STAGE_CAPTIONS, SnapshotSeries
+from quorumshift.report.read.frames import STAGE_CAPTIONS, FrameSeries
+from tests.report.execution_data import build_cluster, build_rollout
 from tests.report.recorded import RECORDING_NAMES, load_recording
 from tests.report.web.histories import (
     build_report_data,
@@ -28,7 +29,7 @@ from tests.report.web.histories import (
 )
 
 
-def accumulate_frames(series: SnapshotSeries) -> list[dict[str, Any]]:
+def accumulate_frames(series: FrameSeries) -> list[dict[str, Any]]:
     """Return the complete state at each frame, by merging the frame into the earlier ones."""
     return list(accumulate(series.frames, lambda before, frame: {**before, **frame}))
 
@@ -37,7 +38,7 @@ def accumulate_frames(series: SnapshotSeries) -> list[dict[str, Any]]:
 def frames() -> list[dict[str, Any]]:
     """Return the complete state at each frame of a successful three-node deployment."""
     _, deploy, handover = simulate_histories()
-    series = SnapshotSeries(Policy())
+    series = FrameSeries(Policy())
     for event in sorted((*deploy, *handover), key=lambda event: event.at):
         (series.add_handover_event if event in handover else series.add_event)(event)
     return accumulate_frames(series)
@@ -105,7 +106,7 @@ def test_an_approval_has_the_test_url_and_a_deadline_until_it_is_answered() -> N
 
 def test_a_frame_holds_only_what_has_changed() -> None:
     _, deploy, _ = simulate_histories()
-    series = SnapshotSeries(Policy())
+    series = FrameSeries(Policy())
     for event in (*deploy, *deploy[-1:]):
         series.add_event(event)
     shown = accumulate_frames(series)
@@ -115,7 +116,7 @@ def test_a_frame_holds_only_what_has_changed() -> None:
 
 def test_step_list_is_resent_only_when_the_plan_changes() -> None:
     _, _, handover = simulate_histories()
-    series = SnapshotSeries(Policy())
+    series = FrameSeries(Policy())
     for event in handover:
         series.add_handover_event(event)
     step_lists = [frame["steps"] for frame in series.frames if "steps" in frame]
@@ -137,10 +138,10 @@ def test_leaving_a_wait_state_does_not_change_the_headline() -> None:
     )
 
 
-def build_series_with_stale_poll(state: str) -> SnapshotSeries:
+def build_series_with_stale_poll(state: str) -> FrameSeries:
     """Replay a handover, and then let ``state`` output the last poll from before the handover."""
     _, deploy, handover = simulate_histories()
-    series, handover_start = SnapshotSeries(Policy()), handover[0].at
+    series, handover_start = FrameSeries(Policy()), handover[0].at
     early = [event for event in deploy if event.at < handover_start]
     for event in early:
         series.add_event(event)
@@ -153,7 +154,7 @@ def build_series_with_stale_poll(state: str) -> SnapshotSeries:
 
 def test_frames_of_a_rollback_include_the_old_cluster_health_check() -> None:
     execution, deploy, _ = simulate_histories("stop:deployment@66")
-    series = SnapshotSeries(Policy())
+    series = FrameSeries(Policy())
     for event in deploy:
         series.add_event(event)
     assert execution.status == "FAILED"
@@ -163,7 +164,7 @@ def test_frames_of_a_rollback_include_the_old_cluster_health_check() -> None:
 @pytest.mark.parametrize("name", ["rolled-back", "stopped"])
 def test_headline_shows_the_rollback_instead_of_stale_stages_after_a_stop(name: str) -> None:
     """Until the rollback is first polled, the execution's data still has the old stages."""
-    series = SnapshotSeries(Policy())
+    series = FrameSeries(Policy())
     for event in filter(None, map(read_event, load_recording(name)["events"])):
         series.add_event(event)
     says = [str(frame["says"]) for frame in series.frames if "says" in frame]
@@ -191,9 +192,9 @@ def _parse_stages(output: str) -> list[dict[str, Any]]:
 
 
 def test_headline_shows_the_metric_check_while_the_handover_waits_for_data() -> None:
-    last = {"stages": [{"name": "AfterAllowTraffic", "status": "running"}]}
+    last = build_rollout(stages=[{"name": "AfterAllowTraffic", "status": "running"}])
     seen = {"observation": {"rollout": last, "analysis": {"waits": "waiting for data"}}}
-    series = SnapshotSeries(Policy())
+    series = FrameSeries(Policy())
     series.add_event(Event(1, 0.0, EventType.LEFT, "PollDeployment", seen))
     assert (
         series.frames[-1]["says"]
@@ -208,7 +209,7 @@ def test_headline_reports_a_refused_stop_instead_of_a_rollback() -> None:
         "stop": {"wasRunning": True, "progress": "running", "unstoppable": True},
         "rollback": {"reason": "blue is ending"},
     }
-    series = SnapshotSeries(Policy())
+    series = FrameSeries(Policy())
     series.add_event(Event(1, 0.0, EventType.LEFT, "PollRollback", refused))
     assert series.frames[-1]["says"].startswith("The deployment can no longer be stopped")
 
@@ -221,7 +222,7 @@ def test_headline_reports_a_rollback_that_ecs_started() -> None:
         "stop": {"wasRunning": False, "progress": "failed"},
     }
     followed = {**stopped, "rollback": {"reason": "the votes are being handed back to blue"}}
-    series = SnapshotSeries(Policy())
+    series = FrameSeries(Policy())
     series.add_event(Event(1, 0.0, EventType.LEFT, "StopDeployment", stopped))
     series.add_event(Event(2, 1.0, EventType.LEFT, "PollRollback", followed))
     assert [frame["says"] for frame in series.frames] == [
@@ -244,12 +245,12 @@ def test_headline_announces_the_handover_only_once_a_green_node_is_a_member(
 ) -> None:
     """With the ``ecs`` engine, the last stage runs for all of ``termination_wait_minutes`` before
     the handover starts."""
-    last = {"stages": [{"name": "AfterAllowTraffic", "status": "running"}]}
+    last = build_rollout(stages=[{"name": "AfterAllowTraffic", "status": "running"}])
     known = [
         {"address": "b1", "colour": "blue", "standing": "voter"},
         {"address": "g1", "colour": "green", "standing": green},
     ]
-    seen = {"observation": {"rollout": last, "cluster": {"nodes": known}}}
-    series = SnapshotSeries(Policy())
+    seen = {"observation": {"rollout": last, "cluster": build_cluster(*known)}}
+    series = FrameSeries(Policy())
     series.add_event(Event(1, 0.0, EventType.LEFT, "PollDeployment", seen))
     assert series.frames[-1]["says"] == says
