@@ -5,7 +5,7 @@ from __future__ import annotations
 import shlex
 from collections.abc import Mapping
 from importlib import import_module
-from typing import TYPE_CHECKING, Any, cast
+from typing import Any
 
 from quorumshift.cli.service import Service
 from quorumshift.config.choices import SERVERS
@@ -15,9 +15,6 @@ from quorumshift.domain.snapshots.retention import (
     format_snapshot_timestamp,
 )
 from quorumshift.servers.restore import SNAPSHOT_FILE, RestoreTarget
-
-if TYPE_CHECKING:
-    from quorumshift.guard.deployments import RollingDeployments
 
 
 def build_restore_steps(service: Service, snapshot: SavedSnapshot) -> tuple[ManualStep, ...]:
@@ -88,7 +85,7 @@ def _read_static_containers(service: Service) -> dict[str, Mapping[str, Any]]:
     if service.settings.manages_members:
         return {}
     containers = {}
-    for node in cast("RollingDeployments", service.deployments).fleet.read_services():
+    for node in service.guard_deployments.fleet.read_services():
         contents = service.definitions.contents(node.primary.revision)
         by_name = {container["name"]: container for container in contents["containerDefinitions"]}
         containers[node.name] = by_name.get(service.definitions.container_name(contents), {})

@@ -1,1 +1,4 @@
-"""Formats status, plans and deployment history for the terminal, JSON, HTML and GitHub jobs."""
+"""Formats status, plans and deployment history for the terminal, JSON, HTML and GitHub jobs.
+
+``read`` turns AWS's responses into the typed documents in ``model``, and ``render`` formats those.
+"""

@@ -14,7 +14,6 @@ from quorumshift.cli.errors import ExitCode, report_exit, run_reporting_errors
 from quorumshift.cli.output import print_result
 from quorumshift.cli.service import add_account, add_output, tell
 from quorumshift.domain.errors import ObservationFailed
-from quorumshift.domain.overview import Listed
 from quorumshift.domain.text import as_json
 
 if TYPE_CHECKING:
@@ -51,6 +50,7 @@ def _run_list(options: argparse.Namespace) -> int:
     from quorumshift.adapters.aws.installed_services import add_variables, list_deployment_stacks
     from quorumshift.adopt.unguarded import find_unguarded
     from quorumshift.cli.listing import read_guard_rows, read_pipeline_rows
+    from quorumshift.domain.overview import Listed
     from quorumshift.domain.serialization import to_json
     from quorumshift.names import Names
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, cast
+from typing import TYPE_CHECKING
 
 from quorumshift.adapters.aws.table import NoTable, TableDenied
 from quorumshift.domain.arns import arn_suffix
@@ -22,7 +22,6 @@ from quorumshift.domain.logged_action import LoggedAction
 from quorumshift.domain.reconciler.gaps import ProtectionGap, apply_deployed_lock_minutes
 from quorumshift.guard.aws.alerts import build_gap_for_error
 from quorumshift.guard.aws.store import STATE
-from quorumshift.guard.command_ports import RollingServices
 from quorumshift.guard.decisions.identity import find_unguarded_voters
 from quorumshift.guard.decisions.problem_nodes import find_hung_nodes
 from quorumshift.guard.model.observation import GuardSettings, Observation
@@ -57,15 +56,6 @@ class FleetState:
         return {service.name: service.tasks for service in self.services}
 
 
-def get_guard_reader(service: LiveService) -> RollingServices:
-    """Return the reader of the guard's state. The service must use the rolling engine."""
-    return cast("RollingServices", service.node_by_node)
-
-
-def get_guard_deployments(service: LiveService) -> RollingDeployments:
-    return cast("RollingDeployments", service.deployments)
-
-
 def observe_fleet(service: LiveService) -> FleetState:
     """Observe the nodes through the guard's Lambda function, and list their tasks in ECS.
 
@@ -74,7 +64,7 @@ def observe_fleet(service: LiveService) -> FleetState:
     """
     for _ in range(_MAX_OBSERVATION_ATTEMPTS):
         state = service.look()
-        services = get_guard_reader(service).services()
+        services = service.guard_reader.services()
         tasks = {node.task for node in state.cluster.nodes if node.task}
         if tasks == {task for ecs_service in services for task in ecs_service.tasks}:
             return FleetState(
@@ -94,7 +84,7 @@ def build_guard_inputs(
     This adds the ECS services, the guard's stored state and any ``quorumshift unlock`` to
     ``cluster``, so that a command reaches the same conclusions as the guard.
     """
-    deployments = get_guard_deployments(service)
+    deployments = service.guard_deployments
     settings = service.settings
     services = deployments.fleet.read_services_with_tasks()
     state = deployments.read_full_state(services).with_unlock_tags(services, cluster.at)
@@ -125,7 +115,7 @@ def list_actions(service: LiveService, limit: int) -> Sequence[LoggedAction]:
             '--actions requires the "rolling" engine. To see the steps of a blue/green '
             "deployment, run `quorumshift report`"
         )
-    return get_guard_deployments(service).executor.log.read_newest(limit)
+    return service.guard_deployments.executor.log.read_newest(limit)
 
 
 def find_table_gap(deployments: RollingDeployments) -> ProtectionGap | None:
@@ -153,7 +143,7 @@ def why_uninstall_must_wait(service: LiveService) -> str:
     """Return why the guard can't be removed yet, or an empty string if it can. No deployment
     depends on a guard that only observes."""
     with contextlib.suppress(MissingResource):  # the services are gone
-        if not service.settings.observe_only and get_guard_reader(service).is_deploying():
+        if not service.settings.observe_only and service.guard_reader.is_deploying():
             return (
                 "Nothing was removed, because a deployment is in progress or held. Without the "
                 "locks, ECS would stop the old voters immediately. Wait for the deployment to "
@@ -183,7 +173,7 @@ def predict_deployment(
 
 def estimate_deployment_time(service: LiveService) -> DurationEstimate:
     """Estimate how long the next deployment will take. This queries only ECS, not the nodes."""
-    return estimate_duration(service.settings, get_guard_deployments(service).fleet.read_services())
+    return estimate_duration(service.settings, service.guard_deployments.fleet.read_services())
 
 
 def add_service_details(

@@ -26,8 +26,6 @@ from quorumshift.report.read.fleet import (
     add_service_details,
     build_guard_inputs,
     find_table_gap,
-    get_guard_deployments,
-    get_guard_reader,
 )
 from quorumshift.report.read.live_service import LiveService
 from quorumshift.report.read.snapshots import read_snapshot_status
@@ -43,7 +41,7 @@ def read_nodes(
     rows = build_node_rows(
         observation, service.policy, deploying=deploying, why_released=RELEASED_REASON
     )
-    rows = add_service_details(service, get_guard_reader(service).services(), rows)
+    rows = add_service_details(service, service.guard_reader.services(), rows)
     return rows, format_task_counts(observation, all_serve=True)
 
 
@@ -51,7 +49,7 @@ def diagnose(
     service: LiveService, health: ClusterHealth, observation: ClusterObservation, *, deploying: bool
 ) -> tuple[ClusterHealth, Advice]:
     """Advise on the nodes first, then on the DynamoDB table, then on a held deployment."""
-    service_tasks = get_guard_reader(service).services()
+    service_tasks = service.guard_reader.services()
     guard_observation, settings = build_guard_inputs(service, observation, service_tasks)
 
     def fetch_fresh_advice() -> str:
@@ -67,7 +65,7 @@ def diagnose(
         *find_unguarded_voter_gaps(guard_observation),
         *(with_advice(gap, advice) for gap in health.gaps),
     ]
-    if gap := find_table_gap(get_guard_deployments(service)):
+    if gap := find_table_gap(service.guard_deployments):
         gaps.append(gap)
         advice = advice or f"{gap.fix}. {gap.cause}"
     repair = "" if deploying else recommend_repair(service, observation)
@@ -87,13 +85,13 @@ def recommend_repair(service: LiveService, observation: ClusterObservation) -> s
 
 
 def describe_serving(service: LiveService, healthy: Collection[str] | None) -> tuple[str, str]:
-    return get_guard_reader(service).serving(healthy)
+    return service.guard_reader.serving(healthy)
 
 
 def complete_status(service: LiveService, status: Status) -> Status:
     """Add the risks, the snapshots and any hold, unlock or pause, and show why each node is
     unlocked or waiting."""
-    deployments = get_guard_deployments(service)
+    deployments = service.guard_deployments
     record = deployments.read_newest_record()
     guard = GuardStatus(
         risk=_describe_risks(service, is_deploying=status.deployment is not None),
@@ -116,8 +114,8 @@ def complete_status(service: LiveService, status: Status) -> Status:
 
 
 def _describe_risks(service: LiveService, *, is_deploying: bool) -> str:
-    risks = [*get_guard_reader(service).risks()]
-    state = get_guard_deployments(service).read_state()
+    risks = [*service.guard_reader.risks()]
+    state = service.guard_deployments.read_state()
     if not is_deploying and (names := [*find_lagging_services(state)]):
         risks.append(f"The latest image change has not been deployed to {and_list(names)}")
     hold_risks = [] if service.settings.roll_back_others else [RISK_OF_HOLDS]
@@ -151,7 +149,7 @@ def _add_blocking_rules(
     if status.due:
         rules |= {node.address: status.due.rule for node in status.due.nodes}
     if status.hold and not status.execution:
-        outdated = {task for held in get_guard_reader(service).services() for task in held.outdated}
+        outdated = {task for held in service.guard_reader.services() for task in held.outdated}
         rules |= {row.address: Rule.HELD for row in nodes if row.task in outdated}
     if status.progress:
         rules |= {node.address: node.rule for node in status.progress.due}

@@ -38,8 +38,6 @@ from quorumshift.report.read.fleet import (
     add_service_details,
     build_guard_inputs,
     estimate_deployment_time,
-    get_guard_deployments,
-    get_guard_reader,
     observe_fleet,
     predict_deployment,
 )
@@ -120,7 +118,7 @@ def _read_installed_plan(service: LiveService) -> RollingPlan:
 def _read_unguarded_plan(service: LiveService) -> UnguardedPlan:
     """No Lambda function can reach the nodes yet, so this uses only ECS and isn't a real plan. With
     JSON output, which scripts use, a missing guard is therefore an error."""
-    settings, reader = service.settings, get_guard_reader(service)
+    settings, reader = service.settings, service.guard_reader
     guarded = plan.describe_guard_behaviour(
         settings.node_bake_seconds, rolls_back=bool(settings.roll_back_others)
     )
@@ -130,11 +128,11 @@ def _read_unguarded_plan(service: LiveService) -> UnguardedPlan:
 
 
 def find_previous_revision(service: LiveService) -> str:
-    return get_guard_reader(service).previous()
+    return service.guard_reader.previous()
 
 
 def is_repair(service: LiveService, request: Request) -> bool:
-    return get_guard_reader(service).is_repair(request)
+    return service.guard_reader.is_repair(request)
 
 
 def forecast_deployment(service: LiveService, request: Request) -> DeploymentForecast:
@@ -191,7 +189,7 @@ def _list_services_to_deploy(service: LiveService, request: Request) -> Sequence
     """
     if not is_rollback_request(request):
         return service.settings.ecs_services
-    deployments = get_guard_deployments(service)
+    deployments = service.guard_deployments
     services = deployments.fleet.read_services_with_tasks()
     requested_revision = str(request.task_definition)
     revision = (
@@ -216,10 +214,8 @@ def complete_preview(
 
     A task definition ``file`` is checked for refusals only once it's registered.
     """
-    refusals = (
-        [] if file else get_guard_reader(service).refusals(request, choice.base, choice.image)
-    )
-    effect_on_others = get_guard_reader(service).describe_other_services(
+    refusals = [] if file else service.guard_reader.refusals(request, choice.base, choice.image)
+    effect_on_others = service.guard_reader.describe_other_services(
         request, choice.base, same=preview.after == preview.before
     )
     preview = replace(preview, refusals=(*preview.refusals, *refusals), others=effect_on_others)
@@ -242,13 +238,13 @@ def _check_other_services(
     A request names only the first ECS service's task definition, so the others may lack its
     edits unless ``--every-node`` copies them.
     """
-    services = get_guard_deployments(service).fleet.read_services_with_tasks()
-    state = get_guard_deployments(service).read_full_state(services)
+    services = service.guard_deployments.fleet.read_services_with_tasks()
+    state = service.guard_deployments.read_full_state(services)
     if not (file or edits_first_service(state, services, request, choice.base)):
         return preview
     contents = file or service.definitions.contents(choice.base, choice.image)
     new_definition = {key: value for key, value in contents.items() if key != "tags"}
-    others = OtherNodes(get_guard_deployments(service).definitions, state, services, new_definition)
+    others = OtherNodes(service.guard_deployments.definitions, state, services, new_definition)
     if request.every_node:
         names = and_list([service.name for service in services[1:]])
         preview = replace(preview, others=f"the same image and changes will be applied to {names}")

@@ -5,7 +5,7 @@ from __future__ import annotations
 import argparse
 from abc import ABC, abstractmethod
 from functools import cached_property
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, cast
 
 from quorumshift.wiring import Wiring
 
@@ -16,7 +16,8 @@ if TYPE_CHECKING:
     from quorumshift.domain.cluster.health import Verdict
     from quorumshift.domain.cluster.observation import ClusterObservation
     from quorumshift.domain.cluster.state import ClusterState
-    from quorumshift.guard.command_ports import Hold
+    from quorumshift.guard.command_ports import Hold, RollingServices
+    from quorumshift.guard.deployments import RollingDeployments
     from quorumshift.names import Names
 
 
@@ -60,6 +61,16 @@ class LiveService(Wiring, ABC):
         from quorumshift.adapters.aws.functions import ObserveFunction
 
         return ObserveFunction(self.client("lambda"), self.deployments, self.names)
+
+    @property
+    def guard_reader(self) -> RollingServices:
+        """The reader of the guard's state. The service must have a guard."""
+        return cast("RollingServices", self.node_by_node)
+
+    @property
+    def guard_deployments(self) -> RollingDeployments:
+        """The guard's deployments and stored state. The service must have a guard."""
+        return cast("RollingDeployments", self.deployments)
 
     def look(self, deployment: str | None = None) -> ClusterState:
         """Observe the cluster once, optionally for a deployment. Raises ``ObservationFailed``."""

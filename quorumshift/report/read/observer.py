@@ -24,8 +24,6 @@ from quorumshift.report.model.status import (
 from quorumshift.report.read.fleet import (
     build_guard_inputs,
     find_table_gap,
-    get_guard_deployments,
-    get_guard_reader,
 )
 from quorumshift.report.read.guard import describe_serving, read_nodes, recommend_repair
 from quorumshift.report.read.live_service import LiveService
@@ -39,10 +37,10 @@ def diagnose(
 ) -> tuple[ClusterHealth, Advice]:
     """If nothing is wrong, the advice explains how to start guarding the cluster."""
     guard_observation, settings = build_guard_inputs(
-        service, observation, get_guard_reader(service).services()
+        service, observation, service.guard_reader.services()
     )
     sample = build_sample(guard_observation, settings)
-    gap = find_table_gap(get_guard_deployments(service))  # the other gaps are about locks
+    gap = find_table_gap(service.guard_deployments)  # the other gaps are about locks
     repair = "" if deploying else recommend_repair(service, observation)
     health = replace(health, gaps=(gap,) if gap else (), repair=repair)
     if sample.quorum is False:
@@ -66,13 +64,13 @@ def complete_status(service: LiveService, status: Status) -> Status:
         health=replace(status.health, nodes=nodes),
         observer=_read_report(service),
         backups=Backups(read_snapshot_status(service)),
-        guard=GuardStatus(" ".join(f"{risk}." for risk in get_guard_reader(service).risks())),
+        guard=GuardStatus(" ".join(f"{risk}." for risk in service.guard_reader.risks())),
     )
 
 
 def _read_report(service: LiveService) -> ObserverStatus:
     try:
-        state = get_guard_deployments(service).store.named(Journal.SIGHTINGS).read()
+        state = service.guard_deployments.store.named(Journal.SIGHTINGS).read()
     except Transient:
         return ObserverStatus("unknown: cannot read the guard's DynamoDB table", (), True)
     # `tally` exists only during a deployment.

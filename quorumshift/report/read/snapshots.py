@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import contextlib
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, cast
 
 from quorumshift import registry
 from quorumshift.adapters.aws.account import readable_errors
@@ -25,9 +24,6 @@ from quorumshift.guard.model.journals import Journal
 from quorumshift.report.backups import SnapshotStatus
 from quorumshift.report.read.live_service import LiveService
 from quorumshift.states import SAVE_SNAPSHOT
-
-if TYPE_CHECKING:
-    from quorumshift.guard.deployments import RollingDeployments
 
 _READ_TIMEOUT_SECONDS = 5
 _BUCKET_VARIABLE = f"{PREFIX}SNAPSHOTS"
@@ -100,10 +96,8 @@ def read_snapshot_status(service: LiveService) -> SnapshotStatus | None:
     with contextlib.suppress(QuorumshiftError), readable_errors(service.names):
         if service.configuration.is_blue_green:
             failure = service.backup_log.describe_failure()
-        else:
-            store = cast("RollingDeployments", service.deployments).store
-            last_backup = store.named(Journal.BACKUP).read()
-            failure = why_missing(last_backup, now) if last_backup else ""
+        elif last_backup := service.guard_deployments.store.named(Journal.BACKUP).read():
+            failure = why_missing(last_backup, now)
     raft = service.configuration.raft
     is_once_a_day = registry.server_kind(raft.dialect).snapshots_leave_files and not raft.launcher
     return SnapshotStatus(

@@ -11,7 +11,6 @@ from collections.abc import Iterator
 from quorumshift.cli.commands.overrule import build_overruler
 from quorumshift.cli.service import Service, somebody, tell
 from quorumshift.install.stacks import StackFailed
-from quorumshift.report.read.fleet import get_guard_reader
 
 _UNLOCK_SECONDS = 3 * 3600
 """How long the nodes stay unlocked, which is longer than a stack update takes."""
@@ -20,7 +19,7 @@ _UNLOCK_SECONDS = 3 * 3600
 def why_must_guard(service: Service) -> str:
     """Return why the guard can't switch to observe-only mode now, or an empty string."""
     execution = service.executions.latest()
-    if not (get_guard_reader(service).is_deploying() or (execution and execution.running)):
+    if not (service.guard_reader.is_deploying() or (execution and execution.running)):
         return ""
     return (
         "Cannot switch to observe-only mode while a deployment is in progress or held. Without "
