@@ -67,8 +67,8 @@ def test_a_connection_is_drained_only_after_the_calls_that_crossed_the_goaway(si
         return relay.is_drained.is_set()
 
     requests, responses = relay.inspect_requests, relay.inspect_responses
-    assert not is_drained_after(requests, encode_call(1))
-    assert not is_drained_after(responses, encode_frame(HEADERS, END_HEADERS, 1))  # a watch
+    assert not is_drained_after(requests, encode_frame(HEADERS, END_HEADERS, 1))  # a watch
+    assert not is_drained_after(responses, encode_frame(HEADERS, END_HEADERS, 1))
     relay.send_away()
     ping = client.write.call_args.args[0]
     assert not is_drained_after(requests, encode_frame(PING, ACK, payload=b"for etcd"))
@@ -76,3 +76,21 @@ def test_a_connection_is_drained_only_after_the_calls_that_crossed_the_goaway(si
     assert not is_drained_after(requests, encode_frame(PING, ACK, payload=ping[9:]))
     assert not is_drained_after(requests, encode_frame(RST_STREAM, 0, 5, bytes(4)))
     assert is_drained_after(responses, encode_frame(HEADERS, END_HEADERS | END_STREAM, 3))
+
+
+@pytest.mark.parametrize("request_ends_late", [False, True])
+def test_a_connection_is_not_drained_in_the_middle_of_a_response(request_ends_late):
+    relay = Relay(client := Mock())
+    relay.inspect_requests(encode_frame(HEADERS, END_HEADERS, 1) + encode_frame(DATA, 0, 1, b"put"))
+    steps = [
+        (relay.inspect_requests, encode_frame(DATA, END_STREAM, 1)),
+        (relay.inspect_responses, encode_frame(HEADERS, END_HEADERS, 1)),
+    ]
+    for inspect, frame in reversed(steps) if request_ends_late else steps:
+        inspect(frame)
+    relay.send_away()
+    relay.inspect_requests(encode_frame(PING, ACK, payload=client.write.call_args.args[0][9:]))
+    relay.inspect_responses(encode_frame(DATA, 0, 1, b"done"))
+    assert not relay.is_drained.is_set()
+    relay.inspect_responses(encode_frame(HEADERS, END_HEADERS | END_STREAM, 1))
+    assert relay.is_drained.is_set()

@@ -88,9 +88,12 @@ class GrpcClients:
         self._relays[relay] = upstream
         try:
             await first_of(*parts)
+            was_drained = relay.is_drained.is_set()
         finally:
             del self._relays[relay]
             relay.end()
+        if was_drained:  # else the client must learn at once that its calls have failed
+            await http2.wait_for_close(client)
 
     async def _send_away_when_outdated(
         self, relay: http2.Relay, upstream: Upstream, votes: bool

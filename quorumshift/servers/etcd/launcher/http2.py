@@ -13,7 +13,7 @@ from quorumshift.launcher import wire
 from quorumshift.launcher.channel import PIECE, Channel
 
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
-_HEADERS, _RST_STREAM, _SETTINGS, _PING, _GOAWAY, _CONTINUATION = 1, 3, 4, 6, 7, 9
+_DATA, _HEADERS, _RST_STREAM, _SETTINGS, _PING, _GOAWAY, _CONTINUATION = 0, 1, 3, 4, 6, 7, 9
 _END_STREAM, _ACK, _END_HEADERS = 1, 1, 4
 _HEAD = struct.Struct("!IBI")
 """The start of a frame: its length and type in one number, its flags and its stream."""
@@ -29,8 +29,8 @@ class Relay:
     """Follows one client's connection. The client gets only whole frames, so ours can go between
     any two.
 
-    ``is_drained`` is set when the client has seen our GOAWAY, and etcd has responded to every call
-    that came before that. Watches and leases don't count.
+    ``is_drained`` is set when the client has seen our GOAWAY, and etcd has finished every call that
+    came before that. Watches and leases don't count, and are known by a request that never ends.
     """
 
     def __init__(self, client: Channel) -> None:
@@ -40,6 +40,8 @@ class Relay:
         """The streams whose response hasn't begun."""
         self._streams: set[int] = set()
         """The streams whose response has begun and not ended, such as watches and leases."""
+        self._ended_requests: set[int] = set()
+        """The streams of both kinds on which the client has sent its whole request."""
         self._has_goaway = False
         self._has_ping = False
         self._has_ping_reply = False
@@ -56,9 +58,11 @@ class Relay:
             kind = length_and_type & 0xFF
             if kind == _HEADERS:
                 self._calls.add(stream)
+            elif kind == _DATA:
+                if flags & _END_STREAM and (stream in self._calls or stream in self._streams):
+                    self._ended_requests.add(stream)
             elif kind == _RST_STREAM:
-                self._calls.discard(stream)
-                self._streams.discard(stream)
+                self._forget(stream)
             elif self._has_ping and kind == _PING and flags & _ACK:
                 payload = data[position + _HEAD_BYTES :][: len(_OUR_PING)]
                 if len(payload) < len(_OUR_PING):
@@ -66,8 +70,7 @@ class Relay:
                 self._has_ping_reply |= payload == _OUR_PING
             position += _HEAD_BYTES + (length_and_type >> 8)
         self._request_start, self._request_bytes_left = data[position:], max(position - size, 0)
-        if self._has_ping_reply and not self._calls:
-            self.is_drained.set()
+        self._note_if_drained()
         return piece
 
     def inspect_responses(self, piece: bytes) -> bytes | memoryview:
@@ -95,11 +98,18 @@ class Relay:
             self._calls.discard(stream)
             self._streams.add(stream)
         elif kind in (_HEADERS, _RST_STREAM):
-            self._calls.discard(stream)
-            self._streams.discard(stream)
+            self._forget(stream)
         elif kind == _GOAWAY:
             self._has_goaway = True
-        if self._has_ping_reply and not self._calls:
+        self._note_if_drained()
+
+    def _forget(self, stream: int) -> None:
+        self._calls.discard(stream)
+        self._streams.discard(stream)
+        self._ended_requests.discard(stream)
+
+    def _note_if_drained(self) -> None:
+        if self._has_ping_reply and not self._calls and not self._ended_requests:
             self.is_drained.set()
 
     def send_away(self) -> None:
@@ -135,8 +145,15 @@ async def refuse(client: Channel, reason: str) -> None:
         opening = _encode_field(":status", "200")
         opening += _encode_field("content-type", "application/grpc")
         client.write(_encode_status(stream, opening, reason) + _encode_goaway(stream))
-        with contextlib.suppress(EOFError):
-            while True:  # closing with unread bytes would reset the connection
+    await wait_for_close(client)
+
+
+async def wait_for_close(client: Channel) -> None:
+    """Let a client that has had a GOAWAY close first. Closing with unread bytes would reset the
+    connection, and discard the end of the last response."""
+    with contextlib.suppress(EOFError, TimeoutError):
+        async with asyncio.timeout(_CLIENT_SECONDS):
+            while True:
                 await client.read_exactly(PIECE)
 
 
