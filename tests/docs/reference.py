@@ -187,10 +187,15 @@ def _format_toml(value: Any) -> str:
 
 def _describe_default(field: dataclasses.Field[Any]) -> str:
     if field.default_factory is not dataclasses.MISSING:
-        return f"default `{_format_toml(field.default_factory())}`"
-    if field.default is dataclasses.MISSING:
+        default = field.default_factory()
+    elif field.default is dataclasses.MISSING:
         return "required"
-    return "" if field.default in ("", None) else f"default `{_format_toml(field.default)}`"
+    else:
+        default = field.default
+    if default in ("", None):
+        return ""
+    value = _format_toml(default)
+    return {"[]": "list", "{}": "table"}.get(value, f"default `{value}`")
 
 
 def _describe_allowed_values(rule: KeyRule) -> str:
