@@ -49,7 +49,7 @@ def list_refusals(edit: Edit, service: RunningService) -> list[str]:
     if refusals := list(_check_environment(edit)) or list(_check_fixed_keys(edit, service)):
         return refusals
     if edit.old.adopt.service:  # the stacks own none of the resources that are checked below
-        return []
+        return list(_check_desired_count(edit, service))
     checks = (
         check_health_check,
         check_health_check_in_outages,
@@ -148,6 +148,20 @@ def _list_ecs_service_keys(configuration: Configuration) -> tuple[str, ...]:
     return _ECS_SERVICE_KEYS
 
 
+def _check_desired_count(edit: Edit, service: RunningService) -> Iterator[str]:
+    """Yield a refusal if the edit asks for a task count that a stack update can't apply."""
+    names, count = edit.old.names, edit.new.service.desired_count
+    if count == edit.old.service.desired_count or not service.is_deployed_by_codedeploy():
+        return
+    if count != service.read_desired_count():
+        yield (
+            "A stack update doesn't scale a service that CodeDeploy deploys. Set "
+            f"service.desired_count back to {edit.old.service.desired_count}, and run `aws ecs "
+            f"update-service --cluster {names.cluster} --service {names.service} --desired-count "
+            f"{count}`."
+        )
+
+
 def _check_ecs_service(edit: Edit, service: RunningService) -> Iterator[str]:
     """Yield a refusal if updating the ECS service would send an outdated deployment controller, or
     scale in by accident or unsafely. CloudFormation resends every property, even unchanged ones."""
@@ -159,6 +173,9 @@ def _check_ecs_service(edit: Edit, service: RunningService) -> Iterator[str]:
             f"Changing {and_list(changed)} would update the ECS service, whose template still "
             "specifies CodeDeploy. Undo the edit, and use `aws ecs update-service` instead."
         )
+        return
+    if refusals := list(_check_desired_count(edit, service)):
+        yield from refusals
         return
     current, configured = service.read_desired_count(), edit.new.service.desired_count
     if configured >= current:

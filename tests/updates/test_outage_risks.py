@@ -33,7 +33,8 @@ THREE_OF_FIVE_VOTE = {"service.desired_count": 5, "raft.voters": 3}
 
 
 def explain_refusal(before, changes):
-    return " ".join(list_refusals(make_edit(before, changes), FakeService(statuses=(200,) * 3)))
+    service = FakeService(statuses=(200,) * 3, by_codedeploy=False)  # so an edit can scale it
+    return " ".join(list_refusals(make_edit(before, changes), service))
 
 
 def read_advice(refusal):

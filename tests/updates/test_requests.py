@@ -145,7 +145,7 @@ def test_edit_is_refused_if_its_check_cannot_read_the_running_service(stack):
 
     stack.service.try_health_check = fail
     assert "Cannot check" in stack.send("Update", {"service.health_path": "/healthz"})
-    assert stack.send("Update", {"service.desired_count": 5}) == ""
+    assert stack.send("Update", {"service.health_grace_seconds": 90}) == ""
 
 
 def test_new_connection_settings_must_reach_a_node(stack):

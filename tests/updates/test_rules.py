@@ -11,6 +11,7 @@ import pytest
 from quorumshift.domain.errors import InvalidConfiguration
 from quorumshift.updates.model import Edit, HealthCheck, Revision
 from quorumshift.updates.rules import list_refusals
+from tests.synthesized import ROOT
 from tests.updates.services import ENGINES, FAMILY, REGISTRY, SECRETS, FakeService, make_edit
 
 MOVED = {"deployment.engine": "ecs", "deployment.moved_from_codedeploy": True}
@@ -249,10 +250,10 @@ def test_an_unrelated_edit_must_not_undo_a_scale_out():
 
 
 def test_scaling_in_requires_reconciliation():
-    seven, three = {"service.desired_count": 7}, {"service.desired_count": 3}
-    assert not explain_refusal(seven, three, desired_count=7)
+    seven, three = ENGINES["ecs"] | {"service.desired_count": 7}, {"service.desired_count": 3}
+    assert not explain_refusal(seven, three, desired_count=7, by_codedeploy=False)
     assert "would stop voters" in explain_refusal(
-        seven | {"raft.reconcile": False}, three, desired_count=7
+        seven | {"raft.reconcile": False}, three, desired_count=7, by_codedeploy=False
     )
 
 
@@ -260,3 +261,16 @@ def test_cloudformation_must_not_update_a_service_that_has_left_codedeploy():
     assert "update-service" in explain_refusal(
         MOVED, {"service.desired_count": 5}, by_codedeploy=False
     )
+
+
+@pytest.mark.parametrize("current", [3, 7])
+def test_with_codedeploy_a_new_desired_count_is_refused_with_the_command_that_scales(current):
+    refusal = explain_refusal({}, {"service.desired_count": 5}, desired_count=current)
+    command = "aws ecs update-service --cluster orders-cluster --service orders --desired-count 5"
+    assert f"`{command}`" in refusal
+
+
+def test_an_adopted_services_desired_count_can_only_follow_its_task_count():
+    edit = make_edit({}, {"service.desired_count": 5}, ROOT / "examples/adopt/quorumshift.toml")
+    assert "--desired-count 5" in " ".join(list_refusals(edit, FakeService(desired_count=3)))
+    assert not list_refusals(edit, FakeService(desired_count=5))
