@@ -44,7 +44,8 @@ class EmptyAccount(TerminalRehearsal):
         return {task.arn: task.protected for task in self.ecs.tasks() if task.pid}
 
     def list_physical_ids(self) -> dict[tuple[str, str], str]:
-        """Return the ID of every stack resource, by stack and logical ID."""
+        """Return the ID of every stack resource, by stack and logical ID. Layers are left out,
+        because one gets a new version whenever its code moves to another bucket."""
         client = self.world.client("cloudformation")
         listing = client.get_paginator("list_stack_resources")
         return {
@@ -52,6 +53,7 @@ class EmptyAccount(TerminalRehearsal):
             for stack in client.describe_stacks()["Stacks"]
             for page in listing.paginate(StackName=stack["StackName"])
             for resource in page["StackResourceSummaries"]
+            if resource["ResourceType"] != "AWS::Lambda::LayerVersion"
         }
 
     @contextmanager

@@ -74,7 +74,8 @@ def switch_to_the_cdk_and_back(account, terminal):
     terminal.update_stacks()
     assert (account.list_physical_ids(), account.list_tasks()) == before
     changes = terminal.run_for_json(INSTALL)["changes"]
-    assert {change["action"] for change in changes} == {"modify"}, changes
+    actions = {one["action"] for one in changes if one["type"] != "AWS::Lambda::LayerVersion"}
+    assert actions == {"modify"}, changes
     assert (account.list_physical_ids(), account.list_tasks()) == before
 
 
