@@ -43,6 +43,7 @@ if TYPE_CHECKING:
     from quorumshift.domain.maintenance.plan import DuePlan
     from quorumshift.domain.messages.outcome import Messages
     from quorumshift.domain.recovery.launchers import Launchers
+    from quorumshift.domain.snapshots.occasions import CompletedRestore
     from quorumshift.domain.upgrades import IrreversibleUpgrades
     from quorumshift.engines.blue_green import BlueGreen, HandoverPorts
     from quorumshift.engines.blue_green.backups import BackupLog
@@ -274,6 +275,15 @@ class Wiring:
         from quorumshift.domain.maintenance.plan import DUE, DuePlan
 
         return self.storage.journal(DuePlan, DUE, most=1)
+
+    @cached_property
+    def completed_restores(self) -> Journal[CompletedRestore]:
+        from quorumshift.domain.snapshots.occasions import (
+            COMPLETED_RESTORES_JOURNAL,
+            CompletedRestore,
+        )
+
+        return self.storage.journal(CompletedRestore, COMPLETED_RESTORES_JOURNAL, most=20)
 
     @cached_property
     def maintainer(self) -> Maintainer:

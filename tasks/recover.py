@@ -24,12 +24,13 @@ def handler(event: dict[str, Any], context: Any) -> dict[str, Any]:
 
 
 def build_recovery() -> QuorumRecovery:
-    """Return the use case, with the journal in which it records the operator's restores."""
+    """Return the use case, with the journals in which it records restores."""
     app = wiring()
     if (checks := app.recovery.checks) is None:
         return app.recovery
     choices = app.storage.journal(RestoreChoice, RESTORES_JOURNAL, most=1)
-    return replace(app.recovery, checks=replace(checks, choices=choices))
+    checks = replace(checks, choices=choices, completed=app.completed_restores)
+    return replace(app.recovery, checks=checks)
 
 
 def run_recovery(recovery: QuorumRecovery, event: dict[str, Any], context: Any) -> dict[str, Any]:

@@ -31,8 +31,8 @@ class CallerPermissions:
 COMMANDS: Mapping[tuple[str, ...], CallerPermissions] = {
     ("watch", "history"): CallerPermissions(
         "states:ListExecutions DescribeExecution GetExecutionHistory",
-        note="Grant these on the `<name>-deploy` state machine and its executions. `history "
-        "--actions` needs the same permissions as `status`.",
+        note="Grant these on the `<name>-deploy` state machine and its executions. To list "
+        "restores or `--actions`, `history` needs the same permissions as `status`.",
     ),
     ("report",): CallerPermissions(
         "ecs:DescribeTaskDefinition logs:GetLogEvents",

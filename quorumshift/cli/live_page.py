@@ -252,7 +252,12 @@ def list_buttons(progress: Progress) -> Iterator[dict[str, str]]:
             does = (terms.approve if approves else terms.reject)[pause.name]
             yield {"name": name, "label": label, "style": style, "does": does}
     if not progress.is_stopping:
-        yield {"name": "stop", "label": "Stop", "does": terms.rollback}
+        yield {
+            "name": "stop",
+            "label": "Stop and roll back",
+            "style": "danger",
+            "does": terms.rollback,
+        }
 
 
 class WebView:

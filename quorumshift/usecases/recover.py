@@ -30,6 +30,7 @@ from quorumshift.domain.recovery.quorum_recovery import (
     wait_for_empty_deployment,
 )
 from quorumshift.domain.snapshots.occasions import (
+    CompletedRestore,
     RestoreChoice,
     build_restored_snapshot_key,
     find_unsettled_safety_snapshot,
@@ -224,6 +225,8 @@ class QuorumRecovery:
         address = result.plan.address
         write_error = self.checks.raft.try_write(address) if self.checks else ""
         result = self._regrow(result)
+        if self.checks and result.plan.snapshot:
+            self.checks.record_completion(CompletedRestore(result.plan.snapshot, self.clock.now()))
         if write_error and not result.rejects_writes:
             text = f"A test write to {address} failed ({write_error}). Check the task's logs."
             result = replace(result, rejects_writes=text)

@@ -17,7 +17,11 @@ from quorumshift.domain.recovery.launchers import (
 )
 from quorumshift.domain.recovery.overwrite import refuse_overwrite
 from quorumshift.domain.recovery.quorum_recovery import RecoveryDecision, RecoveryPlan
-from quorumshift.domain.snapshots.occasions import RestoreChoice, list_default_candidates
+from quorumshift.domain.snapshots.occasions import (
+    CompletedRestore,
+    RestoreChoice,
+    list_default_candidates,
+)
 from quorumshift.domain.snapshots.refusals import (
     why_no_default,
     why_over_quota,
@@ -34,12 +38,14 @@ from quorumshift.ports.system import Journal
 class RestoreChecks:
     """``fetch_launchers`` takes the tasks' addresses. It's ``None`` for an image without our
     launcher. ``choices`` records the restores of snapshots that the operator named. It's kept
-    outside the bucket, because it's needed when a snapshot couldn't be saved there."""
+    outside the bucket, because it's needed when a snapshot couldn't be saved there. ``completed``
+    records every restore that has succeeded."""
 
     raft: Fencing
     snapshots: SnapshotStore
     fetch_launchers: Callable[[Sequence[str]], Launchers] | None = None
     choices: Journal[RestoreChoice] | None = None
+    completed: Journal[CompletedRestore] | None = None
 
     def record_choice(self, choice: RestoreChoice) -> None:
         """Record a restore before it replaces any data. A failure must not prevent the restore."""
@@ -48,6 +54,13 @@ class RestoreChecks:
                 self.choices.write(choice)
         except Exception as error:  # noqa: BLE001 # the snapshot after the restore also settles it
             logger.warning("The restore was not recorded: %s", error)
+
+    def record_completion(self, restore: CompletedRestore) -> None:
+        try:
+            if self.completed:
+                self.completed.write(restore)
+        except Exception as error:  # noqa: BLE001 # only `history` reads it
+            logger.warning("The restore will be missing from the history: %s", error)
 
     def review(
         self, plan: RecoveryPlan, cluster: ClusterObservation, *, is_default: bool

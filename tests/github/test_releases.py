@@ -95,7 +95,9 @@ def test_the_documented_workflow_is_green_only_while_its_release_serves(pipeline
     subtle = pipeline.push("c" * 40)
     is_green, summary = run_documented_workflow(pipeline, 3, subtle, passes_smoke_test=False)
     assert (is_green, pipeline.serving) == (False, good)
-    deployed, restored = re.fullmatch("✅ .*Deployed: (.*) / ✅ .*Deployed: (.*)", summary).groups()
+    deployed, restored = re.fullmatch(
+        "✅ .*Deployed: (.*) / ✅ .*Rollback deployed: (.*)", summary
+    ).groups()
     assert deployed != restored
 
     # The smoke test would now pass, but only because the good release is back.

@@ -27,7 +27,7 @@ from quorumshift.domain.reconciler.bootstrap import BootstrapRecord
 from quorumshift.domain.recovery.launchers import Launcher
 from quorumshift.domain.request.request import Request
 from quorumshift.domain.serialization import key_of, stored_fields
-from quorumshift.domain.snapshots.occasions import RestoreChoice
+from quorumshift.domain.snapshots.occasions import CompletedRestore, RestoreChoice
 from quorumshift.guard.aws.store import _JOURNALS
 from quorumshift.guard.model.alerts import LoggedAlerts
 from quorumshift.guard.model.journals import Journal
@@ -75,6 +75,7 @@ ROOT_TYPES = {
     "secret/credentials": NodeCredentials,
     "action/baseline": Baseline,
     **{f"output/{command}": document for command, document in COMMAND_OUTPUT.items()},
+    "table/restored": CompletedRestore,
     "screens/deploy": ExecutionData,
     "screens/guard": GuardPoll,
 }

@@ -174,7 +174,7 @@ CLUSTER_SUMMARY = "voters a, b; learners c; leader a, term 7; 1 of 2 healthy"
             with_observation(verdict=build_verdict(term=None, leader=None, voters=[], healthy=[])),
             "raft",
             "cluster",
-            "voters unknown; leader none, term None; 0 of 0 healthy",
+            "voters unknown; leader none, term None; health unknown",
         ),
         (with_observation(analysis={"waits": "for data"}), "metrics", "analysis", "for data"),
         (with_observation(unseen="no reply"), "error", "unseen", "Could not query AWS: no reply"),

@@ -26,7 +26,10 @@ _MOST_LISTED = 1000
 
 def add_history(command: Any) -> None:
     """Define ``quorumshift history``."""
-    command.description = "List recent deployments or the guard's recent actions, newest first."
+    command.description = (
+        "List recent deployments and snapshot restores, or the guard's recent actions, newest "
+        "first. JSON output omits the restores."
+    )
     command.epilog = "exit codes: 0 success; 1 AWS was unreachable; 2 bad usage."
     command.add_argument(
         "--limit",
@@ -53,6 +56,7 @@ def _limit(text: str) -> int:
 
 def _history(service: Service, options: argparse.Namespace) -> int:
     from quorumshift.report.read.record import fetch_record
+    from quorumshift.report.read.restores import fetch_restores
     from quorumshift.report.render.history import format_actions_page, format_history_page
 
     columns = get_page_width() if sys.stdout.isatty() else 0
@@ -62,9 +66,15 @@ def _history(service: Service, options: argparse.Namespace) -> int:
         actions = list_actions(service, options.limit or 100)
         put(options.output, actions, lambda: format_actions_page(actions, columns))
         return ExitCode.OK
-    executions = service.executions
-    records = [fetch_record(executions, one) for one in executions.newest(options.limit or 10)]
-    put(options.output, records, lambda: format_history_page(records, columns))
+    limit = options.limit or 10
+    executions = list(service.executions.newest(limit))
+    records = [fetch_record(service.executions, execution) for execution in executions]
+    since = executions[-1].started if len(executions) == limit else 0.0
+    put(
+        options.output,
+        records,
+        lambda: format_history_page(records, columns, fetch_restores(service, since)),
+    )
     return ExitCode.OK
 
 

@@ -28,6 +28,7 @@ RESTORED_FOLDER = "after-restore"
 FINAL_FOLDER = "final"
 """The folder of the final snapshots, and the key of the event that asks for one."""
 RESTORES_JOURNAL = "restores"
+COMPLETED_RESTORES_JOURNAL = "restored"
 _MAX_RECENT, _MAX_RECENT_SCHEDULED = 10, 3
 
 
@@ -68,6 +69,15 @@ class RestoreChoice:
     replace the cluster's data ``at`` these epoch seconds."""
 
     location: str
+    at: float
+
+
+@dataclass(frozen=True, slots=True)
+class CompletedRestore:
+    """Records for ``history`` that the cluster had the snapshot's data ``at`` these epoch
+    seconds."""
+
+    snapshot: SavedSnapshot
     at: float
 
 

@@ -157,6 +157,8 @@ class ExecutionRecord:
         """The result in a word or two, such as ``Rolled back``."""
         if self.ending is ExecutionResult.DEPLOYED and self.reverts:
             return "Restored"
+        if self.ending is ExecutionResult.DEPLOYED and self.is_rollback:
+            return "Rollback deployed"
         if self.ending is ExecutionResult.ROLLED_BACK and self.is_superseded:
             return "Superseded"
         return "Held" if self.is_held else RESULT_NAMES[self.ending]

@@ -200,6 +200,8 @@ class FrameSeries:
         self._observed_at = observation.at
         evidence = (verdict or assess_health(observation, self._policy)).evidence
         healthy, leader = set(evidence.healthy), evidence.leader or ""
+        if not (leader or observation.declared):  # only silence shows without a leader
+            healthy = {node.address for node in observation.voters if node.report}
         labels = {
             node.address: self._label_node(node.address, self._names[node.address])
             for node in observation.nodes
@@ -213,7 +215,7 @@ class FrameSeries:
                 "leader": labels[leader]["name"] if leader in labels else None,
                 "term": evidence.term,
                 "voters": len(observation.voters),
-                "healthy": len(healthy),
+                "healthy": len(evidence.healthy),
                 "quorum": evidence.quorum,
                 "tolerance": evidence.tolerance,
             },

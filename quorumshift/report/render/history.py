@@ -5,11 +5,13 @@ from __future__ import annotations
 import sys
 from collections.abc import Iterable, Sequence
 from datetime import UTC, datetime
+from typing import NamedTuple
 
 from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.logged_action import LoggedAction
-from quorumshift.domain.maintenance.plan import DUE
 from quorumshift.domain.messages.execution import ExecutionResult
+from quorumshift.domain.request.request import FOLLOWS
+from quorumshift.domain.snapshots.occasions import CompletedRestore
 from quorumshift.domain.text import one_line, quote_argument
 from quorumshift.report.model.execution import ExecutionRecord
 from quorumshift.report.render.record import format_elapsed
@@ -20,23 +22,50 @@ _HISTORY_HEADER = ("started", "outcome", "revision", "took", "started by", "exec
 _MAX_REQUEST_CHARACTERS = 24
 
 
-def format_history_page(records: Sequence[ExecutionRecord], width: int = 0) -> str:
-    """Format a table of executions, newest first, with any remarks below each row.
+class _Entry(NamedTuple):
+    cells: tuple[str, ...]
+    remarks: tuple[str, ...]
+
+
+def format_history_page(
+    records: Sequence[ExecutionRecord], width: int = 0, restores: Sequence[CompletedRestore] = ()
+) -> str:
+    """Format a table of executions and restores, newest first, with any remarks below each row.
 
     Columns that don't fit in ``width`` continue on further lines. A width of 0 means no limit.
     """
-    if not records:
+    entries = [*map(_describe_execution, records), *map(_describe_restore, restores)]
+    if not entries:
         return "Nothing has been deployed yet. Start with: quorumshift deploy"
+    entries.sort(key=lambda entry: entry.cells[0], reverse=True)
     width = width or sys.maxsize
-    lines, *rows = lay_out_rows([_HISTORY_HEADER, *map(_format_history_row, records)], width)
-    for row, record in zip(rows, records, strict=True):
+    lines, *rows = lay_out_rows([_HISTORY_HEADER, *(entry.cells for entry in entries)], width)
+    for row, entry in zip(rows, entries, strict=True):
         lines += row
-        lines += [
-            line
-            for text in _list_history_remarks(record)
-            for line in wrap_with_prefix("  ", text, width)
-        ]
+        for text in filter(None, entry.remarks):
+            lines += wrap_with_prefix("  ", text, width)
     return "\n".join(lines)
+
+
+def _describe_execution(record: ExecutionRecord) -> _Entry:
+    cells = (
+        record.started.replace("T", " ").removesuffix("Z"),
+        record.result_name,
+        arn_suffix(record.revision.new) if record.revision else _truncate_request(record.requested),
+        format_elapsed(record.seconds),
+        record.initiator or "-",
+        record.execution,
+    )
+    # The guard gives the same description to every deployment that it follows.
+    description = "" if record.requested == FOLLOWS else record.description
+    return _Entry(cells, (description, record.stop.describe() if record.stop else ""))
+
+
+def _describe_restore(restore: CompletedRestore) -> _Entry:
+    cells = (_format_time(restore.at), "Snapshot restored", "-", "-", "-", "-")
+    return _Entry(
+        cells, (f"from {restore.snapshot.location}, saved at {restore.snapshot.saved_at}",)
+    )
 
 
 def format_actions_page(actions: Sequence[LoggedAction], width: int = 0) -> str:
@@ -62,19 +91,15 @@ def format_actions_page(actions: Sequence[LoggedAction], width: int = 0) -> str:
 
 
 def _format_action_row(action: LoggedAction) -> tuple[str, ...]:
-    timestamp = f"{datetime.fromtimestamp(action.at, UTC):%Y-%m-%d %H:%M:%S}"
     return (
-        timestamp,
+        _format_time(action.at),
         *(one_line(text) or "-" for text in (action.action, action.node, action.by)),
         one_line(action.why),
     )
 
 
-def _list_history_remarks(record: ExecutionRecord) -> list[str]:
-    """List why an automatic node-maintenance execution started, and who stopped the execution and
-    why, where those apply."""
-    maintenance_reason = record.description if record.execution.startswith(f"{DUE}-") else ""
-    return list(filter(None, (maintenance_reason, record.stop.describe() if record.stop else "")))
+def _format_time(at: float) -> str:
+    return f"{datetime.fromtimestamp(at, UTC):%Y-%m-%d %H:%M:%S}"
 
 
 def describe_previous_rollback(records: Iterable[ExecutionRecord], image: str) -> str:
@@ -90,17 +115,6 @@ def describe_previous_rollback(records: Iterable[ExecutionRecord], image: str) -
     return (
         f"this image was rolled back when it was deployed on {minute} UTC{error_note}; "
         f"`quorumshift report {quote_argument(last.execution)}` shows what happened"
-    )
-
-
-def _format_history_row(record: ExecutionRecord) -> tuple[str, ...]:
-    return (
-        record.started.replace("T", " ").removesuffix("Z"),
-        record.result_name,
-        arn_suffix(record.revision.new) if record.revision else _truncate_request(record.requested),
-        format_elapsed(record.seconds),
-        record.initiator or "-",
-        record.execution,
     )
 
 

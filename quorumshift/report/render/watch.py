@@ -285,11 +285,13 @@ def _list_members(progress: Progress, colour: Colour) -> str:
 
 
 def _count_healthy(evidence: HealthEvidence) -> str:
-    healthy, tolerance = len(evidence.healthy), evidence.tolerance
+    healthy = len(evidence.healthy)
     if evidence.membership is MemberListSource.DECLARED:
         return f"{nodes_are(healthy)} ready"
-    requirement = "quorum unconfirmed" if tolerance is None else f"{healthy - tolerance} required"
-    return f"{healthy} of {len(evidence.voters)} voters healthy ({requirement})"
+    if evidence.tolerance is None:
+        return "no leader is confirmed, so the voters' health is unknown"
+    required = healthy - evidence.tolerance
+    return f"{healthy} of {len(evidence.voters)} voters healthy ({required} required)"
 
 
 class WatchScreen:

@@ -142,7 +142,10 @@ def test_deploy_and_rollback_replace_every_node_and_appear_in_history(cluster, s
         shape == "static"
     )
     assert cli.revisions() == OLD
-    assert cli.run(0, "history").count("Deployed") == 2
+    assert re.findall(r"(?:Rollback d|D)eployed", cli.run(0, "history")) == [
+        "Rollback deployed",
+        "Deployed",
+    ]
 
 
 def test_rollback_undoes_a_deployment_that_left_the_first_service_alone(cluster):
@@ -227,7 +230,7 @@ def test_a_second_stop_leaves_the_rollback_alone(held, shape):
 )
 def test_resume_rollback_and_deploy_each_end_a_hold(held, shape, line, revisions):
     cli = held(shape)
-    assert "Deployed" in cli.run(0, line)
+    assert ("Rollback deployed" if "rollback" in line else "Deployed") in cli.run(0, line)
     if "resume" in line:
         cli.world.watcher.wrong.pop("bad")  # the operator has overruled the alarm
     assert cli.revisions() == revisions

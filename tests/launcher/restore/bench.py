@@ -96,7 +96,7 @@ class Bench:
     policy = Policy()
 
     def __init__(self):
-        self.bucket, self.choices = Bucket(), Choices()
+        self.bucket, self.choices, self.restores = Bucket(), Choices(), Choices()
         self.stopping = set()
         self.busy = ""
         self.on_call = lambda name, moment: None
@@ -150,7 +150,9 @@ class Bench:
         )
         reconciler = SimpleNamespace(reconcile=lambda: ReconcileResult("", "They will join."))
         recovery = QuorumRecovery(observer, tasks, self.bucket, reconciler, self.clock, self.policy)
-        checks = RestoreChecks(raft, self.bucket, tasks.fetch_launchers, self.choices)
+        checks = RestoreChecks(
+            raft, self.bucket, tasks.fetch_launchers, self.choices, self.restores
+        )
         saver = SnapshotSaver(observer, self.connect_to_snapshots(), self.bucket, self.policy)
         return replace(recovery, overwriter=overwriter, checks=checks, saver=saver, **choices)
 

@@ -146,6 +146,25 @@ def test_an_unavailable_record_of_restores_needs_a_choice_but_prevents_no_restor
     assert recover(bench, snapshot_location=GOOD).done
 
 
+@pytest.mark.parametrize("is_lost", [False, True], ids=["working", "lost"])
+def test_a_restore_is_recorded_for_history_only_once_it_has_replaced_the_data(bench, is_lost):
+    damaged = bench.save(DISCARDED)
+    bench.bucket.saved[damaged] += b"!"
+    recover(bench, snapshot_location=damaged, may_overwrite=True, undo_location=GOOD)
+    assert bench.restores.written == []
+    del bench.bucket.saved[damaged]
+
+    if is_lost:
+        lose_every_task(bench)
+    assert (recover(bench) if is_lost else bench.run_command()).done
+    assert [restore.snapshot.location for restore in bench.restores.written] == [GOOD]
+
+
+def test_a_restore_succeeds_even_if_it_cannot_be_recorded_for_history(bench):
+    bench.restores.write = deny
+    assert bench.run_command().done
+
+
 def test_a_restore_succeeds_with_a_caution_if_the_restored_data_cannot_be_saved(bench):
     bench.bucket.save = deny
     result = bench.run_command()

@@ -56,7 +56,7 @@ def approve_and_stop_in_browser(config_file: Path, log_file: Path) -> None:
                 wait_for_text(page, "checks", "Approval is required")
                 click_and_confirm(page, "Approve")
                 wait_for_text(page, "says", "Shifting traffic to green")
-                click_and_confirm(page, "Stop")
+                click_and_confirm(page, "Stop and roll back")
                 wait_for_text(page, "says", "Rolled back: an operator stopped the deployment")
                 assert "Rolled back to revision sample" in get_visible_text(page, "facts")
                 assert "stopped by " in get_visible_text(page, "cause")

@@ -293,9 +293,10 @@ def test_deployment_can_be_approved_with_the_keyboard_after_a_confirmation(page:
         assert get_visible_text(page, "environment") == "Environment: prod"
         assert page.title().startswith("sample · prod · ")
         assert page.locator("#trial a").get_attribute("href") == "https://lb.example:9090"
-        looks = "all => all.map(one => getComputedStyle(one).color)"
-        # Approve, Reject and Stop each have their own colour.
-        assert len(set(page.locator("#actions button").evaluate_all(looks))) == 3
+        looks = "all => all.map(one => getComputedStyle(one)).map(s => s.color + s.backgroundColor)"
+        buttons = page.locator("#actions button, #play")
+        assert buttons.all_inner_texts() == ["Approve", "Reject", "Stop and roll back", "Replay"]
+        assert len(set(buttons.evaluate_all(looks))) == 4  # each has its own colours
         page.keyboard.press("Tab")
         assert get_focused_label(page) == "Approve"
         page.keyboard.press("Enter")
@@ -342,7 +343,7 @@ def test_tab_order_runs_from_top_to_bottom(page: Page, opened: Open) -> None:
             break
         order.append(get_focused_label(page))
         tops.append(page.evaluate(FOCUSED_SECTION_TOP))
-    assert order[:2] == ["Play", "Timeline position"]
+    assert order[:2] == ["Replay", "Timeline position"]
     assert tops == sorted(tops)
 
 

@@ -179,11 +179,13 @@ function renderCluster({ nodes, cluster, sides }) {
     if (!health) return ["The cluster has not been polled yet."];
     if (health.quorum === 0)
       return [`${health.healthy} nodes are ready. Quorum status is unknown for this server type`];
+    if (!health.leader)
+      return [element("strong", { className: "bad" }, "No leader is confirmed"), ", so the voters' health is unknown"];
     const voterSummary = `${health.healthy} of ${health.voters} ${health.voters === 1 ? "voter" : "voters"} healthy (${health.quorum} required)`;
     const tolerance = health.tolerance ?? -1;
     const toleranceText =
       tolerance < 0 ? "the quorum is unconfirmed" : tolerance === 0 ? "no more can fail" : `${tolerance} can fail`;
-    const leader = health.leader ? `. Leader: ${health.leader} (term ${health.term})` : ". No leader";
+    const leader = `. Leader: ${health.leader} (term ${health.term})`;
     return [
       `${voterSummary}, so `,
       element("strong", { className: tolerance < 1 ? "bad" : "" }, toleranceText),
@@ -567,7 +569,7 @@ let playbackTimer = 0;
 function setPlaying(shouldPlay) {
   clearInterval(playbackTimer);
   playbackTimer = 0;
-  $("play").textContent = shouldPlay ? "Pause" : "Play";
+  $("play").textContent = shouldPlay ? "Pause" : "Replay";
   if (!shouldPlay) return;
   if (isFollowingLatest) seekTo(deployment.began);
   const secondsPerTick = duration() / 200; // 200 ticks of 100 ms replay any deployment in 20 seconds
