@@ -18,8 +18,8 @@ from tests.service_lifecycle.terminal import Terminal
 class EmptyAccount(TerminalRehearsal):
     """Enter it as a context manager. It can run the service in the terminal's configuration."""
 
-    def __init__(self, terminal: Terminal) -> None:
-        super().__init__(terminal, Options(3, 1, 50, SPEED, None, terminal.file))
+    def __init__(self, terminal: Terminal, command: tuple[str, ...] = ()) -> None:
+        super().__init__(terminal, Options(3, 1, 50, SPEED, None, terminal.file, command=command))
         # AWS doesn't document this, so assume the behaviour that makes removal harder.
         self.ecs.uncertain.protects_deleted = True
 

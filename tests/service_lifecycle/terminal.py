@@ -54,12 +54,12 @@ class Terminal:
             "CDK_VALIDATION": "false",  # saves a third of the time that synthesis takes
             "PATH": os.pathsep.join(path),
         }
-        self._add_program("npx", _NPX)
+        self.add_program("npx", _NPX)
 
     def install_quorumshift(self, checkout: Path = ROOT) -> None:
         """Make ``quorumshift`` run the source in this checkout."""
         python = shlex.join(["env", f"PYTHONPATH={checkout}", sys.executable])
-        self._add_program("quorumshift", f'exec {python} -m quorumshift.cli.main "$@"')
+        self.add_program("quorumshift", f'exec {python} -m quorumshift.cli.main "$@"')
 
     def edit_configuration(self, changes: dict[str, object]) -> None:
         """Set dotted keys in ``quorumshift.toml``."""
@@ -103,7 +103,7 @@ class Terminal:
         self.run(f"{command} --output json > result.json", exit_code)
         return json.loads((self.project / "result.json").read_text())
 
-    def _add_program(self, name: str, script: str) -> None:
+    def add_program(self, name: str, script: str) -> None:
         program = self._programs / name
         program.write_text(f"#!/bin/sh\n{script}\n")
         program.chmod(0o755)

@@ -1,0 +1,125 @@
+"""Runs the commands of ``docs/blue-green/from-a-repository.md`` with the Go example.
+
+The test runs this module as a program, because a process can hold only one simulated account.
+"""
+
+import re
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from tests.docs.blocks import ROOT, iter_code_blocks
+from tests.servers.examples.github import REPOSITORY, GitHub
+from tests.servers.examples.programs import HASHICORP
+from tests.service_lifecycle.terminal import Terminal
+
+PAGE = "docs/blue-green/from-a-repository.md"
+REFUSED = 4
+WAIT_FOR_A_LEADER = """
+trap 'kill $(jobs -p) 2>/dev/null || true' EXIT
+for n in 1 2 3; do
+  until curl -s 127.0.2.$n:8081/raft/status | grep -q '"leader":"'; do
+    [ $SECONDS -lt 600 ] && sleep 0.2 || exit 1
+  done
+done
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(3600)
+def test_the_page_leads_from_a_repository_to_a_rolled_back_release(tmp_path):
+    subprocess.run([sys.executable, "-m", __name__, tmp_path], cwd=ROOT, check=True)
+
+
+def create_repository(folder):
+    """Return a terminal in a repository that has the example's source, and its GitHub."""
+    terminal = Terminal(folder)
+    terminal.install_quorumshift()
+    shutil.copytree(HASHICORP, terminal.project, dirs_exist_ok=True)
+    terminal.file.unlink()
+    github = GitHub(terminal, folder / "github")
+    terminal.run("git add --all && git commit --quiet --message 'Add the server'")
+    return terminal, github
+
+
+def push_first_image(account, terminal, command):
+    """Run the commands that ``doctor`` prints, except for Docker's."""
+    output = terminal.run(command, REFUSED)
+    for pattern in (
+        "aws iam create-open-id.*? sts.amazonaws.com",
+        r"aws ecr create.*? --region \S+",
+    ):
+        terminal.run(re.search(pattern, output)[0])
+    assert "docker push" in output
+    account.push_image("v1")
+
+
+def register_build(account, commit):
+    """Let the simulated CodeBuild build this commit, as version 2."""
+    repository = account.configuration.names.repository
+    account.aws.builds.commits[commit] = lambda tag: account.program.push(
+        account.world, repository, tag, "2", "normal"
+    ).partition("@")[2]
+
+
+def list_voters(account):
+    """Return the revision of each locked task."""
+    tasks = [task for task in account.ecs.tasks() if task.pid and task.protected]
+    return [task.task_definition["revision"] for task in tasks]
+
+
+def run_canary(account):
+    from quorumshift_rehearsal.deploying.scheduled import ScheduledExecution
+    from quorumshift_rehearsal.waiting import wait_for
+
+    names = account.configuration.names
+    canary = ScheduledExecution(account.world, names, account.aws.schedules)
+    canary.start()
+    account.aws.schedules.hold(names.canary)
+    wait_for(account.world, canary.ended, "the canary to end", 1200)
+    return canary.states()[-1]
+
+
+def main(folder):
+    from tests.service_lifecycle.empty_account import EmptyAccount  # slow to import
+    from tests.service_lifecycle.service import SETTINGS
+
+    blocks = [block.text for block in iter_code_blocks() if block.page == PAGE]
+    init, start, check, rehearse, doctor, install, *releases = blocks
+    set_variables, push, roll_back, deploy_by_hand, history = releases
+    terminal, github = create_repository(folder)
+    output = terminal.run(init)
+    assert f"deploys the release branch of {REPOSITORY}" in output
+    assert re.search(r"about \$\d+ a month", output)[0] in (ROOT / PAGE).read_text()
+    shorter_waits = ("deployment.", "raft.", "trial.", "alarms.")
+    terminal.edit_configuration({k: v for k, v in SETTINGS.items() if k.startswith(shorter_waits)})
+
+    (folder / "check.sh").write_text("\n".join((start, WAIT_FOR_A_LEADER, check)))
+    assert "12 OK, 0 SKIP, 0 FAIL" in terminal.run(f"bash -e {folder / 'check.sh'}")
+    assert "outcome Deployed" in terminal.run(rehearse)
+
+    with EmptyAccount(terminal, command=(str(terminal.project / "node"),)) as account:
+        push_first_image(account, terminal, doctor)
+        assert "3 of 3 voters are locked" in terminal.run(f"{install} --yes")
+        terminal.run(set_variables)
+        terminal.run(push)
+        register_build(account, github.read_release_commit())
+        assert github.run_push(account.world).outputs["ending"] == "deployed"
+        assert list_voters(account) == [2] * 3
+
+        assert run_canary(account) == "Deployed"  # which must not become the release to undo
+        terminal.run(roll_back)
+        assert github.run_dispatch(account.world).outputs["ending"] == "deployed"
+        assert list_voters(account) == [1] * 3
+
+        terminal.run(deploy_by_hand)
+        assert github.run_dispatch(account.world).outputs["ending"] == "deployed"
+        assert list_voters(account) == [2] * 3
+        assert "Retry with the fixed client" in terminal.run(history)
+
+
+if __name__ == "__main__":
+    main(Path(sys.argv[1]))
