@@ -25,12 +25,13 @@ import pytest
 from awsstage.core.world import World
 from awsstage.testing.machines import wait_for_execution
 from tests.rehearsal.action.action_runner import ROOT, Runner, load_action_yaml
+from tests.report.execution_data import REVISION, build_verdict
 
 pytestmark = pytest.mark.slow
 
 Machines = Callable[..., str]
 
-VERIFIED = {"verification": {"reasons": ["3 of 3 voters are healthy."]}}
+VERIFIED = {"verification": build_verdict(reasons=["3 of 3 voters are healthy."])}
 PINNED = f"registry.example/orders@sha256:{'1' * 64}"
 CREATED = {**VERIFIED, "deployment": {"id": "d-ABC", "adopted": False}}
 
@@ -127,7 +128,7 @@ def test_exit_code_and_ending_output_reflect_a_rollback_or_failure(
 def test_the_image_output_is_a_deployed_digest_or_empty(runner, machine, image, end, expected):
     definition = make_states({"Type": "Succeed"} if end == "Deployed" else make_fail_state(), end)
     revision = {"from": "orders:1", "to": "orders:2", "image": image}
-    definition["CreateDeployment"]["Result"] = {**CREATED, "revision": revision}
+    definition["CreateDeployment"]["Result"] = {**CREATED, "revision": REVISION | revision}
     runner.run(machine(definition), image="v2")
     assert runner.outputs["task-definition"] == "orders:2"
     assert runner.outputs.get("image", "") == expected
