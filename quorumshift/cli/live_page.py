@@ -79,7 +79,7 @@ class LivePage:
         """Publish an update from ``PageModel.build_update``. Unchanged values are not stored again,
         because a deployment may wait for days."""
         with self._changed:
-            known = self._whole | {key: [] for key in _GROWS}
+            known: dict[str, Any] = self._whole | {key: [] for key in _GROWS}
             more = {key: new for key, new in more.items() if key not in known or new != known[key]}
             if not more:
                 return

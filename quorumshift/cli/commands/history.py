@@ -18,7 +18,6 @@ from quorumshift.cli.service import (
     with_service,
 )
 from quorumshift.domain.errors import QuorumshiftError
-from quorumshift.domain.messages.execution import ExecutionResult
 from quorumshift.report.wrapping import get_page_width
 
 _MOST_LISTED = 1000
@@ -108,6 +107,7 @@ def add_report(command: Any) -> None:
 
 
 def _report(service: Service, options: argparse.Namespace) -> int:
+    from quorumshift.domain.messages.execution import ExecutionResult
     from quorumshift.report.model.execution import Written
     from quorumshift.report.web.page import read_page_model, remove_report_advice, render_html
     from quorumshift.report.web.sharing import shared
