@@ -154,7 +154,7 @@ def _require_no_newer_release(deployments: RollingDeployments, data: DeployState
     started = datetime.fromisoformat(data.execution.start_time).timestamp()
     records = deployments.store.records(deployments.read_state())
     for record in takewhile(lambda record: record.began > started, records):
-        is_release = not (record.rolls_back or record.only_restarts)
+        is_release = record.targets and not (record.rolls_back or record.only_restarts)
         if is_release and record.status is RecordStatus.SUCCEEDED:
             raise StoppedForAnother(
                 f"deployment {record.id} deployed another version after this execution had "

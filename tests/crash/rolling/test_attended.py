@@ -466,3 +466,12 @@ def test_invariant_checks_detect_a_planted_bug(bug, monkeypatch):
     for patch in patches:
         monkeypatch.setattr(*patch)
     assert kind in day(engine, faults)[1].kinds
+
+
+def test_a_request_is_not_refused_because_of_an_execution_that_deployed_nothing():
+    """The guard follows what is left of the stopped deployment while the new request waits."""
+    _, result = day(
+        "static,declared,outside",
+        "late@60 stop:deploy@85.6#4 replace@88.6#4 scaleOut@96.6#4 earlier@0 expire@0",
+    )
+    assert (result.wrong, result.forced, result.ends["deploy/replace"]) == ((), "", "Deployed")
