@@ -64,6 +64,13 @@ class _Generator(GenerateJsonSchema):
         default = factory() if factory else schema["default"]
         return {**self.generate_inner(schema["schema"]), "default": to_json(default)}
 
+    def dict_schema(self, schema: core_schema.DictSchema) -> JsonSchemaValue:
+        """Describe values of any type with an empty schema, like any other value, not ``true``."""
+        generated = super().dict_schema(schema)
+        if generated.get("additionalProperties") is True:
+            generated["additionalProperties"] = {}
+        return generated
+
     def generate_inner(self, schema: Any) -> JsonSchemaValue:
         """Remove the title of a class, which is its name in Python, and describe an enum by its
         values. pydantic adds those texts after calling ``enum_schema``."""
