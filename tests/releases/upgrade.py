@@ -111,7 +111,9 @@ class Upgrade(run.Rehearsal):
         (libraries / "python" / "README").write_text("The functions use the test's own.\n")
         old_reference = next((self._checkout / "docs").rglob("configuration.md")).read_text()
         overrides = {
-            k: v for k, v in self.overrides.items() if k.rpartition(".")[2] in old_reference
+            key: value
+            for key, value in self.overrides.items()
+            if f"`{key.rpartition('.')[2]}`" in old_reference
         }
         arguments = ("--config", self.options.configuration, "--overrides", json.dumps(overrides))
         subprocess.run(
