@@ -23,7 +23,6 @@ from quorumshift_rehearsal.programs.images import NEW_TAG
 from quorumshift_rehearsal.result import Outcome
 from quorumshift_rehearsal.rolling.deploying import ExternalDeployment
 from quorumshift_rehearsal.rolling.shapes import SERVICE_PER_NODE
-from quorumshift_rehearsal.samples import ETCD
 from quorumshift_rehearsal.waiting import wait_for
 from tests.rehearsal.servers.stock import LONGEST_SECONDS
 from tests.releases.upgrade import Upgrade, read_release_version
@@ -40,7 +39,8 @@ class GuardUpgrade(run.Rehearsal):
 
     def __init__(self, checkout: Path, folder: Path) -> None:
         shape = {"engine": ROLLING, "shape": SERVICE_PER_NODE}
-        super().__init__(Options(3, 20, 50, SPEED, None, ETCD.file(), **shape))
+        file = checkout / "examples" / "etcd" / "quorumshift.toml"
+        super().__init__(Options(3, 20, 50, SPEED, None, file, **shape))
         self._checkout, self._folder = checkout, folder
 
     def _assembly(self, changed):
