@@ -94,7 +94,7 @@ def hide_the_targets_writes(monkeypatch):
 
 
 def hide_the_safety_snapshot(monkeypatch):
-    monkeypatch.setattr(restore_checks, "why_no_default", lambda snapshots: "")
+    monkeypatch.setattr(restore_checks, "why_no_default", lambda *_: "")
     monkeypatch.setattr(backups, "_name_newer_safety_snapshot", lambda *_: ())
 
 
