@@ -60,8 +60,8 @@ check:
 	@sh scripts/setup.sh rehearsal infra workflows dev
 	$(RUN)/ruff check .
 	$(RUN)/ruff format --check .
-	$(RUN)/lint-imports --no-logo scripts/imports.toml
-	$(RUN)/lint-imports --no-logo scripts/mode_imports.toml
+	$(RUN)/lint-imports --no-logo --no-cache scripts/imports.toml
+	$(RUN)/lint-imports --no-logo --no-cache scripts/mode_imports.toml
 	$(RUN)/codespell -D - -D scripts/words.txt
 	$(RUN)/ty check --output-format concise
 	$(RUN)/mypy --config-file scripts/mypy.toml
