@@ -57,7 +57,7 @@ def check_stack_resources(
     """Check that the stacks' resources still exist. Before there are stacks, this adds nothing."""
     name, fact = "stack resources", facts[read_deleted]
     search = fact.value or inventory.Search((), {})
-    unreported = [item for item in search.deleted if (item.type, item.name) not in checks.missing]
+    unreported = [item for item in search.deleted if item.identity not in checks.missing]
     for advice, resources in inventory.group_by_advice(unreported, expected.profile).items():
         checks.fail(name, f"deleted outside CloudFormation: {resources}", advice)
     if reason := fact.unknown or next(iter(search.unknown.values()), ""):

@@ -75,6 +75,13 @@ class StackResource:
         return self.physical_id.rpartition(":")[2]
 
     @property
+    def identity(self) -> tuple[str, str]:
+        """The type and the name by which other checks know it. They find a listener by its port."""
+        return self.type, str(
+            self.properties.get("Port")
+        ) if self.type == types.LISTENER else self.name
+
+    @property
     def properties(self) -> Json:
         return dict(self.template["Resources"][self.logical_id].get("Properties", {}))
 

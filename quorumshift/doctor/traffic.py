@@ -27,6 +27,7 @@ from quorumshift.doctor.checks import (
 from quorumshift.doctor.deployment import DeploymentSetup, read_active, read_setup
 from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.queries import Aws, Facts, query, read_identity
+from quorumshift.doctor.resource_types import LISTENER
 from quorumshift.doctor.service import Placement, ServiceFacts, read_service
 from quorumshift.domain.deployment.existing_service import LEFT_BEHIND, SHARED_LISTENER
 
@@ -343,6 +344,7 @@ def _listeners(
             )
             fix = f"correct [adopt] or the port. {expected.advise_if_deleted()}"
             checks.fail(name, f"no listener on port {port}; {others}", fix)
+            checks.missing.add((LISTENER, str(port)))
         elif fix := _wrong_protocol(expected, name == _TEST, found):
             checks.fail(name, f"{found.protocol} on port {found.port}", fix)
         else:

@@ -17,6 +17,8 @@ def find_failures(kind, physical_id, **facts):
     template = {"Resources": {"Gone": {"Type": kind, "Properties": {"ApplicationName": "app"}}}}
     if kind == types.SECRET:
         template["Resources"]["Gone"]["Properties"]["Name"] = "app/token"
+    if kind == types.LISTENER:
+        template["Resources"]["Gone"]["Properties"]["Port"] = 9090
     stack = "arn:aws:cloudformation:us-east-1:123456789012:stack/app-deployment/1"
     deleted = list_stack_resources(stack, {"Gone": physical_id}, template)
     groups = diagnose(EXPECTED, fit(deleted=QueryResult(Search(tuple(deleted), {})), **facts))
@@ -55,6 +57,13 @@ def find_failures(kind, physical_id, **facts):
 )
 def test_a_deleted_resource_fails_only_its_own_check(check, kind, physical_id, facts):
     assert list(find_failures(kind, physical_id, **facts)) == [check]
+
+
+def test_a_deleted_listener_fails_only_its_own_check():
+    listeners = QueryResult(tuple(one for one in HEALTHY.listeners.value if one.port != 9090))
+    failures = find_failures(types.LISTENER, "arn:listener/app/app/1/2", listeners=listeners)
+    assert "test listener" in failures
+    assert STACK_RESOURCES not in failures
 
 
 def test_a_resource_is_reported_if_its_own_check_could_not_see_the_deletion():
