@@ -11,11 +11,17 @@ pytestmark = pytest.mark.extended
 OUTSIDER = "10.9.0.1"
 
 
+@pytest.fixture
+def known_limit():
+    """The limit on learners that quorumshift knows of."""
+    return 1
+
+
 @pytest.fixture(params=["codedeploy", "ecs"])
-def world(request):
+def world(request, known_limit):
     """An idle service with three voters, whose server allows one learner."""
     world = Scripted(engine=request.param)
-    world.raft.dialect = replace(world.raft.dialect, learners_in_all=1)
+    world.raft.dialect = replace(world.raft.dialect, learners_in_all=known_limit)
     with world._wired():
         world.after_seconds(10, world._keep)
         world.run_for(60)
@@ -38,6 +44,7 @@ def test_an_outside_learner_is_kept_and_reported_once(world):
     assert world.locked == world.voters == {*BLUE}
 
 
+@pytest.mark.parametrize("known_limit", [1, None])
 def test_an_outside_learner_gives_up_the_only_slot_when_a_voter_must_be_replaced(world):
     world.raft.admit(OUTSIDER, BLUE)
     world.run_for(700)

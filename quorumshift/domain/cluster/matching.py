@@ -12,7 +12,7 @@ that is labelled as a read replica counts as external even if it doesn't respond
 
 With blue/green, an unreachable member is *unrecognized* if ECS lists no stopped task at its
 address. It may be external, or a task that ECS has forgotten. Such a learner is left alone until a
-voter needs its slot. Such a voter counts as a stopped task, because a dead vote risks the quorum.
+voter may need its slot. Such a voter counts as a stopped task, since a dead vote risks the quorum.
 """
 
 from __future__ import annotations
@@ -95,8 +95,8 @@ def build_cluster_observation(
         and address not in task_addresses
     ]
     learners = [address for address in unrecognized if member_at[address].role is RaftRole.LEARNER]
-    has_free_slot = learners_in_all is None or len(replicas) + len(learners) < learners_in_all
-    if has_free_slot or _count_blue_voters(all_tasks, member_at) >= (wanted_voters or desired):
+    free_slots = None if learners_in_all is None else learners_in_all - len(replicas + learners)
+    if not _may_need_learner_slot(all_tasks, member_at, wanted_voters or desired, free_slots):
         replicas += learners
     for address in replicas:
         del member_at[address]
@@ -141,9 +141,20 @@ def build_cluster_observation(
     return replace(cluster, unsupported=unsupported, restore=view.restore)
 
 
-def _count_blue_voters(tasks: Iterable[Task], member_at: Mapping[str, RaftMember]) -> int:
-    members = (member_at.get(task.address) for task in tasks if task.colour is Colour.BLUE)
-    return sum(member is not None and member.role is RaftRole.VOTER for member in members)
+def _may_need_learner_slot(
+    tasks: Sequence[Task], member_at: Mapping[str, RaftMember], wanted: int, free_slots: int | None
+) -> bool:
+    """Whether a missing voter may be unable to join, because the learners have every slot.
+
+    If the server's limit is unknown, a slot may be needed unless green is complete. Blue then lacks
+    a voter because of the handover, which shows that a new node can join.
+    """
+    blue = [member_at.get(task.address) for task in tasks if task.colour is Colour.BLUE]
+    if sum(member is not None and member.role is RaftRole.VOTER for member in blue) >= wanted:
+        return False
+    if free_slots is None:
+        return sum(task.colour is Colour.GREEN for task in tasks) < wanted
+    return free_slots <= 0
 
 
 def _can_finish(restore: UnfinishedRestore, cluster: ClusterObservation) -> bool:

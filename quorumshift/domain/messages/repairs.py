@@ -25,7 +25,7 @@ def build_unknown_learner_notice(service: Sender, address: str) -> Notification:
     text = (
         f"The learner at {address} doesn't respond, and ECS lists no task of this service at that "
         "address, so it stays in the member list. Bring it back, or remove it if it's gone for "
-        "good. quorumshift removes it only if a voter can't be replaced without its learner slot."
+        "good. quorumshift removes it only if a replacement voter may need its learner slot."
     )
     headline = Headline(Event.OTHER, "a member outside the service is unreachable")
     return compose_notification(service, headline, DeployState(), text, (STATUS,))
