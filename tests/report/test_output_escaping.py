@@ -174,9 +174,9 @@ def test_execution_summary_history_table_and_json_escape_hostile_text(
     record = build_hostile_record(replay_with_hostile_text(name))
     print_result(records.format_record(record))
     print_result(history.format_history_page([record, record]))
-    rows = read_safe_output(capsys).splitlines()[-3:]  # the history's header and two rows
-    assert rows[0].startswith("started")
-    assert rows[1] == rows[2], "a word of one row makes no other row"
+    header, *rows = read_safe_output(capsys).splitlines()[-5:]  # each row has its description
+    assert header.startswith("started")
+    assert rows[:2] == rows[2:], "a word of one row makes no other row"
     service.put("json", record, str)
     assert json.loads(read_safe_output(capsys)) == to_json(record), "JSON tells what was said"
 

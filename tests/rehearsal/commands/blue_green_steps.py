@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextlib
 import json
 import re
+import time
 from collections import Counter
 from pathlib import Path
 from typing import Any
@@ -275,7 +276,7 @@ def post_page_action(stage: Stage, action: str) -> str:
     with contextlib.closing(WebView(service, execution)) as view:
         for event in service.executions.history(execution.id):
             view.model.add_event(event)
-        view.show(execution)
+        view.show(view.model.read_scene(execution, time.time()), [])
         address = urlsplit(view.url)
         origin = {"Origin": f"{address.scheme}://{address.netloc}"}
         request = Request(f"{view.url}/act", json.dumps({"action": action}).encode(), origin)

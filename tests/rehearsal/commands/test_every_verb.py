@@ -109,20 +109,22 @@ def a_description_of_what_runs(stage: Stage) -> None:
 
 
 def users_that_are_led_to_nobody(stage: Stage) -> None:
-    """``status`` reports that no traffic is served if the listener points at the empty target
-    group."""
+    """``status`` reports that no traffic is served if the listener doesn't forward it. The
+    reconciler would repair a listener that forwards to the empty target group."""
     pair = get_deployment_group(stage)["loadBalancerInfo"]["targetGroupPairInfoList"][0]
     (listener,) = pair["prodTrafficRoute"]["listenerArns"]
     balancer = stage.client("elbv2")
     (now,) = balancer.describe_listeners(ListenerArns=[listener])["Listeners"]
     weights = now["DefaultActions"][0]["ForwardConfig"]["TargetGroups"]
-    swapped = [{**group, "Weight": 100 - group["Weight"]} for group in weights]
-    for groups, expected in (
-        (swapped, "users      No traffic is being served: "),
-        (weights, "is serving all traffic"),
+    maintenance = {"StatusCode": "503", "ContentType": "text/plain"}
+    for action, expected in (
+        (
+            {"Type": "fixed-response", "FixedResponseConfig": maintenance},
+            "users      No traffic is being served: ",
+        ),
+        ({"Type": "forward", "ForwardConfig": {"TargetGroups": weights}}, "is serving all traffic"),
     ):
-        forward = {"Type": "forward", "ForwardConfig": {"TargetGroups": groups}}
-        balancer.modify_listener(ListenerArn=listener, DefaultActions=[forward])
+        balancer.modify_listener(ListenerArn=listener, DefaultActions=[action])
         stdout, _ = stage.run(0, "status")
         assert expected in stdout
 
@@ -211,6 +213,10 @@ def what_is_refused(stage: Stage) -> None:
     _, stderr = stage.run(2, "rollback", "--yes", "--no-approval", "--to", "sample:99")
     assert "revision 'sample:99' was not found" in stderr
     assert stage.json(0, "history") == before
+
+
+def the_state_machine_refuses_a_commit(stage: Stage) -> None:
+    """The refused execution counts as the latest release, so ``rollback`` then changes nothing."""
     source = ("--source", "somebody/else@0123456", "--description", "why")
     source = (*source, "--override-freeze", "a test", "--ignore-firing-alarms", "--allow-degraded")
     aws_options = ("--region", REGION, "--profile", "stage")
@@ -221,6 +227,7 @@ def what_is_refused(stage: Stage) -> None:
     assert document["ending"] == "refused"
     assert "builds https://github.com/example-org/sample.git" in document["cause"]
     assert document["request"]["description"] == "why"
+    assert "quorumshift rollback --to sample:1" in stage.run(4, "rollback", "--yes")[1]
 
 
 def what_a_dry_run_shows(stage: Stage) -> None:
@@ -399,9 +406,7 @@ STEPS = (
     Step(
         what_is_refused,
         uses=(
-            "deploy --task-definition --deployment-config --source --description --override-freeze",
-            "deploy --irreversible --no-irreversible --no-approval --approval-at --wait-until",
-            "deploy --config --region --profile --output --ignore-firing-alarms --allow-degraded",
+            "deploy --task-definition --deployment-config --approval-at --wait-until",
             "rollback --to --no-approval --approval-at",
         ),
     ),
@@ -434,6 +439,14 @@ STEPS = (
         uses=("deploy --approval --replace", f"reject {APPROVAL_OPTIONS}"),
     ),
     Step(what_the_pages_say, needs=(a_rollback_that_is_stopped, a_deployment_that_is_rejected)),
+    Step(
+        the_state_machine_refuses_a_commit,
+        uses=(
+            "deploy --source --description --override-freeze --irreversible --no-irreversible",
+            "deploy --config --region --profile --output --ignore-firing-alarms --allow-degraded",
+            "deploy --no-approval",
+        ),
+    ),
     Step(when_the_cluster_is_not_well, marks=SEAM),
     Step(what_is_not_deployed, marks=SEAM),
 )
