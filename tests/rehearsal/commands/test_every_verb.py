@@ -220,7 +220,7 @@ def the_state_machine_refuses_a_commit(stage: Stage) -> None:
     source = ("--source", "somebody/else@0123456", "--description", "why")
     source = (*source, "--override-freeze", "a test", "--ignore-firing-alarms", "--allow-degraded")
     aws_options = ("--region", REGION, "--profile", "stage")
-    stdout, stderr = stage.run(4, "deploy", *source, "--irreversible", "--yes", *aws_options)
+    _, stderr = stage.run(4, "deploy", *source, "--irreversible", "--yes", *aws_options)
     assert "CAUTION    this deployment is irreversible" in stderr
     usual = ("--no-irreversible", "--no-approval")
     document = stage.json(4, "deploy", *source, *usual, "--yes", *aws_options)
