@@ -14,7 +14,8 @@ from tests.synthesized import FORMAT_3, LAUNCHED, synthesized
 @pytest.mark.extended
 @pytest.mark.parametrize("release", SUPPORTED)
 def test_every_stack_output_of_a_supported_release_still_exists(release):
-    today = Template(merge_stacks(synthesized(LAUNCHED, FORMAT_3)))
+    its_format = [FORMAT_3] if release == "0.10.0" else []
+    today = Template(merge_stacks(synthesized(LAUNCHED, *its_format)))
     removed = load_recorded_interface(release)["outputs"] - today.outputs.keys()
     assert removed <= {"HandOver"}  # the changelog has the upgrade step
 
