@@ -373,6 +373,7 @@ def votes_are_locked_for_deployments_alone(patch: Patch) -> None:
     patch.setattr(VoteLocks, "keep_only_needed_locks", release)
     iteration = quorumshift.domain.handover.iteration
     patch.setattr(iteration, "with_votes_locked", lambda facts, planned: planned)
+    patch.setattr(tests.crash.world, "LONGEST_SECONDS", 600)  # the reconciler never gives up
 
 
 def locks_go_where_nobody_tells_who_votes(patch: Patch) -> None:
