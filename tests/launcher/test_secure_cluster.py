@@ -52,7 +52,8 @@ def test_a_new_cluster_admits_only_the_application_and_logs_no_secret(tmp_path):
         (tmp_path / "ca.pem").write_text(variables["QUORUMSHIFT_TLS_CA"])
         user, tls = f"--user=app:{application.password}", f"--cacert={tmp_path / 'ca.pem'}"
         put = "put", "key", "value"
-        assert run_command(build_etcdctl_command(first, user, tls, *put)).stdout == "OK\n"
+        logged_in = build_etcdctl_command(first, user, tls, "--dial-timeout=30s", *put)
+        assert run_command(logged_in).stdout == "OK\n"
         assert "user name is empty" in run_command(build_etcdctl_command(first, tls, *put)).stderr
         assert "requires TLS" in run_command(build_etcdctl_command(first, *put)).stderr
 

@@ -28,6 +28,10 @@ _REAPER_VARIABLE = "REHEARSAL_CLIENT_OF"
 _LEASE_SECONDS = 15
 _PAUSE_SECONDS = 0.2
 _CATCH_UP_SECONDS = 20.0
+_WRITE_SECONDS = 5
+"""A write that takes longer counts as failed. This is etcdctl's default."""
+_SETUP_SECONDS = 30
+"""The timeout of the other commands, which measure nothing and must succeed on a busy machine."""
 
 
 class Etcdctl:
@@ -42,7 +46,7 @@ class Etcdctl:
         if self.variables:  # no certificate names the relay. The load generator verifies them.
             self.endpoint = f"https://{self.endpoint}"
             self.variables["ETCDCTL_INSECURE_SKIP_TLS_VERIFY"] = "true"
-        self._command = [str(find_etcd().files["etcdctl"]), f"--endpoints={self.endpoint}"]
+        self._program = str(find_etcd().files["etcdctl"])
         self._watch_log = world.directory / "etcdctl-watch.log"
         self._log = world.directory / "etcdctl.log"
         self._acknowledged: set[str] = set()
@@ -59,9 +63,8 @@ class Etcdctl:
         # etcdctl prints "lease ID granted with TTL(…)".
         lease = (self._run("lease", "grant", str(_LEASE_SECONDS)) or "").split()[1:2]
         if not lease or self._run("put", _LEASED, "held", f"--lease={lease[0]}") is None:
-            raise RuntimeError(
-                f"etcdctl got no successful response from {self.endpoint}; see {self._log}"
-            )
+            error = self._log.read_text().strip().rpartition("\n")[2]
+            raise RuntimeError(f"etcdctl failed on {self.endpoint} ({error}); see {self._log}")
         # From the first revision, so that it does not matter when the watch begins.
         self._start_in_background(self._watch_log, "watch", "--rev=1", "--prefix", _PREFIX)
         self._start_in_background(
@@ -105,7 +108,13 @@ class Etcdctl:
         environment variable, and stops it even if the rehearsal gets SIGKILL."""
         self._reaper.watch(f"{_REAPER_VARIABLE}={self.endpoint}")
         variables = self.variables | {_REAPER_VARIABLE: self.endpoint}
-        self._world.processes.program([*self._command, *arguments], variables, log, log.parent)
+        command = self._build_command(arguments, _SETUP_SECONDS)
+        self._world.processes.program(command, variables, log, log.parent)
+
+    def _build_command(self, arguments: Sequence[str], seconds: int) -> list[str]:
+        """The login counts towards the dial timeout, whose default is only two seconds."""
+        timeouts = f"--dial-timeout={seconds}s", f"--command-timeout={seconds}s"
+        return [self._program, f"--endpoints={self.endpoint}", *timeouts, *arguments]
 
     def _find_missed_keys(self) -> set[str]:
         """Return the acknowledged keys that the watch hasn't reported."""
@@ -114,17 +123,16 @@ class Etcdctl:
     def _write_until_finished(self) -> None:
         while not self._finishing.wait(_PAUSE_SECONDS):
             key = f"{_PREFIX}{len(self._acknowledged) + self._failed:06d}"
-            if self._run("put", key, "written") is None:
+            if self._run("put", key, "written", seconds=_WRITE_SECONDS) is None:
                 self._failed += 1
             else:
                 self._acknowledged.add(key)
 
-    def _run(self, *arguments: str) -> str | None:
-        """Run an etcdctl command, and return its output, or ``None`` if it fails. etcdctl times out
-        after five seconds."""
+    def _run(self, *arguments: str, seconds: int = _SETUP_SECONDS) -> str | None:
+        """Run an etcdctl command, and return its output, or ``None`` if it fails."""
         with self._log.open("ab") as log:
             process = subprocess.run(
-                [*self._command, *arguments],
+                self._build_command(arguments, seconds),
                 stdout=subprocess.PIPE,
                 stderr=log,
                 env=self.variables,
