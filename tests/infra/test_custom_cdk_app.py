@@ -24,12 +24,14 @@ ORDERS = """
 [service]
 name = "orders"
 desired_count = 5
+clients = []
 [environment]
 name = "staging"
 [raft]
 tolerance = 2
 [load_balancer]
 plain_http = true
+internal = true
 """
 
 
