@@ -44,7 +44,10 @@ def check(configuration: Configuration, source: ConfigSource) -> None:
     if not configuration.service.clients or is_private(configuration):
         return
     if configuration.creates_load_balancer:
-        reason = "load_balancer.internal = false lets anyone on the internet connect"
+        problem = (
+            "the load balancer lets anyone on the internet connect. For a new private service, set "
+            "load_balancer.internal = true. Otherwise, remove service.clients"
+        )
     else:
-        reason = "the rules in your own security groups decide who can connect"
-    source.refuse("service.clients", f"has no effect, because {reason}. Remove the key")
+        problem = "the rules in your own security groups decide who can connect. Remove the key"
+    source.refuse("service.clients", f"has no effect, because {problem}")

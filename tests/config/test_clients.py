@@ -126,6 +126,12 @@ def test_the_etcd_starter_never_becomes_public_by_losing_a_line(write):
         assert "Anyone on the internet" in older.service.creation_refusal
 
 
+def test_an_older_file_that_lists_clients_is_told_how_to_become_private(write):
+    file, clients = write(f"format = 3\n{BLUE_GREEN}"), {"service.clients": [GROUP]}
+    assert "set load_balancer.internal = true" in load_expecting_error(file, clients)
+    assert get_access(load(file, clients | {"load_balancer.internal": True})) == (True, (GROUP,))
+
+
 def test_plain_init_drafts_a_private_service(write):
     text = starter.build_files("http", "orders")[starter.CONFIGURATION].decode()
     assert get_access(load(write(text))) == (True, ())
