@@ -85,6 +85,9 @@ def deploy_and_recover(account, terminal, image):
 
 
 def survive_the_loss_of_every_task(account, terminal):
+    # S3 dates objects in whole seconds, and this snapshot must be newer than `install`'s.
+    installed_at = int(time.time())
+    wait_until(lambda: int(time.time()) > installed_at, "the next second")
     event = {"execution": {"name": "release-1", "startTime": "2027-01-01T00:00:00Z"}}
     function = account.configuration.names.function("SaveSnapshot")
     account.world.client("lambda").invoke(FunctionName=function, Payload=json.dumps(event))
