@@ -3,6 +3,7 @@ the Lambda functions' real adapters. The procedures are those of docs/servers/et
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 from dataclasses import replace
 
@@ -12,6 +13,7 @@ import trustme
 from quorumshift.adapters.new_secrets import create_authority
 from quorumshift.domain.cluster.observation import RaftRole
 from quorumshift.domain.errors import Transient
+from quorumshift.servers.etcd.launcher.client import Gateway
 from quorumshift_rehearsal.programs.etcd import build_loopback_tls_variables
 from tests.etcd_releases import CURRENT, build_path
 from tests.launcher.restore.bench import GOOD, LAMBDA_SECONDS
@@ -82,6 +84,32 @@ def test_a_snapshot_with_the_launchers_earlier_password_grows_back(tmp_path):
         bench.regrow()
         assert bench.read_keys() == {"precious"}
         assert USER in find_problem(bench, *bench.list_running())
+
+
+@pytest.mark.parametrize("restored_password", ["old", "earlier"])
+def test_a_member_without_a_quorum_can_be_asked_after_another_cluster(tmp_path, restored_password):
+    """It can't issue a token, and undoing a restore needs its ID."""
+    variables = {"PATH": build_path(), USER: "root:old"}
+    for name in ("previous", "restored"):
+        (tmp_path / name).mkdir()
+    with (
+        launch_bench(tmp_path / "previous", size=2, **variables) as previous,
+        launch_bench(tmp_path / "restored", size=1, **variables) as restored,
+    ):
+        previous.enable_authentication(root="old")
+        restored.enable_authentication(root=restored_password)
+        survivor, other = previous.list_running()
+        (target,) = restored.list_running()
+
+        async def read_ids():
+            with contextlib.closing(Gateway(2379, user="root:old")) as gateway:
+                before = await gateway.members(survivor, 20)
+                previous.end_task(other)
+                await gateway.renew_token(target, 20)
+                return before.told_by, (await gateway.members(survivor, 20)).told_by
+
+        before, after = asyncio.run(read_ids())
+        assert before == after
 
 
 @pytest.mark.seam("etcd")

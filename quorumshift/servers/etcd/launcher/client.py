@@ -115,6 +115,9 @@ class Gateway:
         self._lent_user = ""
         self._token_key = token_key
         self._token = ""
+        self._accepted_tokens: dict[str, str] = {}
+        """Each member's last one. During a restore, the newest token may be the other cluster's,
+        and the previous cluster has no quorum to issue another."""
         self._rejections: dict[tuple[str, str], tuple[float, str]] = {}
         """When to try a member with a login again, and why it rejected that login."""
 
@@ -141,20 +144,37 @@ class Gateway:
         Raises :class:`Refused` or :class:`Declined`, and :class:`Invalid` when no member would
         take this request.
         """
+        request = address, path, body, method
         try:
-            return await self.send(address, path, self._headers(address), body, method)
+            return await self._send_with(self._choose_token(), *request)
         except Unauthenticated:
             if not (self._user or self._lent_user):
                 raise
+        if earlier := self._accepted_tokens.get(address):
+            with contextlib.suppress(Unauthenticated):
+                return await self._send_with(earlier, *request)
         self._token = ""  # if users were switched off, the next request goes without it
         await self._sign_in(address)
-        return await self.send(address, path, self._headers(address), body, method)
+        return await self._send_with(self._choose_token(), *request)
+
+    async def _send_with(
+        self, token: str, address: str, path: str, body: bytes, method: str
+    ) -> Any:
+        try:
+            answer = await self.send(address, path, _build_headers(address, token), body, method)
+        except Unauthenticated:
+            if self._accepted_tokens.get(address) == token:
+                del self._accepted_tokens[address]
+            raise
+        if not self._token_key:
+            self._accepted_tokens[address] = token
+        return answer
 
     async def _sign_in(self, address: str) -> None:
         try:
             await self._sign_in_as(self._user, address)
         except Unauthenticated:
-            self._token = ""
+            self._token = self._accepted_tokens[address] = ""
             if not self._lent_user:
                 raise
             await self._sign_in_as(self._lent_user, address)
@@ -180,14 +200,13 @@ class Gateway:
         A member holds a request back until its log is as long as it was when the token was issued.
         A restored cluster's log starts anew, so that cluster neither accepts nor rejects the token.
         """
-        if self._token:
+        if self._token or self._accepted_tokens.get(address):
             with contextlib.suppress(NoAnswer, TimeoutError), expect_etcd_response(address):
                 async with asyncio.timeout(seconds):
                     await self._sign_in(address)
 
-    def _headers(self, address: str) -> wire.Headers:
-        token = sign_root_token(self._token_key) if self._token_key else self._token
-        return _build_headers(address, token)
+    def _choose_token(self) -> str:
+        return sign_root_token(self._token_key) if self._token_key else self._token
 
     async def send(
         self, address: str, path: str, headers: wire.Headers, body: bytes, method: str = "POST"
