@@ -115,6 +115,6 @@ class Bucket:
         return [b"data"]
 
     def save(self, name, pieces):
-        world = self._world
+        world, size = self._world, sum(map(len, pieces))  # S3 keeps nothing if the stream fails
         self.saved.append(sum(task.set.made >= world.began for task in world.watcher.voting()))
-        return f"s3://snapshots/{name}", sum(map(len, pieces))
+        return f"s3://snapshots/{name}", size
