@@ -173,9 +173,20 @@ def is_risky(change):
     # A group's inline rules are for clients, and the listener guard covers the listeners' weights.
     if change.type == "AWS::ElasticLoadBalancingV2::Listener":
         return "DefaultActions" in properties
+    # CloudFormation changes a rule's description, and the idle timeout, without an interruption.
+    if change.type == "AWS::EC2::SecurityGroupIngress":
+        properties -= {"Description"}
+    if list_other_attributes(change.old) == list_other_attributes(change.new):
+        properties -= {"LoadBalancerAttributes"}
     return bool(
         properties - {"Tags", "TargetGroupAttributes", "NatGatewayId", "SecurityGroupIngress"}
     )
+
+
+def list_other_attributes(balancer):
+    """Return a load balancer's attributes, apart from the idle timeout."""
+    attributes = balancer.get("LoadBalancerAttributes", ())
+    return [item for item in attributes if item["Key"] != "idle_timeout.timeout_seconds"]
 
 
 def list_permissions(policy):
