@@ -48,4 +48,7 @@ def check_adoption_without_hooks(stage: Stage, file: Path) -> None:
     assert todo.count("to do:") == 1
     assert "sample-deployment" in todo  # its stacks still exist
     assert load(file).adopted_from_ecs
-    assert list_failed_doctor_checks(stage) == {"lifecycle hooks"}
+    # The nodes have no volumes, so the draft turns on snapshots, which those stacks lack.
+    assert load(file).raft.snapshot_days
+    snapshots = {"deployed stacks", "bucket for snapshots"}
+    assert list_failed_doctor_checks(stage) == {"lifecycle hooks", *snapshots}
