@@ -186,7 +186,8 @@ def format_all_snapshots(snapshots: Sequence[ListedSnapshot], command: str) -> s
         ]
         sections.append("\n".join(("Scheduled snapshots, newest first:", *lines)))
     if others:
-        sections.append("\n".join(("Other snapshots, newest first:", *_format_entries(others))))
+        heading = "Other snapshots" if scheduled else "Snapshots"
+        sections.append("\n".join((f"{heading}, newest first:", *_format_entries(others))))
     return "\n".join(("\n\n".join(sections), *_advise_restoring(command)))
 
 

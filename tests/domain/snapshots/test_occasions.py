@@ -5,7 +5,7 @@ import pytest
 from quorumshift.domain.snapshots.occasions import RestoreChoice, list_recent_snapshots
 from quorumshift.domain.snapshots.refusals import why_no_default, why_over_quota
 from quorumshift.domain.snapshots.retention import SavedSnapshot, parse_saved_at
-from quorumshift.report.backups import choose_snapshot
+from quorumshift.report.backups import choose_snapshot, format_all_snapshots
 
 
 def build_snapshot(key):
@@ -63,6 +63,11 @@ def test_scheduled_snapshots_do_not_push_a_deployments_out_of_the_list():
     scheduled = [build_snapshot(f"daily/a/{number}") for number in range(40)]
     listed = [entry.snapshot for entry in list_recent_snapshots([*scheduled, DEPLOYMENT])]
     assert listed == [*scheduled[:3], DEPLOYMENT]
+
+
+def test_a_list_without_scheduled_snapshots_does_not_call_the_rest_other():
+    text = format_all_snapshots(list_recent_snapshots([DEPLOYMENT]), "quorumshift recover")
+    assert text.startswith("Snapshots, newest first:")
 
 
 def test_the_quota_does_not_prevent_undoing_the_restore_of_a_full_cluster():
