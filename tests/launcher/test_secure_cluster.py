@@ -11,7 +11,7 @@ from quorumshift.domain.cluster.health import Decision, assess_health
 from quorumshift.domain.cluster.replica_consistency import Agreement
 from quorumshift_rehearsal.service.node import RECOVERY_PORT
 from tests.etcd_releases import CURRENT, build_path
-from tests.launcher.frames import RawClient
+from tests.launcher.frames import HEADERS, RawClient
 from tests.launcher.restore.bench import GOOD, LAMBDA_SECONDS
 from tests.launcher.restore.real import RealBench, launch_bench
 from tests.launcher.secure import PORT, Application, anonymous_client, build_secure_variables
@@ -62,20 +62,38 @@ def test_a_new_cluster_admits_only_the_application_and_logs_no_secret(tmp_path):
     assert not [name for name in secret_names if variables[f"QUORUMSHIFT_{name}"] in logs]
 
 
+def read_term(bench, address):
+    status = bench.build_client().post(address, "/v3/maintenance/status", {}, 20)
+    return int(status.body["raftTerm"])
+
+
 def test_a_grpc_client_is_not_let_in_to_fail_its_login_during_an_election(tmp_path):
     variables = build_variables()
     with launch_bench(tmp_path, **variables) as bench:
         leader = bench.find_leader()
         follower = next(address for address in bench.list_running() if address != leader)
-
-        def read_term():
-            status = bench.build_client().post(follower, "/v3/maintenance/status", {}, 20)
-            return int(status.body["raftTerm"])
-
-        old_term = read_term()
+        old_term = read_term(bench, follower)
         bench.end_task(leader)
         with RawClient(follower, variables["QUORUMSHIFT_TLS_CA"]):
-            assert read_term() > old_term
+            assert read_term(bench, follower) > old_term
+
+
+def test_a_watch_whose_client_has_another_connection_ends_only_after_the_election(tmp_path):
+    variables = build_variables()
+    with launch_bench(tmp_path, **variables) as bench:
+        leader, new_task = bench.find_leader(), bench.fleet.listening(**variables)
+        until(lambda: Application.of(variables).can_write(new_task))
+        with RawClient(new_task, variables["QUORUMSHIFT_TLS_CA"]) as client:
+            client.begin_call("Watch/Watch")
+            client.send_key(b"key", is_watch=True)
+            client.read_until(HEADERS)
+            bench.size += 1
+            bench.regrow()
+            assert client.receives_graceful_goaway()
+            old_term = read_term(bench, new_task)
+            bench.end_task(leader)
+            assert b"no longer available" in client.read_until(HEADERS)
+            assert read_term(bench, new_task) > old_term
 
 
 def take_foreign_snapshot(folder, path, *, has_users):

@@ -427,6 +427,12 @@ class View:
         with contextlib.suppress(TimeoutError):
             await asyncio.wait_for(self._confirmed.wait(), seconds)
 
+    async def member_leads(self, address: str) -> None:
+        """Return once the member at this address leads."""
+        while (leader := await self.find_leader(None)) is None or leader.address != address:
+            if leader:
+                await leader.superseded.wait()
+
     def votes(self, address: str) -> bool:
         """Whether a voter is listed at this address."""
         return any(one.address == address and not one.learner for one in self.members)

@@ -59,9 +59,7 @@ class GrpcClients:
     async def serve(self, client: Channel) -> None:
         """Serve a connection whose preface has been read."""
         upstreams = self._upstreams
-        if upstreams.security:
-            # An election fails the login that comes next, and the Go client then ends its watches.
-            await upstreams.view.confirm_leader(RETRY_SECONDS)
+        await self._delay_login()
         votes = upstreams.view.votes(upstreams.own_address)
         if (upstream := await upstreams.to_voter(self._connections)) is None:
             await http2.refuse(client, NO_MEMBER)
@@ -74,6 +72,12 @@ class GrpcClients:
                 await http2.refuse(client, NO_MEMBER)
             else:
                 await self._relay(client, upstream, votes)
+
+    async def _delay_login(self) -> None:
+        """Wait out an election. It would fail the login with which the Go client reopens its
+        watches, and the client would then end them."""
+        if self._upstreams.security:
+            await self._upstreams.view.confirm_leader(RETRY_SECONDS)
 
     async def _relay(self, client: Channel, upstream: Upstream, votes: bool) -> None:
         upstreams, server, relay = self._upstreams, upstream.channel, http2.Relay(client)
@@ -89,6 +93,8 @@ class GrpcClients:
         try:
             await first_of(*parts)
             was_drained = relay.is_drained.is_set()
+            if relay.has_leftover_streams:  # their client logs in over its other connection
+                await self._delay_login()
         finally:
             del self._relays[relay]
             relay.end()
@@ -98,7 +104,8 @@ class GrpcClients:
     async def _send_away_when_outdated(
         self, relay: http2.Relay, upstream: Upstream, votes: bool
     ) -> None:
-        """Never returns. ``votes`` is whether this task's member voted when the choice was made."""
+        """Return if the connection must also close. ``votes`` is whether this task's member voted
+        when the choice was made."""
         view, own = self._upstreams.view, self._upstreams.own_address
         if upstream.leader and upstream.address == own and not votes:
             await upstream.leader.superseded.wait()  # to gain a vote changes nothing here
@@ -109,7 +116,11 @@ class GrpcClients:
         elif not self._upstreams.is_member_leaving:
             await (view.vote_changes(own, votes) if votes else asyncio.Future())
         relay.send_away()
-        await asyncio.Future()
+        if not self._upstreams.security or upstream.address == own:
+            await asyncio.Future()
+        # If this task crashed as the leader, nothing could delay the leftover streams' logins.
+        await view.member_leads(own)
+        await relay.is_drained.wait()
 
 
 async def _end_before_login_is_stale(relay: http2.Relay, security: ClusterSecurity) -> None:

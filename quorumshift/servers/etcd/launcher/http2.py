@@ -49,6 +49,11 @@ class Relay:
         self._request_bytes_left = 0
         self._held_response = b""
 
+    @property
+    def has_leftover_streams(self) -> bool:
+        """Whether watches or leases remain here, although new calls use another connection."""
+        return self._has_goaway and bool(self._streams)
+
     def inspect_requests(self, piece: bytes) -> bytes:
         """Note the calls that begin in a piece from the client, and return the whole piece."""
         data = self._request_start + piece
