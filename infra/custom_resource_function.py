@@ -66,7 +66,7 @@ def create_function(
         "Function",
         function_name=name,
         description=description,
-        runtime=lambda_.Runtime.PYTHON_3_12,
+        runtime=lambda_.Runtime.PYTHON_3_14,
         code=code,
         handler=handler,
         timeout=Duration.seconds(timeout_seconds),
@@ -94,5 +94,5 @@ def create_function(
         ),
     )
     # Suppress cdk-nag's rule that a function must use the latest runtime.
-    accept(function, "L1", "same runtime as the other functions, supported until October 2028")
+    accept(function, "L1", "same runtime as the other functions, supported until June 2029")
     return function

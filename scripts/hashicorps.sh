@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Usage: hashicorps.sh RELEASE...
-# Builds and tests examples/http/hashicorp with the Go and hashicorp/raft versions in each of these
-# Debian releases. Requires Debian and 3 GB of temporary disk space. It doesn't require root,
-# because it only unpacks the packages.
+# Builds and tests examples/http/hashicorp with the version of hashicorp/raft in each of these
+# Debian releases. Requires Debian and Go. It doesn't require root, because it only unpacks the
+# packages.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 trap 'rm -rf .cache/hashicorp' EXIT
@@ -20,14 +20,11 @@ for release in "$@"; do
     apt=(-qq -o "Dir::Etc::SourceList=$release_dir/sources.list" -o Dir::Etc::SourceParts=-
         -o "Dir::State::Lists=$release_dir/lists" -o Dir::State::status=/dev/null -o "Dir::Cache=$release_dir")
     apt-get "${apt[@]}" update
-    apt-cache "${apt[@]}" depends --recurse --important golang-go "$raft_package" |
-        grep -E '^golang-(.*-dev|1\..*)$' | (cd "$release_dir" && xargs apt-get "${apt[@]}" download)
+    apt-cache "${apt[@]}" depends --recurse --important "$raft_package" |
+        grep -E '^golang-.*-dev$' | (cd "$release_dir" && xargs apt-get "${apt[@]}" download)
     for package in "$release_dir"/*.deb; do dpkg -x "$package" "$release_dir"; done
-    GOROOT=$(echo "$release_dir"/usr/lib/go-1.*)
-    export GOROOT GOPATH=$release_dir/usr/share/gocode QUORUMSHIFT_TEST_HASHICORP=$release_dir/node
-    echo "hashicorp/raft $(dpkg -f "$release_dir/$raft_package"_*.deb Version), $("$GOROOT/bin/go" version)"
-    "$GOROOT/bin/gofmt" -d examples/http/hashicorp | diff /dev/null -
-    "$GOROOT/bin/go" vet ./examples/http/hashicorp
-    "$GOROOT/bin/go" build -o "$QUORUMSHIFT_TEST_HASHICORP" ./examples/http/hashicorp
+    export GOPATH=$release_dir/usr/share/gocode QUORUMSHIFT_TEST_HASHICORP=$release_dir/node
+    echo "hashicorp/raft $(dpkg -f "$release_dir/$raft_package"_*.deb Version)"
+    go build -o "$QUORUMSHIFT_TEST_HASHICORP" ./examples/http/hashicorp
     .venv/bin/pytest --suite all tests/servers/examples -k 'hashicorp and not go_vet'
 done

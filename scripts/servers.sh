@@ -152,11 +152,11 @@ version_at_least() { # VERSION COMMAND...
 }
 
 ensure_java() {
-    version_at_least 17 java --version || program=java from_conda openjdk 21
+    version_at_least 25 java --version || program=java from_conda openjdk 25
 }
 
-ensure_go() { # VERSION
-    version_at_least "$1" go version || program=go from_conda go-nocgo 1.26
+ensure_go() {
+    version_at_least 1.27 go version || program=go from_conda go-nocgo 1.27
 }
 
 # Builds etcd, etcdctl and etcdutl from the Go modules that scripts/etcd/MINOR pins. They aren't
@@ -166,7 +166,7 @@ build_etcd() { # MINOR
     version=$(sed -n 's|.*go.etcd.io/etcd/server/v3 v\([0-9.]*\).*|\1|p' "$module/go.mod")
     install_dir=$servers_dir/etcd-$version
     [ -d "$install_dir" ] && return
-    ensure_go 1.26
+    ensure_go
     echo "quorumshift: building etcd $version"
     CGO_ENABLED=0 go -C "$module" build -buildvcs=false -o "$install_dir.partial/bin/" tool
     mv "$install_dir.partial/bin/server" "$install_dir.partial/bin/etcd"
@@ -182,7 +182,7 @@ for requested in "$@"; do
         extract_from_deb libzookeeper-java trixie 'usr/share/java/zookeeper*.jar' "$servers_dir/zookeeper-trixie"
         ;;
     etcd-clients)
-        ensure_go 1.26
+        ensure_go
         CGO_ENABLED=0 go -C tests/etcd_clients build -buildvcs=false -o "$servers_dir/bin/etcd-clients"
         ;;
     etcd-3.4) extract_from_deb etcd-server bookworm usr/bin/etcd "$servers_dir/etcd-3.4/bin" ;; # has no Go module
@@ -220,19 +220,19 @@ for requested in "$@"; do
         from_npm mongosh 2.12.0 # MongoDB's images include this shell, but conda-forge doesn't
         ;;
     rust)
-        if ! version_at_least 1.95 cargo --version || ! cargo clippy --version || ! cargo fmt --version; then
-            program=cargo from_conda rust 1.95
-            ln -sf ../rust-1.95/bin/{rustc,rustfmt,cargo-clippy,cargo-fmt} "$servers_dir/bin"
+        if ! version_at_least 1.100 cargo --version || ! cargo clippy --version || ! cargo fmt --version; then
+            program=cargo from_conda rust 1.100
+            ln -sf ../rust-1.100/bin/{rustc,rustfmt,cargo-clippy,cargo-fmt} "$servers_dir/bin"
         fi
         cargo build --quiet --locked --manifest-path examples/http/openraft/Cargo.toml --target-dir .tools/cargo
         ;;
     go)
-        ensure_go 1.21
+        ensure_go
         CGO_ENABLED=0 go -C examples/http/hashicorp build -buildvcs=false -o /dev/null
         ;;
     buildah) command -v buildah >/dev/null || apt_install buildah ;;
     docker-registry) from_debian docker-registry bookworm ;; # apt install would start it on all interfaces
-    aws-cdk) from_npm aws-cdk 2.1149.0 cdk ;;
+    aws-cdk) from_npm aws-cdk 2.1152.0 cdk ;;
     opentofu) sh scripts/tofu.sh ;;
     ecs-deploy) from_pypi ecs-deploy 1.17.0 '' ecs ;;
     chromium) command -v chromium google-chrome >/dev/null || apt_install chromium ;;

@@ -19,15 +19,8 @@ case " $* " in *" rehearsal "*)
     fi
 esac
 
-# Reuse the interpreter in .venv if it works. Given a different path to Python, such as a shim or a
-# symlink, uv would recreate .venv and lose the groups that other make targets installed.
-python=.venv/bin/python
-if ! "$python" -c "" 2>/dev/null; then
-    python=$(python3 scripts/which_python.py)
-fi
-
 groups=""
 for group in "$@"; do groups="$groups --group $group"; done
 # --inexact keeps the groups that other make targets installed.
 # shellcheck disable=SC2086 # $groups must split into arguments, and group names have no spaces
-exec sh scripts/uv.sh sync --quiet --locked --inexact --no-default-groups --python "$python" $groups
+exec sh scripts/uv.sh sync --quiet --locked --inexact --no-default-groups $groups

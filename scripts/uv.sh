@@ -4,13 +4,13 @@ set -eu
 cd "$(dirname "$0")/.."
 
 if ! command -v python3 >/dev/null; then
-    echo "quorumshift: Python 3.11 or newer is needed, and there is no python3 on the PATH." >&2
+    echo "quorumshift: Python 3.14 or newer is needed, and there is no python3 on the PATH." >&2
     exit 1
 fi
 python3 - <<'PYTHON'
 import platform, sys
-if sys.version_info < (3, 11):
-    sys.exit("quorumshift: Python 3.11 or newer is needed; python3 is %s." % platform.python_version())
+if sys.version_info < (3, 14):
+    sys.exit("quorumshift: Python 3.14 or newer is needed; python3 is %s." % platform.python_version())
 PYTHON
 
 uv=.tools/uv
@@ -23,4 +23,9 @@ if [ ! -x "$uv" ]; then
         python3 scripts/get_uv.py "$uv"
     fi
 fi
-UV_PYTHON_DOWNLOADS=never exec "$uv" "$@"
+
+# Name the interpreter, so that a newer Python than .python-version's works too. Reuse the one in
+# .venv, because uv would otherwise recreate .venv and lose the groups that other targets installed.
+python=.venv/bin/python
+"$python" -c "" 2>/dev/null || python=$(python3 -c 'import sys; print(sys.executable)')
+UV_PYTHON=$python UV_PYTHON_DOWNLOADS=never exec "$uv" "$@"

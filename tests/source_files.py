@@ -18,7 +18,7 @@ def list_source_files(root: Path = ROOT) -> tuple[str, ...]:
     # Only git knows a contributor's personal ignore rules, so a clone asks git.
     names = _ask_git(root) if (root / ".git").exists() else _walk(root)
     files = [name for name in names if (root / name).is_file()]
-    # A virtual environment can have any name, and before Python 3.13 it doesn't ignore itself.
+    # A virtual environment can have any name.
     environments = tuple(
         name.removesuffix("pyvenv.cfg") for name in files if name.endswith("/pyvenv.cfg")
     )

@@ -1,12 +1,10 @@
-"""Tests that the dependencies install without a compiler on every supported Python version.
-
-The README promises "Python 3.11 or newer". The tests run on only one version, so the other versions
-are checked through ``uv.lock``.
-"""
+"""Tests that the dependencies install without a compiler, and that the programs which run on a
+user's own Python work on Debian's, which is older than ours."""
 
 from __future__ import annotations
 
 import re
+import subprocess
 import tomllib
 
 import pytest
@@ -14,20 +12,19 @@ from packaging.tags import compatible_tags, cpython_tags
 from packaging.utils import parse_wheel_filename
 from packaging.version import Version
 
+from quorumshift.starter import build_launcher
 from tests.config.files import ROOT
-from tests.python_versions import MINORS
 
 pytestmark = pytest.mark.extended
 LINUX = [f"manylinux{tag}_x86_64" for tag in (1, 2010, 2014, *(f"_2_{n}" for n in range(5, 35)))]
 NEED_NO_WHEEL = {"pysyncobj", "stepfunctions", "pywin32"}
 """The first two are pure Python, and pywin32 is only installed on Windows."""
-KNOWN_MISSING_WHEELS = {15: {"orjson"}}
-"""By minor version. Only the tests need orjson, as CONTRIBUTING.md explains."""
-ONLY_ON = {"pyyaml-ft": 13}
-"""Packages that are installed on only one minor version. This one is for mutmut's parser."""
+MISSING_WHEELS = {14: set(), 15: {"orjson"}}
+"""By supported minor version. Only the tests need orjson, as CONTRIBUTING.md explains."""
+DEBIAN_PYTHON = "/usr/bin/python3"
 
 
-@pytest.mark.parametrize("minor", MINORS)
+@pytest.mark.parametrize("minor", MISSING_WHEELS)
 def test_every_locked_package_has_a_wheel(minor: int) -> None:
     python = (3, minor)
     supported_tags = {
@@ -39,13 +36,12 @@ def test_every_locked_package_has_a_wheel(minor: int) -> None:
         package["name"]
         for package in lock["package"]
         if "registry" in package["source"]
-        and ONLY_ON.get(package["name"], minor) == minor
         and not any(
             supported_tags & parse_wheel_filename(wheel["url"].rpartition("/")[2])[3]
             for wheel in package.get("wheels", ())
         )
     }
-    assert without == NEED_NO_WHEEL | KNOWN_MISSING_WHEELS.get(minor, set())
+    assert without == NEED_NO_WHEEL | MISSING_WHEELS[minor]
 
 
 def test_the_generated_code_runs_on_the_oldest_protobuf_that_is_allowed() -> None:
@@ -56,3 +52,28 @@ def test_the_generated_code_runs_on_the_oldest_protobuf_that_is_allowed() -> Non
         re.findall(r"Protobuf Python Version: (.+)", file.read_text())[0] for file in files
     ]
     assert max(map(Version, generator_versions)) <= Version(oldest)
+
+
+def run_debian_python(*arguments, **variables):
+    command = [DEBIAN_PYTHON, "-B", "-S", "-P", *arguments]
+    return subprocess.run(command, env=variables, capture_output=True, text=True)
+
+
+def test_the_action_loads_on_debians_python():
+    ran = run_debian_python("-c", "import quorumshift.cli.action.main", PYTHONPATH=str(ROOT))
+    assert ran.returncode == 0, ran.stderr
+
+
+@pytest.mark.parametrize("server", ["etcd", "zookeeper"])
+def test_the_launcher_loads_on_debians_python(tmp_path, server):
+    launcher = tmp_path / "launcher.pyz"
+    launcher.write_bytes(build_launcher(server))
+    import_everything = (
+        "import importlib, sys, zipfile\n"
+        "for name in zipfile.ZipFile(sys.argv[1]).namelist():\n"
+        "    if name.endswith('.py') and '__' not in name:\n"
+        "        print(importlib.import_module(name[:-3].replace('/', '.')).__name__)"
+    )
+    ran = run_debian_python("-c", import_everything, launcher, PYTHONPATH=str(launcher))
+    assert ran.returncode == 0, ran.stderr
+    assert f"quorumshift.servers.{server}.launcher" in ran.stdout

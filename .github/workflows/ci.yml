@@ -18,7 +18,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        python: ["3.11", "3.15"]
+        python: ["3.14", "3.15"]
     runs-on: ubuntu-24.04
     timeout-minutes: 45
     permissions:
@@ -30,14 +30,8 @@ jobs:
       - uses: actions/setup-python@e797f83bcb11b83ae66e0230d6156d7c80228e7c # v6.0.0
         with:
           python-version: ${{ matrix.python }}
-      - run: python -m venv .venv # otherwise, scripts/which_python.py may pick the system Python
       - run: make check
       - run: make test
-      - name: Extended tests that need no extra server # the seams job runs them on the oldest Python
-        if: matrix.python != '3.11'
-        run: |
-          make test-seams ARGS=unit
-          make test ARGS="--suite extended -m seam tests/rehearsal/rolling/test_rolling.py"
       - uses: actions/upload-artifact@cf430e030ddbb5b0abf93d22962f4752f3646cd9 # v7.0.2
         if: failure()
         with:
@@ -53,7 +47,7 @@ jobs:
     timeout-minutes: 45
     # scripts/servers.sh needs Debian and conda, and some servers need user namespaces.
     container:
-      image: public.ecr.aws/docker/library/python:3.11-bookworm # zizmor: ignore[unpinned-images] this job uses no secrets
+      image: public.ecr.aws/docker/library/python:3.14-bookworm # zizmor: ignore[unpinned-images] this job uses no secrets
       options: --init --privileged
       volumes: ["/usr/share/miniconda:/usr/share/miniconda"]
     permissions:
@@ -88,6 +82,9 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
           persist-credentials: false
+      - uses: actions/setup-python@e797f83bcb11b83ae66e0230d6156d7c80228e7c # v6.0.0
+        with:
+          python-version-file: .python-version
       - if: runner.os != 'Windows'
         run: make dist
       - name: Install, write the templates, and rehearse

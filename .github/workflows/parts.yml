@@ -43,7 +43,7 @@ jobs:
     timeout-minutes: 120
     # scripts/servers.sh needs Debian and conda, and some servers need user namespaces.
     container:
-      image: public.ecr.aws/docker/library/python:3.11-bookworm # zizmor: ignore[unpinned-images] this job uses no secrets
+      image: public.ecr.aws/docker/library/python:3.14-bookworm # zizmor: ignore[unpinned-images] this job uses no secrets
       options: --init --privileged
       volumes: ["/usr/share/miniconda:/usr/share/miniconda"]
     permissions:

@@ -66,7 +66,7 @@ from ..resources import NetworkResources, TrafficResources
 from .engine import EngineResources
 from .image_build import format_registry_host as image_registry
 
-_RUNTIME = lambda_.Runtime.PYTHON_3_12
+_RUNTIME = lambda_.Runtime.PYTHON_3_14
 _ARCHITECTURES = {"arm64": lambda_.Architecture.ARM_64, "x86_64": lambda_.Architecture.X86_64}
 """The supported processors. The layer (``infra/packaging/libraries.py``) is built for the same."""
 _KEEPS_FAILED_EVENTS = frozenset({*EVENT_HANDLERS, SLACK})
@@ -182,8 +182,7 @@ class Functions(Construct):
         accept(
             function,
             "L1",
-            "Lambda supports Python 3.12 until October 2028; the layer is built for the same "
-            "version",
+            "Lambda supports Python 3.14 until June 2029; the layer is built for the same version",
         )
         return function
 

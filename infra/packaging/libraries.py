@@ -25,7 +25,8 @@ REQUIREMENTS_FILE = Path(__file__).with_name("libraries.txt")
 """The ``functions`` dependency group, as ``uv export`` writes it."""
 CERTIFICATES_FILE = Path(__file__).with_name("certificates.txt")
 """The ``certificates`` group, for the one function that creates a certificate authority."""
-PYTHON = "3.12"
+PYTHON = "3.14"
+"""The Lambda runtime's version, which is the newest that the CDK offers."""
 PLATFORMS = {"arm64": "aarch64-manylinux2014", "x86_64": "x86_64-manylinux2014"}
 """Lambda's name of the processor → the platform in the names of wheels."""
 INSTALL_TIMEOUT_SECONDS = 300

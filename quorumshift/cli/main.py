@@ -142,7 +142,7 @@ class Parser(argparse.ArgumentParser):
 class _TopParser(Parser):
     """Lists the commands in groups, which argparse can't do."""
 
-    def format_help(self) -> str:
+    def format_help(self, formatter: argparse.HelpFormatter | None = None) -> str:
         sections = (
             "\n".join(
                 (f"{heading}:", *(f"    {name:<11}{summary}" for name, summary in commands.items()))

@@ -158,6 +158,11 @@ class UnsetList(tuple[str, ...]):
     ``()``."""
 
 
+class UnsetInt(int):
+    """A default that ``config.checked`` can tell apart, by identity, from an equal number. Python
+    shares one object between equal small numbers, which go up to 1,024 in Python 3.15."""
+
+
 def key(default: Any = MISSING, *, effect: Effect | None = None, **rule: Any) -> Any:
     """Return the dataclass field for a key, which is required unless it has a default.
 

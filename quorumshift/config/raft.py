@@ -27,6 +27,7 @@ from quorumshift.config.keys import (
     TLS_OFF,
     VARIABLE,
     VERIFY_FULL,
+    UnsetInt,
     UnsetList,
     key,
     keyword,
@@ -68,11 +69,11 @@ class Raft:
     """The optional features that your Raft implementation lacks: learners, leadership transfer, or
     both. Member removal isn't optional, because old voters would stay in the cluster forever. For
     ``consul``, the default is ``["transfer"]``."""
-    port: int = key(2379, effect=FIXED, **PORT)
+    port: int = key(UnsetInt(2379), effect=FIXED, **PORT)
     """The port on which each node reports its Raft status. NATS, ZooKeeper, Vault, Consul and Nomad
     default to their standard ports instead. It can be the same as ``service.port``, but then anyone
     who can reach the load balancer can also reach the membership API."""
-    peer_port: int = key(PEER_PORT, effect=FIXED, **PORT)
+    peer_port: int = key(UnsetInt(PEER_PORT), effect=FIXED, **PORT)
     """The port that the nodes use to communicate with each other. As with ``port``, the default
     depends on ``dialect``."""
     recovery_port: int = key(0, effect=FIXED, least=0, most=65535)
@@ -148,7 +149,7 @@ class Raft:
         _DEFAULTS.settle_deadline_seconds, effect=SAFE, least=1, most=600
     )
     lock_minutes: int = key(
-        _DEFAULTS.lock_minutes, effect=SAFE, least=1, most=2880, allowed="60 to 2,880"
+        UnsetInt(_DEFAULTS.lock_minutes), effect=SAFE, least=1, most=2880, allowed="60 to 2,880"
     )
     bake_before_majority: bool = key(_DEFAULTS.bake_before_majority, effect=SAFE)
     allow_unlocked: bool = key(_DEFAULTS.allow_unlocked, effect=SAFE)

@@ -13,7 +13,6 @@ import zlib
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field, replace
-from os.path import commonprefix
 from typing import Any
 
 from botocore.exceptions import ClientError
@@ -235,7 +234,9 @@ def _read_function_log_groups(
     if not wanted:
         return {}
     names = [resource.physical_id for resource in wanted]
-    prefix = commonprefix(names)  # noqa: RUF071 # the API matches characters, not path components
+    prefix = names[0]
+    while not all(name.startswith(prefix) for name in names):
+        prefix = prefix[:-1]
     groups = paginate(logs.describe_log_groups, "logGroups", logGroupNamePrefix=prefix)
     listing = look_up(lambda: {group["logGroupName"]: group for group in groups})
     found = listing.value or {}

@@ -25,7 +25,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
     execution_name = str(get_mapping(event, "execution").get("name"))
     try:
         previous = from_json(RepairLoopState, event["repair"])
-    except (KeyError, ValueError):  # the first round, or a watch that began before an upgrade
+    except KeyError, ValueError:  # the first round, or a watch that began before an upgrade
         previous = RepairLoopState(PollState.without_execution(now))
     invocation = Invocation(
         now, previous.poll, MAX_POLL_SECONDS, execution=execution_name, polls=previous.polls

@@ -42,7 +42,7 @@ SLOW_IMPORTS_FOR_COMMAND_LIST = (
 )
 def test_help_imports_no_slow_modules(arguments: tuple[str, ...], slow: tuple[str, ...]) -> None:
     code = (
-        # From Python 3.14 on, argparse itself imports dataclasses.
+        # argparse itself imports dataclasses.
         "import argparse, sys\nargparse.ArgumentParser().format_help()\ntheirs = {*sys.modules}\n"
         "from quorumshift.cli.entry import main\n"
         f"sys.argv = ['quorumshift', *{arguments!r}, '--help']\n"

@@ -113,20 +113,20 @@ def _run_matrix(schedules: int, first_seed: int, jobs: int, engines: tuple[str, 
     with multiprocessing.get_context("fork").Pool(jobs) as pool:
         for name in () if engines[0].endswith(ATTENDED) else _SINGLE_FAULTS:
             singles = Tally()
-            for part in pool.imap_unordered(
+            for batch in pool.imap_unordered(
                 _run_single_fault_batch,
                 [(name, engines[0], index, 8 * jobs) for index in range(8 * jobs)],
             ):
-                singles.merge(part)
+                singles.merge(batch)
             print(f"single {name}: {singles.text}", flush=True)
             total.merge(singles)
         seeds = Tally()
-        for part in pool.imap_unordered(
+        for batch in pool.imap_unordered(
             functools.partial(_run_seed_batch, engines), _split_seeds(first_seed, schedules)
         ):
-            for report in part.wrong:
+            for report in batch.wrong:
                 print(report, flush=True)
-            seeds.merge(part)
+            seeds.merge(batch)
             if seeds.ends.total() % 5_000 < _SEEDS_PER_BATCH:
                 print(f"{time.monotonic() - began:.0f} s, seeds: {seeds.text}", flush=True)
         total.merge(seeds)

@@ -231,7 +231,7 @@ class FaultyRaft:
         """Return the cluster's state, or a view without any members if the call fails."""
         try:
             view: RaftView = self._calls.make("raft", "observe", list(addresses))
-        except (botocore.exceptions.BotoCoreError, botocore.exceptions.ClientError):
+        except botocore.exceptions.BotoCoreError, botocore.exceptions.ClientError:
             return SILENT
         return view
 

@@ -9,7 +9,6 @@ import pytest
 
 from tests.github.push_inputs import compute_push_inputs, load_workflow_jobs
 from tests.parts.table import PARTS
-from tests.python_versions import MINORS
 
 
 def test_every_test_part_has_a_ci_job_with_the_full_git_history():
@@ -26,11 +25,6 @@ def test_all_test_parts_run_nightly_and_before_release_wheels_are_built():
     ):
         assert job["uses"] == "./.github/workflows/parts.yml"
     assert "if" not in wheels  # a condition could run the job after failed tests
-
-
-def test_ci_runs_on_the_oldest_and_newest_supported_python():
-    pythons = load_workflow_jobs("ci")["test"]["strategy"]["matrix"]["python"]
-    assert pythons == [f"3.{MINORS[0]}", f"3.{MINORS[-1]}"]
 
 
 def test_deploy_workflow_passes_the_commit_and_the_files_that_exist(tmp_path):

@@ -168,7 +168,7 @@ class Miniature:
                 "Lambda::Function",
                 FunctionName=names.function(name),
                 Role=self.role,
-                Runtime="python3.12",
+                Runtime="python3.14",
                 Handler="function.handler",
                 Timeout=60,
                 Code={"S3Bucket": {"Ref": BUCKET}, "S3Key": "code.zip"},

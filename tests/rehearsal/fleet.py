@@ -18,7 +18,7 @@ from http import client as http_client
 from http.server import BaseHTTPRequestHandler
 from pathlib import Path
 from socketserver import ThreadingTCPServer
-from typing import Any, TypeVar
+from typing import Any
 
 from awsstage.cloudmap.hosts import build_resolver_variables, write_hosts
 from awsstage.core.block import take_block
@@ -34,7 +34,6 @@ from quorumshift.servers.etcd.launcher.client import (
 from quorumshift_rehearsal.programs.images import prepare_etcd_environment
 from quorumshift_rehearsal.service.peer_files import FOLDER
 
-T = TypeVar("T")
 PEERS = "sample.sample.internal"
 TEMPLATE = {
     "QUORUMSHIFT_PEERS": PEERS,
@@ -229,7 +228,7 @@ def sees_leader(address: str) -> bool:
     return send_http_request("GET", address, "/kv/nothing")[0] == 404
 
 
-def call_etcd(question: Callable[[Gateway], Coroutine[Any, Any, T]]) -> T:
+def call_etcd[T](question: Callable[[Gateway], Coroutine[Any, Any, T]]) -> T:
     """Run an async function that takes an etcd client, from a synchronous test."""
 
     async def run() -> T:
@@ -242,7 +241,7 @@ def call_etcd(question: Callable[[Gateway], Coroutine[Any, Any, T]]) -> T:
     return asyncio.run(run())
 
 
-def until(condition: Callable[[], T | None], seconds: float = 60.0) -> T:
+def until[T](condition: Callable[[], T | None], seconds: float = 60.0) -> T:
     """Poll ``condition`` and return its first truthy result, or raise ``AssertionError`` after
     ``seconds``.
 

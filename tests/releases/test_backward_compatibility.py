@@ -219,7 +219,7 @@ def test_current_functions_accept_events_recorded_by_earlier_releases(release, f
             for old in events.pop(state, ()):
                 try:
                     real(state)(old, context)
-                except (QuorumshiftError, ClientError):
+                except QuorumshiftError, ClientError:
                     pass  # the event was parsed, but the simulation differs from the recording
                 except Exception as error:  # noqa: BLE001 # the simulation would hide it
                     misread.append(f"{state}: {error!r}")

@@ -9,7 +9,6 @@ from __future__ import annotations
 import filecmp
 import shutil
 import subprocess
-import sys
 import zipfile
 from pathlib import Path
 
@@ -140,16 +139,3 @@ def test_installed_construct_works_beside_an_apps_own_infra_package(
     assert synthesize_beside_own_packages(
         whole.bin / "python", tmp_path, ETCD, own_imports_first=own_imports_first
     )
-
-
-# The script that chooses the Python interpreter for the Makefile's virtual environment.
-
-
-SCRIPT = Path(__file__).parents[2] / "scripts/which_python.py"
-
-
-@pytest.mark.parametrize("asked", ["python3", sys.executable])
-def test_which_python_prints_a_supported_interpreter_whichever_python_runs_it(asked: str) -> None:
-    named = subprocess.run([asked, SCRIPT], capture_output=True, text=True, check=True).stdout
-    told = [named.strip(), "-c", "import sys, sqlite3, ssl; print(sys.version_info >= (3, 11))"]
-    assert subprocess.run(told, capture_output=True, text=True, check=True).stdout == "True\n"

@@ -320,10 +320,3 @@ func (m *membershipAPI) transfer(id string) (int, error) {
 func waitFor(change raft.Future) (int, error) {
 	return http.StatusServiceUnavailable, change.Error()
 }
-
-func min(a, b uint64) uint64 {
-	if a < b {
-		return a
-	}
-	return b
-}

@@ -16,7 +16,7 @@ type store struct {
 	values sync.Map
 }
 
-func (s *store) Apply(entry *raft.Log) interface{} {
+func (s *store) Apply(entry *raft.Log) any {
 	var pair [2]string
 	if err := json.Unmarshal(entry.Data, &pair); err != nil {
 		return err
@@ -35,7 +35,7 @@ type snapshot struct {
 func (s *store) Snapshot() (raft.FSMSnapshot, error) {
 	saved := snapshot{Values: map[string]string{}}
 	saved.First, saved.Committed = s.get()
-	s.values.Range(func(key, value interface{}) bool {
+	s.values.Range(func(key, value any) bool {
 		saved.Values[key.(string)] = value.(string)
 		return true
 	})
@@ -67,7 +67,7 @@ func (s snapshot) Persist(sink raft.SnapshotSink) error {
 func (s *store) handler(node *raft.Raft) http.HandlerFunc {
 	return func(writer http.ResponseWriter, request *http.Request) {
 		var err error
-		var value interface{}
+		var value any
 		switch key := request.URL.Path; {
 		case key == "/health": // passes even without a quorum, or ECS would stop the surviving tasks
 		case request.Method == http.MethodPost && key == "/snapshot":
@@ -86,6 +86,6 @@ func (s *store) handler(node *raft.Raft) http.HandlerFunc {
 			http.Error(writer, err.Error(), http.StatusServiceUnavailable)
 			return
 		}
-		_ = json.NewEncoder(writer).Encode(map[string]interface{}{"value": value})
+		_ = json.NewEncoder(writer).Encode(map[string]any{"value": value})
 	}
 }

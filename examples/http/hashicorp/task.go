@@ -48,7 +48,7 @@ func serverID(address, suffix string) raft.ServerID { return raft.ServerID(addre
 func (b *bootstrapAPI) ServeHTTP(writer http.ResponseWriter, request *http.Request) {
 	b.lock.Lock()
 	defer b.lock.Unlock()
-	status, body := http.StatusOK, map[string]interface{}{"node": b.nodeID, "data": b.raft.LastIndex() > 0}
+	status, body := http.StatusOK, map[string]any{"node": b.nodeID, "data": b.raft.LastIndex() > 0}
 	switch request.URL.Path {
 	case "/member":
 	case "/bootstrap":

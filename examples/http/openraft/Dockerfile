@@ -1,11 +1,11 @@
-FROM public.ecr.aws/docker/library/rust:1.95-slim-bookworm AS build
+FROM public.ecr.aws/docker/library/rust:1.100-slim-trixie AS build
 WORKDIR /build
 COPY Cargo.toml Cargo.lock ./
 COPY src src
 RUN cargo build --release --locked
 
 # This image has curl, which the container's health check needs.
-FROM public.ecr.aws/docker/library/buildpack-deps:bookworm-curl
+FROM public.ecr.aws/docker/library/buildpack-deps:trixie-curl
 COPY --from=build /build/target/release/kv /usr/local/bin/kv
 USER 65532:65532
 ENTRYPOINT ["kv"]

@@ -28,7 +28,7 @@ from awsstage.core.calls import (
 from awsstage.core.outage import UNAVAILABLE, Outage
 from awsstage.core.permissions import DENIED, cluster_of, denial, is_removed, needed, refusal
 from awsstage.core.quick import import_moto
-from awsstage.core.speedups import install_ast_parse_lock, install_moto_speedups
+from awsstage.core.speedups import install_moto_speedups
 from awsstage.core.unsupported import (
     INTERNAL_ERROR_CODE,
     UNSUPPORTED_ERROR_CODE,
@@ -121,7 +121,6 @@ class EmbeddedAws:
             self._settings()
             import_moto()
             install_moto_speedups()
-            install_ast_parse_lock()
             for engine in self.engines:
                 engine.install()
             gate = Gate(self.world, self.calls, self.outage, self.network)

@@ -218,7 +218,7 @@ def test_a_lambda_function_in_the_vpc_resolves_cloud_map_names(service, registry
     client.create_function(
         FunctionName=service.name,
         Role=role,
-        Runtime="python3.12",
+        Runtime="python3.14",
         Handler="code_.handler",
         Code={"ZipFile": build_zip_package({"code_.py": code})},
         VpcConfig={"SubnetIds": [service.subnets()[0]["SubnetId"]], "SecurityGroupIds": []},

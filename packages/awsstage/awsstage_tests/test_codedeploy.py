@@ -137,7 +137,7 @@ def test_a_lambda_hook_that_reports_failed_rolls_the_deployment_back(
     world = group.stage.world
     arn = world.client("lambda").create_function(
         FunctionName=f"{group.stage.name}-no",
-        Runtime="python3.11",
+        Runtime="python3.14",
         Role=make_role(world, "codedeploy:PutLifecycleEventHookExecutionStatus"),
         Handler="hook.handler",
         Code={"ZipFile": packed.getvalue()},

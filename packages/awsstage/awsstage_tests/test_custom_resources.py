@@ -58,7 +58,7 @@ def template(stack, role):
             "Lambda::Function",
             FunctionName=stack.name,
             Role=role,
-            Runtime="python3.12",
+            Runtime="python3.14",
             Handler="index.handler",
             Timeout=60,
             Code={"ZipFile": HANDLER},

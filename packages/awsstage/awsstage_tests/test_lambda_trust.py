@@ -30,7 +30,7 @@ def create_function(world, condition, network):
     world.client("lambda").create_function(
         FunctionName=name,
         Role=role["Role"]["Arn"],
-        Runtime="python3.12",
+        Runtime="python3.14",
         Handler="index.handler",
         Code={"ZipFile": build_zip_package({"index.py": ""})},
         **network,

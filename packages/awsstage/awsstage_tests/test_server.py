@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import ast
 import http.client
 import json
 import socket
@@ -18,7 +17,6 @@ import pytest
 from awsstage.core.block import Block
 from awsstage.core.calls import CallLog, iam_action, identify_operation, parse_signature
 from awsstage.core.patching import MotoChanged, check_signature
-from awsstage.core.speedups import AST_PARSE_LOCK
 from awsstage.core.world import AWS_PORT, World
 from awsstage.server import EmbeddedAws, _server
 from awsstage.testing.plugin import Functions
@@ -28,16 +26,6 @@ def test_starting_on_a_port_in_use_reports_the_address(aws: EmbeddedAws, world: 
     second = EmbeddedAws(world)
     with pytest.raises(RuntimeError, match=rf"{world.block.aws}:{AWS_PORT}.*in use"):
         second.start()
-
-
-def test_ast_parse_holds_a_lock_that_excludes_other_threads(world: World) -> None:
-    class Name:
-        def __fspath__(self) -> str:  # the parser asks for it
-            with ThreadPoolExecutor() as other:
-                assert not other.submit(AST_PARSE_LOCK.acquire, blocking=False).result()
-            return "route"
-
-    ast.parse("1", Name())
 
 
 def test_concurrent_calls_do_not_race_on_moto_state(world: World) -> None:

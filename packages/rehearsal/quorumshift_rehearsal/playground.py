@@ -112,5 +112,5 @@ def _readable(message: str) -> str:
         alarm = json.loads(message)
         description = alarm["AlarmDescription"] if alarm["NewStateValue"] == "ALARM" else ""
         return "\n".join(filter(None, (description, alarm["NewStateReason"])))
-    except (ValueError, TypeError, KeyError):
+    except ValueError, TypeError, KeyError:
         return message

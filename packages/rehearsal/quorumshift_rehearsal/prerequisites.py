@@ -111,7 +111,7 @@ def _add_function(world: World, name: str, code: Path) -> None:
     world.client("lambda").create_function(
         FunctionName=name,
         Role=make_role(world, "*"),
-        Runtime="python3.12",
+        Runtime="python3.14",
         Handler="function.handler",
         Code={"ZipFile": build_zip_package({"function.py": read_text(code, comment="#")})},
         Timeout=_MAX_CHECK_SECONDS,

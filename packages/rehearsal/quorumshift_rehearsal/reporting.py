@@ -13,7 +13,7 @@ import sys
 import threading
 from collections.abc import Callable
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Generic, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from awsstage.core.limits import wait_on
 from quorumshift.domain.serialization import from_json, to_json
@@ -21,8 +21,6 @@ from quorumshift.domain.serialization import from_json, to_json
 if TYPE_CHECKING:  # the children import this package too, and need no AWS client
     from awsstage.core.world import World
 
-S = TypeVar("S")
-R = TypeVar("R")
 
 _TAIL_LINES = 15
 
@@ -45,7 +43,7 @@ class ReporterFailed(RuntimeError):
     """The child exited or timed out. The message includes the end of its log."""
 
 
-class Reporter(Generic[S, R]):
+class Reporter[S, R]:
     """The parent's thread-safe handle on a child. ``S`` is the snapshot's dataclass, and ``R`` is
     the result's."""
 

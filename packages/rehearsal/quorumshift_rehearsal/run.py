@@ -208,7 +208,7 @@ class Rehearsal:
         try:
             self.bring_up()
             self.result = self._deploy()
-        except (KeyboardInterrupt, CannotStart):
+        except KeyboardInterrupt, CannotStart:
             raise
         except Exception as error:
             message = f"{type(error).__name__}: {error}"

@@ -497,7 +497,7 @@ class Builder:
             lambda_client.create_function,
             FunctionName=name,
             Role=role,
-            Runtime="python3.13",
+            Runtime="python3.14",
             Handler="hook.handler",
             Code={"ZipFile": build_hook_package()},
             Environment={"Variables": {"HELD": ""}},

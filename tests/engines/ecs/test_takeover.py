@@ -73,7 +73,7 @@ class Takeover:
             self._lambda.create_function(
                 FunctionName=self.prefix + to_kebab_case(name),
                 Role=shifting_service.role,
-                Runtime="python3.12",
+                Runtime="python3.14",
                 Handler="hooks.answer",
                 Code={"ZipFile": package.getvalue()},
                 Environment={"Variables": {"SAYS": "SUCCEEDED"}},

@@ -83,7 +83,7 @@ def test_function_has_its_handler_runtime_tracing_and_own_log_group(
     function = index_functions_by_name(template)[name]
     folder = "tasks.hooks" if state in HOOKS else "tasks"
     assert function["Handler"] == f"{folder}.{to_snake_case(state)}.handler"
-    assert function["Runtime"] == "python3.12"
+    assert function["Runtime"] == "python3.14"
     assert function["TracingConfig"] == {"Mode": "Active"}
     assert 10 <= function["Timeout"] <= 900
     group = template.of("AWS::Logs::LogGroup")[

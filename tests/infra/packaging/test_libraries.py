@@ -87,7 +87,7 @@ def test_the_listed_libraries_are_installed_for_lambda(checkout: Path, tmp_path:
     libraries.build_layer(checkout, tmp_path / "layer")
     (install,) = [json.loads(line) for line in (checkout / "calls").read_text().splitlines()]
     assert get_option_value(install, "--requirements") == str(libraries.REQUIREMENTS_FILE)
-    assert get_option_value(install, "--python-version") == "3.12"
+    assert get_option_value(install, "--python-version") == "3.14"
     assert get_option_value(install, "--python-platform") == "aarch64-manylinux2014"
     assert get_option_value(install, "--only-binary") == ":all:"
     assert "--require-hashes" in install
@@ -160,4 +160,4 @@ def runs_on_lambda(wheel: dict[str, Any]) -> bool:
     python, abi, platform = Path(wheel["url"]).name.removesuffix(".whl").split("-")[-3:]
     if platform != "any" and not ("manylinux" in platform and "aarch64" in platform):
         return False
-    return (abi == "none" and "py3" in python) or python == "cp312" or abi == "abi3"
+    return (abi == "none" and "py3" in python) or python == "cp314" or abi == "abi3"

@@ -69,7 +69,7 @@ def describe_grant_problem(action: str, resource: str) -> str:
     if resource == "*":
         return f"{action} on *" if allowed and action not in WILDCARD_REASONS else ""
     fits = any(
-        all(map(patterns_overlap, resource.split(":", 5), arn.split(":", 5)))
+        all(map(patterns_overlap, resource.split(":", 5), arn.split(":", 5), strict=False))
         for arn in allowed.values()
     )
     return "" if fits else f"{action} on {resource}, which is none of {sorted(allowed)}"
@@ -127,7 +127,8 @@ def list_missing_resource_types(action: str, arns: list[str]) -> list[str]:
         if kind in required
         and kind not in ALTERNATIVE_RESOURCE_TYPES
         and not any(
-            all(map(patterns_overlap, arn.split(":", 5), pattern.split(":", 5))) for arn in arns
+            all(map(patterns_overlap, arn.split(":", 5), pattern.split(":", 5), strict=False))
+            for arn in arns
         )
     ]
 

@@ -70,7 +70,7 @@ def handover(world: World, role: str, functions: Functions, hold: Path) -> str:
     world.client("lambda").create_function(
         FunctionName=watchdog,
         Role=role,
-        Runtime="python3.12",
+        Runtime="python3.14",
         Handler="tasks.watchdog.handler",
         Code={"ZipFile": build_lambda_zip()},
         Timeout=20,

@@ -20,7 +20,7 @@ def test_silenced_hook_returns_in_progress_on_every_later_call(world: World, rol
     client.create_function(
         FunctionName=function,
         Role=role,
-        Runtime="python3.12",
+        Runtime="python3.14",
         Handler=f"{get_handler_module(SILENT_HOOK)}.handler",
         Code={"ZipFile": build_zip_package({file: code})},
     )

@@ -70,7 +70,7 @@ class Service:
     def is_one_cluster(self):
         try:
             return [*map(self.server.count_members, self.list_addresses())] == [SIZE] * SIZE
-        except (OSError, HTTPException):
+        except OSError, HTTPException:
             return False
 
     def run(self, *arguments, exit_code=0):

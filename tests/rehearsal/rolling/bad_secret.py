@@ -95,7 +95,7 @@ def has_secret(task, value):
     """Whether the task's process has started with this value."""
     try:
         variables = Path(f"/proc/{task.pid}/environ").read_bytes().split(b"\0")
-    except (FileNotFoundError, ProcessLookupError):  # it has just ended
+    except FileNotFoundError, ProcessLookupError:  # it has just ended
         return False
     return f"{VARIABLE}={value}".encode() in variables
 

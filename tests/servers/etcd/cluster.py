@@ -271,7 +271,7 @@ class EtcdBench:
     def _call(self, via: str, path: str, body: dict[str, Any]) -> dict[str, Any] | None:
         try:
             answer = self.client.post(via, path, body, 1.0)
-        except (NotSent, NoReply):
+        except NotSent, NoReply:
             return None
         return dict(answer.body) if answer.ok else None
 

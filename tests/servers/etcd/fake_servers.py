@@ -89,7 +89,7 @@ def build_lossy_http_proxy(
         path, body = read_http_request(connection)
         try:
             response = client.post(etcd_address, path, json.loads(body), 3)
-        except (NotSent, NoReply):
+        except NotSent, NoReply:
             return
         if path.endswith(("/status", "/list")):
             connection.sendall(

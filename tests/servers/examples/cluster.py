@@ -165,7 +165,7 @@ class ExampleBench(abc.ABC):
     ) -> JsonResponse | None:
         try:
             return post(address, port, path, body, REQUEST_TIMEOUT, method=method, strict=False)
-        except (NotSent, NoReply):
+        except NotSent, NoReply:
             return None
 
 

@@ -261,7 +261,7 @@ class NatsBench:
                     reconnect_time_wait=0.05,
                 )
                 return await work(connection.jetstream(timeout=1))
-            except (nats.errors.Error, OSError):
+            except nats.errors.Error, OSError:
                 return None
             finally:
                 await connection.close()

@@ -214,7 +214,7 @@ class Ensemble:
                 with contextlib.suppress(NodeExistsError):
                     session.call(Create(f"/{key}", b"", OPEN_ACL_UNSAFE, 0))
                 session.call(SetData(f"/{key}", value.encode(), -1))
-        except (CallFailed, ZookeeperError):
+        except CallFailed, ZookeeperError:
             return False
         return True
 

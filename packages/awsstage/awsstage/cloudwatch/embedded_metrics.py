@@ -20,7 +20,7 @@ def extract_metrics(lines: Iterable[str]) -> None:
             continue
         try:
             metric_data = list(_parse_metric_data(json.loads(line)))
-        except (ValueError, LookupError, TypeError, OverflowError):
+        except ValueError, LookupError, TypeError, OverflowError:
             continue
         for namespace, datum in metric_data:
             cloudwatch_backends[ACCOUNT][REGION].put_metric_data(namespace, [datum])

@@ -147,9 +147,6 @@ class BuildsEngine:
                 if build_id in engine._builds
             ]
 
-        def list_builds_for_project(self: Any, project_name: str) -> list[str]:
-            return list(reversed(self.build_history.get(project_name, [])))
-
         def stop_build(self: Any, build_id: str) -> dict[str, Any]:
             engine.stop_build(build_id)
             return engine.describe_build(build_id, self)
@@ -165,8 +162,6 @@ class BuildsEngine:
         setattr(CodeBuildResponse, update_project.__name__, update_project)  # moto lacks it
         original_start_build = patch_moto(CodeBuildResponse, "start_build", start_build, "self")
         patch_moto(CodeBuildBackend, "batch_get_builds", batch_get_builds, "self ids")
-        name = "list_builds_for_project"
-        patch_moto(CodeBuildBackend, name, list_builds_for_project, "self project_name")
         patch_moto(CodeBuildBackend, "stop_build", stop_build, "self build_id")
 
     def start(self) -> None:

@@ -158,6 +158,6 @@ def _match_rest_operation(environ: Mapping[str, Any], signing_name: str) -> str:
     service = _BOTOCORE_NAME.get(signing_name, signing_name or "s3")  # assume S3 if unsigned
     try:
         operation_model, _ = router(service).match(Request(dict(environ)))
-    except (HTTPException, NotImplementedError, UnknownServiceError):
+    except HTTPException, NotImplementedError, UnknownServiceError:
         return ""
     return str(operation_model.name)

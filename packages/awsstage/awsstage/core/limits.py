@@ -73,7 +73,9 @@ def wait_on(condition: threading.Condition, predicate: Callable[[], bool], secon
     return True
 
 
-def communicate(process: subprocess.Popen[AnyStr], seconds: float) -> tuple[AnyStr, AnyStr]:
+def communicate[AnyStr: (bytes, str)](
+    process: subprocess.Popen[AnyStr], seconds: float
+) -> tuple[AnyStr, AnyStr]:
     """Like ``process.communicate``, but with a :class:`LoadAwareTimeout`. Kills the process before
     raising ``TimeoutExpired``."""
     limit = LoadAwareTimeout(seconds)

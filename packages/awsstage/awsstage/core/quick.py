@@ -100,7 +100,7 @@ def _regions_without_models() -> None:
 
 
 def _models_of_one_kind() -> None:
-    """Put right what moto 5.2.5 does not do safely in several threads: its ``operation_model`` is
+    """Put right what moto 5.2.7 does not do safely in several threads: its ``operation_model`` is
     cached under the key of botocore's, which it calls. So for a moment the cache holds botocore's
     model, and a request that finds it there ends with "no attribute 'http_trait'"."""
     from botocore.model import ServiceModel as Botocores

@@ -2,12 +2,10 @@
 
 from __future__ import annotations
 
-import ast
 import copy
 import functools
 import inspect
 import marshal
-import threading
 import types
 from typing import Any
 
@@ -97,25 +95,3 @@ def _build_caching_getter(original: Any) -> Any:
         return None
 
     return get_value
-
-
-# Only one thread at a time may use Python's parser.
-#
-# Debian 12's Python 3.11.2 may raise `SystemError` when two threads are in `ast.parse` at once
-# (CPython's issue 106905). moto's routes are parsed at the first call of a service, in the thread
-# of that call, and the alarms parse their metric math in another.
-
-
-AST_PARSE_LOCK = threading.RLock()
-_ORIGINAL_AST_PARSE = ast.parse
-
-
-@functools.wraps(_ORIGINAL_AST_PARSE)
-def _parse_with_lock(*args: Any, **kwargs: Any) -> Any:
-    with AST_PARSE_LOCK:
-        return _ORIGINAL_AST_PARSE(*args, **kwargs)
-
-
-def install_ast_parse_lock() -> None:
-    """Make every later ``ast.parse`` call in this process take the lock."""
-    vars(ast)["parse"] = _parse_with_lock

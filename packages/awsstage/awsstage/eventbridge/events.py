@@ -120,7 +120,7 @@ def _get_at_path(event: Any, path: str) -> Any:
         key = segment[1] or segment[3] or int(segment[2])
         try:
             value = value[key]
-        except (KeyError, IndexError, TypeError):
+        except KeyError, IndexError, TypeError:
             return None
         rest = rest[segment.end() :]
     return value
@@ -215,6 +215,7 @@ class EventsEngine:
     def install(self) -> None:
         """Patch moto's rules to use :func:`deliver`, and to reject unsupported targets and
         schedules."""
+        from moto.core.utils import unix_time
         from moto.events.models import Rule
 
         world = self.world
@@ -222,7 +223,7 @@ class EventsEngine:
         def send_to_targets(self: Any, original_event: Any, transform_input: bool = True) -> None:
             event = {k: v for k, v in original_event.items() if k != "ingestion-time"}
             if not isinstance(event["time"], str):
-                event["time"] = format_epoch_time(float(event["time"]))
+                event["time"] = format_epoch_time(unix_time(event["time"]))
             deliver(world, self, event)
 
         def put_targets(self: Any, targets: list[dict[str, Any]]) -> None:

@@ -284,11 +284,11 @@ class ScheduleExpression:
         day = moment.astimezone(self.zone).date()
         for _ in range(366 * _MAX_SEARCH_YEARS):
             if cron.falls_on(day):
-                for time in cron.times():
-                    local = datetime.combine(day, time, self.zone)
+                for time_of_day in cron.times():
+                    local = datetime.combine(day, time_of_day, self.zone)
                     utc = local.astimezone(UTC)
                     # A local time that daylight saving skips doesn't survive the round trip.
-                    if utc > moment and utc.astimezone(self.zone).time() == time:
+                    if utc > moment and utc.astimezone(self.zone).time() == time_of_day:
                         return utc
             day += timedelta(days=1)
         return None

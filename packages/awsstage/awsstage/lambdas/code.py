@@ -68,7 +68,7 @@ class PackageCache:
         if content not in self._compiled:
             try:
                 code = compile(content, source, "exec", dont_inherit=True)
-            except (SyntaxError, ValueError):
+            except SyntaxError, ValueError:
                 return None
             source_hash = importlib.util.source_hash(content)
             header = importlib.util.MAGIC_NUMBER + _UNCHECKED_HASH + source_hash

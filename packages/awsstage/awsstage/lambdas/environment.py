@@ -191,7 +191,7 @@ class Environment:
         except TimeoutError:
             message = f"RequestId: {request_id} Error: Task timed out after {seconds:.2f} seconds"
             return build_fatal_response("Sandbox.Timedout", message)
-        except (Died, OSError):
+        except Died, OSError:
             message = f"RequestId: {request_id} Error: Runtime exited without providing a reason"
             return build_fatal_response("Runtime.ExitError", message)
         return RuntimeResponse(response["payload"], response["failed"], response["peakMb"])

@@ -27,13 +27,13 @@ class InProcessStepFunctions:
 def _call_moto(operation: str, parameters: dict[str, Any]) -> dict[str, Any]:
     """Call moto's handler with a minimal stand-in for the request, and raise errors as botocore
     does."""
-    from moto.core.exceptions import AWSError
+    from moto.core.exceptions import ServiceException
     from moto.stepfunctions.responses import StepFunctionResponse, get_backend
 
     backend = get_backend(ACCOUNT, REGION)
     request = SimpleNamespace(_get_param=parameters.get, stepfunction_backend=backend)
     try:
         return dict(getattr(StepFunctionResponse, operation)(request).result)
-    except AWSError as error:
-        details = {"Code": str(error.TYPE), "Message": error.message}
+    except ServiceException as error:
+        details = {"Code": error.code, "Message": error.message}
         raise ClientError({"Error": details}, operation) from error

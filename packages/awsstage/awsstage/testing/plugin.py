@@ -75,7 +75,7 @@ def functions(world: World, role: str) -> Functions:
             world.client("lambda").create_function(
                 FunctionName=names[handler],
                 Role=role,
-                Runtime="python3.12",
+                Runtime="python3.14",
                 Handler=f"handlers.{handler}",
                 Code={"ZipFile": package},
                 Timeout=timeout,

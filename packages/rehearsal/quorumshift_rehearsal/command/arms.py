@@ -190,7 +190,7 @@ def main() -> int:
     def run_arm() -> int:
         try:
             return _run_arm_here(_choose_modes(options)[options.way], options)
-        except (KeyboardInterrupt, Interrupted):
+        except KeyboardInterrupt, Interrupted:
             return ExitCode.INTERRUPTED  # the parent prints the message
 
     return run_reporting_errors(run_arm, options.debug)

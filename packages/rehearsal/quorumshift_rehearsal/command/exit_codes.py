@@ -49,7 +49,7 @@ def run_reporting_errors(action: Callable[[], int], debug: bool = False) -> int:
         return action()
     except (InvalidConfiguration, CannotStart) as error:
         return report_exit("rehearse", error, ExitCode.USAGE)
-    except (KeyboardInterrupt, Interrupted):
+    except KeyboardInterrupt, Interrupted:
         return report_exit(
             "rehearse",
             "interrupted; all of the rehearsal's processes were stopped",

@@ -8,7 +8,7 @@ import hashlib
 import json
 import sys
 from collections.abc import Iterable
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 import aiohttp
 
@@ -103,11 +103,7 @@ class ReadBackCounts(Protocol):
         """The number of acknowledged writes that couldn't be checked in time."""
 
 
-S = TypeVar("S")
-C = TypeVar("C", bound=ReadBackCounts)
-
-
-def collect_final_result(
+def collect_final_result[S, C: ReadBackCounts](
     child: Reporter[S, C], url: str, noun: str, log_owner: str, *, quorum: bool
 ) -> C:
     """Ask the child process to stop and read its writes back, and return its result.

@@ -279,7 +279,7 @@ def _explain_bad_response(
         return None
     try:
         value = protocol.value(json.loads(body))
-    except (ValueError, LookupError):
+    except ValueError, LookupError:
         return f"{status}, but the response body is unexpected: {body[:200]!r}"
     return None if value == expected else f"{status}, but the value is wrong: {value[:50]!r}"
 
@@ -288,7 +288,7 @@ def _parse_error(body: bytes) -> str:
     """Return the body's ``error`` field, so that equal failures are grouped, or else its start."""
     try:
         return str(json.loads(body)["error"])
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         return body[:200].decode(errors="replace")
 
 

@@ -96,6 +96,6 @@ def _read_version(program: Path) -> tuple[int, ...]:
             [program, "--version"], stdout=subprocess.PIPE, stderr=subprocess.DEVNULL
         ) as process:
             output, _ = communicate(process, _VERSION_TIMEOUT_SECONDS)
-    except (OSError, subprocess.TimeoutExpired):
+    except OSError, subprocess.TimeoutExpired:
         return ()
     return parse_version_output(output.decode(errors="replace"))

@@ -77,12 +77,7 @@ class LinkEnd(asyncio.Protocol):
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         assert isinstance(transport, asyncio.Transport)
         self.transport = transport
-        # Before Python 3.11.4, asyncio begins to read right after this, paused or not (gh-103607).
-        asyncio.get_running_loop().call_soon(self._pause_and_report_ready)
-
-    def _pause_and_report_ready(self) -> None:
-        assert self.transport is not None
-        self.transport.pause_reading()
+        transport.pause_reading()
         self._ready()
 
     def connection_lost(self, exc: Exception | None) -> None:

@@ -126,7 +126,7 @@ def has_socket_open(pid: int, name: str) -> bool:
     folder = f"/proc/{pid}/fd"
     try:
         return any(_read_symlink(f"{folder}/{fd}") == name for fd in os.listdir(folder))
-    except (FileNotFoundError, ProcessLookupError, PermissionError):
+    except FileNotFoundError, ProcessLookupError, PermissionError:
         return False
 
 

@@ -7,12 +7,9 @@ import contextlib
 import functools
 import threading
 from collections.abc import Callable
-from typing import TypeVar
-
-T = TypeVar("T")
 
 
-async def run_in_daemon_thread(call: Callable[[], T]) -> T:
+async def run_in_daemon_thread[T](call: Callable[[], T]) -> T:
     """Run ``call`` in a new daemon thread, and return its result.
 
     Python waits for the event loop's thread pool at exit, so using the pool would let an

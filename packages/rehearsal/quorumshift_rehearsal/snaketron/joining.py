@@ -15,7 +15,7 @@ from google.protobuf.message import Message
 
 from quorumshift.servers.snaketron import game_relay_pb2 as pb
 from quorumshift_rehearsal.service.core import Core
-from quorumshift_rehearsal.snaketron.peers import NoPeer, Peers, Reply
+from quorumshift_rehearsal.snaketron.peers import NoPeer, Peers
 from quorumshift_rehearsal.snaketron.raft import Raft, RaftDown
 from quorumshift_rehearsal.snaketron.refusals import NOT_THE_LEADER
 from quorumshift_rehearsal.snaketron.settings import Settings
@@ -100,7 +100,9 @@ class Joining:
             "promotion", response.promoted, response.reason
         )
 
-    async def _call_leader(self, method: str, request: Message, reply: type[Reply]) -> Reply | None:
+    async def _call_leader[Reply: Message](
+        self, method: str, request: Message, reply: type[Reply]
+    ) -> Reply | None:
         """Call the leader over gRPC. Return ``None`` if there's none, or it doesn't respond."""
         if self._leader is None:
             self._leader = await self._peers.find_leader(self._raft.raft_id)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-from typing import TypeVar
 
 from google.protobuf.message import Message
 from grpclib.client import Channel, UnaryUnaryMethod
@@ -12,8 +11,6 @@ from grpclib.exceptions import GRPCError, ProtocolError, StreamTerminatedError
 from quorumshift.servers.snaketron import game_relay_pb2 as pb
 from quorumshift_rehearsal.snaketron.directory import Directory
 from quorumshift_rehearsal.snaketron.table import Row
-
-Reply = TypeVar("Reply", bound=Message)
 
 SERVICE = "game_relay.GameRelay"
 _STATUS_SECONDS = 1.0
@@ -53,7 +50,9 @@ class Peers:
         _, leader_id = max(terms_and_leaders)
         return await self._directory.row(leader_id)
 
-    async def change(self, row: Row, method: str, request: Message, reply: type[Reply]) -> Reply:
+    async def change[Reply: Message](
+        self, row: Row, method: str, request: Message, reply: type[Reply]
+    ) -> Reply:
         """Send a membership change to the node in ``row``. Raises :class:`NoPeer`."""
         return await self._call(row, method, request, reply, _CHANGE_SECONDS)
 
@@ -65,7 +64,7 @@ class Peers:
         except NoPeer:
             return None
 
-    async def _call(
+    async def _call[Reply: Message](
         self, row: Row, method: str, request: Message, reply: type[Reply], timeout: float
     ) -> Reply:
         """Call a gRPC method on the node in ``row``. Raises :class:`NoPeer` if the call fails."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
-from typing import Any, NoReturn, TypeVar
+from typing import Any, NoReturn
 
 from google.protobuf.message import Message
 from grpclib.const import Cardinality, Handler, Status
@@ -14,9 +14,6 @@ from quorumshift.servers.snaketron import game_relay_pb2 as pb
 from quorumshift_rehearsal.snaketron.changes import Changes
 from quorumshift_rehearsal.snaketron.peers import SERVICE
 from quorumshift_rehearsal.snaketron.raft import Raft, RaftDown
-
-Request = TypeVar("Request", bound=Message)
-Reply = TypeVar("Reply", bound=Message)
 
 
 class GameRelay:
@@ -77,7 +74,7 @@ async def _unimplemented(_request: Message, _seconds: float | None) -> NoReturn:
     raise GRPCError(Status.UNIMPLEMENTED, "Method not found")
 
 
-def _build_handler(
+def _build_handler[Request: Message, Reply: Message](
     respond: Callable[[Request, float | None], Awaitable[Reply]],
     request_type: type[Request],
     reply_type: type[Reply],

@@ -75,7 +75,7 @@ def replication_login(password: str) -> dict[str, str]:
 
 class Kafka(StockServer):
     name = "kafka"
-    install = "download Java 17 and Apache Kafka 4, and add their bin directories to the PATH"
+    install = "download Java 25 and Apache Kafka 4, and add their bin directories to the PATH"
     ports = (BROKER_PORT, CONTROLLER_PORT, _REPLICATION_PORT)
     boots_seconds = 180.0
     asks_every = 0.5

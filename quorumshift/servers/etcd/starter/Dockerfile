@@ -2,7 +2,7 @@
 FROM gcr.io/etcd-development/etcd:v3.7.5 AS etcd
 
 # The launcher needs Python 3.11 or later, and openssl for TLS.
-FROM public.ecr.aws/docker/library/python:3.13-slim
+FROM public.ecr.aws/docker/library/python:3.15-slim
 COPY --from=etcd /usr/local/bin/etcd /usr/local/bin/etcdctl /usr/local/bin/etcdutl /usr/local/bin/
 COPY launcher.pyz /usr/local/bin/quorumshift-launcher
 

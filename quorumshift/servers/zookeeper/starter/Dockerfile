@@ -3,7 +3,7 @@ FROM public.ecr.aws/docker/library/zookeeper:3.9.5 AS zookeeper
 RUN mv /apache-zookeeper-*-bin /opt/zookeeper && cp /conf/logback.xml /opt/zookeeper/conf/
 
 # The launcher needs Python 3.11 or later (not in the ZooKeeper image), and openssl for TLS.
-FROM public.ecr.aws/docker/library/python:3.13-slim
+FROM public.ecr.aws/docker/library/python:3.15-slim
 COPY --from=zookeeper /opt/java/openjdk /opt/java/openjdk
 COPY --from=zookeeper /opt/zookeeper /opt/zookeeper
 COPY launcher.pyz /usr/local/bin/quorumshift-launcher

@@ -44,7 +44,7 @@ class Lifecycle(DeploymentRunner):
                 self._roll_back(cause)
         except Stopped as cause:
             self._mark_stopped(cause)
-        except (Deleted, StageEnds):
+        except Deleted, StageEnds:
             return
         except Exception as error:  # noqa: BLE001 # report a simulator bug as a failed deployment
             if self.world.stopping.is_set():

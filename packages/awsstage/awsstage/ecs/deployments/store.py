@@ -305,7 +305,7 @@ def _rank_target_groups(world: World, live_revisions: Sequence[Revision]) -> lis
     }
     try:
         weights = [forwarding.read_weights(world, rule) for rule in rules]
-    except (botocore.exceptions.ClientError, forwarding.ForwardsNothing):
+    except botocore.exceptions.ClientError, forwarding.ForwardsNothing:
         return []  # the deployment itself will report the invalid rule
     shares = {group: share for rule_weights in weights for group, share in rule_weights.items()}
     return sorted(shares, key=lambda group: -shares[group])

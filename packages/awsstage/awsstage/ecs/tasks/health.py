@@ -112,7 +112,7 @@ def probe_url(url: str, timeout: float) -> bool:
         return connection.getresponse().status < 400
     except ConnectionRefusedError:
         raise
-    except (OSError, http.client.HTTPException):
+    except OSError, http.client.HTTPException:
         return False
     finally:
         connection.close()

@@ -56,7 +56,7 @@ def _read_secret(world: World, task: TaskRecord, value_from: str) -> str:
         return text
     try:
         return str(json.loads(text)[key])
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         raise CannotResolve(f"secret {arn} is not JSON with the key {key!r}") from None
 
 

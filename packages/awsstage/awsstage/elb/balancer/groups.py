@@ -167,7 +167,7 @@ class TargetConnection(asyncio.Protocol):
             return False
         try:
             self._socket.recv(1, socket.MSG_PEEK)
-        except (BlockingIOError, InterruptedError):
+        except BlockingIOError, InterruptedError:
             return True
         except OSError:
             return False
@@ -312,7 +312,7 @@ async def check_health(
             status = await _fetch_status(spec.id, port, check.path, source)
     except TimeoutError:
         return TIMED_OUT
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return REFUSED
     if matches_status(check.codes, status):
         return HEALTHY

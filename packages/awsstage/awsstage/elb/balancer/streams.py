@@ -42,7 +42,7 @@ class Stream(asyncio.Protocol):
 
     def data_received(self, data: bytes) -> None:
         if self._target is None:
-            self._pending_data += data  # early Python 3.11 ignores a pause in connection_made
+            self._pending_data += data
         else:
             self._target.transport.write(data)
 
