@@ -154,7 +154,6 @@ class Functions(Construct):
             description=f"Libraries for the functions of {names.root}",
             code=lambda_.Code.from_asset(str(libraries)),
             compatible_architectures=[_ARCHITECTURES[configuration.functions.architecture]],
-            compatible_runtimes=[_RUNTIME],
         )
 
     def _function(self, spec: FunctionSpec, settings: Settings) -> lambda_.Function:

@@ -10,7 +10,13 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, fields
 from typing import Any, NoReturn
 
-from quorumshift.adapters.connection import PLAIN, Security, accept_patterns, is_pattern
+from quorumshift.adapters.connection import (
+    PLAIN,
+    Security,
+    accept_patterns,
+    build_private_ca_context,
+    is_pattern,
+)
 from quorumshift.domain.errors import MissingResource, Transient
 
 _CACHE_SECONDS = 300.0
@@ -149,7 +155,7 @@ class Access:
 def build_tls_context(credentials: NodeCredentials) -> ssl.SSLContext:
     """Build the TLS context, with the client certificate if there is one. Raises
     ``ssl.SSLError`` if the certificates cannot be used."""
-    tls = ssl.create_default_context(cadata=_replace_non_ascii(credentials.ca) or None)
+    tls = build_private_ca_context(cadata=_replace_non_ascii(credentials.ca) or None)
     if credentials.previous and credentials.previous.ca:
         with contextlib.suppress(ssl.SSLError, ValueError):  # the old CA may have been invalid
             tls.load_verify_locations(cadata=_replace_non_ascii(credentials.previous.ca))

@@ -18,6 +18,7 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import Any, TypeVar, cast
 
 LONGEST_TEXT = 160
@@ -236,6 +237,19 @@ def name_at(address: str, port: int, seconds: float, security: Security) -> str:
         return security.name
     with connect(*endpoint(address, port), seconds, security) as connection:
         return fitting_name(cast("ssl.SSLSocket", connection), security.name)
+
+
+def build_private_ca_context(
+    *, cadata: str | None = None, cafile: Path | None = None
+) -> ssl.SSLContext:
+    """Build a TLS context that verifies servers against a team's own CA, as Go's clients do.
+
+    Python's strict mode would reject a CA without the key usage extension, which is what
+    ``openssl req -x509`` creates by default.
+    """
+    context = ssl.create_default_context(cadata=cadata, cafile=cafile)
+    context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+    return context
 
 
 def speaks_tls(address: str, port: int, seconds: float) -> bool:

@@ -216,7 +216,6 @@ def test_the_functions_of_a_service_that_needs_libraries_have_the_layer(
 ) -> None:
     ((layer, properties),) = snaketron.of("AWS::Lambda::LayerVersion").items()
     assert properties["CompatibleArchitectures"] == ["arm64"]
-    assert properties["CompatibleRuntimes"] == ["python3.14"]
     for name, function in index_functions_by_name(snaketron).items():
         has = [snaketron.target(each) for each in function.get("Layers", [])]
         assert has == [layer], name

@@ -9,8 +9,8 @@ from quorumshift_rehearsal.programs.etcd import build_loopback_tls_variables
 
 @pytest.fixture
 def authority(tmp_path):
-    """The environment variables that enable TLS: a CA certificate and its key, created as the
-    manual describes."""
+    """The environment variables that enable TLS: a CA certificate and its key, created with
+    OpenSSL's defaults, which omit the key usage extension."""
     command = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -noenc -days 3650"
     output_options = "-subj /CN=etcd -keyout ca.key -out ca.pem"
     subprocess.run(

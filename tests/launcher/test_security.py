@@ -11,6 +11,7 @@ import ssl
 
 import pytest
 
+from quorumshift.adapters.access import NodeCredentials, build_tls_context
 from quorumshift.domain.version_numbers import parse_version
 from quorumshift_rehearsal.programs.etcd import find_etcd
 from tests.launcher.tasks import (
@@ -43,7 +44,7 @@ def test_peers_use_tls_and_clients_can_connect_with_or_without_tls(tmp_path, aut
         assert run_command(build_etcdctl_command(outside, "put", "plain", "grpc")).stdout == "OK\n"
         listed = request_json(first, "/v3/cluster/member/list", {})[1]["members"]
         assert [one["peerURLs"][0][:8] for one in listed] == ["https://"] * 2
-        context = ssl.create_default_context(cafile=tmp_path / "ca.pem")
+        context = build_tls_context(NodeCredentials(ca=authority["QUORUMSHIFT_TLS_CA"]))
         assert b'"health":"true"' in get_over_tls(outside, "/health", context)
         with open(f"/proc/{fleet.etcd(first)}/environ") as variables:
             assert "PRIVATE KEY" not in variables.read()  # etcd must not inherit the CA's key
@@ -54,7 +55,7 @@ def test_a_forwarded_request_does_not_get_the_tasks_certificate(tmp_path, author
     with launch_fleet(tmp_path, 0) as fleet:
         address = fleet.listening(**authority, ETCD_CLIENT_CERT_AUTH="true")
         fleet.bootstrap()
-        context = ssl.create_default_context(cafile=tmp_path / "ca.pem")
+        context = build_tls_context(NodeCredentials(ca=authority["QUORUMSHIFT_TLS_CA"]))
         context.load_cert_chain(*(fleet.disks[0] / "tls" / f"task.{x}" for x in ("pem", "key")))
 
         def healthy():

@@ -101,6 +101,16 @@ def test_an_empty_or_outdated_change_set_cannot_be_executed(stack):
         execute_change_set(stack, second)
 
 
+def test_a_change_set_has_no_failed_events_and_a_missing_one_is_reported(stack):
+    stack.deploy({"Value": build_ssm_parameter("old")})
+    change_set = create_change_set(stack, {"Value": build_ssm_parameter("new")})
+    query = {"StackName": stack.name, "Filters": {"FailedEvents": True}}
+    response = stack.client.describe_events(**query, ChangeSetName=change_set["ChangeSetName"])
+    assert response["OperationEvents"] == []
+    with pytest.raises(ClientError, match="ChangeSetNotFound"):
+        stack.client.describe_events(**query, ChangeSetName="missing")
+
+
 def test_imports_are_resolved_when_the_change_set_is_executed(world, stack):
     export = make_unique_name("export")
     importing = {"Value": build_ssm_parameter({"Fn::ImportValue": export})}

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from quorumshift.adapters.connection import Deadline
+from quorumshift.adapters.connection import Deadline, build_private_ca_context
 from quorumshift.config.keys import TLS
 from quorumshift.domain.errors import InvalidConfiguration, MissingResource
 from quorumshift.servers.snaketron.postgres import (
@@ -113,7 +113,7 @@ class PostgresRegistry:
             return None
         if self._tls_context is None:
             try:
-                self._tls_context = ssl.create_default_context(cafile=self._ca_file)
+                self._tls_context = build_private_ca_context(cafile=self._ca_file)
             except (OSError, ValueError) as error:
                 raise InvalidConfiguration(
                     f"database.ca_file: cannot load {self._ca_file} ({error}). The file must "

@@ -7,8 +7,8 @@ keys as JSON, followed by their SHA-256.
 from __future__ import annotations
 
 import hashlib
-import itertools
 import json
+import sys
 from dataclasses import dataclass, field
 
 from quorumshift.adapters.connection import NotSent
@@ -76,7 +76,8 @@ class ModelBench(Bench):
         super().__init__()
         self.size, self.clock, self.port = size, self, self
         self.disks, self.unreachable, self.restored_member_starts = {}, set(), True
-        self._seconds, self._numbers, self._stop_at = 1000.0, itertools.count(1), {}
+        self._seconds, self._stop_at = 1000.0, {}
+        self._numbers = iter(range(1, sys.maxsize))  # itertools.count can't be deep-copied
         cluster = Cluster(next(self._numbers), set())
         for _ in range(size):
             self._join(self.start_task(), cluster)

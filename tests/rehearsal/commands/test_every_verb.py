@@ -14,9 +14,12 @@ from __future__ import annotations
 import argparse
 import contextlib
 import json
+import os
 import re
+import sys
 from pathlib import Path
 from typing import Any
+from unittest import mock
 
 import pytest
 
@@ -159,7 +162,8 @@ def what_was_deployed(stage: Stage) -> None:
     through_botocore = StepFunctionsExecutions(
         Client(lambda: stage.client("stepfunctions")), ""
     ).history(arn)
-    assert HistoryReader(arn).read() == through_botocore, "the action's reader, through the AWS CLI"
+    with mock.patch.dict(os.environ, PATH=str(Path(sys.executable).parent)):  # has the AWS CLI
+        assert HistoryReader(arn).read() == through_botocore
 
 
 def check_report_command(stage: Stage, name: str) -> None:

@@ -97,6 +97,16 @@ def install(world: World) -> None:
             del backend().change_sets[change_set.arn]
         return EmptyResult()
 
+    def describe_events(self: Any) -> Any:
+        """List a change set's failed events. It has none, because early validation isn't
+        simulated."""
+        request = self._get_params()
+        if "ChangeSetName" not in request or not request.get("Filters", {}).get("FailedEvents"):
+            raise NotStaged("DescribeEvents for anything but a change set's failed events")
+        _require_change_set(request)
+        return ActionResult({"OperationEvents": []})
+
+    setattr(CloudFormationResponse, describe_events.__name__, describe_events)  # moto has none
     for handler in (
         create_change_set,
         describe_change_set,

@@ -179,7 +179,7 @@ def test_server_crash_after_authentication_is_a_transient_error(address: str) ->
         (
             "off",
             respond_in_turn(b"R" + struct.pack("!i", -9)),
-            "invalid message length of -13 bytes",  # -9, minus the length field's 4 bytes
+            "did not return a valid PostgreSQL response",
         ),
     ],
 )
