@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import subprocess
 from pathlib import Path
 
@@ -17,4 +18,13 @@ def check_out(commit: str, folder: Path) -> Path:
     )
     (checkout := folder / "release").mkdir()
     subprocess.run(["tar", "-x"], input=archive.stdout, cwd=checkout, check=True)
+    _port_to_python_3_14(checkout)
     return checkout
+
+
+def _port_to_python_3_14(checkout: Path) -> None:
+    """A dataclass with slots can no longer have a property whose getter isn't a function, which
+    0.4.0 to 0.10.0 have."""
+    for file in checkout.glob("quorumshift/config/configuration.py"):
+        getter = r'property\(attrgetter\("([\w.]+)"\)\)'
+        file.write_text(re.sub(getter, r"property(lambda self: self.\1)", file.read_text()))
