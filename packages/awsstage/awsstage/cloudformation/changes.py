@@ -335,7 +335,7 @@ _UPDATERS: dict[str, tuple[str, Updater]] = {
     "AWS::IAM::Policy": ("PolicyDocument PolicyName Roles", _update_policy),
     "AWS::IAM::Role": ("AssumeRolePolicyDocument Description Policies Tags", _update_role),
     "AWS::Lambda::Function": (
-        " ".join([*_FUNCTION_DEFAULTS, "Code", "Handler", "Role"]),
+        " ".join([*_FUNCTION_DEFAULTS, "Code", "Handler", "Role", "Runtime"]),
         _update_function,
     ),
     "AWS::S3::Bucket": ("LifecycleConfiguration", _ignore),
