@@ -24,7 +24,7 @@ replicas.
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
 
 from quorumshift.domain.cluster.observation import (
@@ -42,6 +42,7 @@ from quorumshift.domain.cluster.policy import (
     Policy,
 )
 from quorumshift.domain.cluster.replica_consistency import Agreement, Comparison
+from quorumshift.domain.serialization import OPTIONAL
 from quorumshift.domain.text import and_list, comma_list, format_count
 
 _TRUSTED_SOURCES = (MemberListSource.CONFIRMED, MemberListSource.DECLARED)
@@ -318,6 +319,9 @@ class HealthEvidence:
     """How the member list was obtained."""
     at: float
     """When this was observed, in epoch seconds."""
+    is_changing: bool = field(default=False, metadata=OPTIONAL)
+    """Whether fewer than a quorum of the voters count as healthy only because the poll overlapped a
+    membership change."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -345,6 +349,8 @@ def assess_health(
     """Decide whether one observation shows a healthy cluster. Never raises."""
     health = evaluate_health(observation, policy)
     evidence = build_health_evidence(observation, health)
+    if _explain_membership_change(observation, health, policy):
+        evidence = replace(evidence, is_changing=True)
     decision, reasons = _decide_health(observation, health, policy, contract)
     return Verdict(decision, reasons, evidence)
 
@@ -482,12 +488,9 @@ def _assess_voters(
         return Decision.PROCEED, (summary, _INFERRED_LIST_WARNING) if inferred else (summary,)
     # If every voter is healthy, a second reason would only repeat the advice to add voters.
     if tolerance < policy.tolerance and (health.complaints or not reasons):
-        membership_change = _explain_membership_change(observation, health.leader, policy)
         # Don't report a lost quorum if the voters merely disagree about the member list.
-        if membership_change and tolerance < 0:
-            shortage = membership_change
-        else:
-            shortage = _describe_voter_shortage(voters, health, tolerance, policy)
+        membership_change = _explain_membership_change(observation, health, policy)
+        shortage = membership_change or _describe_voter_shortage(voters, health, tolerance, policy)
         if not reasons and _may_recover(voters, policy):
             return Decision.WAIT, (shortage,)
         reasons.append(shortage)
@@ -519,14 +522,16 @@ def _may_recover(voters: Sequence[Node], policy: Policy) -> bool:
 
 
 def _explain_membership_change(
-    observation: ClusterObservation, leader: Node, policy: Policy
+    observation: ClusterObservation, health: ClusterHealth, policy: Policy
 ) -> str:
-    """Explain voters that count as unhealthy only because their member lists differ.
+    """Explain a quorum that seems to be lost only because the voters' member lists differ.
 
     A poll reads the nodes and the member list separately, so a promotion in between affects all of
     them. Returns an empty string unless a majority of every reported list is otherwise healthy.
     """
-    voters = observation.voters
+    voters, leader = observation.voters, health.leader
+    if observation.declared or leader is None or health.tolerance(len(voters)) >= 0:
+        return ""
 
     def other_complaint(node: Node) -> str:
         """Return the complaint about a node, ignoring its view of the membership."""

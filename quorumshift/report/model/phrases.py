@@ -26,8 +26,12 @@ def format_cluster_line(evidence: HealthEvidence) -> str:
         leader = f"; leader {evidence.leader}" if evidence.leader else ""
         return f"nodes {voters or 'none'}{leader}; {healthy} ready"
     learners = f"; learners {', '.join(evidence.learners)}" if evidence.learners else ""
-    # Health is measured against the leader, so no voter counts as healthy during an election.
-    health = f"{healthy} of {len(evidence.voters)} healthy" if evidence.leader else "health unknown"
+    if not evidence.leader:  # health is measured against the leader
+        health = "health unknown"
+    elif evidence.is_changing:
+        health = "membership changing"
+    else:
+        health = f"{healthy} of {len(evidence.voters)} healthy"
     return (
         f"voters {voters or 'unknown'}{learners}; "
         f"leader {evidence.leader or 'none'}, term {evidence.term}; {health}"

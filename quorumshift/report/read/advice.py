@@ -57,7 +57,8 @@ def _advise_while_deploying(health: ClusterHealth) -> str:
 
     The advice is conditional because a single poll can't tell a restart from a failure.
     """
-    unhealthy = health.verdict.evidence.unhealthy if health.verdict else ()
+    evidence = health.verdict.evidence if health.verdict else None
+    unhealthy = evidence.unhealthy if evidence and not evidence.is_changing else ()
     if down := sorted(health.node_names.get(address, address) for address in unhealthy):
         condition = "it doesn't recover" if len(down) == 1 else "they don't recover"
         return (

@@ -200,7 +200,7 @@ class FrameSeries:
         self._observed_at = observation.at
         evidence = (verdict or assess_health(observation, self._policy)).evidence
         healthy, leader = set(evidence.healthy), evidence.leader or ""
-        if not (leader or observation.declared):  # only silence shows without a leader
+        if evidence.is_changing or not (leader or observation.declared):  # only silence shows
             healthy = {node.address for node in observation.voters if node.report}
         labels = {
             node.address: self._label_node(node.address, self._names[node.address])
@@ -218,6 +218,7 @@ class FrameSeries:
                 "healthy": len(evidence.healthy),
                 "quorum": evidence.quorum,
                 "tolerance": evidence.tolerance,
+                **({"isChanging": True} if evidence.is_changing else {}),
             },
         }
 

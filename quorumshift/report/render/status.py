@@ -90,7 +90,8 @@ def _describe_quorum(health: ClusterHealth) -> tuple[str, str]:
         restart = "one node can be restarted" if health.is_healthy else "do NOT stop another node"
         return f"unknown for this server type: {nodes_are(healthy)} ready", f"unknown; {restart}"
     if health.quorum is None:
-        return "unknown: no leader is confirmed", "unknown"
+        cause = "the membership is changing" if evidence.is_changing else "no leader is confirmed"
+        return f"unknown: {cause}", "unknown"
     if not health.quorum:
         return "LOST: the cluster cannot accept writes", "none"
     count = health.tolerance or 0

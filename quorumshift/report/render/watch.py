@@ -290,6 +290,8 @@ def _count_healthy(evidence: HealthEvidence) -> str:
         return f"{nodes_are(healthy)} ready"
     if evidence.tolerance is None:
         return "no leader is confirmed, so the voters' health is unknown"
+    if evidence.is_changing:
+        return "the membership is changing"
     required = healthy - evidence.tolerance
     return f"{healthy} of {len(evidence.voters)} voters healthy ({required} required)"
 

@@ -106,6 +106,16 @@ def test_report_shows_the_selected_moment_and_renders_a_hostile_cause_as_text(
     assert get_visible_text(page, "cause").startswith("</script><script>alert(1)</script>")
 
 
+def test_a_poll_during_a_membership_change_is_not_shown_as_unhealthy_voters(
+    page: Page, opened: Open
+) -> None:
+    data = build_report_data()
+    last = [frame for frame in data["frames"] if frame.get("cluster")][-1]
+    last["cluster"] |= {"healthy": 0, "tolerance": -2, "isChanging": True}
+    opened(data)
+    assert get_visible_text(page, "quorum").startswith("The membership is changing. Leader: g")
+
+
 def test_handover_reversal_is_marked_in_the_step_list_and_on_the_timeline(
     page: Page, opened: Open
 ) -> None:

@@ -181,6 +181,7 @@ function renderCluster({ nodes, cluster, sides }) {
       return [`${health.healthy} nodes are ready. Quorum status is unknown for this server type`];
     if (!health.leader)
       return [element("strong", { className: "bad" }, "No leader is confirmed"), ", so the voters' health is unknown"];
+    if (health.isChanging) return [`The membership is changing. Leader: ${health.leader} (term ${health.term})`];
     const voterSummary = `${health.healthy} of ${health.voters} ${health.voters === 1 ? "voter" : "voters"} healthy (${health.quorum} required)`;
     const tolerance = health.tolerance ?? -1;
     const toleranceText =
