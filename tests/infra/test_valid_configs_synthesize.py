@@ -51,10 +51,9 @@ def test_any_valid_configuration_synthesizes_and_passes_cfn_lint(tmp_path):
     use_bundled_node()
     from aws_cdk import App
 
-    from infra.packaging.packages import Artifacts
-    from infra.stacks import WORKFLOWS, LambdaPackages, add_stacks
+    from infra.stacks import LambdaPackages, add_stacks
 
-    (tmp_path / "layer" / "python").mkdir(parents=True)
+    (tmp_path / "layer" / "python" / "cryptography").mkdir(parents=True)
     built = LambdaPackages(tmp_path, tmp_path / "layer")
 
     # Every key changes at once, as one synthesis takes seconds. For that reason nothing is shrunk.
@@ -65,9 +64,7 @@ def test_any_valid_configuration_synthesizes_and_passes_cfn_lint(tmp_path):
         note(f"accepted: {kept}")
         found = load(file, kept)
         app = App(outdir=tempfile.mkdtemp(dir=tmp_path), analytics_reporting=False)
-        add_stacks(
-            app, found, Artifacts(built.build_code(found), WORKFLOWS, built.build_layer(found))
-        )
+        add_stacks(app, found, built.build(found))
         app.synth()
 
     synthesizes()
