@@ -78,8 +78,10 @@ class ZooKeeper(StockServer):
         raise CannotStart(f"`{script} version` did not print a version: {said.strip()[-200:]}")
 
     def overrides(self, plain: Configuration, *, per_node: bool) -> dict[str, Any]:
-        """See ``StockServer``. Snapshots need ZooKeeper 3.9, and the launcher's AdminServer."""
-        has_snapshots = not per_node and parse_version(self.version()) >= (3, 9)
+        """See ``StockServer``. Snapshots need ZooKeeper 3.9, and the launcher's AdminServer, which
+        can't start with the class path of Debian's package."""
+        has_admin_server = not per_node and not self._script().is_relative_to(_DEBIAN)
+        has_snapshots = has_admin_server and parse_version(self.version()) >= (3, 9)
         return {} if has_snapshots else {"raft.snapshot_days": 0}
 
     def image(self, world: World, version: str, *, per_node: bool) -> Image:
