@@ -243,6 +243,14 @@ def test_snapshot_memory_is_suggested_only_when_lambda_times_out_saving_a_snapsh
     assert ("functions.snapshot_memory" in message) is names_key
 
 
+@pytest.mark.parametrize("is_saving", [True, False])
+def test_aws_is_not_blamed_for_a_snapshot_that_a_node_may_have_failed(is_saving: bool) -> None:
+    state = build_deploy_state(failure={"Error": "Transient"}, verification={}, snapshot=is_saving)
+    message = MESSAGE_BUILDER.failed(state, "Nothing was touched", touched=False).message
+    assert ("quorumshift snapshot --save" in message) is is_saving
+    assert ("when AWS has recovered" in message) is not is_saving
+
+
 @pytest.mark.parametrize("replaced_by", [None, "d-9"])
 def test_next_steps_are_suggested_only_once_the_rollback_has_finished(
     replaced_by: str | None,
