@@ -29,6 +29,7 @@ from quorumshift.config.keys import (
     keyword,
     one_of,
 )
+from quorumshift.config.sample_requests import REQUEST, check_read, check_write
 from quorumshift.config.tags import check_tags
 from quorumshift.domain.deployment.appspec import ON_DEMAND, SPOT, Capacity
 from quorumshift.domain.environments import is_protected
@@ -411,11 +412,19 @@ class Cluster:
 
 @dataclass(frozen=True, slots=True)
 class Rehearsal:
-    """``[rehearsal]``: settings that only ``quorumshift rehearse`` uses."""
+    """``[rehearsal]``: settings for testing your own program on your machine. Nothing on AWS uses
+    them."""
 
     command: tuple[str, ...] = key((), effect=SAFE, **COMMAND)
     """The command that a rehearsal runs on your machine for each simulated task, for example
     ``["python", "server.py"]``."""
+    write: str = keyword("", effect=SAFE, check=check_write, **REQUEST)
+    """The request that stores ``{value}`` under ``{key}`` through ``service.port``, for example
+    ``PUT /kv/{key} {"value": "{value}"}``. Any 2xx response acknowledges the write. Without this
+    key, a rehearsal writes nothing to your program, so it can't detect lost data."""
+    read: str = keyword("", effect=SAFE, check=check_read, **REQUEST)
+    """The request that reads ``{key}`` back, for example ``GET /kv/{key}``. The write counts as
+    present if the response is 2xx and contains its value. Set it together with ``write``."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -472,6 +481,7 @@ def check(configuration: Configuration, source: ConfigSource) -> None:
     _check_fargate_capacity(configuration, source)
     _check_scaling(configuration, source)
     _check_commands(configuration, source)
+    _check_sample_requests(configuration.rehearsal, source)
     _check_variables(configuration, source)
     _check_task_definition_size(configuration, source)
     _check_generated_secrets(configuration, source)
@@ -565,6 +575,13 @@ def _check_commands(configuration: Configuration, source: ConfigSource) -> None:
             f'must start with a program name, not "{health[0]}". To use a shell, write ["sh", '
             '"-c", "…"]',
         )
+
+
+def _check_sample_requests(rehearsal: Rehearsal, source: ConfigSource) -> None:
+    if rehearsal.write and not rehearsal.read:
+        source.refuse("rehearsal.write", 'requires rehearsal.read, such as "GET /kv/{key}"')
+    if rehearsal.read and not rehearsal.write:
+        source.refuse("rehearsal.read", 'requires rehearsal.write, such as "PUT /kv/{key} {value}"')
 
 
 def _check_variables(configuration: Configuration, source: ConfigSource) -> None:

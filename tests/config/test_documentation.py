@@ -107,6 +107,7 @@ EXAMPLES = {
         ],
         [build_arn("codeconnections", "connection/*"), SECRET],
     ),
+    r"rehearsal\.(write|read)": (["GET /kv/{key}", "PUT /{key} {value}"], ["/kv", "GET kv"]),
     r"github\.repository": (["shop/orders", "shop@1/orders@2"], ["shop/*"]),
     r"github\.environment": (["eu: Köln/1"], ["prod*", "prod?", "${a}"]),
 }

@@ -178,6 +178,8 @@ VALUES = {
     "raft.waits_with": "JOIN=off",
     "raft.without": ["transfer"],
     "rehearsal.command": ["new"],
+    "rehearsal.read": "GET /kv/{key}",
+    "rehearsal.write": "PUT /kv/{key} {value}",
     "scaling.maximum": 7,
     "schedule.expression": "cron(0 5 ? * MON *)",
     "service.architecture": "arm64",
@@ -196,6 +198,8 @@ VALUES = {
 COMPANIONS = {
     "adopt.service": {"adopt.task_role": "", "adopt.execution_role": ""},
     "load_balancer.plain_http": HTTPS,
+    "rehearsal.read": {"rehearsal.write": VALUES["rehearsal.write"]},
+    "rehearsal.write": {"rehearsal.read": VALUES["rehearsal.read"]},
 }
 """Other keys that have to change in the same edit."""
 
