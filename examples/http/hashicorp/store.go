@@ -1,91 +1,103 @@
-// A key-value store that stands in for your service. It serves PUT /KEY and GET /KEY (on the leader only),
-// POST /snapshot and /health.
 package main
 
 import (
-	"encoding/json"
+	"crypto/sha256"
+	"crypto/subtle"
+	"encoding/hex"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
 	"io"
-	"net/http"
+	"maps"
 	"sync"
 
 	"github.com/hashicorp/raft"
 )
 
+// store stands in for your state machine. It's an ordinary raft.FSM with a Checksum method.
 type store struct {
-	configurations
-	values sync.Map
+	lock  sync.RWMutex
+	items map[string]item
+}
+
+type item struct {
+	value  string
+	digest [sha256.Size]byte // of the key and the value, so that Checksum doesn't have to read them
+}
+
+// pair is a command in the log, and a line in a snapshot.
+type pair struct {
+	Key   string `json:"key"`
+	Value string `json:"value"`
+}
+
+func newStore() *store { return &store{items: map[string]item{}} }
+
+func (s *store) get(key string) *string {
+	s.lock.RLock()
+	defer s.lock.RUnlock()
+	if found, ok := s.items[key]; ok {
+		return &found.value
+	}
+	return nil
+}
+
+func (s *store) set(key, value string) {
+	valueDigest := sha256.Sum256([]byte(value))
+	s.lock.Lock()
+	defer s.lock.Unlock()
+	s.items[key] = item{value, sha256.Sum256(append(valueDigest[:], key...))}
 }
 
 func (s *store) Apply(entry *raft.Log) any {
-	var pair [2]string
-	if err := json.Unmarshal(entry.Data, &pair); err != nil {
+	var command pair
+	if err := json.Unmarshal(entry.Data, &command); err != nil {
 		return err
 	}
-	s.values.Store(pair[0], pair[1])
+	s.set(command.Key, command.Value)
 	return nil
 }
 
-// snapshot includes both configurations, and your snapshots must too. hashicorp/raft doesn't call
-// StoreConfiguration for the log entries that a restored snapshot covers.
-type snapshot struct {
-	First, Committed raft.Configuration
-	Values           map[string]string
+// Checksum combines the digests with XOR, so that the map's order doesn't matter.
+func (s *store) Checksum() string {
+	s.lock.RLock()
+	defer s.lock.RUnlock()
+	var sum [sha256.Size]byte
+	for _, found := range s.items {
+		subtle.XORBytes(sum[:], sum[:], found.digest[:])
+	}
+	return hex.EncodeToString(sum[:])
 }
 
+// Snapshot copies the map but shares the values, because writes wait for it. Persist runs alongside them.
 func (s *store) Snapshot() (raft.FSMSnapshot, error) {
-	saved := snapshot{Values: map[string]string{}}
-	saved.First, saved.Committed = s.get()
-	s.values.Range(func(key, value any) bool {
-		saved.Values[key.(string)] = value.(string)
-		return true
-	})
-	return saved, nil
+	s.lock.RLock()
+	defer s.lock.RUnlock()
+	return snapshot(maps.Clone(s.items)), nil
 }
 
 func (s *store) Restore(reader io.ReadCloser) error {
-	defer reader.Close()
-	var saved snapshot
-	if err := json.NewDecoder(reader).Decode(&saved); err != nil {
-		return err
+	decoder := jsontext.NewDecoder(reader)
+	for {
+		var line pair
+		if err := json.UnmarshalDecode(decoder, &line); err == io.EOF {
+			return nil
+		} else if err != nil {
+			return err
+		}
+		s.set(line.Key, line.Value)
 	}
-	s.set(saved.First, saved.Committed)
-	for key, value := range saved.Values { // keys are never deleted, so there's no need to clear the map
-		s.values.Store(key, value)
-	}
-	return nil
 }
 
-func (s snapshot) Release() {}
+type snapshot map[string]item
+
 func (s snapshot) Persist(sink raft.SnapshotSink) error {
-	if err := json.NewEncoder(sink).Encode(s); err != nil {
-		_ = sink.Cancel()
-		return err
+	encoder := jsontext.NewEncoder(sink)
+	for key, found := range s {
+		if err := json.MarshalEncode(encoder, pair{key, found.value}); err != nil {
+			return err
+		}
 	}
 	return sink.Close()
 }
 
-func (s *store) handler(node *raft.Raft) http.HandlerFunc {
-	return func(writer http.ResponseWriter, request *http.Request) {
-		var err error
-		var value any
-		switch key := request.URL.Path; {
-		case key == "/health": // passes even without a quorum, or ECS would stop the surviving tasks
-		case request.Method == http.MethodPost && key == "/snapshot":
-			err = node.Snapshot().Error()
-		case request.Method == http.MethodPut:
-			var body struct{ Value string }
-			if err = json.NewDecoder(request.Body).Decode(&body); err == nil {
-				entry, _ := json.Marshal([2]string{key, body.Value})
-				err = node.Apply(entry, requestTimeout).Error()
-			}
-		default:
-			err = node.Barrier(requestTimeout).Error()
-			value, _ = s.values.Load(key)
-		}
-		if err != nil {
-			http.Error(writer, err.Error(), http.StatusServiceUnavailable)
-			return
-		}
-		_ = json.NewEncoder(writer).Encode(map[string]any{"value": value})
-	}
-}
+func (snapshot) Release() {}

@@ -3,23 +3,24 @@ addresses."""
 
 from __future__ import annotations
 
-import abc
 import contextlib
+import http.client
 import os
 import signal
 import subprocess
 import time
 from collections.abc import Mapping
 from pathlib import Path
+from typing import Any
 
 from awsstage.core.block import take_block
 from awsstage.core.processes import Spawner
 from quorumshift.adapters.connection import NoReply, NotSent
 from quorumshift.adapters.http import JsonResponse, post
 from quorumshift.domain.cluster.observation import MemberListSource
-from quorumshift.servers.http.control import STATUS, HttpRaft
+from quorumshift.servers.http.control import MEMBERS, STATUS, HttpRaft
 from quorumshift_rehearsal.samples import ROOT
-from tests.servers.bench import find_agreed_leader, until
+from tests.servers.bench import find_agreed_leader, retry_while_transient, until
 from tests.servers.examples.programs import build_hashicorp, build_openraft
 from tests.servers.http.cluster import PORT, REQUEST_TIMEOUT, Answer, start_json_server
 
@@ -28,21 +29,23 @@ BOOTSTRAP_PORT = 2381
 SIZE = 3
 
 
-class ExampleBench(abc.ABC):
+class ExampleBench:
     """A :class:`~tests.servers.bench.RaftBench` of example servers. Call :meth:`found` to create
     the cluster, and :meth:`close` to stop it.
 
     The first three spare nodes run from the start, because the leader asks a new node for its ID.
+    Nodes inherit this process's environment. By default, ``QUORUMSHIFT_PEERS`` is the first voter.
     """
 
-    def __init__(self, directory: Path) -> None:
+    def __init__(self, directory: Path, program: str, size: int = SIZE) -> None:
+        self.program = program
         self._directory = directory
         self._block = take_block()
         self._spawner = Spawner()
         self._processes: dict[str, subprocess.Popen[bytes]] = {}
         self._exits = contextlib.ExitStack()
         self.control = HttpRaft(PORT, timeout=REQUEST_TIMEOUT)
-        self.voters: tuple[str, ...] = tuple(self._block.task(number) for number in range(SIZE))
+        self.voters: tuple[str, ...] = tuple(self._block.task(number) for number in range(size))
 
     def found(self) -> None:
         """Start the nodes that do not run yet, and wait until all voters have the same log."""
@@ -52,7 +55,7 @@ class ExampleBench(abc.ABC):
         def voters_agree() -> bool:
             view = self.control.observe(self.voters)
             applied = [report.applied_index for report in view.reports.values()]
-            in_sync = len(applied) == SIZE and len(set(applied)) == 1
+            in_sync = len(applied) == len(self.voters) and len(set(applied)) == 1
             return (
                 in_sync
                 and view.membership is MemberListSource.CONFIRMED
@@ -64,17 +67,26 @@ class ExampleBench(abc.ABC):
     def start(self, nodes: Mapping[str, tuple[str, ...]]) -> None:
         """Start the nodes that aren't running, and wait until they respond. ``nodes`` maps each
         address to the founding members, or to ``()`` for a node that joins later."""
+        environment = {
+            "QUORUMSHIFT_PEERS": self.voters[0],
+            **os.environ,
+            "TMPDIR": str(self._directory),  # a killed node can't delete its snapshots
+        }
         for address in nodes.keys() - set(self.running()):
             self._processes[address] = self._spawner.python(
                 "tests.servers.etcd.process",
-                *self._build_command(address, nodes[address]),
+                self.program,
+                address,
+                *nodes[address],
+                env=environment,
                 log=self._directory / f"{address}.log",
                 cwd=ROOT,
             )
-        until(self, "their answers", lambda: all(self._call(node, "GET", STATUS) for node in nodes))
+        for address in nodes:
+            self.describe(address)
 
     def spare(self, number: int) -> str:
-        return self._block.task(SIZE + number)
+        return self._block.task(len(self.voters) + number)
 
     def boot(self, address: str) -> None:
         """Start a node that waits to be admitted, unless one runs there."""
@@ -96,6 +108,14 @@ class ExampleBench(abc.ABC):
     def terminate(self, address: str) -> None:
         self._processes[address].terminate()
 
+    def wait_for_exit(self, address: str) -> int:
+        """Wait until the node's process has ended, and return its exit status."""
+        until(self, "its exit", lambda: address not in self.running())
+        return self._processes[address].returncode
+
+    def read_log(self, address: str) -> str:
+        return (self._directory / f"{address}.log").read_text()
+
     def running(self) -> list[str]:
         """The addresses where a node runs."""
         return [
@@ -108,9 +128,84 @@ class ExampleBench(abc.ABC):
         assert address is not None
         return address
 
-    def ask(self, address: str, method: str, path: str, /, **body: str) -> JsonResponse:
+    def ask(self, address: str, method: str, path: str, /, **body: object) -> JsonResponse:
         """Send a request to the node's admin API directly, without the adapter."""
         return post(address, PORT, path, body, REQUEST_TIMEOUT, method=method, strict=False)
+
+    def status(self, address: str) -> dict[str, Any]:
+        """Return the node's status, or its error if it has none."""
+        return dict(self.ask(address, "GET", STATUS).body)
+
+    def describe(self, address: str) -> dict[str, Any]:
+        """Wait for the node's bootstrap port, and return its ``/member`` response."""
+        until(self, "its answer", lambda: self._call(address, "POST", "/member", BOOTSTRAP_PORT))
+        return dict(post(address, BOOTSTRAP_PORT, "/member", {}, REQUEST_TIMEOUT).body)
+
+    def bootstrap(self, address: str, cluster: str, tasks: Mapping[str, str]) -> int:
+        """Ask a node to found a cluster of ``tasks`` (node IDs by address), and return the HTTP
+        status."""
+        nodes = [{"address": founder, "node": node} for founder, node in tasks.items()]
+        body = {"cluster": cluster, "nodes": nodes}
+        return post(address, BOOTSTRAP_PORT, "/bootstrap", body, REQUEST_TIMEOUT).status
+
+    def add_learner(self, address: str, via: tuple[str, ...] = ()) -> str:
+        """Admit the node, wait until it follows the leader, and return its ID."""
+        retry_while_transient(self, lambda: self.control.admit(address, via or self.voters))
+        until(self, "its admission", lambda: self.status(address).get("leader"))
+        return self.status(address)["id"]
+
+    def add_voter(self, address: str, via: tuple[str, ...] = ()) -> str:
+        """Admit and promote the node, and return its ID."""
+        member = self.add_learner(address, via)
+        retry_while_transient(self, lambda: self.control.promote(member, via or self.voters))
+        return member
+
+    def remove(self, address: str) -> str:
+        """Remove the node from the initial voters' cluster, and return the ID that it had."""
+        member, leader = self.status(address)["id"], self.leader()
+        until(self, "its removal", lambda: self.ask(leader, "DELETE", f"{MEMBERS}/{member}").ok)
+        return member
+
+    def make_leader(self, address: str) -> None:
+        status = self.status(address)
+        via = [member["address"] for member in status["members"]]
+        retry_while_transient(self, lambda: self.control.transfer(status["id"], via))
+        until(self, "its lead", lambda: self.status(address)["leader"] == status["id"])
+
+    def download_snapshot(self, address: str) -> tuple[bytes, int]:
+        """Return a new snapshot of the node, and its applied index."""
+        with self.connect(address, PORT) as connection:
+            connection.request("GET", "/raft/snapshot")
+            response = connection.getresponse()
+            assert response.status == 200, response.read()
+            return response.read(), int(response.headers["Raft-Applied-Index"])
+
+    def restore(self, address: str, snapshot: bytes) -> int:
+        """Upload a snapshot to ``/restore``, and return the HTTP status."""
+        with self.connect(address, BOOTSTRAP_PORT) as connection:
+            connection.request("POST", "/restore", snapshot)
+            return connection.getresponse().status
+
+    def restart_alone(self, address: str, member: str = "") -> JsonResponse:
+        body = {"raftId": member or self.status(address)["id"]}
+        return post(address, BOOTSTRAP_PORT, "/restart-alone", body, 60)
+
+    def hold(self, address: str, note: str = "", *, paused: bool = False) -> int:
+        return self.ask(address, "PUT", "/raft/hold", note=note, paused=paused).status
+
+    def compute_checksums(self, leader: str, addresses: tuple[str, ...]) -> list[dict[str, Any]]:
+        """Request a checksum, and return the result of each of these members."""
+        before = self.status(leader)["lastIndex"]
+        assert self.ask(leader, "POST", "/raft/checksum").status == 204
+
+        def read() -> list[dict[str, Any]]:
+            return [self.status(address).get("checksum") or {"index": 0} for address in addresses]
+
+        until(self, "the checksums", lambda: all(one["index"] > before for one in read()))
+        return read()
+
+    def connect(self, address: str, port: int) -> contextlib.closing[http.client.HTTPConnection]:
+        return contextlib.closing(http.client.HTTPConnection(address, port, timeout=60))
 
     def losing_replies(self, address: str) -> str:
         """Start a proxy to ``address`` that drops the responses to changes, and return its
@@ -125,20 +220,21 @@ class ExampleBench(abc.ABC):
         return alias
 
     def write(self, key: str, value: str, via: str) -> bool:
-        """Write a key, and return whether any node acknowledged the write."""
-        return self._use(via, "PUT", key, value=value) is not None
+        """Write a key through this node, and return whether the write was acknowledged."""
+        response = self._call(via, "PUT", f"/kv/{key}", KV_PORT, value=value)
+        return response is not None and response.ok
 
     def read(self, key: str, via: str) -> str | None:
-        """Return the value that the leader reads after a barrier."""
-        response = self._use(via, "GET", key)
-        return response.body["value"] if response else None
+        """Read a key through this node. Fails if the node doesn't return a value or null."""
+        response = post(via, KV_PORT, f"/kv/{key}", {}, REQUEST_TIMEOUT, method="GET", strict=False)
+        assert response.ok, response
+        return response.body["value"]
 
-    @abc.abstractmethod
     def compact_log(self) -> None:
-        """Write ``key-0`` and more keys, until the leader has to send new nodes a snapshot."""
-
-    @abc.abstractmethod
-    def _build_command(self, address: str, founders: tuple[str, ...]) -> list[str]: ...
+        """Write ``key-0``, and make every voter send a snapshot to a node that joins."""
+        assert self.write("key-0", "1", self.voters[0])
+        for address in self.voters:
+            self.download_snapshot(address)
 
     def pause(self) -> None:
         time.sleep(0.1)
@@ -151,15 +247,6 @@ class ExampleBench(abc.ABC):
         self._exits.close()
         self._block.lock.close()
 
-    def _use(self, via: str, method: str, key: str, **body: str) -> JsonResponse | None:
-        """Send a key-value request to ``via`` and then to the other nodes, and return the first
-        success. The Go example doesn't forward requests to the leader."""
-        addresses = dict.fromkeys([via, *self.running()])
-        responses = (
-            self._call(address, method, f"/kv/{key}", KV_PORT, **body) for address in addresses
-        )
-        return next((response for response in responses if response and response.ok), None)
-
     def _call(
         self, address: str, method: str, path: str, port: int = PORT, **body: str
     ) -> JsonResponse | None:
@@ -170,47 +257,10 @@ class ExampleBench(abc.ABC):
 
 
 class HashicorpBench(ExampleBench):
-    def compact_log(self) -> None:
-        for number in range(20):
-            assert self.write(f"key-{number}", "1", self.voters[0])
-        assert post(self.leader(), KV_PORT, "/snapshot", {}, REQUEST_TIMEOUT).ok
-
-    def _build_command(self, address: str, founders: tuple[str, ...]) -> list[str]:
-        return [build_hashicorp(), address, *founders]
+    def __init__(self, directory: Path, size: int = SIZE) -> None:
+        super().__init__(directory, build_hashicorp(), size)
 
 
 class OpenraftBench(ExampleBench):
-    def start(self, nodes: Mapping[str, tuple[str, ...]]) -> None:
-        """Also start the other founders, because a bootstrap request needs their IDs."""
-        super().start(
-            {founder: () for founders in nodes.values() for founder in founders} | dict(nodes)
-        )
-        for address, founders in nodes.items():
-            if founders:
-                tasks = {founder: self.describe(founder)["node"] for founder in founders}
-                assert self.bootstrap(address, "first", tasks) == 202
-
-    def describe(self, address: str):
-        """Return the node's ``/member`` response, which has its ID (``node``) and whether it has
-        ``data``."""
-        until(
-            self,
-            "its bootstrap port",
-            lambda: self._call(address, "POST", "/member", BOOTSTRAP_PORT),
-        )
-        return post(address, BOOTSTRAP_PORT, "/member", {}, REQUEST_TIMEOUT).body
-
-    def bootstrap(self, address: str, cluster: str, tasks: Mapping[str, str]) -> int:
-        """Ask a node to found a cluster of ``tasks`` (node IDs by address), and return the HTTP
-        status."""
-        nodes = [{"address": founder, "node": node} for founder, node in tasks.items()]
-        body = {"cluster": cluster, "nodes": nodes}
-        return post(address, BOOTSTRAP_PORT, "/bootstrap", body, REQUEST_TIMEOUT).status
-
-    def compact_log(self) -> None:
-        leader_address = self.leader()
-        for number in range(600):
-            assert self.write(f"key-{number}", "1", leader_address)
-
-    def _build_command(self, address: str, founders: tuple[str, ...]) -> list[str]:
-        return [build_openraft(), address]
+    def __init__(self, directory: Path, size: int = SIZE) -> None:
+        super().__init__(directory, build_openraft(), size)

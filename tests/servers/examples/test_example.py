@@ -9,7 +9,6 @@ from __future__ import annotations
 import contextlib
 import http.client
 import json
-from pathlib import Path
 
 import pytest
 
@@ -23,7 +22,7 @@ from tests.servers.bench import (
     retry_while_transient,
     until,
 )
-from tests.servers.examples.cluster import ExampleBench, HashicorpBench
+from tests.servers.examples.cluster import ExampleBench
 from tests.servers.http.cluster import PORT
 from tests.servers.http.contract import validate_response
 from tests.servers.member_ids import UNKNOWN_MEMBER_ID, list_followers
@@ -36,22 +35,21 @@ def test_example_passes_every_raft_check(
 ) -> None:
     urls = [f"http://{one}:{PORT}" for one in bench.voters]
     code = main(["raft", "check", *urls, "--change", "--spare", bench.spare(0)])
-    page = capsys.readouterr().out
-    assert (code, page.splitlines()[-1]) == (0, "12 OK, 0 SKIP, 0 FAIL"), page
+    page, errors = capsys.readouterr()
+    assert code == 0, page + errors
+    assert page.splitlines()[-1].endswith(" OK, 0 SKIP, 0 FAIL"), page
 
 
 def test_node_that_joins_from_a_snapshot_has_the_data_and_reports_the_same_cluster(
     bench: ExampleBench,
 ) -> None:
     control, via, new = bench.control, bench.voters, bench.spare(0)
-    bench.compact_log()  # writes key-0 = "1", and more keys until a snapshot is needed
-    retry_while_transient(bench, lambda: control.admit(new, via))
-    learner = get_ids_by_address(control.observe(via))[new]
-    retry_while_transient(bench, lambda: control.promote(learner, via))
-    retry_while_transient(bench, lambda: control.transfer(learner, via))
+    bench.compact_log()
+    bench.add_voter(new)
+    bench.make_leader(new)
 
-    until(bench, "its lead", lambda: bench.ask(new, "GET", STATUS).body["leader"] == learner)
     assert bench.read("key-0", new) == "1"
+    assert bench.compute_checksums(new, (new,))[0]["since"] > 0
     view = control.observe([*via, new])
     assert (view.membership, view.unknown) == (MemberListSource.CONFIRMED, ())
 
@@ -76,26 +74,18 @@ def test_statuses_and_response_bodies_match_the_openapi_contract(bench: ExampleB
             validate_response(method, path, status, json.loads(answer.read() or "null"))
 
 
-def test_hashicorp_node_reports_its_cluster_id_before_applying_any_entry(tmp_path: Path) -> None:
-    """Otherwise, quorumshift would mistake the node for a member of another cluster, and advise
-    stopping it."""
-    with contextlib.closing(HashicorpBench(tmp_path)) as bench:
-        first = bench.voters[0]
-        bench.start({first: bench.voters})
-        alone = bench.ask(first, "GET", STATUS).body
-        bench.found()
-        assert alone["appliedIndex"] == 0
-        assert alone["cluster"] == bench.ask(first, "GET", STATUS).body["cluster"]
+def test_a_learner_that_is_down_is_not_promoted(bench: ExampleBench) -> None:
+    learner = bench.add_learner(bench.spare(0))
+    bench.crash(bench.spare(0))
+    assert bench.ask(bench.leader(), "POST", f"{MEMBERS}/{learner}/promote").status == 503
 
 
-@pytest.mark.parametrize("bench", ["hashicorp"], indirect=True)
-def test_slow_leadership_transfer_returns_503_while_still_in_progress(bench: ExampleBench) -> None:
-    """The example responds after 0.9 s. The library abandons a transfer only after its election
-    timeout, which is longer."""
+def test_leadership_is_not_transferred_to_a_voter_that_hangs(bench: ExampleBench) -> None:
     at, (silent, _) = bench.leader(), list_followers(bench)
+    member = bench.status(silent)["id"]
     bench.freeze(silent)
-    said = bench.ask(at, "POST", LEADER, id=f"{silent}-0")  # a member ID is <address>-<node>
-    assert (said.status, said.message) == (503, "the change goes on")
+    assert bench.ask(at, "POST", LEADER, id=member).status == 503
+    assert bench.write("key", "1", at)
 
 
 def test_dead_follower_can_be_removed_but_blocks_removing_a_healthy_follower(

@@ -1,0 +1,83 @@
+package quorumshift
+
+import (
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+
+	"github.com/hashicorp/raft"
+)
+
+func (n *node) serveMember(w http.ResponseWriter, _ *http.Request) error {
+	data := n.hasData()
+	writeJSON(w, http.StatusOK, map[string]any{"node": n.process, "data": data, "fresh": !data && !n.seen.Load()})
+	return nil
+}
+
+func (n *node) serveBootstrap(w http.ResponseWriter, r *http.Request) error {
+	var request struct {
+		Cluster string `json:"cluster"`
+		Nodes   []struct {
+			Address string `json:"address"`
+			Node    string `json:"node"`
+		} `json:"nodes"`
+	}
+	if err := readJSON(r, &request); err != nil {
+		return err
+	}
+	var ids []string
+	for _, founder := range request.Nodes {
+		ids = append(ids, memberID(founder.Address, founder.Node))
+	}
+	if err := n.found(request.Cluster, ids); err != nil {
+		return err
+	}
+	writeJSON(w, http.StatusAccepted, struct{}{})
+	return nil
+}
+
+// foundLocally forms a cluster from the command line. The founders have to work out each other's IDs, so
+// the suffix is fixed. That's only safe for a test, because a founder that restarts gets the same ID.
+func (n *node) foundLocally() error {
+	var ids []string
+	for _, address := range n.founders {
+		ids = append(ids, memberID(address, "0"))
+	}
+	n.id.Store(memberID(n.address, "0"))
+	return n.found("local", ids)
+}
+
+func (n *node) found(token string, ids []string) error {
+	slices.Sort(ids)
+	var founders raft.Configuration
+	for i, id := range ids {
+		if i > 0 && addressOf(id) == addressOf(ids[i-1]) {
+			return conflict("%s is listed twice", addressOf(id))
+		}
+		founders.Servers = append(founders.Servers, voter(id))
+	}
+	digest := sha256.Sum256(fmt.Appendf(nil, "%q %q", token, ids))
+	h := history{Cluster: fmt.Sprintf("%x", digest[:16])}
+
+	n.lifecycle.Lock()
+	defer n.lifecycle.Unlock()
+	m := n.member.Load()
+	switch {
+	case !slices.Contains(ids, n.currentID()):
+		return conflict("this task is not one of the listed nodes")
+	case n.restoring.Load() || m != nil && m.history.Cluster != h.Cluster:
+		return conflict("this task already has another cluster's data")
+	case m == nil:
+		var err error
+		if m, err = n.startEmpty(h); err != nil {
+			return err
+		}
+	}
+	// ErrCantBootstrap means that this request is a repetition, or that another founder was faster.
+	if err := m.raft.BootstrapCluster(founders).Error(); !errors.Is(err, raft.ErrCantBootstrap) {
+		return err
+	}
+	return nil
+}

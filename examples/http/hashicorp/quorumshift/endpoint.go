@@ -1,0 +1,54 @@
+package quorumshift
+
+import (
+	"encoding/json/v2"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+)
+
+// refusal is an error with an HTTP status. Any other error becomes 503, which asks the caller to try again.
+type refusal struct {
+	status int
+	reason string
+}
+
+func (r refusal) Error() string { return r.reason }
+
+var errAskAnotherNode = refusal{http.StatusMisdirectedRequest, "this node is not the leader"}
+
+// conflict returns a refusal that a repeated request would get too.
+func conflict(format string, arguments ...any) error {
+	return refusal{http.StatusConflict, fmt.Sprintf(format, arguments...)}
+}
+
+type problem struct {
+	Error string `json:"error"`
+}
+
+// endpoint is a handler that returns an error instead of writing it.
+type endpoint func(http.ResponseWriter, *http.Request) error
+
+func (e endpoint) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if err := e(w, r); err != nil {
+		status := http.StatusServiceUnavailable
+		if refused, ok := errors.AsType[refusal](err); ok {
+			status = refused.status
+		}
+		writeJSON(w, status, problem{err.Error()})
+	}
+}
+
+func writeJSON(w http.ResponseWriter, status int, body any) {
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(status)
+	_ = json.MarshalWrite(w, body) // fails only if the caller has gone
+}
+
+func readJSON(r *http.Request, body any) error {
+	if err := json.UnmarshalRead(io.LimitReader(r.Body, 1<<20), body); err != nil {
+		return conflict("cannot read the request's JSON body: %v", err)
+	}
+	return nil
+}

@@ -1,0 +1,162 @@
+package quorumshift
+
+import (
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+
+	"github.com/hashicorp/raft"
+)
+
+// history identifies a log. Members exchange Raft messages only within one history. /restart-alone keeps
+// the cluster but starts a new incarnation, so another survivor can't disturb the restarted member, even
+// with a longer log or a higher term.
+type history struct {
+	Cluster     string `json:"cluster"`
+	Incarnation string `json:"incarnation"`
+}
+
+// memberList is a committed Raft configuration, with the index of its entry.
+type memberList struct {
+	Index   uint64        `json:"index"`
+	Servers []raft.Server `json:"servers"`
+}
+
+// findServer returns the server with this ID, or nil.
+func findServer(servers []raft.Server, id string) *raft.Server {
+	if i := slices.IndexFunc(servers, func(s raft.Server) bool { return string(s.ID) == id }); i >= 0 {
+		return &servers[i]
+	}
+	return nil
+}
+
+// voter describes a member to the library. Its Raft address is its ID, so that the transport can verify it.
+func voter(id string) raft.Server {
+	return raft.Server{Suffrage: raft.Voter, ID: raft.ServerID(id), Address: raft.ServerAddress(id)}
+}
+
+// member is one run of the Raft library.
+type member struct {
+	*storage
+	id        string
+	history   history
+	config    *raft.Config
+	stream    *stream
+	transport raft.Transport
+	raft      *raft.Raft
+	hold      atomic.Pointer[hold]
+
+	// changing lets one membership change run at a time, so that none acts on an outdated list.
+	changing sync.Mutex
+
+	// The indexes of the latest committed lists that are known to have and to lack this member. Comparing
+	// them gives the right answer in whichever order the news arrives.
+	standing               sync.Mutex
+	includedAt, excludedAt uint64
+}
+
+func newMember(n *node, id string, h history, data *storage) *member {
+	m := &member{storage: data, id: id, history: h, config: raft.DefaultConfig()}
+	m.config.LogLevel = "ERROR"
+	if n.app.configure != nil {
+		n.app.configure(m.config)
+	}
+	m.config.LocalID = raft.ServerID(id)
+	m.config.ShutdownOnRemove = false
+	m.config.NoSnapshotRestoreOnStart = false
+	m.stream = newStream(id, h, n.peerPort)
+	m.transport = newTransport(m.stream)
+	m.machine.onMembers = func(list memberList) {
+		n.search.remember(list.Servers)
+		// A new member replays lists from before its admission, which don't mean that it was removed.
+		if findServer(list.Servers, id) != nil || m.wasIncluded() {
+			m.learn(list)
+		}
+	}
+	m.machine.onSnapshot = m.limitLog
+	return m
+}
+
+func (m *member) start() (err error) {
+	m.raft, err = raft.NewRaft(m.config, m.machine, m.entries, m.entries, m.snapshots, m.transport)
+	if err == nil {
+		m.log.member.Store(m)
+	}
+	return err
+}
+
+// stop ends the library's run, and keeps the data.
+func (m *member) stop() {
+	_ = m.transport.(raft.WithClose).Close() // first, because Shutdown waits for calls to unreachable peers
+	if m.raft != nil {
+		_ = m.raft.Shutdown().Error()
+	}
+}
+
+// limitLog converts retainedLogBytes into the library's setting, which counts entries.
+func (m *member) limitLog() {
+	if m.log.member.Load() == m { // otherwise, start hasn't returned yet
+		settings := m.raft.ReloadableConfig()
+		settings.TrailingLogs = m.countRetainedEntries()
+		_ = m.raft.ReloadConfig(settings)
+	}
+}
+
+// learn takes note of a committed member list, from this member's log or from its leader.
+func (m *member) learn(list memberList) {
+	m.standing.Lock()
+	defer m.standing.Unlock()
+	if findServer(list.Servers, m.id) != nil {
+		m.includedAt = max(m.includedAt, list.Index)
+	} else {
+		m.excludedAt = max(m.excludedAt, list.Index)
+	}
+}
+
+func (m *member) wasIncluded() bool {
+	m.standing.Lock()
+	defer m.standing.Unlock()
+	return m.includedAt > 0
+}
+
+func (m *member) isRemoved() bool {
+	m.standing.Lock()
+	defer m.standing.Unlock()
+	return m.excludedAt > m.includedAt
+}
+
+func (m *member) leads() bool { return m.leader() == m.id }
+
+// leader returns the ID of the leader that this member follows, or "".
+func (m *member) leader() string {
+	if m.log.paused.Load() {
+		return ""
+	}
+	return string(m.raft.Leader())
+}
+
+func (m *member) term() uint64 {
+	term, _ := strconv.ParseUint(m.raft.Stats()["term"], 10, 64)
+	return term
+}
+
+// servers returns the latest member list in the log, and whether it's committed.
+func (m *member) servers() ([]raft.Server, bool) {
+	latest := m.raft.GetConfiguration().Configuration().Servers
+	return latest, slices.Equal(latest, m.machine.position().Members.Servers)
+}
+
+// applied returns the state machine's position. The library's own AppliedIndex also counts entries that
+// are still queued, which a snapshot wouldn't contain.
+func (m *member) applied() position {
+	for {
+		at := m.machine.position()
+		// A new leader's first entry never reaches the state machine, so count it here.
+		var next raft.Log
+		if at.Index >= m.raft.AppliedIndex() || m.entries.GetLog(at.Index+1, &next) != nil || next.Type != raft.LogNoop {
+			return at
+		}
+		m.machine.advance(next.Index, nil)
+	}
+}
