@@ -1,6 +1,7 @@
 FROM public.ecr.aws/docker/library/rust:1.100-slim-trixie AS build
 WORKDIR /build
 COPY Cargo.toml Cargo.lock ./
+COPY quorumshift quorumshift
 COPY src src
 RUN cargo build --release --locked
 

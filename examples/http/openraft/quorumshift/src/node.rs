@@ -1,0 +1,62 @@
+//! The state of the process, which outlives its Raft members.
+
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+use std::sync::{Arc, RwLock};
+
+use crate::StateMachine;
+use crate::discovery::Directory;
+use crate::http::{Problem, retry_later};
+use crate::member::Member;
+use crate::settings::Settings;
+
+pub struct Node<M: StateMachine> {
+    pub settings: Settings,
+    /// Identifies the process. It's also the ID of the first member.
+    pub id: String,
+    pub directory: Directory,
+    /// Locked by every request that may initialize or replace the member.
+    pub lifecycle: tokio::sync::Mutex<()>,
+    pub is_restoring: AtomicBool,
+    member: RwLock<Arc<Member<M>>>,
+}
+
+impl<M: StateMachine> Node<M> {
+    pub async fn start(settings: Settings) -> Result<Self, Problem> {
+        let member = Member::start_empty(&settings).await?;
+        Ok(Self {
+            settings,
+            id: member.id.clone(),
+            directory: Directory::default(),
+            lifecycle: tokio::sync::Mutex::default(),
+            is_restoring: AtomicBool::default(),
+            member: RwLock::new(Arc::new(member)),
+        })
+    }
+
+    pub fn member(&self) -> Arc<Member<M>> {
+        self.member.read().unwrap().clone()
+    }
+
+    /// Discards the current member, with its log and state. The caller must hold `lifecycle`.
+    pub async fn replace_member(&self, member: Member<M>) {
+        let old = std::mem::replace(&mut *self.member.write().unwrap(), Arc::new(member));
+        old.stop().await;
+    }
+
+    pub fn has_data(&self) -> bool {
+        self.is_restoring.load(SeqCst) || self.member().has_data()
+    }
+
+    /// Whether this process has never seen a cluster.
+    pub fn is_fresh(&self) -> bool {
+        let member = self.member();
+        member.id == self.id && member.incarnation.get().is_none() && !self.has_data()
+    }
+}
+
+/// axum drops a handler when its client disconnects. This lets the work finish regardless.
+pub async fn run_to_completion<T: Send + 'static>(
+    work: impl Future<Output = Result<T, Problem>> + Send + 'static,
+) -> Result<T, Problem> {
+    tokio::spawn(work).await.map_err(retry_later)?
+}
