@@ -170,7 +170,8 @@ OTHERS = (
     Row(
         "blue-green",
         r"^tests/rehearsal/.*test_(adopting|baseline|bootstrap|by_ecs|every_verb|moving_to_ecs"
-        r"|incident|documented_service|own_checks|programs|pysyncobj|rehearsal|security)\.py",
+        r"|incident|documented_service|own_checks|own_program|programs|pysyncobj|rehearsal"
+        r"|security)\.py",
         0.65,
     ),
     Row("etcd", r"^tests/(launcher/|servers/(etcd/|test_contract))", 0.5),

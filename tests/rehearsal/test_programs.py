@@ -185,6 +185,7 @@ def test_custom_command_is_deployed_without_measuring_writes(tmp_path):
     assert process.returncode == 0, process.stderr[-4000:]
     result = json.loads(process.stdout)
     assert (result["standIn"], result["versionServed"]) == (False, "2")
+    assert result["requests"]["sent"] == ["GET /version"]
     assert (result["writes"]["measured"], result["quorum"]["measured"]) == (False, True)
     assert (result["requests"]["failed"], result["quorum"]["lostSeconds"]) == (0, 0), process.stderr
 

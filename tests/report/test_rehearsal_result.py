@@ -105,7 +105,8 @@ def test_high_cpu_usage_is_reported_only_for_a_rollback_without_an_injected_faul
 def test_result_json_keys_are_stable() -> None:
     document = json.loads(as_json(RESULT))
     assert document["outcome"] == "RolledBack"
-    assert document["requests"] == {"total": 3258, "failed": 0, "p50Ms": 3.5, "p99Ms": 1513.6}
+    requests = {"total": 3258, "failed": 0, "p50Ms": 3.5, "p99Ms": 1513.6}
+    assert document["requests"] == requests | {"sent": [], "errors": []}
     assert document["writes"]["acknowledged"] == 1630
     assert document["writes"]["failed"] == document["writes"]["unreadable"] == 0
     assert document["quorum"] == {"lostSeconds": 0.0, "lostAtEnd": False, "measured": True}

@@ -243,7 +243,7 @@ def _choose_changes(key, configuration):
     if key in CHECKS:
         return {"checks": [CHECKS[key]]}
     if key in VALUES:
-        return {key: VALUES[key]}
+        return {key: VALUES[key], **COMPANIONS.get(key, {})}
     if key == "database.ca_file":
         return {key: str(ca_file())}
     old = get_value(configuration, key)

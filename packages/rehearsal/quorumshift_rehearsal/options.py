@@ -327,7 +327,7 @@ class Options:
         self._check_rolling(sample)
         self._check_command()
         problem = ""
-        server = self.program.server
+        server, scenario = self.program.server, self.way.scenario
         str(self.program)  # raises if the server is not installed
         if self.contract.name != EXTENDED and not sample.contracts:
             problem = f"the {sample.name} sample doesn't support --contract {self.contract.name}"
@@ -348,8 +348,11 @@ class Options:
             raise CannotStart(f"--fault {self.fault.name} requires --nodes {min_nodes} or more")
         elif self.fault and self.fault.engine not in ("", self.effective_engine) and not self.rolls:
             raise CannotStart(f"--fault {self.fault.name} requires --engine {self.fault.engine}")
-        elif (scenario := self.way.scenario) and scenario.sample not in ("", sample.name):
-            raise CannotStart(f"--between {scenario.name} requires --service {scenario.sample}")
+        elif scenario and scenario.sample not in ("", sample.name) and not self.program.command:
+            raise CannotStart(
+                f"--between {scenario.name} requires --service {scenario.sample}, or your own "
+                "program with --command"
+            )
         elif self.build and not load(self.configuration).build.repository:
             raise CannotStart(
                 f"--build requires a [build] repository; add one to {self.configuration}"
@@ -428,6 +431,23 @@ class Options:
                 "--fault and --between need to find the leader, which the rehearsal can do only "
                 "for etcd and servers with GET /raft/status; remove these options"
             )
+        if self.way.scenario and (missing := self._list_missing_keys(self.way.scenario.trigger)):
+            raise CannotStart(
+                f"--between {self.way.scenario.name} can't recover your program's data. In "
+                f"{self.configuration}, set {' and '.join(missing)}; see "
+                "`quorumshift manual your-own-raft`"
+            )
+
+    def _list_missing_keys(self, trigger: Trigger) -> list[str]:
+        """List the keys that the file lacks to recover from this event. The rehearsal doesn't add
+        them, because it would then show a recovery that production can't make."""
+        raft = load(self.configuration).raft
+        missing = []
+        if trigger is Trigger.LOSE_ALL and not raft.snapshot_days:
+            missing.append("raft.snapshot_days (for example, to 30)")
+        if trigger in (Trigger.LOSE_ALL, Trigger.LOSE_QUORUM) and not raft.recovery_port:
+            missing.append("raft.recovery_port (usually to the same port as raft.bootstrap_port)")
+        return missing
 
     def _check_redeployment(self) -> None:
         """Reject the options that need a new image, in a mode that redeploys the current

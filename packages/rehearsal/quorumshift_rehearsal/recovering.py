@@ -36,7 +36,8 @@ def recover(
         say(
             f"backed up the data on {response.plan.address}: {function.save(response.plan.address)}"
         )
-    say(f"an operator recovers the cluster from {response.plan.address}")
+    source = response.plan.snapshot.location if response.plan.snapshot else response.plan.address
+    say(f"an operator recovers the cluster from {source}")
     response = function.recover(response.plan.confirmation_key)
     if not response.done:
         raise NotSeen(f"could not recover the cluster: {response.plan.reason}")

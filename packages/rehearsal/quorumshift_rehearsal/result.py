@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import TYPE_CHECKING
 
-from quorumshift_rehearsal.counting.failures import Overwrites
+from quorumshift_rehearsal.counting.failures import Failure, Overwrites, Restore
 
 if TYPE_CHECKING:  # so that reading a result doesn't import the code that measures it
     from quorumshift_rehearsal.load import LoadResult
@@ -29,16 +29,23 @@ class Outcome(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Requests:
-    """The load generator's request counts, and their latencies in milliseconds."""
+    """The load generator's request counts, and their latencies in milliseconds.
+
+    ``sent``: the requests that your own command got, which are ``rehearsal.write`` and
+    ``rehearsal.read``, or else a single GET. It's empty if the tasks ran anything else.
+    ``errors``: why requests failed.
+    """
 
     total: int
     failed: int
     p50_ms: float
     p99_ms: float
+    sent: tuple[str, ...] = ()
+    errors: tuple[Failure, ...] = ()
 
     @classmethod
-    def of(cls, load: LoadResult) -> Requests:
-        return cls(load.total, load.failed, load.p50_ms, load.p99_ms)
+    def of(cls, load: LoadResult, sent: tuple[str, ...] = ()) -> Requests:
+        return cls(load.total, load.failed, load.p50_ms, load.p99_ms, sent, load.errors)
 
 
 @dataclass(frozen=True, slots=True)
@@ -249,7 +256,8 @@ class Result:
     ``losses``: a description of each unexpected loss.
     ``rate``: the offered load, in requests per second.
     ``bake``: ``None`` unless a guarded rolling deployment had a bake.
-    ``left_out``: the TLS and logins that the configuration has, but the rehearsal didn't run.
+    ``left_out``: the TLS, logins and snapshots that are configured, but weren't rehearsed.
+    ``restore``: ``None`` unless the scenario restored a snapshot, and the load made writes.
     """
 
     outcome: Outcome
@@ -282,6 +290,7 @@ class Result:
     rate: int = 0
     bake: Bake | None = None
     left_out: str = ""
+    restore: Restore | None = None
 
 
 def list_losses(result: Result, *, in_outage: bool = False) -> tuple[str, ...]:
@@ -308,3 +317,11 @@ def list_losses(result: Result, *, in_outage: bool = False) -> tuple[str, ...]:
         }
     messages = [f"{label}: {count:,}" for label, count in counts.items() if count]
     return (*messages, *overwrites.examples)
+
+
+def list_restore_losses(restore: Restore | None) -> tuple[str, ...]:
+    """Describe the losses that a restore doesn't excuse, in a run that lost its quorum on
+    purpose."""
+    if restore is None or not restore.lost:
+        return ()
+    return (f"writes from before the snapshot or after the restore: {restore.lost:,}",)

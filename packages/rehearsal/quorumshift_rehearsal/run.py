@@ -45,7 +45,7 @@ from quorumshift.config.keys import MANAGED
 from quorumshift.domain.cluster.observation import RaftRole
 from quorumshift_rehearsal import greenfield
 from quorumshift_rehearsal.between_deployments.scenario_run import ScenarioRun
-from quorumshift_rehearsal.counting.protocols import ETCD_JSON, GET, KV
+from quorumshift_rehearsal.counting.protocols import ETCD_JSON, GET, KV, OWN
 from quorumshift_rehearsal.cpu_usage import CpuMeter
 from quorumshift_rehearsal.credentials import load_credentials
 from quorumshift_rehearsal.database.process import PORT as DATABASE_PORT
@@ -79,6 +79,7 @@ from quorumshift_rehearsal.result import (
     Result,
     Writes,
     list_losses,
+    list_restore_losses,
 )
 from quorumshift_rehearsal.rolling.deploying import GUARDED, MODE_BY_FAULT_ACTION
 from quorumshift_rehearsal.rolling.faults import RollingInjector
@@ -268,7 +269,10 @@ class Rehearsal:
         self.start_users()
         self._pause(WARM_UP_SECONDS)
         if options.fault is None or options.fault.action is not Action.CUT_FOLLOWER_BEFORE:
-            self._wait_until(self._are_alarms_clear, "the alarms to clear under load")
+            self._wait_until(
+                lambda: self._are_alarms_clear() or self._is_own_program_failing(),
+                "the alarms to clear under load",
+            )
 
     def _start_account(self) -> None:
         """Start the simulated AWS and what the stacks depend on, unless they already run."""
@@ -444,7 +448,7 @@ class Rehearsal:
         if self._clients_use_cloud_map:
             url = f"{self._scheme}://{self._hosts[0]}:{service.port}"
             target = ", ".join(self._hosts)
-        mix = f"GET {service.trial}" if protocol == GET else f"{options.writes}% writes"
+        mix = f"only GET {service.trial}" if protocol == GET else f"{options.writes}% writes"
         say("stage", f"sending {options.rate} requests/s to {target} ({mix})")
         initial_digest = next(iter(read_instances(instances).values()))
         load_options = {
@@ -453,7 +457,9 @@ class Rehearsal:
             "instances": instances,
             "first": initial_digest,
         }
-        load_options["overwrites"] = "no" if protocol == GET or self.program.server else "yes"
+        load_options["overwrites"] = "yes" if protocol in (KV, ETCD_JSON) else "no"
+        if protocol == OWN:
+            load_options["write"], load_options["read"] = self.program.requests
         if self._clients_use_cloud_map:
             load_options |= {"hosts": self.ecs.cloud_map.hosts, "names": ",".join(self._hosts)}
         self.load = Load(world, url, options.rate, options.writes, **load_options)
@@ -522,6 +528,13 @@ class Rehearsal:
         ignored_alarm = self.configuration.names.unguarded
         return all(alarm["AlarmName"] == ignored_alarm for alarm in alarms["MetricAlarms"])
 
+    def _is_own_program_failing(self) -> bool:
+        """Return whether the user's program failed requests in the latest second. Its alarm then
+        may never clear, so the rehearsal continues, and its result shows the failures."""
+        assert self.load is not None
+        latest = self.load.snapshot().recent[-1:] if self.program.command else ()
+        return any(second.failed for second in latest)
+
     def _are_targets_healthy(self, nodes: int) -> bool:
         """Return whether the target groups have exactly ``nodes`` healthy targets in total."""
         elb = self.world.client("elbv2")
@@ -576,7 +589,10 @@ class Rehearsal:
         listed if the options are expected to cause them."""
         assert self.load is not None
         assert self.observer is not None
-        program, has_quorum = self.program, self.observer.snapshot().has_quorum
+        program = self.program
+        # If the observer can't query the nodes, reading the writes back is still worth a try.
+        has_quorum = self.observer.snapshot().has_quorum or not program.observed
+        scenario_run = deployer if isinstance(deployer, ScenarioRun) else None
         if program.protocol != GET:
             self.world.events.say(
                 "stage",
@@ -586,7 +602,8 @@ class Rehearsal:
             )
         grpc = self.etcdctl.finish(quorum=has_quorum) if self.etcdctl else None
         players = self.players.finish(quorum=has_quorum) if self.players else None
-        load = self.load.finish(quorum=has_quorum)
+        snapshot_gap = scenario_run.snapshot_gap if scenario_run and program.protocol != GET else ()
+        load = self.load.finish(quorum=has_quorum, snapshot_gap=snapshot_gap)
         observations = self.observer.finish()
         outcome, cause = deployer.outcome()
         fault = self.options.fault
@@ -603,13 +620,9 @@ class Rehearsal:
             version_served=load.version_served,
             fault=fault.name if fault else None,
             nodes=self.options.nodes,
-            requests=Requests.of(load),
+            requests=Requests.of(load, program.requests),
             writes=Writes.of(load, measured=program.protocol != GET),
-            quorum=Quorum(
-                observations.quorum_lost_seconds,
-                program.observed and not has_quorum,
-                program.observed,
-            ),
+            quorum=Quorum(observations.quorum_lost_seconds, not has_quorum, program.observed),
             leader=Leader.of(observations, program.observed),
             hooks=deployer.hooks(),
             states=deployer.states(),
@@ -621,7 +634,7 @@ class Rehearsal:
             contract=self.options.effective_contract.name if self.sample.contracts else "",
             players=PlayersFound.of(players) if players else None,
             initiator=deployer.initiator(),
-            between=deployer.build_result(load) if isinstance(deployer, ScenarioRun) else None,
+            between=scenario_run.build_result(load) if scenario_run else None,
             busy_percent=busy_percent,
             stand_in=program.stand_in,
             program=str(program),
@@ -631,9 +644,10 @@ class Rehearsal:
             rate=self.options.rate,
             bake=self._bake,
             left_out=self._left_out,
+            restore=load.restore,
         )
         if self.options.loses_quorum:
-            return result
+            return replace(result, losses=list_restore_losses(load.restore))
         hangs = fault is not None and fault.action is Action.HANG_MAJORITY
         return replace(result, losses=list_losses(result, in_outage=hangs))
 

@@ -92,12 +92,13 @@ def fetch_credentials(world: World, configuration: Configuration) -> Credentials
 
 
 def describe_left_out(original: Configuration, effective: Configuration) -> str:
-    """Name the security that the file asks for and the rehearsal doesn't run, or return ""."""
+    """Name the safeguards that the file asks for and the rehearsal doesn't run, or return ""."""
     has_own_logins = effective.nodes_secret and effective.raft.secret != _OWN_CA_SECRET
     is_missing = {
         "the nodes' TLS": original.nodes_tls != TLS_OFF and effective.nodes_tls == TLS_OFF,
         "logins": original.nodes_secret and not has_own_logins,
         "the load balancer's HTTPS": original.load_balancer.certificate,
+        "snapshots": original.raft.snapshot_days and not effective.raft.snapshot_days,
     }
     text = and_list([name for name, missing in is_missing.items() if missing] or [""])
     if original.raft.launcher and is_missing["the nodes' TLS"] and not find_openssl():

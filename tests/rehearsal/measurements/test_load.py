@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import math
 import os
 import signal
 import threading
@@ -26,7 +27,8 @@ import pytest
 from awsstage.core.block import take_block
 from awsstage.core.world import World
 from awsstage.elb.balancer_state import IDLE_TIMEOUT
-from quorumshift_rehearsal.counting.protocols import KeyValueProtocol
+from quorumshift_rehearsal.counting.protocols import OWN, KeyValueProtocol
+from quorumshift_rehearsal.counting.read_back import value_for_key
 from quorumshift_rehearsal.load import Load
 from quorumshift_rehearsal.load.generator import KEEP_ALIVE_SECONDS, HotKeys
 from quorumshift_rehearsal.load.tally import Latencies, Tally
@@ -282,6 +284,80 @@ def test_load_fails_to_start_if_the_service_is_unreachable(world: World) -> None
     load = Load(world, f"http://{world.block.balancer}:1", 100)
     with pytest.raises(ReporterFailed, match="check that the service is running"):
         load.start()
+
+
+# With the user's own requests
+
+
+def start_own_load(world: World, url: str) -> Load:
+    write, read = 'PUT /kv/{key} {"text": "{value}"}', "GET /kv/{key}"
+    load = Load(world, url, 100, protocol=OWN, write=write, read=read)
+    load.start()
+    until(lambda: load.snapshot().total >= 30)
+    return load
+
+
+@pytest.mark.slow
+def test_own_writes_are_lost_if_missing_or_wrong_and_unreadable_after_any_other_error(
+    world: World, keeper: tuple[str, type[KeyValueHandler]]
+) -> None:
+    url, handler = keeper
+    content_types = set()
+
+    def spoil(request: KeyValueHandler, key: str) -> bool:
+        if request.command == "PUT":
+            content_types.add(request.headers["Content-Type"])
+            return False
+        # These responses contain the value, so only their status shows that they're no good.
+        if status := {2: 404, 4: 503}.get(parse_key_number(key)):
+            request.answer(status, {"value": request.store[key]})
+        return bool(status)
+
+    handler.spoil = spoil
+    load = start_own_load(world, url)
+    first = min(handler.store)
+    assert json.loads(handler.store[first]) == {"text": value_for_key(first)}
+    handler.store[first] = "something else"
+    result = load.finish(quorum=False)
+    assert (result.lost, result.unreadable, result.failed_writes) == (2, 1, 0)
+    assert content_types == {"application/json"}
+
+
+@pytest.mark.slow
+def test_a_redirect_does_not_acknowledge_an_own_write(
+    world: World, keeper: tuple[str, type[KeyValueHandler]]
+) -> None:
+    url, handler = keeper
+
+    def redirect(request: KeyValueHandler, key: str) -> bool:
+        if redirects := parse_key_number(key) == 2:
+            request.send_response(307)
+            request.send_header("Location", "/kv/moved-1")
+            request.send_header("Content-Length", "0")
+            request.end_headers()
+        return redirects
+
+    handler.spoil = redirect
+    result = start_own_load(world, url).finish()
+    assert (result.failed_writes, result.lost, result.errors[0].what) == (1, 0, "PUT: 307 ")
+
+
+@pytest.mark.slow
+def test_a_restore_excuses_only_the_writes_that_followed_the_snapshot(
+    world: World, keeper: tuple[str, type[KeyValueHandler]]
+) -> None:
+    """The restore also drops the first key, which was in the snapshot."""
+    url, handler = keeper
+    load = start_own_load(world, url)
+    snapshot_at = time.time()
+    in_snapshot = len(handler.store)
+    until(lambda: len(handler.store) > in_snapshot + 10)
+    keys = list(handler.store)
+    for key in (keys[0], keys[in_snapshot + 1], keys[in_snapshot + 2]):
+        del handler.store[key]
+    result = load.finish(snapshot_gap=(snapshot_at, math.inf))
+    assert (result.lost, result.restore.lost) == (3, 1)
+    assert 10 < result.restore.before_snapshot <= in_snapshot
 
 
 # Against the real service

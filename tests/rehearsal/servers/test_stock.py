@@ -84,7 +84,7 @@ def test_rehearse_prints_install_instructions_if_the_server_is_missing(
 
 
 def test_write_missing_from_one_read_counts_as_lost_even_if_found_at_the_end(monkeypatch, tmp_path):
-    """``read_back`` returns the numbers of lost and unreadable writes."""
+    """``read_back`` returns the lost keys, and the number of unreadable ones."""
     answers = iter([None, value_for_key("key")])
 
     async def get(key):
@@ -104,4 +104,4 @@ def test_write_missing_from_one_read_counts_as_lost_even_if_found_at_the_end(mon
         return await generator.read_back(5)
 
     monkeypatch.setattr(stock, "stock_server", lambda name: SimpleNamespace(connect=connect))
-    assert asyncio.run(count()) == (1, 0)
+    assert asyncio.run(count()) == ({"key"}, 0)

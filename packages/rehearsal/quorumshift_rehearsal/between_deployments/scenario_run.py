@@ -74,6 +74,11 @@ class ScenarioRun:
     def _timeout_minutes(self) -> int:
         return self._scenario.minutes if self._guarded else _UNGUARDED_MINUTES
 
+    @property
+    def snapshot_gap(self) -> tuple[float, ...]:
+        """The epoch times between which the scenario's restore may lose acknowledged writes."""
+        return self._triggers.snapshot_gap
+
     def _wait_for_locks(self) -> None:
         """Wait for the periodic reconciler to lock the new service's voters, and for handovers to
         finish. A timeout is only logged, so that the scenario shows the effect of missing locks."""

@@ -55,7 +55,8 @@ class Scenario:
     ``speed``: the default number of simulated seconds per real second.
     ``changes``: configuration overrides, by dotted key.
     ``loses_quorum``: whether the scenario loses the quorum on purpose.
-    ``sample``: the only sample that supports the scenario, or empty if all do.
+    ``sample``: the only sample that supports the scenario, or empty if all do. This doesn't
+    restrict the user's own command.
     """
 
     name: str

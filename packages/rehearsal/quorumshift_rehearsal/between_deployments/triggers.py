@@ -41,11 +41,13 @@ class Triggers:
 
     ``at``: when the event's latest step began, in epoch seconds. The results are timed from then.
     ``ending``: the addresses of the tasks that the event is expected to stop.
+    ``snapshot_gap``: when the restored snapshot began and when its restore ended, if there was one.
     """
 
     def __init__(self, service: RunningService, read_state: Callable[[], ServiceState]) -> None:
         self.at = 0.0
         self.ending: frozenset[str] = frozenset()
+        self.snapshot_gap: tuple[float, ...] = ()
         self._world = service.world
         self._configuration = service.configuration
         self._aws = service.aws
@@ -199,8 +201,8 @@ class Triggers:
         invoked directly.
         """
         names = self._configuration.names
-        now = datetime.now(UTC).isoformat()
-        execution = json.dumps({"execution": {"name": "rehearsal", "startTime": now}})
+        began = datetime.now(UTC)
+        execution = json.dumps({"execution": {"name": "rehearsal", "startTime": began.isoformat()}})
         snapshot = invoke_function(self._world.client("lambda"), names, SAVE_SNAPSHOT, execution)
         self._announce_step(
             f"saved a snapshot ({snapshot['bytes']:,} bytes); now killing every task"
@@ -208,6 +210,7 @@ class Triggers:
         for task in self._expect_to_stop(list(self.observe().tasks)):
             self._ecs.kill(task)
         recover(self._world, names, RecoveryDecision.RESTORE, self._announce_step)
+        self.snapshot_gap = (began.timestamp(), time.time())
 
     def _voters_leader_first(self) -> list[Task]:
         """Return the voters' tasks, starting with the leader's. Raises ``NotSeen`` if no leader

@@ -1,7 +1,8 @@
-"""Counts failures by error message. Callers pass in all times, in seconds."""
+"""Counts failures by error message, and lost writes. Callers pass in all times, in seconds."""
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass
 
 _MAX_DISTINCT_MESSAGES = 10
@@ -53,3 +54,25 @@ class Overwrites:
     stale_reads: int = 0
     lost_updates: int = 0
     examples: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class Restore:
+    """The writes that had to survive a restore from a snapshot.
+
+    ``before_snapshot``: writes that were acknowledged before the snapshot began.
+    ``lost``: how many of those, and of the writes after the restore, were missing at the end.
+    """
+
+    before_snapshot: int
+    lost: int
+
+
+def count_restored_writes(
+    acknowledged_at: Mapping[str, float], lost: set[str], snapshot_at: float, restored_at: float
+) -> Restore:
+    """Count the writes that had to survive. Any restore loses those that follow the snapshot."""
+    return Restore(
+        before_snapshot=sum(at < snapshot_at for at in acknowledged_at.values()),
+        lost=sum(not snapshot_at <= acknowledged_at[key] <= restored_at for key in lost),
+    )

@@ -6,8 +6,9 @@ import base64
 import json
 from typing import Any
 
-KV, ETCD_JSON, GET = "kv", "etcd", "get"
-"""The protocols: the sample services' ``/kv`` API, etcd's JSON gateway, and GETs of one path."""
+KV, ETCD_JSON, GET, OWN = "kv", "etcd", "get", "own"
+"""The protocols: the sample services' ``/kv`` API, etcd's JSON gateway, GETs of one path, and the
+user's own requests from ``[rehearsal]``."""
 PAGE_SIZE = 500
 Request = tuple[str, str, bytes | None]
 """Method, path and body."""

@@ -37,9 +37,8 @@ class ReadBack:
         self._prefix = prefix
         self._protocol = protocol or KeyValueProtocol()
 
-    async def compare(self, acknowledged: Iterable[str], seconds: float) -> tuple[int, int]:
-        """Read the acknowledged keys back, and return how many are lost and how many are
-        unreadable.
+    async def compare(self, acknowledged: Iterable[str], seconds: float) -> tuple[set[str], int]:
+        """Read the acknowledged keys back, and return the lost keys and how many are unreadable.
 
         A key is lost if it's missing or has the wrong value. It's unreadable if its page couldn't
         be fetched within ``seconds``, which doesn't prove a loss. Unlike the load's requests, these
@@ -53,8 +52,8 @@ class ReadBack:
                     items, more = self._protocol.items(await self._fetch_page_with_retries(after))
                     missing -= {key for key, value in items.items() if value == value_for_key(key)}
                     after = max(items, default=after)
-        unreadable = sum(key > after for key in missing) if more else 0
-        return len(missing) - unreadable, unreadable
+        unreadable = {key for key in missing if more and key > after}
+        return missing - unreadable, len(unreadable)
 
     async def _fetch_page_with_retries(self, after: str) -> Any:
         """Retry until the page is fetched. Log each error that differs from the previous one."""
@@ -104,16 +103,16 @@ class ReadBackCounts(Protocol):
 
 
 def collect_final_result[S, C: ReadBackCounts](
-    child: Reporter[S, C], url: str, noun: str, log_owner: str, *, quorum: bool
+    child: Reporter[S, C], url: str, noun: str, log_owner: str, *details: str, quorum: bool
 ) -> C:
     """Ask the child process to stop and read its writes back, and return its result.
 
     Raises ``ReporterFailed`` if the child died, or if writes are unreadable even though the cluster
     has a ``quorum``. ``noun`` (such as "writes") and ``log_owner`` are used in that error's
-    message.
+    message. ``details`` are further arguments for the child's ``finish`` command.
     """
     seconds = READ_BACK_SECONDS if quorum else NO_QUORUM_READ_BACK_SECONDS
-    result = child.finish(FINISH_SECONDS, str(seconds))
+    result = child.finish(FINISH_SECONDS, str(seconds), *details)
     if quorum and result.unreadable:
         raise ReporterFailed(
             f"could not read back {result.unreadable} of {result.acknowledged} acknowledged "

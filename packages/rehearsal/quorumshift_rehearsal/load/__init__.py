@@ -31,6 +31,7 @@ class Load:
         self, world: World, url: str, rate: int, writes: int = 50, **service: object
     ) -> None:
         self._url = url
+        self._write = service.get("write")
         self._child = Reporter(
             world,
             "quorumshift_rehearsal.load",
@@ -61,10 +62,11 @@ class Load:
             _START_SECONDS,
         )
         if snapshot.total == snapshot.failed:
+            advice = f", and that it accepts rehearsal.write ({self._write})" if self._write else ""
             raise ReporterFailed(
                 f"no request to {self._url} succeeded within {snapshot.at:.1f} s "
                 f"({snapshot.last_error or 'all are still pending'}); check that the service is "
-                "running"
+                f"running{advice}"
             )
 
     def snapshot(self) -> LoadSnapshot:
@@ -76,12 +78,16 @@ class Load:
         """Return the last snapshot, if any. This never waits or raises, so views can call it."""
         return self._child.latest()
 
-    def finish(self, *, quorum: bool = True) -> LoadResult:
+    def finish(self, *, quorum: bool = True, snapshot_gap: tuple[float, ...] = ()) -> LoadResult:
         """Stop the load, read every acknowledged write back, and return the counts.
+
+        After a restore, pass the epoch times at which the snapshot began and the restore ended as
+        ``snapshot_gap``. The result then also counts the writes that had to survive.
 
         Raises ``ReporterFailed`` if the process died, or if writes are unreadable even though the
         cluster has a ``quorum``.
         """
+        times = map(str, snapshot_gap)
         return collect_final_result(
-            self._child, self._url, "writes", "the load generator's", quorum=quorum
+            self._child, self._url, "writes", "the load generator's", *times, quorum=quorum
         )

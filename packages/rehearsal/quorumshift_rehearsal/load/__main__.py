@@ -8,7 +8,7 @@ import sys
 from pathlib import Path
 
 from awsstage.core.processes import die_with_parent
-from quorumshift_rehearsal.counting.protocols import KV
+from quorumshift_rehearsal.counting.protocols import KV, OWN
 from quorumshift_rehearsal.stock import NAMES
 
 
@@ -23,8 +23,12 @@ def main() -> int:
     parser.add_argument(
         "--writes", type=int, default=50, help="the percentage of writes (default 50)"
     )
-    parser.add_argument("--protocol", default=KV, help="kv (default), etcd, get or a server's name")
+    parser.add_argument(
+        "--protocol", default=KV, help="kv (default), etcd, get, own or a server's name"
+    )
     parser.add_argument("--path", default="", help="the path that the get protocol requests")
+    parser.add_argument("--write", default="", help="the own protocol's request for a write")
+    parser.add_argument("--read", default="", help="the own protocol's request for a read")
     parser.add_argument("--instances", type=Path, help="the simulator's task list")
     parser.add_argument("--first", default="", help="the image digest of version 1")
     parser.add_argument(
@@ -38,6 +42,7 @@ def main() -> int:
     options = parser.parse_args()
     from quorumshift_rehearsal.credentials import load_credentials
     from quorumshift_rehearsal.load.generator import ServiceOptions, run
+    from quorumshift_rehearsal.load.own import OwnGenerator
     from quorumshift_rehearsal.load.stock import StockGenerator
 
     service = ServiceOptions(
@@ -49,9 +54,11 @@ def main() -> int:
         options.hosts,
         tuple(options.names.split(",")),
         load_credentials(options.folder),
+        options.write,
+        options.read,
     )
-    generator_class = StockGenerator if options.protocol in NAMES else None
-    return run(options.url, options.rate, options.writes, service, generator_class)
+    generators = {OWN: OwnGenerator, **dict.fromkeys(NAMES, StockGenerator)}
+    return run(options.url, options.rate, options.writes, service, generators.get(options.protocol))
 
 
 if __name__ == "__main__":

@@ -16,12 +16,13 @@ import secrets
 import time
 from dataclasses import dataclass, field, replace
 from pathlib import Path
+from typing import Any
 
 import aiohttp
 from yarl import URL
 
 from awsstage.core.limits import within_limit
-from quorumshift_rehearsal.counting.failures import Overwrites
+from quorumshift_rehearsal.counting.failures import Overwrites, count_restored_writes
 from quorumshift_rehearsal.counting.protocols import (
     ETCD_JSON,
     GET,
@@ -70,6 +71,9 @@ class ServiceOptions:
     """The simulator's DNS file, in which to look up ``names`` if there's no load balancer."""
     names: tuple[str, ...] = ()
     credentials: Credentials = field(default_factory=Credentials)
+    write: str = ""
+    read: str = ""
+    """``rehearsal.write`` and ``rehearsal.read``, for the ``own`` protocol."""
 
 
 SAMPLE = ServiceOptions()
@@ -94,8 +98,9 @@ async def _run(
     service: ServiceOptions,
     generator_class: type[Generator] | None,
 ) -> int:
-    """Send load until ``finish SECONDS`` arrives on standard input, then read the writes back for
-    at most that long, and report the result."""
+    """Send load until ``finish SECONDS [SINCE UNTIL]`` arrives on standard input, then read the
+    writes back for at most that long, and report the result. ``SINCE`` and ``UNTIL`` are the
+    ``snapshot_gap`` of ``Load.finish``."""
     commands = await open_standard_input()
     async with _create_session(service) as session:
         generator = (generator_class or Generator)(session, url, rate, writes, service)
@@ -117,11 +122,16 @@ async def _run(
         if command[:1] != [b"finish"]:
             return 0  # standard input was closed, so nobody would read a result
         await generator.settle()
-        seconds = float(command[1])
+        seconds, *snapshot_gap = map(float, command[1:])
         overwrites = asyncio.create_task(hot_keys.finish(seconds)) if hot_keys else None
         lost, unreadable = await generator.read_back(seconds)
         acknowledged = len(generator.acknowledged)
-        result = generator.tally.result(acknowledged=acknowledged, lost=lost, unreadable=unreadable)
+        result = generator.tally.result(
+            acknowledged=acknowledged, lost=len(lost), unreadable=unreadable
+        )
+        if snapshot_gap:
+            restore = count_restored_writes(generator.acknowledged_at, lost, *snapshot_gap)
+            result = replace(result, restore=restore)
         result = replace(result, overwrites=await overwrites if overwrites else None)
         reporter.cancel()
         write_report(result=result)
@@ -162,6 +172,7 @@ class Generator:
     ) -> None:
         self.tally = Tally(rate)
         self.acknowledged: list[str] = []
+        self.acknowledged_at: dict[str, float] = {}
         self._session = session
         self._url = url.rstrip("/")
         self._rate = rate
@@ -216,37 +227,53 @@ class Generator:
         version, error = await self._send(write, key)
         if write and error is None:
             self.acknowledged.append(key)
+            self.acknowledged_at[key] = time.time()
         self.tally.add(
             due=due, took=self.elapsed() - due, write=write, version=version, error=error
         )
 
     async def _send(self, write: bool, key: str) -> tuple[str | None, str | None]:
-        """Send one request, and return the version that served it and an error message, if any.
-
-        An empty ``key`` requests the fixed path of the ``get`` protocol.
-        """
+        """Send one request, and return the version that served it and an error message, if any."""
         version: str | None = None
         error: str | None = None
-        if not key:
-            method, path, body = "GET", self._service.path, None
-        elif write:
-            method, path, body = self.protocol.write(key, value_for_key(key))
-        else:
-            method, path, body = self.protocol.read(key)
-        url = URL(self._url + path, encoded=True)
+        method, path, body = self._build_request(write, key)
         try:
-            async with self._session.request(method, url, data=body) as response:
+            async with self._open(method, path, body) as response:
                 version = response.headers.get("X-Version") or self._version(
                     response.headers.get(_TARGET_HEADER) or getattr(response, "peer", None)
                 )
                 content = await response.read()
                 expected = value_for_key(key) if key and not write else None
-                error = _explain_bad_response(response.status, content, expected, self.protocol)
+                error = self._explain_bad_response(response.status, content, expected)
         except TimeoutError:
             error = f"no response within {TIMEOUT_SECONDS:.0f} s"
         except (aiohttp.ClientError, OSError) as exception:
             error = f"{type(exception).__name__}: {exception}"
         return version, None if error is None else f"{method}: {error}"
+
+    def _build_request(self, write: bool, key: str) -> Request:
+        """Build a write or a read. An empty ``key`` requests the ``get`` protocol's fixed path."""
+        if not key:
+            return "GET", self._service.path, None
+        return self.protocol.write(key, value_for_key(key)) if write else self.protocol.read(key)
+
+    def _open(
+        self, method: str, path: str, body: bytes | None, **options: Any
+    ) -> contextlib.AbstractAsyncContextManager[aiohttp.ClientResponse]:
+        url = URL(self._url + path, encoded=True)
+        return self._session.request(method, url, data=body, **options)
+
+    def _explain_bad_response(self, status: int, body: bytes, expected: str | None) -> str | None:
+        """Return what's wrong with a response, or ``None``. ``expected`` is a read's value."""
+        if not 200 <= status < 300:
+            return f"{status} {_parse_error(body)}"
+        if expected is None:
+            return None
+        try:
+            value = self.protocol.value(json.loads(body))
+        except ValueError, LookupError:
+            return f"{status}, but the response body is unexpected: {body[:200]!r}"
+        return None if value == expected else f"{status}, but the value is wrong: {value[:50]!r}"
 
     def _version(self, address: str | None) -> str | None:
         """Return the version ("1" or "2") of the task at ``address``, or ``None`` if it's
@@ -261,27 +288,12 @@ class Generator:
             return digest
         return "1" if digest == self._service.first else "2"
 
-    async def read_back(self, seconds: float) -> tuple[int, int]:
-        """Return how many acknowledged writes were lost, and how many couldn't be read in time."""
+    async def read_back(self, seconds: float) -> tuple[set[str], int]:
+        """Return the acknowledged keys that were lost, and how many couldn't be read in time."""
         if self._service.protocol == GET:
-            return 0, 0
+            return set(), 0
         reader = ReadBack(self._session, self._url, f"{self._run_id}-", self.protocol)
         return await reader.compare(self.acknowledged, seconds)
-
-
-def _explain_bad_response(
-    status: int, body: bytes, expected: str | None, protocol: KeyValueProtocol
-) -> str | None:
-    """Return what's wrong with a response, or ``None``. ``expected`` is the value for a read."""
-    if not 200 <= status < 300:
-        return f"{status} {_parse_error(body)}"
-    if expected is None:
-        return None
-    try:
-        value = protocol.value(json.loads(body))
-    except ValueError, LookupError:
-        return f"{status}, but the response body is unexpected: {body[:200]!r}"
-    return None if value == expected else f"{status}, but the value is wrong: {value[:50]!r}"
 
 
 def _parse_error(body: bytes) -> str:
@@ -289,7 +301,7 @@ def _parse_error(body: bytes) -> str:
     try:
         return str(json.loads(body)["error"])
     except ValueError, KeyError, TypeError:
-        return body[:200].decode(errors="replace")
+        return body[:200].decode(errors="replace").strip()
 
 
 async def _report_progress(generator: Generator) -> None:

@@ -67,9 +67,9 @@ class StockGenerator(Generator):
             return None
         return "1" if digests == {self._service.first} else "2"
 
-    async def read_back(self, seconds: float) -> tuple[int, int]:
-        """Read every acknowledged key, retrying for at most ``seconds`` in total. Return how many
-        keys were lost, and how many couldn't be read in time."""
+    async def read_back(self, seconds: float) -> tuple[set[str], int]:
+        """Read every acknowledged key, retrying for at most ``seconds`` in total. Return the keys
+        that were lost, and how many couldn't be read in time."""
         values: dict[str, str | None] = {}
 
         async def retry_forever(
@@ -98,4 +98,4 @@ class StockGenerator(Generator):
         lost = self._mismatched_keys | {
             key for key, value in values.items() if value != value_for_key(key)
         }
-        return len(lost), len(set(self.acknowledged) - values.keys() - lost)
+        return lost, len(set(self.acknowledged) - values.keys() - lost)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter, deque
 from dataclasses import dataclass, field
 
-from quorumshift_rehearsal.counting.failures import Failure, Failures, Overwrites
+from quorumshift_rehearsal.counting.failures import Failure, Failures, Overwrites, Restore
 
 _RECENT_RESPONSES = 100
 RECENT_SECONDS = 15
@@ -74,6 +74,7 @@ class LoadResult:
     timeline: tuple[Second, ...]
     began: float
     overwrites: Overwrites | None = None
+    restore: Restore | None = None
 
 
 @dataclass(slots=True)

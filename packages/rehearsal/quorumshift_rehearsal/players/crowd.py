@@ -134,7 +134,7 @@ class Crowd:
             reader = ReadBack(session, self._url, f"{self._run_id}-")
             acknowledged = tuple(self._tally.acknowledged)
             lost, unreadable = await reader.compare(acknowledged, seconds)
-        return self._tally.result(at_end, at, unanswered, lost, unreadable)
+        return self._tally.result(at_end, at, unanswered, len(lost), unreadable)
 
     async def _keep_seat_occupied(self, seat: int) -> None:
         """Run one player after another in this seat. The initial delay staggers the arrivals."""

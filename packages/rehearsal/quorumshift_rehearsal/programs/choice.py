@@ -20,7 +20,7 @@ from awsstage.core.world import World
 from quorumshift import starter
 from quorumshift.config import Configuration
 from quorumshift.config.inheritance import find_folder_with, read_config_file
-from quorumshift_rehearsal.counting.protocols import ETCD_JSON, GET, KV
+from quorumshift_rehearsal.counting.protocols import ETCD_JSON, GET, KV, OWN
 from quorumshift_rehearsal.programs import images
 from quorumshift_rehearsal.programs.dockerfile import list_base_images, read_dockerfile
 from quorumshift_rehearsal.programs.etcd import find_etcd, warn_of_other_minor_version
@@ -55,6 +55,8 @@ class Program:
     stock: bool = False
     """Whether the tasks run an unmodified server without a launcher, in services that the user
     created."""
+    requests: tuple[str, ...] = ()
+    """The requests that the user's own command gets: a write and a read, or else a single GET."""
 
     @property
     def server(self) -> StockServer | None:
@@ -73,7 +75,7 @@ class Program:
         if self.server:
             return self.server.name
         if self.command:
-            return GET
+            return OWN if len(self.requests) > 1 else GET
         return ETCD_JSON if self.launcher or self.stock else KV
 
     @property
@@ -128,6 +130,8 @@ class Program:
             overrides |= {"raft.launcher": False, "service.health_path": "/health"}
         if raft.dialect == "etcd" and (raft.port, raft.peer_port) != (CLIENT_PORT, PEER_PORT):
             overrides |= {"raft.port": CLIENT_PORT, "raft.peer_port": PEER_PORT}
+        if raft.dialect == "http" and raft.snapshot_days:  # the samples have no /raft/snapshot
+            overrides |= {"raft.snapshot_days": 0, "raft.snapshot_daily": False}
         if raft.dialect == "http" and raft.port in (CLIENT_PORT, service.port):
             overrides["raft.port"] = _MEMBERSHIP_API_PORT
         if service.port == CLIENT_PORT:
@@ -181,10 +185,11 @@ def choose_program(
                 f"{option_name} works only with the sample services, which can simulate that "
                 "behaviour; choose another fault, or rehearse without your own command"
             )
-        if not configuration.service.trial:
+        write, read = configuration.rehearsal.write, configuration.rehearsal.read
+        if not (write or configuration.service.trial):
             raise CannotStart(
-                f"{file}: set service.trial_path to the path that the load generator should "
-                "request from your program"
+                f"{file}: set rehearsal.write and rehearsal.read to the requests that the load "
+                "generator should send to your program, or set service.trial_path"
             )
         dialect = configuration.raft.dialect
         command_file = Path(read_config_file(file).source.find_file("rehearsal.command").path)
@@ -192,6 +197,7 @@ def choose_program(
             replace(sample, etcd=dialect == "etcd", players=0, contracts=False),
             _resolve_command(user_command, Path.cwd() if command else command_file.parent),
             observed=dialect == "etcd" or (dialect == "http" and not configuration.raft.admin_api),
+            requests=(write, read) if write else (f"GET {configuration.service.trial}",),
         )
     if sample.stock:
         return Program(sample)

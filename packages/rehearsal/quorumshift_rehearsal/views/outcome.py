@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from quorumshift.domain import text as shown
 from quorumshift.domain.serialization import to_json
 from quorumshift.report.wrapping import get_page_width, wrap_with_prefix, wrap_with_quoted_log
-from quorumshift_rehearsal.counting.failures import Overwrites
+from quorumshift_rehearsal.counting.failures import Failure, Overwrites
 from quorumshift_rehearsal.result import (
     INITIATOR,
     Between,
@@ -29,7 +29,17 @@ OUTCOME_LABELS = {
 }
 COLUMNS, LINES = 80, 23
 """A standard terminal, without the line of the next prompt."""
-_OPTIONAL_ROWS = ("hooks", "took", "bake", "leader", "hot keys", "etcdctl", "players", "initiator")
+_OPTIONAL_ROWS = (
+    "hooks",
+    "took",
+    "bake",
+    "leader",
+    "hot keys",
+    "etcdctl",
+    "players",
+    "initiator",
+    "errors",
+)
 """The rows to drop, in this order, if the text is too long. Losses have their own row, which
 stays."""
 _TOO_BUSY_PERCENT = 80
@@ -74,7 +84,10 @@ def _build_rows(result: Result) -> list[tuple[str, str]]:
             f"{requests.total:,} sent{rate}, {requests.failed:,} failed; median "
             f"{requests.p50_ms:.1f} ms, p99 {requests.p99_ms:.1f} ms",
         ),
+        ("sent", _format_sent(requests.sent)),
+        ("errors", _format_errors(requests.errors)),
         ("writes", _format_writes(result.writes)),
+        ("restore", _format_restore(result)),
         ("hot keys", _format_overwrites(result.overwrites) if result.overwrites else ""),
         ("etcdctl", _format_grpc(result.grpc) if result.grpc else ""),
         ("players", format_players(result.players) if result.players else ""),
@@ -104,9 +117,31 @@ def _format_debug_details(result: Result) -> list[str]:
     return [*lines, ""] if result.hooks else lines
 
 
+def _format_sent(sent: Sequence[str]) -> str:
+    return f"only {sent[0]}" if len(sent) == 1 else " and ".join(sent)
+
+
+def _format_errors(errors: Sequence[Failure]) -> str:
+    if not errors:
+        return ""
+    commonest = max(errors, key=lambda error: error.count)
+    return f"most often ({commonest.count:,}): {' '.join(commonest.what.split())}"
+
+
+def _format_restore(result: Result) -> str:
+    if result.restore is None:
+        return ""
+    if result.restore.lost or result.writes.unreadable:
+        return f"{result.restore.before_snapshot:,} writes preceded the snapshot"
+    return (
+        f"all {result.restore.before_snapshot:,} writes from before the snapshot were read back; "
+        f"{result.writes.lost:,} later ones were lost, as expected"
+    )
+
+
 def _format_writes(writes: Writes) -> str:
     if not writes.measured:
-        return "not measured (the load generator only requests service.trial_path)"
+        return "not measured (to send writes, set rehearsal.write and rehearsal.read)"
     return (
         f"{writes.acknowledged:,} acknowledged, {writes.failed:,} failed, "
         f"{format_lost_writes(writes)} lost; "
