@@ -55,13 +55,21 @@ if TYPE_CHECKING:
         Evidence,
         ExecutionSequence,
     )
-    from quorumshift.ports.raft import Fencing, MemberRestart, RaftControl, TaskChecks
+    from quorumshift.ports.raft import (
+        Fencing,
+        MemberRestart,
+        RaftControl,
+        RestoreInspector,
+        TaskChecks,
+    )
     from quorumshift.ports.system import Clock, Journal, Notifier, SentMessages, Storage
     from quorumshift.ports.tasks import TaskDiscovery
+    from quorumshift.ports.traffic import Probe
     from quorumshift.servers.base import ServerKind
     from quorumshift.usecases.approvals import ApprovalGate, Approver
     from quorumshift.usecases.blue_repair import BlueRepair
     from quorumshift.usecases.bootstrap import Bootstrapper
+    from quorumshift.usecases.client_check import LeaderTrial
     from quorumshift.usecases.cluster_warnings import ClusterWarnings
     from quorumshift.usecases.command_steps import CommandSteps
     from quorumshift.usecases.custom_checks import CustomCheckRunner, MetricAnalyzer
@@ -420,7 +428,9 @@ class Wiring:
             handovers=self.handovers,
             clock=self.clock,
             policy=self.policy,
-            custom_checks=None if self.blue_green.has_hook_per_step else self.own_checks,
+            custom_checks=self.own_checks,
+            checks_between_steps=not self.blue_green.has_hook_per_step,
+            leader_trial=self.leader_trial,
             analyzer=self._analyzer() if self.metric_checks else None,
             task_checks=self.task_checks,
         )
@@ -760,9 +770,11 @@ class Wiring:
     def _restore_checks(self) -> RestoreChecks | None:
         from quorumshift.usecases.restore_checks import RestoreChecks
 
-        if not (self.settings.snapshots and hasattr(self.raft, "fence")):
+        if not (self.settings.snapshots and self.settings.recovery_port):
             return None
-        return RestoreChecks(cast("Fencing", self.raft), self._saved, self.fetch_launchers)
+        can_inspect = hasattr(self.raft, "read_snapshot_version")
+        inspector = cast("RestoreInspector", self.raft) if can_inspect else None
+        return RestoreChecks(inspector, self._saved, self.fetch_launchers)
 
     @property
     def _overwriter(self) -> Overwriter | None:
@@ -823,19 +835,43 @@ class Wiring:
         answers, then = self.engine.hook_answers(self.client), self.messages.after_approval
         return Approver(self.evidence(), answers, self.handovers, self.clock, then)
 
+    @property
+    def _trial_probe(self) -> Probe:
+        from quorumshift.adapters.http_probe import HttpProbe
+
+        settings = self.settings
+        if settings.trial_grpc:  # only then do the functions have its library
+            from quorumshift.adapters.grpc import GrpcProbe
+
+            return GrpcProbe(settings.test_url, host=settings.host)
+        return HttpProbe(host=settings.host)
+
+    @cached_property
+    def leader_trial(self) -> LeaderTrial | None:
+        """Tests a green leader, or is ``None`` unless the team writes the server."""
+        if not self.server_kind.is_own_code:
+            return None
+        from quorumshift.usecases.client_check import LeaderTrial
+        from quorumshift.usecases.trial_requests import TrialRequests
+
+        settings = self.settings
+        requests = TrialRequests(
+            self._trial_probe,
+            settings.test_url,
+            settings.trial_path,
+            settings.websocket_path,
+            port=0 if settings.trial_grpc else settings.port,
+        )
+        return LeaderTrial(requests, self.raft, self.clock)
+
     @cached_property
     def checks(self) -> HookChecks:
         from quorumshift.adapters.aws.checks import CloudWatchMetrics
-        from quorumshift.adapters.http_probe import HttpProbe
         from quorumshift.usecases.hook_checks import HookChecks, LoadTestSettings, ServiceEndpoints
         from quorumshift.usecases.listener_switch import ListenerSwitch
 
         settings = self.settings
-        probe = HttpProbe(host=settings.host)
-        if settings.trial_grpc:  # only then do the functions have its library
-            from quorumshift.adapters.grpc import GrpcProbe
-
-            probe = GrpcProbe(settings.test_url, host=settings.host)
+        probe = self._trial_probe
         route = self.blue_green.test_route(self.context)
         metrics = CloudWatchMetrics(self.client("cloudwatch"))
         return HookChecks(

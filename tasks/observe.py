@@ -8,6 +8,7 @@ from typing import Any
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.cluster.state import COMPARE, ClusterState
 from quorumshift.domain.deployment.approval import is_unsafe_to_stop
+from quorumshift.domain.deployment.checks import find_green_leader
 from quorumshift.domain.handover.steps import HandoverInput
 from quorumshift.domain.reconciler.gaps import should_have_run_hooks
 from quorumshift.domain.releases import OLDEST_SUPPORTED, VERSION, StackRelease
@@ -42,6 +43,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         # Once the handover has turned back, the check would only delay it.
         if (event.get("plan") or event).get("goal") == Colour.GREEN.value:
             state = _flag_failing_voter(state, handover_input.deployment)
+            state = _add_leader_watch(state, handover_input.deployment)
     if handover_input.goal is None:  # the caller is the CLI, not a handover
         state = _add_details_for_cli(state, handover_input.deployment)
     else:
@@ -73,12 +75,23 @@ def _flag_failing_voter(state: ClusterState, deployment: str) -> ClusterState:
     app = wiring()
     if state.veto or state.stopped or state.allows_degraded:
         return state
-    if not (problem := find_failing_voter(app.task_checks, state.cluster)):
+    if not (problem := find_failing_voter(app.task_checks, app.leader_trial, state.cluster)):
         return state
     details = app.deployments.describe(deployment)
     if details.ignores_alarms or is_unsafe_to_stop(details, state.cluster):
         return state
     return replace(state, veto=problem)
+
+
+def _add_leader_watch(state: ClusterState, deployment: str) -> ClusterState:
+    """Set ``watch_seconds`` once green leads, unless no alarm could roll the deployment back."""
+    app = wiring()
+    if not (app.settings.leader_watch_seconds and find_green_leader(state.cluster)):
+        return state
+    details = app.deployments.describe(deployment)
+    if details.ignores_alarms or is_unsafe_to_stop(details, state.cluster):
+        return state
+    return replace(state, watch_seconds=app.settings.leader_watch_seconds)
 
 
 def _report_launchers() -> dict[str, Any]:

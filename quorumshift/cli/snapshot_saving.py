@@ -6,6 +6,7 @@ from quorumshift.adapters.aws.account import readable_errors
 from quorumshift.adapters.aws.functions import request_snapshot
 from quorumshift.adopt.backups import explain_missing_backup
 from quorumshift.cli.service import Service, tell
+from quorumshift.config import choices
 from quorumshift.domain.cluster.health import evaluate_health
 from quorumshift.domain.errors import ObservationFailed, QuorumshiftError
 from quorumshift.domain.snapshots.occasions import FINAL_FOLDER, Occasion
@@ -32,7 +33,7 @@ def _find_leader(service: Service) -> str:
 def save_snapshot(service: Service, occasion: Occasion) -> str:
     """Save a snapshot, report the progress, and return its location. Raises
     ``ObservationFailed``."""
-    tell(f"Saving a {'final' if occasion is Occasion.FINAL else 'first'} snapshot...")
+    tell(f"Saving a {'final ' if occasion is Occasion.FINAL else ''}snapshot...")
     location = save_leader_snapshot(service, occasion).location
     tell(f"Saved {location}")
     return location
@@ -53,20 +54,36 @@ def describe_final_snapshot(location: str) -> str:
     )
 
 
-def back_up_new_installation(service: Service) -> None:
+def back_up_installation(service: Service, *, is_first: bool) -> str:
     """Save the snapshot of a cluster that ``install`` has just formed, or warn that nothing backs
-    up the cluster. The installation has succeeded either way, so an AWS error is only reported."""
+    up the cluster. Return why the installation fails, or an empty string.
+
+    Only a team's own server may be unable to send snapshots. So every ``install`` asks it for one,
+    and fails without it. For other servers, an error is only reported.
+    """
     configuration = service.configuration
+    must_prove = choices.kind_rules(configuration.raft.dialect).is_own_code
+    if not configuration.raft.snapshot_days:
+        if is_first and (
+            warning := explain_missing_backup(configuration, has_volumes=_has_volumes(service))
+        ):
+            tell(warning)
+        return ""
     try:
-        if not configuration.raft.snapshot_days:
-            if warning := explain_missing_backup(configuration, has_volumes=_has_volumes(service)):
-                tell(warning)
-        elif not configuration.adopt.service:  # the schedule is already saving an adopted one
+        # The schedule is already saving an adopted service.
+        if must_prove or (is_first and not configuration.adopt.service):
             save_snapshot(service, Occasion.INSTALL)
     except QuorumshiftError as error:
+        if must_prove:
+            return (
+                f"The stacks are up to date, but the cluster can't be backed up: {error}. Every "
+                "deployment starts with a snapshot. To deploy a fix first, or to run without "
+                "backups, set raft.snapshot_days = 0 and run `quorumshift install` again."
+            )
         tell(
             f"The cluster has no snapshot yet: {error}. Check it later with `quorumshift snapshot`."
         )
+    return ""
 
 
 def _has_volumes(service: Service) -> bool:

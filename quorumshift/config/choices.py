@@ -49,6 +49,7 @@ class KindRules(Protocol):
     own_keys: ConfigExtension
     full_capabilities: Capabilities
     counts_votes: bool
+    is_own_code: bool
 
     def more_peer_ports(self, configuration: Configuration) -> tuple[int, ...]: ...
 

@@ -122,6 +122,9 @@ class Layout(NamedTuple):
     rule_groups: tuple[str, ...] = ()
     """The names of both target groups, if CodeDeploy uses an adopted listener. Other services may
     share that listener, so these names identify the service's rules."""
+    minutes_after_handover: int = 0
+    """How long the engine keeps the blue tasks running, and can roll back, once the votes have
+    moved."""
 
 
 class ConfigExtension(NamedTuple):

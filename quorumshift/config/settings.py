@@ -97,6 +97,7 @@ class Settings:
     deployment_config: str = _copy_from("deployment.config")
     termination_wait_minutes: int = _copy_from("deployment.termination_wait_minutes", 5)
     bake_minutes: int = _copy_from("deployment.bake_minutes", 0)
+    leader_watch_seconds: int = _copy_from("leader_watch_seconds", 0)
     services: tuple[str, ...] = _copy_from("cluster.services", ())
     other_containers: tuple[str, ...] = _copy_from("cluster.other_containers", ())
     membership: str = _copy_from("membership", MANAGED)

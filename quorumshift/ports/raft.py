@@ -91,18 +91,23 @@ class Fencing(RaftControl, Protocol):
     ``domain/recovery/overwrite.py`` for the terms. Changes raise ``ChangeRefused`` or
     ``Transient``, and ``snapshot`` is an S3 location."""
 
+    def why_cannot_fence(self, leader: str) -> str:
+        """Return why this cluster's data can't be replaced, as sentences, or an empty string."""
+
     def mark_restore(self, snapshot: str, leader: str, at: int = 0) -> None:
-        """Record the restore in the member list, so that every view reports it. ``at`` is the time
-        in epoch seconds."""
+        """Record the restore in the cluster, so that every view reports it. ``at`` is the time in
+        epoch seconds."""
 
     def fence(self, snapshot: str, fence: Fence, leader: str) -> None:
         """Take the quorum from a single-node cluster until it's restarted alone."""
 
     def unmark_restore(self, via: Sequence[str]) -> None:
-        """Remove a restore's records from the member list of a cluster that has a quorum."""
+        """Remove a restore's records from a cluster that has a quorum."""
 
-    def is_intact(self, pieces: Iterable[bytes]) -> bool:
-        """Whether these are the pieces of a complete snapshot, according to its own hash."""
+
+class RestoreInspector(Protocol):
+    """A client that understands its server's snapshots, and can tell whether a restore will work.
+    A team's own snapshots are opaque, so its client can't."""
 
     def read_snapshot_version(self, read: Callable[[int, int], bytes]) -> tuple[int, ...]:
         """Return the oldest major and minor version that can open a snapshot, or an empty tuple if

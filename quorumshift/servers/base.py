@@ -51,6 +51,8 @@ class NodeApi(NamedTuple):
     supported."""
     aimed_transfer: bool = True
     """Whether leadership goes to the chosen voter, and not to any other."""
+    snapshots: SnapshotSource | None = None
+    """Is set if ``--change`` also tests the snapshots and recovery of a team's own server."""
 
 
 class ServerKind:
@@ -70,6 +72,10 @@ class ServerKind:
     counts_votes = True
     """Whether quorumshift can observe the quorum. If not, the cluster may have any size, and one
     service may run several nodes even though quorumshift doesn't change the membership."""
+
+    is_own_code = False
+    """Whether the team writes the server. Any release may then break its snapshots, or what it does
+    as the leader, so ``install`` and deployments test those."""
 
     def server(self, configuration: Configuration) -> str:
         """Return the server's name, which for a declared server is the name of its preset, if

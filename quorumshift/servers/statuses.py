@@ -5,7 +5,7 @@ from __future__ import annotations
 import ipaddress
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 
 from quorumshift.adapters.connection import has_port
 from quorumshift.domain.cluster.observation import (
@@ -15,6 +15,7 @@ from quorumshift.domain.cluster.observation import (
     RaftRole,
     RaftView,
 )
+from quorumshift.domain.cluster.unfinished_restore import UnfinishedRestore
 from quorumshift.domain.errors import MissingResource, Transient
 
 _OBSERVATION_SECONDS = 30.0
@@ -64,12 +65,14 @@ class NodeStatus:
     ``cluster``: the id of its cluster.
     ``report``: its term, leader and log position.
     ``members``: the member list that it knows; ``None`` for a learner's, which may be out of date.
+    ``restore``: the restore that the node has a record of, if any.
     """
 
     address: str
     cluster: str
     report: MemberStatus
     members: tuple[RaftMember, ...] | None
+    restore: UnfinishedRestore | None = field(default=None, kw_only=True)
 
 
 @dataclass(frozen=True, slots=True)

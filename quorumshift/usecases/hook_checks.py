@@ -35,12 +35,8 @@ from quorumshift.ports.traffic import Probe, TrialRoute
 from quorumshift.usecases.custom_checks import CustomCheckRunner
 from quorumshift.usecases.listener_switch import ListenerSwitch
 from quorumshift.usecases.observer import PAUSE, HealthCheck, Observer
+from quorumshift.usecases.trial_requests import TrialRequests, count_requests
 from quorumshift.usecases.vote_locks import VoteLocks
-
-_REQUESTS_PER_TASK = 3
-"""How many requests go through the test listener for each green task."""
-_MAX_REQUESTS = 30
-"""The limit on test requests for all tasks together."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,6 +98,13 @@ class HookChecks:
     upgrades: IrreversibleUpgrades | None = None
     fetch_launchers: Callable[[Sequence[str]], Launchers] | None = None
     tasks: TaskChecks | None = None
+
+    @property
+    def _requests(self) -> TrialRequests:
+        where = self.addresses
+        return TrialRequests(
+            self.probe, where.test_url, where.trial_path, where.websocket_path, where.port
+        )
 
     def allow_degraded(self, allowed: bool) -> HookChecks:
         """Return checks that, if ``allowed``, require only a quorum of the old nodes and accept a
@@ -181,9 +184,9 @@ class HookChecks:
         if not result.passed:
             return result
         green = sorted(node.address for node in _list_green_nodes(cluster))
-        direct_failure = self._probe_tasks_directly(green)
+        direct_failure = self._requests.send_to_tasks(green)
         blue = [node.address for node in cluster.nodes if node.colour is Colour.BLUE]
-        if direct_failure and any(not self._probe_tasks_directly([address]) for address in blue):
+        if direct_failure and any(not self._requests.send_to_tasks([address]) for address in blue):
             reason = f"the blue tasks respond, but the green tasks do not: {direct_failure}"
             return replace(result, passed=False, reason=reason)
         # A full etcd fails /health on every task. Through the listener, those failures would also
@@ -217,13 +220,9 @@ class HookChecks:
     ) -> HookResult:
         """Send HTTP and WebSocket requests through the test listener, and fail the hook if any
         fails. Otherwise, run the load test, if one is configured."""
-        url = self.addresses.test_url.rstrip("/")
-        count = min(_MAX_REQUESTS, _REQUESTS_PER_TASK * green_count)
+        count = count_requests(green_count)
         path, websocket_path = self.addresses.trial_path, self.addresses.websocket_path
-        replies = [self.probe.get(url + path) for _ in range(count)] if path else []
-        if websocket_path:
-            connections = 1 if path else count
-            replies += [self.probe.websocket(url + websocket_path) for _ in range(connections)]
+        replies = list(self._requests.send_to_listener(green_count))
         evidence["replies"] = sorted({reply.text for reply in replies})
         failures = [reply.text for reply in replies if not reply.ok]
         if failures:
@@ -239,29 +238,7 @@ class HookChecks:
         result = HookResult(hook_name, passed=True, reason=success_message, evidence=evidence)
         if not self.load_test.requests:
             return result
-        return self._run_load_test(result, url + path)
-
-    def _probe_tasks_directly(self, tasks: list[str]) -> str:
-        """Send the test requests to each task's own address, and return the first failure, if any.
-
-        A service may reject all requests that bypass its load balancer, so a failure on green
-        matters only if blue passes.
-        """
-        addresses = self.addresses
-        trials = (
-            (self.probe.get, addresses.trial_path),
-            (self.probe.websocket, addresses.websocket_path),
-        )
-        if not addresses.port:
-            return ""
-        for task in tasks:
-            for send, path in trials:
-                if not path:
-                    continue
-                reply = send(f"http://{task}:{addresses.port}{path}")
-                if not reply.ok:
-                    return reply.text
-        return ""
+        return self._run_load_test(result, self._requests.url)
 
     def _run_load_test(self, result: HookResult, url: str) -> HookResult:
         """Run the load test and add it to ``result``, which fails on any error or a high p99

@@ -23,6 +23,7 @@ from quorumshift.domain.recovery.overwrite import (
     list_old_tasks,
     why_not_leading,
 )
+from quorumshift.domain.snapshots.integrity import is_intact
 from quorumshift.domain.snapshots.retention import SavedSnapshot
 from quorumshift.domain.text import as_sentence, quote_argument
 from quorumshift.ports.deployments import Deployments, ExecutionSequence
@@ -32,7 +33,7 @@ from quorumshift.ports.tasks import TaskDiscovery
 from quorumshift.usecases.observer import PAUSE, Observer, retry_until
 
 _SLOWEST_START_BYTES_PER_SECOND = 10_000_000
-"""etcd reads its whole database when it starts, so a larger snapshot gets more time."""
+"""A server reads its whole database when it starts, so a larger snapshot gets more time."""
 _TASK_STOP_SECONDS = 480.0
 """How long a stopped task may run: the load balancer's default deregistration delay of five
 minutes, ECS's longest stop timeout of two, and a minute for ECS to report it."""
@@ -69,14 +70,22 @@ class Overwriter:
     def why_unusable(self, snapshot: SavedSnapshot) -> str:
         """Read the whole snapshot, and return why it can't be restored, or an empty string."""
         try:
-            if self.raft.is_intact(self.snapshots.read(snapshot.location)):
+            if is_intact(self.snapshots.read(snapshot.location)):
                 return ""
         except SnapshotFailed as error:
             return as_sentence(str(error))
         return (
             f"{snapshot.location} doesn't end with the hash of its content, so it's damaged or "
-            "isn't an etcd snapshot. Choose another snapshot."
+            "isn't from this kind of server. Choose another snapshot."
         )
+
+    def why_no_undo(self, safety: SavedSnapshot | None) -> str:
+        """Read the safety snapshot back, and return why it can't be trusted, or an empty string."""
+        if safety is None:
+            return "No safety snapshot of the current data exists."
+        if self.why_unusable(safety):
+            return f"The safety snapshot {safety.location} could not be verified. Try again."
+        return ""
 
     def overwrite(self, snapshot: SavedSnapshot, undo: str, deadline: float) -> Fence:
         """Restore the snapshot by ``deadline`` (epoch seconds), and return the fence. ``undo`` is
@@ -133,7 +142,7 @@ class Overwriter:
         """Mark the cluster, and remove every member but the leader. Return the addresses of the
         leader and the target."""
         deadline = self.clock.now() + 2 * self.policy.settle_deadline_seconds
-        is_exclusive = False
+        was_marked = False
         voters: Sequence[Node] = ()
         while True:
             cluster = self._observe()
@@ -141,10 +150,10 @@ class Overwriter:
             if is_quorum_gone(cluster, voters):  # waiting would only delay its recovery
                 raise Transient("The quorum was lost before the snapshot could be restored")
             # Look for deployments after the mark exists, because any later one sees the mark.
-            if cluster.restore and not is_exclusive:
-                if why := retry_until(self.why_busy, self.clock, deadline):
-                    raise RestoreFailed(why)
-                is_exclusive = True
+            is_newly_marked = cluster.restore and not was_marked
+            if is_newly_marked and (why := retry_until(self.why_busy, self.clock, deadline)):
+                raise RestoreFailed(why)
+            was_marked = cluster.restore is not None  # an election may end a mark
             step = choose_shrink_step(cluster, self._read_data(cluster), self.policy)
             problem = step.subject if step.action is ShrinkAction.WAIT else ""
             try:

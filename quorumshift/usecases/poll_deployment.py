@@ -13,7 +13,13 @@ from quorumshift.domain.deployment.alarm_versions import assign_versions
 from quorumshift.domain.deployment.approval import is_unsafe_to_stop
 from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
 from quorumshift.domain.deployment.budgets import MAX_EARLY_POLLS
-from quorumshift.domain.deployment.checks import BETWEEN_STEPS, CLIENTS, are_checks_due
+from quorumshift.domain.deployment.checks import (
+    AS_LEADER,
+    BETWEEN_STEPS,
+    CLIENTS,
+    are_checks_due,
+    are_leader_checks_due,
+)
 from quorumshift.domain.deployment.poll import (
     DeploymentDecision,
     DeploymentObservation,
@@ -50,7 +56,7 @@ from quorumshift.ports.deployments import (
 from quorumshift.ports.raft import TaskChecks
 from quorumshift.ports.system import Clock
 from quorumshift.ports.tasks import TaskDiscovery
-from quorumshift.usecases.client_check import find_failing_voter
+from quorumshift.usecases.client_check import LeaderTrial, find_failing_voter
 from quorumshift.usecases.custom_checks import CustomCheckRunner, MetricAnalyzer
 from quorumshift.usecases.missing_rollback import confirm_left_on_green
 from quorumshift.usecases.observer import Observer
@@ -131,7 +137,9 @@ _Poll = TypeVar("_Poll", DeploymentObservation, RollbackStatus)
 class DeploymentMonitor:
     """Observes a deployment and its rollback.
 
-    ``custom_checks``: runs the user's checks between traffic steps, unless a hook does that.
+    ``custom_checks``: runs the user's checks.
+    ``checks_between_steps``: whether to run them between traffic steps, as no hook does.
+    ``leader_trial``: tests the team's own server while green leads. The checks then run too.
     ``analyzer``: evaluates the user's metric checks.
     ``task_checks``: has the new voters make a write, if their launchers can.
     ``allows_degraded``: the polled deployment was requested with ``allowDegraded``.
@@ -151,6 +159,8 @@ class DeploymentMonitor:
     analyzer: MetricAnalyzer | None = None
     task_checks: TaskChecks | None = None
     allows_degraded: bool = False
+    checks_between_steps: bool = True
+    leader_trial: LeaderTrial | None = None
 
     def poll(
         self,
@@ -250,21 +260,23 @@ class DeploymentMonitor:
     def _run_custom_checks(
         self, observation: DeploymentObservation, previous_results: tuple[HookResult, ...]
     ) -> DeploymentObservation:
-        """Run the user's ``[[checks]]`` once per traffic step, and add the result to the
-        observation.
+        """Run the user's ``[[checks]]`` once per traffic step and once with a green leader, and
+        add the result to the observation.
 
         ``previous_results`` come from the last poll, because the evidence log may not show them
         yet.
         """
         if self.custom_checks is None:
             return observation
-        step_results = [check for check in previous_results if check.name == BETWEEN_STEPS]
+        step_results = [
+            check for check in previous_results if check.name in (BETWEEN_STEPS, AS_LEADER)
+        ]
         results = select_effective_results((*observation.checks, *step_results))
         is_alarmed = observation.deployment.is_stopped_by(observation.alarms)
-        if is_alarmed or not are_checks_due(observation.deployment, results):
+        if is_alarmed or not (name := self._find_due_checks(observation, results)):
             return replace(observation, checks=results)
         result = self.custom_checks.run_checks(
-            observation.deployment, HookResult(BETWEEN_STEPS, passed=True, reason="")
+            observation.deployment, HookResult(name, passed=True, reason="")
         )
         try:
             self.evidence.write(observation.deployment.id, result)
@@ -277,14 +289,24 @@ class DeploymentMonitor:
             checks=select_effective_results((*observation.checks, *step_results, result)),
         )
 
+    def _find_due_checks(
+        self, observation: DeploymentObservation, results: tuple[HookResult, ...]
+    ) -> str:
+        """Return the name of the result that the checks should produce now, or an empty string."""
+        deployment = observation.deployment
+        if self.checks_between_steps and are_checks_due(deployment, results):
+            return BETWEEN_STEPS
+        is_due = are_leader_checks_due(deployment, observation.cluster, results)
+        return AS_LEADER if self.leader_trial and is_due else ""
+
     def _check_clients(self, observation: DeploymentObservation) -> DeploymentObservation:
-        """Add a failed result if a green voter rejects its clients' writes."""
+        """Add a failed result if green fails its clients now that it has votes."""
         deployment, cluster = observation.deployment, observation.cluster
         is_exempt = deployment.ignores_alarms or self.allows_degraded
         is_running = deployment.progress is DeploymentStatus.RUNNING
         if cluster is None or is_exempt or not is_running:
             return observation
-        if not (problem := find_failing_voter(self.task_checks, cluster)):
+        if not (problem := find_failing_voter(self.task_checks, self.leader_trial, cluster)):
             return observation
         # That took a while, so more votes may have moved.
         observation = self._observe_deployment(deployment.id, observation)

@@ -61,7 +61,7 @@ class QuorumRecovery:
     ``overwriter``: ``None`` if a snapshot can't replace the data of a working cluster.
     ``find_empty_deployment``: returns the ID of a running deployment that started without a
     cluster, if any. It's ``None`` for an engine that has no such deployments.
-    ``checks``: ``None`` unless the service can restore snapshots of etcd.
+    ``checks``: ``None`` unless the service can restore snapshots.
     ``saver``: saves the restored data, or is ``None`` if the service saves no snapshots.
     ``before_change``: is called with the confirmed plan, once nothing can refuse it.
     """
@@ -126,7 +126,9 @@ class QuorumRecovery:
                 return replace(plan, can_overwrite=True)
             if why := self.overwriter.why_busy():
                 return refuse_overwrite(why)
-            return plan_overwrite(cluster, data or {}, snapshot, self.policy)
+            plan = plan_overwrite(cluster, data or {}, snapshot, self.policy)
+            why = self.overwriter.raft.why_cannot_fence(plan.address) if plan.overwrites else ""
+            return refuse_overwrite(why) if why else plan
         if not plan.all_lost:
             can_be_saved = plan.decision is RecoveryDecision.RESTART and self.snapshots is not None
             return replace(plan, can_be_saved=can_be_saved)
@@ -197,8 +199,8 @@ class QuorumRecovery:
         self, overwriter: Overwriter, plan: RecoveryPlan, snapshot: SavedSnapshot, deadline: float
     ) -> Recovered:
         """Replace the cluster's data with the snapshot, or bring the previous data back."""
-        if plan.can_be_saved and self._find(self.undo_location) is None:
-            return Recovered(refuse_overwrite("No safety snapshot of the current data exists."))
+        if plan.can_be_saved and (why := overwriter.why_no_undo(self._find(self.undo_location))):
+            return Recovered(refuse_overwrite(why))
         if plan.unfinished is None and (why := overwriter.why_unusable(snapshot)):
             return Recovered(refuse_overwrite(why))
         if self.before_change:
@@ -223,7 +225,8 @@ class QuorumRecovery:
         """Test a write, and have the other tasks join. If the operator chose the snapshot, save the
         restored data too, so that the latest snapshot isn't the data that they discarded."""
         address = result.plan.address
-        write_error = self.checks.raft.try_write(address) if self.checks else ""
+        inspector = self.checks.raft if self.checks else None
+        write_error = inspector.try_write(address) if inspector else ""
         result = self._regrow(result)
         if self.checks and result.plan.snapshot:
             self.checks.record_completion(CompletedRestore(result.plan.snapshot, self.clock.now()))

@@ -30,18 +30,18 @@ from quorumshift.domain.snapshots.refusals import (
 from quorumshift.domain.snapshots.retention import HOUR_SECONDS, SavedSnapshot, parse_saved_at
 from quorumshift.domain.text import as_sentence
 from quorumshift.logs import logger
-from quorumshift.ports.raft import Fencing, SnapshotStore
+from quorumshift.ports.raft import RestoreInspector, SnapshotStore
 from quorumshift.ports.system import Journal
 
 
 @dataclass(frozen=True, slots=True)
 class RestoreChecks:
-    """``fetch_launchers`` takes the tasks' addresses. It's ``None`` for an image without our
-    launcher. ``choices`` records the restores of snapshots that the operator named. It's kept
-    outside the bucket, because it's needed when a snapshot couldn't be saved there. ``completed``
-    records every restore that has succeeded."""
+    """``raft`` is ``None`` if the snapshots are opaque. ``fetch_launchers`` takes the tasks'
+    addresses. It's ``None`` for an image without our launcher. ``choices`` records the restores of
+    snapshots that the operator named. It's kept outside the bucket, because it's needed when a
+    snapshot couldn't be saved there. ``completed`` records every restore that has succeeded."""
 
-    raft: Fencing
+    raft: RestoreInspector | None
     snapshots: SnapshotStore
     fetch_launchers: Callable[[Sequence[str]], Launchers] | None = None
     choices: Journal[RestoreChoice] | None = None
@@ -81,11 +81,14 @@ class RestoreChecks:
         versions += [launcher.server_version for launcher in launchers.values() if launcher]
         try:
             why = self._why_no_default() if is_default else ""
-            why = why or why_too_new(plan.snapshot, self._read_version(plan.snapshot), versions)
-            why = why or self._why_open(plan, plan.snapshot)
+            if self.raft and not why:
+                saved_by = self.raft.read_snapshot_version(self._open(plan.snapshot))
+                why = why_too_new(plan.snapshot, saved_by, versions)
+                why = why or self._why_open(self.raft, plan, plan.snapshot)
         except SnapshotFailed as error:
             why = as_sentence(str(error))
-        if plan.overwrites:  # after a total loss, a cluster that only serves reads beats none
+        # After a total loss, a cluster that only serves reads beats none.
+        if self.raft and plan.overwrites:
             why = why or why_over_quota(plan.snapshot, self.raft.fetch_quota(plan.address))
         if why:
             return replace(refuse_overwrite(why), all_lost=plan.all_lost, needs_choice=True)
@@ -119,29 +122,26 @@ class RestoreChecks:
         snapshot shows that even if the cluster is gone. Raises ``Transient``."""
         for snapshot in self.snapshots.newest_first()[:1]:
             with contextlib.suppress(SnapshotFailed):  # it may not be the one to restore
-                return self.raft.read_used_revision(self._open(snapshot))
+                return self.raft.read_used_revision(self._open(snapshot)) if self.raft else 0
         return 0
 
-    def _why_open(self, plan: RecoveryPlan, snapshot: SavedSnapshot) -> str:
+    def _why_open(self, raft: RestoreInspector, plan: RecoveryPlan, snapshot: SavedSnapshot) -> str:
         """Refuse a snapshot that would turn authentication off."""
-        if not self.raft.is_open_after_restore(self._open(snapshot)):
+        if not raft.is_open_after_restore(self._open(snapshot)):
             return ""
         problem = (
             f"{snapshot.location} has authentication turned off, so anyone who can reach the "
             "restored cluster could read and write its data."
         )
-        if plan.overwrites and self.raft.requires_login(plan.address):
+        if plan.overwrites and raft.requires_login(plan.address):
             return (
                 f"{problem} Choose a later snapshot. To restore this one anyway, first run "
                 "`etcdctl auth disable`, and add your users again afterwards."
             )
         latest = next(iter(self.snapshots.newest_first()), snapshot)
-        if not plan.overwrites and not self.raft.is_open_after_restore(self._open(latest)):
+        if not plan.overwrites and not raft.is_open_after_restore(self._open(latest)):
             return f"{problem} Restore the latest snapshot first, with `quorumshift recover`."
         return ""
-
-    def _read_version(self, snapshot: SavedSnapshot) -> tuple[int, ...]:
-        return self.raft.read_snapshot_version(self._open(snapshot))
 
     def _open(self, snapshot: SavedSnapshot) -> Callable[[int, int], bytes]:
         """Return a function that reads a range of the snapshot, given its offset and size."""

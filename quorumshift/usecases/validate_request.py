@@ -118,7 +118,7 @@ class RequestValidator:
         The interval is lengthened if the polls could otherwise exceed Step Functions' limit on
         the number of events in an execution's history.
         """
-        deadline = self.settings.deadline_minutes * 60
+        deadline = self.settings.deadline_minutes * 60 + self.settings.leader_watch_seconds
         loops = [(deadline, EVENTS_PER_POLL), (deadline, EVENTS_PER_POLL)]  # deployment, rollback
         if self._has_pre_deploy_steps(request):
             loops += list_pre_deploy_loops(list_command_timeouts(self.settings.checks))

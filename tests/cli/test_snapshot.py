@@ -67,11 +67,11 @@ def test_each_starter_whose_server_has_snapshots_saves_them_on_a_schedule(tmp_pa
 
 def test_the_first_install_says_if_nothing_backs_the_cluster_up(tmp_path, capsys):
     service = SimpleNamespace(configuration=load_starter(tmp_path, "nats"))
-    snapshot_saving.back_up_new_installation(service)
+    assert snapshot_saving.back_up_installation(service, is_first=True) == ""
     assert re.search("NO BACKUP.*set up your own", capsys.readouterr().err, re.DOTALL)
 
 
-def test_a_failed_first_snapshot_is_reported_without_failing_the_install(
+def test_a_failed_first_snapshot_of_etcd_is_reported_without_failing_the_install(
     tmp_path, monkeypatch, capsys
 ):
     def fail(*_):
@@ -79,8 +79,25 @@ def test_a_failed_first_snapshot_is_reported_without_failing_the_install(
 
     monkeypatch.setattr(snapshot_saving, "save_leader_snapshot", fail)
     service = SimpleNamespace(configuration=load_starter(tmp_path, "etcd"))
-    snapshot_saving.back_up_new_installation(service)
+    assert snapshot_saving.back_up_installation(service, is_first=True) == ""
     assert "no snapshot yet: S3 is unreachable" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("is_first", [True, False])
+def test_install_fails_until_the_teams_own_server_sends_a_snapshot(tmp_path, monkeypatch, is_first):
+    def fail(*_):
+        raise ObservationFailed("10.0.0.1 does not implement GET /raft/snapshot")
+
+    monkeypatch.setattr(snapshot_saving, "save_leader_snapshot", fail)
+    file = tmp_path / "quorumshift.toml"
+    file.write_bytes(starter.build_files("http", "orders")[file.name])
+    service = SimpleNamespace(configuration=load(file))
+    failure = snapshot_saving.back_up_installation(service, is_first=is_first)
+    assert re.search("GET /raft/snapshot.*snapshot_days = 0", failure)
+
+    file.write_text(file.read_text().replace("snapshot_days = 30", "snapshot_days = 0"))
+    service = SimpleNamespace(configuration=load(file))
+    assert snapshot_saving.back_up_installation(service, is_first=is_first) == ""
 
 
 @pytest.mark.parametrize(

@@ -9,7 +9,7 @@ import sys
 import threading
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, NoReturn
+from typing import TYPE_CHECKING, Any, NoReturn, cast
 
 from quorumshift import registry
 from quorumshift.cli.durations import parse_exact_seconds
@@ -22,6 +22,7 @@ from quorumshift.domain.errors import InvalidRequest, MissingResource
 
 if TYPE_CHECKING:
     from quorumshift.adapters.access import Access
+    from quorumshift.probe.data_check import OwnRaft
     from quorumshift.probe.nodes import Nodes
     from quorumshift.servers.base import ServerKind
 
@@ -120,7 +121,16 @@ def _add_change_options(command: Any) -> None:
         "--change",
         action="store_true",
         help="also transfer leadership to another node and back; with --spare, add and remove a "
-        "member too",
+        "member too. For your own server, also test forwarding, checksums and snapshots, and play "
+        "each recovery on the spare node",
+    )
+    command.add_argument(
+        "--config",
+        type=Path,
+        metavar="FILE",
+        default=Path("quorumshift.toml"),
+        help="where --change finds your own server's other ports, and the requests that write to "
+        "it (default: %(default)s)",
     )
     command.add_argument(
         "--spare",
@@ -170,6 +180,7 @@ def _check_cluster(options: argparse.Namespace) -> int:
     from quorumshift.adapters.clock import SystemClock
     from quorumshift.cli.commands.doctor import print_checks
     from quorumshift.doctor.checks import CheckState
+    from quorumshift.probe.data_check import check_data_safety
     from quorumshift.probe.nodes import parse_nodes
     from quorumshift.probe.raft_check import RaftCheck
 
@@ -187,6 +198,12 @@ def _check_cluster(options: argparse.Namespace) -> int:
             # Signals only set a flag, so that the check can still remove the spare node.
             install_signal_handler(lambda *_: interrupted.set())
             groups.append(check.changes(nodes.spare))
+            has_passed = all(group.state is not CheckState.FAIL for group in groups)
+            if api.snapshots and has_passed and not interrupted.is_set():
+                own = cast("OwnRaft", raft)
+                groups.append(
+                    check_data_safety(own, api.snapshots, nodes, options.config, options.patience)
+                )
     print_checks(options.output, groups)
     if interrupted.is_set():
         return report_exit(

@@ -118,6 +118,8 @@ class ClusterState:
     veto: str = field(default="", metadata=stored_as("unmarkedUpgrade"))
     """Why green must not have the votes: its upgrade skips a minor version or had to be marked
     irreversible, or it fails its clients."""
+    watch_seconds: int = 0
+    """How long blue must stay once green has the votes, so that an alarm can still fire."""
     warnings: tuple[ClusterWarning, ...] = ()
     """Between deployments, for a command: the problems that will cause an outage later."""
 

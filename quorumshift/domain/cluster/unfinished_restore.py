@@ -1,8 +1,8 @@
 """Describes a restore that has begun to replace a cluster's data, and hasn't finished.
 
-The restore records itself in the cluster's member list, so every observation shows it. The
-observation then counts as unsupported, which keeps deployments and the reconciler from changing the
-cluster. ``domain/recovery/overwrite.py`` describes the steps.
+The restore records itself in the cluster, so every observation shows it. The observation then
+counts as unsupported, which keeps deployments and the reconciler from changing the cluster.
+``domain/recovery/overwrite.py`` describes the steps.
 """
 
 from __future__ import annotations

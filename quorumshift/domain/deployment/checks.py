@@ -1,7 +1,7 @@
 """Builds the input and interprets the responses of custom HTTP and Lambda ``[[checks]]``.
 
-The checks run before any user reaches green, and again after each traffic step. A missing response
-never passes.
+The checks run before any user reaches green, and again after each traffic step. For a team's own
+server, they also run once green has all the votes. A missing response never passes.
 """
 
 from __future__ import annotations
@@ -11,6 +11,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 
+from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node
 from quorumshift.domain.deployment.progress import (
     Deployment,
     DeploymentStatus,
@@ -23,11 +24,17 @@ METRIC_DELAY_MINUTES = 8
 """How much longer than its ``minutes`` a metric check may take to pass. Two minutes are incomplete,
 and a load balancer's metrics arrive about three minutes late. The last hook waits meanwhile, and
 the handover needs forty minutes of that hook's hour."""
-
+_ALARM_DELAY_SECONDS = 240
+"""A load balancer's metrics arrive about three minutes late, and CloudWatch evaluates an alarm once
+a minute."""
+_MAX_LEADER_WATCH_SECONDS = 1800
+"""The most that fits into the last hook's hour, along with the handover."""
 
 BETWEEN_STEPS = "AllowTraffic"
 """The stage in which CodeDeploy shifts the traffic and invokes no hook. The poll runs the checks
 then, and records their result under this name."""
+AS_LEADER = "LeaderCheck"
+"""The name under which the poll records the checks that it runs once green has all the votes."""
 CLIENTS = "ClientCheck"
 """The name under which the poll reports that a new voter fails its clients."""
 MAX_REASON_LENGTH = 300
@@ -136,6 +143,37 @@ def are_checks_due(deployment: Deployment, checks: Iterable[HookResult]) -> bool
         return False
     earlier_runs = [check for check in checks if check.name == BETWEEN_STEPS]
     return all(check.passed and not is_from_step(check, green) for check in earlier_runs)
+
+
+def are_leader_checks_due(
+    deployment: Deployment, cluster: ClusterObservation | None, checks: Iterable[HookResult]
+) -> bool:
+    """Whether the custom checks have yet to run with a green leader. They wait for the last old
+    voter to leave, because they aren't retried, and a request may fail while the votes move."""
+    running = deployment.progress is DeploymentStatus.RUNNING
+    if not running or deployment.ignores_alarms or not (cluster and find_green_leader(cluster)):
+        return False
+    has_moved = all(node.colour is Colour.GREEN for node in cluster.voters)
+    return has_moved and all(check.name != AS_LEADER for check in checks)
+
+
+def find_green_leader(cluster: ClusterObservation) -> Node | None:
+    """Return the green voter that leads a confirmed cluster, if there is one."""
+    if cluster.membership_unknown:
+        return None
+    leaders = (
+        node
+        for node in cluster.voters
+        if node.colour is Colour.GREEN and node.report and node.report.leader == node.raft_id
+    )
+    return next(leaders, None)
+
+
+def compute_leader_watch_seconds(period_seconds: int, periods: int, minutes_after: int) -> int:
+    """Return how long the finished handover must keep blue running, so that an alarm can fire for
+    what green does as the leader. ``minutes_after`` is how long the engine keeps blue anyway."""
+    needed = (periods + 1) * period_seconds + _ALARM_DELAY_SECONDS  # the first period is partial
+    return max(0, min(needed - 60 * minutes_after, _MAX_LEADER_WATCH_SECONDS))
 
 
 def green_percent(deployment: Deployment) -> float:

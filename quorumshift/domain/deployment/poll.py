@@ -28,7 +28,12 @@ from quorumshift.domain.deployment.approval import (
     is_unsafe_to_stop,
 )
 from quorumshift.domain.deployment.appspec import HANDOVER_STAGE
-from quorumshift.domain.deployment.checks import BETWEEN_STEPS, CLIENTS, is_custom_check_failure
+from quorumshift.domain.deployment.checks import (
+    AS_LEADER,
+    BETWEEN_STEPS,
+    CLIENTS,
+    is_custom_check_failure,
+)
 from quorumshift.domain.deployment.empty_start import list_old_members
 from quorumshift.domain.deployment.progress import (
     Alarm,
@@ -280,7 +285,7 @@ def _find_reason_to_stop(
     for check in observation.checks:
         problem = problems.get(f"check {check.name}")
         # The poll runs these checks itself, so the engine will never act on them.
-        grace = 0 if check.name in (BETWEEN_STEPS, CLIENTS, METRICS) else GRACE_SECONDS
+        grace = 0 if check.name in (BETWEEN_STEPS, AS_LEADER, CLIENTS, METRICS) else GRACE_SECONDS
         if problem and observation.waited - problem.waited >= grace:
             return _describe_failed_check(check)
     # In these two cases the engine isn't watching the alarms, so don't wait for it. For the second,

@@ -67,6 +67,8 @@ MAX_PROTECTION_WAIT_SECONDS = 1800.0
 """How long the handover waits for somebody else's protection of a blue task to expire."""
 DRAIN_PAUSE_SECONDS = 15
 """The pause between two counts of blue's users, in the deployment's seconds."""
+WATCH_PAUSE_SECONDS = 30
+"""The pause between two iterations that only wait for the alarms, in the deployment's seconds."""
 DRAIN_DEADLINE_SECONDS = 2100.0
 """When the handover stops waiting for users, in real seconds since it began. CodeDeploy needs the
 hook's result within an hour, and the rest of that hour is reserved for later problems."""
@@ -415,7 +417,7 @@ def _adopt_plan_decision(context: _Context, route: _Route) -> _Ruling:
 
 
 def _wait_for_users(context: _Context, ruling: _Ruling, goal: Colour) -> _Ruling:
-    """Before blue may stop, give its users some time to leave."""
+    """Before blue may stop, give its users time to leave, and the alarms time to fire."""
     if ruling.decision is not IterationDecision.DONE or goal is not Colour.GREEN:
         return ruling
     wait = decide_drain_wait(
@@ -426,6 +428,14 @@ def _wait_for_users(context: _Context, ruling: _Ruling, goal: Colour) -> _Ruling
     )
     if wait.pause:
         return _Ruling(IterationDecision.WAIT, wait.text, wait.pause, draining=wait.pause)
+    waited, needed = context.drained_seconds, context.state.watch_seconds
+    if waited < needed and context.at - context.began < DRAIN_DEADLINE_SECONDS:
+        pause = min(WATCH_PAUSE_SECONDS, needed - waited)
+        text = (
+            "Keeping blue until the alarms could have seen the new leader; waited "
+            f"{waited / 60:.1f} of {needed / 60:.0f} min."
+        )
+        return _Ruling(IterationDecision.WAIT, text, pause, draining=pause)
     return replace(ruling, reason=f"{ruling.reason} {wait.text}".strip())
 
 

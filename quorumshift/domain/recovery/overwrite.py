@@ -1,18 +1,19 @@
 """Decides how a snapshot replaces the data of a working cluster.
 
-A launcher restores a snapshot only onto an empty disk, and only while it finds no quorum. It
-empties its disk when a quorum removes its member. So a restore takes these steps:
+A task restores a snapshot only if it has no data, which is the case once a quorum has removed its
+member. So a restore takes these steps:
 
-1. *Mark* the cluster, by adding a learner that never starts. From then on, deployments and the
-   reconciler leave the cluster alone (``domain/cluster/unfinished_restore.py``).
+1. *Mark* the cluster. From then on, deployments and the reconciler leave the cluster alone
+   (``domain/cluster/unfinished_restore.py``).
 2. Remove every member but the leader, which becomes the *holder* of the old data.
-3. *Fence* the cluster, by adding a voter that never starts. The holder then has no quorum and
-   acknowledges no write. The fence names one emptied task, the *target*.
+3. *Fence* the cluster, after which the holder acknowledges no write. The fence names one emptied
+   task, the *target*.
 4. The target restores the snapshot, and starts a new cluster.
 5. Once the target leads, stop the holder's task. The reconciler then adds the other tasks.
 
 If step 4 fails, the target is emptied or stopped, and the holder restarts alone with the old data.
 The mark and the fence are the only stored state, so a second run continues where the first ended.
+``servers/etcd/restore_records.py`` and ``servers/http/hold.py`` say how each server stores them.
 """
 
 from __future__ import annotations

@@ -30,7 +30,7 @@ RECOVERY_PAGE = "docs/guides/recovery.md"
 _WHY_DATA_IS_UNREACHABLE = (
     "A member that a restore has removed never responds again, but a working one looks the same if "
     "the Lambda functions can't reach it, which `quorumshift doctor` checks. To copy the data, see "
-    f"{RECOVERY_PAGE}#by-hand."
+    f"{RECOVERY_PAGE}#copy-a-tasks-data."
 )
 
 

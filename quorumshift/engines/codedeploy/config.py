@@ -40,7 +40,12 @@ def _build_layout(configuration: Configuration) -> Layout:
     adopted = configuration.adopt.deployment_group
     alarms = [*configuration.names.alarms, *configuration.alarms.own] if adopted else None
     groups = _list_rule_groups(configuration)
-    return Layout(is_blue_green=True, brought_alarms=alarms, rule_groups=groups)
+    return Layout(
+        is_blue_green=True,
+        brought_alarms=alarms,
+        rule_groups=groups,
+        minutes_after_handover=configuration.deployment.termination_wait_minutes,
+    )
 
 
 def _list_rule_groups(configuration: Configuration) -> tuple[str, ...]:

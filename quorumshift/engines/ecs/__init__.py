@@ -45,6 +45,7 @@ class Ecs(BlueGreen):
         operation."""
         from quorumshift.function_specs import (
             PASS_TO_ECS,
+            POLL,
             EngineFunctions,
             Need,
             let_last_hook_poll_handover,
@@ -69,8 +70,8 @@ class Ecs(BlueGreen):
             Need.LIST_ALARMS: ("ecs:DescribeServices",),
             Need.READ_ROUTES: ("ecs:DescribeServices", "elasticloadbalancing:DescribeRules"),
         }
-        custom_check_hooks = ("AfterAllowTestTraffic", "BeforeAllowTraffic")
-        return EngineFunctions(custom_check_hooks, actions, specs=let_last_hook_poll_handover)
+        run_checks = ("AfterAllowTestTraffic", "BeforeAllowTraffic", POLL)
+        return EngineFunctions(run_checks, actions, specs=let_last_hook_poll_handover)
 
     def check_strategy(self, config: str) -> None:
         """Raise ``ValueError`` unless ``config`` is a valid ECS deployment strategy."""
@@ -116,7 +117,7 @@ class Ecs(BlueGreen):
             build_details_reader(context.evidence),
             context.clock,
             bake_minutes=settings.bake_minutes,
-            drain_minutes=settings.policy.drain_minutes,
+            handover_waits=bool(settings.policy.drain_minutes or settings.leader_watch_seconds),
             takeover=takeover,
         )
 

@@ -59,7 +59,10 @@ def _build_layout(configuration: Configuration) -> Layout:
     moved = configuration.deployment.moved_from_codedeploy
     deployments_add_hooks = moved or configuration.adopt.service
     return Layout(
-        is_blue_green=True, hooks_in_service=not moved, brings_hooks=deployments_add_hooks
+        is_blue_green=True,
+        hooks_in_service=not moved,
+        brings_hooks=deployments_add_hooks,
+        minutes_after_handover=configuration.deployment.bake_minutes,
     )
 
 

@@ -51,15 +51,15 @@ class ServiceStarter:
         clock: Clock,
         *,
         bake_minutes: int = 0,
-        drain_minutes: int = 0,
+        handover_waits: bool = False,
         takeover: ServiceTakeover | None = None,
     ) -> None:
         """``bake_minutes``: how long blue stays after the votes have left it. Blue of a deployment
-        that cannot be undone is of no use, and stops at once. ``drain_minutes``: how long the
-        handover waits for blue's users. ``takeover``: for a service that gets our hooks from no
-        stack."""
+        that cannot be undone is of no use, and stops at once. ``handover_waits``: whether the
+        finished handover waits for blue's users or for the alarms. ``takeover``: for a service that
+        gets our hooks from no stack."""
         self._bake_minutes = bake_minutes
-        self._waits_after_votes_move = bool(bake_minutes or drain_minutes)
+        self._waits_after_votes_move = bool(bake_minutes or handover_waits)
         self._takeover = takeover
         self._ecs = ecs
         self._which = {"cluster": cluster, "service": service}

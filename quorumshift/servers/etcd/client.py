@@ -19,7 +19,6 @@ from __future__ import annotations
 import base64
 import contextlib
 import copy
-import hashlib
 import time
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
@@ -30,6 +29,7 @@ from quorumshift.adapters.access import Access
 from quorumshift.adapters.connection import NoReply, NotSent, Security, TimedOut, speaks_http2
 from quorumshift.adapters.http import ConnectionPool, JsonResponse
 from quorumshift.domain.errors import SnapshotFailed, Transient
+from quorumshift.domain.snapshots.integrity import HASH_BYTES, SnapshotHash
 from quorumshift.domain.snapshots.memory import TIMEOUT_ADVICE
 
 _NO_USER = "user name is empty"
@@ -243,25 +243,6 @@ def _wants_user(error: str, token: str) -> bool:
 
 
 _PATH = "/v3/maintenance/snapshot"
-_HASH = hashlib.sha256().digest_size
-
-
-class SnapshotHash:
-    """Compares the hash at the end of a snapshot with the bytes before it."""
-
-    def __init__(self) -> None:
-        self._digest, self._last = hashlib.sha256(), b""
-
-    def update(self, piece: bytes) -> None:
-        """Add the snapshot's next piece."""
-        self._last += piece
-        self._digest.update(self._last[:-_HASH])
-        self._last = self._last[-_HASH:]
-
-    @property
-    def matches(self) -> bool:
-        """Whether the pieces so far are a complete snapshot."""
-        return self._digest.digest() == self._last
 
 
 class EtcdSnapshots:
@@ -289,7 +270,7 @@ class EtcdSnapshots:
         for message in self._client.stream(address, _PATH, seconds):
             piece = base64.b64decode(message.get("blob") or "")
             if not size:  # the first message tells how much follows it, without the hash
-                expected = len(piece) + int(message.get("remaining_bytes") or 0) + _HASH
+                expected = len(piece) + int(message.get("remaining_bytes") or 0) + HASH_BYTES
             size += len(piece)
             trailer.update(piece)
             yield piece

@@ -24,7 +24,7 @@ extra election.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 
 from quorumshift.adapters.connection import (
@@ -51,7 +51,7 @@ from quorumshift.servers.changes import (
     refuse_if_leader,
 )
 from quorumshift.servers.etcd import KIND
-from quorumshift.servers.etcd.client import EtcdClient, SnapshotHash
+from quorumshift.servers.etcd.client import EtcdClient
 from quorumshift.servers.etcd.config import ETCD_PEER_PORT, ETCD_PORT
 from quorumshift.servers.etcd.copies import EtcdCopies
 from quorumshift.servers.etcd.nodes import EtcdNodes
@@ -178,6 +178,10 @@ class EtcdRaft(HttpMembershipClient):
         """Move leadership to this voter, and check that it leads."""
         self._move_leadership(raft_id, via, _TRANSFER, {"targetID": raft_id})
 
+    def why_cannot_fence(self, leader: str) -> str:
+        """See ``ports.Fencing``. Every supported version of etcd can be fenced."""
+        return ""
+
     def mark_restore(self, snapshot: str, leader: str, at: int = 0) -> None:
         """See ``ports.Fencing``."""
         body = build_mark_request(self._nodes.fetch_peer_scheme([leader]), snapshot, at)
@@ -203,33 +207,26 @@ class EtcdRaft(HttpMembershipClient):
         for raft_id in listed.record_ids:
             self.remove(raft_id, via)
 
-    def is_intact(self, pieces: Iterable[bytes]) -> bool:
-        """See ``ports.Fencing``."""
-        trailer = SnapshotHash()
-        for piece in pieces:
-            trailer.update(piece)
-        return trailer.matches
-
     def read_snapshot_version(self, read: Callable[[int, int], bytes]) -> tuple[int, ...]:
-        """See ``ports.Fencing``."""
+        """See ``ports.RestoreInspector``."""
         return read_storage_version(read)
 
     def read_used_revision(self, read: Callable[[int, int], bytes]) -> int:
-        """See ``ports.Fencing``."""
+        """See ``ports.RestoreInspector``."""
         revision = read_compacted_revision(read)
         return revision if revision >= LONG_REVISIONS else 0
 
     def is_open_after_restore(self, read: Callable[[int, int], bytes]) -> bool:
-        """See ``ports.Fencing``."""
+        """See ``ports.RestoreInspector``."""
         is_secured = self._launchers is not None and self._launchers.is_secure
         return not (is_secured or has_authentication(read))
 
     def requires_login(self, address: str) -> bool:
-        """See ``ports.Fencing``."""
+        """See ``ports.RestoreInspector``."""
         return self._client.requires_login(address, _RESTORE_CHECK_SECONDS)
 
     def fetch_quota(self, address: str) -> int | None:
-        """See ``ports.Fencing``."""
+        """See ``ports.RestoreInspector``."""
         usage = self._read_usage(address, _RESTORE_CHECK_SECONDS)
         return usage.quota if usage else None
 
@@ -248,8 +245,8 @@ class EtcdRaft(HttpMembershipClient):
         return DatabaseUsage(address, _parse_gauge(metrics, _SIZE_METRIC), quota) if quota else None
 
     def try_write(self, address: str) -> str:
-        """See ``ports.Fencing``. This grants a lease with the shortest TTL, which etcd checks
-        against the quota like a put (``server/etcdserver/api/v3rpc/quota.go``)."""
+        """See ``ports.RestoreInspector``. This grants a lease with the shortest TTL, which etcd
+        checks against the quota like a put (``server/etcdserver/api/v3rpc/quota.go``)."""
         try:
             response = self._nodes.post(address, "/v3/lease/grant", {}, _RESTORE_CHECK_SECONDS)
         except (NotSent, NoReply) as error:

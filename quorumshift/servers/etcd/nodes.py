@@ -42,7 +42,6 @@ from quorumshift.servers.etcd.restore_records import (
     MemberList,
     attach_restore,
     parse_member_list,
-    split_off_replaced_members,
 )
 from quorumshift.servers.etcd.view import (
     MIN_VERSION,
@@ -51,6 +50,7 @@ from quorumshift.servers.etcd.view import (
     parse_peer_scheme,
     parse_status,
 )
+from quorumshift.servers.replaced_members import split_off_replaced_members
 from quorumshift.servers.statuses import (
     UnreachableReason,
     build_unconfirmed_view,

@@ -11,7 +11,7 @@ one member (``IsReadyToAddVotingMember`` in ``server/etcdserver/api/membership/c
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any
 from urllib.parse import parse_qsl, urlencode, urlsplit
@@ -82,36 +82,3 @@ def attach_restore(status: EtcdStatus, restore: UnfinishedRestore | None) -> Etc
         fence = replace(restore.fence, holder=status.address, holder_id=status.report.raft_id)
         restore = replace(restore, fence=fence if is_holder else None)
     return replace(status, restore=restore)
-
-
-def split_off_replaced_members(
-    statuses: Sequence[EtcdStatus],
-) -> tuple[list[EtcdStatus], UnfinishedRestore | None]:
-    """Leave out each holder whose restored cluster responds, along with its learners.
-
-    Returns the remaining statuses, and the latest of those holders' restores. A stopped task can
-    run for minutes, so the holder of the previous restore may still respond during the next one.
-    """
-    fences = {
-        status.address: status.restore.fence
-        for status in statuses
-        if status.restore and status.restore.fence
-    }
-    holders = sorted(
-        (status for status in statuses if status.address in fences),
-        key=lambda status: fences[status.address].at,
-    )
-    holder_ids = {status.report.raft_id for status in holders}
-    has_working_cluster = any(
-        status.report.voters and status.report.voters.isdisjoint(holder_ids) for status in statuses
-    )
-    replaced = holders if has_working_cluster else holders[:-1]
-    if not replaced or (restore := replaced[-1].restore) is None:
-        return list(statuses), None
-    old_clusters = {status.cluster for status in replaced}
-    remaining = [
-        status
-        for status in statuses
-        if status not in replaced and not (status.report.learns and status.cluster in old_clusters)
-    ]
-    return remaining, replace(restore, has_new_cluster=True)

@@ -15,7 +15,6 @@ from urllib.parse import urlsplit
 
 from quorumshift.adapters.connection import LOCALHOST, LONGEST_TEXT
 from quorumshift.domain.cluster.observation import MemberStatus, RaftMember, RaftRole
-from quorumshift.domain.cluster.unfinished_restore import UnfinishedRestore
 from quorumshift.domain.version_numbers import parse_version
 from quorumshift.servers.statuses import NodeStatus, normalize_ip, voters_of
 
@@ -43,12 +42,10 @@ class EtcdStatus(NodeStatus):
 
     ``refusal``: the error with which the node rejected our user, or an anonymous request. It's
     empty if the node accepted the request, and ``None`` if it didn't respond.
-    ``restore``: the restore that the node's own member list records, if any.
     """
 
     version: str = ""
     refusal: str | None = ""
-    restore: UnfinishedRestore | None = None
 
     @property
     def can_confirm_members(self) -> bool:

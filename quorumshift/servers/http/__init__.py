@@ -14,13 +14,14 @@ if TYPE_CHECKING:
 
     from quorumshift.adapters.access import Access
     from quorumshift.config.settings import Settings
-    from quorumshift.ports.raft import CheckedRaft, RaftControl
+    from quorumshift.ports.raft import CheckedRaft, RaftControl, SnapshotSource
     from quorumshift.probe.nodes import Nodes
     from quorumshift.servers.base import AwsClients
 
 
 class Http(ServerKind):
     name = "http"
+    is_own_code = True
 
     # Running
 
@@ -35,11 +36,19 @@ class Http(ServerKind):
     def client(self, settings: Settings, access: Access, aws: AwsClients) -> RaftControl:
         """Return a client for our standard HTTP contract, or for the API that ``[raft.http]``
         maps."""
-        from quorumshift.servers.http.control import HttpRaft
+        return self._connect(settings, access)
+
+    def snapshots(self, settings: Settings, access: Access) -> SnapshotSource:
+        from quorumshift.servers.http.snapshots import HttpSnapshots
+
+        return HttpSnapshots(self._connect(settings, access), settings.raft_port, access)
+
+    def _connect(self, settings: Settings, access: Access) -> RaftControl:
+        from quorumshift.servers.http.standard import StandardRaft
 
         capabilities = self.capabilities(settings.raft_without)
         if not settings.raft_http:
-            return HttpRaft(settings.raft_port, access, dialect=capabilities)
+            return StandardRaft(settings.raft_port, access, dialect=capabilities)
         from quorumshift.servers.http.config import AdminApi
         from quorumshift.servers.http.mapped import MappedRaft
 
@@ -66,8 +75,9 @@ class Http(ServerKind):
         from quorumshift.adapters.connection import has_port
         from quorumshift.config.reading import load_raft
         from quorumshift.servers.http.config import PAGE, AdminApi
-        from quorumshift.servers.http.control import HttpRaft
         from quorumshift.servers.http.mapped import MappedRaft
+        from quorumshift.servers.http.snapshots import HttpSnapshots
+        from quorumshift.servers.http.standard import StandardRaft
 
         own_address_advice = "its own IP address, such as 127.0.0.4"
         if has_port(nodes.spare):
@@ -77,7 +87,8 @@ class Http(ServerKind):
             )
         if not options.api:
             capabilities = self.capabilities(options.without)
-            return HttpRaft(nodes.port, access, dialect=capabilities), NodeApi()
+            standard = StandardRaft(nodes.port, access, dialect=capabilities)
+            return standard, NodeApi(snapshots=HttpSnapshots(standard, nodes.port, access))
         raft = load_raft(options.api)
         if not raft.http:
             raise InvalidRequest(f"--api requires a file with a [raft.http] table. See {PAGE}")

@@ -200,7 +200,9 @@ KEYS = ConfigExtension(
         "raft.without": "the other dialects have fixed capabilities",
         "raft.tls": "this dialect does not support TLS",
         "raft.secret": "this dialect does not use credentials",
+        "raft.snapshot_days": "this dialect does not support snapshots",
     },
+    snapshots_need_setup=True,
     check=_validate_handover,
     check_readable=_validate_syntax,
 )

@@ -53,6 +53,9 @@ from quorumshift.servers.changes import (
     refuse_if_leader,
 )
 from quorumshift.servers.http import KIND
+from quorumshift.servers.http.checksums import Checksum
+from quorumshift.servers.http.hold import read_hold
+from quorumshift.servers.replaced_members import split_off_replaced_members
 from quorumshift.servers.statuses import (
     NodeStatus,
     UnreachableReason,
@@ -127,6 +130,13 @@ class HttpRaft(HttpMembershipClient):
         answers = self._ask_all(asked, self._timeout)
         statuses = [answer for answer in answers if isinstance(answer, HttpStatus)]
         unreachable = [answer for answer in answers if isinstance(answer, UnreachableReason)]
+        statuses, finishing_restore = split_off_replaced_members(statuses)
+        view = self._describe_cluster(statuses, unreachable, deadline)
+        return replace(view, restore=view.restore or finishing_restore)
+
+    def _describe_cluster(
+        self, statuses: list[HttpStatus], unreachable: list[UnreachableReason], deadline: Deadline
+    ) -> RaftView:
         apart = find_self_bootstrapped_nodes(statuses)
         statuses = [one for one in statuses if one.address not in apart]
         limits = () if statuses else (*describe_tls_problems(unreachable), *_refusals(unreachable))
@@ -149,11 +159,17 @@ class HttpRaft(HttpMembershipClient):
                 reported = index_reports_by_address(
                     [one for one in statuses if not _runs_ahead(one, leader)]
                 )
-                return RaftView(
+                view = RaftView(
                     listed, MemberListSource.CONFIRMED, reported, warnings, limits, apart
                 )
+                return replace(view, restore=leader.restore)
             why.append(no)
-        return replace(build_unconfirmed_view(statuses, why, limits), other_cluster=apart)
+        restores = [one.restore for one in statuses if one.restore]
+        return replace(
+            build_unconfirmed_view(statuses, why, limits),
+            other_cluster=apart,
+            restore=max(restores, key=lambda restore: restore.blocks_writes, default=None),
+        )
 
     def admit(self, address: str, via: Sequence[str]) -> None:
         """Make the node at ``address`` a learner; a voter, if the Raft has no learners."""
@@ -369,12 +385,16 @@ class HttpStatus(NodeStatus):
     ``confirmed``: whether a quorum has confirmed to this node, during the request, that it leads;
     ``None``: the service does not report it.
     ``groups``: of how many Raft groups the node is a member.
-    ``witnesses``: addresses of the members that vote without the data."""
+    ``witnesses``: addresses of the members that vote without the data.
+    ``checksum``: ``None`` if the service can't compute one.
+    ``can_hold``: whether the service implements ``/raft/hold``."""
 
     settled: bool = False
     confirmed: bool | None = None
     groups: int = 1
     witnesses: tuple[str, ...] = ()
+    checksum: Checksum | None = None
+    can_hold: bool = False
 
 
 def read_status(address: str, body: Mapping[str, Any]) -> HttpStatus:
@@ -410,7 +430,29 @@ def read_status(address: str, body: Mapping[str, Any]) -> HttpStatus:
     groups = _number(body, "groups") if "groups" in body else 1
     witnesses = tuple(one["address"] for one in body["members"] if one["role"] == "witness")
     listed = None if learns else members
-    return HttpStatus(address, cluster, report, listed, settled, confirmed, groups, witnesses)
+    return HttpStatus(
+        address,
+        cluster,
+        report,
+        listed,
+        settled,
+        confirmed,
+        groups,
+        witnesses,
+        _checksum(body["checksum"]) if "checksum" in body else None,
+        can_hold="hold" in body,
+        restore=read_hold(body.get("hold"), address, report),
+    )
+
+
+def _checksum(reported: Any) -> Checksum:
+    if reported is None:
+        return Checksum()
+    if not isinstance(reported, dict):
+        raise ValueError("`checksum` must be an object or null")
+    since = _number(reported, "since") if "since" in reported else 0
+    format_name = str(reported.get("format") or "")
+    return Checksum(_number(reported, "index"), _text(reported, "value"), format_name, since)
 
 
 def _members(body: Mapping[str, Any], *, local: bool) -> tuple[RaftMember, ...]:

@@ -94,6 +94,8 @@ class Bench:
     """
 
     policy = Policy()
+    server = "etcd"
+    """The starter that the service was created from."""
 
     def __init__(self):
         self.bucket, self.choices, self.restores = Bucket(), Choices(), Choices()
@@ -150,9 +152,9 @@ class Bench:
         )
         reconciler = SimpleNamespace(reconcile=lambda: ReconcileResult("", "They will join."))
         recovery = QuorumRecovery(observer, tasks, self.bucket, reconciler, self.clock, self.policy)
-        checks = RestoreChecks(
-            raft, self.bucket, tasks.fetch_launchers, self.choices, self.restores
-        )
+        checks = RestoreChecks(None, self.bucket, None, self.choices, self.restores)
+        if self.server == "etcd":
+            checks = replace(checks, raft=raft, fetch_launchers=tasks.fetch_launchers)
         saver = SnapshotSaver(observer, self.connect_to_snapshots(), self.bucket, self.policy)
         return replace(recovery, overwriter=overwriter, checks=checks, saver=saver, **choices)
 

@@ -220,6 +220,15 @@ def test_the_function_refuses_to_overwrite_without_a_safety_snapshot(bench):
     assert (result.done, bench.read_keys()) == (False, OLD)
 
 
+def test_the_function_refuses_to_overwrite_if_the_safety_snapshot_is_damaged(bench):
+    undo = "s3://kept/2027-01-15/before-restore/1.db"
+    bench.bucket.saved[undo] = bench.take_snapshot()[:-1]
+    recovery = bench.build_recovery(snapshot_location=GOOD, may_overwrite=True, undo_location=undo)
+    result = recovery.recover(recovery.plan().confirmation_key, LAMBDA_SECONDS)
+    assert f"The safety snapshot {undo} could not be verified" in result.plan.reason
+    assert (result.done, bench.read_keys()) == (False, OLD)
+
+
 def test_a_confirmed_restore_of_a_lost_cluster_does_not_overwrite_one_that_has_come_back(bench):
     recovery = bench.build_recovery(snapshot_location=GOOD, may_overwrite=True, undo_location=GOOD)
     assert not recovery.recover(GOOD, LAMBDA_SECONDS).done

@@ -15,6 +15,9 @@ from openapi_spec_validator import validate
 from quorumshift.cli.commands.manual import list_pages, resolve_link
 from quorumshift.servers.http.config import _SYNTAX_BY_KEY, PAGE, AdminApi
 from quorumshift.servers.http.control import LEADER, MEMBERS, STATUS
+from quorumshift.servers.http.hold import HOLD
+from quorumshift.servers.http.snapshots import SNAPSHOT
+from quorumshift.servers.http.standard import CHECKSUM
 from tests.config.files import ROOT
 from tests.servers.http.contract import load_contract
 
@@ -129,4 +132,8 @@ def test_contract_is_valid_openapi_and_lists_exactly_the_adapters_requests() -> 
         ("delete", f"{MEMBERS}/{{id}}"),
         ("post", f"{MEMBERS}/{{id}}/promote"),
         ("post", LEADER),
+        ("get", SNAPSHOT),
+        ("post", CHECKSUM),
+        ("put", HOLD),
+        *(("post", path) for path in ("/member", "/bootstrap", "/restart-alone", "/restore")),
     }

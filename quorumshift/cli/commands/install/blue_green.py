@@ -27,7 +27,7 @@ from quorumshift.cli.commands.install.settings import offer_pending_settings
 from quorumshift.cli.commands.install.waiting import ClusterStatus, advise, wait_for_cluster
 from quorumshift.cli.errors import ExitCode
 from quorumshift.cli.service import Service, command_line, tell
-from quorumshift.cli.snapshot_saving import back_up_new_installation
+from quorumshift.cli.snapshot_saving import back_up_installation
 from quorumshift.cli.stored_configuration import find_changed_keys
 from quorumshift.config.effects import find_effect
 from quorumshift.doctor.report import format_problems
@@ -256,15 +256,16 @@ class _Installation:
         if settings_note and self._is_ready(cluster):  # a deployment may have replaced the nodes
             cluster = self._wait_for_cluster()
         is_ready = self._is_ready(cluster)
-        if cluster.has_quorum and not self._deployed:
-            back_up_new_installation(service)
+        no_backup = ""
+        if cluster.has_quorum and not service.options.dry_run:
+            no_backup = back_up_installation(service, is_first=not self._deployed)
         stack = self._installer.stacks.find(f"{service.names.root}-service")
         address = stack.outputs.get("ProductionUrl", "") if stack else ""
         deleted = describe_deleted(self._installer) if self._deployed else ""
-        sentences = [self._describe_cluster(cluster), deleted, settings_note]
+        sentences = [no_backup or self._describe_cluster(cluster), deleted, settings_note]
         if cluster.misrouting:
             sentences.append(f"{cluster.misrouting.cause}. To fix it, {cluster.misrouting.fix}")
-        elif is_ready and not (deleted or settings_note):
+        elif is_ready and not (deleted or settings_note or no_backup):
             sentences.append(self._suggest_next_command())
         client_group = new_service.read_client_group(self._installer)
         # With raft.secure, clients connect to the tasks, and the load balancer admits none.
@@ -279,7 +280,7 @@ class _Installation:
             address=address,
             client_security_group=client_group,
         )
-        return exit_code if is_ready and not deleted else ExitCode.BROKEN
+        return exit_code if is_ready and not (deleted or no_backup) else ExitCode.BROKEN
 
     def _wait_for_cluster(self) -> ClusterStatus:
         seconds = _RUNNING_CLUSTER_SECONDS if self._deployed else _NEW_CLUSTER_SECONDS

@@ -33,7 +33,7 @@ from quorumshift.cli.commands.install.waiting import advise, wait_for_cluster
 from quorumshift.cli.commands.overrule import build_overruler
 from quorumshift.cli.errors import ExitCode
 from quorumshift.cli.service import Service, command_line, somebody, tell
-from quorumshift.cli.snapshot_saving import back_up_new_installation
+from quorumshift.cli.snapshot_saving import back_up_installation
 from quorumshift.cli.stored_configuration import find_changed_keys, find_stored_configuration
 from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.observe_only_text import NOT_GUARDED
@@ -363,9 +363,10 @@ def _finish_guarded(
     notes = new_service.describe_access(service, client_group) if cluster.voters else []
     notes += wrap_with_prefix("", settings_note, get_page_width())
     message = f"Installed, but {locks}. {advise(installer, cluster)}"
-    if cluster.all_locked:
-        if installer.is_first and not is_dry_run:
-            back_up_new_installation(service)
+    can_back_up = cluster.all_locked and not is_dry_run
+    if can_back_up and (no_backup := back_up_installation(service, is_first=installer.is_first)):
+        message, exit_code = no_backup, ExitCode.BROKEN
+    elif cluster.all_locked:
         notes += wrap_with_prefix(
             "", f"A deployment takes {estimate_deployment_time(service).text}.", get_page_width()
         )

@@ -6,19 +6,19 @@ import sys
 from collections import Counter
 
 from tests.launcher.restore.on_call.faults import Operation, Run
-from tests.launcher.restore.on_call.incident import Violation, list_runs, play_on_model
+from tests.launcher.restore.on_call.incident import MODELS, Violation, list_runs, play_on_model
 
 
-def sweep(every):
+def sweep(every, server):
     """Print each kind of violation once, and return how many runs had one."""
     kinds, commands = Counter(), Counter()
     for operation in Operation:
         for size in (3, 5):
-            runs = list_runs(operation, size)[::every]
+            runs = list_runs(operation, size, server)[::every]
             print(f"{operation} with {size} voters: {len(runs)} runs", flush=True)
             for run in runs:
                 try:
-                    commands[play_on_model(run).commands] += 1
+                    commands[play_on_model(run, server).commands] += 1
                 except Violation as violation:
                     headline = str(violation).partition("\n")[0]
                     kind = operation, run.fault, re.sub(r"\d+", "", headline.partition(" ")[2])
@@ -33,11 +33,12 @@ def sweep(every):
 parser = argparse.ArgumentParser(description=__doc__)
 parser.add_argument("runs", nargs="*", type=Run.parse, metavar="RUN")
 parser.add_argument("--every", type=int, default=1, metavar="N", help="play only every Nth run")
+parser.add_argument("--server", choices=MODELS, default="etcd")
 options = parser.parse_args()
 for named in options.runs:
     try:
-        print(play_on_model(named).transcript)
+        print(play_on_model(named, options.server).transcript)
     except Violation as error:
         sys.exit(str(error))
-if not options.runs and sweep(options.every):
+if not options.runs and sweep(options.every, options.server):
     sys.exit(1)

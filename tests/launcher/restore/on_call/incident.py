@@ -19,6 +19,7 @@ from tests.launcher.restore.bench import AFTER, BEFORE, GARBAGE, GOOD, Killed
 from tests.launcher.restore.on_call import reading
 from tests.launcher.restore.on_call.faults import Fault, Operation, Run
 from tests.launcher.restore.on_call.model import FaultyModel, InlineExecutor
+from tests.launcher.restore.on_call.own_server import OwnServerModel
 from tests.launcher.restore.on_call.reading import STATUS, STOP, flatten
 from tests.launcher.restore.on_call.terminal import Output, Terminal
 
@@ -76,6 +77,8 @@ class Incident:
         if self.run.fault is Fault.FREEZE:
             self._wake_victim()
             self._check_outcome()
+        if self.bench.server != "etcd" and re.search("etcd|launcher|#by-hand", self.transcript):
+            self._problems.append("the advice is for etcd")
         if self._problems:
             problems = "; ".join(dict.fromkeys(self._problems))
             raise Violation(f"{self.run}: {problems}\n\n{self.transcript}")
@@ -253,7 +256,7 @@ class Incident:
                 return
 
 
-class _Model(FaultyModel):
+class _WithColleague:
     def ask_colleague(self, command):
         """Run a command without confirming it, on a copy, because it may take time."""
         on_call, self.on_call = self.on_call, lambda *_: None
@@ -262,15 +265,29 @@ class _Model(FaultyModel):
         return Terminal(twin).run(command, confirms=False)
 
 
-def play_on_model(run):
-    """Play a run on the model, and return the incident. Raises ``Violation``."""
-    with mock.patch("quorumshift.servers.etcd.nodes.ThreadPoolExecutor", InlineExecutor):
-        return Incident(_Model(run.size), run).play()
+class _EtcdModel(_WithColleague, FaultyModel):
+    pass
 
 
-def list_runs(operation, size):
+class _OwnModel(_WithColleague, OwnServerModel):
+    pass
+
+
+MODELS = {"etcd": _EtcdModel, "http": _OwnModel}
+
+
+def play_on_model(run, server="etcd"):
+    """Play a run on the server's model, and return the incident. Raises ``Violation``."""
+    with (
+        mock.patch("quorumshift.servers.etcd.nodes.ThreadPoolExecutor", InlineExecutor),
+        mock.patch("quorumshift.servers.http.control.ThreadPoolExecutor", InlineExecutor),
+    ):
+        return Incident(MODELS[server](run.size), run).play()
+
+
+def list_runs(operation, size, server="etcd"):
     """Return a run for each fault of each task at each call, with and without the function."""
-    calls = play_on_model(Run(operation, size, Fault.KILL, victim=0, call="")).calls
+    calls = play_on_model(Run(operation, size, Fault.KILL, victim=0, call=""), server).calls
     occurrences = Counter(calls)
     return [
         Run(operation, size, fault, victim, call, occurrence + 1, kills_function)

@@ -1,7 +1,7 @@
 """Runs the real ``status`` and ``recover`` commands, and their Lambda functions, against a bench.
 
-The operator sits at a wide terminal, and confirms every prompt. The service is the etcd starter,
-with blue/green, and has never been deployed to.
+The operator sits at a wide terminal, and confirms every prompt. The service is the bench's
+starter, with blue/green, and has never been deployed to.
 """
 
 from __future__ import annotations
@@ -52,10 +52,10 @@ class _Screen(io.StringIO):
 
 
 @functools.cache
-def _load_configuration():
+def _load_configuration(server):
     with tempfile.TemporaryDirectory() as folder:
         file = Path(folder, starter.CONFIGURATION)
-        file.write_bytes(starter.build_files("etcd", NAME)[starter.CONFIGURATION])
+        file.write_bytes(starter.build_files(server, NAME)[starter.CONFIGURATION])
         return load(file)
 
 
@@ -70,7 +70,7 @@ class Functions:
         self._bench = bench
 
     def invoke(self, FunctionName, Payload):
-        is_recover = FunctionName == _load_configuration().names.function(RECOVER)
+        is_recover = FunctionName == _load_configuration(self._bench.server).names.function(RECOVER)
         self.deadline = self._bench.clock.now() + LAMBDA_SECONDS
         try:
             with mock.patch.object(logger, "disabled", True):
@@ -139,7 +139,7 @@ class Terminal:
         return Output(command, int(code), screen.getvalue())
 
     def _build_service(self, options):
-        bench, configuration = self._bench, _load_configuration()
+        bench, configuration = self._bench, _load_configuration(self._bench.server)
         service = SimpleNamespace(
             options=options,
             configuration=configuration,
@@ -155,7 +155,7 @@ class Terminal:
             deployments=SimpleNamespace(active=lambda: None),
             executions=SimpleNamespace(latest=lambda: None),
             due_plans=SimpleNamespace(newest_first=lambda since: iter(())),
-            definitions=SimpleNamespace(image=lambda _: "etcd:v1"),
+            definitions=SimpleNamespace(image=lambda _: f"{NAME}:v1"),
             why_no_guard=lambda: "",
         )
         service.look = functools.partial(LiveService.look, service)

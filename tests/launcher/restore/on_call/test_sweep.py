@@ -12,7 +12,7 @@ from quorumshift.domain.cluster import matching
 from quorumshift.report import backups
 from quorumshift.usecases import overwriter, recover, restore_checks
 from tests.launcher.restore.on_call.faults import Operation, Run
-from tests.launcher.restore.on_call.incident import Violation, list_runs, play_on_model
+from tests.launcher.restore.on_call.incident import MODELS, Violation, list_runs, play_on_model
 from tests.launcher.restore.on_call.reading import flatten, list_tasks_to_stop
 
 SAMPLE_STRIDE = 61
@@ -59,18 +59,20 @@ def test_the_operator_gets_out(name, expected):
 @pytest.mark.extended
 @pytest.mark.parametrize("size", [3, 5])
 @pytest.mark.parametrize("operation", Operation)
-def test_the_operator_gets_out_of_a_sample_of_the_faults(operation, size):
-    for run in list_runs(operation, size)[::SAMPLE_STRIDE]:
-        play_on_model(run)
+@pytest.mark.parametrize("server", MODELS)
+def test_the_operator_gets_out_of_a_sample_of_the_faults(server, operation, size):
+    for run in list_runs(operation, size, server)[::SAMPLE_STRIDE]:
+        play_on_model(run, server)
 
 
 @pytest.mark.slow
 @pytest.mark.timeout(3600)
 @pytest.mark.parametrize("size", [3, 5])
 @pytest.mark.parametrize("operation", Operation)
-def test_the_operator_gets_out_of_every_fault(operation, size):
-    for run in list_runs(operation, size):
-        play_on_model(run)
+@pytest.mark.parametrize("server", MODELS)
+def test_the_operator_gets_out_of_every_fault(server, operation, size):
+    for run in list_runs(operation, size, server):
+        play_on_model(run, server)
 
 
 @pytest.mark.extended
