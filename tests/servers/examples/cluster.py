@@ -9,7 +9,7 @@ import os
 import signal
 import subprocess
 import time
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Any
 
@@ -18,7 +18,7 @@ from awsstage.core.processes import Spawner
 from quorumshift.adapters.connection import NoReply, NotSent
 from quorumshift.adapters.http import JsonResponse, post
 from quorumshift.domain.cluster.observation import MemberListSource
-from quorumshift.servers.http.control import MEMBERS, STATUS, HttpRaft
+from quorumshift.servers.http.control import STATUS, HttpRaft
 from quorumshift_rehearsal.samples import ROOT
 from tests.servers.bench import find_agreed_leader, retry_while_transient, until
 from tests.servers.examples.programs import build_hashicorp, build_openraft
@@ -162,8 +162,8 @@ class ExampleBench:
 
     def remove(self, address: str) -> str:
         """Remove the node from the initial voters' cluster, and return the ID that it had."""
-        member, leader = self.status(address)["id"], self.leader()
-        until(self, "its removal", lambda: self.ask(leader, "DELETE", f"{MEMBERS}/{member}").ok)
+        member = self.status(address)["id"]
+        retry_while_transient(self, lambda: self.control.remove(member, self.voters))
         return member
 
     def make_leader(self, address: str) -> None:
@@ -203,6 +203,15 @@ class ExampleBench:
 
         until(self, "the checksums", lambda: all(one["index"] > before for one in read()))
         return read()
+
+    def request(
+        self, address: str, method: str, path: str, body: Iterable[bytes] | None = None
+    ) -> tuple[int, bytes]:
+        """Send a client's request to the service port, and return the status and the body."""
+        with self.connect(address, KV_PORT) as connection:
+            connection.request(method, path, body, {"Content-Type": "application/json"})
+            response = connection.getresponse()
+            return response.status, response.read()
 
     def connect(self, address: str, port: int) -> contextlib.closing[http.client.HTTPConnection]:
         return contextlib.closing(http.client.HTTPConnection(address, port, timeout=60))

@@ -2,12 +2,16 @@
 
 import functools
 import os
+import shutil
 import subprocess
+import tempfile
+from pathlib import Path
 
 from quorumshift_rehearsal.samples import ROOT
 
 OPENRAFT = ROOT / "examples" / "http" / "openraft"
 HASHICORP = ROOT / "examples" / "http" / "hashicorp"
+GO_SERVICES = Path(__file__).with_name("go")
 _TOOLS = ROOT / ".tools"
 """Build output stays out of ``examples/``, because the wheel includes that whole folder."""
 
@@ -34,4 +38,17 @@ def build_hashicorp():
         return prebuilt
     program = str(_TOOLS / "hashicorp-node")
     run_go("build", "-buildvcs=false", "-o", program)
+    return program
+
+
+@functools.cache
+def build_go_service(name):
+    """Build a service in ``GO_SERVICES`` with a copy of the Go example's package."""
+    program = str(_TOOLS / f"hashicorp-{name}")
+    with tempfile.TemporaryDirectory() as folder:
+        shutil.copytree(GO_SERVICES / name, folder, dirs_exist_ok=True)
+        shutil.copytree(HASHICORP / "quorumshift", Path(folder, "quorumshift"))
+        for file in ("go.mod", "go.sum"):
+            shutil.copy(HASHICORP / file, folder)
+        run_go("build", "-buildvcs=false", "-o", program, folder=folder)
     return program

@@ -22,7 +22,8 @@ from tests.servers.bench import (
     retry_while_transient,
     until,
 )
-from tests.servers.examples.cluster import ExampleBench
+from tests.servers.examples.cluster import ExampleBench, OpenraftBench
+from tests.servers.examples.programs import HASHICORP, OPENRAFT
 from tests.servers.http.cluster import PORT
 from tests.servers.http.contract import validate_response
 from tests.servers.member_ids import UNKNOWN_MEMBER_ID, list_followers
@@ -34,7 +35,9 @@ def test_example_passes_every_raft_check(
     bench: ExampleBench, capsys: pytest.CaptureFixture[str]
 ) -> None:
     urls = [f"http://{one}:{PORT}" for one in bench.voters]
-    code = main(["raft", "check", *urls, "--change", "--spare", bench.spare(0)])
+    file = (OPENRAFT if isinstance(bench, OpenraftBench) else HASHICORP) / "quorumshift.toml"
+    options = ["--change", "--spare", bench.spare(0), "--config", str(file)]
+    code = main(["raft", "check", *urls, *options])
     page, errors = capsys.readouterr()
     assert code == 0, page + errors
     assert page.splitlines()[-1].endswith(" OK, 0 SKIP, 0 FAIL"), page

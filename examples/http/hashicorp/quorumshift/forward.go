@@ -1,6 +1,7 @@
 package quorumshift
 
 import (
+	"context"
 	"errors"
 	"net"
 	"net/http"
@@ -80,8 +81,30 @@ func (n *node) forward(w http.ResponseWriter, r *http.Request, leader string) bo
 			writeJSON(w, http.StatusBadGateway, problem{"the leader did not respond. The request may have taken effect"})
 		},
 	}
-	proxy.ServeHTTP(w, r)
+	ctx, cancel := context.WithCancel(r.Context())
+	defer cancel()
+	go n.cancelIfHung(ctx, cancel, leader)
+	proxy.ServeHTTP(w, r.WithContext(ctx))
 	return responded
+}
+
+// cancelIfHung ends a forwarded request once its leader has been replaced and has stopped responding. A
+// fixed timeout would also end slow requests and WebSockets on a healthy leader.
+func (n *node) cancelIfHung(request context.Context, cancel context.CancelFunc, leader string) {
+	for {
+		select {
+		case <-request.Done():
+			return
+		case <-time.After(time.Second):
+		}
+		if current := n.leaderAddress(); current != "" && current != leader {
+			// A refused connection doesn't count, because a stopping node still finishes its requests.
+			_, err := n.ask(leader, "/report", nil, quorumTimeout)
+			if failure, ok := errors.AsType[net.Error](err); ok && failure.Timeout() {
+				cancel()
+			}
+		}
+	}
 }
 
 // serveForwarded never forwards a request again. The first node does the waiting, so there are no loops.
