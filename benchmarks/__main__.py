@@ -31,6 +31,7 @@ from benchmarks import (
 from benchmarks.comparison import report as comparison
 from benchmarks.handover.arms import Arm
 from benchmarks.page import Section, format_section
+from benchmarks.restore import own_server
 from benchmarks.restore import run as restore
 from tests.crash.quiet_week import MOST, quiet_week
 
@@ -123,6 +124,11 @@ def measure_launcher(options: argparse.Namespace) -> Section:
     runs = options.runs or 3
     command = f"make bench ARGS='--only launcher --runs {runs}'"
     return launcher.measure(command, options.match, runs)
+
+
+def measure_own_restore(_options: argparse.Namespace) -> Section:
+    """Measure saving and restoring a snapshot of the Go example."""
+    return own_server.measure("make bench ARGS='--only own-restore'")
 
 
 def measure_restore(_options: argparse.Namespace) -> Section:
@@ -231,6 +237,7 @@ SECTIONS = {
     "package": measure_packaging,
     "launcher": measure_launcher,
     "restore": measure_restore,
+    "own-restore": measure_own_restore,
     "snapshots": measure_snapshots,
     "copies": measure_replica_comparison,
     "streams": measure_nats_streams,

@@ -1,6 +1,6 @@
 """Does the work of the function that saves or restores a snapshot, in a process of its own.
 
-python -m benchmarks.restore.function save|restore S3_ENDPOINT SNAPSHOT ADDRESS...
+python -m benchmarks.restore.function etcd|http save|restore S3_ENDPOINT SNAPSHOT ADDRESS...
 
 It prints its wall time, CPU time and peak memory as JSON. It imports only what the functions do, so
 that the memory is theirs. A fixed list of addresses stands in for ECS.
@@ -17,22 +17,27 @@ from typing import Any, cast
 import boto3
 
 from benchmarks.memory import read_peak_memory_bytes
+from quorumshift.adapters.access import Access
 from quorumshift.adapters.aws.snapshot_bucket import SnapshotBucket
 from quorumshift.adapters.clock import SystemClock
 from quorumshift.adapters.control_port import RecoveryPort
 from quorumshift.domain.cluster.observation import Colour, Task
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.function_specs import MAX_LAMBDA_TIMEOUT_SECONDS
+from quorumshift.ports.raft import Fencing, SnapshotSource
 from quorumshift.ports.tasks import Roster
 from quorumshift.servers.etcd.client import EtcdClient, EtcdSnapshots
 from quorumshift.servers.etcd.config import ETCD_PORT
 from quorumshift.servers.etcd.control import EtcdRaft
+from quorumshift.servers.http.snapshots import HttpSnapshots
+from quorumshift.servers.http.standard import StandardRaft
 from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.overwriter import Overwriter
 from quorumshift.usecases.snapshots import SnapshotSaver
 
 BUCKET = "snapshots"
 _RECOVERY_PORT = 2381
+_EXAMPLE_PORT = 8081
 
 
 class _Tasks:
@@ -55,14 +60,21 @@ def connect_to_s3(endpoint: str) -> Any:
     return boto3.client("s3", endpoint_url=endpoint, region_name="us-east-1", **credentials)
 
 
-def main(action: str, endpoint: str, name: str, *addresses: str) -> None:
+def _connect(server: str) -> tuple[Fencing, SnapshotSource]:
+    if server == "etcd":
+        return EtcdRaft(), EtcdSnapshots(EtcdClient(ETCD_PORT))
+    raft = StandardRaft(_EXAMPLE_PORT)
+    return raft, HttpSnapshots(raft, _EXAMPLE_PORT, Access())
+
+
+def main(server: str, action: str, endpoint: str, name: str, *addresses: str) -> None:
     """Save the snapshot with this name, or restore it onto the cluster."""
     began = time.monotonic()
     bucket, tasks = SnapshotBucket(connect_to_s3(endpoint), BUCKET), _Tasks(list(addresses))
-    raft, clock, policy = EtcdRaft(), SystemClock(), Policy()
+    (raft, source), clock, policy = _connect(server), SystemClock(), Policy()
     observer = Observer(cast(Any, tasks), raft, clock, policy)
     if action == "save":
-        saver = SnapshotSaver(observer, EtcdSnapshots(EtcdClient(ETCD_PORT)), bucket, policy)
+        saver = SnapshotSaver(observer, source, bucket, policy)
         saver.save(name, MAX_LAMBDA_TIMEOUT_SECONDS)
     else:
         overwriter = Overwriter(

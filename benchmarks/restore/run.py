@@ -10,7 +10,7 @@ import sys
 import tempfile
 import threading
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from concurrent.futures import ProcessPoolExecutor
 from itertools import pairwise
 from pathlib import Path
@@ -82,13 +82,18 @@ def measure(command: str) -> Section:
     )
 
 
-def _format_column(run: Run) -> dict[str, str]:
+def format_usage(save: Usage, restore: Usage) -> dict[str, str]:
+    """Return the table's cells about the two functions, by label."""
     column = {}
-    for action, usage in (("Save", run.save), ("Restore", run.restore)):
+    for action, usage in (("Save", save), ("Restore", restore)):
         column[f"{action}: duration"] = f"{usage.seconds:.1f} s"
         column[f"{action}: the function's CPU time"] = f"{usage.cpu_seconds:.1f} s"
         column[f"{action}: the function's peak memory"] = f"{usage.peak_bytes / 1e6:.0f} MB"
-    return column | {
+    return column
+
+
+def _format_column(run: Run) -> dict[str, str]:
+    return format_usage(run.save, run.restore) | {
         "Time without writes": f"{run.outage:.1f} s",
         "Bare restore and start": f"{run.bare:.1f} s",
         "Target for the time without writes": f"{run.outage_target:.1f} s",
@@ -111,7 +116,7 @@ def _run_once(megabytes: int) -> Run:
             file = Path(name) / "snapshot.db"
             file.write_bytes(s3.get_object(Bucket=BUCKET, Key=_SNAPSHOT)["Body"].read())
             bare = _time_bare_restore(file, fleet.world.block.task(len(addresses)))
-            with _record_writes(addresses[-1]) as times:
+            with record_writes(lambda: put_key(addresses[-1], "key", "value") == 200) as times:
                 restore = run_function("restore", fleet.world.endpoint, addresses)
         outage = max(later - earlier for earlier, later in pairwise(times))
         return Run(file.stat().st_size, save, restore, outage, bare)
@@ -124,9 +129,10 @@ def fill_database(address: str, megabytes: int) -> None:
             raise RuntimeError(f"a write to {address} failed with status {status}")
 
 
-def run_function(action: str, endpoint: str, addresses: list[str]) -> Usage:
+def run_function(action: str, endpoint: str, addresses: list[str], server: str = "etcd") -> Usage:
     """Run a function's code with Lambda's CPU share for the default memory."""
-    command = [sys.executable, "-m", "benchmarks.restore.function", action, endpoint, _SNAPSHOT]
+    command = [sys.executable, "-m", "benchmarks.restore.function", server, action]
+    command += [endpoint, _SNAPSHOT]
     with subprocess.Popen([*command, *addresses], cwd=ROOT, stdout=subprocess.PIPE) as process:
         try:
             wait_throttled(process, DEFAULT_MEGABYTES)
@@ -165,15 +171,15 @@ def _time_bare_restore(file: Path, address: str) -> float:
 
 
 @contextlib.contextmanager
-def _record_writes(address: str) -> Iterator[list[float]]:
-    """Keep writing through this task's launcher, and yield the times of the acknowledgements. There
-    is one before the block starts, and another after it has ended."""
+def record_writes(try_write: Callable[[], bool]) -> Iterator[list[float]]:
+    """Keep writing, and yield the times of the acknowledgements. There is one before the block
+    starts, and another after it has ended."""
     times: list[float] = []
     is_done = threading.Event()
 
     def write() -> None:
         while not is_done.wait(_WRITE_PAUSE_SECONDS):
-            if put_key(address, "key", "value") == 200:
+            if try_write():
                 times.append(time.monotonic())
 
     writer = threading.Thread(target=write)

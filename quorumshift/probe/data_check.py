@@ -27,6 +27,7 @@ from quorumshift.domain.cluster.unfinished_restore import Fence
 from quorumshift.domain.errors import ChangeRefused, QuorumshiftError, Transient
 from quorumshift.ports.raft import CheckedRaft, Comparing, Fencing, SnapshotSource
 from quorumshift.ports.system import Clock
+from quorumshift.ports.traffic import Reply
 from quorumshift.probe.nodes import Nodes
 from quorumshift.probe.sample_writes import SampleWrites
 from quorumshift.servers.snapshots import CHUNK_BYTES
@@ -45,19 +46,23 @@ class _Skipped(Exception):
     """A check can't be made. The message completes "because"."""
 
 
-def check_data_safety(
+def prepare_data_check(
     raft: OwnRaft, snapshots: SnapshotSource, nodes: Nodes, file: Path, patience: float
-) -> Group:
-    """Run the checks with the ports and requests in the configuration ``file``. ``patience`` is how
-    many seconds a node may take to lead."""
+) -> Callable[[], Group]:
+    """Return the function that makes the checks, with the ports and requests in the configuration
+    ``file``. ``patience`` is how many seconds a node may take to lead.
+
+    Call this before the spare node first joins. From then on it can find a leader to forward to,
+    which would hide a health check that needs one.
+    """
     checks = Checklist("what keeps the data safe")
     try:
         configuration = load(file)
     except QuorumshiftError as error:
         checks.skip(because(f"--config can't be read: {error}"), "snapshots and recovery")
-    else:
-        _DataCheck(raft, snapshots, nodes, configuration, SystemClock(), patience).run(checks)
-    return checks.group()
+        return checks.group
+    check = _DataCheck(raft, snapshots, nodes, configuration, SystemClock(), patience)
+    return partial(check.run, checks, check.request_health() if nodes.spare else Reply(True, ""))
 
 
 @dataclass
@@ -71,7 +76,7 @@ class _DataCheck:
     _written: dict[str, str] = field(default_factory=dict)
     _checksum: str = ""
 
-    def run(self, checks: Checklist) -> None:
+    def run(self, checks: Checklist, first_health: Reply) -> Group:
         """Make the checks. Each returns its finding, or raises ``QuorumshiftError`` if it fails."""
 
         def make(name: str, check: Callable[[], str]) -> bool:
@@ -94,17 +99,21 @@ class _DataCheck:
                 "restore": partial(self._check_round_trip, file),
                 "pause": self._check_pause,
             }
-            last_steps = {
-                "health without a quorum": self._check_health,
+            last_steps: dict[str, Callable[[], str]] = {
+                "health without a quorum": partial(self._check_health, first_health),
                 "restarting alone": self._check_restart,
             }
             names = [*steps, *last_steps]
             for position, (name, step) in enumerate(steps.items()):
                 if not make(name, step):
                     checks.skip(because(f"{name} did not pass"), *names[position + 1 :])
-                    return
+                    return checks.group()
         for name, step in last_steps.items():
             make(name, step)
+        return checks.group()
+
+    def request_health(self) -> Reply:
+        return HttpProbe().get(f"http://{self.nodes.spare}{self.configuration.service.health_url}")
 
     def _check_forwarding(self) -> str:
         """Write through every node, including the spare, which has just left the cluster."""
@@ -173,8 +182,8 @@ class _DataCheck:
         self._pause()
         return f"{spare} stopped leading"
 
-    def _check_health(self) -> str:
-        reply = HttpProbe().get(f"http://{self.nodes.spare}{self.configuration.service.health_url}")
+    def _check_health(self, first: Reply) -> str:
+        reply = self.request_health() if first.ok else first
         if not reply.ok:
             raise ChangeRefused(f"{reply.text}, so ECS would stop the survivors of an outage")
         return reply.text

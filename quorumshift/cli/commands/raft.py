@@ -180,7 +180,7 @@ def _check_cluster(options: argparse.Namespace) -> int:
     from quorumshift.adapters.clock import SystemClock
     from quorumshift.cli.commands.doctor import print_checks
     from quorumshift.doctor.checks import CheckState
-    from quorumshift.probe.data_check import check_data_safety
+    from quorumshift.probe.data_check import prepare_data_check
     from quorumshift.probe.nodes import parse_nodes
     from quorumshift.probe.raft_check import RaftCheck
 
@@ -197,13 +197,13 @@ def _check_cluster(options: argparse.Namespace) -> int:
         if options.change:
             # Signals only set a flag, so that the check can still remove the spare node.
             install_signal_handler(lambda *_: interrupted.set())
+            check_data = api.snapshots and prepare_data_check(
+                cast("OwnRaft", raft), api.snapshots, nodes, options.config, options.patience
+            )
             groups.append(check.changes(nodes.spare))
             has_passed = all(group.state is not CheckState.FAIL for group in groups)
-            if api.snapshots and has_passed and not interrupted.is_set():
-                own = cast("OwnRaft", raft)
-                groups.append(
-                    check_data_safety(own, api.snapshots, nodes, options.config, options.patience)
-                )
+            if check_data and has_passed and not interrupted.is_set():
+                groups.append(check_data())
     print_checks(options.output, groups)
     if interrupted.is_set():
         return report_exit(

@@ -1,0 +1,214 @@
+"""A team's own service, installed from the starter, keeps its data.
+
+Each test runs this module as a program, because a process can hold only one simulated account.
+"""
+
+import contextlib
+import subprocess
+import sys
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import pytest
+
+from quorumshift.adapters.connection import CallFailed
+from quorumshift.adapters.http import post
+from tests.docs.blocks import ROOT
+from tests.servers.examples.planted import build_with_bug
+from tests.servers.examples.programs import build_hashicorp, build_openraft
+from tests.servers.examples.test_from_a_repository import run_canary
+from tests.service_lifecycle.terminal import Terminal
+from tests.service_lifecycle.test_backups import Service
+from tests.service_lifecycle.test_outages import wait_until
+
+EXAMPLES = {"hashicorp": build_hashicorp, "openraft": build_openraft}
+ROLLED_BACK = 3
+GUARDED = """
+format = 4
+service = { name = "orders", port = 8080, health_path = "/health", image_tag = "v1" }
+notifications.email = "on-call@example.com"
+discovery.cloud_map = "orders.internal"
+deployment.engine = "rolling"
+
+[raft]
+dialect = "http"
+port = 8081
+peer_port = 7000
+bootstrap_port = 2381
+recovery_port = 2381
+snapshot_days = 30
+"""
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(3600)
+@pytest.mark.parametrize(
+    ("scenario", "program", "engine"),
+    [
+        ("survive_disasters", "hashicorp", "codedeploy"),
+        ("survive_disasters", "openraft", "codedeploy"),
+        ("survive_disasters", "hashicorp", "rolling"),
+        ("keep_the_last_good_copy", "snapshot omits a key", "codedeploy"),
+        ("reject_a_bad_leader", "version 2 fails as the leader", "codedeploy"),
+        ("require_snapshots", "no snapshots", "codedeploy"),
+    ],
+)
+def test_the_starter(scenario, program, engine, tmp_path):
+    command = [sys.executable, "-m", __name__, scenario, program, engine, tmp_path]
+    subprocess.run(command, cwd=ROOT, check=True)
+
+
+class OwnService(Service):
+    """The installed service, with a client of the examples' API."""
+
+    def call(self, method, key, **body):
+        """Return the first task's successful response."""
+        responses = []
+
+        def attempt():
+            for task in self.list_running():
+                with contextlib.suppress(CallFailed):
+                    response = post(task.address, 8080, f"/kv/{key}", body, 10, method=method)
+                    if response.ok:
+                        responses.append(response.body)
+                        return True
+            return False
+
+        wait_until(attempt, f"{method} {key}")
+        return responses[0]
+
+    def put(self, key, value="paid"):
+        self.call("PUT", key, value=value)
+
+    def get(self, key):
+        return self.call("GET", key)["value"]
+
+    @contextlib.contextmanager
+    def writing(self):
+        """Keep writing in the background."""
+        done = threading.Event()
+
+        def write():
+            while not done.wait(0.02):
+                self.put("busy", str(time.monotonic_ns()))
+
+        with ThreadPoolExecutor(1) as pool:
+            writer = pool.submit(write)
+            try:
+                yield
+            finally:
+                done.set()
+            writer.result()
+
+    def list_running(self):
+        return [task for task in self.account.ecs.tasks() if task.pid]
+
+    def lose_tasks(self, count):
+        self._client("sqs").purge_queue(QueueUrl=self._queue)  # of the earlier alerts
+        lost = {task.arn for task in self.list_running()[:count]}
+        for arn in lost:
+            self.account.ecs.kill(arn)
+        wait_until(lambda: len(self.account.list_tasks().keys() - lost) == 3, "new tasks")
+
+    def wait_until_whole(self):
+        def is_whole():
+            self.fire(self.names.reconciler)
+            return list(self.account.list_tasks().values()) == [True] * 3
+
+        wait_until(is_whole, "three locked voters")
+
+    def follow_the_alert(self, terminal):
+        command = self.wait_for_alert("quorumshift recover")[0]
+        output = terminal.run(f"{command} --confirm orders")
+        assert "etcd" not in output
+        self.wait_until_whole()
+
+
+def install(account, terminal):
+    output = terminal.run("quorumshift install --yes")
+    assert "NO BACKUP" not in output
+    return OwnService(account)
+
+
+def survive_disasters(account, terminal):
+    service = install(account, terminal)
+    service.put("first")
+    service.lose_tasks(2)
+    service.follow_the_alert(terminal)
+    assert service.get("first") == "paid"
+
+    service.put("second")
+    service.fire(service.names.backup)
+    service.lose_tasks(3)
+    service.follow_the_alert(terminal)
+    assert (service.get("first"), service.get("second")) == ("paid", "paid")
+
+    service.put("second", "overwritten")
+    location = terminal.run_for_json("quorumshift snapshot")[0]["location"]
+    terminal.run(f"quorumshift recover --snapshot {location} --overwrite --confirm orders")
+    assert service.get("second") == "paid"
+    service.wait_until_whole()
+    assert "Data matches on 3 members" in terminal.run("quorumshift verify")
+
+
+def keep_the_last_good_copy(account, terminal):
+    """Another client keeps writing during the canary."""
+    service = install(account, terminal)
+    for key in ("first", "second"):
+        service.put(key)
+    with service.writing():
+        assert run_canary(account) == "RolledBack"
+    assert "data on" in terminal.run("quorumshift watch", ROLLED_BACK)
+    assert (service.get("first"), service.get("second")) == ("paid", "paid")
+
+
+def reject_a_bad_leader(account, terminal):
+    terminal.edit_configuration({"service.trial_path": "/kv/trial"})
+    service = install(account, terminal)
+    service.put("first")
+    output = terminal.run("quorumshift deploy --image v2 --yes", ROLLED_BACK)
+    assert "test requests fail while the new version leads" in output
+    assert service.get("first") == "paid"
+
+
+def require_snapshots(account, terminal):
+    """Follow the advice of the failed installation."""
+    for _ in range(2):
+        output = terminal.run("quorumshift install --yes", 1)
+        assert "does not implement GET /raft/snapshot" in output
+    assert "set raft.snapshot_days = 0 and run `quorumshift install` again" in output
+    terminal.edit_configuration({"raft.snapshot_days": 0})
+    terminal.run("quorumshift install --yes")
+    terminal.run("quorumshift deploy --image v2 --yes")
+
+
+def main(scenario, program, engine, folder, terminal_class=Terminal):
+    from tests.service_lifecycle.empty_account import EmptyAccount  # slow to import
+    from tests.service_lifecycle.service import SETTINGS
+
+    command = EXAMPLES[program]() if program in EXAMPLES else build_with_bug(program, folder / "go")
+    terminal = terminal_class(folder)
+    terminal.install_quorumshift()
+    terminal.run("git init --quiet && git remote add origin git@github.com:acme/orders.git")
+    assert "NO BACKUP" not in terminal.run("quorumshift init --server http --email a@example.com")
+    if engine == "rolling":
+        terminal.file.write_text(GUARDED)
+    elif scenario != "survive_disasters":
+        waits = ("deployment.", "raft.", "trial.", "alarms.")
+        terminal.edit_configuration({k: v for k, v in SETTINGS.items() if k.startswith(waits)})
+    with EmptyAccount(terminal, command=(command,)) as account:
+        account.aws.schedules.hold(account.configuration.names.backup)  # the test fires it
+        client = account.world.client
+        client("ecr").create_repository(repositoryName="orders", imageTagMutability="IMMUTABLE")
+        client("iam").create_open_id_connect_provider(
+            Url="https://token.actions.githubusercontent.com", ClientIDList=["sts.amazonaws.com"]
+        )
+        for tag in ("v1", "v2"):
+            account.push_image(tag)
+        globals()[scenario](account, terminal)
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:4], Path(sys.argv[4]))
