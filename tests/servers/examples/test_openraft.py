@@ -1,6 +1,8 @@
-"""Tests the Rust example's membership changes, bootstrap endpoints and request forwarding."""
+"""Tests what's specific to the Rust example. The tests in this folder that take ``bench`` cover
+the behaviour that both examples share."""
 
 import contextlib
+import subprocess
 import time
 from concurrent.futures import ThreadPoolExecutor
 
@@ -8,66 +10,95 @@ import pytest
 
 from quorumshift.adapters.http import post
 from quorumshift.servers.http.control import LEADER, MEMBERS, STATUS
-from tests.servers.bench import get_ids_by_address, retry_while_transient, until
+from tests.servers.bench import get_ids_by_address, until
 from tests.servers.examples.cluster import KV_PORT, OpenraftBench
-from tests.servers.examples.programs import run_cargo
+from tests.servers.examples.programs import build_openraft, run_cargo
 from tests.servers.http.cluster import REQUEST_TIMEOUT
+from tests.servers.member_ids import list_followers
 
 pytestmark = pytest.mark.slow
 PEER_PORT = 7000
 on_openraft = pytest.mark.parametrize("bench", ["openraft"], indirect=True)
 
 
-def list_followers(bench):
-    return sorted(set(bench.voters) - {bench.leader()})
+def replicate(bench, address, configs, *payloads):
+    """Act as the leader ``a`` of another cluster. Send a committed log with a member list of the
+    node and ``configs``, followed by ``payloads``."""
+    node = bench.describe(address)["node"]
+    nodes = {name: {"address": bench.spare(5)} for name in ("a", "b", node)}
+    payloads = [{"Membership": {"configs": configs, "nodes": nodes}}, "Blank", *payloads]
+    entries = [
+        {"log_id": {"leader_id": 1, "index": index}, "payload": payload}
+        for index, payload in enumerate(payloads)
+    ]
+    append = {
+        "vote": {"leader_id": {"term": 1, "voted_for": "a"}, "committed": True},
+        "entries": entries,
+        "leader_commit": entries[-1]["log_id"],
+    }
+    incarnation = {"cluster": "other", "restarts": []}
+    envelope = {"to": node, "incarnation": incarnation, "message": {"Append": append}}
+    post(address, PEER_PORT, "/message", envelope, REQUEST_TIMEOUT)
 
 
-def add_learner(bench, address):
-    """Add the node as a learner, and return its ID."""
-    retry_while_transient(bench, lambda: bench.control.admit(address, bench.voters))
-    return bench.describe(address)["node"]
+def count_installed_snapshots(bench, address):
+    return bench.read_log(address).count("Installed a snapshot")
 
 
-def add_voter(bench, address):
-    node = add_learner(bench, address)
-    retry_while_transient(bench, lambda: bench.control.promote(node, bench.voters))
-    return node
-
-
+@pytest.mark.timeout(900)
 def test_the_example_passes_clippy_and_rustfmt():
     """``run_cargo`` raises if the command fails."""
-    run_cargo("clippy", "--locked", "--", "--deny", "warnings")
-    run_cargo("fmt", "--check")
+    run_cargo("clippy", "--locked", "--workspace", "--", "--deny", "warnings")
+    run_cargo("fmt", "--all", "--check")
+
+
+@pytest.mark.parametrize(
+    ("arguments", "environment", "message"),
+    [
+        ([], {}, "Outside ECS, pass this node's IP address"),
+        (["node-1"], {}, "node-1 isn't an IP address"),
+        (["127.0.0.1", "127.0.0.2"], {}, "List 127.0.0.1 among the founders"),
+        (["127.0.0.1"], {"QUORUMSHIFT_RAFT_PORT": "x"}, "QUORUMSHIFT_RAFT_PORT must be a number"),
+    ],
+)
+def test_bad_settings_are_explained(arguments, environment, message):
+    command = [build_openraft(), *arguments]
+    result = subprocess.run(
+        command, env=environment, capture_output=True, text=True, timeout=30, check=False
+    )
+    assert result.returncode == 1
+    assert message in result.stderr
 
 
 @on_openraft
 def test_changing_one_voter_needs_no_joint_configuration(bench):
     """A joint configuration takes a second log entry, and the example has no code to finish one."""
-    leader, node = bench.leader(), add_learner(bench, bench.spare(0))
-    before = bench.ask(leader, "GET", STATUS).body["lastIndex"]
-    retry_while_transient(bench, lambda: bench.control.promote(node, bench.voters))
-    retry_while_transient(bench, lambda: bench.control.remove(node, bench.voters))
-    assert bench.ask(leader, "GET", STATUS).body["lastIndex"] == before + 2  # one entry per change
+    leader, spare = bench.leader(), bench.spare(0)
+    bench.add_learner(spare)
+    before = bench.status(leader)["lastIndex"]
+    bench.add_voter(spare)
+    bench.remove(spare)
+    assert bench.status(leader)["lastIndex"] == before + 2  # one entry per change
 
 
 @on_openraft
 @pytest.mark.parametrize(("configs", "committed"), [([["a"]], True), ([["a"], ["b"]], False)])
 def test_an_applied_member_list_counts_as_committed_unless_it_is_joint(bench, configs, committed):
-    """The test acts as the leader, because the endpoints never start a joint configuration."""
-    address, leader = bench.spare(0), {"term": 1, "voted_for": "a"}
-    nodes = {name: {"address": bench.spare(5), "cluster": "other"} for name in "ab"}
-    log_id = {"leader_id": 1, "index": 0}
-    payload = {"Membership": {"configs": configs, "nodes": nodes}}
-    last = {**log_id, "index": 1}
-    append = {
-        "vote": {"leader_id": leader, "committed": True},
-        "entries": [{"log_id": log_id, "payload": payload}, {"log_id": last, "payload": "Blank"}],
-        "leader_commit": last,
-    }
-    path = f"/nodes/{bench.describe(address)['node']}"
-    assert post(address, PEER_PORT, path, {"Append": append}, REQUEST_TIMEOUT).ok
-    until(bench, "both entries", lambda: bench.ask(address, "GET", STATUS).body.get("appliedIndex"))
-    assert bench.ask(address, "GET", STATUS).body["membersCommitted"] is committed
+    address = bench.spare(0)
+    replicate(bench, address, configs)
+    until(bench, "both entries", lambda: bench.status(address).get("appliedIndex"))
+    assert bench.status(address)["membersCommitted"] is committed
+
+
+@on_openraft
+def test_a_command_from_a_newer_version_stops_the_member_without_being_logged(bench):
+    address = bench.spare(0)
+    replicate(bench, address, [["a"]], {"Normal": {"Command": "a secret"}}, "Blank")
+    until(bench, "the alarm", lambda: "Raft has stopped" in bench.read_log(address))
+    (alarm,) = bench.status(address)["alarms"]
+    assert "can't parse the command at 2" in alarm
+    assert "a secret" not in alarm + bench.read_log(address)
+    assert bench.download_snapshot(address)[1] == 1
 
 
 @on_openraft
@@ -78,20 +109,17 @@ def test_a_change_is_not_reported_as_done_until_a_quorum_has_it(bench):
     assert bench.ask(leader, "POST", MEMBERS, address=new).status == 503
     # 421: not the leader.
     assert bench.ask(leader, "POST", MEMBERS, address=new).status in (421, 503)
-    assert not bench.ask(leader, "GET", STATUS).body["membersCommitted"]
+    assert not bench.status(leader)["membersCommitted"]
     for follower in followers:
         bench.thaw(follower)
-    assert (
-        add_learner(bench, new) in get_ids_by_address(bench.control.observe(bench.voters)).values()
-    )
+    assert bench.add_learner(new) == get_ids_by_address(bench.control.observe(bench.voters))[new]
 
 
 @on_openraft
-def test_a_learner_that_is_down_or_behind_is_not_promoted(bench):
+def test_a_learner_that_is_behind_is_not_promoted(bench):
     leader, learner = bench.leader(), bench.spare(0)
-    path = f"{MEMBERS}/{add_learner(bench, learner)}/promote"
+    path = f"{MEMBERS}/{bench.add_learner(learner)}/promote"
     bench.crash(learner)
-    assert bench.ask(leader, "POST", path).status == 503
     for number in range(101):  # the example allows a lag of 100 entries
         assert bench.write("key", str(number), leader)
     assert "hasn't caught up" in bench.ask(leader, "POST", path).message
@@ -100,35 +128,27 @@ def test_a_learner_that_is_down_or_behind_is_not_promoted(bench):
 @on_openraft
 def test_leadership_is_not_transferred_to_a_voter_that_is_down(bench):
     leader, (dead, _) = bench.leader(), list_followers(bench)
-    node = bench.describe(dead)["node"]
+    node = bench.status(dead)["id"]
     bench.crash(dead)
     assert bench.ask(leader, "POST", LEADER, id=node).message == f"{node} isn't responding"
 
 
 @on_openraft
-def test_a_removed_voter_rejoins_from_a_snapshot(bench, tmp_path):
-    address = bench.spare(0)
-    node = add_voter(bench, address)
-    retry_while_transient(bench, lambda: bench.control.remove(node, bench.voters))
-    bench.compact_log()  # writes key-0 = "1", and more keys until a snapshot is needed
-    add_voter(bench, address)
-    retry_while_transient(bench, lambda: bench.control.transfer(node, bench.voters))
-    assert bench.read("key-0", address) == "1"
-    assert "Installed a snapshot" in (tmp_path / f"{address}.log").read_text()
+@pytest.mark.parametrize(("megabytes", "snapshots"), [(1, 0), (72, 1)])
+def test_a_removed_voter_needs_a_snapshot_only_after_64_mib_of_writes(bench, megabytes, snapshots):
+    leader, (address, _) = bench.leader(), list_followers(bench)
+    bench.compute_checksums(leader, bench.voters)  # so that every founder has the whole log
+    before = count_installed_snapshots(bench, address)
+    member = bench.remove(address)
+    for number in range(megabytes):
+        with bench.connect(leader, KV_PORT) as connection:
+            body = '{"value": "%s"}' % ("x" * 2**20)
+            connection.request("PUT", f"/kv/{number}", body, {"Content-Type": "application/json"})
+            assert connection.getresponse().status == 200
 
-
-@on_openraft
-def test_a_bootstrap_request_never_starts_a_second_cluster(bench):
-    """The fixture has founded the cluster "first". Repeating that request is accepted (202), but a
-    different cluster name, node ID or address is refused (409)."""
-    voter, spare = bench.voters[0], bench.spare(0)
-    tasks = {address: bench.describe(address)["node"] for address in bench.voters}
-    assert bench.describe(voter)["data"]
-    assert bench.bootstrap(voter, "first", tasks) == 202
-    assert bench.bootstrap(voter, "second", tasks) == 409
-    assert bench.bootstrap(spare, "first", {spare: "an-earlier-process"}) == 409
-    assert bench.bootstrap(spare, "first", {voter: bench.describe(spare)["node"]}) == 409
-    assert not bench.describe(spare)["data"]
+    assert bench.add_voter(address) == member
+    assert len({one["value"] for one in bench.compute_checksums(leader, bench.voters)}) == 1
+    assert count_installed_snapshots(bench, address) - before == snapshots
 
 
 def test_a_bootstrapped_node_keeps_its_member_list_through_the_first_election(tmp_path):
@@ -147,21 +167,3 @@ def test_a_bootstrapped_node_keeps_its_member_list_through_the_first_election(tm
 
         with ThreadPoolExecutor(len(tasks)) as pool:
             list(pool.map(bootstrap_and_watch, tasks))
-
-
-@on_openraft
-def test_a_follower_forwards_writes_even_after_sigterm(bench):
-    follower, _ = list_followers(bench)
-    bench.terminate(follower)
-    assert post(follower, KV_PORT, "/kv/key", {"value": "1"}, REQUEST_TIMEOUT, method="PUT").ok
-    assert bench.read("key", bench.leader()) == "1"
-
-
-@on_openraft
-def test_a_new_task_finds_the_leader_when_dns_lists_only_a_follower(bench, monkeypatch):
-    follower, _ = list_followers(bench)
-    monkeypatch.setenv("QUORUMSHIFT_PEERS", follower)
-    task = bench.spare(3)
-    bench.boot(task)
-    assert post(task, KV_PORT, "/kv/key", {"value": "1"}, REQUEST_TIMEOUT, method="PUT").ok
-    assert post(task, KV_PORT, "/kv/key", {}, REQUEST_TIMEOUT, method="GET").body == {"value": "1"}

@@ -9,7 +9,7 @@ use tokio::{net::lookup_host, time::timeout};
 use crate::StateMachine;
 use crate::node::Node;
 use crate::peers::View;
-use crate::types::{Incarnation, Location, Metrics};
+use crate::types::Incarnation;
 
 const TIMEOUT: Duration = Duration::from_millis(500);
 /// Enough for a deployment of nine nodes.
@@ -23,16 +23,17 @@ pub struct Leader {
 
 #[derive(Default)]
 pub struct Directory {
-    /// The latest members' addresses. A paused node's own member list has nobody else.
+    /// The addresses of recent members. Cloud Map's list can be outdated or incomplete, and a paused
+    /// node's own member list has nobody else.
     recent: Mutex<VecDeque<IpAddr>>,
     /// Saves a node that has no leader of its own from searching on every request.
     leader: Mutex<Option<Leader>>,
 }
 
 impl Directory {
-    pub fn remember(&self, metrics: &Metrics) {
+    pub fn remember(&self, view: &View) {
         let mut recent = self.recent.lock().unwrap();
-        for (_, &Location { address }) in metrics.membership_config.nodes() {
+        for &address in &view.addresses {
             recent.retain(|known| *known != address);
             recent.push_front(address);
         }
@@ -76,26 +77,29 @@ pub async fn find_leader<M: StateMachine>(node: &Node<M>) -> Option<Leader> {
         let theirs = &leader.incarnation;
         own.incarnation.as_ref().is_some_and(|ours| ours == theirs || theirs.supersedes(ours))
     };
-    // A member that's only waiting for an election must not send its users to another cluster.
-    let is_eligible = |leader: &Leader| is_ours(leader) || !own.is_active;
-    if let Some(leader) = node.directory.leader.lock().unwrap().clone().filter(is_eligible) {
+    let cached = node.directory.leader.lock().unwrap().clone();
+    if let Some(leader) = cached.filter(|leader| !own.is_active || is_ours(leader)) {
         return Some(leader);
     }
-    let (mut best, mut most_voters) = (None, 0);
+    // A restored node can run beside the real cluster, as it does in `raft check`. Writes to it
+    // would be lost, so this node's own cluster wins even during an election, and then the largest.
+    let (mut best, mut most_voters, mut is_ours_running) = (None, 0, own.is_active);
     let mut views = survey(node).await;
     while let Some(view) = views.next().await {
-        match Leader::named_in(&view).filter(is_eligible) {
+        node.directory.remember(&view);
+        is_ours_running |= view.is_active && view.incarnation == own.incarnation;
+        match Leader::named_in(&view) {
             Some(leader) if is_ours(&leader) => {
                 best = Some(leader);
                 break;
             }
-            // A restored node can run beside the real cluster, as it does in `raft check`.
             Some(leader) if view.voters > most_voters => {
                 (best, most_voters) = (Some(leader), view.voters);
             }
             _ => {}
         }
     }
+    let best = best.filter(|leader| !is_ours_running || is_ours(leader));
     node.directory.leader.lock().unwrap().clone_from(&best);
     best
 }

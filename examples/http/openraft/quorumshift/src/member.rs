@@ -136,11 +136,10 @@ impl<M: StateMachine> Member<M> {
     /// counting as removed when it receives a later member list that includes it.
     pub fn is_removed(&self, metrics: &Metrics) -> bool {
         let latest = &metrics.membership_config;
-        let is_listed = latest.get_node(&self.id).is_some();
-        if let Some(unlisted_at) = *self.unlisted_at.lock().unwrap() {
-            return !is_listed || latest.log_id().is_none_or(|entry| entry.index <= unlisted_at);
-        }
-        !is_listed && latest.log_id().is_some() && is_committed(metrics)
+        let (index, unlisted_at) =
+            (latest.log_id().map(|id| id.index), *self.unlisted_at.lock().unwrap());
+        let was_told = unlisted_at.is_some() && index <= unlisted_at;
+        was_told || index.is_some() && latest.get_node(&self.id).is_none() && is_committed(metrics)
     }
 
     /// Whether this member has a member list, and hasn't been removed from it.

@@ -161,7 +161,7 @@ impl<M: StateMachine> SettledLeader<M> {
         if !is_committed(&metrics) {
             return Err(retry_later("the previous change is still in progress"));
         }
-        node.directory.remember(&metrics);
+        node.directory.remember(&View::of(&member));
         Ok(Self { node, member, metrics, deadline: Instant::now() + RESPONSE_TIMEOUT })
     }
 

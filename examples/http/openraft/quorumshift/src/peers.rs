@@ -26,6 +26,7 @@ pub struct View {
     pub is_active: bool,
     pub leader: Option<IpAddr>,
     pub voters: usize,
+    pub addresses: Vec<IpAddr>,
     /// Any ID that's missing from `members` wasn't a member at this committed index.
     committed_index: Option<u64>,
     members: BTreeSet<String>,
@@ -42,6 +43,7 @@ impl View {
             incarnation: member.incarnation.get().cloned(),
             is_active: member.is_active(&metrics),
             leader: leader.map(|location| location.address),
+            addresses: latest.nodes().map(|(_, location)| location.address).collect(),
             voters: latest.voter_ids().count(),
             committed_index: metrics.local_committed.max(*committed.log_id()).map(|id| id.index),
             members: latest.nodes().chain(committed.nodes()).map(|(id, _)| id.clone()).collect(),
@@ -131,7 +133,7 @@ pub async fn is_majority_active<M: StateMachine>(
         let is_same = view.id == *id && view.incarnation.as_ref() == member.incarnation.get();
         Some(is_same && view.is_active)
     };
-    let mut probes: FuturesUnordered<_> = ids.iter().map(|id| is_active(id)).collect();
+    let mut probes: FuturesUnordered<_> = ids.iter().map(is_active).collect();
     let mut active = 0;
     while active <= ids.len() / 2 {
         match probes.next().await {

@@ -7,6 +7,7 @@ use tokio::time::sleep;
 
 use crate::member::describe_failure;
 use crate::node::Node;
+use crate::peers::View;
 use crate::{StateMachine, discovery};
 
 const INTERVAL: Duration = Duration::from_millis(250);
@@ -33,13 +34,9 @@ pub async fn maintain_member<M: StateMachine>(node: &Node<M>) {
 pub async fn watch_for_removal<M: StateMachine>(node: &Node<M>) {
     loop {
         sleep(INTERVAL).await;
-        let is_leaderless = {
-            let member = node.member();
-            let metrics = member.metrics();
-            node.directory.remember(&metrics);
-            member.has_data() && !member.is_paused() && member.find_live_leader(&metrics).is_none()
-        };
-        if is_leaderless {
+        let own = View::of(&node.member());
+        node.directory.remember(&own);
+        if own.leader.is_none() && node.has_data() {
             let mut views = discovery::survey(node).await;
             while let Some(view) = views.next().await {
                 view.check_removal(&node.member());
