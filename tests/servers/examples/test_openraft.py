@@ -2,16 +2,21 @@
 the behaviour that both examples share."""
 
 import contextlib
+import hashlib
+import json
+import re
 import subprocess
 import time
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 import pytest
 
 from quorumshift.adapters.http import post
+from quorumshift.domain.errors import ChangeRefused
 from quorumshift.servers.http.control import LEADER, MEMBERS, STATUS
-from tests.servers.bench import get_ids_by_address, until
-from tests.servers.examples.cluster import KV_PORT, OpenraftBench
+from tests.servers.bench import get_ids_by_address, retry_while_transient, until
+from tests.servers.examples.cluster import OpenraftBench
 from tests.servers.examples.programs import build_openraft, run_cargo
 from tests.servers.http.cluster import REQUEST_TIMEOUT
 from tests.servers.member_ids import list_followers
@@ -39,6 +44,24 @@ def replicate(bench, address, configs, *payloads):
     incarnation = {"cluster": "other", "restarts": []}
     envelope = {"to": node, "incarnation": incarnation, "message": {"Append": append}}
     post(address, PEER_PORT, "/message", envelope, REQUEST_TIMEOUT)
+
+
+def write_megabyte(bench, address, key):
+    body = json.dumps({"value": "x" * 2**20}).encode()
+    assert bench.request(address, "PUT", f"/kv/{key}", [body])[0] == 200
+
+
+def build_snapshot(keys, value):
+    """Return a snapshot in the format of the example's ``store.rs``."""
+    fields = (field for key in range(keys) for field in (str(key).encode(), value))
+    state = keys.to_bytes(8) + b"".join(len(field).to_bytes(8) + field for field in fields)
+    return state + hashlib.sha256(state).digest()
+
+
+class MeasuredBench(OpenraftBench):
+    def read_peak_bytes(self, address):
+        status = Path(f"/proc/{self._processes[address].pid}/status").read_text()
+        return int(re.findall(r"VmHWM:\s*(\d+) kB", status)[0]) * 1024
 
 
 def count_installed_snapshots(bench, address):
@@ -141,10 +164,7 @@ def test_a_removed_voter_needs_a_snapshot_only_after_64_mib_of_writes(bench, meg
     before = count_installed_snapshots(bench, address)
     member = bench.remove(address)
     for number in range(megabytes):
-        with bench.connect(leader, KV_PORT) as connection:
-            body = '{"value": "%s"}' % ("x" * 2**20)
-            connection.request("PUT", f"/kv/{number}", body, {"Content-Type": "application/json"})
-            assert connection.getresponse().status == 200
+        write_megabyte(bench, leader, f"key-{number}")
 
     assert bench.add_voter(address) == member
     assert len({one["value"] for one in bench.compute_checksums(leader, bench.voters)}) == 1
@@ -167,3 +187,62 @@ def test_a_bootstrapped_node_keeps_its_member_list_through_the_first_election(tm
 
         with ThreadPoolExecutor(len(tasks)) as pool:
             list(pool.map(bootstrap_and_watch, tasks))
+
+
+def test_no_node_needs_memory_for_a_second_copy_of_the_state(tmp_path):
+    """The first node restores and sends the state. The second joins it, is removed, and then
+    restores the state over its own."""
+    snapshot = build_snapshot(1000, b"x" * 100_000)
+    with contextlib.closing(MeasuredBench(tmp_path, 1)) as bench:
+        first, second = bench.voters[0], bench.spare(0)
+        bench.start({first: (), second: ()})
+        assert bench.restore(first, snapshot) == 202
+        assert len(bench.download_snapshot(first)[0]) == len(snapshot)
+        bench.add_voter(second)
+        bench.remove(second)
+        until(bench, "its notice", lambda: not bench.describe(second)["data"])
+        assert bench.restore(second, snapshot) == 202
+        for address in (first, second):
+            assert len(snapshot) < bench.read_peak_bytes(address) < 1.5 * len(snapshot)
+
+
+def test_a_node_that_restarted_alone_keeps_its_data_when_the_old_majority_returns(tmp_path):
+    with contextlib.closing(OpenraftBench(tmp_path)) as bench:
+        bench.found()
+        leader, (survivor, other) = bench.leader(), list_followers(bench)
+        member = bench.status(survivor)["id"]
+        bench.freeze(leader)
+        bench.freeze(other)
+        until(bench, "its restart", lambda: bench.restart_alone(survivor).status == 202)
+        assert bench.write("key", "after the restart", survivor)
+        assert bench.hold(survivor, paused=True) == 204  # so that it has no leader of its own
+        bench.thaw(leader)
+        bench.thaw(other)
+        retry_while_transient(bench, lambda: bench.control.remove(member, (leader, other)))
+
+        with pytest.raises(ChangeRefused, match="a later restart"):
+            retry_while_transient(bench, lambda: bench.control.admit(survivor, (leader, other)))
+        assert b"after the restart" in bench.download_snapshot(survivor)[0]
+
+
+@on_openraft
+def test_a_removed_member_does_not_forward_to_another_cluster_while_its_own_is_running(bench):
+    """The other cluster is a spare node that `raft check` has restored, and will discard."""
+    leader, (follower, removed), spare = bench.leader(), list_followers(bench), bench.spare(0)
+    bench.add_learner(spare)  # so that the others know its address
+    bench.remove(spare)
+    bench.remove(removed)
+    for address in (spare, removed):
+        until(bench, "its notice", lambda address=address: not bench.describe(address)["data"])
+    assert bench.restore(spare, build_snapshot(0, b"")) == 202
+    bench.crash(leader)
+    until(bench, "the loss of the leader", lambda: bench.status(follower)["leader"] is None)
+
+    assert bench.request(removed, "PUT", "/kv/key", [b'{"value": "1"}'])[0] == 503
+    assert bench.read("key", spare) is None
+
+
+@on_openraft
+def test_a_hold_with_an_oversized_note_is_refused(bench):
+    assert bench.hold(bench.leader(), "x" * 8192) == 204
+    assert bench.hold(bench.leader(), "x" * 8193) == 409

@@ -2,12 +2,22 @@
 
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::sync::{Arc, RwLock};
+use std::time::{Duration, Instant};
+
+use tokio::{task::spawn_blocking, time::sleep};
 
 use crate::StateMachine;
 use crate::discovery::Directory;
 use crate::http::{Problem, retry_later};
 use crate::member::Member;
 use crate::settings::Settings;
+
+// glibc keeps freed memory for the threads that allocated it, so a state that another thread loads
+// would double the process's size. This function returns that memory to the kernel.
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+unsafe extern "C" {
+    safe fn malloc_trim(padding: usize) -> std::ffi::c_int;
+}
 
 pub struct Node<M: StateMachine> {
     pub settings: Settings,
@@ -37,10 +47,28 @@ impl<M: StateMachine> Node<M> {
         self.member.read().unwrap().clone()
     }
 
-    /// Discards the current member, with its log and state. The caller must hold `lifecycle`.
+    /// The caller must hold `lifecycle`.
     pub async fn replace_member(&self, member: Member<M>) {
         let old = std::mem::replace(&mut *self.member.write().unwrap(), Arc::new(member));
         old.stop().await;
+    }
+
+    /// Replaces the member with an empty one, and frees its memory for the state that comes next.
+    /// The caller must hold `lifecycle`.
+    pub async fn discard_data(&self) -> Result<(), Problem> {
+        let state = self.member().machine.take_snapshot().await.snapshot;
+        self.replace_member(Member::start_empty(&self.settings).await?).await;
+        // openraft's tasks release the state soon after the shutdown, but a download can take long.
+        let deadline = Instant::now() + Duration::from_secs(2);
+        while Arc::strong_count(&state) > 1 && Instant::now() < deadline {
+            sleep(Duration::from_millis(10)).await;
+        }
+        let freeing = spawn_blocking(|| {
+            drop(state);
+            #[cfg(all(target_os = "linux", target_env = "gnu"))]
+            malloc_trim(0);
+        });
+        freeing.await.map_err(retry_later)
     }
 
     pub fn has_data(&self) -> bool {

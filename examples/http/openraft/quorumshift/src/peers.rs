@@ -105,7 +105,7 @@ async fn join<M: StateMachine>(
             return Err(refuse("this node is a member of another working cluster"));
         }
         eprintln!("Discarding the data of member {}, to join {}", member.id, theirs.cluster);
-        node.replace_member(Member::start_empty(&node.settings).await?).await;
+        node.discard_data().await?;
         Ok(Json(node.member().id.clone()))
     })
     .await

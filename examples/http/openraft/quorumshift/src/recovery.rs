@@ -96,7 +96,7 @@ async fn restore_from<M: StateMachine>(node: &Node<M>, body: Body) -> Outcome {
     }
     if node.member().incarnation.get().is_some() {
         // Free a removed member's state first, because the task may not have memory for both.
-        node.replace_member(Member::start_empty(&node.settings).await?).await;
+        node.discard_data().await?;
     }
     let replica = Replica { state: snapshot.load().await.map_err(unusable)?, ..Default::default() };
     let incarnation = Incarnation::first(generate_id());
