@@ -4,6 +4,7 @@ import pytest
 
 from tests.rehearsal.command_runner import rehearse
 from tests.rehearsal.quick_config import relax_alarms
+from tests.servers.examples.planted import BUGS, build_with_bug
 from tests.servers.examples.programs import HASHICORP, OPENRAFT, build_hashicorp, build_openraft
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
@@ -46,6 +47,20 @@ def test_writes_from_before_the_snapshot_survive_the_loss_of_every_task(example)
     assert (code, result["outcome"]) == (0, "Settled"), result
     assert result["restore"]["beforeSnapshot"] > 0
     assert (result["restore"]["lost"], result["writes"]["unreadable"]) == (0, 0)
+
+
+def test_a_write_that_the_snapshot_omits_is_reported_with_exit_code_5(tmp_path, monkeypatch):
+    """The planted bug omits the load's first key, because a random key might be too recent to
+    count."""
+    file, old, new = BUGS["snapshot omits a key"]
+    new = new.replace(
+        "delete(items, key); break", 'if key[len(key)-8:] == "00000000" { delete(items, key) }'
+    )
+    monkeypatch.setitem(BUGS, "snapshot omits the first key", (file, old, new))
+    program = build_with_bug("snapshot omits the first key", tmp_path)
+    options = "--config", str(tmp_path / "quorumshift.toml"), "--command", program
+    code, result = rehearse(*options, "--between", "all-lost-restore")
+    assert (code, result["restore"]["lost"]) == (5, 1), result
 
 
 def test_a_lone_survivor_brings_the_data_back(example):
