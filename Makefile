@@ -99,7 +99,7 @@ etcds:
 # Test the Go example with hashicorp/raft from these Debian releases (docs/servers/your-own-raft.md).
 hashicorps:
 	@sh scripts/setup.sh rehearsal infra workflows dev
-	bash scripts/hashicorps.sh $(or $(ARGS),bookworm sid)
+	bash scripts/hashicorps.sh $(or $(ARGS),trixie sid)
 
 # Regenerate the state machine definitions, tests/testdata/failures.txt and the reference pages.
 # Run this after you change a workflow, a message, an option, a configuration key or a permission.

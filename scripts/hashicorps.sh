@@ -25,6 +25,10 @@ for release in "$@"; do
     for package in "$release_dir"/*.deb; do dpkg -x "$package" "$release_dir"; done
     export GOPATH=$release_dir/usr/share/gocode QUORUMSHIFT_TEST_HASHICORP=$release_dir/node
     echo "hashicorp/raft $(dpkg -f "$release_dir/$raft_package"_*.deb Version)"
-    go build -o "$QUORUMSHIFT_TEST_HASHICORP" ./examples/http/hashicorp
+    mkdir -p "$GOPATH/src/example.com"
+    cp -r examples/http/hashicorp "$GOPATH/src/example.com/hashicorp-node"
+    # Without modules, Go would default to the routing of 1.21, which has no methods or wildcards.
+    printf '//go:debug default=go1.27\npackage main\n' >"$GOPATH/src/example.com/hashicorp-node/debug.go"
+    go build -o "$QUORUMSHIFT_TEST_HASHICORP" example.com/hashicorp-node
     .venv/bin/pytest --suite all tests/servers/examples -k 'hashicorp and not go_vet'
 done

@@ -9,6 +9,7 @@ import (
 	"io"
 	"maps"
 	"sync"
+	"unsafe"
 
 	"github.com/hashicorp/raft"
 )
@@ -42,7 +43,8 @@ func (s *store) get(key string) *string {
 }
 
 func (s *store) set(key, value string) {
-	valueDigest := sha256.Sum256([]byte(value))
+	// []byte(value) would copy the value, and that garbage would add to the peak memory of a restore.
+	valueDigest := sha256.Sum256(unsafe.Slice(unsafe.StringData(value), len(value)))
 	s.lock.Lock()
 	defer s.lock.Unlock()
 	s.items[key] = item{value, sha256.Sum256(append(valueDigest[:], key...))}

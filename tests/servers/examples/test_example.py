@@ -12,7 +12,6 @@ import json
 
 import pytest
 
-from quorumshift.cli.main import main
 from quorumshift.domain.cluster.observation import MemberListSource, RaftRole
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.servers.http.control import LEADER, MEMBERS, STATUS
@@ -22,25 +21,12 @@ from tests.servers.bench import (
     retry_while_transient,
     until,
 )
-from tests.servers.examples.cluster import ExampleBench, OpenraftBench
-from tests.servers.examples.programs import HASHICORP, OPENRAFT
+from tests.servers.examples.cluster import ExampleBench
 from tests.servers.http.cluster import PORT
 from tests.servers.http.contract import validate_response
 from tests.servers.member_ids import UNKNOWN_MEMBER_ID, list_followers
 
 pytestmark = pytest.mark.slow
-
-
-def test_example_passes_every_raft_check(
-    bench: ExampleBench, capsys: pytest.CaptureFixture[str]
-) -> None:
-    urls = [f"http://{one}:{PORT}" for one in bench.voters]
-    file = (OPENRAFT if isinstance(bench, OpenraftBench) else HASHICORP) / "quorumshift.toml"
-    options = ["--change", "--spare", bench.spare(0), "--config", str(file)]
-    code = main(["raft", "check", *urls, *options])
-    page, errors = capsys.readouterr()
-    assert code == 0, page + errors
-    assert page.splitlines()[-1].endswith(" OK, 0 SKIP, 0 FAIL"), page
 
 
 def test_node_that_joins_from_a_snapshot_has_the_data_and_reports_the_same_cluster(

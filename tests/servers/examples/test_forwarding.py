@@ -14,15 +14,19 @@ from tests.servers.member_ids import list_followers
 pytestmark = pytest.mark.slow
 
 
-def test_every_kind_of_node_serves_writes_and_reads(
-    bench: ExampleBench, monkeypatch: pytest.MonkeyPatch
-) -> None:
+@pytest.fixture
+def outsider(bench: ExampleBench, monkeypatch: pytest.MonkeyPatch) -> str:
+    """Start a task that hasn't joined, and whose DNS name lists only a follower."""
+    monkeypatch.setenv("QUORUMSHIFT_PEERS", list_followers(bench)[0])
+    bench.boot(bench.spare(3))
+    return bench.spare(3)
+
+
+def test_every_kind_of_node_serves_writes_and_reads(bench: ExampleBench, outsider: str) -> None:
     leader, (follower, removed) = bench.leader(), list_followers(bench)
-    learner, outsider = bench.spare(0), bench.spare(3)
+    learner = bench.spare(0)
     bench.add_learner(learner)
     bench.remove(removed)
-    monkeypatch.setenv("QUORUMSHIFT_PEERS", follower)  # DNS may not list the leader
-    bench.boot(outsider)
     for address in (leader, follower, learner, removed, outsider):
         assert bench.write("key", address, address)
         assert bench.read("key", address) == bench.read("key", leader) == address
@@ -41,16 +45,18 @@ def test_handover_fails_no_request_on_any_node(bench: ExampleBench) -> None:
     assert set(results) == {True}
 
 
-def test_request_waits_through_an_election(bench: ExampleBench) -> None:
-    leader, (follower, _), outsider = bench.leader(), list_followers(bench), bench.spare(0)
+def test_request_waits_through_an_election(bench: ExampleBench, outsider: str) -> None:
+    leader, (follower, _) = bench.leader(), list_followers(bench)
     assert bench.write("key", "1", outsider)
     bench.crash(leader)
     assert bench.read("key", outsider) == "1"
     assert bench.write("key", "2", follower)
 
 
-def test_outsider_finds_the_new_leader_when_the_old_one_hangs(bench: ExampleBench) -> None:
-    leader, (follower, _), outsider = bench.leader(), list_followers(bench), bench.spare(0)
+def test_outsider_finds_the_new_leader_when_the_old_one_hangs(
+    bench: ExampleBench, outsider: str
+) -> None:
+    leader, (follower, _) = bench.leader(), list_followers(bench)
     assert bench.write("key", "1", outsider)
     old = bench.status(leader)["id"]
     bench.freeze(leader)
