@@ -205,7 +205,7 @@ class ExampleBench:
         return read()
 
     def request(
-        self, address: str, method: str, path: str, body: Iterable[bytes] | None = None
+        self, address: str, method: str, path: str, body: bytes | Iterable[bytes] | None = None
     ) -> tuple[int, bytes]:
         """Send a client's request to the service port, and return the status and the body."""
         with self.connect(address, KV_PORT) as connection:

@@ -35,14 +35,16 @@ def test_every_kind_of_node_serves_writes_and_reads(bench: ExampleBench, outside
 
 def test_handover_fails_no_request_on_any_node(bench: ExampleBench) -> None:
     addresses = bench.running()
-    results: list[bool] = []
+    results: list[tuple[int, bytes]] = []
 
     def write(number: int) -> None:
-        results.append(bench.write("key", str(number), addresses[number % len(addresses)]))
+        via = addresses[number % len(addresses)]
+        results.append(bench.request(via, "PUT", "/kv/key", b'{"value": "1"}'))
 
     with write_in_background(write, writers=4):
         HandoverDriver(bench).run()
-    assert set(results) == {True}
+    assert results
+    assert [(status, body) for status, body in results if status != 200] == []
 
 
 def test_request_waits_through_an_election(bench: ExampleBench, outsider: str) -> None:

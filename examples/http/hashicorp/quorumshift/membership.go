@@ -168,7 +168,20 @@ func (n *node) transfer(m *member, t target) error {
 	if _, err := n.askMember(m, t.ID); err != nil {
 		return err
 	}
-	return m.log.whileIdle(func() error { return m.raft.LeadershipTransferToServer(server.ID, server.Address).Error() })
+	return m.stepDown(func() raft.Future { return m.raft.LeadershipTransferToServer(server.ID, server.Address) })
+}
+
+// stepDown runs a leadership transfer, and holds writes back until this member has stopped leading. Version
+// 1.5 of the library completes the future earlier, and would accept writes that it can't commit any more.
+func (m *member) stepDown(transfer func() raft.Future) error {
+	return m.log.whileIdle(func() error {
+		err := transfer().Error()
+		deadline := time.Now().Add(m.config.ElectionTimeout)
+		for err == nil && m.leads() && time.Now().Before(deadline) {
+			time.Sleep(time.Millisecond)
+		}
+		return err
+	})
 }
 
 // askMember returns a member's report, and fails if another node has its address.

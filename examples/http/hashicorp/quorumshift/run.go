@@ -168,7 +168,7 @@ func (n *node) shutDown(servers []*http.Server) {
 	defer cancel()
 	if m := n.active(); m != nil && m.leads() {
 		// A transfer spares the others an election. It fails harmlessly if there's no other voter.
-		go m.log.whileIdle(func() error { return m.raft.LeadershipTransfer().Error() })
+		go m.stepDown(m.raft.LeadershipTransfer)
 		for m.leads() && time.Until(killed) > margin/2 {
 			time.Sleep(10 * time.Millisecond)
 		}
