@@ -114,7 +114,7 @@ paths:
       summary: Stream a snapshot of this node's state.
       description: |
         Take a new snapshot for each request, even without a quorum. quorumshift rejects one that is older than the `appliedIndex` that the node
-        reported just before. It stores the response unchanged, and sends the same bytes to `/restore`.
+        reported just before, and gives up after five minutes without a byte. It stores the response unchanged, and sends the same bytes to `/restore`.
       responses:
         "200":
           description: The snapshot.

@@ -36,6 +36,7 @@ from quorumshift.guard.model.state import GuardState
 from quorumshift.ports.deployments import StartedDeployment
 from quorumshift.report.read.execution import ExecutionData
 from quorumshift.report.read.execution_guard import GuardPoll
+from quorumshift.servers.http.hold import Note
 from quorumshift.updates.model import HealthCheck
 from quorumshift.usecases.make_room import Preemption
 from quorumshift.usecases.periodic import PeriodicResult
@@ -53,6 +54,7 @@ ROOT_TYPES = {
     **{f"table/{journal}": value_type for journal, (value_type, *_) in _JOURNALS.items()},
     "table/restores": RestoreChoice,
     "log/actions": LoggedAlerts,
+    "node/hold": Note,
     "deploy": DeployState,
     "deploy/request": Request,
     "deploy/room": Preemption,

@@ -17,6 +17,8 @@ from quorumshift.servers.snapshots import CHUNK_BYTES, translate_download_errors
 
 SNAPSHOT = "/raft/snapshot"
 INDEX_HEADER = "Raft-Applied-Index"
+_STALL_SECONDS = 300.0
+"""How long the node may be silent. It may write the whole snapshot to disk before it sends any."""
 
 
 class HttpSnapshots:
@@ -41,7 +43,7 @@ class HttpSnapshots:
                 self._access.security,
                 "GET",
                 connect_seconds=CONNECT_SECONDS,
-                stall_seconds=http.STALL_SECONDS,
+                stall_seconds=_STALL_SECONDS,
             ) as response:
                 if fault := _find_fault(response, report.applied_index):
                     raise SnapshotFailed(f"no snapshot was saved: {address} {fault}")

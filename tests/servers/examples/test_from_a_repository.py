@@ -20,7 +20,7 @@ from tests.service_lifecycle.terminal import Terminal
 PAGE = "docs/blue-green/from-a-repository.md"
 REFUSED = 4
 WAIT_FOR_A_LEADER = """
-trap 'kill $(jobs -p) 2>/dev/null || true' EXIT
+trap 'kill -9 $(jobs -p) 2>/dev/null || true' EXIT
 for n in 1 2 3; do
   until curl -s 127.0.2.$n:8081/raft/status | grep -q '"leader":"'; do
     [ $SECONDS -lt 600 ] && sleep 0.2 || exit 1

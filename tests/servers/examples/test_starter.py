@@ -146,7 +146,7 @@ def survive_disasters(account, terminal):
     assert (service.get("first"), service.get("second")) == ("paid", "paid")
 
     service.put("second", "overwritten")
-    location = terminal.run_for_json("quorumshift snapshot")[0]["location"]
+    location = terminal.run_for_json("quorumshift snapshot")[0]["snapshot"]["location"]
     terminal.run(f"quorumshift recover --snapshot {location} --overwrite --confirm orders")
     assert service.get("second") == "paid"
     service.wait_until_whole()
