@@ -26,11 +26,12 @@ PEER_PORT = 7000
 on_openraft = pytest.mark.parametrize("bench", ["openraft"], indirect=True)
 
 
-def replicate(bench, address, configs, *payloads):
+def replicate(bench, address, configs, *payloads, admitted=True):
     """Act as the leader ``a`` of another cluster. Send a committed log with a member list of the
-    node and ``configs``, followed by ``payloads``."""
+    node and ``configs``, followed by ``payloads``. Without ``admitted``, the list omits the node
+    and isn't committed."""
     node = bench.describe(address)["node"]
-    nodes = {name: {"address": bench.spare(5)} for name in ("a", "b", node)}
+    nodes = {name: {"address": bench.spare(5)} for name in ("a", "b", node if admitted else "a")}
     payloads = [{"Membership": {"configs": configs, "nodes": nodes}}, "Blank", *payloads]
     entries = [
         {"log_id": {"leader_id": 1, "index": index}, "payload": payload}
@@ -39,7 +40,7 @@ def replicate(bench, address, configs, *payloads):
     append = {
         "vote": {"leader_id": {"term": 1, "voted_for": "a"}, "committed": True},
         "entries": entries,
-        "leader_commit": entries[-1]["log_id"],
+        "leader_commit": entries[-1]["log_id"] if admitted else None,
     }
     incarnation = {"cluster": "other", "restarts": []}
     envelope = {"to": node, "incarnation": incarnation, "message": {"Append": append}}
@@ -111,6 +112,18 @@ def test_an_applied_member_list_counts_as_committed_unless_it_is_joint(bench, co
     replicate(bench, address, configs)
     until(bench, "both entries", lambda: bench.status(address).get("appliedIndex"))
     assert bench.status(address)["membersCommitted"] is committed
+
+
+@on_openraft
+def test_a_joining_node_has_no_status_while_its_member_list_is_from_before_its_admission(bench):
+    address = bench.spare(0)
+    replicate(bench, address, [["a"]], admitted=False)
+
+    def count_voters():
+        return post(address, PEER_PORT, "/view", {}, REQUEST_TIMEOUT).body["voters"]
+
+    until(bench, "the member list", count_voters)
+    assert bench.ask(address, "GET", STATUS).status == 503
 
 
 @on_openraft

@@ -135,11 +135,12 @@ impl<M: StateMachine> Member<M> {
     /// A removed member keeps its log and state, in case a rollback admits it again. It stops
     /// counting as removed when it receives a later member list that includes it.
     pub fn is_removed(&self, metrics: &Metrics) -> bool {
-        let latest = &metrics.membership_config;
-        let (index, unlisted_at) =
-            (latest.log_id().map(|id| id.index), *self.unlisted_at.lock().unwrap());
+        let lists = [&metrics.membership_config, &metrics.committed_membership_config];
+        let is_listed = lists.iter().any(|list| list.get_node(&self.id).is_some());
+        let index = metrics.membership_config.log_id().map(|entry| entry.index);
+        let unlisted_at = *self.unlisted_at.lock().unwrap();
         let was_told = unlisted_at.is_some() && index <= unlisted_at;
-        was_told || index.is_some() && latest.get_node(&self.id).is_none() && is_committed(metrics)
+        was_told || (index.is_some() && !is_listed)
     }
 
     /// Whether this member has a member list, and hasn't been removed from it.
