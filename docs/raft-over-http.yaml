@@ -8,7 +8,7 @@ info:
     endpoints are for, and which port serves them. A deployment needs only those tagged `membership`.
 
     Any voter may be asked for a change. A node that cannot make it returns 421, and another one is asked.
-    Every change may be repeated, and succeeds if it has already been made. Respond within 0.9 seconds. If a change takes longer,
+    Every membership change may be repeated, and succeeds if it has already been made. Respond within 0.9 seconds. If a change takes longer,
     return 503 and continue with it, because the same request comes again. Snapshots and restarts may take longer.
 tags:
   - name: membership
@@ -113,8 +113,9 @@ paths:
       tags: [data]
       summary: Stream a snapshot of this node's state.
       description: |
-        Take a new snapshot for each request, even without a quorum. quorumshift rejects one that is older than the `appliedIndex` that the node
-        reported just before, and gives up after five minutes without a byte. It stores the response unchanged, and sends the same bytes to `/restore`.
+        Take a new snapshot for each request, even without a quorum. A node that isn't a member may return 503.
+        quorumshift rejects a snapshot that is older than the `appliedIndex` that the node reported just before,
+        and gives up after five minutes without a byte. It stores the response unchanged, and sends the same bytes to `/restore`.
       responses:
         "200":
           description: The snapshot.
@@ -159,10 +160,11 @@ paths:
       responses:
         "204": { description: "The node reports this hold." }
         "409":
-          description: The request would end a pause, or would pause a node that is not the only voter.
+          description: The request would end a pause, or would pause a node that is not the only voter, or the node is not a member.
           content: &problem
             application/json:
               schema: { $ref: "#/components/schemas/Problem" }
+        "503": { $ref: "#/components/responses/NotYet" }
   /member:
     post:
       operationId: member
@@ -383,7 +385,7 @@ components:
       description: This node does not lead, or is a learner. Ask another one.
       content: *problem
     Waits:
-      description: This node has no member list yet. It waits to be admitted, or has just been, or has been removed.
+      description: This node has no member list that includes it. It waits to be admitted, or has just been, or has been removed.
       content: *problem
     NotYet:
       description: Not yet. The same request may succeed in a moment.

@@ -106,7 +106,6 @@ class OwnService(Service):
         return [task for task in self.account.ecs.tasks() if task.pid]
 
     def lose_tasks(self, count):
-        self._client("sqs").purge_queue(QueueUrl=self._queue)  # of the earlier alerts
         lost = {task.arn for task in self.list_running()[:count]}
         for arn in lost:
             self.account.ecs.kill(arn)
@@ -119,8 +118,8 @@ class OwnService(Service):
 
         wait_until(is_whole, "three locked voters")
 
-    def follow_the_alert(self, terminal):
-        command = self.wait_for_alert("quorumshift recover")[0]
+    def follow_the_alert(self, terminal, text):
+        command = self.wait_for_alert(rf"{text}.*?(quorumshift recover( --\w+ [\w-]+)*)")[1]
         output = terminal.run(f"{command} --confirm orders")
         assert "etcd" not in output
         self.wait_until_whole()
@@ -136,13 +135,13 @@ def survive_disasters(account, terminal):
     service = install(account, terminal)
     service.put("first")
     service.lose_tasks(2)
-    service.follow_the_alert(terminal)
+    service.follow_the_alert(terminal, "1 of 3 voters responded")
     assert service.get("first") == "paid"
 
     service.put("second")
     service.fire(service.names.backup)
     service.lose_tasks(3)
-    service.follow_the_alert(terminal)
+    service.follow_the_alert(terminal, "no task has the cluster's data")
     assert (service.get("first"), service.get("second")) == ("paid", "paid")
 
     service.put("second", "overwritten")
