@@ -17,6 +17,7 @@ from quorumshift.domain.handover.cluster_analysis import analyse_cluster
 from quorumshift.domain.identity import Identity
 from quorumshift.domain.snapshots import backups
 from quorumshift.domain.snapshots.backups import Backup
+from quorumshift.domain.snapshots.occasions import list_own_snapshots
 from quorumshift.domain.snapshots.retention import list_expired_snapshots
 from quorumshift.logs import logger
 from quorumshift.ports.raft import SnapshotThrottled
@@ -84,7 +85,7 @@ class ScheduledSnapshots:
         return last, planned
 
     def _still_exists(self, backup: Backup) -> bool:
-        saved = self.snapshots.store.newest_first()
+        saved = list_own_snapshots(self.snapshots.store.newest_first())
         return any(snapshot.location.endswith(backups.file_name(backup)) for snapshot in saved)
 
     def _save(self, last: Backup, planned: Backup, deadline: float) -> Backup:

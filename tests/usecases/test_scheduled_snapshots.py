@@ -138,6 +138,15 @@ def test_unchanged_data_is_saved_again_if_its_snapshot_was_deleted():
     assert len(service.files) == 1
 
 
+def test_unchanged_data_is_saved_again_if_its_snapshot_was_overwritten():
+    service = Service()
+    service.is_busy = False
+    service.run(1)
+    service.files = [replace(service.files[0], is_copy=True)]
+    service.run(5)
+    assert service.starts == [0, 5]
+
+
 def test_a_server_that_reports_no_log_position_is_always_saved():
     service = Service()
     service.index, service.is_busy = 0, False

@@ -5,7 +5,7 @@ from __future__ import annotations
 import base64
 import contextlib
 import hashlib
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 from botocore.exceptions import BotoCoreError, ClientError
@@ -13,13 +13,15 @@ from botocore.exceptions import BotoCoreError, ClientError
 from quorumshift.adapters.aws.client import aws_error_code, aws_error_message, paginate
 from quorumshift.domain.deleted_resources import RECREATE
 from quorumshift.domain.errors import QuorumshiftError, SnapshotFailed, Transient
-from quorumshift.domain.snapshots.retention import SavedSnapshot, format_saved_at
+from quorumshift.domain.snapshots.provenance import StoredFile, identify_snapshots
+from quorumshift.domain.snapshots.retention import SavedSnapshot
 
 PART_BYTES = 8 << 20
 """What is held in memory at a time. S3 takes 10,000 parts, of at least 5 MiB (Amazon S3 User Guide,
 "Multipart upload limits")."""
 
 PIECE_BYTES = 1 << 20
+_CHECKSUM = "SHA256"
 
 
 class SnapshotBucket:
@@ -56,17 +58,9 @@ class SnapshotBucket:
                 optional=True,  # an empty bucket's response has no "Contents"
                 Bucket=self._bucket,
             )
-            files = sorted(objects, key=lambda file: file["LastModified"])
+            return identify_snapshots(self._bucket, map(_parse_listed_object, objects))
         except ClientError as error:
             raise _build_read_error(f"s3://{self._bucket}", error) from error
-        return [
-            SavedSnapshot(
-                location=f"s3://{self._bucket}/{file['Key']}",
-                saved_at=format_saved_at(file["LastModified"]),
-                size=file["Size"],
-            )
-            for file in reversed(files)
-        ]
 
     def delete(self, location: str) -> None:
         """Delete the snapshot at an ``s3://`` URL."""
@@ -100,7 +94,7 @@ class SnapshotBucket:
     def _upload(self, name: str, pieces: Iterable[bytes]) -> int:
         """Upload in parts and return the size in bytes. Abort the upload on any failure."""
         destination = {"Bucket": self._bucket, "Key": name}
-        new_upload = self._s3.create_multipart_upload(**destination, ChecksumAlgorithm="SHA256")
+        new_upload = self._s3.create_multipart_upload(**destination, ChecksumAlgorithm=_CHECKSUM)
         upload = {**destination, "UploadId": new_upload["UploadId"]}
         size = 0
         parts = []
@@ -120,6 +114,19 @@ class SnapshotBucket:
                 self._s3.abort_multipart_upload(**upload)
             raise
         return size
+
+
+def _parse_listed_object(entry: Mapping[str, Any]) -> StoredFile:
+    """Every release has saved snapshots as multipart uploads with SHA-256 checksums, however small.
+
+    Such an object's ETag ends with a dash and the number of parts (Amazon S3 User Guide, "Checking
+    object integrity"). CopyObject and PutObject create an object without parts, and the AWS CLI
+    doesn't choose SHA-256 for a large file. Metadata wouldn't do: a copy inherits it, and it isn't
+    listed.
+    """
+    etag, checksums = entry.get("ETag"), entry.get("ChecksumAlgorithm", ())
+    is_foreign = etag is not None and not ("-" in etag and _CHECKSUM in checksums)
+    return StoredFile(entry["Key"], entry["Size"], entry["LastModified"], is_foreign)
 
 
 def _build_read_error(location: str, error: ClientError) -> SnapshotFailed:

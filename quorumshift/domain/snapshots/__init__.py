@@ -2,5 +2,6 @@
 
 ``backups`` times the scheduled snapshots, and ``retention`` thins them out. ``occasions`` tells
 why a snapshot was saved and chooses the default one, and ``refusals`` rejects one that can't work.
-``memory`` sizes the Lambda functions that save and restore them.
+``provenance`` tells the service's own snapshots from copies. ``memory`` sizes the Lambda functions
+that save and restore them.
 """

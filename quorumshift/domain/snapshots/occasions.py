@@ -127,6 +127,8 @@ def get_snapshot_name(snapshot: SavedSnapshot) -> str:
 
 def find_occasion(snapshot: SavedSnapshot) -> Occasion:
     """Return why the snapshot is in the bucket."""
+    if snapshot.is_copy:
+        return Occasion.COPY
     folders = _strip_bucket(snapshot.location).split("/")[:-1]
     name = get_snapshot_name(snapshot)
     for folder, occasion in _OCCASIONS_BY_FOLDER.items():
@@ -136,6 +138,11 @@ def find_occasion(snapshot: SavedSnapshot) -> Occasion:
         if re.fullmatch(build_snapshot_name(occasion, "[0-9]{6}", ".+"), name):
             return occasion
     return Occasion.DEPLOYMENT
+
+
+def list_own_snapshots(snapshots: Sequence[SavedSnapshot]) -> list[SavedSnapshot]:
+    """Return the snapshots that this service saved."""
+    return [snapshot for snapshot in snapshots if find_occasion(snapshot) is not Occasion.COPY]
 
 
 def list_default_candidates(snapshots: Sequence[SavedSnapshot]) -> list[SavedSnapshot]:
@@ -169,8 +176,8 @@ def _is_saved_by_restore(snapshot: SavedSnapshot) -> bool:
 
 
 def follows_restore(snapshot: SavedSnapshot, choice: RestoreChoice) -> bool:
-    """Whether the snapshot certainly began after that restore replaced the data. S3's time won't do
-    for a scheduled snapshot, which may have begun just before."""
+    """Whether the snapshot certainly began after that restore replaced the data. ``saved_at`` is
+    rounded to the minute, so the key is used if it has the second."""
     key = _strip_bucket(snapshot.location)
     occasion = find_occasion(snapshot)
     if occasion is Occasion.RESTORED:
@@ -191,13 +198,17 @@ def list_snapshots(snapshots: Sequence[SavedSnapshot]) -> tuple[ListedSnapshot, 
 
 def list_recent_snapshots(snapshots: Sequence[SavedSnapshot]) -> tuple[ListedSnapshot, ...]:
     """Return the newest snapshots, and any older one that may be the last before a data loss.
-    Both lists are newest first. Those that the schedule or restores saved are counted separately,
-    so that they don't hide the snapshot that the operator is looking for."""
-    counts: Counter[tuple[bool, bool]] = Counter()
+    Both lists are newest first. Copies, and those that the schedule or restores saved, are counted
+    separately, so that they don't hide the snapshot that the operator is looking for."""
+    counts: Counter[tuple[bool, ...]] = Counter()
     recent = []
     for listed in list_snapshots(snapshots):
         is_scheduled = listed.occasion is Occasion.DAILY
-        group = (is_scheduled, _is_saved_by_restore(listed.snapshot))
+        group = (
+            is_scheduled,
+            _is_saved_by_restore(listed.snapshot),
+            listed.occasion is Occasion.COPY,
+        )
         counts[group] += 1
         limit = _MAX_RECENT_SCHEDULED if is_scheduled else _MAX_RECENT
         if counts[group] <= limit or listed.precedes_loss:

@@ -32,6 +32,8 @@ class SavedSnapshot:
     """When it was saved, for messages: ``2026-12-21 04:00 UTC``."""
     size: int
     """Its size in bytes."""
+    is_copy: bool = False
+    """Whether someone else put the file into the bucket. ``savedAt`` is then the upload's time."""
 
 
 def format_snapshot_timestamp(at: float) -> str:
@@ -48,7 +50,7 @@ def parse_series(snapshot: SavedSnapshot) -> str:
     """Return the snapshot's series, or an empty string if it isn't a scheduled snapshot."""
     key = snapshot.location.split("/", 3)[-1]  # without s3://BUCKET/
     folder, _, rest = key.partition("/")
-    return rest.rpartition("/")[0] if folder == DAILY else ""
+    return rest.rpartition("/")[0] if folder == DAILY and not snapshot.is_copy else ""
 
 
 def compute_snapshot_age(snapshot: SavedSnapshot, now: float) -> float:

@@ -8,6 +8,7 @@ from unittest import mock
 
 from quorumshift.adapters.aws.snapshot_bucket import SnapshotBucket
 from quorumshift.domain.errors import SnapshotFailed
+from quorumshift.domain.snapshots.retention import format_snapshot_timestamp
 from tests.crash.aws import when
 from tests.crash.rolling.world import RollingWorld
 from tests.engines.rolling import terminal
@@ -41,10 +42,17 @@ class FakeSnapshots:
         self.hub.sleep(self.seconds)
         return [self.content]
 
-    def upload(self, name, pieces, age=0):
+    def upload(self, name, pieces):
         size = len(b"".join(pieces))
-        self.files[name] = {"Key": name, "Size": size, "LastModified": when(self.hub.now - age)}
+        self.files[name] = {"Key": name, "Size": size, "LastModified": when(self.hub.now)}
         return size
+
+    def backdate(self, name, hours):
+        """Make a scheduled snapshot this much older, and return its new key."""
+        timestamp = format_snapshot_timestamp(self.hub.now - 3600 * hours)
+        older = f"{name.rpartition('/')[0]}/{timestamp}.db"
+        self.files[older] = self.files.pop(name) | {"Key": older}
+        return older
 
     def list_objects_v2(self, Bucket):
         return {"Contents": [*self.files.values()]}

@@ -45,11 +45,20 @@ def test_snapshots_are_thinned_out_and_stay_out_of_the_action_log(tmp_path):
         assert [*cli.world.service.staying] == tasks
 
 
+def test_a_stray_copy_does_not_hide_how_old_the_latest_snapshot_is(tmp_path):
+    with open_terminal_with_snapshots(tmp_path) as (cli, data):
+        cli.wait(HOUR + 60)
+        (latest,) = data.files
+        data.upload("keep/year-end.db", [b"old"])
+        assert "the latest is 1 h old" in cli.run(0, "status")
+        assert cli.json(0, "recover")["byHand"]["snapshot"]["location"].endswith(latest)
+        assert "copied at this time from elsewhere s3://snapshots/keep/" in cli.run(0, "snapshot")
+
+
 def test_snapshots_do_not_expire_while_new_ones_fail(tmp_path):
     with open_terminal_with_snapshots(tmp_path, schedule_seconds=600) as (cli, data):
         cli.wait(60)
-        (first,) = data.files
-        data.upload(first, [b"data"], age=(24 * DAYS_KEPT + 1) * HOUR)
+        first = data.backdate(*data.files, hours=24 * DAYS_KEPT + 1)
         data.refuses = True
         data.write_for(2 * HOUR)
         assert [*data.files] == [first]
@@ -101,9 +110,10 @@ def test_snapshot_is_saved_as_soon_as_one_node_is_down(tmp_path):
 def test_last_snapshot_from_before_data_loss_does_not_expire(tmp_path, then):
     with open_terminal_with_snapshots(tmp_path) as (cli, data):
         cli.wait(700)
-        (good,) = data.files
-        data.upload(good, [b"data"], age=1000 * HOUR)
-        data.upload(f"{good}.older", [b"data"], age=1024 * HOUR)
+        (saved,) = data.files
+        good = data.backdate(saved, hours=1000)
+        data.upload(saved, [b"data"])
+        data.backdate(saved, hours=1024)
         data.entries = 0
         cli.wait(600)
         data.upload("2027-01-15/forced-deployment.db", [b"none"])
@@ -113,7 +123,7 @@ def test_last_snapshot_from_before_data_loss_does_not_expire(tmp_path, then):
         else:
             data.entries = 2000
         cli.wait(120)
-        kept, _, empty = data.files  # `.older` has expired, and `empty` is from after the loss
+        kept, _, empty = data.files  # the oldest has expired, and `empty` is from after the loss
         assert kept == good
         assert "will not expire, because data may have been lost" in cli.run(0, "status")
         listing = cli.run(0, "recover")

@@ -116,7 +116,7 @@ def test_most_recently_saved_snapshot_is_found_and_read_in_chunks(etcd: EtcdBenc
     bucket = SnapshotBucket(s3, BUCKET)
     assert bucket.newest_first() == []
     bucket.save("2026-12-20/zero.db", [b"old"])
-    s3.put_object(Bucket=BUCKET, Key="2026-12-19/a.db", Body=b"older by its name")
+    bucket.save("2026-12-19/a.db", [b"older by its name"])
     # S3's timestamps have whole seconds, so all three objects could otherwise have the same age.
     for key in list_object_keys(s3):
         stored = s3_backends[DEFAULT_ACCOUNT_ID]["aws"].get_object(BUCKET, key)
