@@ -21,6 +21,7 @@ from quorumshift.domain.snapshots.occasions import (
     CompletedRestore,
     RestoreChoice,
     list_default_candidates,
+    list_own_snapshots,
 )
 from quorumshift.domain.snapshots.refusals import (
     why_no_default,
@@ -117,7 +118,7 @@ class RestoreChecks:
     def find_used_revision(self) -> int:
         """Return a revision that a restore must stay above, or 0 if the clock does. The latest
         snapshot shows that even if the cluster is gone. Raises ``Transient``."""
-        for snapshot in self.snapshots.newest_first()[:1]:
+        for snapshot in list_own_snapshots(self.snapshots.newest_first())[:1]:
             with contextlib.suppress(SnapshotFailed):  # it may not be the one to restore
                 return self.raft.read_used_revision(self._open(snapshot))
         return 0
@@ -135,7 +136,7 @@ class RestoreChecks:
                 f"{problem} Choose a later snapshot. To restore this one anyway, first run "
                 "`etcdctl auth disable`, and add your users again afterwards."
             )
-        latest = next(iter(self.snapshots.newest_first()), snapshot)
+        latest = next(iter(list_own_snapshots(self.snapshots.newest_first())), snapshot)
         if not plan.overwrites and not self.raft.is_open_after_restore(self._open(latest)):
             return f"{problem} Restore the latest snapshot first, with `quorumshift recover`."
         return ""

@@ -214,3 +214,14 @@ def test_a_lost_cluster_is_restored_with_any_launcher(bench, launcher):
     result = recover(bench)
     assert (result.done, bench.read_keys()) == (True, RESTORED)
     assert ("is older than quorumshift" in result.plan.reason) is bool(launcher)
+
+
+def test_a_stray_copy_is_not_restored_and_does_not_set_the_used_revision(bench, monkeypatch):
+    stray = "s3://kept/keep/year-end.db"
+    bench.bucket.saved[stray] = b"old"
+    copy, own = bench.bucket.newest_first()
+    bench.bucket.newest_first = lambda: [replace(copy, is_copy=True), own]
+    monkeypatch.setattr(EtcdRaft, "read_used_revision", lambda _, read: len(read(0, 1000)))
+    assert bench.build_recovery().checks.find_used_revision() == own.size
+    lose_every_task(bench)
+    assert recover(bench).plan.snapshot == own
