@@ -52,7 +52,7 @@ class ScheduledSnapshots:
         """Save a snapshot within ``seconds`` if one is due. A failed attempt is recorded, and
         deletes nothing."""
         now, stored = self.clock.now(), self.record.read() or Backup()
-        if now < stored.retry_at:
+        if now < stored.retry_at and not stored.may_retry_early:
             return
         try:
             last, planned = self._plan(stored, now)
@@ -75,7 +75,7 @@ class ScheduledSnapshots:
         last = backups.update_record(replace(stored, is_daily=self.is_daily), analysis, guarded)
         # A deployment takes nodes down on purpose, and has saved a snapshot first.
         is_urgent = backups.has_become_fragile(last, analysis) and not self.is_deploying()
-        if not (is_urgent or backups.is_due(last, now)):
+        if not (is_urgent or (now >= last.retry_at and backups.is_due(last, now))):
             return last, None
         planned = backups.next_backup(last, analysis, guarded, now)
         if planned.error:  # the cluster is in no state to be saved

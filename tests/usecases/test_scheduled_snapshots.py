@@ -224,6 +224,22 @@ def test_a_failure_is_retried_later_the_longer_it_took(seconds, retry_minute):
     assert (service.starts, service.failure) == ([0, retry_minute], "it timed out")
 
 
+@pytest.mark.parametrize(("keeps_failing", "starts"), [(False, [0, 3]), (True, [0, 3, 13])])
+def test_losing_a_voter_ends_the_pause_after_a_failure_but_only_once(keeps_failing, starts):
+    service = Service(2000 * MB)
+
+    def lose_a_voter():
+        if service.silent and not keeps_failing:
+            return
+        service.sleep(120)
+        service.silent = "b3"
+        raise Transient("the connection was reset")
+
+    service.during_transfer = lose_a_voter
+    service.run(14)
+    assert service.starts == starts
+
+
 def test_a_stopped_schedule_is_noticed_within_the_hour():
     service = Service()
     service.run(1)

@@ -68,6 +68,9 @@ class Backup:
     """Whether it was saved while the cluster couldn't survive a failure, and that may last."""
     is_daily: bool = False
     """Whether more frequent snapshots could fill the server's disk."""
+    may_retry_early: bool = False
+    """Whether ``retry_at`` is only the pause after a failed routine snapshot, which an urgent one
+    doesn't wait for. Losing the leader both fails a transfer and makes the next one urgent."""
 
 
 def compute_interval(size: int, *, is_daily: bool = False) -> int:
@@ -139,13 +142,15 @@ def record_skipped_backup(last: Backup, planned: Backup) -> Backup:
 
 def record_started_backup(last: Backup, planned: Backup) -> Backup:
     """Return what to store before the transfer, so that the next invocations don't repeat it."""
-    return replace(last, retry_at=planned.at + _ATTEMPT_SECONDS)
+    return replace(last, retry_at=planned.at + _ATTEMPT_SECONDS, may_retry_early=False)
 
 
 def record_failed_backup(last: Backup, planned: Backup, error: str, now: float) -> Backup:
     """Return what to store if the planned snapshot couldn't be saved."""
     backoff = min(_BACKOFF_FACTOR * (now - planned.at), HOUR_SECONDS)
-    return replace(last, error=error, retry_at=planned.at + backoff)
+    return replace(
+        last, error=error, retry_at=planned.at + backoff, may_retry_early=not planned.was_fragile
+    )
 
 
 def file_name(backup: Backup) -> str:
