@@ -1,4 +1,4 @@
-"""Explains why a snapshot won't be restored. Each function returns an empty string if it may be."""
+"""Explains why a snapshot won't be restored. A ``why`` function returns nothing if it may be."""
 
 from __future__ import annotations
 
@@ -12,9 +12,38 @@ from quorumshift.domain.snapshots.occasions import (
     find_unsettled_safety_snapshot,
     follows_restore,
     list_default_candidates,
+    list_since_last_restore,
 )
 from quorumshift.domain.snapshots.retention import SavedSnapshot
 from quorumshift.domain.version_numbers import format_version
+
+_GZIP_MAGIC = b"\x1f\x8b"
+"""RFC 1952, section 2.3.1."""
+
+
+def explain_wrong_hash(
+    snapshot: SavedSnapshot, first_bytes: bytes, snapshots: Sequence[SavedSnapshot]
+) -> str:
+    """Refuse a file that doesn't end with the hash of its content, and say what to restore instead.
+    ``snapshots`` are all those in the bucket, newest first."""
+    if first_bytes.startswith(_GZIP_MAGIC) and find_occasion(snapshot) is Occasion.COPY:
+        return (
+            f"{snapshot.location} is compressed with gzip. Unpack it with `aws s3 cp "
+            f"{shlex.quote(snapshot.location)} - | gunzip > snapshot.db`, and repeat the command "
+            "with `--snapshot snapshot.db`."
+        )
+    problem = (
+        f"{snapshot.location} doesn't end with the hash of its content, so it's truncated, damaged "
+        "or not a snapshot."
+    )
+    candidates = list_default_candidates(list_since_last_restore(snapshots))
+    if snapshot not in candidates[:-1]:
+        return f"{problem} Choose another one from `quorumshift snapshot`."
+    previous = candidates[candidates.index(snapshot) + 1]
+    return (
+        f"{problem} To restore the previous one, from {previous.saved_at}, repeat the command with "
+        f"`--snapshot {shlex.quote(previous.location)}`."
+    )
 
 
 def why_too_new(

@@ -3,7 +3,7 @@
 import pytest
 
 from quorumshift.domain.snapshots.occasions import RestoreChoice, list_recent_snapshots
-from quorumshift.domain.snapshots.refusals import why_no_default, why_over_quota
+from quorumshift.domain.snapshots.refusals import explain_wrong_hash, why_no_default, why_over_quota
 from quorumshift.domain.snapshots.retention import SavedSnapshot, parse_saved_at
 from quorumshift.report.backups import choose_snapshot, format_all_snapshots
 
@@ -74,3 +74,16 @@ def test_the_quota_does_not_prevent_undoing_the_restore_of_a_full_cluster():
     assert why_over_quota(DAILY, quota_bytes=100)
     assert not why_over_quota(DAILY, quota_bytes=101)
     assert not why_over_quota(SAFETY, quota_bytes=100)
+
+
+@pytest.mark.parametrize(
+    ("snapshots", "advice"),
+    [
+        pytest.param([DAILY, COPY, DEPLOYMENT], DEPLOYMENT.location, id="past a copy"),
+        pytest.param([DAILY, SAFETY, DEPLOYMENT], "Choose another", id="not past a restore"),
+        pytest.param([DAILY], "Choose another", id="the only one"),
+    ],
+)
+def test_a_damaged_snapshot_is_refused_with_the_previous_default(snapshots, advice):
+    """A server's own format may begin like gzip, so only a copy is taken for a compressed file."""
+    assert advice in explain_wrong_hash(DAILY, b"\x1f\x8b", snapshots)
