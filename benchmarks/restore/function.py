@@ -29,6 +29,7 @@ from quorumshift.servers.etcd.config import ETCD_PORT
 from quorumshift.servers.etcd.control import EtcdRaft
 from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.overwriter import Overwriter
+from quorumshift.usecases.restore_checks import RestoreChecks
 from quorumshift.usecases.snapshots import SnapshotSaver
 
 BUCKET = "snapshots"
@@ -77,7 +78,7 @@ def main(action: str, endpoint: str, name: str, *addresses: str) -> None:
             policy=policy,
         )
         (snapshot,) = (one for one in bucket.newest_first() if one.location.endswith(name))
-        if why := overwriter.why_unusable(snapshot):
+        if why := RestoreChecks(raft, bucket).why_damaged(snapshot):
             sys.exit(why)
         overwriter.overwrite(snapshot, snapshot.location, clock.now() + MAX_LAMBDA_TIMEOUT_SECONDS)
     usage = time.monotonic() - began, time.process_time(), read_peak_memory_bytes(os.getpid())

@@ -66,18 +66,6 @@ class Overwriter:
     before_new_cluster: Callable[[], None] | None = None
     before_fence: Callable[[], None] | None = None
 
-    def why_unusable(self, snapshot: SavedSnapshot) -> str:
-        """Read the whole snapshot, and return why it can't be restored, or an empty string."""
-        try:
-            if self.raft.is_intact(self.snapshots.read(snapshot.location)):
-                return ""
-        except SnapshotFailed as error:
-            return as_sentence(str(error))
-        return (
-            f"{snapshot.location} doesn't end with the hash of its content, so it's damaged or "
-            "isn't an etcd snapshot. Choose another snapshot."
-        )
-
     def overwrite(self, snapshot: SavedSnapshot, undo: str, deadline: float) -> Fence:
         """Restore the snapshot by ``deadline`` (epoch seconds), and return the fence. ``undo`` is
         the location of the safety snapshot.

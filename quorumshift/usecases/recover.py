@@ -173,6 +173,9 @@ class QuorumRecovery:
         plan = self.plan()
         if not confirmation_key or plan.confirmation_key != confirmation_key:
             return Recovered(plan)
+        new_snapshot = None if plan.unfinished else plan.snapshot
+        if new_snapshot and self.checks and (why := self.checks.why_damaged(new_snapshot)):
+            return Recovered(replace(refuse_overwrite(why), all_lost=plan.all_lost))
         if plan.overwrites and plan.snapshot and self.overwriter:
             return self._overwrite(self.overwriter, plan, plan.snapshot, restore_deadline)
         self.clock.sleep(self.policy.stabilisation_seconds)
@@ -199,8 +202,6 @@ class QuorumRecovery:
         """Replace the cluster's data with the snapshot, or bring the previous data back."""
         if plan.can_be_saved and self._find(self.undo_location) is None:
             return Recovered(refuse_overwrite("No safety snapshot of the current data exists."))
-        if plan.unfinished is None and (why := overwriter.why_unusable(snapshot)):
-            return Recovered(refuse_overwrite(why))
         if self.before_change:
             self.before_change(plan)
         overwriter = replace(overwriter, before_fence=self._record_choice)

@@ -24,6 +24,7 @@ from quorumshift.domain.snapshots.occasions import (
     list_own_snapshots,
 )
 from quorumshift.domain.snapshots.refusals import (
+    explain_wrong_hash,
     why_no_default,
     why_over_quota,
     why_too_new,
@@ -83,7 +84,8 @@ class RestoreChecks:
         try:
             why = self._why_no_default() if is_default else ""
             why = why or why_too_new(plan.snapshot, self._read_version(plan.snapshot), versions)
-            why = why or self._why_open(plan, plan.snapshot)
+            if not why and (is_open := self._why_open(plan, plan.snapshot)):
+                why = self.why_damaged(plan.snapshot) or is_open  # a damaged file looks open too
         except SnapshotFailed as error:
             why = as_sentence(str(error))
         if plan.overwrites:  # after a total loss, a cluster that only serves reads beats none
@@ -98,6 +100,16 @@ class RestoreChecks:
             )
             return replace(plan, reason=f"{plan.reason} {warning}")
         return plan
+
+    def why_damaged(self, snapshot: SavedSnapshot) -> str:
+        """Read the whole snapshot, and return why it can't be restored, or an empty string."""
+        try:
+            if self.raft.is_intact(self.snapshots.read(snapshot.location)):
+                return ""
+            first_bytes = self._open(snapshot)(0, 2)
+            return explain_wrong_hash(snapshot, first_bytes, self.snapshots.newest_first())
+        except SnapshotFailed as error:
+            return as_sentence(str(error))
 
     def _why_no_default(self) -> str:
         snapshots = self.snapshots.newest_first()

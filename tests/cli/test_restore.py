@@ -7,10 +7,13 @@ Someone has deleted the key "precious", which is in the snapshot ``GOOD``, and h
 from __future__ import annotations
 
 import contextlib
+import gzip
 import io
 import json
 import re
 import shlex
+import subprocess
+from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
@@ -221,3 +224,35 @@ def test_recover_does_not_claim_that_a_full_cluster_accepts_writes(bench, capsys
         assert "accepts writes" not in output
         assert "Do not deploy" not in " ".join(output.split())
         assert "`quorumshift manual recovery#the-database-is-full`" in output
+
+
+def test_after_a_total_loss_a_truncated_snapshot_leads_to_the_previous_one(bench, capsys):
+    latest = bench.save("s3://kept/2027-01-15/release-8.db")
+    bench.bucket.saved[latest] = bench.bucket.saved[latest][:-9]
+    bench.disks = dict.fromkeys(bench.disks)
+    command = ["recover", "--confirm", "orders"]
+    assert main(command) == 4
+    output = " ".join("".join(capsys.readouterr()).split())
+    assert "may have started a new cluster" not in output
+    advice = re.search("repeat the command with `(.*?)`", output)[1]
+    assert (main([*command, *shlex.split(advice)]), bench.read_keys()) == (0, RESTORED)
+
+
+@pytest.mark.parametrize("is_lost", [False, True], ids=["working", "lost"])
+def test_a_gzipped_snapshot_is_restored_by_following_the_advice(bench, capsys, is_lost):
+    packed = "s3://kept/2027-01-15/copied/my backup.db.gz"
+    bench.bucket.saved[packed] = gzip.compress(bench.bucket.saved[GOOD])
+    if is_lost:
+        bench.disks = dict.fromkeys(bench.disks)
+    command = ["recover", "--overwrite", "--confirm", "orders"]
+    assert main([*command, "--snapshot", packed]) == 4
+    unpack, option = re.findall("`(.*?)`", " ".join(capsys.readouterr().out.split()))[:2]
+    download = f'aws() {{ [ "$*" = "s3 cp {packed} -" ] && cat; }}'
+    subprocess.run(
+        ["sh", "-c", f"{download}; {unpack}"], input=bench.bucket.saved[packed], check=True
+    )
+
+    assert main([*command, *shlex.split(option)]) == 2
+    (_, _, file, copy, *_), restore = list_commands(capsys.readouterr().err)
+    bench.bucket.saved[copy] = Path(file).read_bytes()
+    assert (main([*restore, "--confirm", "orders"]), bench.read_keys()) == (0, RESTORED)
