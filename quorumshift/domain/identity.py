@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from quorumshift.domain.cluster.observation import MemberStatus
+from quorumshift.domain.cluster.observation import MemberStatus, quorum
 from quorumshift.domain.handover.cluster_analysis import ClusterAnalysis
 
 _OTHER_CLUSTER_ADVICE = (
@@ -39,8 +39,10 @@ def identity_by_leader(analysis: ClusterAnalysis) -> Identity | None:
 def why_different_cluster(analysis: ClusterAnalysis, expected: Identity) -> str:
     """Return the evidence that the responding cluster isn't the expected one, or an empty
     string."""
+    if analysis.observation.declared:
+        return _why_different_declared_cluster(analysis, expected)
     leader = analysis.health.leader
-    if not (expected.members and leader and leader.report) or analysis.observation.declared:
+    if not (expected.members and leader and leader.report):
         return ""
     report = leader.report
     members = {node.raft_id for node in analysis.observation.voters}
@@ -58,6 +60,33 @@ def why_different_cluster(analysis: ClusterAnalysis, expected: Identity) -> str:
         f"The cluster led by {leader.address} is not the one that the guard was protecting: "
         f"{why}. {_OTHER_CLUSTER_ADVICE}"
     )
+
+
+def identity_by_ready_nodes(analysis: ClusterAnalysis) -> Identity | None:
+    """Return a declared server's identity, if a majority of its nodes is ready and reports a
+    cluster ID. Ready nodes always report the same one."""
+    ready = analysis.health.healthy
+    report = ready[0].report if len(ready) >= quorum(analysis.observation.desired) else None
+    if not (report and report.cluster):
+        return None
+    return Identity(report.cluster, tuple(sorted(node.address for node in ready)))
+
+
+def _why_different_declared_cluster(analysis: ClusterAnalysis, expected: Identity) -> str:
+    """Compare the cluster IDs. While a node of the expected cluster is ready, a node of another one
+    only counts as not ready, so that a version that forms its own cluster can be rolled back."""
+    ids = {node.address: node.report.cluster for node in analysis.observation.nodes if node.report}
+    if not expected.cluster or any(
+        ids.get(node.address) == expected.cluster for node in analysis.health.healthy
+    ):
+        return ""
+    for address, cluster in ids.items():
+        if cluster not in ("", expected.cluster):
+            return (
+                f"{address} is not in the cluster that the guard was protecting: the cluster ID is "
+                f"{cluster} instead of {expected.cluster}. {_OTHER_CLUSTER_ADVICE}"
+            )
+    return ""
 
 
 def _log_position(analysis: ClusterAnalysis, report: MemberStatus, index: int) -> tuple[int, ...]:

@@ -12,7 +12,12 @@ from dataclasses import replace
 
 from quorumshift.domain.cluster.observation import ClusterObservation, Node, RaftRole
 from quorumshift.domain.handover.cluster_analysis import ClusterAnalysis
-from quorumshift.domain.identity import Identity, identity_by_leader, why_different_cluster
+from quorumshift.domain.identity import (
+    Identity,
+    identity_by_leader,
+    identity_by_ready_nodes,
+    why_different_cluster,
+)
 from quorumshift.domain.text import and_list
 from quorumshift.guard.model.services import Services, ServiceTasks, why_twins
 
@@ -24,15 +29,13 @@ UNGUARDED_VOTER_ADVICE = (
 
 
 def identity_of(analysis: ClusterAnalysis) -> Identity | None:
-    """Return the cluster's identity, or ``None`` if the cluster is unhealthy or declared."""
-    cluster = analysis.observation
-    healthy = analysis.health.healthy
-    is_healthy = (
-        analysis.is_plannable
-        and not cluster.unsupported
-        and len(healthy) >= analysis.policy.minimum_voters
-    )
-    return identity_by_leader(analysis) if is_healthy and not cluster.declared else None
+    """Return the cluster's identity, or ``None`` if the cluster is unhealthy or has none."""
+    if analysis.observation.unsupported or not analysis.is_plannable:
+        return None
+    if analysis.observation.declared:
+        return identity_by_ready_nodes(analysis)
+    is_healthy = len(analysis.health.healthy) >= analysis.policy.minimum_voters
+    return identity_by_leader(analysis) if is_healthy else None
 
 
 def check_identity(

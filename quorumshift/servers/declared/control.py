@@ -40,7 +40,12 @@ from quorumshift.domain.cluster.policy import Capabilities
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.servers.declared.config import QUERY_KEYS, Declaration
 from quorumshift.servers.declared.http_checks import HttpCheck
-from quorumshift.servers.declared.members import SINGLE_LEADER, find_rival_leaders, find_stray_nodes
+from quorumshift.servers.declared.members import (
+    SINGLE_LEADER,
+    find_rival_leaders,
+    find_stray_nodes,
+    parse_cluster_id,
+)
 from quorumshift.servers.declared.metrics import is_metrics_page, read_node_count
 from quorumshift.servers.declared.shards import HAS_NO_ONLY_COPY
 from quorumshift.servers.mapping import PLACEHOLDER, fill_path, parse_request_template
@@ -151,6 +156,9 @@ class DeclaredNodes:
             reports[address] = MemberStatus(
                 address, term=0, leader=None, last_index=0, applied_index=0, unhealthy_reason=reason
             )
+        for address, answer in member_lists.items():
+            cluster_id = self._mask_secrets(parse_cluster_id(answer))[:_MAX_REASON_CHARS]
+            reports[address] = replace(reports[address], cluster=cluster_id)
         members = tuple(RaftMember(address, address, RaftRole.VOTER) for address in tasks)
         return RaftView(members, MemberListSource.DECLARED, reports)
 

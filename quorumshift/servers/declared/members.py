@@ -4,6 +4,7 @@ cluster."""
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Collection, Mapping
 from typing import Any
 
@@ -57,6 +58,12 @@ def find_stray_nodes(answers: Mapping[str, Any], locked: Collection[str]) -> dic
         ):
             reasons[address] = f"is in a different cluster from {rival}"
     return reasons
+
+
+def parse_cluster_id(answer: Any) -> str:
+    """Return the cluster ID in a ``members`` result, or an empty string if it's a list or a count.
+    Some APIs put a count into a string."""
+    return answer if isinstance(answer, str) and not re.fullmatch("[0-9]{1,3}", answer) else ""
 
 
 def find_rival_leaders(leaders: Collection[str], locked: Collection[str]) -> dict[str, str]:

@@ -35,10 +35,11 @@ class Server:
     - ``wide``: readiness is cluster-wide, so no node is ready while any node is missing.
 
     ``drained`` holds the tasks that were running at the ``drain`` request, until ``done`` is sent.
+    ``overrides`` maps an address to fields that replace those of its response.
     """
 
     def __init__(self, world, how):
-        self.world, self.drained = world, None
+        self.world, self.drained, self.overrides = world, None, {}
         self.early, self.lone, self.wide = (option in how for option in ("early", "lone", "wide"))
 
     def drain(self, whom, via):
@@ -79,7 +80,8 @@ class Server:
             "members": 1 if alone else world.size,
             "spare": replicated and len(healthy - {address}) >= quorum(len(world.cluster.voters())),
             "leads": bool(report) and report.leader == report.raft_id,
-        }
+            "cluster": "original",
+        } | self.overrides.get(address, {})
 
 
 class Nodes(DeclaredNodes):
