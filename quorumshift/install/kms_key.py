@@ -1,4 +1,4 @@
-"""Uses the key policy of a guard's KMS key to let the key's creator manage it.
+"""Uses the policy of each of a guard's KMS keys to let the key's creator manage it.
 
 An IAM policy can't name the key before it exists. CloudFormation doesn't add its own tags to keys,
 and any other tag can take five minutes to affect authorization (AWS KMS Developer Guide, "ABAC for
@@ -23,8 +23,8 @@ schema)."""
 _CREATOR_SID = "Creator"
 
 
-def build_creator_statements(creator: str) -> list[Json]:
-    """Return the key policy statements that let ``creator`` manage a new key.
+def _build_creator_statement(creator: str) -> Json:
+    """Return the key policy statement that lets ``creator`` manage a new key.
 
     ``creator`` is the ARN of a user, role or session. It's matched in a condition, because a
     deleted principal would make the key's policy invalid.
@@ -34,7 +34,7 @@ def build_creator_statements(creator: str) -> list[Json]:
     if resource.startswith("assumed-role/"):  # a session's ARN lacks the path of its role
         role = resource.split("/")[1]
         arns = [f"arn:{partition}:iam::{account}:role/{path}{role}" for path in ("", "*/")]
-    statement = {
+    return {
         "Sid": _CREATOR_SID,
         "Effect": "Allow",
         "Principal": {"AWS": "*"},
@@ -45,26 +45,20 @@ def build_creator_statements(creator: str) -> list[Json]:
             "ArnLike": {"aws:PrincipalArn": arns},
         },
     }
-    return [statement]
 
 
-def find_creator_statements(template: Json) -> list[Json]:
-    """Return an installed template's creator statements, so that an update leaves them
-    unchanged."""
-    return [
-        statement
-        for statement in _get_key_statements(template)
-        if statement.get("Sid") == _CREATOR_SID
-    ]
+def grant_keys_to_creator(stack: Stack, installed: Json, creator: str) -> Stack:
+    """Return the stack with a statement for its creator in each KMS key's policy.
 
-
-def with_statements(stack: Stack, statements: list[Json]) -> Stack:
-    """Return the stack with these statements added to its KMS key's policy, if it has a key.
-
-    The edited template replaces the old one among the S3 objects to upload.
+    A key that the ``installed`` template already has keeps its statement, so that an update leaves
+    it unchanged. The edited template replaces the old one among the S3 objects to upload.
     """
-    template = copy.deepcopy(stack.template)
-    _get_key_statements(template).extend(statements)
+    template, existing = copy.deepcopy(stack.template), _get_key_statements(installed)
+    for name, statements in _get_key_statements(template).items():
+        if name in existing:
+            statements += (entry for entry in existing[name] if entry.get("Sid") == _CREATOR_SID)
+        else:
+            statements.append(_build_creator_statement(creator))
     template_key, text = packed(template)
     # `stack.key` is the old template's S3 key, which is a hash of its content.
     packages = {name: content for name, content in stack.objects.items() if name != stack.key}
@@ -73,7 +67,10 @@ def with_statements(stack: Stack, statements: list[Json]) -> Stack:
     )
 
 
-def _get_key_statements(template: Json) -> list[Json]:
-    """Return the KMS key policy's statement list (not a copy), or an empty list without a key."""
-    keys = (resource for resource in template["Resources"].values() if resource["Type"] == TYPE)
-    return next((key["Properties"]["KeyPolicy"]["Statement"] for key in keys), [])
+def _get_key_statements(template: Json) -> dict[str, list[Json]]:
+    """Map each KMS key's logical ID to its policy's statement list (not a copy)."""
+    return {
+        name: resource["Properties"]["KeyPolicy"]["Statement"]
+        for name, resource in template.get("Resources", {}).items()
+        if resource["Type"] == TYPE
+    }

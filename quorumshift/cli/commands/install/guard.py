@@ -170,7 +170,7 @@ def install(service: Service) -> int:
         return installer.refuse(obstacles)
     if obstacles := installer.check_name_conflicts(stacks):
         return installer.refuse(obstacles)
-    stacks = _grant_key_to_creator(installer, stacks, stack)
+    stacks = [_grant_keys_to_creator(installer, stack) for stack in stacks]
     stacks = [installer.keep_outside_tags(stack) for stack in stacks]
     ending, changes, reason = _change_stacks(installer, stacks, stack if guard else None)
     if ending not in (StackEnding.DONE, StackEnding.UNCHANGED):
@@ -221,23 +221,16 @@ def _find_retained_log_group(installer: GuardInstaller, guard_stack: Existing | 
     return name if any(group["logGroupName"] == name for group in log_groups) else ""
 
 
-def _grant_key_to_creator(
-    installer: GuardInstaller, stacks: Sequence[Stack], guard_stack: Existing | None
-) -> list[Stack]:
-    """Return the stacks with a KMS key policy that lets the key's creator manage it.
+def _grant_keys_to_creator(installer: GuardInstaller, stack: Stack) -> Stack:
+    """Return the stack with KMS key policies that let each key's creator manage it.
 
-    No IAM policy can name the key before it exists. An update keeps the original creator.
+    No IAM policy can name a key before it exists. An update keeps the original creator.
     """
-    if guard_stack and guard_stack.works:
-        statements = kms_key.find_creator_statements(
-            installer.stacks.as_it_is(guard_stack).template
-        )
-    else:
-        role = installer.service.configuration.environment.cloudformation_role
-        statements = kms_key.build_creator_statements(
-            role or installer.service.client("sts").get_caller_identity()["Arn"]
-        )
-    return [kms_key.with_statements(stack, statements) for stack in stacks]
+    existing = installer.stacks.describe(stack.name)
+    installed = installer.stacks.read_template(existing) if existing and existing.works else {}
+    role = installer.service.configuration.environment.cloudformation_role
+    creator = role or installer.service.client("sts").get_caller_identity()["Arn"]
+    return kms_key.grant_keys_to_creator(stack, installed, creator)
 
 
 def _change_stacks(
