@@ -50,6 +50,12 @@ class Vpc(Construct):
                 ),
             ],
         )
+        # It's free, and keeps snapshots and image layers out of the NAT gateways' per-GB charge.
+        self.vpc.add_gateway_endpoint(
+            "S3",
+            service=ec2.GatewayVpcEndpointAwsService.S3,
+            subnets=[ec2.SubnetSelection(subnet_type=ec2.SubnetType.PRIVATE_WITH_EGRESS)],
+        )
         self._flow_log(configuration)
 
     def _flow_log(self, configuration: Configuration) -> None:

@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from aws_cdk import Aws, Duration, RemovalPolicy
+from aws_cdk import Duration, RemovalPolicy
 from aws_cdk import aws_iam as iam
 from aws_cdk import aws_lambda as lambda_
 from aws_cdk import aws_lambda_destinations as destinations
@@ -20,8 +20,6 @@ from quorumshift.config import Configuration
 from quorumshift.config.keys import TRANSFER
 from quorumshift.config.settings import Settings
 from quorumshift.domain.reconciler.periodic import RECONCILER_INTERVAL_SECONDS
-from quorumshift.domain.snapshots.occasions import RESTORED_FOLDER
-from quorumshift.domain.snapshots.retention import DAILY
 from quorumshift.function_specs import (
     BOOTSTRAP,
     COMMAND_STEPS,
@@ -40,13 +38,12 @@ from quorumshift.function_specs import (
 from quorumshift.names import (
     EVENT_HANDLERS,
     KEEP,
-    RECOVER,
     SLACK,
     WAKE,
     WATCHDOG,
     Names,
 )
-from quorumshift.states import RUN_COMMAND_STEP, RUN_PRE_DEPLOY, SAVE_SNAPSHOT
+from quorumshift.states import RUN_COMMAND_STEP, RUN_PRE_DEPLOY
 
 from .. import resources as imported_resources
 from ..packaging.packages import DATABASE_CA, Artifacts
@@ -62,6 +59,7 @@ from ..permissions.grants import (
     to_encrypt_for,
 )
 from ..permissions.roles import accept, exact_role
+from ..permissions.snapshots import allow_snapshots
 from ..resources import NetworkResources, TrafficResources
 from .engine import EngineResources
 from .image_build import format_registry_host as image_registry
@@ -77,11 +75,6 @@ _UNTIL_NEXT_CALL: Mapping[str, Any] = {
 }
 """The schedule invokes the periodic reconciler again anyway."""
 _WRITE_LOGS = ("CreateLogStream", "PutLogEvents")
-_SNAPSHOTS = {
-    SAVE_SNAPSHOT: ("AbortMultipartUpload", "PutObject"),
-    RECOVER: ("GetObject", "ListBucket"),
-}
-"""Function → what it may do in the bucket for snapshots."""
 
 
 class Functions(Construct):
@@ -262,23 +255,8 @@ class Functions(Construct):
             verb = "ModifyRule" if configuration.created_for_ecs else "ModifyListener"
             statements.append(allow(f"elasticloadbalancing:{verb}", *self._own_routes))
         if bucket := self._snapshots:
-            # If somebody deletes the bucket, another account could make one with the same name.
-            ours = {"StringEquals": {"aws:ResourceAccount": Aws.ACCOUNT_ID}}
-            for verb in _SNAPSHOTS.get(spec.name, ()):
-                what = arns.bucket(bucket) if verb == "ListBucket" else arns.objects(bucket)
-                statements.append(allow(f"s3:{verb}", what) | {"Condition": ours})
-            if spec.name == RECOVER:  # it saves the restored data, and can't overwrite the others
-                restored = arns.objects(bucket, f"*/{RESTORED_FOLDER}/")
-                statements += [
-                    allow(f"s3:{verb}", restored) | {"Condition": ours}
-                    for verb in _SNAPSHOTS[SAVE_SNAPSHOT]
-                ]
-            if spec.name == SAVE_SNAPSHOT and configuration.raft.daily_snapshot_days:
-                statements += [
-                    allow("s3:ListBucket", arns.bucket(bucket)) | {"Condition": ours},
-                    allow("s3:DeleteObject", arns.objects(bucket, f"{DAILY}/"))
-                    | {"Condition": ours},
-                ]
+            has_schedule = bool(configuration.raft.daily_snapshot_days)
+            statements += allow_snapshots(arns, bucket, spec.name, has_schedule=has_schedule)
         functions = configuration.check_functions(pre_deploy=spec.name == RUN_PRE_DEPLOY)
         if functions and spec.name in (*self._engine.run_checks, RUN_PRE_DEPLOY):
             asked = [arns.own_function(one) for one in functions]

@@ -6,8 +6,9 @@
 
 from __future__ import annotations
 
-from aws_cdk import Duration, RemovalPolicy
+from aws_cdk import Duration, RemovalPolicy, Stack
 from aws_cdk import aws_dynamodb as dynamodb
+from aws_cdk import aws_kms as kms
 from aws_cdk import aws_logs as logs
 from aws_cdk import aws_s3 as s3
 from constructs import Construct
@@ -107,6 +108,9 @@ class SnapshotBucket(Construct):
     The bucket outlives its stack, so it has a generated name that won't conflict with the next
     stack's bucket. With ``daily``, S3 doesn't expire the scheduled snapshots, because the function
     that saves them deletes them.
+
+    The bucket has its own KMS key, because S3's and KMS's managed keys decrypt for anyone with
+    ``s3:GetObject``, which AWS's ReadOnlyAccess policy includes.
     """
 
     def __init__(self, scope: Construct, days: int, *, daily: bool = False) -> None:
@@ -117,10 +121,19 @@ class SnapshotBucket(Construct):
             *(s3.LifecycleRule(prefix=start, expiration=Duration.days(days)) for start in expiring),
             s3.LifecycleRule(abort_incomplete_multipart_upload_after=Duration.days(1)),
         ]
+        key = kms.Key(
+            self,
+            "Key",
+            description=f"Snapshots of {Stack.of(self).stack_name}. They are unreadable without it",
+            enable_key_rotation=True,
+            # Even if the update that adds the key rolls back: it may have encrypted snapshots.
+            removal_policy=RemovalPolicy.RETAIN,
+        )
         bucket = s3.Bucket(
             self,
             "Bucket",
-            encryption=s3.BucketEncryption.S3_MANAGED,
+            encryption_key=key,
+            bucket_key_enabled=True,  # S3 then calls KMS less often
             block_public_access=s3.BlockPublicAccess.BLOCK_ALL,
             enforce_ssl=True,
             lifecycle_rules=rules,

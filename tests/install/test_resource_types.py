@@ -32,7 +32,7 @@ NOT_LOOKED_UP = {
     "doctor checks its effect on routes, ports, capacity, permissions or subscriptions": (
         "EC2::NatGateway EC2::Route EC2::SubnetRouteTableAssociation EC2::SecurityGroupIngress "
         "EC2::SecurityGroupEgress ECS::ClusterCapacityProviderAssociations IAM::Policy "
-        "SNS::Subscription"
+        "EC2::VPCEndpoint SNS::Subscription"
     ),
     "it's a setting of another resource, and is recreated with that resource": (
         "Lambda::EventInvokeConfig Lambda::Permission S3::BucketPolicy SNS::TopicPolicy "

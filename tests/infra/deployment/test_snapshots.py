@@ -98,3 +98,47 @@ def test_without_the_schedule_every_snapshot_but_a_final_one_expires() -> None:
     SnapshotBucket(stack := Stack(), 30, daily=False)
     template = Template(assertions.Template.from_stack(stack).to_json() | {"Outputs": {}})
     assert list_expiring_prefixes(template) == ["2", "daily/"]
+
+
+def test_reading_a_snapshot_takes_a_permission_for_a_key_that_is_never_deleted(
+    saving: Template,
+) -> None:
+    (bucket,) = (one for name, one in saving.of("AWS::S3::Bucket").items() if "Snapshot" in name)
+    (rule,) = bucket["BucketEncryption"]["ServerSideEncryptionConfiguration"]
+    key = saving.resources[saving.target(rule["ServerSideEncryptionByDefault"]["KMSMasterKeyID"])]
+    assert (key["Type"], key["DeletionPolicy"]) == ("AWS::KMS::Key", "Retain")
+    # A key policy that names only the account leaves the decision to each principal's own policy.
+    (statement,) = key["Properties"]["KeyPolicy"]["Statement"]
+    assert ":root" in str(statement["Principal"])
+
+
+def test_only_the_functions_that_transfer_snapshots_may_use_the_key_and_only_through_s3(
+    saving: Template,
+) -> None:
+    grants = {
+        state: statement
+        for state in FUNCTIONS
+        for policy in get_role_properties(saving, state)["Policies"]
+        for statement in policy["PolicyDocument"]["Statement"]
+        if "kms:EncryptionContext:aws:s3:arn" in str(statement)
+    }
+    assert set(grants) == {SAVE_SNAPSHOT, RECOVER}
+    for statement in grants.values():
+        assert statement["Action"] == ["kms:Decrypt", "kms:GenerateDataKey"]
+        conditions = statement["Condition"]["StringLike"]
+        assert conditions["kms:ViaService"].startswith("s3.")
+        bucket, objects = map(str, conditions["kms:EncryptionContext:aws:s3:arn"])
+        assert ("SnapshotBucket" in bucket, "/*" in bucket, "/*" in objects) == (True, False, True)
+
+
+def get_role_properties(template: Template, state: str) -> dict:
+    return template.resources[get_function_role(template, state)]["Properties"]
+
+
+def test_every_subnet_behind_a_nat_gateway_reaches_s3_without_it(saving: Template) -> None:
+    routes = saving.of("AWS::EC2::Route").values()
+    behind_nat = [route["RouteTableId"] for route in routes if "NatGatewayId" in route]
+    endpoint = saving.one("AWS::EC2::VPCEndpoint")
+    assert (endpoint["VpcEndpointType"], ".s3" in str(endpoint["ServiceName"])) == ("Gateway", True)
+    assert len(behind_nat) == 3
+    assert endpoint["RouteTableIds"] == behind_nat

@@ -338,7 +338,7 @@ _UPDATERS: dict[str, tuple[str, Updater]] = {
         " ".join([*_FUNCTION_DEFAULTS, "Code", "Handler", "Role", "Runtime"]),
         _update_function,
     ),
-    "AWS::S3::Bucket": ("LifecycleConfiguration", _ignore),
+    "AWS::S3::Bucket": ("BucketEncryption LifecycleConfiguration", _ignore),
     "AWS::Scheduler::Schedule": (
         "Description FlexibleTimeWindow ScheduleExpression ScheduleExpressionTimezone State Target",
         _build_updater("scheduler", "UpdateSchedule", "Name"),

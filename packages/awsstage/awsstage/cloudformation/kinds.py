@@ -331,6 +331,7 @@ NATIVE: dict[str, frozenset[str]] = {
         " SourceSecurityGroupId ToPort",
         "AWS::EC2::Subnet": "AvailabilityZone CidrBlock MapPublicIpOnLaunch Tags VpcId",
         "AWS::EC2::VPC": "CidrBlock EnableDnsHostnames EnableDnsSupport InstanceTenancy Tags",
+        "AWS::EC2::VPCEndpoint": "RouteTableIds ServiceName Tags VpcEndpointType VpcId",
         "AWS::EC2::VPCGatewayAttachment": "InternetGatewayId VpcId",
         "AWS::Events::Rule": "Description EventBusName EventPattern Name State Targets",
         "AWS::IAM::ManagedPolicy": "Description Groups ManagedPolicyName Path PolicyDocument"

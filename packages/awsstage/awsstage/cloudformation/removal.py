@@ -174,6 +174,9 @@ _REMOVALS: dict[str, Removal] = {
         "ec2", "disassociate_route_table", "AssociationId"
     ),
     "AWS::EC2::VPC": _by_id("ec2", "delete_vpc", "VpcId"),
+    "AWS::EC2::VPCEndpoint": lambda world, endpoint, _: world.client("ec2").delete_vpc_endpoints(
+        VpcEndpointIds=[endpoint]
+    ),
     "AWS::EC2::VPCGatewayAttachment": _by_properties(
         "ec2", "detach_internet_gateway", "InternetGatewayId", "VpcId"
     ),

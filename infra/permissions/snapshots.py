@@ -1,0 +1,50 @@
+"""Builds the IAM statements for the snapshot bucket and its KMS key."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any
+
+from aws_cdk import Aws
+
+from quorumshift.domain.snapshots.occasions import RESTORED_FOLDER
+from quorumshift.domain.snapshots.retention import DAILY
+from quorumshift.names import RECOVER
+from quorumshift.states import SAVE_SNAPSHOT
+
+from .grants import Arns, allow
+
+_UPLOAD = ("AbortMultipartUpload", "PutObject")
+
+
+def allow_snapshots(
+    arns: Arns, bucket: str, function: str, *, has_schedule: bool
+) -> Iterator[dict[str, Any]]:
+    """Yield the statements that a Lambda function needs to save or restore snapshots, if any."""
+    if function == SAVE_SNAPSHOT:
+        resources = dict.fromkeys(_UPLOAD, arns.objects(bucket))
+        if has_schedule:
+            resources["ListBucket"] = arns.bucket(bucket)
+            resources["DeleteObject"] = arns.objects(bucket, f"{DAILY}/")
+    elif function == RECOVER:  # it saves the restored data, and can't overwrite the others
+        resources = {"GetObject": arns.objects(bucket), "ListBucket": arns.bucket(bucket)}
+        resources |= dict.fromkeys(_UPLOAD, arns.objects(bucket, f"*/{RESTORED_FOLDER}/"))
+    else:
+        return
+    # If somebody deletes the bucket, another account could make one with the same name.
+    ours = {"StringEquals": {"aws:ResourceAccount": Aws.ACCOUNT_ID}}
+    for verb, resource in resources.items():
+        yield allow(f"s3:{verb}", resource) | {"Condition": ours}
+    # A multipart upload needs both actions (Amazon S3 API Reference, CreateMultipartUpload). The
+    # bucket is named instead of the key, so that an earlier key's snapshots stay readable.
+    yield {
+        "Effect": "Allow",
+        "Action": ["kms:Decrypt", "kms:GenerateDataKey"],
+        "Resource": "*",
+        "Condition": {
+            "StringLike": {
+                "kms:ViaService": "s3.*.amazonaws.com*",
+                "kms:EncryptionContext:aws:s3:arn": [arns.bucket(bucket), arns.objects(bucket)],
+            }
+        },
+    }
