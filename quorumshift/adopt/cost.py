@@ -70,7 +70,8 @@ def _describe_snapshot_cost(configuration: Configuration) -> str:
     """Return a sentence to append. benchmarks/README.md derives the amounts."""
     if not configuration.raft.daily_snapshot_days:
         return ""
-    return " Snapshots add $1 to $30 a month for a database of up to 600 MB."
+    most = 30 if configuration.adopt.vpc else 11  # our VPC reaches S3 without a NAT gateway
+    return f" Snapshots add $2 to ${most} a month for a database of up to 600 MB."
 
 
 def _format_parts(costs: dict[str, float]) -> str:

@@ -50,7 +50,8 @@ def build_restore_steps(service: Service, snapshot: SavedSnapshot) -> tuple[Manu
         )
 
     download = ManualStep(
-        "Download the snapshot. You need s3:GetObject, which the on-call policy doesn't grant.",
+        "Download the snapshot. You need s3:GetObject on the bucket and kms:Decrypt on its key, "
+        "which the on-call policy doesn't grant.",
         (aws_command("s3", "cp", snapshot.location, SNAPSHOT_FILE),),
     )
     if service.configuration.is_blue_green:  # the steps below need a guard

@@ -62,4 +62,4 @@ def test_the_guide_quotes_the_estimate(init):
 
 
 def test_the_estimate_names_the_cost_of_snapshots(init):
-    assert "Snapshots add $1 to $30 a month" in init("--server etcd")
+    assert "Snapshots add $2 to $11 a month" in init("--server etcd")
