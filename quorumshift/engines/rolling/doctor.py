@@ -32,7 +32,7 @@ from quorumshift.doctor.service import read_definition, read_service
 from quorumshift.domain.cluster.observation import ClusterObservation
 from quorumshift.domain.maintenance.plan import DUE, MAX_PLAN_AGE_SECONDS, DuePlan
 from quorumshift.domain.messages.failure import RISK_OF_HOLDS
-from quorumshift.domain.serialization import get_mapping
+from quorumshift.guard.model.services import ServiceState
 from quorumshift.guard.service_requirements import (
     CONTROLLER,
     NETWORK_MODE,
@@ -136,7 +136,8 @@ def check_bad_versions(checks: Checklist, expected: Expected, _: Facts, __: Pend
 def check_circuit_breaker(
     checks: Checklist, expected: Expected, facts: Facts, _: PendingStacks
 ) -> None:
-    """Warn if ECS may roll back an upgrade that has converted a node's volume.
+    """Report that ECS may roll back an upgrade that has converted a node's volume. This fails
+    if every deployment is irreversible, because the guard would refuse them all.
 
     That needs data that outlives a task, on a volume or in an external database, and an upgrade
     that is declared irreversible or converts the data as soon as the new version starts.
@@ -154,14 +155,13 @@ def check_circuit_breaker(
     may_convert_data = settings.irreversible or (
         irreversible_upgrades and irreversible_upgrades.at_first_start
     )
-    configuration = get_mapping(service.described, "deploymentConfiguration")
-    triggers = (get_mapping(configuration, key) for key in ("deploymentCircuitBreaker", "alarms"))
-    rolls_back = any(trigger.get("enable") and trigger.get("rollback") for trigger in triggers)
+    rolls_back = ServiceState(service.described).rolls_back_automatically
     if settings.membership == STATIC and may_convert_data and rolls_back:
-        checks.warn(
+        report = checks.fail if settings.irreversible else checks.warn
+        report(
             "ECS's rollback",
-            "after an irreversible upgrade, an automatic ECS rollback may start the old version "
-            "on data that the new version has converted",
+            "the guard refuses irreversible upgrades, because an automatic ECS rollback could "
+            "start the old version on data that the new version has converted",
             "set rollback to false in the service's circuit breaker and deployment alarms",
         )
 

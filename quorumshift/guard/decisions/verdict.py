@@ -34,6 +34,7 @@ from quorumshift.domain.rules import Rule
 from quorumshift.domain.text import and_list, comma_list
 from quorumshift.domain.upgrades import compare_releases
 from quorumshift.guard.decisions.availability import find_static_outage
+from quorumshift.guard.decisions.change.irreversible import why_ecs_could_undo_conversion
 from quorumshift.guard.decisions.copies import get_valid_comparison
 from quorumshift.guard.decisions.node_history import (
     list_cluster_alarms,
@@ -139,6 +140,14 @@ def _find_version_faults(
         )
     if record.unguardable_reason:
         yield build_fault("DeploymentRefused", record.unguardable_reason)
+    context = settings.build_transition_context(observation.services, observation.at)
+    if why := why_ecs_could_undo_conversion(record, context):
+        yield build_fault(
+            "DeploymentRefused",
+            why,
+            "Set rollback to false in the circuit breaker and the deployment alarms of every "
+            "service, and deploy again.",
+        )
     if record.repeats:
         yield build_fault(
             HELD,

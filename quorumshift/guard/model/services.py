@@ -109,6 +109,13 @@ class ServiceState:
         """The service's desired count."""
         return int(self.described["desiredCount"])
 
+    @property
+    def rolls_back_automatically(self) -> bool:
+        """Whether ECS's circuit breaker or deployment alarms would roll a deployment back."""
+        configuration = self.described.get("deploymentConfiguration") or {}
+        triggers = (configuration.get(key) or {} for key in ("deploymentCircuitBreaker", "alarms"))
+        return any(trigger.get("enable") and trigger.get("rollback") for trigger in triggers)
+
     @cached_property
     def wanted_tasks(self) -> tuple[ListedTask, ...]:
         """The tasks that haven't been told to stop."""

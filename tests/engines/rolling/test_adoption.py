@@ -336,7 +336,7 @@ def test_static_member_list_in_a_shared_service_is_flagged_unless_declared_manag
 
 
 @pytest.mark.parametrize("trigger", ["deploymentCircuitBreaker", "alarms"])
-def test_doctor_warns_if_ecs_would_roll_back_an_irreversible_upgrade(file, trigger):
+def test_doctor_fails_if_ecs_would_roll_back_an_irreversible_upgrade(file, trigger):
     def warned():
         return [name for name in account.doctor(file) if "ECS's rollback" in name]
 
@@ -349,3 +349,4 @@ def test_doctor_warns_if_ecs_would_roll_back_an_irreversible_upgrade(file, trigg
     assert warned() == []
     file.write_text(file.read_text().replace("[deployment]", "[deployment]\nirreversible = true"))
     assert warned() == ["deployment/ECS's rollback (db-2)"]
+    assert set(warned()) <= set(find_failed_checks(account.doctor(file)))

@@ -225,6 +225,37 @@ def test_irreversible_upgrade_is_not_rolled_back_once_it_has_opened_a_volume(clu
     assert list_voter_digests(cli) == [fix] * 3
 
 
+@pytest.mark.parametrize(
+    ("shape", "subject"),
+    [("static,outside,one-way", "rolled back"), ("static,outside,one-way,older", "held")],
+)
+def test_irreversible_upgrade_is_refused_while_ecs_could_roll_it_back(cluster, shape, subject):
+    cli = cluster(shape, "breaker@0")
+    old = list_voters(cli)
+    cli.somebody_deploys()
+    cli.until_ended()
+    assert "Set rollback to false in the circuit breaker" in cli.message(subject)
+    assert list_voters(cli) == old
+    assert all(task.locked(cli.world.hub.now) for task in old)
+    cli.world.service.breaker = False  # as the message advises
+    new = push_and_deploy(cli, "again")
+    assert list_voter_digests(cli) == [new] * 3
+
+
+def test_circuit_breaker_does_not_block_the_fix_for_a_converted_volume(cluster):
+    cli = cluster("static,outside,one-way", "bad:alarm@0")
+    push_and_deploy(cli, "one")
+    cli.world.service.breaker = True
+    fix = push_and_deploy(cli, "fix")
+    assert list_voter_digests(cli) == [fix] * 3
+
+
+def test_circuit_breaker_does_not_block_a_reversible_deployment(cluster):
+    cli = cluster("static,outside", "breaker@0")
+    new = push_and_deploy(cli, "one")
+    assert list_voter_digests(cli) == [new] * 3
+
+
 def test_irreversible_upgrade_that_never_started_is_rolled_back(cluster):
     cli = cluster("static,outside,one-way")
     cli.world.aws.source.deleted.add(

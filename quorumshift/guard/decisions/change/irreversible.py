@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from quorumshift.domain.text import and_list
 from quorumshift.domain.upgrades import IrreversibleUpgrades
 from quorumshift.guard.model.events import TransitionContext
 from quorumshift.guard.model.record import DeploymentRecord
@@ -51,6 +52,23 @@ def find_converted_service(record: DeploymentRecord, context: TransitionContext)
         if converts_data_on_start(record, service, context) and _is_starting(service)
     )
     return record.converted or next(starting, "")
+
+
+def why_ecs_could_undo_conversion(record: DeploymentRecord, context: TransitionContext) -> str:
+    """Return how ECS could start the old version on converted data, or an empty string.
+
+    Every service counts, even one that hasn't been updated yet, because stopping halfway would
+    leave two versions. Once data is converted, only going forward is safe, so nothing is refused.
+    """
+    services = context.services
+    names = [service.name for service in services if service.rolls_back_automatically]
+    converts = any(converts_data_on_start(record, service, context) for service in services)
+    if not (names and converts) or record.rolls_back or find_converted_service(record, context):
+        return ""
+    return (
+        f"this upgrade is irreversible, and if it failed, ECS would roll back {and_list(names)} "
+        "and start the old version on data that the new version has converted"
+    )
 
 
 def _is_starting(service: ServiceState) -> bool:
