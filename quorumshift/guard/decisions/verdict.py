@@ -142,12 +142,7 @@ def _find_version_faults(
         yield build_fault("DeploymentRefused", record.unguardable_reason)
     context = settings.build_transition_context(observation.services, observation.at)
     if why := why_ecs_could_undo_conversion(record, context):
-        yield build_fault(
-            "DeploymentRefused",
-            why,
-            "Set rollback to false in the circuit breaker and the deployment alarms of every "
-            "service, and deploy again.",
-        )
+        yield build_fault("DeploymentRefused", why)
     if record.repeats:
         yield build_fault(
             HELD,

@@ -67,7 +67,8 @@ def why_ecs_could_undo_conversion(record: DeploymentRecord, context: TransitionC
         return ""
     return (
         f"this upgrade is irreversible, and if it failed, ECS would roll back {and_list(names)} "
-        "and start the old version on data that the new version has converted"
+        "and start the old version on data that the new version has converted. Set rollback to "
+        "false in the circuit breaker and the deployment alarms of every service, and deploy again"
     )
 
 
