@@ -69,7 +69,7 @@ from_maven() { # NAME VERSION...
     done
 }
 
-# Downloads a single artifact, and unpacks it if TYPE is tar.gz instead of jar.
+# Downloads a single artifact, and unpacks it if TYPE is tar.gz or zip instead of jar.
 maven_artifact() { # NAME GROUP:ARTIFACT TYPE VERSION...
     local name=$1 artifact=$2 type=$3 version install_dir
     shift 3
@@ -83,6 +83,10 @@ maven_artifact() { # NAME GROUP:ARTIFACT TYPE VERSION...
         if [ "$type" = tar.gz ]; then
             tar -xf "$install_dir.partial"/*.tar.gz -C "$install_dir.partial" --strip-components 1 --no-same-owner
             rm "$install_dir.partial"/*.tar.gz
+        elif [ "$type" = zip ]; then
+            unzip -q "$install_dir.partial"/*.zip -d "$install_dir.unzipped"
+            mv "$install_dir.unzipped"/*/* "$install_dir.partial"
+            rm -r "$install_dir.partial"/*.zip "$install_dir.unzipped"
         fi
         mv "$install_dir.partial" "$install_dir"
     done
@@ -174,7 +178,7 @@ build_etcd() { # MINOR
 }
 
 [ $# -gt 0 ] || set -- etcd-3.5 etcd-3.6 etcd-3.7 zookeeper nats consul nomad vault rabbitmq opensearch \
-    kafka patroni valkey mongodb hazelcast keycloak
+    elasticsearch kafka patroni valkey mongodb hazelcast keycloak
 for requested in "$@"; do
     case $requested in
     zookeeper)
@@ -196,6 +200,11 @@ for requested in "$@"; do
     opensearch)
         extra_package=openjdk=21 from_conda opensearch 2.19.1 # 2.19 doesn't start on newer Java
         from_conda opensearch 3.5.0
+        ;;
+    elasticsearch)
+        ensure_java
+        command -v unzip >/dev/null || apt_install unzip
+        maven_artifact elasticsearch org.elasticsearch.distribution.integ-test-zip:elasticsearch zip 8.19.21
         ;;
     kafka)
         ensure_java

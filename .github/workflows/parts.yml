@@ -31,6 +31,7 @@ jobs:
           - vault
           - rabbitmq
           - opensearch
+          - elasticsearch
           - kafka
           - patroni
           - valkey

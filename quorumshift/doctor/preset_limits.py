@@ -2,7 +2,6 @@
 
 EXPERIMENTAL = (
     "cockroachdb",
-    "elasticsearch",
     "kafka",
     "qdrant",
     "rqlite",

@@ -48,6 +48,7 @@ def load_situations(preset):
     """Return situation → request → response. OpenSearch stands in for Elasticsearch."""
     if preset == "elasticsearch":
         recorded = (RESPONSES / "opensearch.toml").read_text()
+        recorded = recorded.replace('\n"/" =', '\n"/_cluster/state/version?local=true" =')
         return tomllib.loads(recorded.replace("cluster_manager", "master"))
     return tomllib.loads((RESPONSES / f"{preset}.toml").read_text())
 

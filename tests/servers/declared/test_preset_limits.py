@@ -24,7 +24,10 @@ from tests.servers.declared.sample_services import (
 pytestmark = pytest.mark.extended
 
 __all__ = ["file"]
-TESTED = ("hazelcast", "keycloak", "mongodb", "opensearch", "rabbitmq", "redis", "valkey")
+TESTED = (
+    *("elasticsearch", "hazelcast", "keycloak", "mongodb"),
+    *("opensearch", "rabbitmq", "redis", "valkey"),
+)
 
 
 def make_account(image, port, command="", **variables):

@@ -43,7 +43,8 @@ def test_preset_loads_and_is_labelled_as_untested_if_no_real_server_test_covers_
     settings = Settings.unprovisioned(load(file))
     assert Settings.read(settings.environment()) == settings
     # NAMES and SERVERS list the real servers that the rehearsal tests run.
-    untested = name not in (*NAMES, *SERVERS, "hazelcast", "keycloak", "redis", "other")
+    tested_otherwise = ("elasticsearch", "hazelcast", "keycloak", "redis")
+    untested = name not in (*NAMES, *SERVERS, *tested_otherwise, "other")
     assert (presets.UNTESTED in file.read_text()) == untested
     assert ("not been tested against" in capsys.readouterr().err) == untested
     rows = (ROOT / "README.md").read_text().lower().splitlines()
