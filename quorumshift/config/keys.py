@@ -124,6 +124,19 @@ class Layout(NamedTuple):
     share that listener, so these names identify the service's rules."""
 
 
+class SecureSetup(NamedTuple):
+    """How a server uses the secrets that ``raft.secure`` creates."""
+
+    variables: tuple[str, ...] = ()
+    """The variables in ``config.secure`` that its tasks get."""
+    has_tls: bool = True
+    contents: str = ""
+    """What an application needs from the client secret, as a phrase."""
+    commands: tuple[str, ...] = ()
+    """Shell commands that connect, given that secret's JSON in ``$secret``. ``{endpoint}`` stands
+    for the clients' address."""
+
+
 class ConfigExtension(NamedTuple):
     """What a server kind or an engine adds to the configuration. Keys are ``table.key``."""
 
@@ -151,6 +164,8 @@ class ConfigExtension(NamedTuple):
     snapshots_need_setup: bool = False
     """Whether snapshots fail until the server is configured for them, so that ``init`` can't turn
     them on for a running service."""
+    secure: SecureSetup = SecureSetup()
+    """What ``raft.secure`` gives this server, if ``exclusive`` lists that key."""
 
 
 class UnsetList(tuple[str, ...]):
