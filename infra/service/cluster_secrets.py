@@ -1,7 +1,7 @@
 """Creates the two secrets of a service that has ``raft.secure``, and the function that fills them.
 
-The secrets are deleted with the stack. No snapshot depends on them, because the launcher gives a
-restored cluster the passwords that are current.
+The secrets are deleted with the stack. No snapshot depends on them: etcd's launcher gives a
+restored cluster the current passwords, and ZooKeeper's super user needs no ACL.
 """
 
 from __future__ import annotations
@@ -78,6 +78,7 @@ class ClusterSecrets(Construct):
             variable: ecs.Secret.from_secrets_manager(secret, key)
             for secret, keys in ((admin, ADMIN_VARIABLES), (self.client, CLIENT_VARIABLES))
             for variable, key in keys.items()
+            if variable in secure.setup.variables
         }
 
     def _create_empty_secret(

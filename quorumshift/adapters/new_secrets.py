@@ -29,7 +29,7 @@ _SIGNS_CERTIFICATES = x509.KeyUsage(
 
 def build_admin_secret() -> dict[str, str]:
     """Return the value of the secret that only the tasks, the functions and administrators read."""
-    certificate, key = create_authority("quorumshift etcd CA")
+    certificate, key = create_authority("quorumshift CA")
     return {
         "ca": certificate,
         "ca_key": key,

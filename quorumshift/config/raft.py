@@ -88,9 +88,10 @@ class Raft:
     """Set this to ``true`` if your image starts etcd or ZooKeeper through quorumshift's
     launcher. You can turn it on later."""
     secure: bool = keyword(False, effect=FIXED)
-    """Gives a new etcd service TLS and logins. The stack creates the certificate authority and the
-    passwords, and puts what an application needs in one secret. It requires ``launcher``. See
-    docs/servers/etcd.md."""
+    """Gives a new service TLS and logins with etcd, TLS with Vault, or working ACLs with ZooKeeper.
+    The stack creates the certificate authority and the passwords, and puts what an application
+    needs in one secret. Except with Vault, it requires ``launcher``. See
+    docs/guides/credentials.md."""
     grpc: bool = key(False, effect=CHECKED)
     """Connects to etcd over gRPC instead of through its JSON gateway. See docs/servers/etcd.md."""
     max_learners: int = key(1, effect=SAFE, least=1, most=99)

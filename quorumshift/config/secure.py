@@ -5,7 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from quorumshift.domain.deleted_resources import SECURE_SECRETS
+from quorumshift.config import choices
+from quorumshift.config.keys import TLS_OFF, SecureSetup
 
 if TYPE_CHECKING:
     from quorumshift.config.configuration import Configuration
@@ -21,8 +22,10 @@ CLIENT_VARIABLES = {
     "QUORUMSHIFT_CLIENT_USER": "username",
     "QUORUMSHIFT_CLIENT_PASSWORD": "password",
 }
-"""The launcher's variables, and the keys of the two secrets that they come from."""
-_ADMIN_SECRET, _CLIENT_SECRET = SECURE_SECRETS
+"""The tasks' variables, and the keys of the two secrets that they come from."""
+PRINT_LOGIN = """$(printf %s "$secret" | jq -r '.username + ":" + .password')"""
+"""A shell expression for ``USER:PASSWORD``, in a server's ``SecureSetup.commands``."""
+UNSUPPORTED = "quorumshift creates certificates and logins only for etcd, Vault and ZooKeeper"
 _KEY = "raft.secure"
 _OWN_CREDENTIALS = "To manage TLS and users yourself, remove raft.secure instead"
 
@@ -34,35 +37,38 @@ class SecureNames:
     configuration: Configuration
 
     @property
+    def setup(self) -> SecureSetup:
+        return choices.kind_rules(self.configuration.raft.dialect).own_keys.secure
+
+    @property
     def admin_secret(self) -> str:
-        return self.configuration.names.secret(_ADMIN_SECRET)
+        return self.configuration.names.secret(f"{self.configuration.raft.dialect}-admin")
 
     @property
     def client_secret(self) -> str:
-        return self.configuration.names.secret(_CLIENT_SECRET)
+        return self.configuration.names.secret(f"{self.configuration.raft.dialect}-client")
 
     @property
     def endpoint(self) -> str:
-        return f"https://{self.configuration.peers_name}:{self.configuration.service.port}"
+        scheme = "https://" if self.setup.has_tls else ""
+        return f"{scheme}{self.configuration.peers_name}:{self.configuration.service.port}"
 
 
-def check(configuration: Configuration, source: ConfigSource) -> None:
+def check(configuration: Configuration, source: ConfigSource, *, needs_launcher: bool) -> None:
     """Raise ``InvalidConfiguration`` if the service can't have ``raft.secure``."""
     raft, service, adopt = configuration.raft, configuration.service, configuration.adopt
     if not raft.secure:
         return
-    if not raft.launcher:
+    if needs_launcher and not raft.launcher:
         source.refuse(
             _KEY, "requires raft.launcher = true, because the launcher sets up the logins"
         )
     if adopt.service:
         source.refuse(_KEY, "applies only to a new service, so it can't be used with adopt.service")
-    if service.port == raft.port:
-        source.refuse(
-            "service.port",
-            f"must differ from raft.port (both are {raft.port}) with {_KEY}, because only the "
-            "launcher keeps clients out until authentication is on. Use 23790",
-        )
+    if not (needs_launcher or configuration.peers_name):  # the launcher has its own check
+        source.refuse(_KEY, "requires discovery.cloud_map, whose name is in the certificates")
+    if raft.tls != TLS_OFF and not SecureNames(configuration).setup.has_tls:
+        source.refuse("raft.tls", f"can't be used with {_KEY} for this server. {_OWN_CREDENTIALS}")
     if configuration.load_balancer.grpc:
         source.refuse(
             "load_balancer.grpc",

@@ -10,7 +10,11 @@ _REPLACE_SECRET = (
     "value"
 )
 REBUILD = f"reinstall the service and restore its data (see {_MANUAL})"
-SECURE_SECRETS = ("etcd-admin", "etcd-client")
+SECURE_SECRETS = tuple(
+    f"{server}-{reader}"
+    for server in ("etcd", "vault", "zookeeper")
+    for reader in ("admin", "client")
+)
 """The names of the secrets of ``raft.secure``, after the service's prefix."""
 
 

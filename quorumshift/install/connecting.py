@@ -19,13 +19,10 @@ def describe_connection(configuration: Configuration, account: Account) -> list[
     )
     commands = (
         f"secret=$({read})",
-        'printf %s "$secret" | jq -r .ca > etcd-ca.pem',
-        f"export ETCDCTL_ENDPOINTS={names.endpoint} ETCDCTL_CACERT=etcd-ca.pem",
-        """export ETCDCTL_USER="$(printf %s "$secret" | jq -r '.username + ":" + .password')\"""",
-        "etcdctl put greeting hello",
+        *(command.format(endpoint=names.endpoint) for command in names.setup.commands),
     )
     sentence = (
-        f"The secret {names.client_secret} has the endpoint, the CA certificate and the login for "
-        "your applications. To connect from a host that is allowed in, run:"
+        f"The secret {names.client_secret} has {names.setup.contents} for your applications. To "
+        "connect from a host that is allowed in, run:"
     )
     return [sentence, *(f"  {command}" for command in commands)]

@@ -4,7 +4,8 @@ import pytest
 
 from quorumshift import starter
 from quorumshift.config import load
-from quorumshift.config.secure import ADMIN_VARIABLES, CLIENT_VARIABLES
+from quorumshift.config.secure import ADMIN_VARIABLES, CLIENT_VARIABLES, SecureNames
+from quorumshift.domain.deleted_resources import REBUILD, advise_on_deleted_secret
 from quorumshift.domain.errors import InvalidConfiguration
 from quorumshift.launcher.task import CA, CA_KEY
 from quorumshift.servers.etcd.launcher import security
@@ -44,3 +45,22 @@ def test_the_stack_sets_the_variables_that_the_launcher_reads():
     variables = ADMIN_VARIABLES | CLIENT_VARIABLES
     assert security.read_secrets(variables) is not None
     assert CA_KEY in variables
+
+
+@pytest.mark.parametrize(
+    ("server", "tls", "endpoint"),
+    [
+        ("vault", "verify-full", "https://orders.orders.internal:8200"),
+        ("zookeeper", "off", "orders.orders.internal:2181"),
+    ],
+)
+def test_other_starters_get_secrets_of_their_own(tmp_path, server, tls, endpoint):
+    file = tmp_path / starter.CONFIGURATION
+    file.write_bytes(starter.build_files(server, "orders")[file.name])
+    configuration = load(file)
+    names = SecureNames(configuration)
+    assert (configuration.nodes_tls, names.endpoint) == (tls, endpoint)
+    assert configuration.nodes_secret == f"orders/{server}-admin"
+    assert advise_on_deleted_secret(names.client_secret) == REBUILD
+    with pytest.raises(InvalidConfiguration, match=r"requires discovery\.cloud_map"):
+        load(file, {"discovery.cloud_map": ""})

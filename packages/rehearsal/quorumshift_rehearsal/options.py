@@ -201,7 +201,11 @@ class Options:
         if original.notifications.slack_secret:
             # Nothing leaves the machine.
             overrides["notifications.slack_secret"] = ""
-        overrides |= build_security_overrides(original, runs_launcher=self.program.launcher)
+        overrides |= build_security_overrides(
+            original,
+            runs_launcher=self.program.launcher,
+            runs_starter=bool(self.program.server) and not self.uses_existing_services,
+        )
         if self.fault and self.fault.action in SPOT_INTERRUPTIONS:
             overrides |= ON_SPOT
         if self.fault and self.fault.action is Action.WITHOUT_FUNCTIONS:

@@ -1,7 +1,7 @@
 """Decides how much of a configuration's TLS and logins a rehearsal runs, and sets that up.
 
-Only etcd's launcher has them here. With ``raft.secure``, the stack creates the secrets as on AWS.
-A team's own certificate authority (CA) is replaced with a new one, and its users are unknown.
+With ``raft.secure``, the stack creates the secrets as on AWS. Otherwise, only etcd's launcher has
+them: a team's own certificate authority (CA) is replaced with a new one, and its users are unknown.
 """
 
 from __future__ import annotations
@@ -38,12 +38,17 @@ def find_openssl() -> str:
     return program if major and int(major[1]) >= _MIN_OPENSSL else ""
 
 
-def build_security_overrides(original: Configuration, *, runs_launcher: bool) -> dict[str, Any]:
-    """Return the overrides for the TLS and the logins that can't run as they're configured."""
+def build_security_overrides(
+    original: Configuration, *, runs_launcher: bool, runs_starter: bool
+) -> dict[str, Any]:
+    """Return the overrides for the TLS and the logins that can't run as they're configured. The
+    tasks run etcd's launcher, another server's starter, or neither."""
     raft = original.raft
     can_use_tls = runs_launcher and bool(find_openssl())
     if raft.secure:
-        return {} if can_use_tls else {"raft.secure": False, "raft.tls": TLS_OFF}
+        lacks_openssl = original.nodes_tls != TLS_OFF and not find_openssl()
+        is_supported = (runs_launcher or runs_starter) and not lacks_openssl
+        return {} if is_supported else {"raft.secure": False, "raft.tls": TLS_OFF}
     if can_use_tls and raft.tls != TLS_OFF and CA in original.adopt.secrets:
         secrets = {CA: f"{_OWN_CA_SECRET}#ca", CA_KEY: f"{_OWN_CA_SECRET}#ca_key"}
         return {"adopt.secrets": secrets, "raft.secret": _OWN_CA_SECRET, "raft.tls_name": ""}
@@ -100,6 +105,7 @@ def describe_left_out(original: Configuration, effective: Configuration) -> str:
         "the load balancer's HTTPS": original.load_balancer.certificate,
     }
     text = and_list([name for name, missing in is_missing.items() if missing] or [""])
-    if original.raft.launcher and is_missing["the nodes' TLS"] and not find_openssl():
+    issues_certificates = original.raft.launcher or original.raft.secure
+    if issues_certificates and is_missing["the nodes' TLS"] and not find_openssl():
         text += f" (the launcher's TLS needs OpenSSL {_MIN_OPENSSL} on your PATH)"
     return text

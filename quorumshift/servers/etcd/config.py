@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from quorumshift.config import secure
-from quorumshift.config.keys import ConfigExtension
+from quorumshift.config.keys import ConfigExtension, SecureSetup
 
 if TYPE_CHECKING:
     from quorumshift.config.configuration import Configuration
@@ -20,7 +20,13 @@ def _check_launcher(configuration: Configuration, source: ConfigSource) -> None:
     use."""
     raft = configuration.raft
     key = "raft.launcher"
-    secure.check(configuration, source)
+    secure.check(configuration, source, needs_launcher=True)
+    if raft.secure and configuration.service.port == raft.port:
+        source.refuse(
+            "service.port",
+            f"must differ from raft.port (both are {raft.port}) with raft.secure, because only the "
+            "launcher keeps clients out until authentication is on. Use 23790",
+        )
     if not raft.launcher:
         return
     # An adopted ECS service (``adopt.service``) already exists, with its own service discovery.
@@ -51,7 +57,7 @@ KEYS = ConfigExtension(
     exclusive={
         "raft.launcher": "the launcher only supports etcd and ZooKeeper",
         "raft.snapshot_days": "this dialect does not support snapshots",
-        "raft.secure": "quorumshift creates certificates and logins only for etcd",
+        "raft.secure": secure.UNSUPPORTED,
         "raft.grpc": "the other dialects support only one protocol",
         "raft.max_learners": "this setting is specific to etcd",
         "raft.tls": "this dialect does not support TLS",
@@ -59,6 +65,16 @@ KEYS = ConfigExtension(
     },
     defaults={"raft.port": ETCD_PORT, "raft.peer_port": ETCD_PEER_PORT},
     check=_check_launcher,
+    secure=SecureSetup(
+        variables=(*secure.ADMIN_VARIABLES, *secure.CLIENT_VARIABLES),
+        contents="the endpoint, the CA certificate and the login",
+        commands=(
+            'printf %s "$secret" | jq -r .ca > etcd-ca.pem',
+            "export ETCDCTL_ENDPOINTS={endpoint} ETCDCTL_CACERT=etcd-ca.pem",
+            f'export ETCDCTL_USER="{secure.PRINT_LOGIN}"',
+            "etcdctl put greeting hello",
+        ),
+    ),
     # These aren't secrets: one seeds the cluster's ID, and the other selects a type of token.
     plain_variables=("ETCD_INITIAL_CLUSTER_TOKEN", "ETCD_AUTH_TOKEN"),
 )

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from functools import partial
 from typing import TYPE_CHECKING
 
-from quorumshift.config.keys import CHECKED, ConfigExtension, key
+from quorumshift.config import secure
+from quorumshift.config.keys import CHECKED, ConfigExtension, SecureSetup, key
 
 if TYPE_CHECKING:
     from quorumshift.config.raft import Raft
@@ -53,10 +55,21 @@ KEYS = ConfigExtension(
     # This dialect accepts these keys. Each text is the error for a dialect that doesn't.
     exclusive={
         "raft.snapshot_days": "this dialect does not support snapshots",
+        "raft.secure": secure.UNSUPPORTED,
         "raft.tls": "this dialect does not support TLS",
         "raft.secret": "this dialect does not use credentials",
     },
     defaults={"raft.port": API_PORT, "raft.peer_port": CLUSTER_PORT},
+    check=partial(secure.check, needs_launcher=False),
     check_readable=_check_login,
+    secure=SecureSetup(
+        variables=("QUORUMSHIFT_TLS_CA", "QUORUMSHIFT_TLS_CA_KEY"),
+        contents="the endpoint and the CA certificate",
+        commands=(
+            'printf %s "$secret" | jq -r .ca > vault-ca.pem',
+            "export VAULT_ADDR={endpoint} VAULT_CACERT=vault-ca.pem",
+            "vault status",
+        ),
+    ),
     drafted=('secret = "NAME/guard" # JSON with a token; or set raft.vault.role instead',),
 )

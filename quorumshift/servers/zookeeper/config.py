@@ -5,7 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from quorumshift.config.keys import SAFE, STATIC, ConfigExtension, key
+from quorumshift.config import secure
+from quorumshift.config.keys import SAFE, STATIC, ConfigExtension, SecureSetup, key
 
 if TYPE_CHECKING:
     from quorumshift.config.configuration import Configuration
@@ -36,11 +37,18 @@ def _check_configuration(configuration: Configuration, source: ConfigSource) -> 
             'only shift HTTP traffic. Set deployment.engine = "rolling"',
         )
     skips_acls = "skipACL=yes" in configuration.service.environment.get("ZOO_CFG_EXTRA", "").split()
-    if raft.snapshot_days and not (raft.secret or skips_acls):
+    secure.check(configuration, source, needs_launcher=True)
+    if raft.secure and skips_acls:
+        source.refuse(
+            "service.environment.ZOO_CFG_EXTRA",
+            "has skipACL=yes, which would make ZooKeeper ignore every ACL despite raft.secure. "
+            "Remove that option",
+        )
+    if raft.snapshot_days and not (configuration.nodes_secret or skips_acls):
         source.refuse(
             "raft.snapshot_days",
-            "requires raft.secret, because ZooKeeper only sends snapshots to an authenticated "
-            f"user ({PAGE})",
+            "requires raft.secure or raft.secret, because ZooKeeper only sends snapshots to an "
+            f"authenticated user ({PAGE})",
         )
     if not raft.launcher:
         if configuration.membership != STATIC:
@@ -71,11 +79,23 @@ KEYS = ConfigExtension(
     exclusive={
         "raft.snapshot_days": "this dialect does not support snapshots",
         "raft.launcher": "the launcher only supports etcd and ZooKeeper",
+        "raft.secure": secure.UNSUPPORTED,
         "raft.tls": "this dialect does not support TLS",
         "raft.secret": "this dialect does not use credentials",
     },
     defaults={"raft.port": CLIENT_PORT, "raft.peer_port": PEER_PORT},
     check=_check_configuration,
+    secure=SecureSetup(
+        variables=("QUORUMSHIFT_ROOT_PASSWORD",),
+        has_tls=False,
+        contents="the endpoint and a login to use in ACLs",
+        commands=(
+            f'login="{secure.PRINT_LOGIN}"',
+            "create='create /greeting hello auth::cdrwa'",
+            r"""printf '%s\n' "addauth digest $login" "$create" quit |""",
+            "  zkCli.sh -server {endpoint}",
+        ),
+    ),
     drafted_if_managed=(
         f"launcher = true # TO DO: a shared service needs the launcher in its image ({PAGE})",
         "bootstrap_port = 2381",

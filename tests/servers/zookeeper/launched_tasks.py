@@ -1,10 +1,24 @@
 """Runs real ZooKeeper servers through the launcher, as ECS tasks would."""
 
+import tomllib
+
 from quorumshift import starter
+from quorumshift.adapters.access import NodeCredentials
+from quorumshift.adapters.new_secrets import build_admin_secret
+from quorumshift.config.secure import ADMIN_VARIABLES
+from quorumshift.servers.zookeeper.config import KEYS
 from tests.launcher.tasks import PYTHON, LauncherFleet
 from tests.rehearsal.fleet import until
 from tests.servers.bench import find_agreed_leader
 from tests.servers.zookeeper.cluster import PATH, PORT, SMALL_JVM_ENVIRONMENT
+
+_SECRET = build_admin_secret()
+_STARTER = tomllib.loads(starter.build_files("zookeeper", "zk")[starter.CONFIGURATION].decode())
+ROOT = NodeCredentials(username=_SECRET["username"], password=_SECRET["password"])
+STARTER_VARIABLES = _STARTER["service"]["environment"] | {
+    variable: _SECRET[ADMIN_VARIABLES[variable]] for variable in KEYS.secure.variables
+}
+"""What the stack gives a task of the starter."""
 
 
 class ZooKeeperTasks(LauncherFleet):

@@ -47,7 +47,8 @@ def test_container_check_reports_risky_versions_ids_server_lists_and_health_chec
     ("old", "new", "why"),
     [
         ('engine = "rolling"', 'engine = "ecs"', 'blue/green.*engine = "rolling"'),
-        ("launcher = true", "", "launcher assigns each new task its myid"),
+        ("launcher = true", "", "requires raft.launcher"),
+        ("launcher = true\nsecure = true", "secret = 'a'", "assigns each new task its myid"),
         ('cloud_map = "zk.internal"', "", "requires discovery.cloud_map"),
         ("bootstrap_port = 2381", "", "requires raft.bootstrap_port"),
         (
@@ -55,7 +56,9 @@ def test_container_check_reports_risky_versions_ids_server_lists_and_health_chec
             "launcher = true\nrecovery_port = 2381",
             "raft.recovery_port to be unset",
         ),
-        ("skipACL=yes ", "", "to an authenticated user"),
+        ("secure = true", "", "to an authenticated user"),
+        ('EXTRA = "', 'EXTRA = "skipACL=yes ', "ignore every ACL"),
+        ("secure = true", 'secure = true\ntls = "verify-full"', "remove raft.secure instead"),
     ],
 )
 def test_settings_that_zookeeper_cannot_support_are_rejected(tmp_path, old, new, why):

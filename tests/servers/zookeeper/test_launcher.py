@@ -9,10 +9,12 @@ import base64
 import contextlib
 import hashlib
 import os
+import subprocess
 
 import pytest
 import trustme
-from kazoo.protocol.serialization import SetACL
+from kazoo.exceptions import NoAuthError
+from kazoo.protocol.serialization import GetData, SetACL
 from kazoo.security import make_acl, make_digest_acl
 
 from quorumshift.adapters.access import Access, NodeCredentials
@@ -20,12 +22,18 @@ from quorumshift.adapters.connection import Deadline
 from quorumshift.domain.errors import ChangeRefused, Transient
 from quorumshift.launcher.task import CA, CA_KEY, LaunchError
 from quorumshift.servers.zookeeper.client import ZooKeeperClient
+from quorumshift.servers.zookeeper.config import KEYS
 from quorumshift.servers.zookeeper.control import ZooKeeperRaft
 from quorumshift.servers.zookeeper.launcher.member import MemberList, read_options
 from tests.rehearsal.fleet import post_to_control_port, until
 from tests.servers.bench import get_ids_by_address
-from tests.servers.zookeeper.cluster import PORT, build_class_path_environment, needs_zookeeper
-from tests.servers.zookeeper.launched_tasks import ZooKeeperTasks
+from tests.servers.zookeeper.cluster import (
+    PATH,
+    PORT,
+    build_class_path_environment,
+    needs_zookeeper,
+)
+from tests.servers.zookeeper.launched_tasks import ROOT, STARTER_VARIABLES, ZooKeeperTasks
 
 pytestmark = pytest.mark.extended
 
@@ -133,3 +141,29 @@ def test_task_counts_as_admitted_only_if_its_exact_address_is_listed_as_an_obser
         1, {"1": "10.0.0.1:1:2:participant;2181", "2": "10.0.0.22:1:2:observer;2181"}
     )
     assert [listing.admits(f"10.0.0.{last}") for last in (1, 2, 22)] == [False, False, True]
+
+
+@needs_zookeeper
+@pytest.mark.slow
+def test_the_starter_enforces_acls_and_its_members_can_still_be_changed(tasks):
+    variables = STARTER_VARIABLES | {"ZOO_ADMINSERVER_ENABLED": "false"}  # Debian's lacks a jar
+    root = ZooKeeperClient(PORT, Access(lambda: ROOT))
+    raft = ZooKeeperRaft(root)
+    via = tasks.found(raft, **variables)
+    printed_by_install = "\n".join(KEYS.secure.commands).format(endpoint=f"{via[0]}:{PORT}")
+    secret = '{"username": "app", "password": "generated"}'
+    subprocess.run(
+        ["sh", "-c", printed_by_install], env={"PATH": PATH, "secret": secret}, check=True
+    )
+
+    with root.session(via[0], Deadline(30)) as session:
+        assert session.call(GetData("/greeting", None))[0] == b"hello"
+    anonymous = ZooKeeperClient(PORT).session(via[0], Deadline(30))
+    with pytest.raises(NoAuthError), anonymous as session:
+        session.call(GetData("/greeting", None))
+    raft.remove(join_as_voter(raft, tasks.start(**variables), via), via)
+
+
+def test_a_second_super_user_is_refused():
+    with pytest.raises(LaunchError, match="only one super user"):
+        read_options([], STARTER_VARIABLES | {"ZOO_SUPER_DIGEST": "super:abc"})

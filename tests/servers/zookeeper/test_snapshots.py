@@ -6,7 +6,6 @@ snapshot API. Without an argument, it selects the older, installed version.
 
 import contextlib
 import subprocess
-import tomllib
 from dataclasses import replace
 
 import pytest
@@ -14,7 +13,6 @@ import trustme
 from kazoo.protocol.serialization import Create, GetData, SetACL
 from kazoo.security import OPEN_ACL_UNSAFE, make_digest_acl
 
-from quorumshift import starter
 from quorumshift.adapters import http
 from quorumshift.adapters.access import Access, NodeCredentials
 from quorumshift.adapters.connection import Deadline
@@ -34,7 +32,7 @@ from tests.servers.zookeeper.cluster import (
     build_class_path_environment,
     needs_zookeeper,
 )
-from tests.servers.zookeeper.launched_tasks import ZooKeeperTasks
+from tests.servers.zookeeper.launched_tasks import ROOT, STARTER_VARIABLES, ZooKeeperTasks
 
 pytestmark = [needs_zookeeper, pytest.mark.slow]
 ADMIN_PORT, USER = 8080, NodeCredentials(username="quorumshift", password="not-a-secret")
@@ -129,10 +127,9 @@ def test_snapshot_over_tls_requires_a_user_with_all_permissions_on_the_root(task
 
 
 @pytest.mark.parametrize("has_starters_limit", [True, False], ids=["starter", "default rate limit"])
-def test_the_starter_needs_no_secret_and_allows_frequent_snapshots(tasks, has_starters_limit):
-    text = starter.build_files("zookeeper", "zk")[starter.CONFIGURATION].decode()
-    variables = tomllib.loads(text)["service"]["environment"] if has_starters_limit else ENABLED
-    access = Access()
+def test_the_starter_allows_frequent_snapshots(tasks, has_starters_limit):
+    variables = STARTER_VARIABLES if has_starters_limit else ENABLED
+    access = Access(lambda: ROOT)
     leader = start_ensemble(tasks, access, **variables, **build_class_path_environment("trixie"))[0]
 
     def try_download():

@@ -1,15 +1,17 @@
 """Vault, started by the starter's script, and sealed by the embedded AWS's KMS.
 
-As one service, the functions log in with their IAM roles. With a service for each node they have a
-token in a secret. Either way they have only the starter's policy.
+As one service, it has TLS, and the functions log in with their IAM roles. With a service for each
+node they have a token in a secret. Either way they have only the starter's policy.
 """
 
 from __future__ import annotations
 
+import functools
 import http.client
 import json
 import os
 import re
+import ssl
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -17,6 +19,7 @@ from typing import TYPE_CHECKING, Any
 
 from awsstage.core.preflight import CannotStart
 from quorumshift import starter
+from quorumshift_rehearsal.credentials import load_credentials
 from quorumshift_rehearsal.stock.base import Image, ListedMember, NodeView, StockServer, Store
 
 if TYPE_CHECKING:
@@ -82,12 +85,15 @@ class Vault(StockServer):
     def image(self, world: World, version: str, *, per_node: bool) -> Image:
         """See ``StockServer``."""
         from awsstage.core.world import CREDENTIALS
+        from quorumshift_rehearsal.security import find_openssl
 
         folder = world.directory / f"vault-image-{version}"
         if not folder.exists():
             folder.mkdir()
             (folder / "vault").symlink_to(self.program("vault"))
             (folder / "wget").symlink_to(self.program("wget"))
+            if openssl := find_openssl():
+                (folder / "openssl").symlink_to(openssl)
             (folder / "vault-task").write_bytes(starter.build_files(self.name, "")["vault-task.sh"])
             (folder / "vault-task").chmod(0o755)
         environment = {
@@ -108,28 +114,36 @@ class Vault(StockServer):
 
     def set_up(self, world: World, configuration: Configuration, addresses: Sequence[str]) -> bool:
         """Do what docs/servers/vault.md says. Every step but the first may be repeated."""
+        from quorumshift_rehearsal.security import fetch_credentials
+
         first, *others = addresses
+        ca = fetch_credentials(world, configuration).ca
+        call = functools.partial(_call, _build_tls(ca))
         file = world.directory / _ROOT_TOKEN
         if not file.exists():
             shares = {"recovery_shares": 1, "recovery_threshold": 1}
-            file.write_text(_call(first, "sys/init", shares)["root_token"])
+            file.write_text(call(first, "sys/init", shares)["root_token"])
 
         def write(path: str, **body: Any) -> Any:
-            return _call(first, path, body, file.read_text())
+            return call(first, path, body, file.read_text())
 
         write(f"{_RAFT}/autopilot/configuration", server_stabilization_time="2s")
         write(
             f"sys/policies/acl/{_ROLE}",
             policy=starter.build_files(self.name, "")["policy.hcl"].decode(),
         )
-        if "kv/" not in _call(first, "sys/mounts", None, file.read_text()):
+        if "kv/" not in call(first, "sys/mounts", None, file.read_text()):
             write("auth/token/create", id=_TOKEN, policies=[_ROLE])
             if not configuration.raft.secret:
                 _allow_login(world, configuration, write)
             write("sys/mounts/kv", type="kv")
         for address in others:
-            if not _call(address, "sys/init")["initialized"]:
-                _call(address, f"{_RAFT}/join", {"leader_api_addr": f"http://{first}:{_PORT}"})
+            if not call(address, "sys/init")["initialized"]:
+                leader = f"{'https' if ca else 'http'}://{first}:{_PORT}"
+                call(address, f"{_RAFT}/join", {"leader_api_addr": leader, "leader_ca_cert": ca})
+        if ca:  # see `for_operator`
+            secret = json.dumps({"token": _TOKEN, "ca": ca})
+            world.client("secretsmanager").put_secret_value(SecretId=_SECRET, SecretString=secret)
         return True
 
     def for_operator(self, settings: Settings) -> Settings:
@@ -139,7 +153,8 @@ class Vault(StockServer):
     def look(self, folder: Path, address: str, seconds: float) -> NodeView:
         """See ``StockServer``. Only the active node lists the members. A node that is back on its
         volume names the leader at once, but its vote counts only when that has reached it."""
-        said = _call(address, "sys/leader", seconds=seconds)
+        tls = _build_tls(load_credentials(folder).ca)
+        said = _call(tls, address, "sys/leader", seconds=seconds)
         leader = said["leader_cluster_address"].removeprefix("https://").rpartition(":")[0]
         members, applied = [], said.get("raft_applied_index", 0)
         if applied < self._due.setdefault(address, self._newest) and not said["is_self"]:
@@ -147,7 +162,7 @@ class Vault(StockServer):
         if said["is_self"]:
             self._newest = applied
             token = (folder / _ROOT_TOKEN).read_text()
-            listed = _call(address, f"{_RAFT}/configuration", None, token, seconds)
+            listed = _call(tls, address, f"{_RAFT}/configuration", None, token, seconds)
             for one in listed["data"]["config"]["servers"]:
                 host = one["address"].rpartition(":")[0]
                 self._ids[host] = one["node_id"]
@@ -156,7 +171,8 @@ class Vault(StockServer):
 
     async def connect(self, folder: Path, addresses: Callable[[], list[str]]) -> Store:
         """See ``StockServer``."""
-        return _Secrets((folder / _ROOT_TOKEN).read_text(), addresses)
+        tls = _build_tls(load_credentials(folder).ca)
+        return _Secrets((folder / _ROOT_TOKEN).read_text(), tls, addresses)
 
 
 def _allow_login(world: World, configuration: Configuration, write: Callable[..., Any]) -> None:
@@ -179,11 +195,23 @@ def _allow_login(world: World, configuration: Configuration, write: Callable[...
     )
 
 
+@functools.cache
+def _build_tls(ca: str) -> ssl.SSLContext | None:
+    return ssl.create_default_context(cadata=ca) if ca else None
+
+
 def _call(
-    address: str, path: str, body: Any = None, token: str = "", seconds: float = 30.0
+    tls: ssl.SSLContext | None,
+    address: str,
+    path: str,
+    body: Any = None,
+    token: str = "",
+    seconds: float = 30.0,
 ) -> dict[str, Any]:
     """GET, or POST a body. Adds the node's id to the response. Raises ``OSError``."""
     connection = http.client.HTTPConnection(address, _PORT, timeout=seconds)
+    if tls:
+        connection = http.client.HTTPSConnection(address, _PORT, timeout=seconds, context=tls)
     try:
         method, text = ("GET", None) if body is None else ("POST", json.dumps(body))
         connection.request(method, f"/v1/{path}", text, {"X-Vault-Token": token} if token else {})
@@ -202,10 +230,15 @@ class _Secrets(Store):
     """A client of the KV engine. It stays with one node, and after a failure finds an unsealed one:
     Cloud Map also lists tasks that have not joined yet, or have been removed."""
 
-    def __init__(self, token: str, addresses: Callable[[], list[str]]) -> None:
+    def __init__(
+        self, token: str, tls: ssl.SSLContext | None, addresses: Callable[[], list[str]]
+    ) -> None:
         import aiohttp
 
-        self._session = aiohttp.ClientSession(headers={"X-Vault-Token": token})
+        self._session = aiohttp.ClientSession(
+            headers={"X-Vault-Token": token}, connector=aiohttp.TCPConnector(ssl=tls or True)
+        )
+        self._scheme = "https" if tls else "http"
         self._addresses = addresses
         self._address = ""
 
@@ -220,7 +253,7 @@ class _Secrets(Store):
 
     async def _send(self, method: str, key: str, body: Any) -> tuple[str, dict[str, Any]]:
         address = self._address = self._address or await self._unsealed()
-        url = f"http://{address}:{_PORT}/v1/kv/{key}"
+        url = f"{self._scheme}://{address}:{_PORT}/v1/kv/{key}"
         try:
             async with self._session.request(method, url, json=body) as response:
                 said = json.loads(await response.read() or "{}")
@@ -235,7 +268,7 @@ class _Secrets(Store):
         import aiohttp
 
         for address in self._addresses():
-            url = f"http://{address}:{_PORT}/v1/sys/health?standbyok=true"
+            url = f"{self._scheme}://{address}:{_PORT}/v1/sys/health?standbyok=true"
             try:
                 async with self._session.get(url) as response:
                     if response.ok:

@@ -5,6 +5,8 @@ USER root
 # Copying the binary drops its IPC_LOCK file capability. Fargate can't grant that capability, so the
 # original binary wouldn't start.
 RUN cp /bin/vault /usr/local/bin/vault
+# Each task issues its own TLS certificate when it starts.
+RUN apk add --no-cache openssl
 COPY vault-task.sh /usr/local/bin/vault-task
 
 # Vault keeps its data in the working directory.

@@ -3,7 +3,9 @@
 # unset, so every task is a new member that waits for quorumshift to join it to the cluster.
 #
 # VAULT_LOCAL_CONFIG: additional configuration, in HCL.
-# VAULT_TLS_CERTIFICATE, VAULT_TLS_KEY: pass both as secrets, in PEM format, to enable TLS.
+# QUORUMSHIFT_TLS_CA, QUORUMSHIFT_TLS_CA_KEY: the CA that signs this task's certificate. The stack
+#   passes them if raft.secure is set.
+# VAULT_TLS_CERTIFICATE, VAULT_TLS_KEY: your own certificate instead, as secrets in PEM format.
 set -eu
 umask 077
 
@@ -18,13 +20,24 @@ address=$(wget -q -O - "$ECS_CONTAINER_METADATA_URI_V4" |
     sed -n 's/.*"IPv4Addresses": *\[ *"\([0-9.]*\)".*/\1/p')
 : "${address:?the task metadata has no IPv4 address}"
 
-scheme=http
-tls='tls_disable = true'
-if [ -n "${VAULT_TLS_CERTIFICATE:-}" ]; then
-    scheme=https
+if [ -n "${QUORUMSHIFT_TLS_CA:-}" ]; then
+    printf '%s\n' "$QUORUMSHIFT_TLS_CA" "$QUORUMSHIFT_TLS_CA_KEY" >ca.pem
+    # A task can't renew its certificate, and the key is lost when the task stops.
+    openssl req -x509 -noenc -days 3650 -config /dev/null -CA ca.pem -CAkey ca.pem \
+        -newkey ec -pkeyopt ec_paramgen_curve:P-256 -keyout key.pem -out certificate.pem \
+        -subj /O=quorumshift -addext "subjectAltName=IP:$address,DNS:$QUORUMSHIFT_PEERS" \
+        -addext extendedKeyUsage=serverAuth -addext basicConstraints=critical,CA:FALSE
+    rm ca.pem
+elif [ -n "${VAULT_TLS_CERTIFICATE:-}" ]; then
     printf '%s\n' "$VAULT_TLS_CERTIFICATE" >certificate.pem
     printf '%s\n' "$VAULT_TLS_KEY" >key.pem
-    unset VAULT_TLS_KEY
+fi
+unset QUORUMSHIFT_TLS_CA_KEY VAULT_TLS_KEY
+
+scheme=http
+tls='tls_disable = true'
+if [ -e key.pem ]; then
+    scheme=https
     tls='tls_cert_file = "certificate.pem"
   tls_key_file = "key.pem"'
 fi

@@ -8,7 +8,9 @@ server shows a committed list without it.
 from __future__ import annotations
 
 import asyncio
+import base64
 import contextlib
+import hashlib
 import logging
 import os
 import re
@@ -48,6 +50,8 @@ _VARIABLES = {
 """The official image's variables → their keys in ``zoo.cfg``, and defaults."""
 _SUPER_DIGEST = "ZOO_SUPER_DIGEST"
 """A variable of its own, so that it can come from a secret."""
+_ROOT_PASSWORD = "QUORUMSHIFT_ROOT_PASSWORD"
+"""With ``raft.secure``, the password of the super user ``root``, as whom quorumshift logs in."""
 _RESERVED = re.compile(
     r"server\..*|data(Log)?Dir|(secureC|c)lientPort.*|dynamicConfigFile|peerType|reconfigEnabled"
     r"|standaloneEnabled|db\.autocreate|forceSnapshotSync|ZOO_MY_ID|ZOO_SERVERS"
@@ -82,10 +86,23 @@ class MemberList:
         return ":observer" in self.servers.get(self.find_id(address), "")
 
 
+def _read_super_digest(environment: Mapping[str, str]) -> str:
+    """Return the super user's name and the hash of its login, or an empty string."""
+    if not (password := environment.get(_ROOT_PASSWORD)):
+        return environment.get(_SUPER_DIGEST, "")
+    if environment.get(_SUPER_DIGEST):
+        raise LaunchError(
+            f"{_SUPER_DIGEST} can't be used with raft.secure, because ZooKeeper has only one super "
+            "user. Remove the variable, and log in with the admin secret"
+        )
+    digest = hashlib.sha1(f"root:{password}".encode()).digest()  # ZooKeeper's default algorithm
+    return f"root:{base64.b64encode(digest).decode()}"
+
+
 def read_options(arguments: Sequence[str], environment: Mapping[str, str]) -> dict[str, str]:
     """Return the user's part of ``zoo.cfg``. Raises :class:`LaunchError`."""
     options = {key: environment.get(name) or default for name, (key, default) in _VARIABLES.items()}
-    if digest := environment.get(_SUPER_DIGEST):
+    if digest := _read_super_digest(environment):
         options["DigestAuthenticationProvider.superDigest"] = digest
     for number, entry in enumerate((*environment.get("ZOO_CFG_EXTRA", "").split(), *arguments), 1):
         key, equals, value = entry.partition("=")
