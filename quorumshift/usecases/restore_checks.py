@@ -17,12 +17,15 @@ from quorumshift.domain.recovery.launchers import (
 )
 from quorumshift.domain.recovery.overwrite import refuse_overwrite
 from quorumshift.domain.recovery.quorum_recovery import RecoveryDecision, RecoveryPlan
+from quorumshift.domain.snapshots.integrity import is_intact
 from quorumshift.domain.snapshots.occasions import (
     CompletedRestore,
     RestoreChoice,
     list_default_candidates,
+    list_own_snapshots,
 )
 from quorumshift.domain.snapshots.refusals import (
+    explain_wrong_hash,
     why_no_default,
     why_over_quota,
     why_too_new,
@@ -84,7 +87,8 @@ class RestoreChecks:
             if self.raft and not why:
                 saved_by = self.raft.read_snapshot_version(self._open(plan.snapshot))
                 why = why_too_new(plan.snapshot, saved_by, versions)
-                why = why or self._why_open(self.raft, plan, plan.snapshot)
+                if not why and (is_open := self._why_open(self.raft, plan, plan.snapshot)):
+                    why = self.why_damaged(plan.snapshot) or is_open  # it may only look open
         except SnapshotFailed as error:
             why = as_sentence(str(error))
         # After a total loss, a cluster that only serves reads beats none.
@@ -100,6 +104,16 @@ class RestoreChecks:
             )
             return replace(plan, reason=f"{plan.reason} {warning}")
         return plan
+
+    def why_damaged(self, snapshot: SavedSnapshot) -> str:
+        """Read the whole snapshot, and return why it can't be restored, or an empty string."""
+        try:
+            if is_intact(self.snapshots.read(snapshot.location)):
+                return ""
+            first_bytes = self._open(snapshot)(0, 2)
+            return explain_wrong_hash(snapshot, first_bytes, self.snapshots.newest_first())
+        except SnapshotFailed as error:
+            return as_sentence(str(error))
 
     def _why_no_default(self) -> str:
         snapshots = self.snapshots.newest_first()
@@ -120,7 +134,7 @@ class RestoreChecks:
     def find_used_revision(self) -> int:
         """Return a revision that a restore must stay above, or 0 if the clock does. The latest
         snapshot shows that even if the cluster is gone. Raises ``Transient``."""
-        for snapshot in self.snapshots.newest_first()[:1]:
+        for snapshot in list_own_snapshots(self.snapshots.newest_first())[:1]:
             with contextlib.suppress(SnapshotFailed):  # it may not be the one to restore
                 return self.raft.read_used_revision(self._open(snapshot)) if self.raft else 0
         return 0
@@ -138,7 +152,7 @@ class RestoreChecks:
                 f"{problem} Choose a later snapshot. To restore this one anyway, first run "
                 "`etcdctl auth disable`, and add your users again afterwards."
             )
-        latest = next(iter(self.snapshots.newest_first()), snapshot)
+        latest = next(iter(list_own_snapshots(self.snapshots.newest_first())), snapshot)
         if not plan.overwrites and not raft.is_open_after_restore(self._open(latest)):
             return f"{problem} Restore the latest snapshot first, with `quorumshift recover`."
         return ""
