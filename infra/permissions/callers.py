@@ -40,6 +40,14 @@ COMMANDS: Mapping[tuple[str, ...], CallerPermissions] = {
         "Grant the `watch` permissions on the `<name>-handover` state machine too, and grant "
         "`logs:GetLogEvents` on your tasks' log group.",
     ),
+    ("logs",): CallerPermissions(
+        "ecs:DescribeServices DescribeTaskDefinition ListTasks DescribeTasks logs:GetLogEvents "
+        "DescribeLogStreams",
+        ("watch",),
+        "Grant `logs:GetLogEvents` on your tasks' log streams, and `DescribeLogStreams` on their "
+        "log group. Without `DescribeLogStreams`, `logs` misses the tasks that ECS has forgotten. "
+        "To select a blue/green node by a name such as `b1`, add the permissions for `status`.",
+    ),
     ("verify",): CallerPermissions(
         "lambda:InvokeFunction", note="Grant this on the `<name>-observe` function."
     ),

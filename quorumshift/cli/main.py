@@ -30,6 +30,7 @@ COMMAND_GROUPS = {
     "inspect": {
         "list": "list the pipelines, guards and unguarded clusters",
         "status": "show the quorum, the nodes, and what to do next",
+        "logs": "print the tasks' logs, merged by time",
         "watch": "follow a deployment until it finishes",
         "plan": "preview a deployment's steps and the effect of a node failure",
         "verify": "check whether the cluster is healthy enough to deploy",
@@ -102,7 +103,7 @@ _EQUIVALENT_COMMANDS = {
     "continue": "approve",
     "destroy": "uninstall",
     "diff": "plan",
-    "logs": "report",
+    "tail": "logs",
     "promote": "approve",
     "undo": "rollback",
 }

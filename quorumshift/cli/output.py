@@ -27,10 +27,11 @@ def print_wrapped(text: str) -> None:
     print_result(wrap_for_terminal(text, sys.stdout))
 
 
-def print_result(text: str, colours: Mapping[str, str] | None = None) -> None:
+def print_result(text: str, colours: Mapping[str, str] | None = None) -> bool:
     """Print text on standard output without wrapping it, and with control characters escaped.
 
     ``colours`` maps regular expressions to the ANSI colour codes for the text that they match.
+    Returns false if the reader has just been found to have closed the pipe.
     """
     try:
         print(
@@ -42,6 +43,8 @@ def print_result(text: str, colours: Mapping[str, str] | None = None) -> None:
             raise
         # Discard further output, so that Python's flush at exit doesn't fail too.
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
+        return False
+    return True
 
 
 def _can_use_colours() -> bool:

@@ -14,7 +14,7 @@ from quorumshift.report.read.live_service import LiveService
 
 ALWAYS_ALLOWED = (
     *("unlock", "install", "uninstall", "doctor", "policy"),
-    *("history", "report", "watch", "recover"),
+    *("history", "report", "watch", "logs", "recover"),
 )
 """The commands that run whatever the stacks' release. ``recover`` makes the check itself if the
 cluster has a quorum, and the buttons of ``watch --web`` make it too."""

@@ -2,7 +2,15 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
+
+_COLOURS = re.compile(r"\x1b\[[0-9;?]*[A-Za-z]")
+
+
+def remove_colours(text: str) -> str:
+    """Remove colours and cursor movements, which would clutter the text once they're escaped."""
+    return _COLOURS.sub("", text)
 
 
 def quote_lines(text: str) -> str:

@@ -209,6 +209,9 @@ class Policies:
                 *arns.build("logs", "log-group:{}", *self._looked_up.streams),
             ],
         )
+        # In its own statement, because it applies to a whole log group, which may be shared.
+        groups = sorted({stream.partition(":")[0] for stream in self._looked_up.streams})
+        yield allow("logs:DescribeLogStreams", arns.build("logs", "log-group:{}:*", *groups))
         families = arns.build("ecs", "task-definition/{}:*", *(self._looked_up.families or _ANY))
         yield allow("ecs:RegisterTaskDefinition TagResource", families)
         roles = [*filter(None, (adopt.task_role, adopt.execution_role, *adopt.other_roles))]

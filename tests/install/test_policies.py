@@ -203,6 +203,7 @@ def test_no_policy_grants_access_to_resources_unrelated_to_the_guard(action, res
         # Other guards are discovered through their Observe functions.
         ("install", "lambda:GetFunction", "function:another-guard-observe", {}),
         ("on-call", "logs:GetLogEvents", "log-group:/ecs/shared:log-stream:zk/app/1", {}),
+        ("on-call", "logs:DescribeLogStreams", "log-group:/ecs/shared:log-stream:", {}),
         ("on-call", "logs:GetLogEvents", "log-group:/quorumshift/keeper/evidence:log-stream:a", {}),
         ("on-call", "ecs:UpdateTaskProtection", "task/shared/1", {}),
         ("on-call", "ecs:StopTask", "task/shared/1", {SERVICE_TAG: "zk-2"}),

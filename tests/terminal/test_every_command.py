@@ -94,6 +94,7 @@ GUARD_COMMANDS = (
     CommandCase("history", r"stopped by ada.*\\x9b2J\\u202e"),
     CommandCase("history --actions", r"pause r-\w+ ada.*\\x9b2J\\u202e"),
     CommandCase("report", r"\.html"),
+    CommandCase("logs --grep no-such-line", "No lines found"),
     CommandCase("wait -- true", "Unchanged"),
     CommandCase("replace node-2", "Replaced"),
     CommandCase("uninstall", "Removed"),

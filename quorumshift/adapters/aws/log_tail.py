@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import itertools
-import re
 from typing import Any
 
 from botocore.exceptions import ClientError
@@ -15,11 +14,10 @@ from quorumshift.adapters.aws.client import (
 )
 from quorumshift.adapters.aws.logs import event_pages
 from quorumshift.domain.errors import Transient
-from quorumshift.domain.log_excerpt import keep_last_lines
+from quorumshift.domain.log_excerpt import keep_last_lines, remove_colours
 
 _MAX_PAGES = 5
 """A page can be short or empty even if the stream has more events."""
-_COLOURS = re.compile(r"\x1b\[[0-9;?]*[A-Za-z]")
 
 
 def read_log_tail(
@@ -35,7 +33,7 @@ def read_log_tail(
     pages = event_pages(logs, stream, oldest_first=False, logGroupName=group, limit=max_lines)
     try:
         for page in itertools.islice(pages, _MAX_PAGES):
-            text = _COLOURS.sub("", "\n".join(event.get("message", "") for event in page))
+            text = remove_colours("\n".join(event.get("message", "") for event in page))
             lines = [line.rstrip() for line in text.splitlines() if line.strip()] + lines
             if len(lines) >= max_lines:
                 break

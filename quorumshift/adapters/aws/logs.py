@@ -10,8 +10,10 @@ from typing import Any
 from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws.client import aws_error_code, aws_error_message
+from quorumshift.adapters.aws.log_streams import LogsElsewhere, LogSource
 from quorumshift.domain.deployment.progress import HookResult, select_effective_results
 from quorumshift.domain.errors import Transient
+from quorumshift.domain.log_excerpt import remove_colours
 from quorumshift.domain.serialization import from_json, to_json
 from quorumshift.ports.system import Clock
 
@@ -149,26 +151,23 @@ class TaskLogs:
 
     def __init__(self, logs: Any, contents: Mapping[str, Any], container: str) -> None:
         self._logs = logs
-        self._container = container
-        (definition,) = (
+        (self._container,) = (
             entry for entry in contents["containerDefinitions"] if entry["name"] == container
         )
-        log_config = definition.get("logConfiguration") or {}
-        self._driver = log_config.get("logDriver")
-        self._options: Mapping[str, str] = log_config.get("options") or {}
 
-    def read_tail(self, task: str) -> str:
-        """The last lines of a task (the last part of its ARN), or why there are none."""
-        prefix = self._options.get("awslogs-stream-prefix")
-        if self._driver != "awslogs" or not prefix:
-            return f"(logs are not in CloudWatch Logs; the log driver is {self._driver})"
+    def read_tail(self, task: str, until: float | None = None) -> str:
+        """The last lines of a task (the last part of its ARN), or why there are none. ``until``, in
+        epoch seconds, leaves out later lines."""
+        arguments = {"limit": TAIL_LINES} | ({"endTime": int(until * 1000)} if until else {})
         try:
-            stream = f"{prefix}/{self._container}/{task}"
-            group = self._options["awslogs-group"]
+            source = LogSource.of(self._container)
+            stream, group = source.prefix + task, source.group
             pages = event_pages(
-                self._logs, stream, oldest_first=False, logGroupName=group, limit=TAIL_LINES
+                self._logs, stream, oldest_first=False, logGroupName=group, **arguments
             )
-            lines = (event["message"] for event in next(filter(None, pages), ()))
+            lines = (remove_colours(event["message"]) for event in next(filter(None, pages), ()))
             return "\n".join(lines) or "(no log output)"
+        except LogsElsewhere as error:
+            return f"({error})"
         except ClientError as error:
             return f"(could not read the logs: {aws_error_message(error)})"

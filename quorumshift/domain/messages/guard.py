@@ -38,8 +38,8 @@ RUNBOOK_SECTIONS = {
     Event.NO_SNAPSHOT: NO_SNAPSHOT,
 }
 _GUARD_COMMAND_NAMES = (
-    "approve deploy doctor history pause plan recover reject replace report resume rollback status "
-    "snapshot stop uninstall unlock verify watch"
+    "approve deploy doctor history logs pause plan recover reject replace report resume rollback "
+    "status snapshot stop uninstall unlock verify watch"
 )
 GUARD_COMMANDS = frozenset(_GUARD_COMMAND_NAMES.split())
 """The commands that take ``--guard``, and that a message may name."""

@@ -20,6 +20,7 @@ from quorumshift.domain.deployment.progress import (
 )
 from quorumshift.domain.deployment.strategy import STAGES
 from quorumshift.domain.rules import Rule
+from quorumshift.report.model.logs import LoggedTask
 
 APPROVAL_WAIT_POINTS = {"approval": TRAFFIC, "handover-approval": HANDOVER}
 WAIT_POINTS = (*STAGES, *APPROVAL_WAIT_POINTS)
@@ -76,6 +77,7 @@ class Progress:
     ``handover_id``: the ID that handover executions are named after, or empty if there are none.
     ``waits_for``, ``rule``: why a rolling deployment or its rollback can't take the next step.
     ``outage``: whether the cluster is down or rejects writes.
+    ``tasks``: the nodes' tasks, and the new tasks that have stopped.
     """
 
     terms: Terms
@@ -100,6 +102,7 @@ class Progress:
     waits_for: str = ""
     rule: Rule | None = None
     outage: bool = False
+    tasks: tuple[LoggedTask, ...] = ()
 
     @property
     def forward_wait(self) -> str:

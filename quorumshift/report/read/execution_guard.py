@@ -5,7 +5,7 @@ The guard reuses the colours blue and green for old and new tasks.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 
 from quorumshift.domain.arns import arn_suffix
@@ -18,6 +18,7 @@ from quorumshift.domain.serialization import from_partial_json, get_mapping
 from quorumshift.guard.model.poll_state import DoneStep, Label
 from quorumshift.guard.views.messages import GuardMessages
 from quorumshift.report.model.execution import NodeProgress
+from quorumshift.report.model.logs import LoggedTask
 from quorumshift.report.model.progress import Progress, StoppedTask, Terms
 from quorumshift.report.read.execution import ExecutionData
 
@@ -106,6 +107,7 @@ def adapt_progress(progress: Progress, data: ExecutionData) -> Progress:
             _name_task(task, labels.get(task.failure.task, Label("")))
             for task in progress.stopped_tasks
         ),
+        tasks=tuple(_label_tasks(progress, data, polls.forward.labels)),
         cluster=cluster,
         rollback_id="",
         handover_id="",
@@ -137,6 +139,23 @@ def _colour_old_tasks_blue(
         for node in cluster.nodes
     )
     return replace(cluster, nodes=tuple(nodes))
+
+
+def _label_tasks(
+    progress: Progress, data: ExecutionData, labels: Mapping[str, Label]
+) -> Iterator[LoggedTask]:
+    """Give each task its own revision and service, because those can differ between the nodes."""
+    failed = {arn_suffix(key): label for key, label in labels.items()}
+    for task in progress.tasks:
+        if label := labels.get(task.address) or failed.get(task.id):
+            yield replace(
+                task,
+                revision=label.revision,
+                service="" if label.name == label.task else label.node,
+                is_new=task.is_new and (label.new or data.deployment.reverts),
+            )
+        else:
+            yield task
 
 
 def _name_task(task: StoppedTask, label: Label) -> StoppedTask:

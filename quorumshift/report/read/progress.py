@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 from quorumshift.domain.arns import arn_suffix
+from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.deployment.alarm_versions import list_triggered_alarms
 from quorumshift.domain.deployment.approval import BEFORE_HANDOVER, BEFORE_TRAFFIC, find_approval
 from quorumshift.domain.deployment.progress import (
@@ -11,6 +14,7 @@ from quorumshift.domain.deployment.progress import (
     Traffic,
 )
 from quorumshift.domain.serialization import get_mapping
+from quorumshift.report.model.logs import LoggedTask
 from quorumshift.report.model.progress import Progress, StoppedTask, Terms
 from quorumshift.report.read.execution import ExecutionData
 
@@ -61,6 +65,7 @@ def read_progress(data: ExecutionData) -> Progress:
         rollback_reason=rollback.reason,
         rollback_id=data.rollback.undo,
         handover_id=data.deployment.id,
+        tasks=tuple(_list_tasks(data)),
     )
     if not data.is_rolling:
         return progress
@@ -68,6 +73,19 @@ def read_progress(data: ExecutionData) -> Progress:
     from quorumshift.report.read.execution_guard import adapt_progress
 
     return adapt_progress(progress, data)
+
+
+def _list_tasks(data: ExecutionData) -> Iterator[LoggedTask]:
+    """Yield the tasks of the deployment's latest poll, labelled as in a blue/green deployment."""
+    old, new = arn_suffix(data.revision.old), arn_suffix(data.revision.new)
+    for node in data.poll.cluster.nodes if data.poll.cluster else ():
+        if node.task:
+            is_new = node.colour is Colour.GREEN
+            yield LoggedTask(
+                arn_suffix(node.task), new if is_new else old, node.address, "", is_new
+            )
+    for failure in data.poll.failures:
+        yield LoggedTask(arn_suffix(failure.task), new, is_new=True)
 
 
 def _describe_build(data: ExecutionData) -> str:

@@ -10,6 +10,7 @@ from dataclasses import replace
 from typing import Any
 
 from quorumshift.domain.messages.execution import Event, EventType, Execution, Position
+from quorumshift.report.model.logs import LoggedTask
 from quorumshift.report.model.scene import Scene
 from quorumshift.report.model.timeline import TimelineEntry, Visit
 from quorumshift.report.read.execution import ExecutionData
@@ -25,9 +26,11 @@ class Timeline:
     ``visits``: the states that it went through, in order.
     ``entries``: all entries so far.
     ``data``, ``progress``: the execution's latest data, and what the screens show of it.
+    ``tasks``: every task that a poll has seen, by ID.
     """
 
     def __init__(self) -> None:
+        self.tasks: dict[str, LoggedTask] = {}
         self.visits: list[Visit] = []
         self.entries: list[TimelineEntry] = []
         self.data = ExecutionData()
@@ -67,6 +70,9 @@ class Timeline:
     def set_data(self, document: Mapping[str, Any]) -> None:
         self.data = ExecutionData.read(document)
         self.progress = read_progress(self.data)
+        for task in self.progress.tasks:
+            earlier = self.tasks.setdefault(task.id, task)
+            self.tasks[task.id] = replace(earlier, is_new=earlier.is_new or task.is_new)
 
     def add_event(self, event: Event) -> list[TimelineEntry]:
         """Add one event, and return the new entries."""

@@ -90,7 +90,7 @@ def test_read_tail_reports_the_log_driver_if_logs_are_not_in_cloudwatch(
 ) -> None:
     service.create(desired=0)
     task_logs = TaskLogs(service.world.client("logs"), fetch_task_definition(service), "app")
-    assert task_logs.read_tail("any") == "(logs are not in CloudWatch Logs; the log driver is None)"
+    assert task_logs.read_tail("any").startswith("(container app has no logConfiguration.")
 
 
 def fetch_task_definition(service: SampleService) -> dict[str, Any]:

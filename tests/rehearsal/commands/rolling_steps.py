@@ -200,7 +200,7 @@ def the_operator_overrules(stage: Stage) -> None:
 COMMANDS_WITH_GUARD_OPTION = (
     *("doctor", "uninstall --yes", "deploy --yes --image v1", "status", "watch", "wait -- true"),
     *("report", "approve", "reject", "verify", "stop", "pause", "unlock --all --yes", "resume"),
-    *("rollback --yes", "replace node --yes", "recover", "history", "plan"),
+    *("rollback --yes", "replace node --yes", "recover", "history", "plan", "logs"),
     "probe protected --yes",
 )
 

@@ -185,6 +185,21 @@ def check_report_command(stage: Stage, name: str) -> None:
     assert "cannot write /nowhere/page.html: No such file or directory" in stderr
 
 
+def what_was_logged(stage: Stage) -> None:
+    """``logs`` reads what the ``awslogs`` driver has delivered, from old and new tasks."""
+    aws_options = ("--profile", "stage", "--region", REGION, "--debug")
+    stdout, _ = stage.run(0, "logs", "--since", "1h", "--tail", "1", *aws_options)
+    assert {line.split()[3] for line in stdout.splitlines()} == {"sample:1", "sample:2"}
+    stdout, _ = stage.run(0, "logs", "--execution", "--grep", ".", "--output", "json")
+    lines = [json.loads(line) for line in stdout.splitlines()]
+    assert {line["revision"] for line in lines} == {"sample:2"}
+    assert len({line["task"] for line in lines}) == 3
+    assert [line["at"] for line in lines] == sorted(line["at"] for line in lines)
+    assert "has no container proxy" in stage.run(1, "logs", "--container", "proxy")[1]
+    stage.monkeypatch.setattr("quorumshift.cli.commands.logs.print_result", lambda _: False)
+    stage.run(0, "logs", "-f", "--follow")  # ends when nobody reads its output
+
+
 def what_is_refused(stage: Stage) -> None:
     """``deploy`` and ``rollback`` reject invalid requests, and ``deploy`` refuses to start during
     an alarm."""
@@ -405,6 +420,11 @@ STEPS = (
             f"report -o --file --share {COMMON_OPTIONS}",
             "deploy --image --initiator --execution-name --yes --wait --no-wait --web",
         ),
+        marks=SEAM,
+    ),
+    Step(
+        what_was_logged,
+        uses=(f"logs --since --tail --execution --grep --container -f --follow {COMMON_OPTIONS}",),
         marks=SEAM,
     ),
     Step(
