@@ -229,6 +229,7 @@ class Assessment:
     """What the last poll concluded. ``cause``: why the deployment must end, or empty."""
 
     cause: str = ""
+    error: str = ""
 
 
 @dataclass(frozen=True, slots=True)

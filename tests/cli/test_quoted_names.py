@@ -5,9 +5,9 @@ import shlex
 
 import pytest
 
-from quorumshift.cli.action.commands import address_command
 from quorumshift.cli.main import build_parser
 from quorumshift.domain.deployment.ownership import describe_busy_owner
+from quorumshift.domain.messages.commands import address_command
 from quorumshift.domain.messages.failure import suggest_command
 from quorumshift.domain.messages.unfinished_release import UnfinishedRelease
 from tests.crash.machines import ARNS, DEPLOY

@@ -10,6 +10,7 @@ import pytest
 from quorumshift.cli.commands import history as report
 from quorumshift.domain.errors import Transient
 from quorumshift.names import Names
+from quorumshift.report.read.timeline import Timeline
 from tests.adapters.aws.api import make_client_error
 
 
@@ -23,8 +24,11 @@ def test_the_report_notes_an_unreadable_task_log_and_keeps_the_stop_reason(
         raise error
 
     service: Any = SimpleNamespace(names=Names("app"), task_logs=task_logs)
-    (task,) = report._with_logs(
-        service, [{"task": "t1", "revision": "app:2", "reason": "exit code 1"}]
+    (task,) = report._list_task_logs(
+        service,
+        SimpleNamespace(stopped=1),
+        Timeline(),
+        [{"task": "t1", "revision": "app:2", "reason": "exit code 1"}],
     )
     assert task["reason"] == "exit code 1"
     assert task["log"].startswith("(could not read the task's log: ")

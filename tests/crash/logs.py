@@ -61,7 +61,7 @@ class Logs:
             raise make_client_error("ResourceNotFoundException")
         times, now = self._times_of(logStreamName), int(self._now() * 1000)
         first = max(request.get("startTime", 0), times[0] if times else now)
-        end = max(now, *times[-1:], first) + 1
+        end = request.get("endTime") or max(now, *times[-1:], first) + 1
         if not nextToken:
             low = high = first if startFromHead else end
         elif startFromHead:

@@ -6,6 +6,8 @@ from collections.abc import Mapping
 from typing import Any
 
 from quorumshift.adapters.aws.client import paginate
+from quorumshift.domain.messages.commands import address_command
+from quorumshift.domain.messages.failure import LOGS
 from quorumshift.domain.messages.notice import (
     Notification,
     add_environment_to_subject,
@@ -20,9 +22,13 @@ _MAX_MESSAGE_CHARACTERS = 60_000
 class SnsNotifier:
     """Implements ``ports.Notifier`` and ``ports.Topic``."""
 
-    def __init__(self, sns: Any, topic: str, service: str = "", environment: str = "") -> None:
+    def __init__(
+        self, sns: Any, topic: str, service: str = "", environment: str = "", machine: str = ""
+    ) -> None:
         """``service`` is the name that :meth:`notify` puts in the message attributes.
-        ``environment`` is added to every message's subject, body and attributes."""
+        ``environment`` is added to every message's subject, body and attributes. ``machine`` is
+        the ARN of the ``deploy`` state machine, which identifies the service in a command."""
+        self._machine = machine
         self._environment = environment
         self._service = service
         self._sns = sns
@@ -31,7 +37,10 @@ class SnsNotifier:
     def notify(self, notification: Notification) -> None:
         """Send a blue/green notification, with the attributes that subscribers filter on."""
         attributes = message_attributes(self._service, notification.event)
-        self.publish(notification.subject, notification.message, attributes)
+        message = notification.message
+        if self._machine:  # whoever is on call may have no configuration file
+            message = message.replace(LOGS.line, address_command(LOGS.line, self._machine))
+        self.publish(notification.subject, message, attributes)
 
     def publish(
         self, subject: str, message: str, attributes: Mapping[str, str] | None = None

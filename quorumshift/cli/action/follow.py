@@ -20,7 +20,6 @@ from quorumshift.cli.action.aws_cli import (
     HistoryReader,
     call_aws,
 )
-from quorumshift.cli.action.commands import address_command
 from quorumshift.cli.action.configuration import FileSafeguards
 from quorumshift.cli.action.images import build_image_outputs, explain_refusal
 from quorumshift.cli.action.job import add_to_summary, set_output
@@ -30,6 +29,7 @@ from quorumshift.cli.errors import ExitCode, exit_code_for
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.deployment.rollback import list_handover_names
 from quorumshift.domain.errors import InvalidRequest
+from quorumshift.domain.messages.commands import address_command
 from quorumshift.domain.messages.execution import Event, Execution, ExecutionResult
 from quorumshift.domain.releases import explain_old_stacks
 from quorumshift.domain.text import escape_markdown, quote_argument
@@ -136,6 +136,7 @@ class ExecutionFollower:
                 self._log.error("quorumshift", explain_old_stacks())
             elif advice := explain_refusal(request, record.cause, commit):
                 self._log.error("quorumshift", advice)
+            self._log.write_line(f"Next: {address_command(record.next, self._inputs.machine)}")
             self._log.write_line(retry_advice)
         return exit_code_for(ending)
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from pathlib import Path
 
-from quorumshift.cli.action.commands import address_quoted_commands
+from quorumshift.domain.messages.commands import address_quoted_commands
 from quorumshift.domain.messages.execution import ExecutionResult
 from quorumshift.domain.text import escape_control_characters, one_line
 

@@ -12,11 +12,11 @@ import signal
 import sys
 from types import FrameType
 
-from quorumshift.cli.action.commands import address_quoted_commands
 from quorumshift.cli.action.deploy import deploy
 from quorumshift.cli.action.request import BadInput, asked
 from quorumshift.cli.action.wait import wait
 from quorumshift.cli.errors import ExitCode, install_traceback_escaping
+from quorumshift.domain.messages.commands import address_quoted_commands
 from quorumshift.domain.text import escape_job_log_line
 from quorumshift.report.render.github import JobLog
 

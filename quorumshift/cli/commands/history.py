@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 import argparse
-import functools
 import sys
 import time
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from quorumshift.cli.errors import ExitCode, report_exit
 from quorumshift.cli.service import (
@@ -17,8 +16,11 @@ from quorumshift.cli.service import (
     put,
     with_service,
 )
-from quorumshift.domain.errors import QuorumshiftError
 from quorumshift.report.wrapping import get_page_width
+
+if TYPE_CHECKING:
+    from quorumshift.domain.messages.execution import Execution
+    from quorumshift.report.read.timeline import Timeline
 
 _MOST_LISTED = 1000
 
@@ -119,10 +121,10 @@ def _report(service: Service, options: argparse.Namespace) -> int:
     )
     model.installed_environment = service.installed_environment
     document = remove_report_advice(model.build_full_data(execution, time.time()))
-    if document["tasks"] and not options.share:
-        document["tasks"] = _with_logs(service, document["tasks"])
     if options.share:
         document = shared(document)
+    else:
+        document["tasks"] = _list_task_logs(service, execution, model, document["tasks"])
     file = options.file or Path(f"{document['execution']}.html")
     try:
         file.write_text(render_html(document), encoding="utf-8")
@@ -133,18 +135,24 @@ def _report(service: Service, options: argparse.Namespace) -> int:
     return ExitCode.OK
 
 
-def _with_logs(service: Service, tasks: list[dict[str, Any]]) -> list[dict[str, Any]]:
-    """Attach to each task the log that its own revision names. An unreadable log does not fail the
-    report."""
-    from quorumshift.adapters.aws.account import readable_errors
+def _list_task_logs(
+    service: Service, execution: Execution, timeline: Timeline, stopped: list[dict[str, Any]]
+) -> list[dict[str, Any]]:
+    """Return the page's ``stopped`` tasks with their logs. If the deployment was stopped although
+    no task crashed, as after an alarm, return what its new tasks had logged by then."""
+    from quorumshift.report.read.logs import read_last_lines
 
-    logs = functools.cache(service.task_logs)
-
-    def log_of(task: dict[str, Any]) -> str:
-        try:
-            with readable_errors(service.names):
-                return logs(task["revision"]).read_tail(task["task"])
-        except QuorumshiftError as error:
-            return f"(could not read the task's log: {error})"
-
-    return [{**one, "log": log_of(one)} for one in tasks]
+    tasks, until = stopped, execution.stopped
+    if not stopped and (
+        stop := next((one for one in timeline.entries if one.kind == "stop"), None)
+    ):
+        until, reason = stop.at, "its last lines before the deployment was stopped"
+        tasks = [
+            {"task": task.id, "node": task.node, "revision": task.revision, "reason": reason}
+            for task in timeline.tasks.values()
+            if task.is_new
+        ]
+    return [
+        {**task, "log": read_last_lines(service, task["revision"], task["task"], until)}
+        for task in tasks
+    ]

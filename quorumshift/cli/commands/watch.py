@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import argparse
 import contextlib
+import os
 import sys
 import time
 from collections.abc import Callable, Iterator, Sequence
@@ -15,7 +16,7 @@ from typing import TYPE_CHECKING, Any, Protocol
 
 from quorumshift.cli.durations import parse_duration_seconds
 from quorumshift.cli.errors import ExitCode, exit_code_for, report_exit
-from quorumshift.cli.output import supports_live_display
+from quorumshift.cli.output import print_result, supports_live_display
 from quorumshift.cli.service import (
     CODES,
     Service,
@@ -26,9 +27,16 @@ from quorumshift.cli.service import (
     put,
     tell,
 )
+from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.errors import InvalidRequest, Transient
+from quorumshift.domain.log_excerpt import quote_lines
 from quorumshift.domain.text import quote_argument
-from quorumshift.report.model.progress import APPROVAL_WAIT_POINTS, WAIT_POINTS, Progress
+from quorumshift.report.model.progress import (
+    APPROVAL_WAIT_POINTS,
+    WAIT_POINTS,
+    Progress,
+    StoppedTask,
+)
 from quorumshift.report.wrapping import format_log_line
 
 if TYPE_CHECKING:
@@ -41,6 +49,7 @@ PAUSE_SECONDS = 2.0
 """The pause between two polls of the history."""
 MAX_UNREACHABLE_SECONDS = 120.0
 """How long AWS may be unreachable before the command gives up."""
+_CRASH_LINES = 20
 
 
 def add_to(command: Any) -> None:
@@ -142,7 +151,21 @@ def follow_execution(
         )
     if execution.running:
         tell(f"Reached {until}. To keep watching, run: quorumshift watch {name}")
-    return print_execution_result(service, execution, options.output, timeline.entries)
+    exit_code = print_execution_result(service, execution, options.output, timeline.entries)
+    # A log line may hold a secret, so it's only for a person. Some CI systems emulate a terminal.
+    is_interactive = sys.stdout.isatty() and options.output == "text" and not os.environ.get("CI")
+    if exit_code and is_interactive and timeline.progress.stopped_tasks:
+        _print_last_lines(service, execution, timeline.progress.stopped_tasks[-1])
+    return exit_code
+
+
+def _print_last_lines(service: Service, execution: Execution, task: StoppedTask) -> None:
+    from quorumshift.report.read.logs import read_last_lines
+
+    task_id = arn_suffix(task.failure.task)
+    lines = read_last_lines(service, task.revision, task_id, execution.stopped).splitlines()
+    excerpt = "\n".join(lines[-_CRASH_LINES:])
+    print_result(f"\nThe log of task {task_id} ends with:\n{quote_lines(excerpt).rstrip()}")
 
 
 def show_progress(

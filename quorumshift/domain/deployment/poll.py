@@ -411,7 +411,7 @@ def _describe_task_failures(observation: DeploymentObservation) -> DeploymentAss
         "TasksDoNotStart",
         f"{len(observation.failures)} {observation.new_tasks} tasks stopped (most recent reason: "
         f"{last.reason}{code})",
-        "Run `quorumshift report` to see the task logs, then fix the image and deploy again.",
+        "Read the task logs, then fix the image and deploy again.",
     )
 
 

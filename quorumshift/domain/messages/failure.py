@@ -7,6 +7,7 @@ JSON output all render that value.
 
 from __future__ import annotations
 
+import shlex
 from dataclasses import dataclass
 
 from quorumshift.domain.deployment.stop_records import CONTINUE
@@ -28,6 +29,7 @@ STATUS = Command("quorumshift status", "show the running version and cluster hea
 VERIFY = Command("quorumshift verify", "check that the cluster is ready to deploy to")
 PLAN = Command("quorumshift plan", "show the voters and the remaining steps")
 DOCTOR = Command("quorumshift doctor", "check the account for problems")
+LOGS = Command("quorumshift logs", "show each task's last lines, even if it has stopped")
 HOW_TO_END_A_HOLD = (
     "deploy a good version, run `quorumshift stop` to roll back, or run `quorumshift resume` to "
     "continue"
@@ -52,6 +54,11 @@ _COMMAND_BY_ERROR = {
     "RollbackFailed": PLAN,
     "TrafficAstray": DOCTOR,
 }
+_ERRORS_OF_NEW_TASKS = (
+    *("AlarmRang", "CheckFailed", "CopyNotWhole", "NodeNotReplaced", "OwnCheckFailed"),
+    *("TasksDoNotStart", "VoterCrashed", "VoterUnhealthy"),
+)
+"""The errors whose cause is probably in the logs of the deployment's new tasks."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,10 +96,18 @@ def suggest_first_command(code: str, execution: str, state: DeployState) -> Comm
                 return suggest_command(
                     "watch", str(other), "follow the deployment that preempted this one"
                 )
+    return _COMMAND_BY_ERROR.get(code) or next(iter(suggest_logs(code, execution, state)), STATUS)
+
+
+def suggest_logs(code: str, execution: str, state: DeployState) -> tuple[Command, ...]:
+    """Return the command for the new tasks' logs, if those may explain the error ``code``.
+    Notifications and CI jobs never quote the lines, which may hold secrets."""
     # ``failures`` lists the new tasks that stopped.
-    if code not in _COMMAND_BY_ERROR and state.observation.failures:
-        return suggest_command("report", execution, "show the stopped tasks' logs")
-    return _COMMAND_BY_ERROR.get(code, STATUS)
+    if code not in _ERRORS_OF_NEW_TASKS and not state.observation.failures:
+        return ()
+    separator = "=" if execution.startswith("-") else " "
+    name = separator + shlex.quote(execution) if execution else ""
+    return (Command(f"quorumshift logs --execution{name}", "show the new tasks' logs"),)
 
 
 def explain_how_to_end_hold(

@@ -32,7 +32,7 @@ from quorumshift.domain.execution_state import (
 )
 from quorumshift.domain.messages import guard
 from quorumshift.domain.messages.console import link_to_execution
-from quorumshift.domain.messages.failure import DOCTOR, PLAN, STATUS, Command, suggest_command
+from quorumshift.domain.messages.failure import DOCTOR, LOGS, PLAN, STATUS, Command, suggest_command
 from quorumshift.domain.messages.guard import GuardSender, Sender, with_lost_quorum
 from quorumshift.domain.messages.headlines import Event, Headline
 from quorumshift.domain.messages.rollback import (
@@ -247,7 +247,7 @@ def build_unreconciled_notice(service: Sender, reason: str) -> Notification:
     headline = Headline(Event.UNHEALTHY, "the Raft cluster is not healthy")
     # A guard's notification recommends the first command as the next step.
     commands = (PLAN, STATUS) if isinstance(service, GuardSender) else (STATUS, PLAN)
-    return compose_notification(service, headline, _build_minimal_state(), text, commands)
+    return compose_notification(service, headline, _build_minimal_state(), text, (*commands, LOGS))
 
 
 def build_health_notice(
@@ -261,7 +261,8 @@ def build_health_notice(
     elif not well:
         text += " Check the node's logs, then fix or replace the node."
     headline = Headline(Event.UNHEALTHY, title, resolved=well)
-    return compose_notification(service, headline, _build_minimal_state(), text, (STATUS, PLAN))
+    commands = (STATUS, PLAN) if well else (STATUS, LOGS, PLAN)
+    return compose_notification(service, headline, _build_minimal_state(), text, commands)
 
 
 def build_late_failure_notice(
@@ -280,7 +281,7 @@ def build_late_failure_notice(
         f"cause, the other nodes are likely to fail too. {advice}, unless you know of another "
         "cause."
     )
-    commands = (STATUS,) if final else (rollback, STATUS)
+    commands = (STATUS, LOGS) if final else (rollback, STATUS, LOGS)
     headline = Headline(Event.FAILED_LATE, "a voter of the new version has failed")
     return compose_notification(service, headline, _build_minimal_state(deployment), text, commands)
 
@@ -296,7 +297,7 @@ def build_restart_failure_notice(
     )
     headline = Headline(Event.FAILED_LATE, "a restarted voter has failed")
     return compose_notification(
-        service, headline, _build_minimal_state(deployment), text, (STATUS,)
+        service, headline, _build_minimal_state(deployment), text, (STATUS, LOGS)
     )
 
 
@@ -425,7 +426,7 @@ def build_quorum_lost_notice(service: Sender, lost: LostQuorum) -> Notification:
 
 def _compose_outage_notice(service: Sender, title: str, text: str) -> Notification:
     sender = with_lost_quorum(service)
-    commands = (_RECOVER, STATUS)
+    commands = (_RECOVER, STATUS, LOGS)
     return compose_notification(
         sender, Headline(Event.OUTAGE, title), _build_minimal_state(), text, commands
     )

@@ -18,7 +18,7 @@ from quorumshift.adapters.aws.account import readable_errors
 from quorumshift.adapters.aws.ecs.service import describe, list_tasks, own_address
 from quorumshift.adapters.aws.log_streams import LogsElsewhere, LogSource, LogStream
 from quorumshift.domain.arns import arn_suffix
-from quorumshift.domain.errors import InvalidRequest, ObservationFailed
+from quorumshift.domain.errors import InvalidRequest, ObservationFailed, QuorumshiftError
 from quorumshift.domain.messages.execution import Execution
 from quorumshift.domain.text import comma_list
 from quorumshift.report.model.logs import LoggedTask, LogLine
@@ -199,3 +199,13 @@ class LogReader:
             return None
         self.groups.add(source.group)
         return source
+
+
+def read_last_lines(service: LiveService, revision: str, task: str, until: float | None) -> str:
+    """Return a task's last lines before ``until``. An unreadable log must not hide the failure
+    that the caller is reporting, so this returns the reason instead."""
+    try:
+        with readable_errors(service.names):
+            return service.task_logs(revision).read_tail(task, until)
+    except QuorumshiftError as error:
+        return f"(could not read the task's log: {error})"

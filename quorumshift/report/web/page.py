@@ -61,9 +61,7 @@ def render_html(document: dict[str, Any], live: str = "") -> str:
 
 def remove_report_advice(document: dict[str, Any]) -> dict[str, Any]:
     """Remove the advice to run ``quorumshift report`` from a page that this very command writes.
-
-    The live page and the GitHub action's page keep the advice, because they include no logs.
-    """
+    Executions up to 0.11.0 have that advice."""
     command = "quorumshift report"
 
     def remove_advice(text: str) -> str:

@@ -1,4 +1,4 @@
-"""Makes the commands that a job prints work from any folder, without a configuration file."""
+"""Makes the commands in a job or a notification work without a configuration file."""
 
 from __future__ import annotations
 
