@@ -247,7 +247,11 @@ class Wiring:
 
         settings = self.settings
         return SnsNotifier(
-            self.client("sns"), settings.topic, settings.service, settings.environment_name
+            self.client("sns"),
+            settings.topic,
+            settings.service,
+            settings.environment_name,
+            settings.deploy,
         )
 
     @cached_property

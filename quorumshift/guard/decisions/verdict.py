@@ -72,7 +72,7 @@ while."""
 _RENEWAL_SECONDS = 180.0
 """How long a lock may stay close to expiry, which gives two polls time to renew it. It may just
 have been set with a shorter duration."""
-_READ_LOG = "Run `quorumshift report` to see the task's logs, then fix the image and deploy again."
+_READ_LOG = "Read the task's logs, then fix the image and deploy again."
 
 
 def is_old_version_down(
