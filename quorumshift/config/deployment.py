@@ -272,8 +272,9 @@ class Notifications:
         check=_check_email,
     )
     """An address to subscribe to the topic. The recipient must confirm the subscription."""
-    alarms: bool = key(False, effect=SAFE)
-    """Also sends a notification whenever one of the target group alarms in ``[alarms]`` fires."""
+    alarms: bool = key(True, effect=SAFE)
+    """Sends a notification whenever one of the alarms in ``[alarms]`` fires, including those in
+    ``alarms.own``, and even if no deployment is running."""
     slack_secret: str = key("", effect=SAFE, **OPTIONAL_SECRET)
     """A secret that contains the URL of a Slack incoming webhook, to which notifications are
     posted."""

@@ -73,7 +73,7 @@ _WARNINGS: Mapping[str, Warn] = {
     "notifications.email": _warn_of_email,
     "notifications.slack_secret": _if_replaced("the old webhook gets no more notifications"),
     "notifications.topic": _warn_of_topic,
-    "notifications.alarms": _if_turned_off("the target group alarms no longer notify anyone"),
+    "notifications.alarms": _if_turned_off("the alarms no longer notify anyone"),
     "alarms.own": _if_entries_removed("{} can no longer stop a deployment"),
     "checks": _warn_of_checks,
     "cluster.services": _if_entries_removed("the guard no longer protects {}"),
