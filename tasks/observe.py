@@ -110,6 +110,8 @@ def _add_details_for_cli(state: ClusterState, deployment_id: str) -> ClusterStat
 
     app = wiring()
     state = replace(state, release=StackRelease(VERSION, KEYS, OLDEST_SUPPORTED))
+    if not state.cluster.voters and app.bootstrapper:
+        state = replace(state, no_data=app.bootstrapper.finds_no_data(state.cluster))
     if not deployment_id:
         return replace(state, warnings=app.warnings.find(lambda: state.cluster))
     if app.engine.hooks:

@@ -22,6 +22,7 @@ from quorumshift.domain.reconciler.bootstrap import (
     Statuses,
     build_scaled_to_zero_record,
     decide_bootstrap_step,
+    has_no_data,
     name_bootstrap_nodes,
     plan_bootstrap,
 )
@@ -83,6 +84,10 @@ class Bootstrapper:
         """If every member is lost, notify the operator and return the reason. Otherwise, return an
         empty string."""
         return "" if cluster.voters else self._bootstrap_and_alert(self.store.read())
+
+    def finds_no_data(self, cluster: ClusterObservation) -> bool:
+        """Ask the tasks whether all of them are empty. This changes nothing."""
+        return has_no_data(cluster, self._read_statuses(cluster))
 
     def plan(
         self, recovery_plan: RecoveryPlan, cluster: ClusterObservation, *, has_snapshot: bool

@@ -120,6 +120,8 @@ class ClusterState:
     irreversible, or it fails its clients."""
     warnings: tuple[ClusterWarning, ...] = ()
     """Between deployments, for a command: the problems that will cause an outage later."""
+    no_data: bool = False
+    """For a command, if quorumshift bootstraps the cluster: every task has reported being empty."""
 
     @property
     def goal(self) -> Colour:

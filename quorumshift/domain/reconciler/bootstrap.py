@@ -37,6 +37,7 @@ from quorumshift.domain.text import and_list
 OVERDUE_SECONDS = 540.0
 """Seconds until a stalled bootstrap is reported. Tasks start within minutes, and the periodic
 reconciler's second run comes just after this time."""
+ALL_MEMBERS_LOST = "All Raft members have stopped, and no task has the cluster's data"
 _SCALED_TO_ZERO = "scaled-to-zero"
 """Stored in place of the cluster's token until the desired count rises above zero."""
 _NOT_BOOTSTRAPPED = "The Raft cluster has not been bootstrapped yet."
@@ -126,12 +127,17 @@ def decide_bootstrap_step(
     if _list_unreachable_tasks(tasks):
         return BootstrapStep(poll=True)
     reason = (
-        "All Raft members have stopped, and no task has the cluster's data. A new cluster will "
-        "not start until you run `quorumshift recover`."
+        f"{ALL_MEMBERS_LOST}. A new cluster will not start until you run `quorumshift recover`."
     )
     return BootstrapStep(
         reason, send_to=_list_unnamed_tasks(record, tasks), alert="all members are lost"
     )
+
+
+def has_no_data(cluster: ClusterObservation, tasks: Statuses) -> bool:
+    """Whether every task has reported that it has no data. If a cluster has run, it's lost."""
+    may_have_data = _list_tasks_with_data(tasks) or _list_unreachable_tasks(tasks)
+    return bool(cluster.desired) and not (cluster.voters or may_have_data)
 
 
 def build_scaled_to_zero_record(
