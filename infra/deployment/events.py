@@ -18,6 +18,7 @@ from aws_cdk import aws_events_targets as targets
 from aws_cdk import aws_iam as iam
 from aws_cdk import aws_lambda as lambda_
 from aws_cdk import aws_scheduler as scheduler
+from aws_cdk import aws_sns as sns
 from aws_cdk import aws_sqs as sqs
 from constructs import Construct
 
@@ -31,6 +32,7 @@ from quorumshift.states import SAVE_SNAPSHOT
 
 from ..permissions.grants import Arns, allow
 from ..permissions.roles import accept, exact_role
+from .monitoring import explain_firing_alarm
 
 _TASK_STATES = ("RUNNING", "DEACTIVATING", "DEPROVISIONING", "STOPPED")
 """The task states that trigger ``Reconcile``. A task that ECS stops is DEACTIVATING until it has
@@ -75,6 +77,30 @@ def match_firing_alarms(names: Iterable[str]) -> events.EventPattern:
         source=["aws.cloudwatch"],
         detail_type=["CloudWatch Alarm State Change"],
         detail={"alarmName": list(names), "state": {"value": ["ALARM"]}},
+    )
+
+
+def forward_own_alarms(
+    scope: Construct, configuration: Configuration, topic: sns.ITopic, dead_letters: sqs.IQueue
+) -> None:
+    """Notify the topic when one of ``alarms.own`` starts firing. Those alarms aren't ours, so we
+    can't add an action to them. The CDK adds EventBridge to the topic's and its key's policies."""
+    if not (configuration.alarms.own and configuration.notifications.alarms):
+        return
+    root = configuration.names.root
+    message = f"{root}: alarm {events.EventField.from_path('$.detail.alarmName')} is firing. "
+    target = targets.SnsTopic(
+        topic,
+        dead_letter_queue=dead_letters,
+        message=events.RuleTargetInput.from_text(message + explain_firing_alarm(configuration)),
+    )
+    events.Rule(
+        scope,
+        "OwnAlarms",
+        rule_name=f"{root}-own-alarms",
+        description="One of the alarms in alarms.own started firing",
+        event_pattern=match_firing_alarms(configuration.alarms.own),
+        targets=[target],
     )
 
 

@@ -34,6 +34,7 @@ from .events import (
     MaintenanceRules,
     ReconcileRules,
     UndeliveredEvents,
+    forward_own_alarms,
     share_invoke_permission,
 )
 from .functions import Functions, settings_of
@@ -120,6 +121,7 @@ class GuardStack(Stack):
         if configuration.adopt.vpc:
             self._check_installation(configuration, functions)
         self._release_on_deletion(configuration, functions, service)
+        forward_own_alarms(self, configuration, notifications.topic, undelivered)
         Dashboard(self, names, arns, None)
         OperatingAlarms(
             self,

@@ -31,10 +31,6 @@ from ..permissions.grants import Arns
 from ..resources import TargetGroupNames, TrafficResources
 
 _KEY_ACTIONS = ("kms:Decrypt", "kms:GenerateDataKey*")
-_ROLLBACK_ADVICE = (
-    "Any deployment in progress is stopped and rolled back. Run `quorumshift status` to see which "
-    "version is serving traffic."
-)
 _FAILURE_METRICS = {
     "ExecutionsFailed": ("failed", "failed"),
     "ExecutionsTimedOut": ("late", "timed out"),
@@ -159,6 +155,16 @@ class NotificationTopic(Construct):
         return key
 
 
+def explain_firing_alarm(configuration: Configuration) -> str:
+    """Return the advice for a firing alarm, with commands that need no configuration file."""
+    options = f"--name {configuration.names.root} --region {Aws.REGION}"
+    return _add_environment(
+        f"Run `quorumshift status {options}` to see the service's state and any deployment, and "
+        f"`quorumshift logs {options}` to see the tasks' logs.",
+        configuration.environment.name,
+    )
+
+
 def _add_environment(description: str, environment: str) -> str:
     """Name the environment in an alarm's description, which CloudWatch includes in its
     notifications. The alarm's name can't have it, because pagers filter on that."""
@@ -245,9 +251,8 @@ class DeploymentAlarms(Construct):
                 self,
                 "".join(word.title() for word in name.split("-")),
                 alarm_name=f"{self._configuration.service.name}-{name}",
-                alarm_description=_add_environment(
-                    f"{description} {_ROLLBACK_ADVICE}", self._configuration.environment.name
-                ),
+                alarm_description=f"{description} Any deployment in progress is rolled back. "
+                f"{explain_firing_alarm(self._configuration)}",
                 metric=metric,
                 threshold=threshold,
                 evaluation_periods=self._configuration.alarms.evaluation_periods,

@@ -45,6 +45,7 @@ from .events import (
     UndeliveredEvents,
     WakeRules,
     WatchdogRules,
+    forward_own_alarms,
     match_firing_alarms,
 )
 from .functions import Functions, settings_of
@@ -110,6 +111,7 @@ class DeploymentStack(Stack):
         self._triggers(
             functions, (machines, evidence, notifications.topic, *of_engine), own_service
         )
+        forward_own_alarms(self, configuration, notifications.topic, self._undelivered)
         Dashboard(self, names, arns, traffic)
         OperatingAlarms(
             self,

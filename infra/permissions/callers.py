@@ -55,7 +55,8 @@ COMMANDS: Mapping[tuple[str, ...], CallerPermissions] = {
         "codedeploy:ListDeployments BatchGetDeployments GetDeployment GetDeploymentTarget "
         "GetDeploymentGroup ecs:DescribeServices DescribeTaskDefinition ListTasks DescribeTasks "
         "elasticloadbalancing:DescribeListeners DescribeRules DescribeTargetHealth "
-        "logs:GetLogEvents ecr:DescribeImages sns:ListSubscriptionsByTopic dynamodb:GetItem",
+        "logs:GetLogEvents ecr:DescribeImages sns:ListSubscriptionsByTopic dynamodb:GetItem "
+        "cloudwatch:DescribeAlarms",
         ("watch", "verify"),
         "If the service saves snapshots, `status` and `recover` also list them, provided you grant "
         "`lambda:GetFunction` on `<name>-save-snapshot` and `s3:ListBucket` on their bucket.",
@@ -70,7 +71,7 @@ COMMANDS: Mapping[tuple[str, ...], CallerPermissions] = {
     ),
     ("wait",): CallerPermissions("ecs:DescribeServices logs:GetLogEvents", ("watch",)),
     ("deploy", "rollback", "resume"): CallerPermissions(
-        "states:StartExecution codedeploy:GetDeploymentConfig cloudwatch:DescribeAlarms "
+        "states:StartExecution codedeploy:GetDeploymentConfig "
         "ecs:ListTaskDefinitions ecr:DescribeRepositories BatchGetImage "
         "cloudformation:GetTemplate",
         ("status",),

@@ -16,7 +16,15 @@ _STACK_PREFIX_LENGTH = 24
 """CloudFormation truncates the stack's name in the resource names that it generates."""
 _RANDOM_SUFFIX = "-????????????*"
 """A generated name ends with at least twelve random characters."""
-_RULES = ("tasks", "service", "deploy-ended", "handover-ended", "retirement", "draining")
+_RULES = (
+    "own-alarms",
+    "tasks",
+    "service",
+    "deploy-ended",
+    "handover-ended",
+    "retirement",
+    "draining",
+)
 _ALARMS = ("deploy-failed", "deploy-late", "handover-failed", "handover-late")
 
 

@@ -17,7 +17,7 @@ from quorumshift.domain.cluster.health import evaluate_health
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, RaftRole
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.handover.locks import explain_unlocked_voters, has_our_lock, is_locked
-from quorumshift.domain.text import and_list, comma_list, one_line
+from quorumshift.domain.text import and_list, comma_list, format_count, one_line
 from quorumshift.report.tables import lay_out_rows
 from quorumshift.report.wrapping import DEFAULT_WIDTH, get_terminal_columns
 
@@ -269,7 +269,10 @@ def format_task_counts(
     line = f"{_format_task_count(running)}{desired_note}"
     if observation.declared:
         return line
-    line += f", {len(observation.voters)} voting (target {observation.desired_voters})"
+    silent = sum(voter.report is None for voter in observation.voters)
+    line += f", {len(observation.voters) - silent} voting (target {observation.desired_voters})"
+    if silent:
+        line += f"; {format_count(silent, 'voter')} stopped or unreachable"
     if replicas := observation.read_replicas:
         line += f"; learners outside the service (left unchanged): {and_list(replicas)}"
     if observation.more_votes_at is None:

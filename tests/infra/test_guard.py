@@ -355,3 +355,21 @@ def test_existing_sns_topic_gets_all_notifications_and_is_not_modified():
     ):
         assert ("sns:Publish" in policy) == (f'aws:sns:topicArn":"{arn}"' in policy)
         assert len(policy) <= 10_240  # IAM's limit for a role's inline policies
+
+
+@pytest.mark.extended
+def test_the_teams_own_alarms_notify_the_topic():
+    template = load_guard_template(NINE_SERVICE_GUARD)
+    rules = template.of("AWS::Events::Rule").values()
+    (rule,) = (rule for rule in rules if rule["Name"] == "nine-own-alarms")
+    assert rule["EventPattern"]["detail"] == {
+        "alarmName": ["orders-errors"],
+        "state": {"value": ["ALARM"]},
+    }
+    (target,) = rule["Targets"]
+    assert template.target(target["Arn"]) in template.of("AWS::SNS::Topic")
+    assert "`quorumshift logs --name nine --region us-east-1`" in template.text(
+        target["InputTransformer"]["InputTemplate"]
+    )
+    for kind in ("AWS::SNS::TopicPolicy", "AWS::KMS::Key"):
+        assert "events.amazonaws.com" in json.dumps(template.one(kind))

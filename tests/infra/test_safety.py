@@ -125,11 +125,10 @@ def test_alarms_notify_the_topic_of_failed_executions_dead_letters_and_guard_gap
     """``GuardGaps`` counts the problems that the periodic reconciler finds."""
     seen = set()
     for alarm in template.of("AWS::CloudWatch::Alarm").values():
-        if list_alarm_metrics(alarm)[0]["Namespace"] == "AWS/ApplicationELB":
-            assert "AlarmActions" not in alarm
-            continue
         (topic,) = alarm["AlarmActions"]
         assert template.target(topic) in template.of("AWS::SNS::Topic")
+        if list_alarm_metrics(alarm)[0]["Namespace"] == "AWS/ApplicationELB":
+            continue
         if alarm["AlarmName"] == "sample-unguarded":  # no data: the periodic reconciler is down
             assert alarm["TreatMissingData"] == "missing"
             assert alarm["InsufficientDataActions"] == [topic]

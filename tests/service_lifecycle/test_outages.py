@@ -77,7 +77,8 @@ def deploy_and_recover(account, terminal, image):
     output = terminal.run(f"quorumshift deploy --image {image} --allow-degraded --yes")
     assert "Deployed (the cluster has no data)" in output
     assert "green 10%" not in output
-    assert "`quorumshift recover`" in " ".join(terminal.run("quorumshift status").split())
+    status = terminal.run_for_json("quorumshift status")
+    assert (status["quorum"], status["nextCommand"]) == (False, "quorumshift recover")
     next_command = terminal.run_for_json("quorumshift watch")["next"]
     terminal.run(f"{next_command} --confirm orders")
     wait_until(lambda: Client(account).has("first"), "the restored data")

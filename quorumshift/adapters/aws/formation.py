@@ -52,20 +52,24 @@ def find_unformed(
     """
     if configuration.adopt.service or not tasks:
         return None
-    is_new = False
-    if configuration.raft.bootstrap_port:
-        table = BootstrapTable(client("dynamodb"), bootstrap_table(configuration.names.store))
-        with contextlib.suppress(Transient, BotoCoreError):  # the logs are still useful
-            record = table.read()
-            if record and record.state is BootstrapState.RUNNING:
-                return None
-            is_new = True
+    if has_run := has_cluster_run(client, configuration):
+        return None
     log = []
     for task in tasks[:_MAX_TASKS]:
         log.append(f"The log of task {arn_suffix(task)} ends with:")
         lines = read_task_log(client, configuration.names.cluster, task).splitlines()
         log += [f"  {escape_control_characters(line)}" for line in lines[-_LINES_PER_TASK:]]
-    return Unformed(is_new, tuple(log))
+    return Unformed(has_run is False, tuple(log))
+
+
+def has_cluster_run(client: Callable[..., Any], configuration: Configuration) -> bool | None:
+    """Whether a cluster has ever run, or ``None`` if there's no readable bootstrap record."""
+    if configuration.raft.bootstrap_port:
+        table = BootstrapTable(client("dynamodb"), bootstrap_table(configuration.names.store))
+        with contextlib.suppress(Transient, BotoCoreError):
+            record = table.read()
+            return record is not None and record.state is BootstrapState.RUNNING
+    return None
 
 
 def read_task_log(client: Callable[..., Any], cluster: str, task: str) -> str:

@@ -9,7 +9,7 @@ from typing import Self
 
 from quorumshift.domain.cluster.health import Decision, Verdict
 from quorumshift.domain.cluster.warnings import ClusterWarning
-from quorumshift.domain.deployment.progress import Deployment
+from quorumshift.domain.deployment.progress import Alarm, Deployment
 from quorumshift.domain.maintenance.plan import DuePlan
 from quorumshift.domain.reconciler.gaps import ProtectionGap
 from quorumshift.domain.serialization import INLINE, OPTIONAL, stored_as
@@ -54,6 +54,7 @@ class ClusterHealth:
     ``traffic_unchecked``: only with blue/green: why the listener couldn't be read, if it couldn't.
     ``repair``: the advice for a full database and, with blue/green, for a missing or hung voter or
     a lost quorum. Only if there is any.
+    ``no_data``: only if quorumshift bootstraps the cluster, and every task reports being empty.
     """
 
     quorum: bool | None
@@ -67,6 +68,7 @@ class ClusterHealth:
     misrouted: ProtectionGap | None = field(default=None, metadata=OPTIONAL)
     traffic_unchecked: str = field(default="", metadata=OPTIONAL)
     repair: str = field(default="", metadata=OPTIONAL)
+    no_data: bool = field(default=False, metadata=OPTIONAL)
 
     @property
     def is_healthy(self) -> bool:
@@ -162,6 +164,8 @@ class Status:
     ``alerts``: only if no one receives the alerts, or that couldn't be checked: a sentence.
     ``task_logs``: only if the tasks of a service that the stacks created have formed no cluster:
     the last lines of their logs.
+    ``alarms``: only if there are any: the CloudWatch alarms that watch the service.
+    ``alarms_unchecked``: why the alarms couldn't be read, if they couldn't.
     """
 
     service: str
@@ -180,6 +184,12 @@ class Status:
     pending_settings: str = field(default="", metadata=OPTIONAL)
     alerts: str = field(default="", metadata=OPTIONAL)
     task_logs: tuple[str, ...] = field(default=(), metadata=OPTIONAL)
+    alarms: tuple[Alarm, ...] = field(default=(), metadata=OPTIONAL)
+    alarms_unchecked: str = field(default="", metadata=OPTIONAL)
+
+    @property
+    def firing_alarms(self) -> list[Alarm]:
+        return [alarm for alarm in self.alarms if alarm.firing]
 
     @property
     def hold(self) -> Hold | None:

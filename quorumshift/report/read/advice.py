@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+from quorumshift.domain.messages.execution import ExecutionResult
 from quorumshift.domain.reconciler.gaps import RECOVER_ADVICE
 from quorumshift.domain.reconciler.routing import MISROUTED
 from quorumshift.domain.text import and_list
-from quorumshift.report.model.status import ClusterHealth, Status
+from quorumshift.report.model.status import Advice, ClusterHealth, Status
 
 NOTHING = "nothing"
 
@@ -45,6 +46,24 @@ def choose_advice(status: Status) -> str:
     if status.due and status.due.rule:  # a rule is blocking their replacement
         return "some nodes must be replaced (see `due` below)"
     return "read `risk` below before you deploy" if status.guard and status.guard.risk else NOTHING
+
+
+def advise_on_alarms(status: Status) -> Advice:
+    """Let a firing alarm decide the next step, unless ``status`` has found a likely cause."""
+    health = status.health
+    if status.alarms_unchecked and status.advice.text == NOTHING:
+        return Advice("check the alarms in CloudWatch, because they couldn't be read", None)
+    is_misrouted = health.misrouted and health.misrouted.code == MISROUTED
+    has_cause = not health.is_healthy or health.gaps or is_misrouted or status.hold
+    if has_cause or not status.firing_alarms:
+        return status.advice
+    names = and_list([alarm.name for alarm in status.firing_alarms])
+    text = f"run `quorumshift logs` to find out what set off {names}"
+    if status.execution:
+        text += ", and follow the deployment with `quorumshift watch`"
+    elif status.last and status.last.ending is ExecutionResult.DEPLOYED and not status.observer:
+        text += ". If the last deployment is the cause, run `quorumshift rollback`"
+    return Advice.of(text)
 
 
 def advise_watching(health: ClusterHealth) -> str:

@@ -9,23 +9,26 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from quorumshift.adapters.aws.account import readable_errors
+from quorumshift.adapters.aws.alarms import AlarmConfiguration, read_alarm_states
 from quorumshift.adapters.aws.ecr import fetch_image_tags
-from quorumshift.adapters.aws.formation import Unformed, find_unformed
+from quorumshift.adapters.aws.formation import Unformed, find_unformed, has_cluster_run
 from quorumshift.adapters.aws.sns import count_subscriptions
 from quorumshift.domain.cluster.observation import RaftRole
 from quorumshift.domain.deployment.progress import Deployment, StageStatus
 from quorumshift.domain.errors import ObservationFailed, QuorumshiftError, Transient
 from quorumshift.domain.maintenance.plan import MAX_PLAN_AGE_SECONDS, DuePlan
+from quorumshift.domain.reconciler.bootstrap import ALL_MEMBERS_LOST
 from quorumshift.domain.reconciler.gaps import (
     MEMBERSHIP_UNKNOWN,
     QUORUM_LOST,
     RESTORE_UNFINISHED,
+    ProtectionGap,
     apply_deployed_lock_minutes,
     find_gaps,
 )
 from quorumshift.report.model.status import ActiveDeployment, Advice, ClusterHealth, Serving, Status
 from quorumshift.report.nodes import NodeRow
-from quorumshift.report.read.advice import NOTHING, choose_advice
+from quorumshift.report.read.advice import NOTHING, advise_on_alarms, choose_advice
 from quorumshift.report.read.live_service import LiveService
 from quorumshift.report.read.modes import choose_status_reader
 from quorumshift.report.read.record import fetch_record
@@ -73,7 +76,9 @@ def read_status(service: LiveService) -> Status:
     status = reader.complete_status(service, status)
     if not status.advice.text:
         status = replace(status, advice=Advice.of(choose_advice(status)))
-    return check_recipients(service, check_formation(service, status))
+    for check in (check_total_loss, check_formation, check_alarms, check_recipients):
+        status = check(service, status)
+    return status
 
 
 def read_cluster(service: LiveService, deployment: Deployment | None = None) -> ClusterReading:
@@ -107,6 +112,7 @@ def read_cluster(service: LiveService, deployment: Deployment | None = None) -> 
         gaps=tuple(find_gaps(observation, policy, state.unguarded)),
         error="",
         warnings=state.warnings,
+        no_data=state.no_data,
     )
     health, advice = reader.diagnose(service, health, observation, deploying=deploying)
     restore = observation.restore
@@ -171,6 +177,44 @@ def describe_pending_settings(service: LiveService) -> str:
     except QuorumshiftError as error:
         service.warn(f"Could not check for pending settings: {error}")
         return ""
+
+
+def check_alarms(service: LiveService, status: Status) -> Status:
+    """Add the alarms, including any that a deployment ignores or that are off in the engine."""
+    configuration = service.configuration
+    ours = service.names.alarms if configuration.is_blue_green else ()
+    context = service.context._replace(client=lambda name: service.client(name, _READ_SECONDS))
+    try:
+        with readable_errors(service.names):
+            alarms = service.engine.alarms(context).describe()
+            names = {*ours, *configuration.alarms.own, *(alarm.name for alarm in alarms)}
+            if names != {alarm.name for alarm in alarms if not alarm.off}:
+                everything = AlarmConfiguration(tuple(sorted(names)), off=False)
+                alarms = read_alarm_states(context.client("cloudwatch"), everything)
+        status = replace(status, alarms=tuple(alarms))
+    except ObservationFailed as error:
+        status = replace(status, alarms_unchecked=str(error))
+    return replace(status, advice=advise_on_alarms(status))
+
+
+def check_total_loss(service: LiveService, status: Status) -> Status:
+    """Report the loss of every member as the alert does, instead of suspecting the network."""
+    health = status.health
+    if not health.no_data or not has_cluster_run(
+        lambda name: service.client(name, _READ_SECONDS), service.configuration
+    ):
+        return status
+    fix = "run `quorumshift recover`, which asks before making changes"
+    doubts = [gap for gap in health.gaps if gap.code == MEMBERSHIP_UNKNOWN]
+    gaps = (
+        ProtectionGap(QUORUM_LOST, ALL_MEMBERS_LOST, fix),
+        *(gap for gap in health.gaps if gap not in doubts),
+    )
+    verdict = health.verdict and replace(health.verdict, reasons=(f"{ALL_MEMBERS_LOST}.",))
+    # Other advice stays, because `recover` can't work until the tasks start, for example.
+    advice = Advice.of(fix) if doubts and not status.execution else status.advice
+    health = replace(health.without_quorum(), gaps=gaps, verdict=verdict)
+    return replace(status, health=health, advice=advice)
 
 
 def check_recipients(service: LiveService, status: Status) -> Status:

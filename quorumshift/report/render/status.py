@@ -28,6 +28,7 @@ _VERDICT_HEADINGS = {
     Decision.ABORT: "Not healthy",
 }
 _MISSING_IMAGE = "MISSING: deleted or archived in ECR, so ECS can't replace a task that stops"
+_LOGS = "`quorumshift logs` shows each task's last lines, even if it has stopped"
 _APPROVAL = "waiting for `quorumshift approve` or `quorumshift reject`"
 
 
@@ -76,6 +77,7 @@ def _build_summary_rows(status: Status) -> list[tuple[str, str]]:
         ("guard", NOT_GUARDED if status.observer else ""),
         ("quorum", quorum),
         ("tolerance", tolerance),
+        *(("alarm", f"{alarm.name} is FIRING: {alarm.reason}") for alarm in status.firing_alarms),
         ("next", status.advice.text),
     ]
 
@@ -108,6 +110,8 @@ def _build_detail_rows(status: Status) -> list[tuple[str, str]]:
     has_several_services = len({row.service for row in nodes} - {""}) > 1
     traffic = deployment.details.traffic if deployment else None
     snapshots = status.backups.snapshots if status.backups else None
+    # A deployment makes the cluster unhealthy on purpose, but never costs the quorum.
+    needs_logs = health.quorum is False or not (health.is_healthy or execution)
     hides_last = deployment or execution or status.observer
     return [
         ("service", "" if has_several_services else status.service),
@@ -124,6 +128,8 @@ def _build_detail_rows(status: Status) -> list[tuple[str, str]]:
         ("last", "" if hides_last else _describe_last_execution(status.last)),
         ("cluster", replace_addresses_with_names(_describe_cluster_health(status), names)),
         *(("unguarded", replace_addresses_with_names(gap.sentence, names)) for gap in health.gaps),
+        ("logs", _LOGS if needs_logs else ""),
+        ("alarms", _describe_quiet_alarms(status)),
         ("due", replace_addresses_with_names(status.due.text, names) if status.due else ""),
         ("pending", status.pending_settings),
         ("observed", status.observer.observed if status.observer else ""),
@@ -174,6 +180,15 @@ def _build_progress_rows(status: Status) -> list[tuple[str, str]]:
         ("phase", format_phase(progress.phase) if progress else ""),
         ("now", format_wait(progress.waits_for, progress.rule) if progress else ""),
     ]
+
+
+def _describe_quiet_alarms(status: Status) -> str:
+    """Describe the alarms that aren't firing. The summary has a row for each of the others."""
+    if status.alarms_unchecked:
+        return f"unknown: {status.alarms_unchecked}"
+    missing = [f"{alarm.name} is MISSING" for alarm in status.alarms if alarm.missing]
+    quiet = len(status.alarms) - len(status.firing_alarms) - len(missing)
+    return "; ".join([f"{quiet} not firing", *missing] if quiet else missing)
 
 
 def _describe_no_deployment(status: Status) -> str:

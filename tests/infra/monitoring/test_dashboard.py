@@ -35,7 +35,7 @@ def test_dashboard_shows_execution_load_balancer_and_raft_metrics(template: Temp
 
 def test_every_alarm_names_the_environment_in_its_description(template: Template) -> None:
     alarms = template.of("AWS::CloudWatch::Alarm").values()
-    assert {alarm["AlarmDescription"].rpartition(". ")[2] for alarm in alarms} == {
+    assert {template.text(alarm["AlarmDescription"]).rpartition(". ")[2] for alarm in alarms} == {
         "Environment: staging."
     }
 
@@ -45,7 +45,10 @@ def test_commands_in_the_dashboard_and_alarm_descriptions_are_valid(template: Te
     page = template.one("AWS::CloudWatch::Dashboard")
     first, *_ = json.loads(template.text(page["DashboardBody"]))["widgets"]
     alarms = template.of("AWS::CloudWatch::Alarm").values()
-    texts = [first["properties"]["markdown"], *(each["AlarmDescription"] for each in alarms)]
+    texts = [
+        first["properties"]["markdown"],
+        *(template.text(each["AlarmDescription"]) for each in alarms),
+    ]
     assert len(texts) == 1 + 6 + 6  # the dashboard, the target groups' alarms, and the other alarms
     for text in texts:
         commands = [" ".join(each.split()) for each in re.findall(r"`(quorumshift [^`]+)`", text)]
