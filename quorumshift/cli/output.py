@@ -27,12 +27,16 @@ def print_wrapped(text: str) -> None:
     print_result(wrap_for_terminal(text, sys.stdout))
 
 
-def print_result(text: str, colours: Mapping[str, str] | None = None) -> bool:
+def print_result(text: str, colours: Mapping[str, str] | None = None) -> None:
     """Print text on standard output without wrapping it, and with control characters escaped.
 
     ``colours`` maps regular expressions to the ANSI colour codes for the text that they match.
-    Returns false if the reader has just been found to have closed the pipe.
     """
+    print_to_pipe(text, colours)
+
+
+def print_to_pipe(text: str, colours: Mapping[str, str] | None = None) -> bool:
+    """Like :func:`print_result`, but return false when it finds that the reader has gone."""
     try:
         print(
             escape_and_colour(text, colours if colours and _can_use_colours() else {}), flush=True

@@ -115,7 +115,7 @@ def test_following_prints_each_line_once_and_finds_new_tasks(shell, output, monk
         printed.append(line.partition(" | ")[2])
         return printed[-1] != "done"  # as if the pipe had been closed
 
-    monkeypatch.setattr(command, "print_result", print_until_done)
+    monkeypatch.setattr(command, "print_to_pipe", print_until_done)
     shell.run(0, "deploy --image v2 --no-wait")
     follower = shell.world.hub.spawn(lambda: shell.typed("logs --follow"))
     shell.until_ended()

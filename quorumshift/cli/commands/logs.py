@@ -10,7 +10,7 @@ from typing import Any
 
 from quorumshift.cli.durations import parse_duration_seconds
 from quorumshift.cli.errors import ExitCode
-from quorumshift.cli.output import print_result
+from quorumshift.cli.output import print_to_pipe
 from quorumshift.cli.service import Service, add_options, tell, with_service
 from quorumshift.domain.text import and_list, as_json
 
@@ -126,7 +126,7 @@ def _print_logs(service: Service, options: argparse.Namespace) -> int:
         for line in reader.read():
             is_empty = False
             is_json = options.output == "json"
-            if not print_result(
+            if not print_to_pipe(
                 as_json(to_json(line), None) if is_json else format_log_event(line)
             ):
                 return ExitCode.OK  # the pipe was closed, as by `head`

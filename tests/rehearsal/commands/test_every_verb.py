@@ -196,7 +196,7 @@ def what_was_logged(stage: Stage) -> None:
     assert len({line["task"] for line in lines}) == 3
     assert [line["at"] for line in lines] == sorted(line["at"] for line in lines)
     assert "has no container proxy" in stage.run(1, "logs", "--container", "proxy")[1]
-    stage.monkeypatch.setattr("quorumshift.cli.commands.logs.print_result", lambda _: False)
+    stage.monkeypatch.setattr("quorumshift.cli.commands.logs.print_to_pipe", lambda _: False)
     stage.run(0, "logs", "-f", "--follow")  # ends when nobody reads its output
 
 
