@@ -218,12 +218,14 @@ class RollingDeployments:
         revisions: Mapping[str, str],
         image: str = "",
         last: DeploymentRecord | None = None,
+        file: Mapping[str, Any] | None = None,
     ) -> list[str]:
         """List the reasons why the services can't be deployed one node at a time.
 
         ``revisions``: the ARN that each service would run, or empty to check only the services.
         ``image``: replaces the image in the first service's revision.
         ``last``: the newest record, if the caller has already read it.
+        ``file``: an unregistered task definition that takes the place of the revisions.
 
         A declared server's ``READY`` finding is ignored for containers that were in a good version,
         so that it can't block a rollback.
@@ -236,7 +238,7 @@ class RollingDeployments:
             definition = serving = None
             if revisions:
                 revision = revisions[service.name]
-                definition = self.fleet.definition(revision)
+                definition = file or self.fleet.definition(revision)
                 if image and service is services[0]:
                     definition = self.definitions(revision).contents(revision, image)
                 serving = self.fleet.definition(
