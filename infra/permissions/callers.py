@@ -81,7 +81,9 @@ COMMANDS: Mapping[tuple[str, ...], CallerPermissions] = {
         "compare your whole configuration file with the stacks. "
         "To deploy a task definition from a file, add `ecs:RegisterTaskDefinition`, "
         "`ecs:TagResource`, and `iam:PassRole` on the task's roles. `resume --accept-cluster` "
-        "also needs the same log permissions as `stop`.",
+        "also needs the same log permissions as `stop`. `--dry-run` skips a check, with a warning, "
+        "if you lack `states:ListExecutions` on `<name>-handover`, or `codebuild:BatchGetProjects` "
+        "with `--source`.",
     ),
     ("stop",): CallerPermissions(
         "states:StopExecution codedeploy:ListDeployments BatchGetDeployments GetDeployment "

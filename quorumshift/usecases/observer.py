@@ -133,6 +133,10 @@ class HealthWait:
 
         return self._until(deployment, judge, apart=self._policy.stabilisation_seconds)
 
+    def compare(self, seen: ClusterObservation) -> Comparison | None:
+        """Compare the nodes' data. A subclass that can reach the nodes overrides this."""
+        return None
+
     def advise(self, seen: HealthCheck) -> HealthCheck:
         """Add ``allowDegraded`` to the reasons of a blue/green refusal, if it would help."""
         if self._allows_degraded:

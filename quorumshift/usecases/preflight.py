@@ -39,13 +39,8 @@ class Preflight:
             return
         deadline = self.clock.now() + HANDOVER_WAIT_SECONDS
         while handover := self._find_running_handover():
-            if not (supersedes or handover.startswith(RECONCILE)):
-                raise DeploymentActive(
-                    f"handover execution {handover} is still moving votes for another deployment. "
-                    "Wait for it to finish (check `quorumshift status`), then deploy again. If it "
-                    "is waiting for an old task that cannot start, deploy with --replace and "
-                    "--allow-degraded"
-                )
+            if not supersedes:
+                _refuse_unless_reconciling(handover)
             if self.clock.now() >= deadline:
                 if supersedes:
                     return
@@ -55,9 +50,24 @@ class Preflight:
                 )
             self.clock.sleep(POLL_PAUSE_SECONDS)
 
+    def refuse_handover(self) -> None:
+        """Raise ``DeploymentActive`` if an earlier deployment's votes are still being moved."""
+        if handover := self._find_running_handover():
+            _refuse_unless_reconciling(handover)
+
     def _find_running_handover(self) -> str:
         """Return a running handover's name, or an empty string. A deployment's handover takes
         precedence over the reconciler's."""
         return min(
             self.handovers.running(), key=lambda name: name.startswith(RECONCILE), default=""
+        )
+
+
+def _refuse_unless_reconciling(handover: str) -> None:
+    if not handover.startswith(RECONCILE):
+        raise DeploymentActive(
+            f"handover execution {handover} is still moving votes for another deployment. "
+            "Wait for it to finish (check `quorumshift status`), then deploy again. If it "
+            "is waiting for an old task that cannot start, deploy with --replace and "
+            "--allow-degraded"
         )

@@ -22,7 +22,7 @@ from quorumshift.domain.errors import (
 from quorumshift.domain.execution_state import DeployState, Verification
 from quorumshift.domain.request.request import Request
 from quorumshift.domain.serialization import to_json
-from quorumshift.usecases.observer import HealthCheck, Observer, require_healthy
+from quorumshift.usecases.observer import HealthCheck, HealthWait, require_healthy
 from quorumshift.usecases.required_safeguards import is_new_version, may_roll_back
 
 _FAILURE_MESSAGE = "the Raft health check failed"
@@ -37,7 +37,7 @@ class RaftVerifier:
     ``list_other_routes`` returns the listeners and rules that would stay on the old tasks.
     """
 
-    observer: Observer
+    observer: HealthWait
     find_active_deployment: Callable[[], str | None]
     read_alarms: Callable[[], Sequence[Alarm]]
     find_blue_alarms: Callable[[], Sequence[str]]

@@ -55,7 +55,7 @@ class CodeBuilds:
         Raises ``InvalidRequest`` if the project does not build this repository, and ``BuildFailed``
         if CodeBuild refuses to start.
         """
-        self._check_repository(source)
+        self.check_source(source)
         try:
             build = self._codebuild.start_build(
                 projectName=self._project,
@@ -147,7 +147,7 @@ class CodeBuilds:
                 "or configure a project"
             )
 
-    def _check_repository(self, source: Source) -> None:
+    def check_source(self, source: Source) -> None:
         """Raise unless the project exists and builds the requested source repository."""
         self.require_project()
         projects = self._codebuild.batch_get_projects(names=[self._project])["projects"]

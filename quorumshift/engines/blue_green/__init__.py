@@ -12,6 +12,7 @@ from quorumshift.engines.base import Context, Engine
 from quorumshift.names import HOOKS
 
 if TYPE_CHECKING:
+    from quorumshift.config import Configuration
     from quorumshift.domain.deployment.progress import Deployment
     from quorumshift.domain.deployment.serving import Routing
     from quorumshift.ports.deployments import (
@@ -73,6 +74,10 @@ class BlueGreen(Engine):
     @abstractmethod
     def starter(self, context: Context) -> DeploymentStarter:
         """Build the adapter that starts deployments."""
+
+    def check_start(self, context: Context, configuration: Configuration, revision: str) -> None:
+        """Raise ``DeploymentRefused`` if the starter would refuse this revision (ARN) without
+        having asked AWS to deploy it. This changes nothing."""
 
     def target_groups(self, context: Context) -> TargetGroupReader | None:
         """Build the adapter that reads where a deployment's two versions run. Without one,

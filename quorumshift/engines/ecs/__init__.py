@@ -8,6 +8,7 @@ from quorumshift.config.keys import ConfigExtension
 from quorumshift.engines.blue_green import BlueGreen, Hook
 
 if TYPE_CHECKING:
+    from quorumshift.config import Configuration
     from quorumshift.engines.base import Context
     from quorumshift.function_specs import EngineFunctions
     from quorumshift.ports.deployments import (
@@ -119,6 +120,19 @@ class Ecs(BlueGreen):
             drain_minutes=settings.policy.drain_minutes,
             takeover=takeover,
         )
+
+    def check_start(self, context: Context, configuration: Configuration, revision: str) -> None:
+        """Refuse a migration from CodeDeploy that can't work, and a service that has lost our
+        hooks. A service that we didn't create gets the hooks with each deployment."""
+        from quorumshift.adapters.aws.ecs.service import describe
+        from quorumshift.engines.ecs.starter import check_migration, require_first_hook
+
+        service = describe(*context.ecs_service, whole=True)
+        if configuration.layout.brings_hooks:
+            check_migration(service, revision, moves=context.settings.moved_from_codedeploy)
+        else:
+            hooks = (service.get("deploymentConfiguration") or {}).get("lifecycleHooks") or ()
+            require_first_hook(hooks, context.settings.service)
 
     def alarms(self, context: Context) -> AlarmReader:
         """Build the adapter that reads the service's deployment alarms."""

@@ -184,13 +184,7 @@ class ServiceStarter:
         if self._takeover:
             has = self._takeover.guarded(has)
         hooks = [dict(one) for one in has.get("lifecycleHooks") or ()]
-        first = _first_hook(hooks)
-        if first is None:
-            raise DeploymentRefused(
-                f"service {self._which['service']} has no {_FIRST} lifecycle hook, so its Raft "
-                "cluster would be unprotected. Deploy the stack again to restore the hook. Nothing "
-                "was deployed"
-            )
+        first = require_first_hook(hooks, self._which["service"])
         first["hookDetails"] = {**_details(first), **details}
         kept = {name: value for name, value in has.items() if name not in _OF_STRATEGY}
         if (alarms := has.get("alarms") or {}).get("alarmNames"):
@@ -203,8 +197,41 @@ def _details(hook: Mapping[str, Any]) -> dict[str, Any]:
     return details if isinstance(details, dict) else {}
 
 
-def _first_hook(hooks: Iterable[dict[str, Any]]) -> dict[str, Any] | None:
-    return next((one for one in hooks if _FIRST in one.get("lifecycleStages", ())), None)
+def require_first_hook(hooks: Iterable[dict[str, Any]], service: str) -> dict[str, Any]:
+    """Return the hook that carries our mark. Raises ``DeploymentRefused`` if there is none."""
+    first = next((one for one in hooks if _FIRST in one.get("lifecycleStages", ())), None)
+    if first is None:
+        raise DeploymentRefused(
+            f"service {service} has no {_FIRST} lifecycle hook, so its Raft "
+            "cluster would be unprotected. Deploy the stack again to restore the hook. Nothing "
+            "was deployed"
+        )
+    return first
+
+
+def check_migration(service: Mapping[str, Any], task_definition: str, *, moves: bool) -> None:
+    """Raise ``DeploymentRefused`` if CodeDeploy deploys the service, and ECS can't take over."""
+    if not is_of_codedeploy(service):
+        return
+    if not moves:
+        raise DeploymentRefused(
+            "the service uses CodeDeploy, and migrating it to the ecs engine is permanent. "
+            "To confirm, set deployment.moved_from_codedeploy = true (see "
+            "docs/blue-green/engines.md). Nothing was deployed"
+        )
+    sets = service.get("taskSets") or ()
+    if len(sets) != 1:
+        raise DeploymentRefused(
+            f"the service has {len(sets)} CodeDeploy task sets, but migrating to the ecs "
+            "engine requires exactly one. Wait for the old tasks to stop, then try again. "
+            "Nothing was deployed"
+        )
+    if sets[0]["taskDefinition"] != task_definition:
+        raise DeploymentRefused(
+            "cannot change the version while migrating from CodeDeploy to the ecs engine. "
+            "Run `quorumshift deploy` without an image first, then deploy the new version. "
+            "Nothing was deployed"
+        )
 
 
 class ServiceTakeover:
@@ -229,25 +256,7 @@ class ServiceTakeover:
         no version to take back.
         """
         if is_of_codedeploy(service):
-            if not self._moves:
-                raise DeploymentRefused(
-                    "the service uses CodeDeploy, and migrating it to the ecs engine is permanent. "
-                    "To confirm, set deployment.moved_from_codedeploy = true (see "
-                    "docs/blue-green/engines.md). Nothing was deployed"
-                )
-            sets = service.get("taskSets") or ()
-            if len(sets) != 1:
-                raise DeploymentRefused(
-                    f"the service has {len(sets)} CodeDeploy task sets, but migrating to the ecs "
-                    "engine requires exactly one. Wait for the old tasks to stop, then try again. "
-                    "Nothing was deployed"
-                )
-            if sets[0]["taskDefinition"] != task_definition:
-                raise DeploymentRefused(
-                    "cannot change the version while migrating from CodeDeploy to the ecs engine. "
-                    "Run `quorumshift deploy` without an image first, then deploy the new version. "
-                    "Nothing was deployed"
-                )
+            check_migration(service, task_definition, moves=self._moves)
             self._refuse_unnamed_group()
         return self._existing.routes(service, self._rules)
 

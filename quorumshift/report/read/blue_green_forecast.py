@@ -120,7 +120,7 @@ def forecast_deployment(service: LiveService, request: Request) -> DeploymentFor
     if state.busy:
         return DeploymentForecast(busy=state.busy)
     observation, warnings = state.cluster, []
-    if request.allow_degraded and observation.desired and not has_members(observation):
+    if _may_start_empty(request, observation):
         return DeploymentForecast(warnings=[_EMPTY_START_WARNING], may_start_empty=True)
     if request.allow_degraded and accepts_full_database(observation):
         observation, warnings = excuse_full_database(observation), [_FULL_DATABASE_WARNING]
@@ -148,6 +148,16 @@ def forecast_deployment(service: LiveService, request: Request) -> DeploymentFor
         summary if len(plan_preview.plan.path) > 1 else "", refusals, waits, warnings=warnings
     )
     return _add_advice(service, forecast, observation)
+
+
+def _may_start_empty(request: Request, observation: ClusterObservation) -> bool:
+    return bool(request.allow_degraded and observation.desired and not has_members(observation))
+
+
+def prepare_verification(
+    service: LiveService, request: Request, file: Mapping[str, Any] | None
+) -> Request | None:
+    return None if _may_start_empty(request, service.look().cluster) else request
 
 
 def _add_advice(

@@ -29,6 +29,7 @@ from quorumshift.guard.decisions.revisions import (
     find_rollback_versions,
     list_services_to_roll_back,
 )
+from quorumshift.guard.model.services import primary_revisions
 from quorumshift.guard.other_nodes import OtherNodes
 from quorumshift.report import guard_plan as plan
 from quorumshift.report.model.forecast import DeploymentForecast, RollingPlan, UnguardedPlan
@@ -182,6 +183,26 @@ def forecast_deployment(service: LiveService, request: Request) -> DeploymentFor
     )
 
 
+def prepare_verification(
+    service: LiveService, request: Request, file: Mapping[str, Any] | None
+) -> Request | None:
+    """The exemptions are those of ``tasks/rolling/verify_raft.py``."""
+    deployments = service.guard_deployments
+    if file:
+        first = deployments.fleet.read_services_with_tasks()[:1]
+        if reasons := deployments.list_unmet_requirements(
+            first, primary_revisions(first), file=file
+        ):
+            raise DeploymentRefused(reasons[0])
+    state = observe_fleet(service)
+    is_exempt = (
+        can_deploy_while_unhealthy(*build_guard_inputs(service, state.cluster, state.services))
+        or is_repair(service, request)
+        or (request.allow_degraded and is_degraded(state.cluster, service.policy))
+    )
+    return None if is_exempt else replace(request, allow_degraded=False)
+
+
 def _list_services_to_deploy(service: LiveService, request: Request) -> Sequence[str]:
     """Return the names of the ECS services that the request deploys.
 
@@ -212,7 +233,7 @@ def complete_preview(
 ) -> Preview:
     """Add the guard's refusals to a preview, and the effect on the ECS services after the first.
 
-    A task definition ``file`` is checked for refusals only once it's registered.
+    A task definition ``file`` is checked for refusals only by a dry run, or once it's registered.
     """
     refusals = [] if file else service.guard_reader.refusals(request, choice.base, choice.image)
     effect_on_others = service.guard_reader.describe_other_services(

@@ -67,6 +67,12 @@ class Forecaster(Protocol):
     def forecast_deployment(self, service: LiveService, request: Request) -> DeploymentForecast:
         """Predict whether a deployment would start now, wait or be refused."""
 
+    def prepare_verification(
+        self, service: LiveService, request: Request, file: Mapping[str, Any] | None
+    ) -> Request | None:
+        """Return the request that ``VerifyRaft`` checks the cluster's health for, or ``None`` if it
+        doesn't need a healthy cluster. Raises ``DeploymentRefused`` for an unsuitable ``file``."""
+
     def complete_preview(
         self,
         service: LiveService,

@@ -1,0 +1,105 @@
+"""Runs the checks that an execution makes before it changes anything, for ``--dry-run``.
+
+A real deployment's preview leaves these to the execution, because they may wait for the cluster.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from dataclasses import replace
+from typing import Any
+
+from quorumshift.adapters.aws.account import readable_errors
+from quorumshift.config.settings import Settings
+from quorumshift.domain.cluster.observation import ClusterObservation
+from quorumshift.domain.cluster.replica_consistency import Comparison
+from quorumshift.domain.errors import (
+    BuildFailed,
+    ClusterUnsafe,
+    ClusterUnsettled,
+    DeploymentActive,
+    DeploymentRefused,
+    InvalidRequest,
+    ObservationFailed,
+)
+from quorumshift.domain.execution_state import DeployState, RevisionChange
+from quorumshift.domain.request.preview import Preview
+from quorumshift.domain.request.provenance import revision_number
+from quorumshift.domain.request.request import Request
+from quorumshift.domain.serialization import to_json
+from quorumshift.report.read.live_service import LiveService
+from quorumshift.report.read.modes import choose_forecaster
+from quorumshift.usecases.observer import HealthWait
+from quorumshift.usecases.verify_raft import RaftVerifier
+from quorumshift.wiring import Wiring
+
+_REFUSALS = (BuildFailed, DeploymentActive, DeploymentRefused, InvalidRequest)
+
+
+class _RemoteObserver(HealthWait):
+    """Observes the cluster through the ``Observe`` function."""
+
+    def __init__(self, service: LiveService) -> None:
+        contract = service.dialect.limited_contract
+        super().__init__(lambda _: service.look().cluster, contract, service.clock, service.policy)
+        self._service = service
+
+    def compare(self, seen: ClusterObservation) -> Comparison | None:
+        return self._service.observe.observe(None, compare=True).copies
+
+
+def find_refusal(
+    service: LiveService, request: Request, preview: Preview, file: Mapping[str, Any] | None
+) -> str:
+    """Return why the execution would refuse the previewed request, or an empty string. ``file`` is
+    a task definition that has yet to be registered."""
+    family = preview.before.rpartition(":")[0]
+    new = preview.after or f"{family}:{revision_number(preview.before) + 1}"
+    request = replace(request, as_served=preview.as_served)
+    if file:
+        request = replace(request, task_definition=new)
+    has_moved = new == preview.before and bool(preview.changes)  # the same tag, but another image
+    revision = RevisionChange(preview.before, new, moved=has_moved or None)
+    try:
+        if source := request.source:
+            _check_if_permitted(service, "the build", lambda: service.builds.check_source(source))
+        if preview.replaces:  # the cluster will have changed by the time that this one starts
+            return ""
+        if checked := choose_forecaster(service).prepare_verification(service, request, file):
+            _verify(service, checked, revision)
+        if service.configuration.is_blue_green:
+            if not request.allow_degraded:
+                _check_if_permitted(service, "the handovers", service.preflight.refuse_handover)
+            service.blue_green.check_start(service.context, service.configuration, new)
+    except (*_REFUSALS, ClusterUnsafe, ClusterUnsettled) as refusal:
+        return str(refusal)
+    return ""
+
+
+def _check_if_permitted(service: LiveService, subject: str, check: Callable[[], object]) -> None:
+    """Run a check that needs a permission that a real deployment doesn't need from its caller."""
+    try:
+        with readable_errors(service.names):
+            check()
+    except ObservationFailed as error:
+        if isinstance(error.__cause__, _REFUSALS):
+            raise error.__cause__ from None
+        service.warn(f"Could not check {subject}: {error}")
+
+
+def _verify(service: LiveService, request: Request, revision: RevisionChange) -> None:
+    """Do what the ``VerifyRaft`` state does."""
+
+    def list_other_routes() -> list[str]:
+        deployed = Settings.read(service.observe.read_variables())  # it names the listeners
+        return Wiring(deployed, service.client).list_other_routes()
+
+    RaftVerifier(
+        observer=_RemoteObserver(service).allow_degraded(bool(request.allow_degraded)),
+        find_active_deployment=lambda: service.deployments.active(),
+        read_alarms=lambda: service.alarms.describe(),
+        find_blue_alarms=list,
+        search_for_data=lambda: None,
+        list_other_routes=list_other_routes,
+        is_blue_green=service.configuration.is_blue_green,
+    ).verify(DeployState({"request": to_json(request)}, revision=revision))
