@@ -12,7 +12,6 @@ import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 from operator import attrgetter
-from typing import Any
 
 from quorumshift.adapters.aws.account import readable_errors
 from quorumshift.adapters.aws.ecs.service import describe, list_tasks, own_address
@@ -74,25 +73,23 @@ class LogReader:
         self._find_tasks(now)
         tail = self._query.tail if self._is_first_read else 0
         self._is_first_read = False
-        logs = [log for log in self._logs.values() if not log.is_complete]
-        merged = heapq.merge(
-            *(self._read_log(log, tail, now) for log in logs), key=attrgetter("at")
+        # ECS's lists are eventually consistent, so a task that seemed to be gone may be back.
+        logs = (
+            self._read_log(log, tail, now)
+            for task_id, log in self._logs.items()
+            if task_id in self._running or not log.is_complete
         )
-        return (line for line in merged if line.task)
+        return (line for line in heapq.merge(*logs, key=attrgetter("at")) if line.task)
 
     def _read_log(self, log: _TaskLog, tail: int, now: float) -> Iterator[LogLine]:
         # The merge starts by taking a line from every task. This placeholder delays the first
         # request until the merge has reached the task's time, since there may be hundreds of them.
         yield LogLine(log.first_at, "", "", "", "")
-        task, matches = log.task, self._query.matches
-        events = (
-            log.stream.read_last(tail, matches) if tail else log.stream.read_next(int(now * 1000))
-        )
-        for event in events:
-            if not matches or matches(event["message"]):
-                yield LogLine(
-                    event["timestamp"] / 1000, task.node, task.id, task.revision, event["message"]
-                )
+        task, stream, matches = log.task, log.stream, self._query.matches
+        for event in stream.read_last(tail, matches) if tail else stream.read_next(int(now * 1000)):
+            at, message = event["timestamp"] / 1000, event["message"]
+            if not matches or matches(message):
+                yield LogLine(at, task.node, task.id, task.revision, message)
         log.is_complete = task.id not in self._running
 
     def _find_tasks(self, now: float) -> None:
@@ -132,10 +129,8 @@ class LogReader:
         tasks, self._running = {}, set()
         for name, listing in zip(names, listings, strict=True):
             for task in listing.tasks:
-                task_id, revision = (
-                    arn_suffix(task["taskArn"]),
-                    arn_suffix(task["taskDefinitionArn"]),
-                )
+                task_id = arn_suffix(task["taskArn"])
+                revision = arn_suffix(task["taskDefinitionArn"])
                 node = name if settings.services else ""
                 tasks[task_id] = LoggedTask(task_id, revision, own_address(task), node)
                 stopped = task.get("stoppedAt")
@@ -146,21 +141,19 @@ class LogReader:
     def _add_forgotten_tasks(self, known: dict[str, LoggedTask]) -> None:
         """Add the tasks that have only a log stream left. A failure doesn't hide the other logs."""
         service = self._service
-        services_by_source: dict[LogSource | None, list[str]] = {}
+        services_by_source: dict[LogSource, list[str]] = {}
         for name in service.settings.ecs_services:
             described = describe(service.client("ecs"), service.names.cluster, name)
             revision = described.get("taskDefinition") or service.definitions.live()
             source = self._find_source(arn_suffix(revision))
-            services_by_source.setdefault(source, []).append(name)
+            if source:
+                services_by_source.setdefault(source, []).append(name)
         read_labels = functools.cache(self._read_past_tasks)
         try:
             with readable_errors(service.names):
                 for source, names in services_by_source.items():
                     node = names[0] if service.settings.services and len(names) == 1 else ""
-                    streams = (
-                        source.list_tasks(service.client("logs"), self._since) if source else ()
-                    )
-                    for task_id, first_at in streams:
+                    for task_id, first_at in source.list_tasks(service.client("logs"), self._since):
                         if task_id not in known:
                             task = read_labels().get(task_id) or LoggedTask(task_id)
                             task = replace(task, service=node or task.service)
@@ -186,7 +179,7 @@ class LogReader:
             return None
         definitions = self._service.definitions
         contents = definitions.contents(revision)
-        containers: dict[str, Any] = {one["name"]: one for one in contents["containerDefinitions"]}
+        containers = {one["name"]: one for one in contents["containerDefinitions"]}
         name = self._query.container or definitions.container_name(contents)
         try:
             if name not in containers:
