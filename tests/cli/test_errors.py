@@ -47,7 +47,7 @@ CLI_SOURCE_GLOBS = (
     "packages/rehearsal/quorumshift_rehearsal/views/*.py",
 )
 MAY_PRINT = {
-    "quorumshift/cli/output.py:print_result",
+    "quorumshift/cli/output.py:print_to_pipe",
     # A child, whose standard output its parent reads.
     "packages/rehearsal/quorumshift_rehearsal/command/arms.py:_run_arm_here",
 }

@@ -70,7 +70,7 @@ class Account:
 
     def get_log_events(self, logStreamName, **_):
         assert logStreamName == "task/app/a1"
-        return {"events": [{"message": f"{ERROR}\x1b[2J"}], "nextBackwardToken": "b"}
+        return {"events": [{"message": f"{ERROR}\x1b]0;title"}], "nextBackwardToken": "b"}
 
 
 @pytest.mark.parametrize(
@@ -106,7 +106,7 @@ def find_formation_problem(account, keys=BOOTSTRAPPED, status=UNFORMED):
 
 def test_status_shows_the_first_tasks_logs_instead_of_blaming_the_network():
     problem = find_formation_problem(Account())
-    assert problem.task_logs == ("The log of task a1 ends with:", f"  {ERROR}\\x1b[2J")
+    assert problem.task_logs == ("The log of task a1 ends with:", f"  {ERROR}\\x1b]0;title")
     assert problem.advice.text.startswith("read the tasks' logs")
     assert "haven't formed a cluster" in problem.health.gaps[0].cause
 

@@ -17,7 +17,7 @@ ON_CALL_PAGES = (
 _FENCED = re.compile(r"^ *```(\w*)\n(.*?)^ *```", re.S | re.M)
 _INLINE_PROGRAMS = ("quorumshift ", "aws ", "etcdctl ", "etcdutl ", "curl ")
 _READ_ONLY = re.compile(
-    r"(quorumshift (doctor|history|list|plan|report|snapshot|status|verify|watch)"
+    r"(quorumshift (doctor|history|list|logs|plan|report|snapshot|status|verify|watch)"
     r"|aws \S+ (describe|get|list)-|etcdctl (.* snapshot save|member list)"
     r"|etcdutl snapshot status)[^\n;&|]*"
 )

@@ -56,7 +56,7 @@ def test_status_reports_an_unreachable_cluster_as_unknown() -> None:
     assert page.startswith(
         "quorum     unknown: cannot read the cluster's state\ntolerance  unknown"
     )
-    assert page.endswith("cluster    unknown: no reply")
+    assert "\ncluster    unknown: no reply\nlogs       `quorumshift logs`" in page
 
 
 HOLD = Hold("r-1", "a node failed", ways="run `quorumshift stop`", before="app:2")

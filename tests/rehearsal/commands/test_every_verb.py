@@ -65,6 +65,7 @@ test_raft_check.py, test_complete.py and test_manual.py."""
 DOCUMENTED_COMMAND_EXIT_CODES = {
     "approve": 4,
     "deploy": 4,
+    "logs": 0,
     "plan": 0,
     "probe": 4,
     "recover": 0,
