@@ -33,6 +33,7 @@ from quorumshift.servers.http.snapshots import HttpSnapshots
 from quorumshift.servers.http.standard import StandardRaft
 from quorumshift.usecases.observer import Observer
 from quorumshift.usecases.overwriter import Overwriter
+from quorumshift.usecases.restore_checks import RestoreChecks
 from quorumshift.usecases.snapshots import SnapshotSaver
 
 BUCKET = "snapshots"
@@ -89,7 +90,7 @@ def main(server: str, action: str, endpoint: str, name: str, *addresses: str) ->
             policy=policy,
         )
         (snapshot,) = (one for one in bucket.newest_first() if one.location.endswith(name))
-        if why := overwriter.why_unusable(snapshot):
+        if why := RestoreChecks(raft, bucket).why_damaged(snapshot):
             sys.exit(why)
         overwriter.overwrite(snapshot, snapshot.location, clock.now() + MAX_LAMBDA_TIMEOUT_SECONDS)
     usage = time.monotonic() - began, time.process_time(), read_peak_memory_bytes(os.getpid())

@@ -40,6 +40,14 @@ COMMANDS: Mapping[tuple[str, ...], CallerPermissions] = {
         "Grant the `watch` permissions on the `<name>-handover` state machine too, and grant "
         "`logs:GetLogEvents` on your tasks' log group.",
     ),
+    ("logs",): CallerPermissions(
+        "ecs:DescribeServices DescribeTaskDefinition ListTasks DescribeTasks logs:GetLogEvents "
+        "DescribeLogStreams",
+        ("watch",),
+        "Grant `logs:GetLogEvents` on your tasks' log streams, and `DescribeLogStreams` on their "
+        "log group. Without `DescribeLogStreams`, `logs` misses the tasks that ECS has forgotten. "
+        "To select a blue/green node by a name such as `b1`, add the permissions for `status`.",
+    ),
     ("verify",): CallerPermissions(
         "lambda:InvokeFunction", note="Grant this on the `<name>-observe` function."
     ),
@@ -47,7 +55,8 @@ COMMANDS: Mapping[tuple[str, ...], CallerPermissions] = {
         "codedeploy:ListDeployments BatchGetDeployments GetDeployment GetDeploymentTarget "
         "GetDeploymentGroup ecs:DescribeServices DescribeTaskDefinition ListTasks DescribeTasks "
         "elasticloadbalancing:DescribeListeners DescribeRules DescribeTargetHealth "
-        "logs:GetLogEvents ecr:DescribeImages sns:ListSubscriptionsByTopic dynamodb:GetItem",
+        "logs:GetLogEvents ecr:DescribeImages sns:ListSubscriptionsByTopic dynamodb:GetItem "
+        "cloudwatch:DescribeAlarms",
         ("watch", "verify"),
         "If the service saves snapshots, `status` and `recover` also list them, provided you grant "
         "`lambda:GetFunction` on `<name>-save-snapshot` and `s3:ListBucket` on their bucket.",
@@ -62,7 +71,7 @@ COMMANDS: Mapping[tuple[str, ...], CallerPermissions] = {
     ),
     ("wait",): CallerPermissions("ecs:DescribeServices logs:GetLogEvents", ("watch",)),
     ("deploy", "rollback", "resume"): CallerPermissions(
-        "states:StartExecution codedeploy:GetDeploymentConfig cloudwatch:DescribeAlarms "
+        "states:StartExecution codedeploy:GetDeploymentConfig "
         "ecs:ListTaskDefinitions ecr:DescribeRepositories BatchGetImage "
         "cloudformation:GetTemplate",
         ("status",),
@@ -72,7 +81,9 @@ COMMANDS: Mapping[tuple[str, ...], CallerPermissions] = {
         "compare your whole configuration file with the stacks. "
         "To deploy a task definition from a file, add `ecs:RegisterTaskDefinition`, "
         "`ecs:TagResource`, and `iam:PassRole` on the task's roles. `resume --accept-cluster` "
-        "also needs the same log permissions as `stop`.",
+        "also needs the same log permissions as `stop`. `--dry-run` skips a check, with a warning, "
+        "if you lack `states:ListExecutions` on `<name>-handover`, or `codebuild:BatchGetProjects` "
+        "with `--source`.",
     ),
     ("stop",): CallerPermissions(
         "states:StopExecution codedeploy:ListDeployments BatchGetDeployments GetDeployment "

@@ -32,6 +32,11 @@ def print_result(text: str, colours: Mapping[str, str] | None = None) -> None:
 
     ``colours`` maps regular expressions to the ANSI colour codes for the text that they match.
     """
+    print_to_pipe(text, colours)
+
+
+def print_to_pipe(text: str, colours: Mapping[str, str] | None = None) -> bool:
+    """Like :func:`print_result`, but return false when it finds that the reader has gone."""
     try:
         print(
             escape_and_colour(text, colours if colours and _can_use_colours() else {}), flush=True
@@ -42,6 +47,8 @@ def print_result(text: str, colours: Mapping[str, str] | None = None) -> None:
             raise
         # Discard further output, so that Python's flush at exit doesn't fail too.
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
+        return False
+    return True
 
 
 def _can_use_colours() -> bool:

@@ -17,6 +17,7 @@ from quorumshift.domain.handover.cluster_analysis import analyse_cluster
 from quorumshift.domain.identity import Identity
 from quorumshift.domain.snapshots import backups
 from quorumshift.domain.snapshots.backups import Backup
+from quorumshift.domain.snapshots.occasions import list_own_snapshots
 from quorumshift.domain.snapshots.retention import list_expired_snapshots
 from quorumshift.logs import logger
 from quorumshift.ports.raft import SnapshotThrottled
@@ -51,7 +52,7 @@ class ScheduledSnapshots:
         """Save a snapshot within ``seconds`` if one is due. A failed attempt is recorded, and
         deletes nothing."""
         now, stored = self.clock.now(), self.record.read() or Backup()
-        if now < stored.retry_at:
+        if now < stored.retry_at and not stored.may_retry_early:
             return
         try:
             last, planned = self._plan(stored, now)
@@ -74,7 +75,7 @@ class ScheduledSnapshots:
         last = backups.update_record(replace(stored, is_daily=self.is_daily), analysis, guarded)
         # A deployment takes nodes down on purpose, and has saved a snapshot first.
         is_urgent = backups.has_become_fragile(last, analysis) and not self.is_deploying()
-        if not (is_urgent or backups.is_due(last, now)):
+        if not (is_urgent or (now >= last.retry_at and backups.is_due(last, now))):
             return last, None
         planned = backups.next_backup(last, analysis, guarded, now)
         if planned.error:  # the cluster is in no state to be saved
@@ -84,7 +85,7 @@ class ScheduledSnapshots:
         return last, planned
 
     def _still_exists(self, backup: Backup) -> bool:
-        saved = self.snapshots.store.newest_first()
+        saved = list_own_snapshots(self.snapshots.store.newest_first())
         return any(snapshot.location.endswith(backups.file_name(backup)) for snapshot in saved)
 
     def _save(self, last: Backup, planned: Backup, deadline: float) -> Backup:

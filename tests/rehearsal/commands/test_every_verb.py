@@ -65,6 +65,7 @@ test_raft_check.py, test_complete.py and test_manual.py."""
 DOCUMENTED_COMMAND_EXIT_CODES = {
     "approve": 4,
     "deploy": 4,
+    "logs": 0,
     "plan": 0,
     "probe": 4,
     "recover": 0,
@@ -183,6 +184,21 @@ def check_report_command(stage: Stage, name: str) -> None:
     assert not re.search("127[.]7|123456789012", everything)  # task addresses and the account ID
     _, stderr = stage.run(1, "report", "--file", "/nowhere/page.html")
     assert "cannot write /nowhere/page.html: No such file or directory" in stderr
+
+
+def what_was_logged(stage: Stage) -> None:
+    """``logs`` reads what the ``awslogs`` driver has delivered, from old and new tasks."""
+    aws_options = ("--profile", "stage", "--region", REGION, "--debug")
+    stdout, _ = stage.run(0, "logs", "--since", "1h", "--tail", "1", *aws_options)
+    assert {line.split()[3] for line in stdout.splitlines()} == {"sample:1", "sample:2"}
+    stdout, _ = stage.run(0, "logs", "--execution", "--grep", ".", "--output", "json")
+    lines = [json.loads(line) for line in stdout.splitlines()]
+    assert {line["revision"] for line in lines} == {"sample:2"}
+    assert len({line["task"] for line in lines}) == 3
+    assert [line["at"] for line in lines] == sorted(line["at"] for line in lines)
+    assert "has no container proxy" in stage.run(1, "logs", "--container", "proxy")[1]
+    stage.monkeypatch.setattr("quorumshift.cli.commands.logs.print_to_pipe", lambda _: False)
+    stage.run(0, "logs", "-f", "--follow")  # ends when nobody reads its output
 
 
 def what_is_refused(stage: Stage) -> None:
@@ -405,6 +421,11 @@ STEPS = (
             f"report -o --file --share {COMMON_OPTIONS}",
             "deploy --image --initiator --execution-name --yes --wait --no-wait --web",
         ),
+        marks=SEAM,
+    ),
+    Step(
+        what_was_logged,
+        uses=(f"logs --since --tail --execution --grep --container -f --follow {COMMON_OPTIONS}",),
         marks=SEAM,
     ),
     Step(
