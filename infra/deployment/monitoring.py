@@ -319,7 +319,8 @@ class OperatingAlarms(Construct):
             names.unguarded,
             "The cluster has lost its quorum, or quorumshift cannot protect it. With blue/green, "
             "traffic may be going to the wrong tasks instead. "
-            "Run `quorumshift status` and `quorumshift doctor` to find the cause. "
+            "Run `quorumshift status`, `quorumshift logs` and `quorumshift doctor` to find the "
+            "cause. "
             "If this alarm has no data, the "
             f"{names.function(KEEP)} function is not running, so check its logs and the "
             f"{names.reconciler} schedule. Existing locks last for at least half of "

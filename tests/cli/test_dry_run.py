@@ -99,8 +99,9 @@ def test_another_listener_on_the_serving_target_group_is_refused(shell, monkeypa
 
 
 @pytest.mark.parametrize("layout", ["codedeploy"])
-def test_a_commit_is_refused_without_a_build_project(shell):
-    assert "no build project" in shell.run(REFUSED, "deploy --source owner/name@3f2a9c1 --dry-run")
+def test_a_commit_of_another_repository_is_refused(shell):
+    shell.run(0, "deploy --source team/sample@3f2a9c1 --dry-run")
+    assert_both_refuse(shell, "use the project's repository", "--source other/name@3f2a9c1")
 
 
 @pytest.mark.parametrize("layout", ["codedeploy"])

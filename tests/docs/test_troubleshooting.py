@@ -87,7 +87,10 @@ def test_every_output_format_has_the_error_name_cause_and_next_command(
     page = model.build_full_data(execution, execution.started) | {
         "news": []
     }  # the page must explain the failure without its event log
-    sent = (_strip_guard_details(text) for _, _, text in simulate_failure(what).aws.messages)
+    sent = (
+        _strip_guard_details(text).replace(" --name sample --region us-east-1", "")
+        for _, _, text in simulate_failure(what).aws.messages
+    )
     message = next(
         text for text in sent if keep_alphanumerics(execution.cause) in keep_alphanumerics(text)
     )

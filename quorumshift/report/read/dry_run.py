@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from dataclasses import replace
-from typing import Any
+from typing import Any, TypeVar
 
 from quorumshift.adapters.aws.account import readable_errors
 from quorumshift.config.settings import Settings
@@ -33,6 +33,7 @@ from quorumshift.usecases.observer import HealthWait
 from quorumshift.usecases.verify_raft import RaftVerifier
 from quorumshift.wiring import Wiring
 
+T = TypeVar("T")
 _REFUSALS = (BuildFailed, DeploymentActive, DeploymentRefused, InvalidRequest)
 
 
@@ -62,7 +63,8 @@ def find_refusal(
     revision = RevisionChange(preview.before, new, moved=has_moved or None)
     try:
         if source := request.source:
-            _check_if_permitted(service, "the build", lambda: service.builds.check_source(source))
+            builds = _wire_as_deployed(service).builds
+            _check_if_permitted(service, "the build", lambda: builds.check_source(source))
         if preview.replaces:  # the cluster will have changed by the time that this one starts
             return ""
         if checked := choose_forecaster(service).prepare_verification(service, request, file):
@@ -76,23 +78,29 @@ def find_refusal(
     return ""
 
 
-def _check_if_permitted(service: LiveService, subject: str, check: Callable[[], object]) -> None:
+def _wire_as_deployed(service: LiveService) -> Wiring:
+    """Use the Lambda functions' settings, which also name the resources that the stacks created."""
+    return Wiring(Settings.read(service.observe.read_variables()), service.client)
+
+
+def _check_if_permitted(service: LiveService, subject: str, check: Callable[[], T]) -> T | None:
     """Run a check that needs a permission that a real deployment doesn't need from its caller."""
     try:
         with readable_errors(service.names):
-            check()
+            return check()
     except ObservationFailed as error:
         if isinstance(error.__cause__, _REFUSALS):
             raise error.__cause__ from None
         service.warn(f"Could not check {subject}: {error}")
+        return None
 
 
 def _verify(service: LiveService, request: Request, revision: RevisionChange) -> None:
     """Do what the ``VerifyRaft`` state does."""
 
     def list_other_routes() -> list[str]:
-        deployed = Settings.read(service.observe.read_variables())  # it names the listeners
-        return Wiring(deployed, service.client).list_other_routes()
+        deployed = _wire_as_deployed(service)
+        return _check_if_permitted(service, "the listeners", deployed.list_other_routes) or []
 
     RaftVerifier(
         observer=_RemoteObserver(service).allow_degraded(bool(request.allow_degraded)),

@@ -12,7 +12,7 @@ from quorumshift.domain.cluster.warnings import ClusterWarning
 from quorumshift.domain.deployment.metadata import describe_unknown_options
 from quorumshift.domain.messages.console import link_to_execution
 from quorumshift.domain.observe_only_text import NOT_GUARDED
-from quorumshift.domain.text import nodes_are, quote_argument
+from quorumshift.domain.text import format_count, nodes_are, quote_argument
 from quorumshift.report.backups import format_snapshot_status
 from quorumshift.report.model.execution import ExecutionRecord
 from quorumshift.report.model.phrases import format_cluster_line, format_phase, format_wait
@@ -28,7 +28,7 @@ _VERDICT_HEADINGS = {
     Decision.ABORT: "Not healthy",
 }
 _MISSING_IMAGE = "MISSING: deleted or archived in ECR, so ECS can't replace a task that stops"
-_LOGS = "`quorumshift logs` shows each task's last lines, even if it has stopped"
+_LOGS = "`quorumshift logs` shows the last lines of the running and the stopped tasks"
 _APPROVAL = "waiting for `quorumshift approve` or `quorumshift reject`"
 
 
@@ -188,7 +188,8 @@ def _describe_quiet_alarms(status: Status) -> str:
         return f"unknown: {status.alarms_unchecked}"
     missing = [f"{alarm.name} is MISSING" for alarm in status.alarms if alarm.missing]
     quiet = len(status.alarms) - len(status.firing_alarms) - len(missing)
-    return "; ".join([f"{quiet} not firing", *missing] if quiet else missing)
+    summary = f"{format_count(quiet, 'deployment alarm')} not firing"
+    return "; ".join([summary, *missing] if quiet else missing)
 
 
 def _describe_no_deployment(status: Status) -> str:

@@ -162,7 +162,9 @@ def test_watch_and_the_notification_identify_the_crashed_node(tmp_path):
         assert re.match(r"Rolled back to .+ failed on node-2 \(VoterCrashed\)", happened)
         assert "Cause: a new task in node-2 stopped" in happened
         assert serves.startswith("The cluster is available.")
-        assert re.match(r"Next: .*`quorumshift report --guard shop --region us-east-1`", then)
+        assert re.match(
+            r"Next: .*`quorumshift logs --execution \S+ --guard shop --region us-east-1`", then
+        )
         assert "ECS cluster: sample-cluster" in message
         # No output uses a numbered or positional name.
         assert not re.search(r"Node \d|\b[bgx]\d\b", f"{watched} {message} {cli.run(0, 'history')}")

@@ -49,7 +49,7 @@ def test_report_identifies_the_guard_and_omits_the_advice_to_run_report(
 ) -> None:
     report = build_crash_report_data(tmp_path, options)
     assert (report["name"], report["cluster"]) == ("sample", "main")
-    assert "Next: Check the task's logs, then fix the image" in report["cause"]
+    assert "Next: Read the task's logs, then fix the image" in report["cause"]
     assert "quorumshift report" not in json.dumps(report)
 
 
