@@ -59,6 +59,7 @@ def test_deploy_without_every_node_changes_only_the_first_node_and_warns(at):
 def test_task_definition_file_is_applied_to_every_node_and_rollback_undoes_it(at, tmp_path):
     described = at.world.aws._definition(taskDefinition=OLD)["taskDefinition"]
     described["containerDefinitions"][0]["dockerLabels"] = DEBUG
+    del described["volumes"]
     (file := tmp_path / "node.json").write_text(json.dumps(described))
     output = at.run(0, f"deploy --yes --task-definition {file} --every-node")
     assert "the same image and changes will be applied to node-2 and node-3" in output
@@ -111,6 +112,7 @@ def read_images(cli):
 def test_a_commit_and_a_file_without_an_image_reach_every_node(at, tmp_path):
     described = at.world.aws._definition(taskDefinition=OLD)["taskDefinition"]
     described["containerDefinitions"][0] |= {"dockerLabels": DEBUG, "image": None}
+    described["volumes"][0]["efsVolumeConfiguration"] = {"fileSystemId": "fs-1"}
     (file := tmp_path / "node.json").write_text(json.dumps(described))
     deploy = f"deploy --yes --source team/sample@0a1b2c3 --task-definition {file} --every-node"
     assert "(not built yet)" in at.run(0, f"{deploy} --dry-run")
