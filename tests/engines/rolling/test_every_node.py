@@ -112,7 +112,7 @@ def read_images(cli):
 def test_a_commit_and_a_file_without_an_image_reach_every_node(at, tmp_path):
     described = at.world.aws._definition(taskDefinition=OLD)["taskDefinition"]
     described["containerDefinitions"][0] |= {"dockerLabels": DEBUG, "image": None}
-    del described["volumes"]
+    described["volumes"][0]["efsVolumeConfiguration"] = {"fileSystemId": "fs-1"}
     (file := tmp_path / "node.json").write_text(json.dumps(described))
     deploy = f"deploy --yes --source team/sample@0a1b2c3 --task-definition {file} --every-node"
     assert "(not built yet)" in at.run(0, f"{deploy} --dry-run")
