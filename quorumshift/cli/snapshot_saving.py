@@ -76,8 +76,8 @@ def back_up_installation(service: Service, *, is_first: bool) -> str:
     except QuorumshiftError as error:
         if must_prove:
             return (
-                f"The stacks are up to date, but the cluster can't be backed up: {error}. Every "
-                "deployment starts with a snapshot. To deploy a fix first, or to run without "
+                f"The stacks are up to date, but the cluster can't be backed up: {error}. A "
+                "deployment needs a snapshot too. To deploy a fix first, or to run without "
                 "backups, set raft.snapshot_days = 0 and run `quorumshift install` again."
             )
         tell(

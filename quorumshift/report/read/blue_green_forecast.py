@@ -192,7 +192,10 @@ def complete_preview(
     choice: RevisionChoice,
     file: Mapping[str, Any] | None,
 ) -> Preview:
-    """Add the traffic shifts and the termination wait."""
+    """Add the traffic shifts and how long blue stays afterwards."""
     traffic_plan = service.blue_green.traffic_plan(service.context)
     steps = traffic_plan.steps(preview.config)
-    return replace(preview, steps=steps, termination_minutes=traffic_plan.termination_minutes())
+    minutes = traffic_plan.termination_minutes()
+    if not (request.ignore_alarms or preview.irreversible):
+        minutes += service.configuration.leader_watch_seconds // 60
+    return replace(preview, steps=steps, termination_minutes=minutes)

@@ -168,6 +168,7 @@ def reject_a_bad_leader(account, terminal):
     service = install(account, terminal)
     service.put("first")
     output = terminal.run("quorumshift deploy --image v2 --yes", ROLLED_BACK)
+    assert "blue stops 7 min after the last step" in output
     assert "test requests fail while the new version leads" in output
     assert service.get("first") == "paid"
 
