@@ -90,7 +90,7 @@ def main(server: str, action: str, endpoint: str, name: str, *addresses: str) ->
             policy=policy,
         )
         (snapshot,) = (one for one in bucket.newest_first() if one.location.endswith(name))
-        if why := RestoreChecks(raft, bucket).why_damaged(snapshot):
+        if why := RestoreChecks(None, bucket).why_damaged(snapshot):
             sys.exit(why)
         overwriter.overwrite(snapshot, snapshot.location, clock.now() + MAX_LAMBDA_TIMEOUT_SECONDS)
     usage = time.monotonic() - began, time.process_time(), read_peak_memory_bytes(os.getpid())
