@@ -105,7 +105,9 @@ def test_one_permission_lets_each_rule_invoke_its_function(keys):
     permissions = template.of("AWS::Lambda::Permission").values()
     (one,) = (each for each in permissions if each["Principal"] == "events.amazonaws.com")
     allowed = template.text(one["SourceArn"]).partition(":rule/")[2]
-    rules = template.of("AWS::Events::Rule").values()
+    rules = [
+        rule for name, rule in template.of("AWS::Events::Rule").items() if "Alarms" not in name
+    ]
     assert rules
     for rule in rules:
         assert fnmatch(rule["Name"], allowed)
@@ -293,6 +295,7 @@ def test_resources_that_can_lock_tasks_are_deleted_before_the_locks_are_released
     locks = "VoteLocks"
     releases = template.target(template.of(CUSTOM)[locks]["ServiceToken"])
     kept = {releases, template.target(template.of(FUNCTION)[releases]["Role"])}
+    kept |= {name for name in template.resources if name.startswith("OwnAlarms")}  # only notifies
     assert "VpcConfig" not in template.of(FUNCTION)[releases]
     kinds = (FUNCTION, MACHINE, "AWS::Events::Rule", "AWS::Scheduler::Schedule")
     roles = {template.target(one["Role"]) for one in template.of(FUNCTION).values()}

@@ -13,6 +13,7 @@ from __future__ import annotations
 import fnmatch
 import json
 import tomllib
+from dataclasses import replace
 
 import pytest
 import tomli_w
@@ -246,7 +247,10 @@ def test_new_kms_key_policy_lets_its_creator_manage_it_and_survives_updates(crea
 def test_a_key_that_an_update_adds_is_granted_to_whoever_runs_that_update():
     first = "arn:aws:iam::123456789012:user/first"
     installed = grant_keys_to_creator(synthesize_guard_stack({}), {}, first).template
-    with_snapshots = synthesize_guard_stack({"raft.snapshot_days": 1})
+    with_snapshots = synthesize_guard_stack({})
+    key = {"Type": "AWS::KMS::Key", "Properties": {"KeyPolicy": {"Statement": []}}}
+    resources = with_snapshots.template["Resources"] | {"SnapshotKey": key}
+    with_snapshots = replace(with_snapshots, template={"Resources": resources})
     updated = grant_keys_to_creator(with_snapshots, installed, SOMEONE_ELSE).template
     assert sorted(
         statement["Condition"]["ArnLike"]["aws:PrincipalArn"]
