@@ -21,6 +21,7 @@ _CLI_ONLY_MODULES = (
     "cdk.py",
     "starter.py",
     "adapters/aws/ecs/architecture.py",
+    "adapters/aws/formation.py",
     "adapters/aws/keep_revision.py",
     "config/drift.py",
     "config/edit_warnings.py",

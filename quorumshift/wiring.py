@@ -433,7 +433,7 @@ class Wiring:
             clock=self.clock,
             policy=self.policy,
             custom_checks=self.own_checks,
-            checks_between_steps=not self.blue_green.has_hook_per_step,
+            has_hook_per_step=self.blue_green.has_hook_per_step,
             leader_trial=self.leader_trial,
             analyzer=self._analyzer() if self.metric_checks else None,
             task_checks=self.task_checks,

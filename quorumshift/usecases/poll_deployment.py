@@ -138,7 +138,7 @@ class DeploymentMonitor:
     """Observes a deployment and its rollback.
 
     ``custom_checks``: runs the user's checks.
-    ``checks_between_steps``: whether to run them between traffic steps, as no hook does.
+    ``has_hook_per_step``: whether a hook runs them between traffic steps, instead of the poll.
     ``leader_trial``: tests the team's own server while green leads. The checks then run too.
     ``analyzer``: evaluates the user's metric checks.
     ``task_checks``: has the new voters make a write, if their launchers can.
@@ -159,7 +159,7 @@ class DeploymentMonitor:
     analyzer: MetricAnalyzer | None = None
     task_checks: TaskChecks | None = None
     allows_degraded: bool = False
-    checks_between_steps: bool = True
+    has_hook_per_step: bool = False
     leader_trial: LeaderTrial | None = None
 
     def poll(
@@ -294,7 +294,7 @@ class DeploymentMonitor:
     ) -> str:
         """Return the name of the result that the checks should produce now, or an empty string."""
         deployment = observation.deployment
-        if self.checks_between_steps and are_checks_due(deployment, results):
+        if not self.has_hook_per_step and are_checks_due(deployment, results):
             return BETWEEN_STEPS
         is_due = are_leader_checks_due(deployment, observation.cluster, results)
         return AS_LEADER if self.leader_trial and is_due else ""

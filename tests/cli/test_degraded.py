@@ -25,7 +25,8 @@ def build_preview(**options):
     shared = ("alarms", "definitions", "images", "deployments", "find_blue_alarms")
     shared += ("dialect", "policy", "routing_check", "upgrades_to_refuse", "server_kind")
     service = Mock(engine=wired.engine, **{name: getattr(wired, name) for name in shared})
-    service.configuration = Mock(deployment=Deployment(), checks=())
+    service.configuration = Mock(deployment=Deployment(), checks=(), leader_watch_seconds=0)
+    service.blue_green.traffic_plan().termination_minutes.return_value = 5
     service.executions.newest.return_value = iter(())
     service.executions.latest.return_value = None
     service.look = partial(wired.handover.observe, None)

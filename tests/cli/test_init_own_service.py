@@ -63,9 +63,7 @@ def read_job(root):
 
 
 @pytest.mark.parametrize("options", [(), ("--server", "http")])
-def test_the_starter_is_private_alerts_someone_and_says_that_it_has_no_backup(
-    repository, capsys, options
-):
+def test_the_starter_is_private_alerts_someone_and_is_backed_up(repository, capsys, options):
     git(repository, "remote", "add", "origin", "https://github.com/acme/shop")
     printed = init(capsys, "--email", "on-call@example.com", *options)
     configuration = load(repository / "quorumshift.toml")
@@ -76,7 +74,8 @@ def test_the_starter_is_private_alerts_someone_and_says_that_it_has_no_backup(
     assert configuration.notifications.email == "on-call@example.com"
     assert configuration.schedule.enabled
     assert not configuration.github.register
-    assert "NO BACKUP" in printed
+    assert (configuration.raft.snapshot_days, configuration.raft.recovery_port) == (30, 2381)
+    assert "NO BACKUP" not in printed
     assert "to do" not in printed
     assert "TO DO" not in (repository / "quorumshift.toml").read_text()
     job, steps = read_job(repository)

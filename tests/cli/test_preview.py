@@ -36,6 +36,8 @@ def build_preview(monkeypatch, other=None, freeze=(), image="v2", **request):
     )
     service.configuration.deployment = Deployment(freeze=freeze)
     service.configuration.checks = ()
+    service.configuration.leader_watch_seconds = 0
+    service.blue_green.traffic_plan().termination_minutes.return_value = 5
     service.executions.newest.return_value = iter(())
     service.executions.latest.return_value = other and SimpleNamespace(
         id="arn", name="release", running=True, request={"initiator": "alice"}

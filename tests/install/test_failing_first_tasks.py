@@ -236,6 +236,7 @@ def test_a_new_guard_does_not_wait_to_lock_tasks_that_keep_failing(monkeypatch, 
     monkeypatch.setattr(guard, "wait_for_cluster", wait)
     monkeypatch.setattr(guard, "offer_pending_settings", lambda _: (0, ""))
     installer = Mock(options=Mock(dry_run=False), has_failing_new_service=lambda: keep_failing)
+    installer.service.configuration.raft.secure = False
     assert guard._finish_guarded(installer, StackEnding.DONE, ()) == 1
     is_settled = wait.call_args.args[1]
     assert is_settled(UNLOCKED) is keep_failing

@@ -4,6 +4,7 @@
 in paths.
 """
 
+import hashlib
 import subprocess
 import time
 
@@ -27,6 +28,14 @@ def test_restore_steps_use_the_snapshot_file_and_have_valid_shell_syntax(server,
     commands = build_restore_script(server, **containers)
     assert SNAPSHOT_FILE in commands
     subprocess.run(["sh", "-n", "-c", commands], check=True)
+
+
+def test_the_steps_for_a_teams_own_server_verify_and_remove_the_hash(tmp_path):
+    digest = hashlib.sha256(b"state")
+    (tmp_path / SNAPSHOT_FILE).write_bytes(b"state" + digest.digest())
+    script = ["sh", "-ec", build_restore_script("http")]
+    assert subprocess.check_output(script, cwd=tmp_path, text=True).count(digest.hexdigest()) == 2
+    assert (tmp_path / "state.bin").read_bytes() == b"state"
 
 
 def test_etcd_restore_copies_known_options_and_requires_shell_variables_for_the_rest():

@@ -10,7 +10,11 @@ from quorumshift.servers.restore import SNAPSHOT_FILE, RestoreTarget
 def steps(target: RestoreTarget) -> list[ManualStep]:
     """List the manual steps. Only the team knows how its server loads a snapshot."""
     load = ManualStep(
-        f"Start a new cluster from {SNAPSHOT_FILE} with your server's own tools. The file is what "
-        f"GET /raft/snapshot sent, so its last {HASH_BYTES} bytes are a SHA-256 hash."
+        "Check that these commands print the same hash. Then start a new cluster from state.bin, "
+        "which has your server's own format.",
+        (
+            f"head -c -{HASH_BYTES} {SNAPSHOT_FILE} | tee state.bin | sha256sum",
+            f"tail -c {HASH_BYTES} {SNAPSHOT_FILE} | od -An -v -tx1 | tr -d ' \\n'",
+        ),
     )
     return [target.stop, load, target.start] if target.containers else [load]

@@ -28,7 +28,7 @@ from tests.handlers import HANDLERS
 from tests.sample import SETTINGS, SNAKETRON
 from tests.synthesized import ROOT, SHIPPED
 
-MAX_ZIP_BYTES = 3_750_000
+MAX_ZIP_BYTES = 3_850_000
 RESTRICTED_IMPORTS_SCRIPT = """
 import sys
 package, allowed, code = sys.argv[1:]

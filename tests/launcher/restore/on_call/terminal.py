@@ -105,6 +105,7 @@ def _leave_out_aws(bench):
         (blue_green, "describe_serving", lambda *_: (f"{NAME}:1", "")),
         (blue_green, "complete_status", lambda _, document: document),
         (status, "check_recipients", lambda _, document: document),
+        (status, "check_alarms", lambda _, document: document),
         (status, "read_unformed", lambda *_: None),
         (status, "describe_pending_settings", lambda _: ""),
     )
