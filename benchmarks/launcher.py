@@ -24,7 +24,12 @@ from benchmarks.memory import read_peak_memory_bytes
 from benchmarks.page import Section, format_caption, format_table
 from quorumshift_rehearsal.programs.etcd import find_etcd
 from tests.etcd_clients.program import EtcdLoad
-from tests.launcher.secure import Application, build_secure_variables
+from tests.launcher.secure import (
+    Application,
+    build_secure_variables,
+    read_client_secret,
+    write_pem_files,
+)
 from tests.launcher.tasks import launch_fleet, put_key
 from tests.rehearsal.fleet import until
 
@@ -40,7 +45,7 @@ LOADS: dict[str, dict[str, object]] = {
     "gRPC put, 50": {"load": "put", "connections": 50},
     "gRPC get of 1 MB, 10": {"load": "get", "connections": 10, "bytes": _MEGABYTE},
     "gRPC put of 1 MB, 10": {"load": "put", "connections": 10, "bytes": _MEGABYTE},
-    "5,000 watches, 500": {"load": "watch", "connections": 500, "callers": 10, "pause": "100ms"},
+    "5,000 watches, 500": {"load": "watch", "connections": 500, "callers": 10},
     "JSON get, 1": {"load": "json-get"},
     "JSON get, 500": {"load": "json-get", "connections": 500},
     "JSON put, 50": {"load": "json-put", "connections": 50},
@@ -114,24 +119,29 @@ def _measure_load(
         fleet = stack.enter_context(launch_fleet(folder, 0))
         address = fleet.listening(**variables)
         fleet.bootstrap()
-        tls = fleet.disks[0] / "tls"
+        tls, files = fleet.disks[0] / "tls", {}
         if is_secure:
             application = Application.of(variables)
             until(lambda: application.can_write(address))
-            options = {**options, "cacert": tls / "ca.pem", "user": f"app:{application.password}"}
+            files = write_pem_files(read_client_secret(variables), folder)
+            options = {**options, **files}
         else:
             until(lambda: put_key(address, "key", "value") == 200)
         proxies = {_DIRECT: 0, _LAUNCHER: fleet.tasks[address].pid}
         commands = {_HAPROXY: _build_haproxy_command(address, folder)}
+        json_options = {}
         if not str(options["load"]).startswith("json"):
-            commands[_GRPC_PROXY] = _build_grpc_proxy_command(address, folder, tls)
+            commands[_GRPC_PROXY] = _build_grpc_proxy_command(address, folder, tls, files)
+        elif is_secure:  # etcd's own gateway rejects a certificate with a name
+            unnamed = {"cert": tls / "task.pem", "key": tls / "task.key"}
+            json_options = {"user": f"app:{application.password}", **unnamed}
         for route, command in commands.items():
             proxies[route] = stack.enter_context(_run_proxy(command, address, _PORTS[route]))
         etcd = psutil.Process(fleet.etcd(address))
         samples: dict[str, list[Sample]] = {route: [] for route in proxies}
         for _ in range(runs):
             for route, pid in proxies.items():
-                with EtcdLoad(f"{address}:{_PORTS[route]}", **options) as load:
+                with EtcdLoad(f"{address}:{_PORTS[route]}", **{**options, **json_options}) as load:
                     samples[route].append(_take_sample(load, etcd.pid, pid))
     etcd.wait()  # with a large database, it's slow to free the address that the next load uses
     return {
@@ -170,8 +180,11 @@ def _read_cpu_seconds(processes: list[psutil.Process]) -> float:
     return sum(sum(process.cpu_times()[:2]) for process in processes)
 
 
-def _build_grpc_proxy_command(address: str, folder: Path, tls: Path) -> list[str]:
-    """With TLS, it decrypts and encrypts again, as the launcher does."""
+def _build_grpc_proxy_command(
+    address: str, folder: Path, tls: Path, application: Mapping[str, str]
+) -> list[str]:
+    """With TLS, it decrypts and encrypts again, as the launcher does. It can't pass on a client's
+    name, so it has the ``application``'s certificate itself."""
     flags = {
         "endpoints": f"{address}:{_PORTS[_DIRECT]}",
         "listen-addr": f"{address}:{_PORTS[_GRPC_PROXY]}",
@@ -179,9 +192,8 @@ def _build_grpc_proxy_command(address: str, folder: Path, tls: Path) -> list[str
         "data-dir": folder / "grpc-proxy",
     }
     if tls.exists():
-        flags["cacert"] = tls / "ca.pem"
-        for suffix in ("", "-file"):  # its two sides
-            flags |= {f"cert{suffix}": tls / "task.pem", f"key{suffix}": tls / "task.key"}
+        flags |= {"cert-file": tls / "task.pem", "key-file": tls / "task.key", **application}
+        flags["trusted-ca-file"] = tls / "ca.pem"
     options = (f"--{name}={value}" for name, value in flags.items())
     return [str(find_etcd().files["etcd"]), "grpc-proxy", "start", *options]
 

@@ -70,6 +70,7 @@ class ClusterSecrets(Construct):
                 "AdminSecret": admin.secret_arn,
                 "ClientSecret": self.client.secret_arn,
                 "Endpoint": secure.endpoint,
+                "Certificates": True,  # so that the stack of 0.11.0 runs the function again
             },
         )
         output = CfnOutput(self, "ClientSecret", value=self.client.secret_arn)

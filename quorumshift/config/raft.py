@@ -17,6 +17,7 @@ from quorumshift.config.keys import (
     CHECKED,
     DISCOVERIES,
     FIXED,
+    NEXT_DEPLOYMENT,
     OPTIONAL,
     OPTIONAL_SECRET,
     PEER_PORT,
@@ -35,6 +36,7 @@ from quorumshift.config.keys import (
     one_of,
 )
 from quorumshift.domain.cluster.policy import Policy
+from quorumshift.domain.deleted_resources import CLIENT_SECRETS
 from quorumshift.domain.handover.locks import MIN_LOCK_MINUTES
 from quorumshift.files import BadFile, NoSuchFile, read_certificates
 
@@ -91,6 +93,14 @@ class Raft:
     """Gives a new etcd service TLS and logins. The stack creates the certificate authority and the
     passwords, and puts what an application needs in one secret. It requires ``launcher``. See
     docs/servers/etcd.md."""
+    client_certificates: bool = keyword(False, effect=NEXT_DEPLOYMENT)
+    """With ``secure``, rejects any client without a certificate, and makes the certificate a gRPC
+    client's login. ``init`` sets this key. To add it to an existing service, see
+    docs/guides/credentials.md."""
+    client_secret: str = keyword(CLIENT_SECRETS[0], effect=FIXED, **one_of(CLIENT_SECRETS))
+    """The last part of the name of the secret that ``secure`` creates for applications. ``init``
+    chooses ``etcd-app``, because AWS mistakes the end of ``etcd-client`` for an ARN's suffix, and
+    then can't find the secret from a partial ARN."""
     grpc: bool = key(False, effect=CHECKED)
     """Connects to etcd over gRPC instead of through its JSON gateway. See docs/servers/etcd.md."""
     max_learners: int = key(1, effect=SAFE, least=1, most=99)

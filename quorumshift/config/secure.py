@@ -22,7 +22,9 @@ CLIENT_VARIABLES = {
     "QUORUMSHIFT_CLIENT_PASSWORD": "password",
 }
 """The launcher's variables, and the keys of the two secrets that they come from."""
-_ADMIN_SECRET, _CLIENT_SECRET = SECURE_SECRETS
+CLIENT_CERTIFICATES_VARIABLE = "ETCD_CLIENT_CERT_AUTH"
+"""Passes ``raft.client_certificates`` on. The launcher of 0.11.0 exits instead of ignoring it."""
+_ADMIN_SECRET = SECURE_SECRETS[0]
 _KEY = "raft.secure"
 _OWN_CREDENTIALS = "To manage TLS and users yourself, remove raft.secure instead"
 
@@ -39,7 +41,7 @@ class SecureNames:
 
     @property
     def client_secret(self) -> str:
-        return self.configuration.names.secret(_CLIENT_SECRET)
+        return self.configuration.names.secret(self.configuration.raft.client_secret)
 
     @property
     def endpoint(self) -> str:
@@ -80,7 +82,11 @@ def check(configuration: Configuration, source: ConfigSource) -> None:
         "adopt.secrets": adopt.secrets,
     }
     for table, variables in tables.items():
-        for name in variables.keys() & (ADMIN_VARIABLES | CLIENT_VARIABLES):
+        for name in variables.keys() & {
+            *ADMIN_VARIABLES,
+            *CLIENT_VARIABLES,
+            CLIENT_CERTIFICATES_VARIABLE,
+        }:
             source.refuse(
                 f"{table}.{name}", f"is set by {_KEY}. Remove the key. {_OWN_CREDENTIALS}"
             )

@@ -10,7 +10,8 @@ _REPLACE_SECRET = (
     "value"
 )
 REBUILD = f"reinstall the service and restore its data (see {_MANUAL})"
-SECURE_SECRETS = ("etcd-admin", "etcd-client")
+CLIENT_SECRETS = ("etcd-client", "etcd-app")
+SECURE_SECRETS = ("etcd-admin", *CLIENT_SECRETS)
 """The names of the secrets of ``raft.secure``, after the service's prefix."""
 
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import shlex
+
 from quorumshift.adapters.aws.account import Account
 from quorumshift.config import Configuration
 from quorumshift.config.secure import SecureNames
@@ -12,20 +14,31 @@ def describe_connection(configuration: Configuration, account: Account) -> list[
     commands read the secret, so that no password is printed."""
     if not configuration.raft.secure:
         return []
-    names = SecureNames(configuration)
+    return describe_secret(configuration, account, SecureNames(configuration).client_secret)
+
+
+def describe_secret(
+    configuration: Configuration, account: Account, name: str, prefix: str = ""
+) -> list[str]:
+    """Like :func:`describe_connection`, for a secret whose user has the keys with ``prefix``."""
     read = account.command(
-        "secretsmanager get-secret-value --query SecretString --output text --secret-id",
-        names.client_secret,
+        "secretsmanager get-secret-value --query SecretString --output text --secret-id", name
     )
-    commands = (
+    endpoint = SecureNames(configuration).endpoint
+    commands = [
         f"secret=$({read})",
-        'printf %s "$secret" | jq -r .ca > etcd-ca.pem',
-        f"export ETCDCTL_ENDPOINTS={names.endpoint} ETCDCTL_CACERT=etcd-ca.pem",
-        """export ETCDCTL_USER="$(printf %s "$secret" | jq -r '.username + ":" + .password')\"""",
-        "etcdctl put greeting hello",
-    )
+        "for part in ca certificate key; do",
+        '  (umask 077; printf %s "$secret" | jq -r .$part > etcd-$part.pem)',
+        "done",
+        f"export ETCDCTL_ENDPOINTS={endpoint} ETCDCTL_CACERT=etcd-ca.pem",
+        "export ETCDCTL_CERT=etcd-certificate.pem ETCDCTL_KEY=etcd-key.pem",
+    ]
+    if not configuration.raft.client_certificates:
+        login = """jq -r '.username + ":" + .password'"""
+        commands.append(f'export ETCDCTL_USER="$(printf %s "$secret" | {login})"')
+    commands.append(f"etcdctl put {shlex.quote(f'{prefix}greeting')} hello")
     sentence = (
-        f"The secret {names.client_secret} has the endpoint, the CA certificate and the login for "
-        "your applications. To connect from a host that is allowed in, run:"
+        f"The secret {name} has the endpoint, the certificates and the login for your "
+        "applications. To connect from a host that is allowed in, run:"
     )
     return [sentence, *(f"  {command}" for command in commands)]

@@ -14,6 +14,7 @@ import socket
 import ssl
 from collections import deque
 from collections.abc import Callable
+from typing import Any
 
 PIECE = 65536
 """The most that is read at once."""
@@ -100,6 +101,11 @@ class Channel:
     def is_encrypted(self) -> bool:
         """Whether :meth:`start_tls` has been called."""
         return isinstance(self.socket, ssl.SSLSocket)
+
+    @property
+    def peer_certificate(self) -> dict[str, Any]:
+        """The fields of the certificate that the peer has presented, if any."""
+        return (isinstance(self.socket, ssl.SSLSocket) and self.socket.getpeercert()) or {}
 
     # These four prepare the connection, and must come before the first read or write.
 
@@ -213,30 +219,33 @@ class Channel:
         self.socket.close()
 
     def _on_ready(self) -> None:
-        if self.unsent:
-            self._send()
-            if not self._events & _READ:
-                return
-        elif not self._is_reading:
+        """The poller calls this for any event, without saying which."""
+        if not (self._is_reading or self.unsent):  # the connection is still being prepared
             self._wake()
             return
+        if self.unsent:
+            self._send()
+        if self._events & _READ:
+            self._read()
+
+    def _read(self) -> None:
+        """Pass what has arrived to the sink. Without one, keep it and wake the waiting task."""
         try:
             if not (data := self.socket.recv(PIECE)):
                 raise EOFError("the connection was closed")
             if len(data) == _TLS_RECORD_BYTES:
                 data = self._add_waiting_records(data)
-            if sink := self._sink:
+            if self._sink:
                 if passed := self._inspect(data):
-                    sink.write(passed)
+                    self._sink.write(passed)
                 return
+            self.received += data
         except _NOT_READY:
             return
         except (OSError, EOFError) as error:
             self.read_error = error
-        else:
-            self.received += data
         if self.read_error or len(self.received) > PIECE:
-            self._update()
+            self._update()  # stop reading
         self._wake()
 
     def _add_waiting_records(self, first: bytes) -> bytes:

@@ -1,18 +1,14 @@
-"""Accepts the connections to one port, and limits how many files they use."""
+"""Accepts the connections to one port."""
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
-import logging
-import resource
 import socket
-from collections.abc import Awaitable, Callable, Iterator
-from typing import Any
+from collections.abc import Awaitable, Callable
 
 from quorumshift.launcher.channel import Channel
 
-log = logging.getLogger(__name__)
 _BACKLOG = 4096
 _CONNECTIONS_PER_TURN = 16
 _CLOSE_SECONDS = 10.0
@@ -67,50 +63,3 @@ async def finish(channel: Channel) -> None:
     if channel.unsent:
         async with asyncio.timeout(_CLOSE_SECONDS):
             await channel.drain()
-
-
-class ClientLimit:
-    """Keeps enough of the process's files free for health checks and control calls."""
-
-    def __init__(self) -> None:
-        _, hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)
-        resource.setrlimit(resource.RLIMIT_NOFILE, (hard_limit, hard_limit))
-        self._clients = 0
-        self._surplus: dict[asyncio.Task[Any], None] = {}
-        self._has_warned = False
-
-    @contextlib.contextmanager
-    def count(self) -> Iterator[bool]:
-        """Count the current task's connection, and yield whether there's room for a client.
-
-        If there isn't, the connection may still be a health check. It can't be closed unread, so
-        the oldest surplus connection makes room for it.
-        """
-        files, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
-        limit = files // 3  # each client has a second connection, to etcd
-        if self._clients < limit:
-            self._clients += 1
-            self._has_warned &= self._clients > limit // 2
-            try:
-                yield True
-            finally:
-                self._clients -= 1
-            return
-        if not self._has_warned:
-            self._has_warned = True
-            log.warning(
-                "turning new clients away, because %d connections are open. Look for a client "
-                "that leaks connections, or raise the container's nofile limit",
-                self._clients,
-            )
-        if len(self._surplus) >= files // 8:
-            oldest = next(iter(self._surplus))
-            del self._surplus[oldest]
-            oldest.cancel()
-        task = asyncio.current_task()
-        assert task is not None
-        self._surplus[task] = None
-        try:
-            yield False
-        finally:
-            self._surplus.pop(task, None)

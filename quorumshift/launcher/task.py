@@ -8,6 +8,7 @@ import ctypes
 import http.client
 import json
 import os
+import re
 import shutil
 import signal
 import socket
@@ -20,6 +21,7 @@ from urllib.parse import urlsplit
 
 _METADATA_URL_VARIABLE = "ECS_CONTAINER_METADATA_URI_V4"
 _METADATA_SECONDS = 10.0
+_NO_METADATA = (OSError, http.client.HTTPException, ValueError, LookupError, TypeError)
 
 
 class LaunchError(Exception):
@@ -41,6 +43,8 @@ class Task:
     control_port: int
     stop_seconds: float
     """The time from SIGTERM to SIGKILL."""
+    memory: int = 2 << 30
+    """The bytes that the launcher and the server may use together."""
     directory: Path = field(default_factory=Path.cwd)
     node: str = field(default_factory=lambda: os.urandom(8).hex())
     """An id that distinguishes this task from an earlier one with the same address."""
@@ -85,6 +89,7 @@ def read_task(environment: Mapping[str, str] = os.environ) -> Task:
         control_port=read_number("QUORUMSHIFT_BOOTSTRAP_PORT"),
         stop_seconds=read_number("QUORUMSHIFT_STOP_SECONDS"),
         address=_fetch_own_address(environment),
+        memory=_fetch_memory_limit(environment[_METADATA_URL_VARIABLE]),
     )
 
 
@@ -94,18 +99,34 @@ def _fetch_own_address(environment: Mapping[str, str]) -> str:
             f"environment variable {_METADATA_URL_VARIABLE} is not set, so this is not an ECS "
             "task. To try the launcher locally, run `quorumshift rehearse`"
         )
-    parts = urlsplit(url)
-    connection = http.client.HTTPConnection(parts.netloc, timeout=_METADATA_SECONDS)
     try:
-        connection.request("GET", parts.path)
-        return str(json.load(connection.getresponse())["Networks"][0]["IPv4Addresses"][0])
-    except (OSError, http.client.HTTPException, ValueError, LookupError, TypeError) as error:
+        return str(_fetch_metadata(url)["Networks"][0]["IPv4Addresses"][0])
+    except _NO_METADATA as error:
         raise LaunchError(
             f"the task metadata endpoint did not return an IPv4 address ({error!r}). The task "
             "must use the awsvpc network mode"
         ) from None
-    finally:
-        connection.close()
+
+
+def _fetch_memory_limit(url: str) -> int:
+    """Return the lowest of the container's, the task's and the machine's memory."""
+    limits = [os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")]
+    for path in ("", "/task"):
+        try:
+            mebibytes = _fetch_metadata(url + path).get("Limits", {}).get("Memory")
+        except _NO_METADATA as error:
+            raise LaunchError(f"the task metadata endpoint did not respond ({error!r})") from None
+        if mebibytes:
+            limits.append(int(mebibytes) << 20)
+    return min(limits)
+
+
+def _fetch_metadata(url: str) -> Any:
+    parts = urlsplit(url)
+    connection = http.client.HTTPConnection(parts.netloc, timeout=_METADATA_SECONDS)
+    with contextlib.closing(connection):
+        connection.request("GET", parts.path)
+        return json.load(connection.getresponse())
 
 
 def check_ports(address: str, ports: Mapping[str, int]) -> None:
@@ -225,16 +246,16 @@ class Certificate:
             context.load_cert_chain(self.certificate, self.key)
         return context
 
-    def build_server_context(self, *, checks_clients: bool = False) -> ssl.SSLContext:
-        """Build the TLS context for the launcher's own ports. With ``checks_clients``, it requires
-        a client certificate from the CA."""
+    def build_server_context(self, clients: ssl.VerifyMode = ssl.CERT_NONE) -> ssl.SSLContext:
+        """Build the TLS context for the launcher's own ports. ``clients`` is whether it asks for a
+        client certificate from the CA, or requires one."""
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         context.load_cert_chain(self.certificate, self.key)
+        context.load_verify_locations(self.authority)
+        context.verify_mode = clients
+        context.num_tickets = 0  # each is a copy of the session, with the client's certificate
         # Only gRPC clients offer nothing but HTTP/2. JSON requests are retried only over HTTP/1.1.
         context.set_alpn_protocols(["http/1.1", "h2"])
-        if checks_clients:
-            context.load_verify_locations(self.authority)
-            context.verify_mode = ssl.CERT_REQUIRED
         return context
 
 
@@ -251,27 +272,40 @@ async def issue_certificate(
     folder = task.directory / "tls"
     folder.mkdir(mode=0o700, exist_ok=True)
     files = Certificate(folder / "ca.pem", folder / "task.pem", folder / "task.key")
-    ca_key_file = folder / "ca.key"
     files.authority.write_text(environment[CA])
-    ca_key_file.write_text(environment[CA_KEY])
+    names = f"subjectAltName=IP:{task.address},DNS:{task.peers_name}"
+    # No common name: etcd would take it for a user, and its JSON gateway refuses that.
+    await _sign(files, environment[CA_KEY], "/O=quorumshift", names)
+    return files
+
+
+async def issue_user_certificate(own: Certificate, user: str) -> Certificate:
+    """Issue a certificate whose common name is ``user``. Raises :class:`LaunchError`."""
+    stem = own.key.with_name(os.urandom(8).hex())
+    files = Certificate(own.authority, stem.with_suffix(".pem"), stem.with_suffix(".key"))
+    escaped = re.sub(r"[\\/+]", r"\\\g<0>", user)
+    await _sign(files, os.environ[CA_KEY], f"/CN={escaped}", "keyUsage=digitalSignature")
+    return files
+
+
+async def _sign(files: Certificate, ca_key: str, subject: str, extension: str) -> None:
+    ca_key_file = files.key.with_suffix(".ca-key")
     try:
+        ca_key_file.write_text(ca_key)
         await run_tool(
-            *("openssl", "req", "-x509", "-noenc"),
+            *("openssl", "req", "-x509", "-noenc", "-utf8"),
             *("-days", str(_CERTIFICATE_DAYS), "-config", os.devnull),
             *("-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256"),
             *("-CA", str(files.authority), "-CAkey", str(ca_key_file)),
             *("-keyout", str(files.key), "-out", str(files.certificate)),
-            # No common name: etcd would take it for a user, and its JSON gateway refuses that.
-            *("-subj", "/O=quorumshift"),
-            *("-addext", f"subjectAltName=IP:{task.address},DNS:{task.peers_name}"),
+            *("-subj", subject, "-addext", extension),
             *("-addext", "extendedKeyUsage=serverAuth,clientAuth"),
             *("-addext", "basicConstraints=critical,CA:FALSE"),
         )
-    except LaunchError as error:
+    except (LaunchError, OSError) as error:
         raise LaunchError(
             f"cannot issue a certificate: {error}. {CA} and {CA_KEY} must contain a CA "
             "certificate and its unencrypted key, in PEM format"
         ) from None
     finally:
-        ca_key_file.unlink()
-    return files
+        ca_key_file.unlink(missing_ok=True)

@@ -6,13 +6,14 @@ etcd needs for a whole request, so a head isn't parsed again if only its length 
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import functools
 import json
 import re
 import socket
 import ssl
-from collections.abc import AsyncIterator, Iterable
+from collections.abc import AsyncIterator, Callable, Iterable
 from http import HTTPStatus
 from typing import Any, NamedTuple
 
@@ -22,6 +23,8 @@ from quorumshift.launcher.channel import PIECE, Channel, ClientQueue
 
 Headers = Iterable[tuple[bytes, bytes]]
 """The names are in lower case."""
+CLIENT_SECONDS = 30.0
+"""How long a client has to introduce itself, to finish a head, and to send a body."""
 _CONNECT_SECONDS = 2.0
 _IDLE_CONNECTIONS = 64
 """The most idle connections that are kept for one address."""
@@ -162,13 +165,15 @@ class _Connection:
         while piece := await self.read_piece():
             yield piece
 
-    async def body(self, limit: int) -> bytes:
-        """Return the whole body, which may have at most ``limit`` bytes."""
+    async def body(self, limit: int, note_size: Callable[[int], object] = int) -> bytes:
+        """Return the whole body, which may have at most ``limit`` bytes. ``note_size`` gets its
+        size as it grows."""
         body = bytearray()
         while not self.has_read_body:
             body += await self.read_piece()
             if len(body) > limit:
                 raise Malformed(f"the body exceeds {limit:,} bytes")
+            note_size(len(body))
         return bytes(body)
 
     async def _receive_body(self) -> None:
@@ -211,10 +216,24 @@ class Incoming(_Connection):
     _has_continued = False
 
     async def request(self) -> Head:
-        """Return the head of the next request."""
+        """Return the head of the next request. A connection may be idle between requests."""
         self._head, self._has_continued = None, False
-        self._head = await self._read_head(h11.SERVER)
+        while not self.channel.received:
+            await self.channel.receive()
+        if _END_OF_HEAD.search(self.channel.received):  # a timer is too costly for every request
+            self._head = await self._read_head(h11.SERVER)
+        else:
+            async with asyncio.timeout(CLIENT_SECONDS):
+                self._head = await self._read_head(h11.SERVER)
         return self._head
+
+    async def body(self, limit: int, note_size: Callable[[int], object] = int) -> bytes:
+        """Like :meth:`_Connection.body`, with a deadline."""
+        try:
+            async with asyncio.timeout(CLIENT_SECONDS):
+                return await super().body(limit, note_size)
+        except TimeoutError:
+            raise Malformed(f"the body did not arrive within {CLIENT_SECONDS:.0f} s") from None
 
     async def _receive_body(self) -> None:
         if not self._has_continued and self._head:

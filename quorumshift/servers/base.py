@@ -6,7 +6,7 @@ a method imports its dependencies only when it's called.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 from importlib import import_module
 from types import MappingProxyType, ModuleType
@@ -150,6 +150,13 @@ class ServerKind:
         """Return the source of the cluster's snapshots. Only a kind that accepts
         ``raft.snapshot_days`` needs one."""
         raise NotImplementedError
+
+    def try_client_secret(
+        self, settings: Settings, access: Access, secret: Mapping[str, str], nodes: Sequence[str]
+    ) -> str | None:
+        """Return what's wrong with the applications' secret of ``raft.secure``, an empty string if
+        nothing is, or ``None`` if none of the nodes at these addresses could tell."""
+        return None
 
     def task_checks(self, settings: Settings, access: Access) -> TaskChecks | None:
         """Return the client of the tasks' launchers, if they can check their own tasks."""

@@ -34,6 +34,11 @@ func buildTLS() *tls.Config {
 	must(err, "read the CA certificate")
 	config := &tls.Config{RootCAs: x509.NewCertPool()}
 	config.RootCAs.AppendCertsFromPEM(ca)
+	if *certFile != "" {
+		certificate, err := tls.LoadX509KeyPair(*certFile, *keyFile)
+		must(err, "read the client certificate")
+		config.Certificates = []tls.Certificate{certificate}
+	}
 	return config
 }
 

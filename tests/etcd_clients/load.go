@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"log"
+	"math/rand/v2"
 	"net/http"
 	"os"
 	"slices"
@@ -25,10 +26,12 @@ var (
 	connections = flag.Int("connections", 1, "the load's connections")
 	callers     = flag.Int("callers", 1, "the callers or watches on each connection")
 	valueBytes  = flag.Int("bytes", 100, "the size of the load's value, at least 8")
-	pause       = flag.Duration("pause", 0, "how long a caller, or the writer of a watched key, waits between calls")
+	pause       = flag.Duration("pause", 0, "how long a caller, or a writer of the watched keys, waits between calls")
 
 	loadKey = fmt.Sprint("load/", started.UnixNano())
 )
+
+const watchWriters = 20
 
 // A meter collects the results of calls and watch events.
 type meter struct {
@@ -75,17 +78,21 @@ func (m *meter) repeat(call func(context.Context) error) {
 func generateLoad() {
 	results := &meter{failures: map[string]int{}}
 	writer := mustConnect()
-	must(putValue(context.Background(), writer), "write the load's key")
+	must(putValue(context.Background(), writer, loadKey), "write the load's key")
 	var calls []func(context.Context) error
-	for range *connections {
-		calls = append(calls, openConnection(results)...)
+	for number := range *connections {
+		calls = append(calls, openConnection(results, number)...)
 	}
 	for _, call := range calls {
 		go results.repeat(call)
 	}
 	if *loadKind == "watch" {
 		writes := &meter{failures: map[string]int{}}
-		go writes.repeat(func(ctx context.Context) error { return putValue(ctx, writer) })
+		for range min(watchWriters, *connections) {
+			go writes.repeat(func(ctx context.Context) error {
+				return putValue(ctx, writer, watchedKey(rand.N(*connections), rand.N(*callers)))
+			})
+		}
 	}
 	fmt.Println("ready")
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
@@ -94,7 +101,7 @@ func generateLoad() {
 }
 
 // openConnection starts one connection's watches, or returns a call for each of its callers.
-func openConnection(results *meter) []func(context.Context) error {
+func openConnection(results *meter, number int) []func(context.Context) error {
 	var call func(context.Context) error
 	switch *loadKind {
 	case "json-get":
@@ -106,11 +113,11 @@ func openConnection(results *meter) []func(context.Context) error {
 		call = func(ctx context.Context) error { _, err := etcd.Get(ctx, loadKey); return err }
 	case "put":
 		etcd := mustConnect()
-		call = func(ctx context.Context) error { return putValue(ctx, etcd) }
+		call = func(ctx context.Context) error { return putValue(ctx, etcd, loadKey) }
 	case "watch":
 		etcd := mustConnect()
-		for range *callers {
-			responses := etcd.Watch(context.Background(), loadKey, clientv3.WithCreatedNotify())
+		for caller := range *callers {
+			responses := etcd.Watch(context.Background(), watchedKey(number, caller), clientv3.WithCreatedNotify())
 			created := <-responses
 			must(created.Err(), "open a watch")
 			go timeEvents(responses, results)
@@ -121,6 +128,11 @@ func openConnection(results *meter) []func(context.Context) error {
 	}
 	must(call(context.Background()), "make the first call")
 	return slices.Repeat([]func(context.Context) error{call}, *callers)
+}
+
+// watchedKey gives each watch a key of its own, so that no proxy can merge them.
+func watchedKey(connection, caller int) string {
+	return fmt.Sprint(loadKey, "/", connection, "/", caller)
 }
 
 func mustConnect() *clientv3.Client {
@@ -136,8 +148,8 @@ func buildValue() []byte {
 	return value
 }
 
-func putValue(ctx context.Context, etcd *clientv3.Client) error {
-	_, err := etcd.Put(ctx, loadKey, string(buildValue()))
+func putValue(ctx context.Context, etcd *clientv3.Client, key string) error {
+	_, err := etcd.Put(ctx, key, string(buildValue()))
 	return err
 }
 

@@ -35,6 +35,8 @@ var (
 	endpoint = flag.String("endpoint", "", "the cluster's `host:port`")
 	hosts    = flag.String("hosts", "", "the simulated Cloud Map's hosts `file`, if the host is a name")
 	caFile   = flag.String("cacert", "", "the CA certificate's `file`, if the cluster has TLS")
+	certFile = flag.String("cert", "", "the client certificate's `file`")
+	keyFile  = flag.String("key", "", "the client key's `file`")
 	login    = flag.String("user", "", "the `name:password` to log in with")
 	plant    = flag.String("plant", "", "a `fault` that tests the checks: stale-read, missed-event or repeated-event")
 

@@ -49,9 +49,8 @@ class _Program:
         endpoint = f"{configuration.peers_name}:{configuration.service.port}"
         credentials = fetch_credentials(service.world, configuration)
         variables = credentials.write_etcdctl_variables(service.world.directory)
-        cacert, user = (variables.get(f"ETCDCTL_{name}", "") for name in ("CACERT", "USER"))
-        hosts = service.ecs.cloud_map.hosts
-        return cls(endpoint, hosts=hosts, cacert=cacert, user=user, **options)
+        flags = {name.removeprefix("ETCDCTL_").lower(): value for name, value in variables.items()}
+        return cls(endpoint, hosts=service.ecs.cloud_map.hosts, **flags | options)
 
     def __enter__(self):
         pipe = subprocess.PIPE

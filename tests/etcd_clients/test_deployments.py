@@ -97,13 +97,14 @@ def run_scenarios(service, terminal):
 
 
 @contextlib.contextmanager
-def install_starter(engine, folder, **variables):
-    """Yield the service, whose tasks get these variables, and its operator's terminal."""
+def install_starter(engine, folder, checkout=etcd_releases.ROOT, **variables):
+    """Yield the service, whose tasks get these variables, and its operator's terminal, which runs
+    the release in ``checkout``."""
     from tests.service_lifecycle.empty_account import EmptyAccount  # slow to import
     from tests.service_lifecycle.service import SETTINGS
 
     terminal = Terminal(folder)
-    terminal.install_quorumshift()
+    terminal.install_quorumshift(checkout)
     if engine == "rolling":
         terminal.run("quorumshift init --server etcd --engine rolling")
         terminal.edit_configuration({"environment.name": "dev", "deployment.node_bake_seconds": 1})
@@ -125,8 +126,7 @@ def install_starter(engine, folder, **variables):
 
 
 def main(engine, folder):
-    # Every scenario outlasts several logins.
-    with install_starter(engine, folder, QUORUMSHIFT_LOGIN_SECONDS="30") as (service, terminal):
+    with install_starter(engine, folder) as (service, terminal):
         run_scenarios(service, terminal)
 
 

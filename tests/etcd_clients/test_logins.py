@@ -1,35 +1,37 @@
-"""Runs the official etcd client against ``raft.secure`` when it has to log in again."""
+"""Runs the official etcd client against ``raft.secure``, while the users and the leader change."""
 
 import contextlib
+import itertools
 import time
 
 import pytest
 
-from tests.etcd_clients.program import EtcdClients
+from tests.etcd_clients.program import EtcdClients, EtcdLoad
 from tests.etcd_releases import CURRENT, build_path
 from tests.launcher.restore.real import launch_bench
-from tests.launcher.secure import PORT, Application, build_secure_variables
+from tests.launcher.secure import (
+    PORT,
+    Application,
+    build_secure_variables,
+    read_client_secret,
+    write_pem_files,
+)
 from tests.rehearsal.fleet import PEERS, until
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
 
-LOGIN_SECONDS = 10
-
 
 @contextlib.contextmanager
 def launch_cluster(folder, **extra):
-    """Yield the bench, and a function that returns clients of one of the cluster's ports.
-    They connect to the task that ``set_dns_record`` last named."""
+    """Yield the bench, and the options of clients that have only their certificate. They connect to
+    the task that ``set_dns_record`` last named."""
     variables = build_secure_variables(CURRENT) | {"PATH": build_path()} | extra
-    application = Application.of(variables)
-    (folder / "ca.pem").write_text(variables["QUORUMSHIFT_TLS_CA"])
-    user = f"{application.username}:{application.password}"
     with launch_bench(folder, **variables) as bench:
         address = bench.list_running()[0]
-        until(lambda: application.can_write(address))
+        until(lambda: Application.of(variables).can_write(address))
         set_dns_record(folder, address)
-        options = {"hosts": folder / "client-hosts", "cacert": folder / "ca.pem", "user": user}
-        yield bench, lambda port: EtcdClients(f"{PEERS}:{port}", **options)
+        files = write_pem_files(read_client_secret(variables), folder)
+        yield bench, {"endpoint": f"{PEERS}:{PORT}", "hosts": folder / "client-hosts", **files}
 
 
 def set_dns_record(folder, address):
@@ -44,38 +46,36 @@ def wait_for_writes(bench, count):
     until(lambda: read_revision() > first + count)
 
 
-def test_clients_notice_nothing_when_their_tokens_expire(tmp_path):
-    with launch_cluster(tmp_path, QUORUMSHIFT_LOGIN_SECONDS=str(LOGIN_SECONDS)) as (_, connect):
-        with connect(PORT) as clients:
-            time.sleep(3 * LOGIN_SECONDS)
+def test_a_minute_of_new_users_costs_a_thousand_connections_nothing(tmp_path):
+    """A token would also have expired six times."""
+    with launch_cluster(tmp_path, QUORUMSHIFT_LOGIN_SECONDS="10") as (bench, options):
+        with (
+            EtcdLoad(**options, load="watch", connections=1000, pause="1s") as load,
+            EtcdClients(**options) as clients,
+        ):
+            deadline, numbers = time.monotonic() + 60, itertools.count()
+            while time.monotonic() < deadline:
+                bench.call_etcd("/v3/auth/user/add", name=f"user{next(numbers)}", password="secret")
+            bench.call_etcd("/v3/auth/user/delete", name="user0")
+            assert load.read_results()["failures"] == {}
+            wait_for_writes(bench, 200)
+            results = load.read_results()
+        print(f"added {next(numbers)} users")
+        assert (results["count"] > 0, results["failures"]) == (True, {})
         clients.report.check()
-        assert (clients.report.failed_calls, clients.report.failed_opens) == ([], [])
-
-
-def test_watches_and_locks_survive_a_change_to_the_users(tmp_path):
-    """On etcd's own port, the launcher can't renew the connections. That shows what it prevents."""
-    with launch_cluster(tmp_path) as (bench, connect):
-        with connect(PORT) as clients, connect(2379) as direct:
-            for name in ("reports", "billing"):
-                bench.call_etcd("/v3/auth/user/add", name=name, password="secret")
-                wait_for_writes(bench, 400)
-        clients.report.check()
-        assert clients.report.failed_calls == []
-        with pytest.raises(AssertionError, match="can no longer open a watch"):
-            direct.report.check()
 
 
 @pytest.mark.parametrize("new_task_leads", [False, True], ids=["old-leader", "new-leader"])
 def test_a_watch_on_an_earlier_connection_survives_the_leaders_crash(tmp_path, new_task_leads):
     """A new task forwards to the leader until it votes. Its clients then open a second connection,
-    over which they log in as soon as the watches on the first one end."""
-    with launch_cluster(tmp_path) as (bench, connect):
+    and their watches stay on the first."""
+    with launch_cluster(tmp_path) as (bench, options):
         leader = bench.find_leader()
         follower = next(address for address in bench.list_running() if address != leader)
         new_task = bench.fleet.listening(**bench.variables)
         until(lambda: Application.of(bench.variables).can_write(new_task))
         set_dns_record(tmp_path, new_task)
-        with connect(PORT) as clients:
+        with EtcdClients(**options) as clients:
             wait_for_writes(bench, 100)
             set_dns_record(tmp_path, follower)
             bench.size += 1

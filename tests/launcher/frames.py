@@ -1,7 +1,6 @@
 """Provides gRPC clients that are a socket and a few HTTP/2 frames, so a test can have hundreds."""
 
 import socket
-import ssl
 
 PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 DATA, HEADERS, RST_STREAM, SETTINGS, PING, GOAWAY, CONTINUATION = 0, 1, 3, 4, 6, 7, 9
@@ -13,12 +12,11 @@ def encode_frame(kind, flags=0, stream=0, payload=b""):
 
 
 class RawClient:
-    """A connection to a task's proxy. ``ca`` is the certificate to trust, for TLS."""
+    """A connection to a task's proxy. ``tls`` is the client's context, if it has one."""
 
-    def __init__(self, address, ca=""):
+    def __init__(self, address, tls=None):
         self.socket = socket.create_connection((address, 8080), 60)
-        if ca:
-            tls = ssl.create_default_context(cadata=ca)
+        if tls:
             tls.set_alpn_protocols(["h2"])
             self.socket = tls.wrap_socket(self.socket, server_hostname=address)
         self.socket.sendall(PREFACE + encode_frame(SETTINGS))
@@ -54,7 +52,7 @@ class RawClient:
         """Whether the next GOAWAY lets every running call finish."""
         return self.read_until(GOAWAY) == b"\x7f\xff\xff\xff\0\0\0\0"
 
-    def begin_call(self, method):
+    def begin_call(self, method, stream=1):
         fields = {
             ":method": "POST",
             ":scheme": "http",
@@ -63,7 +61,7 @@ class RawClient:
             "content-type": "application/grpc",
         }
         literals = (f"\0{len(key):c}{key}{len(value):c}{value}" for key, value in fields.items())
-        self.send(HEADERS, END_HEADERS, 1, "".join(literals).encode())
+        self.send(HEADERS, END_HEADERS, stream, "".join(literals).encode())
 
     def send_key(self, key, flags=0, *, is_watch=False):
         """Send a message whose first field is ``key``, or a request to watch that key."""

@@ -5,11 +5,22 @@ from __future__ import annotations
 import contextlib
 import ssl
 import threading
+from dataclasses import replace
 
+from quorumshift.adapters.access import NodeCredentials, build_tls_context
 from quorumshift.adapters.connection import PLAIN, CallFailed, Security
 from quorumshift.adapters.http import post
-from quorumshift.adapters.new_secrets import build_admin_secret, build_client_secret
-from quorumshift.config.secure import ADMIN_VARIABLES, CLIENT_VARIABLES
+from quorumshift.adapters.new_secrets import (
+    add_certificate,
+    build_admin_secret,
+    build_client_secret,
+)
+from quorumshift.config.secure import (
+    ADMIN_VARIABLES,
+    CLIENT_CERTIFICATES_VARIABLE,
+    CLIENT_VARIABLES,
+)
+from quorumshift_rehearsal.credentials import Credentials
 from quorumshift_rehearsal.programs.etcd import build_loopback_tls_variables
 from tests.launcher.tasks import b64
 from tests.rehearsal.fleet import PEERS
@@ -17,38 +28,71 @@ from tests.rehearsal.fleet import PEERS
 PORT = 8080
 
 
-def build_secure_variables(version=""):
+def build_secure_variables(version="", *, requires_certificates=True):
     """Return what a task gets from newly filled secrets."""
     admin = build_admin_secret()
-    client = build_client_secret(f"https://{PEERS}:{PORT}", admin["ca"])
+    client = build_client_secret(f"https://{PEERS}:{PORT}", admin)
     return {
         **{variable: admin[key] for variable, key in ADMIN_VARIABLES.items()},
         **{variable: client[key] for variable, key in CLIENT_VARIABLES.items()},
+        **({CLIENT_CERTIFICATES_VARIABLE: "true"} if requires_certificates else {}),
         **build_loopback_tls_variables(version),
     }
 
 
-class Application:
-    """A JSON client that verifies each task as the service's name, as strictly as Python 3.13."""
+def read_admin_secret(variables):
+    """Return the admin secret of the service whose tasks have these variables."""
+    admin = {key: variables[variable] for variable, key in ADMIN_VARIABLES.items()}
+    return add_certificate(admin | {"username": "root"}, admin)
 
-    def __init__(self, ca, username, password, name=PEERS, port=PORT):
-        self.username, self.password, self._port = username, password, port
-        tls = ssl.create_default_context(cadata=ca)
-        tls.verify_flags |= ssl.VERIFY_X509_STRICT
-        self.anonymous = Security(tls, name)
+
+def read_client_secret(variables):
+    """Likewise, its client secret."""
+    admin = read_admin_secret(variables)
+    login = {key: variables[variable] for variable, key in CLIENT_VARIABLES.items()}
+    return add_certificate(
+        login | {"endpoint": f"https://{PEERS}:{PORT}", "ca": admin["ca"]}, admin
+    )
+
+
+def build_tls(secret):
+    """Return a client's TLS context, which verifies as strictly as Python 3.13."""
+    tls = build_tls_context(
+        NodeCredentials(secret["ca"], secret.get("certificate", ""), secret.get("key", ""))
+    )
+    tls.verify_flags |= ssl.VERIFY_X509_STRICT
+    return tls
+
+
+def write_pem_files(secret, folder):
+    """Write a secret's certificates, and return the options ``cacert``, ``cert`` and ``key``."""
+    folder.mkdir(exist_ok=True)
+    credentials = Credentials(secret["ca"], secret.get("certificate", ""), secret.get("key", ""))
+    variables = credentials.write_etcdctl_variables(folder)
+    return {name.removeprefix("ETCDCTL_").lower(): file for name, file in variables.items()}
+
+
+class Application:
+    """A JSON client that has a ``secret``, and verifies each task as the service's name."""
+
+    def __init__(self, secret, name=PEERS, port=PORT):
+        self.username, self.password, self._port = secret["username"], secret["password"], port
+        self.without_login = Security(build_tls(secret), name)
+        self.stranger = Security(build_tls({"ca": secret["ca"]}), name)
 
     @classmethod
     def of(cls, variables):
-        names = "QUORUMSHIFT_TLS_CA", "QUORUMSHIFT_CLIENT_USER", "QUORUMSHIFT_CLIENT_PASSWORD"
-        return cls(*(variables[name] for name in names))
+        return cls(read_client_secret(variables))
+
+    def log_in(self, address):
+        login = {"name": self.username, "password": self.password}
+        return post(address, self._port, "/v3/auth/authenticate", login, 20, self.without_login)
 
     def call(self, address, path, **body):
         """Log in, and make one request. Return the first response that isn't a success."""
-        login = {"name": self.username, "password": self.password}
-        response = post(address, self._port, "/v3/auth/authenticate", login, 20, self.anonymous)
-        if not response.ok:
+        if not (response := self.log_in(address)).ok:
             return response
-        security = Security(self.anonymous.tls, self.anonymous.name, response.body["token"])
+        security = replace(self.without_login, token=response.body["token"])
         return post(address, self._port, path, body, 20, security)
 
     def can_write(self, address, key="from-the-application"):
@@ -58,15 +102,15 @@ class Application:
 
 
 @contextlib.contextmanager
-def anonymous_client(tls, list_addresses, port=PORT, pause_seconds=0.02):
-    """Keep trying to read and write without a login, with and without TLS. Afterwards, check that
-    etcd itself has refused some attempts, and that none succeeded."""
+def anonymous_client(application, list_addresses, port=PORT, pause_seconds=0.02):
+    """Keep trying to read and write without a login: in plain text, with TLS, and with the
+    application's certificate. Check that etcd itself refused some attempts, and none succeeded."""
     done, responses = threading.Event(), []
     everything = {"key": b64("\0"), "range_end": b64("\0"), "serializable": True}
     requests = (("/v3/kv/put", {"key": b64("intruder")}), ("/v3/kv/range", everything))
 
     def try_task(address):
-        for security in (tls, PLAIN):
+        for security in (application.without_login, application.stranger, PLAIN):
             for path, body in requests:
                 with contextlib.suppress(CallFailed):
                     responses.append(post(address, port, path, body, 0.5, security))

@@ -9,7 +9,7 @@ import pytest
 
 from quorumshift_rehearsal.credentials import Credentials
 from quorumshift_rehearsal.etcdctl import Etcdctl
-from tests.launcher.secure import PORT, Application, build_secure_variables
+from tests.launcher.secure import PORT, Application, build_secure_variables, read_client_secret
 from tests.launcher.tasks import launch_fleet
 from tests.rehearsal.fleet import until
 
@@ -27,11 +27,9 @@ def connect_etcdctl(folder, *, delay=0.0, password=""):
         address = fleet.listening(**variables)
         fleet.bootstrap()
         until(lambda: application.can_write(address))
-        Credentials(
-            ca=variables["QUORUMSHIFT_TLS_CA"],
-            username=application.username,
-            password=password or application.password,
-        ).save(folder)
+        secret = read_client_secret(variables)
+        login = (application.username, password) if password else ()
+        Credentials(secret["ca"], secret["certificate"], secret["key"], *login).save(folder)
 
         def resolve():
             time.sleep(delay)

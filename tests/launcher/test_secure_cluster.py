@@ -5,16 +5,25 @@ from __future__ import annotations
 
 import pytest
 
+from quorumshift import starter
+from quorumshift.adapters.connection import CallFailed
 from quorumshift.adapters.control_port import BootstrapPort
 from quorumshift.adapters.http import post
 from quorumshift.domain.cluster.health import Decision, assess_health
 from quorumshift.domain.cluster.replica_consistency import Agreement
+from quorumshift.servers.etcd.client_login import try_client_secret
 from quorumshift_rehearsal.service.node import RECOVERY_PORT
 from tests.etcd_releases import CURRENT, build_path
-from tests.launcher.frames import HEADERS, RawClient
 from tests.launcher.restore.bench import GOOD, LAMBDA_SECONDS
 from tests.launcher.restore.real import RealBench, launch_bench
-from tests.launcher.secure import PORT, Application, anonymous_client, build_secure_variables
+from tests.launcher.secure import (
+    PORT,
+    Application,
+    anonymous_client,
+    build_secure_variables,
+    read_client_secret,
+    write_pem_files,
+)
 from tests.launcher.tasks import (
     build_etcdctl_command,
     launch_fleet,
@@ -25,7 +34,7 @@ from tests.rehearsal.fleet import until
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
 
-RELEASE_0_10_0 = "805c5df9"
+RELEASE_0_10_0, RELEASE_0_11_0 = "805c5df9", "6f6c2b7f"
 MINOR_VERSIONS = ["3.5", "3.6", pytest.param(CURRENT, marks=pytest.mark.seam("etcd"))]
 
 
@@ -38,7 +47,7 @@ def test_a_new_cluster_admits_only_the_application_and_logs_no_secret(tmp_path):
     application = Application.of(variables)
     with launch_fleet(tmp_path, 0) as fleet:
         tasks = [fleet.listening(**variables) for _ in range(3)]
-        with anonymous_client(application.anonymous, lambda: tasks):
+        with anonymous_client(application, lambda: tasks):
             fleet.bootstrap()
             for address in tasks:
                 until(lambda address=address: application.can_write(address))
@@ -49,51 +58,17 @@ def test_a_new_cluster_admits_only_the_application_and_logs_no_secret(tmp_path):
         assert request_json(first, "/v3/auth/authenticate", login)[0] == 403
         assert request_json(first, "/health", headers={"Upgrade": "websocket"})[0] == 403
 
-        (tmp_path / "ca.pem").write_text(variables["QUORUMSHIFT_TLS_CA"])
-        user, tls = f"--user=app:{application.password}", f"--cacert={tmp_path / 'ca.pem'}"
-        put = "put", "key", "value"
-        logged_in = build_etcdctl_command(first, user, tls, "--dial-timeout=30s", *put)
-        assert run_command(logged_in).stdout == "OK\n"
-        assert "user name is empty" in run_command(build_etcdctl_command(first, tls, *put)).stderr
+        files = write_pem_files(read_client_secret(variables), tmp_path)
+        tls = [f"--{name}={file}" for name, file in files.items()]
+        put = "--dial-timeout=30s", "--command-timeout=30s", "put", "key", "value"
+        assert run_command(build_etcdctl_command(first, *tls, *put)).stdout == "OK\n"
         assert "requires TLS" in run_command(build_etcdctl_command(first, *put)).stderr
+        with pytest.raises(CallFailed):  # not even with the right password
+            post(first, PORT, "/v3/auth/authenticate", login, 10, application.stranger)
 
         logs = "".join(fleet.log(address).read_text() for address in tasks)
     secret_names = "TOKEN_KEY", "ROOT_PASSWORD", "CLIENT_PASSWORD"
     assert not [name for name in secret_names if variables[f"QUORUMSHIFT_{name}"] in logs]
-
-
-def read_term(bench, address):
-    status = bench.build_client().post(address, "/v3/maintenance/status", {}, 20)
-    return int(status.body["raftTerm"])
-
-
-def test_a_grpc_client_is_not_let_in_to_fail_its_login_during_an_election(tmp_path):
-    variables = build_variables()
-    with launch_bench(tmp_path, **variables) as bench:
-        leader = bench.find_leader()
-        follower = next(address for address in bench.list_running() if address != leader)
-        old_term = read_term(bench, follower)
-        bench.end_task(leader)
-        with RawClient(follower, variables["QUORUMSHIFT_TLS_CA"]):
-            assert read_term(bench, follower) > old_term
-
-
-def test_a_watch_whose_client_has_another_connection_ends_only_after_the_election(tmp_path):
-    variables = build_variables()
-    with launch_bench(tmp_path, **variables) as bench:
-        leader, new_task = bench.find_leader(), bench.fleet.listening(**variables)
-        until(lambda: Application.of(variables).can_write(new_task))
-        with RawClient(new_task, variables["QUORUMSHIFT_TLS_CA"]) as client:
-            client.begin_call("Watch/Watch")
-            client.send_key(b"key", is_watch=True)
-            client.read_until(HEADERS)
-            bench.size += 1
-            bench.regrow()
-            assert client.receives_graceful_goaway()
-            old_term = read_term(bench, new_task)
-            bench.end_task(leader)
-            assert b"no longer available" in client.read_until(HEADERS)
-            assert read_term(bench, new_task) > old_term
 
 
 def take_foreign_snapshot(folder, path, *, has_users):
@@ -115,7 +90,7 @@ def test_any_snapshot_is_restored_and_grows_back_with_our_logins(tmp_path, minor
     snapshot = take_foreign_snapshot(tmp_path / "foreign", variables["PATH"], has_users=has_users)
     with (
         launch_bench(tmp_path, **variables) as bench,
-        anonymous_client(application.anonymous, bench.list_running),
+        anonymous_client(application, bench.list_running),
     ):
         bench.put("later")
         bench.bucket.saved[GOOD] = snapshot
@@ -159,38 +134,6 @@ def test_a_learners_keys_are_counted_with_the_auth_revision_of_a_voter(tmp_path)
         until(lambda: bench.connect().compare([voter, learner]).agreement is Agreement.AGREE)
 
 
-def test_a_new_task_applies_the_login_in_its_secret(tmp_path):
-    variables = build_variables()
-    old = Application.of(variables)
-    with launch_bench(tmp_path, size=1, **variables) as bench:
-        leader = bench.find_leader()
-        until(lambda: old.can_write(leader))
-
-        second_user = variables | {"QUORUMSHIFT_CLIENT_USER": "app-2"}
-        bench.fleet.start(**second_user)
-        until(lambda: Application.of(second_user).can_write(leader))
-        assert old.can_write(leader)
-
-        new_password = variables | {"QUORUMSHIFT_CLIENT_PASSWORD": "rotated"}
-        bench.fleet.start(**new_password)
-        until(lambda: Application.of(new_password).can_write(leader))
-        assert not old.can_write(leader)
-
-
-def test_a_new_task_keeps_the_permissions_that_an_administrator_chose(tmp_path):
-    variables = build_variables()
-    application = Application.of(variables)
-    with launch_bench(tmp_path, size=1, **variables) as bench:
-        until(lambda: application.can_write(bench.find_leader()))
-        only_key_a = {"permType": "READWRITE", "key": "YQ=="}
-        bench.call_etcd("/v3/auth/role/grant", name="app", perm=only_key_a)
-        bench.call_etcd("/v3/auth/role/revoke", role="app", key="AA==", range_end="AA==")
-        new = bench.fleet.listening(**variables)
-        until(lambda: application.can_write(new, "a"))
-        assert not application.can_write(new, "b")
-        assert bench.build_launcher_checks().find_client_problem([bench.find_leader()]) == ""
-
-
 def test_authentication_comes_back_on_after_it_is_disabled(tmp_path):
     variables = build_variables()
     application = Application.of(variables)
@@ -199,28 +142,13 @@ def test_authentication_comes_back_on_after_it_is_disabled(tmp_path):
         until(lambda: application.can_write(leader))
         bench.call_etcd("/v3/auth/disable")
         until(lambda: fleet_log(bench, leader).count("turned authentication on") == 2)
-        refusal = post(leader, PORT, "/v3/kv/put", {"key": "YQ=="}, 10, application.anonymous)
+        refusal = post(leader, PORT, "/v3/kv/put", {"key": "YQ=="}, 10, application.without_login)
         assert "user name is empty" in refusal.message
         assert application.can_write(leader)
 
 
 def fleet_log(bench, address):
     return bench.fleet.log(address).read_text()
-
-
-@pytest.mark.parametrize("cause", ["a user changes", "the login ages"])
-def test_a_grpc_connection_is_closed_gracefully_before_its_token_goes_stale(tmp_path, cause):
-    variables = build_variables()
-    if cause == "the login ages":
-        variables["QUORUMSHIFT_LOGIN_SECONDS"] = "10"
-    with launch_bench(tmp_path, size=1, **variables) as bench:
-        leader = bench.find_leader()
-        until(lambda: Application.of(variables).can_write(leader))
-        with RawClient(leader, variables["QUORUMSHIFT_TLS_CA"]) as client:
-            if cause == "a user changes":
-                bench.call_etcd("/v3/auth/user/add", name="reports", password="secret")
-            assert client.receives_graceful_goaway()
-            client.wait_until_closed()
 
 
 def test_a_voter_that_rejects_writes_is_reported(tmp_path):
@@ -252,8 +180,38 @@ def test_a_task_with_another_token_key_is_reported(tmp_path):
         assert problem.startswith(f"{bad} has a QUORUMSHIFT_TOKEN_KEY that the members reject")
 
 
-def test_a_launcher_that_would_leave_the_cluster_open_cannot_start_one(tmp_path):
+def test_certificates_cannot_be_required_beside_a_launcher_that_sends_none(tmp_path):
+    variables = build_secure_variables(CURRENT, requires_certificates=False)
+    with launch_bench(tmp_path, size=0, release=RELEASE_0_11_0) as old:
+        fleet, required = old.fleet, variables | {"ETCD_CLIENT_CERT_AUTH": "true"}
+        fleet.says(fleet.start(**required), "ETCD_CLIENT_CERT_AUTH is managed by the launcher")
+        running = fleet.listening(**variables)
+        fleet.launcher = tmp_path / "current.pyz"
+        fleet.launcher.write_bytes(starter.build_launcher("etcd"))
+        fleet.says(fleet.start(**required), f"the launcher of {running} is too old")
+
+
+def test_doctor_learns_what_is_wrong_with_the_client_secret(tmp_path):
     variables = build_variables()
+    secret, foreign = read_client_secret(variables), read_client_secret(build_variables())
+    with launch_bench(tmp_path, size=1, **variables) as bench:
+        leader = bench.find_leader()
+        until(lambda: Application.of(variables).can_write(leader))
+
+        def try_with(**changes):
+            return try_client_secret(secret | changes, [leader], 2379, bench.build_access())
+
+        assert try_with() == ""
+        assert "rejects the password of app" in try_with(password="x" * 100)
+        assert "not matching PEM text" in try_with(key=foreign["key"])
+        assert "don't work" in try_with(certificate=foreign["certificate"], key=foreign["key"])
+        assert "don't work" in try_with(ca=foreign["ca"])
+        bench.end_task(leader)
+        assert try_with() is None
+
+
+def test_a_launcher_that_would_leave_the_cluster_open_cannot_start_one(tmp_path):
+    variables = build_secure_variables(CURRENT, requires_certificates=False)
     with launch_bench(tmp_path, size=0, release=RELEASE_0_10_0) as old:
         address = old.fleet.listening(**variables)
         bench = RealBench(old.fleet, 1, variables)

@@ -49,10 +49,15 @@ TEMPLATE = {
 class Metadata(BaseHTTPRequestHandler):
     """The task metadata endpoint of the task whose address is the path."""
 
+    mebibytes = 2048
+
     def do_GET(self):
         self.send_response(200)
         self.end_headers()
-        self.wfile.write(json.dumps({"Networks": [{"IPv4Addresses": [self.path[1:]]}]}).encode())
+        body = {"Networks": [{"IPv4Addresses": [self.path[1:]]}]}
+        if self.path.endswith("/task"):
+            body = {"Limits": {"CPU": 1, "Memory": self.mebibytes}}
+        self.wfile.write(json.dumps(body).encode())
 
     def log_message(self, *_):
         pass

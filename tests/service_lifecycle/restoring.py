@@ -9,6 +9,7 @@ import itertools
 import re
 import threading
 import time
+from dataclasses import asdict
 
 from awsstage.core.limits import LoadAwareTimeout
 from quorumshift.adapters.connection import CallFailed
@@ -51,7 +52,7 @@ def post_as_application(service, address, path, body):
     try:
         if known.username:
             name = configuration.peers_name
-            application = Application(known.ca, known.username, known.password, name, port)
+            application = Application(asdict(known), name, port)
             response = application.call(address, path, **body)
         else:
             response = post(address, port, path, body, 15)

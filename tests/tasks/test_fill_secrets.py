@@ -4,7 +4,9 @@ import json
 import uuid
 
 import pytest
+from cryptography import x509
 
+from quorumshift.adapters.new_secrets import build_admin_secret
 from tasks import fill_secrets
 
 ENDPOINT = "https://orders.orders.internal:23790"
@@ -45,10 +47,31 @@ def stack(aws, monkeypatch):
     return Stack(aws.world, monkeypatch)
 
 
+def read_subject(pem):
+    return x509.load_pem_x509_certificate(pem.encode()).subject.rfc4514_string()
+
+
+def test_the_secrets_of_an_earlier_release_gain_a_certificate_and_keep_their_values(stack):
+    admin = build_admin_secret()
+    del admin["certificate"], admin["key"]
+    application = {"endpoint": ENDPOINT, "ca": admin["ca"], "username": "app-2", "password": "p"}
+    for arn, value in ((stack.admin, admin), (stack.application, application)):
+        stack.client.put_secret_value(SecretId=arn, SecretString=json.dumps(value))
+    assert stack.send("Update") == ""
+    upgraded = stack.read(stack.application)
+    assert upgraded.items() > application.items()
+    assert stack.read(stack.admin).items() > admin.items()
+    assert read_subject(upgraded["certificate"]) == "CN=app-2,O=quorumshift"
+    assert (stack.send("Update"), stack.read(stack.application)) == ("", upgraded)
+
+
 def test_the_application_gets_the_ca_but_none_of_the_keys(stack):
     assert stack.send("Create") == ""
     admin, application = stack.read(stack.admin), stack.read(stack.application)
     assert application.pop("password") != admin["password"]
+    assert application.pop("key") not in admin.values()
+    assert read_subject(application.pop("certificate")) == "CN=app,O=quorumshift"
+    assert read_subject(admin["certificate"]) == "O=quorumshift"
     assert application == {"endpoint": ENDPOINT, "ca": admin["ca"], "username": "app"}
 
 

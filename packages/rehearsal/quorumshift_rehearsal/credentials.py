@@ -18,8 +18,8 @@ _FILE = "credentials.json"
 class Credentials:
     """All fields are empty for a cluster without TLS.
 
-    ``certificate`` and ``key`` are a client's, and ``username`` and ``password`` the application's.
-    Only the observer and the faults use ``token_key``.
+    ``certificate``, ``key``, ``username`` and ``password`` are the application's. Only the observer
+    and the faults use ``token_key``, and ``root_certificate`` and ``root_key`` with it.
     """
 
     ca: str = ""
@@ -28,20 +28,37 @@ class Credentials:
     username: str = ""
     password: str = ""
     token_key: str = ""
+    root_certificate: str = ""
+    root_key: str = ""
+    certificate_is_login: bool = False
 
     def save(self, folder: Path) -> None:
         (folder / _FILE).write_text(json.dumps(asdict(self)))
 
     def build_tls(self) -> ssl.SSLContext | None:
-        return build_tls_context(NodeCredentials(**asdict(self))) if self.ca else None
+        """Return the application's TLS settings."""
+        own = NodeCredentials(self.ca, self.certificate, self.key)
+        return build_tls_context(own) if self.ca else None
+
+    def build_root_tls(self) -> ssl.SSLContext | None:
+        return build_tls_context(self._root) if self.ca else None
 
     def connect_as_root(self, port: int) -> EtcdClient:
-        access = Access(lambda: NodeCredentials(**asdict(self)), tls=bool(self.ca))
+        access = Access(lambda: self._root, tls=bool(self.ca))
         return (SigningEtcdClient if self.token_key else EtcdClient)(port, access)
+
+    @property
+    def _root(self) -> NodeCredentials:
+        if not self.token_key:
+            return NodeCredentials(self.ca, self.certificate, self.key)
+        return NodeCredentials(
+            self.ca, self.root_certificate, self.root_key, "root", token_key=self.token_key
+        )
 
     def write_etcdctl_variables(self, folder: Path) -> dict[str, str]:
         """Write the PEM files that etcdctl needs, and return its environment variables."""
-        variables = {"ETCDCTL_USER": f"{self.username}:{self.password}"} if self.username else {}
+        has_password = self.username and not self.certificate_is_login
+        variables = {"ETCDCTL_USER": f"{self.username}:{self.password}"} if has_password else {}
         for name, pem in (("CACERT", self.ca), ("CERT", self.certificate), ("KEY", self.key)):
             if pem:
                 file = folder / f"etcdctl-{name.lower()}.pem"

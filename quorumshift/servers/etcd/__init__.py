@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from types import ModuleType
 from typing import TYPE_CHECKING, Any
 
@@ -77,6 +77,13 @@ class Etcd(ServerKind):
             return None
         return LauncherChecks(settings.bootstrap_port, access, settings.raft_secure)
 
+    def try_client_secret(
+        self, settings: Settings, access: Access, secret: Mapping[str, str], nodes: Sequence[str]
+    ) -> str | None:
+        from quorumshift.servers.etcd.client_login import try_client_secret
+
+        return try_client_secret(secret, nodes, settings.raft_port, access)
+
     def snapshots(self, settings: Settings, access: Access) -> SnapshotSource:
         from quorumshift.servers.etcd.client import EtcdSnapshots
 
@@ -85,8 +92,9 @@ class Etcd(ServerKind):
     # Provisioning
 
     launcher = f"{__name__}.launcher.main"
-    launcher_imports = tuple(
-        f"{__name__}.{module}" for module in ("experimental", "restored_revisions", "tokens")
+    launcher_imports = (
+        "quorumshift.domain.etcd_users",
+        *(f"{__name__}.{module}" for module in ("experimental", "restored_revisions", "tokens")),
     )
 
     def needs_libraries(self, configuration: Configuration) -> bool:

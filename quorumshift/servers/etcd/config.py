@@ -52,6 +52,8 @@ KEYS = ConfigExtension(
         "raft.launcher": "the launcher only supports etcd and ZooKeeper",
         "raft.snapshot_days": "this dialect does not support snapshots",
         "raft.secure": "quorumshift creates certificates and logins only for etcd",
+        "raft.client_certificates": "quorumshift creates certificates and logins only for etcd",
+        "raft.client_secret": "quorumshift creates certificates and logins only for etcd",
         "raft.grpc": "the other dialects support only one protocol",
         "raft.max_learners": "this setting is specific to etcd",
         "raft.tls": "this dialect does not support TLS",

@@ -6,7 +6,9 @@ import base64
 import contextlib
 from dataclasses import replace
 
-from quorumshift.adapters.access import Access, NodeCredentials
+import pytest
+
+from quorumshift.adapters.access import Access, NodeCredentials, read_credentials
 from quorumshift.adapters.clock import SystemClock
 from quorumshift.adapters.control_port import RecoveryPort
 from quorumshift.adapters.launcher_checks import LauncherChecks
@@ -19,6 +21,7 @@ from quorumshift.servers.etcd.signing_client import SigningEtcdClient
 from quorumshift.usecases.restore_checks import RestoreChecks
 from quorumshift_rehearsal.service.node import CLIENT_PORT, RECOVERY_PORT
 from tests.launcher.restore.bench import Bench
+from tests.launcher.secure import read_admin_secret
 from tests.launcher.tasks import b64, launch_fleet
 from tests.rehearsal.fleet import until
 from tests.releases.checkout import check_out
@@ -37,11 +40,9 @@ class RealBench(Bench):
         super().__init__()
         self.fleet, self.size, self.variables = fleet, size, variables
         self.is_secure = "QUORUMSHIFT_TOKEN_KEY" in variables
-        self.credentials = NodeCredentials(
-            ca=variables.get("QUORUMSHIFT_TLS_CA", ""),
-            username="root" * self.is_secure,
-            token_key=variables.get("QUORUMSHIFT_TOKEN_KEY", ""),
-        )
+        self.credentials = NodeCredentials(ca=variables.get("QUORUMSHIFT_TLS_CA", ""))
+        if self.is_secure:
+            self.credentials = read_credentials(read_admin_secret(variables), pytest.fail)
         self.clock, self.speaks_grpc = SystemClock(), False
         self.port = RecoveryPort(
             RECOVERY_PORT,

@@ -58,7 +58,7 @@ def run(
         )
     gateway: Gateway = ContractGateway(port)
     if etcd:
-        gateway = Gateway(port, credentials.build_tls(), token_key=credentials.token_key)
+        gateway = Gateway(port, credentials.build_root_tls(), token_key=credentials.token_key)
     return asyncio.run(_observe_until_finished(instances, gateway))
 
 

@@ -8,16 +8,14 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-import json
 import os
 from collections.abc import Callable
 from dataclasses import dataclass
 
 from quorumshift.launcher import wire
-from quorumshift.launcher.task import CA, Certificate, Task
+from quorumshift.launcher.task import CA, Certificate, LaunchError, Task
 from quorumshift.servers.etcd.launcher.client import (
     CALM_SECONDS,
-    SIGN_IN,
     USER,
     Gateway,
     Invalid,
@@ -25,10 +23,14 @@ from quorumshift.servers.etcd.launcher.client import (
     Unauthenticated,
     Untrusted,
     View,
-    expect_etcd_response,
 )
 from quorumshift.servers.etcd.launcher.security import TOKEN_KEY, Secrets
+from quorumshift.servers.etcd.tokens import sign_root_token
 
+SENDS_CERTIFICATES = "/sends-certificates"
+"""A control request that succeeds if the launcher shows etcd a certificate for each client."""
+_ANY_AUTH_REVISION = 2**52
+"""A write accepts a token from any later revision of the users."""
 _ASK_SECONDS = 2.0
 _FAILING_SECONDS = 8.0
 """How long the writes must keep failing. etcd drops them while the leadership moves."""
@@ -131,9 +133,27 @@ class TaskChecks:
         if self.secrets is None:
             await gateway.call(*request)
             return
-        login = {"name": self.secrets.client_user, "password": self.secrets.client_password}
-        body = json.dumps(login).encode()
-        response = await gateway.call_with_token(address, SIGN_IN, body, _ASK_SECONDS, token="")
-        with expect_etcd_response(address):
-            token = response["token"]
+        # As root, because an administrator may have changed or deleted the application's user.
+        token = sign_root_token(self.secrets.token_key, _ANY_AUTH_REVISION)
         await gateway.call_with_token(*request, token=token)
+
+
+async def refuse_launchers_without_certificates(task: Task) -> None:
+    """Raise :class:`LaunchError` if another task forwards its clients without a certificate. They
+    would all fail once this task's member led."""
+
+    async def is_too_old(address: str) -> bool:
+        try:
+            await control_ports.call(address, SENDS_CERTIFICATES, b"{}", _ASK_SECONDS)
+        except (NoAnswer, Invalid) as error:
+            return "returned 404" in str(error)
+        return False
+
+    peers = sorted(await task.peers() - {task.address})
+    with contextlib.closing(Gateway(task.control_port)) as control_ports:
+        results = await asyncio.gather(*map(is_too_old, peers))
+    if any(results):
+        raise LaunchError(
+            f"the launcher of {peers[results.index(True)]} is too old for "
+            "raft.client_certificates. Deploy this image without that key first, and then set it"
+        )

@@ -397,7 +397,6 @@ class View:
         self._wake = asyncio.Event()
         self._trusted = asyncio.Event()
         self._listed_anew = asyncio.Event()
-        self._confirmed = asyncio.Event()
         self._confirmed_at = float("-inf")
         self._asking: dict[str, asyncio.Task[None]] = {}
         self._promoted: set[str] = set()
@@ -420,18 +419,6 @@ class View:
                 async with asyncio.timeout(seconds):
                     await self._trusted.wait()
         return self.leader
-
-    async def confirm_leader(self, seconds: float) -> None:
-        """Poll now, and return once a quorum has confirmed a leader, or after ``seconds``."""
-        self._wake.set()
-        with contextlib.suppress(TimeoutError):
-            await asyncio.wait_for(self._confirmed.wait(), seconds)
-
-    async def member_leads(self, address: str) -> None:
-        """Return once the member at this address leads."""
-        while (leader := await self.find_leader(None)) is None or leader.address != address:
-            if leader:
-                await leader.superseded.wait()
 
     def votes(self, address: str) -> bool:
         """Whether a voter is listed at this address."""
@@ -518,8 +505,6 @@ class View:
                 self._listed_anew.set()  # wakes those that wait now
                 self._listed_anew.clear()
             self._confirmed_at = asyncio.get_running_loop().time()
-            self._confirmed.set()
-            self._confirmed.clear()
         return True
 
     async def _search(self) -> None:

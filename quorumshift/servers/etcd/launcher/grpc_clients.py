@@ -9,14 +9,12 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import Collection, Coroutine
-from typing import Any
+from collections.abc import Collection
 
 from quorumshift.launcher import wire
 from quorumshift.launcher.channel import Channel
+from quorumshift.launcher.limits import RequestMemory
 from quorumshift.servers.etcd.launcher import http2
-from quorumshift.servers.etcd.launcher.forwarder import RETRY_SECONDS
-from quorumshift.servers.etcd.launcher.security import ClusterSecurity
 from quorumshift.servers.etcd.launcher.upstreams import NO_MEMBER, Upstream, Upstreams, first_of
 
 _GREETING_SECONDS = 1.5
@@ -30,9 +28,9 @@ _REMOVAL_SECONDS = 10.0
 class GrpcClients:
     """Serves this task's gRPC connections."""
 
-    def __init__(self, upstreams: Upstreams, connections: wire.Connections) -> None:
+    def __init__(self, upstreams: Upstreams, memory: RequestMemory) -> None:
         self._upstreams = upstreams
-        self._connections = connections
+        self._memory = memory
         self._relays: dict[http2.Relay, Upstream] = {}
 
     def send_all_away(self) -> None:
@@ -56,12 +54,12 @@ class GrpcClients:
         upstreams.avoid_own_member(_REMOVAL_SECONDS)
         return sum(not relay.is_drained.is_set() for relay in relays)
 
-    async def serve(self, client: Channel) -> None:
-        """Serve a connection whose preface has been read."""
+    async def serve(self, client: Channel, user: str, connections: wire.Connections) -> None:
+        """Serve a connection whose preface has been read. ``user`` is the name in its certificate,
+        if any, and ``connections`` show etcd that name."""
         upstreams = self._upstreams
-        await self._delay_login()
         votes = upstreams.view.votes(upstreams.own_address)
-        if (upstream := await upstreams.to_voter(self._connections)) is None:
+        if (upstream := await upstreams.to_voter(connections)) is None:
             await http2.refuse(client, NO_MEMBER)
             return
         with contextlib.closing(upstream.channel) as server:
@@ -71,40 +69,37 @@ class GrpcClients:
             except wire.BROKEN:
                 await http2.refuse(client, NO_MEMBER)
             else:
-                await self._relay(client, upstream, votes)
+                await self._relay(client, user, upstream, votes)
 
-    async def _delay_login(self) -> None:
-        """Wait out an election. It would fail the login with which the Go client reopens its
-        watches, and the client would then end them."""
-        if self._upstreams.security:
-            await self._upstreams.view.confirm_leader(RETRY_SECONDS)
-
-    async def _relay(self, client: Channel, upstream: Upstream, votes: bool) -> None:
-        upstreams, server, relay = self._upstreams, upstream.channel, http2.Relay(client)
-        parts: list[Coroutine[Any, Any, object]] = [
-            client.relay_to(server, relay.inspect_requests),
-            server.relay_to(client, relay.inspect_responses),
-            self._send_away_when_outdated(relay, upstream, votes),
-            upstreams.wait_for_removal(upstream),
-        ]
-        if upstreams.security:
-            parts.append(_end_before_login_is_stale(relay, upstreams.security))
-        self._relays[relay] = upstream
-        try:
-            await first_of(*parts)
-            was_drained = relay.is_drained.is_set()
-            if relay.has_leftover_streams:  # their client logs in over its other connection
-                await self._delay_login()
-        finally:
-            del self._relays[relay]
-            relay.end()
+    async def _relay(self, client: Channel, user: str, upstream: Upstream, votes: bool) -> None:
+        async with self._memory.hold() as note_memory:
+            server, relay = upstream.channel, http2.Relay(client, note_memory)
+            self._relays[relay] = upstream
+            try:
+                await first_of(
+                    client.relay_to(server, relay.inspect_requests),
+                    server.relay_to(client, relay.inspect_responses),
+                    self._send_away_when_outdated(relay, upstream, votes),
+                    self._upstreams.wait_for_removal(upstream),
+                    self._wait_for_deletion(relay, user),
+                )
+                was_drained = relay.is_drained.is_set()
+            finally:
+                del self._relays[relay]
+                relay.end()
         if was_drained:  # else the client must learn at once that its calls have failed
             await http2.wait_for_close(client)
+
+    async def _wait_for_deletion(self, relay: http2.Relay, user: str) -> None:
+        """Return when the connection must close, because its user may have been deleted."""
+        await self._upstreams.wait_for_deletion({user} - {""})
+        if not user:  # it's probably somebody else's
+            await _drain([relay], _REDIRECT_SECONDS)
 
     async def _send_away_when_outdated(
         self, relay: http2.Relay, upstream: Upstream, votes: bool
     ) -> None:
-        """Return if the connection must also close. ``votes`` is whether this task's member voted
+        """Never return, because open streams stay. ``votes`` is whether this task's member voted
         when the choice was made."""
         view, own = self._upstreams.view, self._upstreams.own_address
         if upstream.leader and upstream.address == own and not votes:
@@ -116,17 +111,7 @@ class GrpcClients:
         elif not self._upstreams.is_member_leaving:
             await (view.vote_changes(own, votes) if votes else asyncio.Future())
         relay.send_away()
-        if not self._upstreams.security or upstream.address == own:
-            await asyncio.Future()
-        # If this task crashed as the leader, nothing could delay the leftover streams' logins.
-        await view.member_leads(own)
-        await relay.is_drained.wait()
-
-
-async def _end_before_login_is_stale(relay: http2.Relay, security: ClusterSecurity) -> None:
-    """Return when the connection must close, so that its client logs in again."""
-    await security.wait_until_logins_are_stale()
-    await _drain([relay], RETRY_SECONDS)
+        await asyncio.Future()
 
 
 async def _drain(relays: Collection[http2.Relay], seconds: float) -> None:

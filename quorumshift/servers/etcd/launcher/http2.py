@@ -8,6 +8,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import struct
+from collections.abc import Callable
 
 from quorumshift.launcher import wire
 from quorumshift.launcher.channel import PIECE, Channel
@@ -23,6 +24,10 @@ _FRAME_BYTES = 2**24 + 8
 """The longest frame that HTTP/2 can express."""
 _OUR_PING = b"launcher"
 _CLIENT_SECONDS = 2.5
+_STREAM_BYTES = 32 << 10
+"""What an open stream costs etcd."""
+_COPIES = 3
+"""How often etcd holds a request in memory while it handles it."""
 
 
 class Relay:
@@ -31,13 +36,17 @@ class Relay:
 
     ``is_drained`` is set when the client has seen our GOAWAY, and etcd has finished every call that
     came before that. Watches and leases don't count, and are known by a request that never ends.
+
+    ``note_memory`` gets an estimate of the bytes that etcd needs for the open streams.
     """
 
-    def __init__(self, client: Channel) -> None:
+    def __init__(self, client: Channel, note_memory: Callable[[int], object] = int) -> None:
         self.is_drained = asyncio.Event()
         self._client = client
-        self._calls: set[int] = set()
-        """The streams whose response hasn't begun."""
+        self._note_memory = note_memory
+        self._calls: dict[int, int] = {}
+        """The streams whose response hasn't begun, and the size of each one's request."""
+        self._call_bytes = 0
         self._streams: set[int] = set()
         """The streams whose response has begun and not ended, such as watches and leases."""
         self._ended_requests: set[int] = set()
@@ -49,71 +58,79 @@ class Relay:
         self._request_bytes_left = 0
         self._held_response = b""
 
-    @property
-    def has_leftover_streams(self) -> bool:
-        """Whether watches or leases remain here, although new calls use another connection."""
-        return self._has_goaway and bool(self._streams)
-
     def inspect_requests(self, piece: bytes) -> bytes:
         """Note the calls that begin in a piece from the client, and return the whole piece."""
         data = self._request_start + piece
         size, position = len(data), self._request_bytes_left
         while position + _HEAD_BYTES <= size:
             length_and_type, flags, stream = _HEAD.unpack_from(data, position)
-            kind = length_and_type & 0xFF
-            if kind == _HEADERS:
-                self._calls.add(stream)
-            elif kind == _DATA:
-                if flags & _END_STREAM and (stream in self._calls or stream in self._streams):
-                    self._ended_requests.add(stream)
-            elif kind == _RST_STREAM:
-                self._forget(stream)
-            elif self._has_ping and kind == _PING and flags & _ACK:
+            length, kind = length_and_type >> 8, length_and_type & 0xFF
+            if kind == _PING and flags & _ACK and self._has_ping:
                 payload = data[position + _HEAD_BYTES :][: len(_OUR_PING)]
                 if len(payload) < len(_OUR_PING):
                     break
                 self._has_ping_reply |= payload == _OUR_PING
-            position += _HEAD_BYTES + (length_and_type >> 8)
+            elif stream:
+                self._note_request(kind, flags, stream, length)
+            position += _HEAD_BYTES + length
         self._request_start, self._request_bytes_left = data[position:], max(position - size, 0)
-        self._note_if_drained()
+        self._note_progress()
         return piece
 
+    def _note_request(self, kind: int, flags: int, stream: int, length: int) -> None:
+        if kind == _HEADERS:
+            self._calls.setdefault(stream, 0)
+        elif kind == _RST_STREAM:
+            self._forget(stream)
+        if stream in self._calls:
+            self._calls[stream] += length
+            self._call_bytes += length
+        is_open = stream in self._calls or stream in self._streams
+        if kind == _DATA and flags & _END_STREAM and is_open:
+            self._ended_requests.add(stream)
+
     def inspect_responses(self, piece: bytes) -> bytes | memoryview:
-        """Note the responses in a piece from etcd, and return the frames that are complete. Nothing
-        may come between a HEADERS frame and those that continue it."""
+        """Note the responses in a piece from etcd, and return what the client may get now.
+
+        That ends where we could insert a frame of our own: after a whole frame, but not within a
+        header block, whose frames must be consecutive. The rest waits for the next piece.
+        """
         data = self._held_response + piece
-        size, position, whole = len(data), 0, 0
+        size, position, safe_end = len(data), 0, 0
         while position + _HEAD_BYTES <= size:
             length_and_type, flags, stream = _HEAD.unpack_from(data, position)
-            position += _HEAD_BYTES + (length_and_type >> 8)
+            length, kind = length_and_type >> 8, length_and_type & 0xFF
+            position += _HEAD_BYTES + length
             if position > size:
                 break
-            if kind := length_and_type & 0xFF:  # anything but DATA
+            if kind != _DATA:
                 self._note_response(kind, flags, stream)
-                if kind in (_HEADERS, _CONTINUATION) and not flags & _END_HEADERS:
-                    continue
-            whole = position
-        self._held_response = data[whole:]
-        if size - whole > _FRAME_BYTES:
+            is_within_headers = kind in (_HEADERS, _CONTINUATION) and not flags & _END_HEADERS
+            if not is_within_headers:
+                safe_end = position
+        self._held_response = data[safe_end:]
+        if len(self._held_response) > _FRAME_BYTES:
             raise wire.Malformed("the header block is too large")
-        return data if whole == size else memoryview(data)[:whole]
+        self._note_progress()
+        return data if safe_end == size else memoryview(data)[:safe_end]
 
     def _note_response(self, kind: int, flags: int, stream: int) -> None:
         if kind == _HEADERS and not flags & _END_STREAM:
-            self._calls.discard(stream)
+            self._call_bytes -= self._calls.pop(stream, 0)
             self._streams.add(stream)
         elif kind in (_HEADERS, _RST_STREAM):
             self._forget(stream)
         elif kind == _GOAWAY:
             self._has_goaway = True
-        self._note_if_drained()
 
     def _forget(self, stream: int) -> None:
-        self._calls.discard(stream)
+        self._call_bytes -= self._calls.pop(stream, 0)
         self._streams.discard(stream)
         self._ended_requests.discard(stream)
 
-    def _note_if_drained(self) -> None:
+    def _note_progress(self) -> None:
+        streams = len(self._calls) + len(self._streams)
+        self._note_memory(streams * _STREAM_BYTES + self._call_bytes * _COPIES)
         if self._has_ping_reply and not self._calls and not self._ended_requests:
             self.is_drained.set()
 

@@ -10,13 +10,16 @@ import asyncio
 import contextlib
 import re
 import ssl
+from collections.abc import Callable
 
 from quorumshift.launcher import wire
 from quorumshift.launcher.channel import PIECE, Channel, ClientQueue
+from quorumshift.launcher.limits import OutOfMemory, RequestMemory
 from quorumshift.servers.etcd.launcher.checks import TaskChecks
 from quorumshift.servers.etcd.launcher.client import CALM_SECONDS, Gateway
 from quorumshift.servers.etcd.launcher.forwarder import Forwarder, Request, can_forward
-from quorumshift.servers.etcd.launcher.upstreams import NO_MEMBER, Upstreams
+from quorumshift.servers.etcd.launcher.upstreams import NO_MEMBER, Upstreams, first_of
+from quorumshift.servers.etcd.tokens import list_token_users
 
 HEALTH_PATH = "/livez"
 """The launcher answers this itself, with or without a quorum."""
@@ -26,17 +29,16 @@ _TRIAL_PATH = "/health"
 """The only request that a secure cluster forwards in plain text, for the lifecycle hooks."""
 _REQUEST_BYTES = 16 << 20
 """etcd advises requests of at most 10 MiB, and base64 adds a third."""
-_HELD_BYTES = 4 * _REQUEST_BYTES
-"""The limit for all long bodies together. The launcher shares its memory with etcd."""
+_COPIES = 6
+"""How often the launcher and etcd's gateway hold a body in memory while they handle it."""
+_SHORT_BYTES = 16384
+_STREAMS = re.compile(r"/v3\w*/(watch|lease/keepalive)")
+"""Requests whose body can last as long as their response."""
 _OF_THIS_MEMBER = re.compile(r"/v3\w*/maintenance/(status|defragment|hash)|/metrics|/debug/")
 """Requests that would mislead if another member answered them."""
 _OF_A_VOTER = re.compile(r"/(health|readyz|version)|/v3\w*/maintenance/snapshot")
 """Requests that the leader answers for a task without a vote, such as that of ``trial_path``."""
 NEEDS_TLS = "this cluster requires TLS and a login"
-
-
-class _Full(Exception):
-    """The launcher has no memory left for a long request."""
 
 
 class JsonClients:
@@ -48,15 +50,16 @@ class JsonClients:
         port: int,
         tls: ssl.SSLContext | None,
         queue: ClientQueue,
+        memory: RequestMemory,
         checks: TaskChecks | None,
     ) -> None:
         self._upstreams = upstreams
         self._port, self._tls, self._queue = port, tls, queue
+        self._memory = memory
         self._checks = checks
         self._forwarder = Forwarder(upstreams.view)
         self._is_draining = False
         self._requests = 0
-        self._held_bytes = 0
 
     async def drain(self) -> None:
         """Fail the health check, ask clients to leave, and wait until no request is in progress."""
@@ -66,77 +69,109 @@ class JsonClients:
             if not self._requests:
                 return
 
-    async def serve_health_check(self, channel: Channel) -> None:
-        """Serve a connection whose first request is for :data:`HEALTH_PATH`, and no more."""
+    async def serve_check(self, channel: Channel) -> None:
+        """Serve one request from a caller that isn't a client, and so may only make a check."""
         client = wire.Incoming(channel)
-        await client.request()
-        client.is_closing = True
-        await self._report_health(client)
+        with contextlib.closing(
+            wire.Connections(self._port, self._tls, self._queue)
+        ) as connections:
+            try:
+                head = await client.request()
+                client.is_closing = True
+                if await self._answer_check(head, client):
+                    return
+                if head.path != _TRIAL_PATH or _upgrades(head):
+                    refuse(client, 403, NEEDS_TLS)
+                else:
+                    await self._relay(head, await client.body(PIECE), client, connections)
+            except wire.Malformed as error:
+                refuse(client, 400, str(error))
 
-    async def serve(self, channel: Channel, *, lacks_tls: bool) -> None:
-        """Serve a connection. With ``lacks_tls``, only the checks are allowed."""
+    async def serve(self, channel: Channel, user: str) -> None:
+        """Serve a client's connection. ``user`` is the name in its certificate, if any."""
         client = wire.Incoming(channel)
         with contextlib.closing(Gateway(self._port, self._tls, queue=self._queue)) as gateway:
             try:
                 while not client.is_closing:
                     head = await client.request()
                     client.is_closing |= self._is_draining
-                    if can_forward(head) and not (lacks_tls or self._upstreams.view.locked_out):
-                        await self._forward(head, client, gateway)
-                    else:
-                        gateway.close()
-                        await self._serve_other(head, client, gateway, lacks_tls=lacks_tls)
+                    await self._serve_request(head, client, gateway, user)
                     if channel.unsent:
                         await channel.drain()
-            except (wire.Malformed, _Full) as error:
-                refuse(client, 503 if isinstance(error, _Full) else 400, str(error))
+            except wire.Malformed as error:
+                refuse(client, 400, str(error))
+            except OutOfMemory as error:
+                if not client.has_read_body:  # else the response may have begun
+                    refuse(client, 503, str(error))
 
-    async def _forward(self, head: wire.Head, client: wire.Incoming, gateway: Gateway) -> None:
-        """Hold the request's body, so that it can be sent again. A short one always has room."""
-        pieces, size, counted = [client.take_piece()], 0, 0
-        try:
-            while not client.has_read_body:
-                pieces.append(await client.read_piece())
-                size += len(pieces[-1])
-                if size > _REQUEST_BYTES:
-                    raise wire.Malformed(f"the body exceeds {_REQUEST_BYTES:,} bytes")
-                if size > PIECE:
-                    self._held_bytes, counted = self._held_bytes + size - counted, size
-                    if self._held_bytes > _HELD_BYTES:
-                        raise _Full("too many large requests are in progress; try again")
-            request = Request(head, b"".join(pieces), client, gateway)
-            pieces.clear()
-            self._requests += 1
-            try:
-                await self._forwarder.forward(request)
-            finally:
-                self._requests -= 1
-        finally:
-            self._held_bytes -= counted
-
-    async def _serve_other(
-        self, head: wire.Head, client: wire.Incoming, gateway: Gateway, *, lacks_tls: bool
+    async def _serve_request(
+        self, head: wire.Head, client: wire.Incoming, gateway: Gateway, user: str
     ) -> None:
+        """Read the whole body first. etcd would wait for it forever, whatever its size, and a
+        forwarded request may have to be sent again."""
+        is_forwarded = can_forward(head) and not self._upstreams.view.locked_out
+        has_arrived = not head.is_chunked and (head.length or 0) <= len(client.channel.received)
+        if is_forwarded and has_arrived and (head.length or 0) <= _SHORT_BYTES:  # the usual case
+            await self._forward(Request(head, client.take_piece(), client, gateway))
+            return
+        if await self._answer_check(head, client):
+            return
+        async with self._memory.hold() as note_memory:
+            body = None
+            if is_forwarded or not _is_stream(head):
+                body = await client.body(_REQUEST_BYTES, lambda size: note_memory(size * _COPIES))
+                if is_forwarded:
+                    await self._forward(Request(head, body, client, gateway))
+                    return
+            gateway.close()
+            users = list_token_users(wire.encode_headers(head.headers)) | ({user} - {""})
+            await first_of(
+                self._relay(head, body, client, gateway.connections, note_memory),
+                self._upstreams.wait_for_deletion(users),
+            )
+            client.is_closing = True
+
+    async def _forward(self, request: Request) -> None:
+        self._requests += 1
+        try:
+            await self._forwarder.forward(request)
+        finally:
+            self._requests -= 1
+
+    async def _answer_check(self, head: wire.Head, client: wire.Incoming) -> bool:
+        """Answer the request if it's for the launcher itself, and return whether it was."""
         if head.path == HEALTH_PATH:
-            await self._report_health(client)
+            await client.body(PIECE)
+            client.respond_json(503 if self._is_draining else 200, not self._is_draining)
         elif head.path == CLIENT_CHECK_PATH and self._checks:
             await client.body(PIECE)
             problem = await self._checks.find_client_problem()
             client.respond_json(503 if problem else 200, {"problem": problem})
-        elif lacks_tls and (head.path != _TRIAL_PATH or _upgrades(head)):
-            refuse(client, 403, NEEDS_TLS)
         else:
-            await self._relay(head, client, gateway.connections)
-
-    async def _report_health(self, client: wire.Incoming) -> None:
-        await client.body(PIECE)
-        client.respond_json(503 if self._is_draining else 200, not self._is_draining)
+            return False
+        return True
 
     async def _relay(
-        self, head: wire.Head, client: wire.Incoming, connections: wire.Connections
+        self,
+        head: wire.Head,
+        body: bytes | None,
+        client: wire.Incoming,
+        connections: wire.Connections,
+        note_memory: Callable[[int], object] = int,
     ) -> None:
-        """Give the rest of the connection to a request that may last, such as a watch."""
-        upstreams, missing = self._upstreams, NO_MEMBER
+        """Give the rest of the connection to a request that may last, such as a watch. Without a
+        ``body``, the client streams it, and all that it ever sends counts as one body."""
+        upstreams, missing, size = self._upstreams, NO_MEMBER, len(body or b"")
+        limit = _REQUEST_BYTES if body is None else size + PIECE
+
+        def count(piece: bytes) -> bytes:
+            nonlocal size
+            size += len(piece)
+            if size > limit:
+                raise wire.Malformed(f"the stream exceeds {limit:,} bytes")
+            note_memory(size * _COPIES)
+            return piece
+
         if _OF_THIS_MEMBER.match(head.path):
             upstream = await upstreams.to_own_member(connections)
             missing = (
@@ -150,9 +185,8 @@ class JsonClients:
         if upstream is None:
             refuse(client, 503, missing)
             return
-        client.is_closing = True
-        upstream.channel.write(_encode_as_last_request(head))
-        await upstreams.tunnel(client.channel, upstream)
+        upstream.channel.write(_encode_as_last_request(head, body))
+        await upstreams.tunnel(client.channel, upstream, count)
 
 
 def refuse(client: wire.Incoming, status: int, reason: str) -> None:
@@ -165,8 +199,14 @@ def _upgrades(head: wire.Head) -> bool:
     return any(name == b"upgrade" for name, _ in head.headers)
 
 
-def _encode_as_last_request(head: wire.Head) -> bytes:
-    """Encode a head so that etcd closes the connection after its response, unless it's upgraded."""
+def _is_stream(head: wire.Head) -> bool:
+    return _upgrades(head) or (head.is_chunked and bool(_STREAMS.match(head.path)))
+
+
+def _encode_as_last_request(head: wire.Head, body: bytes | None) -> bytes:
+    """Encode it so that etcd closes the connection after its response, unless it's upgraded."""
+    if body is not None:
+        return head._replace(passed_on=head.passed_on + b"connection: close\r\n").with_body(body)
     headers = list(head.headers)
     if not _upgrades(head):
         headers = [*(one for one in headers if one[0] != b"connection"), (b"connection", b"close")]

@@ -8,12 +8,18 @@ import functools
 import logging
 import os
 import signal
+import ssl
 import sys
 from collections.abc import Mapping, Sequence
 
 from quorumshift.launcher.control import ControlPort, Handler
 from quorumshift.launcher.task import LaunchError, Task, check_ports, issue_certificate, read_task
-from quorumshift.servers.etcd.launcher.checks import TaskChecks
+from quorumshift.servers.etcd.launcher import memory
+from quorumshift.servers.etcd.launcher.checks import (
+    SENDS_CERTIFICATES,
+    TaskChecks,
+    refuse_launchers_without_certificates,
+)
 from quorumshift.servers.etcd.launcher.client import USER, Gateway, View
 from quorumshift.servers.etcd.launcher.member import Etcd, Membership
 from quorumshift.servers.etcd.launcher.proxy import Proxy
@@ -55,7 +61,12 @@ async def _run_launcher(task: Task, options: Sequence[str], health_socket: str) 
         raise LaunchError(f"cannot write to {task.directory}, where etcd stores its data")
     secrets = read_secrets()
     certificate = await issue_certificate(task)
+    os.environ.setdefault("GOMEMLIMIT", str(memory.limit_heap(task.memory)))  # etcd inherits it
+    options = [*await memory.build_log_options(task.memory, options), *options]
     etcd = Etcd(task, options, certificate, secrets=secrets)
+    clients = ssl.CERT_REQUIRED if etcd.requires_client_certificates else ssl.CERT_OPTIONAL
+    if secrets and etcd.requires_client_certificates:
+        await refuse_launchers_without_certificates(task)
     connect = functools.partial(
         Gateway,
         task.raft_port,
@@ -64,18 +75,18 @@ async def _run_launcher(task: Task, options: Sequence[str], health_socket: str) 
         secrets.token_key if secrets else "",
     )
     gateway = connect()
-    security = ClusterSecurity(secrets, gateway) if secrets else None
+    security = ClusterSecurity(secrets, gateway, task.address) if secrets else None
     view = View(gateway, task.peers, prepare=security.secure_once if security else None)
     membership = Membership(task, etcd, gateway, view)
     checks = TaskChecks(task, view, connect, certificate, secrets)
-    proxy = Proxy(task, view, certificate, security, checks)
+    proxy = Proxy(task, view, certificate, security, checks, clients)
     if task.service_port != task.raft_port:  # else users connect to etcd itself
         proxy.listen()
     handlers = _build_handlers(membership, gateway, proxy, checks)
     control_tls = None
     if certificate:  # with etcd's requirements, so that the functions can try their certificate
-        checks_clients = etcd.requires_client_certificates
-        control_tls = certificate.build_server_context(checks_clients=checks_clients)
+        is_required = clients is ssl.CERT_REQUIRED
+        control_tls = certificate.build_server_context(clients if is_required else ssl.CERT_NONE)
     ControlPort(task, membership, version, handlers).listen(control_tls)
     # The container's health check only tests that this socket accepts a connection.
     await asyncio.start_unix_server(lambda _, writer: writer.close(), health_socket)
@@ -95,7 +106,7 @@ async def _run_launcher(task: Task, options: Sequence[str], health_socket: str) 
         asyncio.create_task(job) for job in (shut_down(), membership.supervise(), view.follow())
     ]
     if security:
-        jobs.append(asyncio.create_task(security.follow(view, task.address)))
+        jobs.append(asyncio.create_task(security.follow(view)))
     finished, _ = await asyncio.wait(jobs, return_when=asyncio.FIRST_COMPLETED)
     for job in jobs:
         job.cancel()
@@ -124,7 +135,11 @@ def _build_handlers(
         membership.used_revision = int(request["revision"])
         return {}
 
+    async def confirm(_request: object) -> dict[str, object]:
+        return {}
+
     return {
+        SENDS_CERTIFICATES: confirm,
         "/redirect-clients": redirect_clients,
         "/check-access": checks.check_access,
         "/check-clients": checks.check_clients,

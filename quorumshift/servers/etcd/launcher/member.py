@@ -120,7 +120,7 @@ class Etcd:
 
     @property
     def requires_client_certificates(self) -> bool:
-        """Whether the user has turned on ``--client-cert-auth``."""
+        """Whether ``--client-cert-auth`` is on, as it is with ``raft.client_certificates``."""
         by_variable = os.environ.get("ETCD_CLIENT_CERT_AUTH", "").lower() in ("1", "t", "true")
         flags = {"--client-cert-auth", "--client-cert-auth=true"}
         return by_variable or not flags.isdisjoint(self._user_options)
@@ -219,7 +219,7 @@ class Etcd:
                 key_file.write_text(secrets.token_key)
                 lifetime = f"ttl={secrets.login_seconds}s"
                 flags["auth-token"] = f"jwt,priv-key={key_file},sign-method=HS256,{lifetime}"
-                # The passwords are long and random, and the Go client logs in for each new stream.
+                # The passwords are long and random, and a client may log in for each new stream.
                 flags["bcrypt-cost"] = 4
         return flags
 

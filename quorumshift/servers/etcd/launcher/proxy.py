@@ -5,31 +5,42 @@ of a connection say what it is:
 
 - A health check is answered at once. Everything else waits for its turn in the clients' queue.
 - ``grpc_clients`` and ``json_clients`` serve the two protocols.
-- With ``raft.secure``, the launcher decrypts a TLS connection, and then treats it in the same way.
-  In plain text, it serves only the health checks.
+- With ``raft.secure``, the launcher decrypts a TLS connection, so that it can move its client to
+  another member. In plain text, it serves only the checks. etcd takes the common name of a gRPC
+  connection's certificate for its user, so the launcher issues itself one with the client's name.
+  etcd's JSON gateway rejects a common name, so JSON requests get the task's own certificate.
 - Any other TLS connection is relayed unread, so etcd itself checks the client's certificate.
 """
 
 from __future__ import annotations
 
+import asyncio
+import logging
+import ssl
+from typing import Literal
+
 from quorumshift.launcher import wire
 from quorumshift.launcher.channel import TLS_HANDSHAKE, Channel, ClientQueue
-from quorumshift.launcher.listener import ClientLimit, Listener, finish
-from quorumshift.launcher.task import Certificate, Task
-from quorumshift.servers.etcd.launcher import http2, json_clients
+from quorumshift.launcher.limits import ConnectionLimit, RequestMemory
+from quorumshift.launcher.listener import Listener, finish
+from quorumshift.launcher.task import Certificate, LaunchError, Task, issue_user_certificate
+from quorumshift.servers.etcd.launcher import http2, json_clients, memory
 from quorumshift.servers.etcd.launcher.checks import TaskChecks
 from quorumshift.servers.etcd.launcher.client import View
 from quorumshift.servers.etcd.launcher.grpc_clients import GrpcClients
 from quorumshift.servers.etcd.launcher.json_clients import HEALTH_PATH, NEEDS_TLS, JsonClients
-from quorumshift.servers.etcd.launcher.security import ClusterSecurity
+from quorumshift.servers.etcd.launcher.security import Caller, ClusterSecurity, identify_caller
 from quorumshift.servers.etcd.launcher.upstreams import Upstreams
 
+log = logging.getLogger(__name__)
 _HEALTH_CHECK = f"GET {HEALTH_PATH} ".encode()
 _TOO_MANY = "this task has too many connections"
+_NO_USER = "the user of this certificate does not exist"
 
 
 class Proxy:
-    """Serves ``task.service_port``."""
+    """Serves ``task.service_port``. With ``security``, ``clients`` is whether a client must have a
+    certificate."""
 
     def __init__(
         self,
@@ -38,19 +49,24 @@ class Proxy:
         certificate: Certificate | None = None,
         security: ClusterSecurity | None = None,
         checks: TaskChecks | None = None,
+        clients: ssl.VerifyMode = ssl.CERT_OPTIONAL,
     ) -> None:
-        self._task = task
-        self._server_tls = certificate.build_server_context() if certificate and security else None
-        http1_tls, http2_tls = (
-            certificate.build_client_context(protocol, anonymous=True) if certificate else None
-            for protocol in ("http/1.1", "h2")
-        )
-        self._limit = ClientLimit()
+        self._task, self._certificate = task, certificate
+        self._server_tls = http1_tls = http2_tls = None
+        if certificate:
+            # With a team's own CA, a client in plain text must not gain the task's certificate.
+            http1_tls = certificate.build_client_context("http/1.1", anonymous=not security)
+            http2_tls = certificate.build_client_context("h2", anonymous=not security)
+            self._server_tls = certificate.build_server_context(clients) if security else None
+        self._limit = ConnectionLimit(memory.limit_connections(task.memory))
         self._queue = queue = ClientQueue()
         self._upstreams = upstreams = Upstreams(task.address, view, security)
         self._unread = wire.Connections(task.raft_port, queue=queue)
-        self._json = JsonClients(upstreams, task.raft_port, http1_tls, queue, checks)
-        self.grpc = GrpcClients(upstreams, wire.Connections(task.raft_port, http2_tls, queue))
+        self._by_user = {"": wire.Connections(task.raft_port, http2_tls, queue)}
+        self._issuing = asyncio.Lock()
+        requests = RequestMemory(memory.limit_requests(task.memory))
+        self._json = JsonClients(upstreams, task.raft_port, http1_tls, queue, requests, checks)
+        self.grpc = GrpcClients(upstreams, requests)
         self._is_draining = False
 
     def listen(self) -> Listener:
@@ -65,34 +81,66 @@ class Proxy:
         await self._json.drain()
 
     async def _serve(self, client: Channel) -> None:
-        with self._limit.count() as has_room:
-            first = await client.peek(len(_HEALTH_CHECK))
-            if first == _HEALTH_CHECK:
-                await self._json.serve_health_check(client)
-                return
-            await client.join(self._queue)
-            if not first.startswith(TLS_HANDSHAKE):
-                await self._route(client, has_room=has_room)
-            elif not has_room:
-                return
-            elif self._server_tls:
-                await client.start_tls(self._server_tls)
-                await self._route(client, has_room=True)
-            elif upstream := await self._upstreams.to_voter(self._unread):
+        with self._limit.count():
+            async with asyncio.timeout(wire.CLIENT_SECONDS):
+                protocol = await self._detect_protocol(client)
+            lacks_tls = self._server_tls is not None and not client.is_encrypted
+            if protocol == "check" or (protocol == "json" and lacks_tls):
+                await self._json.serve_check(client)
+            elif lacks_tls:
+                await http2.refuse(client, NEEDS_TLS)
+            elif protocol != "unread":
+                await self._serve_client(client, is_grpc=protocol == "grpc")
+            elif self._limit.admit() and (upstream := await self._upstreams.to_voter(self._unread)):
                 await self._upstreams.tunnel(client, upstream)
             await finish(client)
 
-    async def _route(self, client: Channel, *, has_room: bool) -> None:
-        lacks_tls = self._server_tls is not None and not client.is_encrypted
+    async def _detect_protocol(self, client: Channel) -> Literal["check", "unread", "grpc", "json"]:
+        """Read the start of a connection, after its TLS handshake if that's ours to make."""
+        first = await client.peek(len(_HEALTH_CHECK))
+        if first == _HEALTH_CHECK:
+            return "check"
+        await client.join(self._queue)
+        if first.startswith(TLS_HANDSHAKE):
+            if self._server_tls is None:
+                return "unread"
+            await client.start_tls(self._server_tls)
         while len(client.received) < len(b"PR"):
             await client.receive()
-        if client.received.startswith(b"PR"):
-            await client.read_exactly(len(http2.PREFACE))
-            if lacks_tls or not has_room:
-                await http2.refuse(client, NEEDS_TLS if lacks_tls else _TOO_MANY)
-            else:
-                await self.grpc.serve(client)
-        elif has_room:
-            await self._json.serve(client, lacks_tls=lacks_tls)
+        if not client.received.startswith(b"PR"):
+            return "json"
+        await client.read_exactly(len(http2.PREFACE))
+        return "grpc"
+
+    async def _serve_client(self, client: Channel, *, is_grpc: bool) -> None:
+        caller = identify_caller(client.peer_certificate)
+        status, refusal = await self._find_refusal(caller)
+        if refusal and is_grpc:
+            await http2.refuse(client, refusal)
+        elif refusal:
+            json_clients.refuse(wire.Incoming(client), status, refusal)
+        elif is_grpc:
+            await self.grpc.serve(client, caller.user, await self._connect_as(caller.user))
         else:
-            json_clients.refuse(wire.Incoming(client), 503, _TOO_MANY)
+            await self._json.serve(client, caller.user)
+
+    async def _find_refusal(self, caller: Caller) -> tuple[int, str]:
+        """Return an HTTP status, and a reason unless the caller now counts as a client."""
+        security = self._upstreams.security
+        if security and not await security.admits(caller, self._upstreams.view):
+            return 403, _NO_USER
+        return (200, "") if self._limit.admit() else (503, _TOO_MANY)
+
+    async def _connect_as(self, user: str) -> wire.Connections:
+        """Return the gRPC connections that etcd takes for this user's."""
+        if user not in self._by_user and self._certificate:
+            async with self._issuing:
+                if user not in self._by_user:
+                    try:
+                        certificate = await issue_user_certificate(self._certificate, user)
+                    except LaunchError as error:
+                        log.error("cannot forward a client: %s", error)
+                        raise wire.NotSent(str(error)) from None
+                    tls = certificate.build_client_context("h2")
+                    self._by_user[user] = wire.Connections(self._task.raft_port, tls, self._queue)
+        return self._by_user[user]

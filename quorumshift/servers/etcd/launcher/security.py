@@ -1,21 +1,20 @@
-"""Keeps authentication on in a cluster that has ``raft.secure``.
+"""Keeps authentication on in a cluster that has ``raft.secure``, and knows who may connect.
 
 Before a launcher forwards anything to a cluster that it hasn't seen before, it turns authentication
-on and gives root and the application's user the passwords from its secrets. That one repeatable
-step covers a new cluster, a restore of any snapshot, and a new password.
+on and applies the logins in its secrets. That one repeatable step covers a new cluster, a restore
+of any snapshot, and a new password.
 """
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
-import json
-import logging
 import os
-from collections.abc import Mapping
+from collections.abc import Mapping, Set
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, NamedTuple
 
+from quorumshift.domain.etcd_users import KEYS_URI, ROOT, derive_password
 from quorumshift.launcher.task import CA, LaunchError
 from quorumshift.servers.etcd.launcher.client import (
     CALM_SECONDS,
@@ -28,7 +27,8 @@ from quorumshift.servers.etcd.launcher.client import (
     View,
     expect_etcd_response,
 )
-from quorumshift.servers.etcd.tokens import ROOT, sign_root_token
+from quorumshift.servers.etcd.launcher.users import Login, Users
+from quorumshift.servers.etcd.tokens import sign_root_token
 
 TOKEN_KEY = "QUORUMSHIFT_TOKEN_KEY"
 ROOT_PASSWORD = "QUORUMSHIFT_ROOT_PASSWORD"
@@ -37,23 +37,17 @@ LOGIN_SECONDS = "QUORUMSHIFT_LOGIN_SECONDS"
 _DEFAULT_LOGIN_SECONDS = "86400"
 _MAX_PASSWORD_BYTES = 72
 """bcrypt's limit."""
-_CLIENT_ROLE = "app"
-_ALL_KEYS = {"permType": "READWRITE", "key": "AA==", "range_end": "AA=="}
 _ANY_KEY = b'{"key":"AA==","serializable":true,"count_only":true}'
 _READ_SECONDS = 2.0
-_CHANGE_SECONDS = 8.0
-"""etcd gives up on a proposal after seven seconds."""
-log = logging.getLogger(__name__)
 
 
 @dataclass(frozen=True, slots=True)
 class Secrets:
-    """What the task gets from the service's two secrets, and how long a client's login lasts."""
+    """What the task gets from the service's two secrets, and how long a password's token lasts."""
 
     token_key: str = field(repr=False)
-    root_password: str = field(repr=False)
-    client_user: str
-    client_password: str = field(repr=False)
+    root: Login
+    client: Login
     login_seconds: int
 
 
@@ -77,43 +71,92 @@ def read_secrets(environment: Mapping[str, str] = os.environ) -> Secrets | None:
         raise LaunchError(f"{LOGIN_SECONDS} must be a number from 10 up, not {seconds!r}")
     return Secrets(
         token_key=environment[TOKEN_KEY],
-        root_password=environment[ROOT_PASSWORD],
-        client_user=environment[CLIENT_USER],
-        client_password=environment[CLIENT_PASSWORD],
+        root=Login(ROOT, environment[ROOT_PASSWORD]),
+        client=Login(environment[CLIENT_USER], environment[CLIENT_PASSWORD]),
         login_seconds=int(seconds),
     )
+
+
+class Caller(NamedTuple):
+    """What a client's certificate says. ``user`` is empty without a common name or a certificate,
+    and ``prefix`` is set if ``quorumshift user`` issued it."""
+
+    user: str = ""
+    prefix: str | None = None
+
+
+def identify_caller(certificate: Mapping[str, Any]) -> Caller:
+    """Read the result of ``getpeercert``."""
+    subject = dict(pair for part in certificate.get("subject", ()) for pair in part)
+    uri = dict(certificate.get("subjectAltName", ())).get("URI", "")
+    has_keys = uri.startswith(KEYS_URI)
+    prefix = bytes.fromhex(uri.removeprefix(KEYS_URI)).decode() if has_keys else None
+    return Caller(subject.get("commonName", ""), prefix)
 
 
 class ClusterSecurity:
     """Secures each cluster that this task finds, and follows the changes to its users.
 
-    ``gateway`` must sign its requests as root. Except where noted, methods raise ``NoAnswer``.
+    ``gateway`` must sign its requests as root.
     """
 
-    def __init__(self, secrets: Secrets, gateway: Gateway) -> None:
-        self.secrets = secrets
+    def __init__(self, secrets: Secrets, gateway: Gateway, own_address: str) -> None:
+        self._secrets = secrets
         self._gateway = gateway
+        self._own_address = own_address
         self._secured_clusters: set[str] = set()
+        self._unrecorded: list[Login] = []
+        """Their records wait for another change to the users, because any change makes every token
+        stale, and some clients never recover from that."""
         self._auth_revision = 1
-        self._users_changed = asyncio.Event()
+        self._names: frozenset[str] = frozenset()
+        self._user_deleted = asyncio.Event()
+        self._reading_users = asyncio.Lock()
         self._anonymous_reads: dict[str, asyncio.Task[bool]] = {}
 
     async def secure_once(self, address: str, leader: Status) -> None:
-        """Secure the cluster that the member at ``address`` leads, unless this task already has."""
+        """Secure the cluster that the member at ``address`` leads, unless this task already has.
+        Raises ``NoAnswer``."""
         if leader.cluster in self._secured_clusters:
             return
-        secrets = self.secrets
+        users, root, client = self._connect(address), self._secrets.root, self._secrets.client
+        # A task from before a restore may have outdated passwords, unless it was started for it.
+        sets_passwords = not self._secured_clusters or address == self._own_address
         with expect_etcd_response(address):
-            await self._enable_authentication(address)
-            await self._set_up_user(address, ROOT, secrets.root_password)
-            await self._set_up_user(address, secrets.client_user, secrets.client_password)
-            await self._give_client_access(address)
-            await self._read_auth_revision(address)
+            self._auth_revision, self._unrecorded = await users.read_revision(), []
+            await users.enable_authentication(root)
+            await users.create_once(client)
+            for login in (root, client) if sets_passwords else ():
+                if not await users.set_password_once(login):
+                    self._unrecorded.append(login)
+            await self._read_users(users)
         self._secured_clusters.add(leader.cluster)
 
+    async def admits(self, caller: Caller, view: View) -> bool:
+        """Return ``False`` if the caller's user doesn't exist. A user from ``quorumshift user`` is
+        created when it first connects. Without a quorum, the member that's asked decides."""
+        if not caller.user or caller.user in self._names:
+            return True
+        if leader := await view.find_leader(_READ_SECONDS):
+            with contextlib.suppress(NoAnswer), expect_etcd_response(leader.address):
+                if caller.prefix is not None:
+                    password = derive_password(self._secrets.token_key, caller.user)
+                    login = Login(caller.user, password, caller.prefix)
+                    await self._connect(leader.address).create_once(login)
+                await self._notice_user_changes(leader.address)
+                return caller.user in self._names
+        return True
+
+    async def wait_for_deletion(self, users: Set[str]) -> None:
+        """Return when one of these users is deleted, because etcd would keep its watches open. If a
+        connection's user is unknown, pass none, and any deleted user counts."""
+        await self._user_deleted.wait()
+        while users and users <= self._names:
+            await self._user_deleted.wait()
+
     async def is_closed(self, address: str) -> bool:
-        """Whether the member is known to reject anonymous requests. This needs no quorum, and never
-        raises. Clients that connect at the same time share one request."""
+        """Whether the member is known to reject anonymous requests. This needs no quorum. Clients
+        that connect at the same time share one request."""
         reads = self._anonymous_reads
         if address not in reads:
             reads[address] = asyncio.create_task(self._rejects_anonymous_read(address))
@@ -127,84 +170,42 @@ class ClusterSecurity:
             return isinstance(error, Unauthenticated)
         return False
 
-    async def wait_until_logins_are_stale(self) -> None:
-        """Return when a gRPC connection that opens now has to be replaced.
-
-        A stream keeps the token that it was opened with. Once that expires, or any user or role
-        changes, etcd cancels each new watch on the stream, and the Go client doesn't recover.
-        """
-        with contextlib.suppress(TimeoutError):
-            await asyncio.wait_for(self._users_changed.wait(), self.secrets.login_seconds / 2)
-
-    async def follow(self, view: View, own_address: str) -> None:
+    async def follow(self, view: View) -> None:
         """Until cancelled, notice changes to the users, and undo ``etcdctl auth disable``."""
         while True:
             await asyncio.sleep(CALM_SECONDS)
             if (leader := view.leader) is None:
                 continue
-            with contextlib.suppress(NoAnswer), expect_etcd_response(leader.address):
-                await self._notice_user_changes(leader.address)
-                if leader.address == own_address and not await self.is_closed(own_address):
-                    await self._enable_authentication(own_address)
+            address = leader.address
+            with contextlib.suppress(NoAnswer), expect_etcd_response(address):
+                await self._notice_user_changes(address)
+                if address == self._own_address and not await self.is_closed(address):
+                    await self._connect(address).enable_authentication(self._secrets.root)
 
     async def _notice_user_changes(self, address: str) -> None:
         """Read a key with the auth revision that we know. Asking for the revision itself would add
         an entry to the Raft log each time."""
         try:
-            token = sign_root_token(self.secrets.token_key, self._auth_revision)
+            token = sign_root_token(self._secrets.token_key, self._auth_revision)
             await self._read_a_key(address, token)
         except Declined:
-            await self._read_auth_revision(address)
+            await self._read_users(self._connect(address))
 
-    async def _read_auth_revision(self, address: str) -> None:
-        revision = int((await self._call(address, "status"))["authRevision"])
-        if revision != self._auth_revision:
-            self._auth_revision = revision
-            self._users_changed.set()
-            self._users_changed.clear()
+    async def _read_users(self, users: Users) -> None:
+        async with self._reading_users:
+            revision = await users.read_revision()
+            if revision != self._auth_revision:
+                for login in self._unrecorded:
+                    await users.record_if_missing(login)
+                self._unrecorded = []
+            names = await users.list_names()
+            if self._names - names:
+                self._user_deleted.set()  # wakes those that wait now
+                self._user_deleted.clear()
+            self._auth_revision, self._names = revision, names
 
-    async def _enable_authentication(self, address: str) -> None:
-        if (await self._call(address, "status")).get("enabled"):
-            return
-        await self._set_up_user(address, ROOT, self.secrets.root_password)
-        await self._call(address, "user/grant", user=ROOT, role=ROOT)
-        await self._call(address, "enable")
-        log.info("turned authentication on")
-
-    async def _set_up_user(self, address: str, name: str, password: str) -> None:
-        """Create the user or reset its password, unless it can already log in. Any change to a user
-        makes every client log in again."""
-        try:
-            await self._call(address, "authenticate", name=name, password=password)
-        except Unauthenticated:
-            if not await self._add(address, "user", name=name, password=password):
-                await self._call(address, "user/changepw", name=name, password=password)
-            log.info("set the password of %s", name)
-
-    async def _give_client_access(self, address: str) -> None:
-        """Let the application read and write every key, unless an administrator has chosen its
-        roles or their permissions."""
-        name = self.secrets.client_user
-        if (await self._call(address, "user/get", name=name)).get("roles"):
-            return
-        await self._add(address, "role", name=_CLIENT_ROLE)
-        if not (await self._call(address, "role/get", role=_CLIENT_ROLE)).get("perm"):
-            await self._call(address, "role/grant", name=_CLIENT_ROLE, perm=_ALL_KEYS)
-        await self._call(address, "user/grant", user=name, role=_CLIENT_ROLE)
-
-    async def _add(self, address: str, kind: str, **body: object) -> bool:
-        """Add a user or a role. Return ``False`` if it already exists."""
-        try:
-            await self._call(address, f"{kind}/add", **body)
-        except Declined as error:
-            if "already exists" in str(error):
-                return False
-            raise
-        return True
-
-    async def _call(self, address: str, path: str, **body: object) -> Any:
-        request = json.dumps(body).encode()
-        return await self._gateway.call(address, f"/v3/auth/{path}", request, _CHANGE_SECONDS)
+    def _connect(self, address: str) -> Users:
+        return Users(self._gateway, address, self._secrets.token_key)
 
     async def _read_a_key(self, address: str, token: str) -> None:
         try:

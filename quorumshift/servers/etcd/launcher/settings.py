@@ -25,7 +25,7 @@ _RESERVED_OPTIONS = re.compile(
     r"|initial-cluster.*|force-new-cluster|config-file|discovery.*|enable-grpc-gateway|proxy"
     r"|(peer-)?(cert-file|key-file|trusted-ca-file|auto-tls)"
 )
-_RESERVED_IF_SECURE = ("auth-token", "bcrypt-cost", "client-cert-auth")
+_RESERVED_IF_SECURE = ("auth-token", "bcrypt-cost")
 _READ_WITHOUT_A_FLAG = ("ETCD_CLIENT_DEBUG", "ETCD_UNSUPPORTED_ARCH", "ETCD_VERIFY")
 """etcd uses these variables, although it logs that it doesn't recognize them."""
 _TRIAL_ERROR = "couldn't find local name"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import Coroutine
+from collections.abc import Callable, Coroutine, Set
 from dataclasses import dataclass
 from typing import Any
 
@@ -67,13 +67,20 @@ class Upstreams:
                         view.doubt(leader)
         return await self._open(connections, view.responder) if view.responder else None
 
-    async def tunnel(self, client: Channel, upstream: Upstream) -> None:
-        """Relay bytes until one side ends."""
-        server = upstream.channel
-        with contextlib.closing(server):
+    async def tunnel(
+        self, client: Channel, upstream: Upstream, inspect: Callable[[bytes], bytes] = bytes
+    ) -> None:
+        """Relay bytes until one side ends. ``inspect`` gets those from the client."""
+        with contextlib.closing(upstream.channel) as server:
             await first_of(
-                client.relay_to(server), server.relay_to(client), self.wait_for_removal(upstream)
+                client.relay_to(server, inspect),
+                server.relay_to(client),
+                self.wait_for_removal(upstream),
             )
+
+    async def wait_for_deletion(self, users: Set[str]) -> None:
+        """See :meth:`ClusterSecurity.wait_for_deletion`."""
+        await (self.security.wait_for_deletion(users) if self.security else asyncio.Future())
 
     async def wait_for_removal(self, upstream: Upstream) -> None:
         """Return when the member has been removed. If its host is lost, it closes no connection,
