@@ -50,6 +50,8 @@ VARIABLES = "variables"
 """The key with which a command asks ``Observe`` for its settings instead of an observation."""
 LAUNCHERS = "launchers"
 """The key with which a command asks ``Observe`` for the versions of the tasks' launchers."""
+TRY_CLIENT_SECRET = "tryClientSecret"
+"""The key with which ``doctor`` has ``Observe`` log in with the applications' secret."""
 REVISIONS_IN_USE = "revisionsInUse"
 """The key with which a stack update asks ``Observe`` which revisions must stay able to start."""
 TRY_HEALTH_CHECK = "tryHealthCheck"
@@ -192,6 +194,11 @@ class Names:
     def undelivered(self) -> str:
         """The queue of events that could not be delivered."""
         return f"{self.root}-undelivered"
+
+    @property
+    def memory_alarm(self) -> str:
+        """The alarm for a task that is running out of memory."""
+        return f"{self.root}-memory"
 
     @property
     def waits(self) -> str:

@@ -13,7 +13,13 @@ from quorumshift.domain.reconciler.gaps import should_have_run_hooks
 from quorumshift.domain.releases import OLDEST_SUPPORTED, VERSION, StackRelease
 from quorumshift.domain.serialization import from_json, to_json
 from quorumshift.domain.upgrades import compare_releases, explain_refused_upgrade
-from quorumshift.names import LAUNCHERS, REVISIONS_IN_USE, TRY_HEALTH_CHECK, VARIABLES
+from quorumshift.names import (
+    LAUNCHERS,
+    REVISIONS_IN_USE,
+    TRY_CLIENT_SECRET,
+    TRY_HEALTH_CHECK,
+    VARIABLES,
+)
 from quorumshift.usecases.client_check import find_failing_voter
 from quorumshift.usecases.handover import apply_degraded_override, excuse_accepted_alarms
 from tasks.wiring import answers_ping, evidence, wiring
@@ -31,6 +37,8 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
         return {VARIABLES: wiring().settings.environment()}
     if event.get(LAUNCHERS):
         return _report_launchers()
+    if TRY_CLIENT_SECRET in event:
+        return _try_client_secret(event[TRY_CLIENT_SECRET])
     if REVISIONS_IN_USE in event or TRY_HEALTH_CHECK in event:
         return _inspect_tasks(event)
     app = wiring()
@@ -88,6 +96,14 @@ def _report_launchers() -> dict[str, Any]:
         return {}
     addresses = [task.address for task in app.service.roster(None).tasks]
     return {LAUNCHERS: to_json(app.fetch_launchers(addresses))}
+
+
+def _try_client_secret(secret: dict[str, str]) -> dict[str, Any]:
+    """Answer ``doctor``'s question about the applications' secret."""
+    app = wiring()
+    addresses = [task.address for task in app.service.roster(None).tasks]
+    problem = app.server_kind.try_client_secret(app.settings, app.access, secret, addresses)
+    return {TRY_CLIENT_SECRET: problem}
 
 
 def _inspect_tasks(event: dict[str, Any]) -> dict[str, Any]:

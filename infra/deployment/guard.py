@@ -38,6 +38,7 @@ from .events import (
 )
 from .functions import Functions, settings_of
 from .image_build import ImageBuild
+from .memory_alarm import add_memory_alarm
 from .monitoring import Dashboard, NotificationTopic, OperatingAlarms
 from .state_machines import GitHubRole, GuardMachines
 from .storage import BootstrapTable, GuardTable, SnapshotBucket, create_evidence_log
@@ -121,6 +122,7 @@ class GuardStack(Stack):
             self._check_installation(configuration, functions)
         self._release_on_deletion(configuration, functions, service)
         Dashboard(self, names, arns, None)
+        add_memory_alarm(self, configuration, notifications.topic)
         OperatingAlarms(
             self,
             names,

@@ -49,6 +49,7 @@ from .events import (
 )
 from .functions import Functions, settings_of
 from .image_build import ImageBuild
+from .memory_alarm import add_memory_alarm
 from .monitoring import (
     Dashboard,
     DeploymentAlarms,
@@ -111,6 +112,7 @@ class DeploymentStack(Stack):
             functions, (machines, evidence, notifications.topic, *of_engine), own_service
         )
         Dashboard(self, names, arns, traffic)
+        add_memory_alarm(self, configuration, notifications.topic)
         OperatingAlarms(
             self,
             names,

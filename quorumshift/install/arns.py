@@ -118,7 +118,12 @@ class GuardArns:
         names = self._names
         state_machine_alarms = (f"{names.root}-{alarm}" for alarm in _ALARMS)
         return self.build(
-            "cloudwatch", "alarm:{}", *state_machine_alarms, names.undelivered, names.unguarded
+            "cloudwatch",
+            "alarm:{}",
+            *state_machine_alarms,
+            names.undelivered,
+            names.unguarded,
+            names.memory_alarm,
         )
 
     def dashboard(self) -> list[str]:

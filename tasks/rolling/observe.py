@@ -22,7 +22,7 @@ from quorumshift.domain.serialization import to_json
 from quorumshift.guard.decisions.identity import check_identity
 from quorumshift.guard.decisions.revisions import find_previous_revision
 from quorumshift.guard.model.record import RecordStatus
-from quorumshift.names import LAUNCHERS, REVISIONS_IN_USE, VARIABLES
+from quorumshift.names import LAUNCHERS, REVISIONS_IN_USE, TRY_CLIENT_SECRET, VARIABLES
 from tasks.observe import handler as observe
 from tasks.rolling.wiring import deployments
 from tasks.wiring import answers_ping, wiring
@@ -35,7 +35,7 @@ def handler(event: dict[str, Any], context: object) -> dict[str, Any]:
 
     If the event has ``ACTIVITY_SINCE``, report the deployment activity since that time instead.
     """
-    if event.get(VARIABLES) or event.get(LAUNCHERS):
+    if event.get(VARIABLES) or event.get(LAUNCHERS) or TRY_CLIENT_SECRET in event:
         return observe(event, context)
     app = wiring()
     fleet = deployments().fleet

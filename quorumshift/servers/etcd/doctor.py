@@ -2,17 +2,22 @@
 
 Otherwise they fail on every node at once. ECS then stops all tasks, and with them all data that
 could be recovered. These checks are in the ``voters`` group, so they never block ``install``.
+
+It also tries the applications' secret, if the service has ``raft.secure``.
 """
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterator
 from typing import NamedTuple
 
+from quorumshift.config.secure import SecureNames
 from quorumshift.doctor import traffic
-from quorumshift.doctor.checks import Checklist, PendingStacks, check
+from quorumshift.doctor.checks import Checklist, PendingStacks, because, check
 from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.queries import Aws, Facts, query
+from quorumshift.doctor.raft import read_observation
 from quorumshift.doctor.service import read_definition, read_service
 from quorumshift.domain.outage_risks import describe_health_check_risk
 from quorumshift.servers.etcd.health_checks import (
@@ -24,6 +29,8 @@ from quorumshift.servers.etcd.health_checks import (
 from quorumshift.updates.outage_risks import list_health_checks
 
 _CHECK_NAMES = {"service.health_path": "health check", "service.health_command": "health command"}
+_SECRET_CHECK = "client secret"
+_SECRET_KEYS = ("ca", "certificate", "key", "username", "password")
 
 
 class TargetCheck(NamedTuple):
@@ -139,3 +146,50 @@ def check_health_commands(
                 f"this check {describe_health_check_risk(outages)}",
                 fix,
             )
+
+
+@query("secretsmanager:GetSecretValue", "lambda:InvokeFunction")
+def read_client_secret_problem(aws: Aws) -> str | None:
+    """Have Observe log in with the applications' secret, and return what's wrong with it."""
+    configuration = aws.expected.configuration
+    if not configuration.raft.secure or aws[read_observation].value is None:
+        return None
+    name = SecureNames(configuration).client_secret
+    text = aws("secretsmanager").get_secret_value(SecretId=name).get("SecretString", "")
+    try:
+        secret = dict(json.loads(text))
+    except (ValueError, TypeError):
+        return "it is not a JSON object"
+    if missing := [key for key in _SECRET_KEYS if not secret.get(key)]:
+        return f"it has no {', '.join(missing)}"
+    return aws.observe.try_client_secret({key: str(secret[key]) for key in _SECRET_KEYS})
+
+
+@check("voters")
+def check_client_secret(
+    checks: Checklist, expected: Expected, facts: Facts, _: PendingStacks
+) -> None:
+    """Warn if a new application couldn't connect, or if anyone can. A deployment may be the fix, so
+    this never fails."""
+    configuration, result = expected.configuration, facts[read_client_secret_problem]
+    if not configuration.raft.secure or facts[read_observation].value is None:
+        return
+    name = SecureNames(configuration).client_secret
+    if result.value is None:
+        checks.skip(result.unknown or because("no member could try the login"), _SECRET_CHECK)
+    elif result.value:
+        checks.warn(
+            _SECRET_CHECK,
+            f"{name} doesn't work: {result.value}",
+            "run `quorumshift install` if the stacks are from an earlier release, and otherwise "
+            "restore the secret's previous version. Ignore this if you have just rotated the login "
+            "and nobody has connected yet, or if you deleted the user on purpose",
+        )
+    else:
+        checks.ok(_SECRET_CHECK, f"etcd accepts the login in {name}")
+    if not configuration.raft.client_certificates:
+        checks.warn(
+            "client certificates",
+            "a client without a login can still send requests to etcd",
+            "see `quorumshift manual credentials#require-certificates`",
+        )
