@@ -115,6 +115,11 @@ COMMANDS: Mapping[tuple[str, ...], CallerPermissions] = {
         note="Grant this on the `<name>-recover` and `<name>-save-snapshot` functions. Limit it "
         "to a few people, because a recovery can replace the cluster's data.",
     ),
+    ("user",): CallerPermissions(
+        "secretsmanager:GetSecretValue CreateSecret PutSecretValue",
+        note="Grant these on the `<name>/etcd-*` secrets. Limit them to administrators, because "
+        "they include the key of the cluster's certificate authority.",
+    ),
     ("init",): CallerPermissions(
         "ecs:DescribeServices DescribeTaskDefinition ListServices ListTasks DescribeTasks "
         "DescribeContainerInstances ec2:DescribeSubnets DescribeInstances "

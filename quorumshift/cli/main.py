@@ -25,6 +25,7 @@ COMMAND_GROUPS = {
         "doctor": "check the prerequisites for a deployment, and suggest fixes",
         "install": "create or update a blue/green service or a guard",
         "uninstall": "unlock all tasks and delete the stacks",
+        "user": "create or rotate the secret of an etcd user",
         "policy": "print an IAM policy for installation, on-call or self-tests",
     },
     "inspect": {

@@ -8,8 +8,10 @@ import json
 import os
 import re
 import shlex
+import shutil
 import subprocess
 import sys
+from dataclasses import asdict
 from pathlib import Path
 
 import pytest
@@ -34,13 +36,24 @@ MANUAL = Path(__file__).parents[2] / "docs" / "guides" / "credentials.md"
 @pytest.mark.slow
 @pytest.mark.timeout(3600)
 @pytest.mark.parametrize("engine", ["codedeploy", "ecs", "rolling"])
-def test_only_the_application_ever_gets_in_and_no_secret_leaks(engine, tmp_path):
+@pytest.mark.parametrize("minor", ["3.5", "3.6", etcd_releases.CURRENT])
+def test_only_the_application_ever_gets_in_and_no_secret_leaks(minor, engine, tmp_path):
     subprocess.run(
         [sys.executable, "-m", __name__, engine, tmp_path],
         cwd=etcd_releases.ROOT,
-        env=os.environ | {"PATH": etcd_releases.build_path()},
+        env=os.environ | {"PATH": etcd_releases.build_path(minor)},
         check=True,
     )
+
+
+def read_manual_commands(heading):
+    return re.search(rf"(?s)### {heading}.*?```sh\n(.*?)```", MANUAL.read_text())[1]
+
+
+def build_application(account, **options):
+    service = account.configuration
+    options = {"name": service.peers_name, "port": service.service.port, **options}
+    return Application(asdict(read_credentials(account)), **options)
 
 
 class Operator:
@@ -50,21 +63,25 @@ class Operator:
         self.account, self.terminal = account, terminal
         self._setup = ""
 
-    def install(self):
-        self.terminal.run(
-            "quorumshift install --yes > installed.txt 2>&1 || (cat installed.txt; false)"
-        )
+    def connect(self, command):
+        """Run a command that ends by printing how to connect, and follow that."""
+        self.terminal.run(f"{command} > installed.txt 2>&1 || (cat installed.txt; false)")
         output = (self.terminal.project / "installed.txt").read_text()
         *setup, first_write = re.search(r"(?ms)^ +secret=.*etcdctl put.*?$", output)[0].splitlines()
         program = self.terminal.project / "etcdctl-in-the-vpc"
-        relocation.relocate_go_program(etcd_releases.find_programs()["etcdctl"], program)
-        (self.terminal.project / relocation.ETC).symlink_to(self.account.ecs.cloud_map.etc)
+        if not program.exists():
+            relocation.relocate_go_program(Path(shutil.which("etcdctl")), program)
+            (self.terminal.project / relocation.ETC).symlink_to(self.account.ecs.cloud_map.etc)
         alias = f'etcdctl() {{ GODEBUG=netdns=go {program} --command-timeout=30s "$@"; }}'
         self._setup = "\n".join((alias, *setup))
         assert self.run(first_write) == "OK"
 
     def run(self, command):
         return self.terminal.run(f"{self._setup}\n{command}")
+
+    def run_as_root(self, command):
+        login = read_manual_commands("Administer the cluster")
+        return self.run(f"{login}\n{command}")
 
     def expect_greeting(self):
         wait_until_whole(self.account, self.terminal, nodes=3)
@@ -83,16 +100,26 @@ def roll_back_a_version_that_joins_and_fails_its_clients(operator):
     operator.expect_greeting()
 
 
-def change_the_password(operator):
-    """Follow the manual."""
-    account, old = operator.account, read_credentials(operator.account)
-    commands = re.search(r"(?s)### Change a password.*?```sh\n(.*?)```", MANUAL.read_text())[1]
-    operator.terminal.run(commands.replace("quorumshift deploy", "quorumshift deploy --yes"))
-    assert read_credentials(account).password != old.password
+def rotate_the_login_across_a_rollback(operator):
+    """Follow the manual. The deployment's tasks start with the new login."""
+    account, terminal = operator.account, operator.terminal
+    former = build_application(account)
+    terminal.run(read_manual_commands("Change a login"))
+    roll_back_a_version_that_joins_and_fails_its_clients(operator)
+    for application in (former, build_application(account)):
+        wait_for(lambda one=application: any(map(one.can_write, list_addresses(account))))
+    assert "etcd accepts the login" in terminal.run("quorumshift doctor --all")
+
+    operator.run_as_root("etcdctl user delete app")
     operator.expect_greeting()
-    service = account.configuration
-    former = Application(old.ca, "app", old.password, service.peers_name, service.service.port)
     assert not any(map(former.can_write, list_addresses(account)))
+
+
+def add_a_user_with_a_prefix(operator):
+    billing = Operator(operator.account, operator.terminal)
+    billing.connect(read_manual_commands("Add an application").strip())
+    assert "permission denied" in billing.run("etcdctl get greeting 2>&1 || true")
+    return billing
 
 
 def lose_the_quorum(operator):
@@ -131,7 +158,9 @@ def list_secret_values(account):
             response = client.get_secret_value(SecretId=name, VersionId=version["VersionId"])
             secret = json.loads(response["SecretString"])
             values += [secret[key] for key in ("password", "token_key") if key in secret]
-            values += secret.get("ca_key", "").splitlines()[1:-2]
+            values += [
+                line for key in ("ca_key", "key") for line in secret.get(key, "").splitlines()[1:-2]
+            ]
     return values
 
 
@@ -185,18 +214,21 @@ def main(engine, folder):
         for tag in ("v1", "v2"):
             account.push_image(tag)
         operator = Operator(account, terminal)
-        operator.install()
-        tls = Application(read_credentials(account).ca, "", "", name="").anonymous
+        operator.connect("quorumshift install --yes")
+        application = build_application(account, name="")
         port = account.configuration.service.port
-        with anonymous_client(tls, lambda: list_addresses(account), port, pause_seconds=0.2):
+        with anonymous_client(
+            application, lambda: list_addresses(account), port, pause_seconds=0.2
+        ):
             terminal.run("quorumshift doctor")
             terminal.run("quorumshift deploy --image v2 --yes")
             terminal.run("quorumshift rollback --yes")
             operator.expect_greeting()
-            roll_back_a_version_that_joins_and_fails_its_clients(operator)
-            change_the_password(operator)
+            rotate_the_login_across_a_rollback(operator)
+            billing = add_a_user_with_a_prefix(operator)
             lose_the_quorum(operator)
             restore_the_snapshot_of_an_open_cluster(operator, snapshot)
+            assert billing.run("etcdctl put billing/after restore") == "OK"
         check_for_leaks(account, terminal)
 
 

@@ -104,6 +104,7 @@ BLUE_GREEN_COMMANDS = (
     CommandCase("verify", "Healthy"),
     CommandCase("recover", "The cluster has a quorum"),
     CommandCase("snapshot", "snapshots are off", 2),
+    CommandCase("user billing", "needs raft.secure", 2),
     CommandCase("plan", "promote g1"),
     CommandCase("watch", "╭─ Deployed"),
     CommandCase("history", "Deployed"),

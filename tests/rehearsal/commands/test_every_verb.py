@@ -74,6 +74,7 @@ DOCUMENTED_COMMAND_EXIT_CODES = {
     "rollback": 4,
     "snapshot": 2,  # the sample has no snapshots
     "stop": 0,
+    "user": 2,  # the sample has no raft.secure
     "watch": 3,
 }
 """The exit codes after a rolled-back deployment, if the user declines every prompt. The code of
@@ -489,6 +490,7 @@ def test_every_command_and_option_is_covered_by_a_step():
         "recover --overwrite",
         "snapshot --name --guard",
         "uninstall --delete-service --no-snapshot",
+        f"user --prefix --rotate --name --guard {COMMON_OPTIONS}",
     )
     assert (
         find_unused_options(offered, (*used, *of_stacks, WITH_OPTIONS, BLUE_GREEN, CLEAN, INIT))
