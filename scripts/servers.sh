@@ -185,6 +185,15 @@ for requested in "$@"; do
         ensure_go
         CGO_ENABLED=0 go -C tests/etcd_clients build -buildvcs=false -o "$servers_dir/bin/etcd-clients"
         ;;
+    etcd-other-clients)
+        ensure_java
+        from_maven jetcd 0.8.7
+        command -v npm >/dev/null || apt_install npm
+        [ -d "$servers_dir/etcd3-node-1.1.2" ] || npm install --prefix "$servers_dir/etcd3-node-1.1.2" \
+            --ignore-scripts --no-audit --no-fund --no-update-notifier --loglevel error etcd3@1.1.2
+        python3 -m venv "$servers_dir/etcd3-python-0.12.0"
+        "$servers_dir/etcd3-python-0.12.0/bin/pip" install --quiet --disable-pip-version-check etcd3==0.12.0
+        ;;
     etcd-3.4) extract_from_deb etcd-server bookworm usr/bin/etcd "$servers_dir/etcd-3.4/bin" ;; # has no Go module
     etcd-*) build_etcd "${requested#etcd-}" ;;
     haproxy) command -v haproxy >/dev/null || apt_install haproxy ;;
