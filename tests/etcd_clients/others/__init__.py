@@ -1,0 +1,1 @@
+"""Applications that use other clients than the official one. test_other_clients.py runs them."""
