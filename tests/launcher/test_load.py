@@ -75,7 +75,10 @@ def test_surplus_clients_are_turned_away_and_the_checks_still_pass(tmp_path, con
         watcher.send_key(b"key", is_watch=True)
         watcher.read_until(DATA)
 
-        leaked = [connect(RawClient(address)) for _ in range(150)]
+        leaked = []
+        for _ in range(150):
+            leaked.append(connect(RawClient(address)))
+            leaked[-1].read_until(SETTINGS)
         leaked += [connect(socket.create_connection((address, 8080))) for _ in range(300)]
         assert request_json(address, "/livez")[0] == 200
         assert post_to_control_port(address, "/member")[0] == 200
