@@ -97,14 +97,13 @@ def run_scenarios(service, terminal):
 
 
 @contextlib.contextmanager
-def install_starter(engine, folder, checkout=etcd_releases.ROOT, **variables):
-    """Yield the service, whose tasks get these variables, and its operator's terminal, which runs
-    the release in ``checkout``."""
+def install_starter(engine, folder, **variables):
+    """Yield the service, whose tasks get these variables, and its operator's terminal."""
     from tests.service_lifecycle.empty_account import EmptyAccount  # slow to import
     from tests.service_lifecycle.service import SETTINGS
 
     terminal = Terminal(folder)
-    terminal.install_quorumshift(checkout)
+    terminal.install_quorumshift()
     if engine == "rolling":
         terminal.run("quorumshift init --server etcd --engine rolling")
         terminal.edit_configuration({"environment.name": "dev", "deployment.node_bake_seconds": 1})

@@ -1,115 +1,90 @@
-"""Moves a running service of 0.11.0 to client certificates, as the manual says, under load.
+"""Moves a cluster that runs the launcher of 0.11.0 to client certificates, as the manual says.
 
-The test runs this module as a program, like test_deployments.py.
+tests/tasks/test_fill_secrets.py covers the stack update that gives the secrets their certificates.
 """
 
 import contextlib
-import os
-import subprocess
-import sys
 import threading
-from dataclasses import asdict
-from pathlib import Path
 
 import pytest
 
 from quorumshift import starter
 from quorumshift.adapters.connection import CallFailed
-from tests import etcd_releases
+from quorumshift.config.secure import CLIENT_CERTIFICATES_VARIABLE
 from tests.etcd_clients.program import EtcdClients
-from tests.etcd_clients.test_deployments import (
-    ROLLED_BACK,
-    install_starter,
-    list_voters,
-    wait_for_votes_to_move,
+from tests.etcd_clients.replacing import Deployer
+from tests.etcd_releases import CURRENT, build_path
+from tests.launcher.restore.real import launch_bench
+from tests.launcher.secure import (
+    PORT,
+    Application,
+    build_secure_variables,
+    read_client_secret,
+    write_pem_files,
 )
-from tests.launcher.secure import Application
 from tests.launcher.test_secure_cluster import RELEASE_0_11_0
-from tests.releases.checkout import check_out
-from tests.service_lifecycle.restoring import read_credentials, wait_until_whole
+from tests.rehearsal.fleet import PEERS, until
+
+
+@contextlib.contextmanager
+def run_applications(deployer, secret, folder, *, has_password=True):
+    """Run the official client, and write over JSON through each task in turn. A write may fail
+    while the leadership moves, but no task that Cloud Map lists may keep failing."""
+    application, done, failures = Application(secret), threading.Event(), []
+
+    def write():
+        while not done.wait(0.2):
+            for address in deployer.addresses:
+                has_written = any(application.can_write(address) for _ in range(3))
+                if not has_written and address in deployer.addresses:
+                    failures.append(address)
+
+    options = write_pem_files(secret, folder)
+    options["user"] = f"{secret['username']}:{secret['password']}" if has_password else ""
+    with EtcdClients(f"{PEERS}:{PORT}", hosts=deployer.hosts, **options) as clients:
+        writer = threading.Thread(target=write)
+        writer.start()
+        try:
+            yield
+        finally:
+            done.set()
+            writer.join()
+    clients.report.check()
+    assert failures == []
 
 
 @pytest.mark.slow
-@pytest.mark.timeout(3600)
-def test_a_running_service_moves_to_certificates_without_downtime(tmp_path):
-    subprocess.run(
-        [sys.executable, "-m", __name__, tmp_path],
-        cwd=etcd_releases.ROOT,
-        env=os.environ | {"PATH": etcd_releases.build_path()},
-        check=True,
-    )
+@pytest.mark.timeout(1800)
+def test_a_running_cluster_moves_to_certificates_with_a_rollback_in_each_deployment(tmp_path):
+    optional = build_secure_variables(CURRENT, requires_certificates=False) | {"PATH": build_path()}
+    required = optional | {CLIENT_CERTIFICATES_VARIABLE: "true"}
+    secret = read_client_secret(optional)
+    old_secret = {key: secret[key] for key in ("ca", "username", "password")}
+    new_launcher = tmp_path / "new.pyz"
+    new_launcher.write_bytes(starter.build_launcher("etcd"))
 
+    with launch_bench(tmp_path, release=RELEASE_0_11_0, **optional) as bench:
+        deployer, old_launcher = Deployer(bench, tmp_path), bench.fleet.launcher
 
-def read_secret_now(service):
-    """Return an application that has just read the secret."""
-    port = service.configuration.service.port
-    return Application(asdict(read_credentials(service)), service.configuration.peers_name, port)
+        def deploy(launcher, variables, tasks):
+            bench.fleet.launcher, bench.variables = launcher, variables
+            return deployer.replace(tasks)
 
+        auth_revision = bench.call_etcd("/v3/auth/status")["authRevision"]
+        with run_applications(deployer, old_secret, tmp_path):
+            halfway = deploy(new_launcher, optional, deployer.addresses[:1])
+            deploy(old_launcher, optional, halfway)
+            deploy(new_launcher, optional, deployer.addresses)
+        assert bench.call_etcd("/v3/auth/status")["authRevision"] == auth_revision  # no stale token
 
-@contextlib.contextmanager
-def keep_writing(service, application):
-    """Write over JSON through every voter's task. Each round must succeed at one of them."""
-    done, rounds = threading.Event(), []
+        with run_applications(deployer, secret, tmp_path):
+            halfway = deploy(new_launcher, required, deployer.addresses[:1])
+            deploy(new_launcher, optional, halfway)
+            until(lambda: all(map(Application(old_secret).can_write, deployer.addresses)))
+            deploy(new_launcher, required, deployer.addresses)
 
-    def write():
-        while not done.wait(0.5):
-            addresses = [task.address for task in service.ecs.tasks() if task.pid]
-            rounds.append(any(application.can_write(address) for address in addresses * 2))
-
-    writer = threading.Thread(target=write)
-    writer.start()
-    try:
-        yield
-    finally:
-        done.set()
-        writer.join()
-    print(f"JSON client: {sum(rounds)} of {len(rounds)} rounds succeeded", flush=True)
-    assert set(rounds) == {True}
-
-
-@contextlib.contextmanager
-def run_applications(service, terminal):
-    """Run the official client and a JSON one, with the password and any certificate."""
-    application = read_secret_now(service)
-    with EtcdClients.of(service) as clients, keep_writing(service, application):
-        yield
-        wait_until_whole(service, terminal, nodes=3)
-    clients.report.check()
-
-
-def deploy_and_roll_back_halfway(service, terminal, options):
-    old_voters = list_voters(service)
-    terminal.run(f"quorumshift deploy {options} --yes --no-wait")
-    wait_for_votes_to_move(service, old_voters, 2)
-    terminal.run("quorumshift stop", ROLLED_BACK)
-    wait_until_whole(service, terminal, nodes=3)
-
-
-def main(folder):
-    release = check_out(RELEASE_0_11_0, folder)
-    with install_starter("codedeploy", folder, release) as (service, terminal):
-        without_certificate = read_secret_now(service)
-        with run_applications(service, terminal):
-            terminal.install_quorumshift()
-            terminal.update_stacks()
-            (terminal.project / starter.LAUNCHER).write_bytes(starter.build_launcher("etcd"))
-            service.push_image("v5")
-            terminal.run("quorumshift deploy --image v5 --yes")
-        assert read_credentials(service).certificate
-
-        with run_applications(service, terminal):
-            terminal.update_stacks({"raft.client_certificates": True})
-            deploy_and_roll_back_halfway(service, terminal, "--apply-settings")
-            assert all(map(without_certificate.can_write, list_voters(service)))
-            terminal.run("quorumshift deploy --apply-settings --yes")
-
-        for address in list_voters(service):
-            with pytest.raises(CallFailed):
-                without_certificate.log_in(address)
-        with EtcdClients.of(service, user="") as clients:
-            terminal.run("quorumshift verify")
-        clients.report.check()
-
-
-if __name__ == "__main__":
-    main(Path(sys.argv[1]))
+        with run_applications(deployer, secret, tmp_path, has_password=False):
+            for address in deployer.addresses:
+                with pytest.raises(CallFailed):
+                    Application(old_secret).log_in(address)
+            bench.call_etcd("/v3/auth/user/add", name="reports", password="secret")

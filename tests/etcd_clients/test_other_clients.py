@@ -1,9 +1,8 @@
 """Runs jetcd, npm's etcd3, PyPI's etcd3 and Patroni through a user change, a deployment and a
-rollback of the etcd starter.
+rollback, with real launchers and etcd.
 
 Each application in ``others/`` holds a key with a lease, and prints ``saw N`` for the Nth event of
-its watch, or Patroni's Nth renewal. The test runs this module as a program, like
-test_deployments.py.
+its watch, or Patroni's Nth renewal.
 """
 
 import contextlib
@@ -13,26 +12,18 @@ import select
 import socket
 import socketserver
 import subprocess
-import sys
 import threading
-from dataclasses import asdict
 from pathlib import Path
 
 import pytest
 
 from tests import etcd_releases
-from tests.etcd_clients.test_deployments import (
-    deploy,
-    install_starter,
-    roll_back_after_votes_have_moved,
-)
-from tests.launcher.secure import write_pem_files
-from tests.service_lifecycle.restoring import (
-    call_etcd,
-    read_credentials,
-    wait_for,
-    wait_until_whole,
-)
+from tests.etcd_clients.replacing import Deployer
+from tests.launcher.restore.real import launch_bench
+from tests.launcher.secure import PORT, read_client_secret, write_pem_files
+from tests.launcher.tasks import b64
+from tests.launcher.test_secure_cluster import build_variables
+from tests.rehearsal.fleet import PEERS, until
 
 SOURCES = Path(__file__).with_name("others")
 HELD_KEYS = {
@@ -43,28 +34,16 @@ HELD_KEYS = {
 }
 
 
-@pytest.mark.slow
-@pytest.mark.timeout(3600)
-def test_other_clients_keep_their_watches_and_leases(tmp_path):
-    subprocess.run(
-        [sys.executable, "-m", __name__, tmp_path],
-        cwd=etcd_releases.ROOT,
-        env=os.environ | {"PATH": etcd_releases.build_path()},
-        check=True,
-    )
-
-
 @contextlib.contextmanager
-def forward_to_any_task(service):
+def forward_to_any_task(deployer):
     """Yield a loopback port that stands in for DNS, because each client has its own resolver. Each
     connection goes to a random address of the Cloud Map name."""
 
     def connect():
-        records = map(str.split, service.ecs.cloud_map.hosts.read_text().splitlines())
-        addresses = [fields[0] for fields in records if service.configuration.peers_name in fields]
+        addresses = deployer.addresses
         for address in random.sample(addresses, len(addresses)):
             with contextlib.suppress(OSError):
-                return socket.create_connection((address, service.configuration.service.port))
+                return socket.create_connection((address, PORT))
         raise ConnectionRefusedError
 
     class Forwarder(socketserver.BaseRequestHandler):
@@ -112,61 +91,50 @@ def list_commands():
     }
 
 
-def main(folder):
+@pytest.mark.slow
+@pytest.mark.timeout(1800)
+def test_other_clients_keep_their_watches_and_leases(tmp_path):
     def read_events(name):
-        lines = (folder / f"{name}.out").read_text().splitlines()
+        lines = (tmp_path / f"{name}.out").read_text().splitlines()
         return [int(line.split()[1]) for line in lines if line.startswith("saw ")]
 
     def expect_new_events():
-        for name in HELD_KEYS:
-            print(f"waiting for {name}", flush=True)
-            before = len(read_events(name))
-            wait_for(lambda name=name, before=before: len(read_events(name)) > before + 3)
+        counts = {name: len(read_events(name)) for name in HELD_KEYS}
+        for name, count in counts.items():
+            until(lambda name=name, count=count: len(read_events(name)) > count + 3, 400)
 
     def read_held_keys():
-        return {
-            name: call_etcd(service, "range", key)["kvs"][0]["create_revision"]
+        entries = {
+            name: bench.call_etcd("/v3/kv/range", key=b64(key)).get("kvs")
             for name, key in HELD_KEYS.items()
         }
+        return {name: found and found[0]["create_revision"] for name, found in entries.items()}
 
-    def change_users(service, _terminal):
-        root = read_credentials(service).connect_as_root(service.configuration.raft.port)
-        address = next(iter(service.list_tasks())).address
-        assert root.post(address, "/v3/auth/user/add", {"name": "x", "password": "y"}, 20).ok
-        expect_new_events()
-        assert root.post(address, "/v3/auth/user/delete", {"name": "x"}, 20).ok
-
-    with (
-        install_starter("codedeploy", folder) as (service, terminal),
-        forward_to_any_task(service) as port,
-        contextlib.ExitStack() as stack,
-    ):
-        secret = asdict(read_credentials(service))
-        arguments = [
-            str(port),
-            service.configuration.peers_name,
-            *write_pem_files(secret, folder).values(),
-        ]
-        login = {"USERNAME": secret["username"], "PASSWORD": secret["password"]}
+    variables = build_variables()
+    secret = read_client_secret(variables)
+    with launch_bench(tmp_path, **variables) as bench, contextlib.ExitStack() as stack:
+        deployer = Deployer(bench, tmp_path)
+        port = stack.enter_context(forward_to_any_task(deployer))
+        arguments = [str(port), PEERS, *write_pem_files(secret, tmp_path).values()]
+        environment = os.environ | {"USERNAME": secret["username"], "PASSWORD": secret["password"]}
         for name, command in list_commands().items():
-            output = stack.enter_context((folder / f"{name}.out").open("w"))
-            process = subprocess.Popen(
-                [*command, *arguments], stdout=output, env=os.environ | login
-            )
+            output = stack.enter_context((tmp_path / f"{name}.out").open("w"))
+            process = subprocess.Popen([*command, *arguments], stdout=output, env=environment)
             stack.enter_context(process)
             stack.callback(process.kill)
         expect_new_events()
         held = read_held_keys()
-        for scenario in (change_users, deploy, roll_back_after_votes_have_moved):
-            scenario(service, terminal)
-            wait_until_whole(service, terminal, nodes=3)
+        assert all(held.values())
+        for change in (
+            lambda: bench.call_etcd("/v3/auth/user/add", name="reports", password="secret"),
+            lambda: bench.call_etcd("/v3/auth/user/delete", name="reports"),
+            lambda: deployer.replace(deployer.addresses),
+            lambda: deployer.replace(deployer.replace(deployer.addresses[:1])),  # a rollback
+        ):
+            change()
             expect_new_events()
             assert read_held_keys() == held
     for name in HELD_KEYS:
         events = read_events(name)
         assert events == list(range(events[0], events[0] + len(events))), name
-        print(f"{name}: {len(events)} events", flush=True)
-
-
-if __name__ == "__main__":
-    main(Path(sys.argv[1]))
+        print(f"{name}: {len(events)} events")

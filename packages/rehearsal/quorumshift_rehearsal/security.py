@@ -81,13 +81,13 @@ def fetch_credentials(world: World, configuration: Configuration) -> Credentials
         client, admin = read(names.client_secret), read(names.admin_secret)
         return Credentials(
             ca=client["ca"],
-            certificate=client.get("certificate", ""),
-            key=client.get("key", ""),
+            certificate=client["certificate"],
+            key=client["key"],
             username=client["username"],
             password=client["password"],
             token_key=admin["token_key"],
-            root_certificate=admin.get("certificate", ""),
-            root_key=admin.get("key", ""),
+            root_certificate=admin["certificate"],
+            root_key=admin["key"],
             certificate_is_login=configuration.raft.client_certificates,
         )
     if configuration.raft.secret == _OWN_CA_SECRET:

@@ -185,6 +185,7 @@ class JsonClients:
         if upstream is None:
             refuse(client, 503, missing)
             return
+        client.has_read_body = True  # from now on, only etcd responds
         upstream.channel.write(_encode_as_last_request(head, body))
         await upstreams.tunnel(client.channel, upstream, count)
 
