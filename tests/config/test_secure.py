@@ -4,7 +4,7 @@ import pytest
 
 from quorumshift import starter
 from quorumshift.config import load
-from quorumshift.config.secure import ADMIN_VARIABLES, CLIENT_VARIABLES
+from quorumshift.config.secure import ADMIN_VARIABLES, CLIENT_VARIABLES, SecureNames
 from quorumshift.domain.errors import InvalidConfiguration
 from quorumshift.launcher.task import CA, CA_KEY
 from quorumshift.servers.etcd.launcher import security
@@ -23,6 +23,19 @@ def test_the_starter_is_secure_and_deleting_one_line_opens_it(file):
     lines = file.read_text().splitlines(keepends=True)
     file.write_text("".join(line for line in lines if not line.startswith("secure = ")))
     assert (load(file).nodes_tls, load(file).nodes_secret) == ("off", "")
+    assert "ETCD_CLIENT_CERT_AUTH" not in load(file).provided_variables
+
+
+def test_only_a_new_service_requires_certificates_and_has_the_renamed_secret(file):
+    def describe():
+        configuration = load(file)
+        requirement = configuration.provided_variables.get("ETCD_CLIENT_CERT_AUTH")
+        return requirement, SecureNames(configuration).client_secret
+
+    assert describe() == ("true", "orders/etcd-app")
+    lines = file.read_text().splitlines(keepends=True)
+    file.write_text("".join(line for line in lines if not line.startswith("client_")))
+    assert describe() == (None, "orders/etcd-client")
 
 
 @pytest.mark.parametrize(

@@ -65,6 +65,7 @@ CONTEXTS = [
     BASE | {"raft.tls": "verify-full", "raft.snapshot_days": 30},
     BASE | LAUNCHER | {"raft.recovery_port": 2381},
     BASE | LAUNCHER | {"raft.recovery_port": 2381, "raft.launcher": True},
+    BASE | LAUNCHER | {"raft.recovery_port": 2381, "raft.launcher": True, "raft.secure": True},
     BASE | POSTGRES,
     BASE | {"raft.dialect": "http", "service.desired_count": 5, "scaling.minimum": 5},
     BASE | {"raft.dialect": "vault", "raft.vault.role": "guard"},
@@ -168,6 +169,7 @@ VALUES = {
     "load_balancer.certificate": f"{CERTIFICATE[:-4]}9999",
     "load_balancer.health_timeout_seconds": 2,
     "notifications.email": "ops@example.com",
+    "raft.client_secret": "etcd-app",
     "raft.dialect": "http",
     "raft.http": load_raft(ROOT / "examples/admin-apis/complete.toml").admin_api,
     "raft.lock_minutes": 100,
@@ -214,6 +216,8 @@ class SampleEdit(NamedTuple):
 def find_edit(key, engine):
     """Return a valid edit of the key, or ``None`` if this engine has no use for the key."""
     for file, before, configuration in _load_contexts(engine):
+        if key.startswith("raft.client_") and not configuration.raft.secure:
+            continue  # valid, but without an effect
         changes = _choose_changes(key, configuration)
         edited = _try_to_load(file, before | changes)
         if edited and edited != configuration:

@@ -38,3 +38,15 @@ def test_only_the_function_that_fills_the_secrets_has_cryptography_or_may_write_
         if "PutSecretValue" in json.dumps(resource)
     ]
     assert [name[:11] for name in writers] == ["SecretsRole"]
+
+
+def test_the_fullest_task_of_the_service_raises_the_memory_alarm(template):
+    alarms = template.of("AWS::CloudWatch::Alarm").values()
+    (alarm,) = (one for one in alarms if one.get("MetricName") == "MemoryUtilization")
+    dimensions = {one["Name"]: one["Value"] for one in alarm["Dimensions"]}
+    assert dimensions == {
+        "ClusterName": template.one("AWS::ECS::Cluster")["ClusterName"],
+        "ServiceName": template.one("AWS::ECS::Service")["ServiceName"],
+    }
+    assert (alarm["Namespace"], alarm["Statistic"]) == ("AWS/ECS", "Maximum")
+    assert len(alarm["AlarmActions"]) == 1
