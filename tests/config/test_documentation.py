@@ -50,7 +50,7 @@ EXAMPLES = {
     r"discovery\.cloud_map": (["orders.internal", "local"], ["orders.", "-a.internal"]),
     r"service\.image_tag": (["1.2-rc_3"], ["app:1"]),
     r".*time_zone": (["Europe/Berlin", "Etc/GMT+1"], ["Central Europe"]),
-    r"(?!service).*secret": (["orders/db", SECRET], [FUNCTION, "db#password"]),
+    r"(?!service|raft\.client_).*secret": (["orders/db", SECRET], [FUNCTION, "db#password"]),
     r"raft\.tls_name|.*\.host|.*dns_name": (["orders.example.com"], ["https://example.com"]),
     r"raft\.waits_with": (["JOIN=off", "A=" + "b" * 78], ["JOIN", "JOIN=", "A=" + "b" * 79]),
     r"cluster\.services": (["Zk_1-a"], ["main/zk-1"]),

@@ -128,4 +128,9 @@ def anonymous_client(application, list_addresses, port=PORT, pause_seconds=0.02)
         done.set()
         thread.join()
     assert not [response for response in responses if response.ok]
-    assert any("user name is empty" in response.message for response in responses)
+    assert any(is_refused_by_etcd(response) for response in responses)
+
+
+def is_refused_by_etcd(response):
+    """If it requires certificates, etcd may take the launcher's for a user without a name."""
+    return any(words in response.message for words in ("user name is empty", "permission denied"))

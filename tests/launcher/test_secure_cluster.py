@@ -21,6 +21,7 @@ from tests.launcher.secure import (
     Application,
     anonymous_client,
     build_secure_variables,
+    is_refused_by_etcd,
     read_client_secret,
     write_pem_files,
 )
@@ -118,6 +119,10 @@ def test_a_lost_quorum_is_observed_saved_and_recovered(tmp_path, minor):
             bench.end_task(address)
         assert until(lambda: bench.observe().node(survivor).report)
         assert b"precious" in b"".join(bench.connect_to_snapshots().snapshot(survivor, 60))
+        files = write_pem_files(read_client_secret(variables), tmp_path)
+        read = [f"--{name}={file}" for name, file in files.items()]
+        read += ["--command-timeout=30s", "get", "--consistency=s", "precious"]
+        assert "precious" in run_command(build_etcdctl_command(survivor, *read)).stdout
 
         recovery = bench.build_recovery()
         assert recovery.recover(recovery.plan().confirmation_key, LAMBDA_SECONDS).done
@@ -143,7 +148,7 @@ def test_authentication_comes_back_on_after_it_is_disabled(tmp_path):
         bench.call_etcd("/v3/auth/disable")
         until(lambda: fleet_log(bench, leader).count("turned authentication on") == 2)
         refusal = post(leader, PORT, "/v3/kv/put", {"key": "YQ=="}, 10, application.without_login)
-        assert "user name is empty" in refusal.message
+        assert is_refused_by_etcd(refusal)
         assert application.can_write(leader)
 
 

@@ -23,7 +23,6 @@ from quorumshift.servers.etcd.launcher.client import (
     Invalid,
     NoAnswer,
     Status,
-    Unauthenticated,
     View,
     expect_etcd_response,
 )
@@ -164,10 +163,12 @@ class ClusterSecurity:
         return await asyncio.shield(reads[address])
 
     async def _rejects_anonymous_read(self, address: str) -> bool:
+        """etcd takes auth revision 0 for no user. Without any token, it would look up the empty
+        name in our certificate, and log an error each time."""
         try:
-            await self._read_a_key(address, token="")
+            await self._read_a_key(address, sign_root_token(self._secrets.token_key, 0))
         except NoAnswer as error:
-            return isinstance(error, Unauthenticated)
+            return "user name is empty" in str(error)
         return False
 
     async def follow(self, view: View) -> None:
