@@ -40,12 +40,15 @@ def _fill_secrets(properties: dict[str, str]) -> None:
     from quorumshift.adapters import new_secrets
 
     admin_arn, client_arn = properties["AdminSecret"], properties["ClientSecret"]
-    admin = _read_or_fill(admin_arn, new_secrets.build_admin_secret)
+    certifies = "Certificates" in properties
+    admin = _read_or_fill(
+        admin_arn, lambda: new_secrets.build_admin_secret(has_certificate=certifies)
+    )
     application = _read_or_fill(
         client_arn, lambda: new_secrets.build_client_secret(properties["Endpoint"], admin)
     )
     for arn, secret in ((admin_arn, admin), (client_arn, application)):
-        if "username" in secret and "certificate" not in secret:
+        if certifies and "username" in secret and "certificate" not in secret:
             _store(arn, new_secrets.add_certificate(secret, admin), _CERTIFIED_VERSION)
 
 

@@ -1,7 +1,7 @@
 """Creates the two secrets of a service that has ``raft.secure``, and the function that fills them.
 
-The secrets are deleted with the stack. No snapshot depends on them, because the launcher gives a
-restored cluster the passwords that are current.
+The secrets are deleted with the stack. No snapshot depends on them: etcd's launcher gives a
+restored cluster the current passwords, and ZooKeeper's super user needs no ACL.
 """
 
 from __future__ import annotations
@@ -70,7 +70,8 @@ class ClusterSecrets(Construct):
                 "AdminSecret": admin.secret_arn,
                 "ClientSecret": self.client.secret_arn,
                 "Endpoint": secure.endpoint,
-                "Certificates": True,  # so that the stack of 0.11.0 runs the function again
+                # Adding this also makes the stack of 0.11.0 run the function again.
+                **({"Certificates": True} if secure.setup.certificate_commands else {}),
             },
         )
         output = CfnOutput(self, "ClientSecret", value=self.client.secret_arn)
@@ -79,6 +80,7 @@ class ClusterSecrets(Construct):
             variable: ecs.Secret.from_secrets_manager(secret, key)
             for secret, keys in ((admin, ADMIN_VARIABLES), (self.client, CLIENT_VARIABLES))
             for variable, key in keys.items()
+            if variable in secure.setup.variables
         }
 
     def _create_empty_secret(

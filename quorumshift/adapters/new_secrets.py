@@ -30,9 +30,9 @@ _SIGNS_CERTIFICATES = x509.KeyUsage(
 )
 
 
-def build_admin_secret() -> dict[str, str]:
+def build_admin_secret(*, has_certificate: bool = True) -> dict[str, str]:
     """Return the value of the secret that only the tasks, the functions and administrators read."""
-    certificate, key = create_authority("quorumshift etcd CA")
+    certificate, key = create_authority("quorumshift CA")
     admin = {
         "ca": certificate,
         "ca_key": key,
@@ -40,13 +40,15 @@ def build_admin_secret() -> dict[str, str]:
         "username": ROOT,
         "password": secrets.token_hex(24),
     }
-    return add_certificate(admin, admin)
+    return add_certificate(admin, admin) if has_certificate else admin
 
 
 def build_client_secret(endpoint: str, admin: Mapping[str, str]) -> dict[str, str]:
-    """Return the value of the secret that has everything that an application needs."""
+    """Return the value of the secret that has everything that an application needs. It has a client
+    certificate if the admin secret does."""
     login = {"username": APP, "password": secrets.token_hex(24)}
-    return add_certificate({"endpoint": endpoint, "ca": admin["ca"], **login}, admin)
+    secret = {"endpoint": endpoint, "ca": admin["ca"], **login}
+    return add_certificate(secret, admin) if "certificate" in admin else secret
 
 
 def build_user_secret(

@@ -90,9 +90,10 @@ class Raft:
     """Set this to ``true`` if your image starts etcd or ZooKeeper through quorumshift's
     launcher. You can turn it on later."""
     secure: bool = keyword(False, effect=FIXED)
-    """Gives a new etcd service TLS and logins. The stack creates the certificate authority and the
-    passwords, and puts what an application needs in one secret. It requires ``launcher``. See
-    docs/servers/etcd.md."""
+    """Gives a new service TLS and logins with etcd, TLS with Vault, or working ACLs with ZooKeeper.
+    The stack creates the certificate authority and the passwords, and puts what an application
+    needs in one secret. Except with Vault, it requires ``launcher``. See
+    docs/guides/credentials.md."""
     client_certificates: bool = keyword(False, effect=NEXT_DEPLOYMENT)
     """With ``secure``, rejects any client without a certificate, and makes the certificate a gRPC
     client's login. ``init`` sets this key. To add it to an existing service, see

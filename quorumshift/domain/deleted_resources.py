@@ -11,7 +11,10 @@ _REPLACE_SECRET = (
 )
 REBUILD = f"reinstall the service and restore its data (see {_MANUAL})"
 CLIENT_SECRETS = ("etcd-client", "etcd-app")
-SECURE_SECRETS = ("etcd-admin", *CLIENT_SECRETS)
+SECURE_SECRETS = (
+    *CLIENT_SECRETS,
+    *("etcd-admin", "vault-admin", "vault-client", "zookeeper-admin", "zookeeper-client"),
+)
 """The names of the secrets of ``raft.secure``, after the service's prefix."""
 
 

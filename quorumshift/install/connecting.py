@@ -24,21 +24,15 @@ def describe_secret(
     read = account.command(
         "secretsmanager get-secret-value --query SecretString --output text --secret-id", name
     )
-    endpoint = SecureNames(configuration).endpoint
-    commands = [
-        f"secret=$({read})",
-        "for part in ca certificate key; do",
-        '  (umask 077; printf %s "$secret" | jq -r .$part > etcd-$part.pem)',
-        "done",
-        f"export ETCDCTL_ENDPOINTS={endpoint} ETCDCTL_CACERT=etcd-ca.pem",
-        "export ETCDCTL_CERT=etcd-certificate.pem ETCDCTL_KEY=etcd-key.pem",
-    ]
-    if not configuration.raft.client_certificates:
-        login = """jq -r '.username + ":" + .password'"""
-        commands.append(f'export ETCDCTL_USER="$(printf %s "$secret" | {login})"')
-    commands.append(f"etcdctl put {shlex.quote(f'{prefix}greeting')} hello")
+    names = SecureNames(configuration)
+    setup = names.setup
+    templates = (
+        setup.certificate_commands if configuration.raft.client_certificates else setup.commands
+    )
+    values = {"endpoint": names.endpoint, "key": shlex.quote(f"{prefix}greeting")}
+    commands = (f"secret=$({read})", *(template.format(**values) for template in templates))
     sentence = (
-        f"The secret {name} has the endpoint, the certificates and the login for your "
-        "applications. To connect from a host that is allowed in, run:"
+        f"The secret {name} has {setup.contents} for your applications. To connect from a host "
+        "that is allowed in, run:"
     )
     return [sentence, *(f"  {command}" for command in commands)]

@@ -23,7 +23,6 @@ from quorumshift.domain.recovery.overwrite import (
     list_old_tasks,
     why_not_leading,
 )
-from quorumshift.domain.snapshots.integrity import is_intact
 from quorumshift.domain.snapshots.retention import SavedSnapshot
 from quorumshift.domain.text import as_sentence, quote_argument
 from quorumshift.ports.deployments import Deployments, ExecutionSequence
@@ -66,26 +65,6 @@ class Overwriter:
     policy: Policy
     before_new_cluster: Callable[[], None] | None = None
     before_fence: Callable[[], None] | None = None
-
-    def why_unusable(self, snapshot: SavedSnapshot) -> str:
-        """Read the whole snapshot, and return why it can't be restored, or an empty string."""
-        try:
-            if is_intact(self.snapshots.read(snapshot.location)):
-                return ""
-        except SnapshotFailed as error:
-            return as_sentence(str(error))
-        return (
-            f"{snapshot.location} doesn't end with the hash of its content, so it's damaged or "
-            "isn't from this kind of server. Choose another snapshot."
-        )
-
-    def why_no_undo(self, safety: SavedSnapshot | None) -> str:
-        """Read the safety snapshot back, and return why it can't be trusted, or an empty string."""
-        if safety is None:
-            return "No safety snapshot of the current data exists."
-        if self.why_unusable(safety):
-            return f"The safety snapshot {safety.location} could not be verified. Try again."
-        return ""
 
     def overwrite(self, snapshot: SavedSnapshot, undo: str, deadline: float) -> Fence:
         """Restore the snapshot by ``deadline`` (epoch seconds), and return the fence. ``undo`` is

@@ -175,6 +175,9 @@ class QuorumRecovery:
         plan = self.plan()
         if not confirmation_key or plan.confirmation_key != confirmation_key:
             return Recovered(plan)
+        new_snapshot = None if plan.unfinished else plan.snapshot
+        if new_snapshot and self.checks and (why := self.checks.why_damaged(new_snapshot)):
+            return Recovered(replace(refuse_overwrite(why), all_lost=plan.all_lost))
         if plan.overwrites and plan.snapshot and self.overwriter:
             return self._overwrite(self.overwriter, plan, plan.snapshot, restore_deadline)
         self.clock.sleep(self.policy.stabilisation_seconds)
@@ -199,9 +202,7 @@ class QuorumRecovery:
         self, overwriter: Overwriter, plan: RecoveryPlan, snapshot: SavedSnapshot, deadline: float
     ) -> Recovered:
         """Replace the cluster's data with the snapshot, or bring the previous data back."""
-        if plan.can_be_saved and (why := overwriter.why_no_undo(self._find(self.undo_location))):
-            return Recovered(refuse_overwrite(why))
-        if plan.unfinished is None and (why := overwriter.why_unusable(snapshot)):
+        if plan.can_be_saved and (why := self._why_no_undo()):
             return Recovered(refuse_overwrite(why))
         if self.before_change:
             self.before_change(plan)
@@ -214,6 +215,14 @@ class QuorumRecovery:
             replace(plan, address=fence.target), done=True, undo=self._find(fence.undo)
         )
         return self._finish_restore(result, deadline)
+
+    def _why_no_undo(self) -> str:
+        """Read the safety snapshot back, and return why it can't be trusted, or an empty string."""
+        if (safety := self._find(self.undo_location)) is None:
+            return "No safety snapshot of the current data exists."
+        if self.checks is None or self.checks.why_damaged(safety):
+            return f"The safety snapshot {safety.location} could not be verified. Try again."
+        return ""
 
     def _record_choice(self) -> None:
         """Record the snapshot that the operator named, so that no later recovery returns to the

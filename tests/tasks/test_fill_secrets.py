@@ -33,6 +33,7 @@ class Stack:
             "AdminSecret": self.admin,
             "ClientSecret": self.application,
             "Endpoint": ENDPOINT,
+            "Certificates": "true",
         }
         event = {"RequestType": request_type, "ResourceProperties": properties}
         assert fill_secrets.handler(event, None) == {}

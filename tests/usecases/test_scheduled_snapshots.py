@@ -138,6 +138,15 @@ def test_unchanged_data_is_saved_again_if_its_snapshot_was_deleted():
     assert len(service.files) == 1
 
 
+def test_unchanged_data_is_saved_again_if_its_snapshot_was_overwritten():
+    service = Service()
+    service.is_busy = False
+    service.run(1)
+    service.files = [replace(service.files[0], is_copy=True)]
+    service.run(5)
+    assert service.starts == [0, 5]
+
+
 def test_a_server_that_reports_no_log_position_is_always_saved():
     service = Service()
     service.index, service.is_busy = 0, False
@@ -213,6 +222,22 @@ def test_a_failure_is_retried_later_the_longer_it_took(seconds, retry_minute):
     service.during_transfer = fail_slowly
     service.run(retry_minute + 1)
     assert (service.starts, service.failure) == ([0, retry_minute], "it timed out")
+
+
+@pytest.mark.parametrize(("keeps_failing", "starts"), [(False, [0, 3]), (True, [0, 3, 13])])
+def test_losing_a_voter_ends_the_pause_after_a_failure_but_only_once(keeps_failing, starts):
+    service = Service(2000 * MB)
+
+    def lose_a_voter():
+        if service.silent and not keeps_failing:
+            return
+        service.sleep(120)
+        service.silent = "b3"
+        raise Transient("the connection was reset")
+
+    service.during_transfer = lose_a_voter
+    service.run(14)
+    assert service.starts == starts
 
 
 def test_a_stopped_schedule_is_noticed_within_the_hour():

@@ -122,6 +122,8 @@ class ClusterState:
     """How long blue must stay once green has the votes, so that an alarm can still fire."""
     warnings: tuple[ClusterWarning, ...] = ()
     """Between deployments, for a command: the problems that will cause an outage later."""
+    no_data: bool = False
+    """For a command, if quorumshift bootstraps the cluster: every task has reported being empty."""
 
     @property
     def goal(self) -> Colour:

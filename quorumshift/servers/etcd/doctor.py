@@ -152,7 +152,8 @@ def check_health_commands(
 def read_client_secret_problem(aws: Aws) -> str | None:
     """Have Observe log in with the applications' secret, and return what's wrong with it."""
     configuration = aws.expected.configuration
-    if not configuration.raft.secure or aws[read_observation].value is None:
+    is_secure_etcd = configuration.raft.secure and configuration.raft.dialect == "etcd"
+    if not is_secure_etcd or aws[read_observation].value is None:
         return None
     name = SecureNames(configuration).client_secret
     text = aws("secretsmanager").get_secret_value(SecretId=name).get("SecretString", "")

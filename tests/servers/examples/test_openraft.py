@@ -1,73 +1,140 @@
-"""Tests the Rust example's membership changes, bootstrap endpoints and request forwarding."""
+"""Tests what's specific to the Rust example. The tests in this folder that take ``bench`` cover
+the behaviour that both examples share."""
 
 import contextlib
+import hashlib
+import json
+import re
+import subprocess
 import time
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
 import pytest
 
 from quorumshift.adapters.http import post
+from quorumshift.domain.errors import ChangeRefused
 from quorumshift.servers.http.control import LEADER, MEMBERS, STATUS
 from tests.servers.bench import get_ids_by_address, retry_while_transient, until
-from tests.servers.examples.cluster import KV_PORT, OpenraftBench
-from tests.servers.examples.programs import run_cargo
+from tests.servers.examples.cluster import OpenraftBench
+from tests.servers.examples.programs import build_openraft, run_cargo
 from tests.servers.http.cluster import REQUEST_TIMEOUT
+from tests.servers.member_ids import list_followers
 
 pytestmark = pytest.mark.slow
 PEER_PORT = 7000
 on_openraft = pytest.mark.parametrize("bench", ["openraft"], indirect=True)
 
 
-def list_followers(bench):
-    return sorted(set(bench.voters) - {bench.leader()})
+def replicate(bench, address, configs, *payloads, admitted=True):
+    """Act as the leader ``a`` of another cluster. Send a committed log with a member list of the
+    node and ``configs``, followed by ``payloads``. Without ``admitted``, the list omits the node
+    and isn't committed."""
+    node = bench.describe(address)["node"]
+    nodes = {name: {"address": bench.spare(5)} for name in ("a", "b", node if admitted else "a")}
+    payloads = [{"Membership": {"configs": configs, "nodes": nodes}}, "Blank", *payloads]
+    entries = [
+        {"log_id": {"leader_id": 1, "index": index}, "payload": payload}
+        for index, payload in enumerate(payloads)
+    ]
+    append = {
+        "vote": {"leader_id": {"term": 1, "voted_for": "a"}, "committed": True},
+        "entries": entries,
+        "leader_commit": entries[-1]["log_id"] if admitted else None,
+    }
+    incarnation = {"cluster": "other", "restarts": []}
+    envelope = {"to": node, "incarnation": incarnation, "message": {"Append": append}}
+    post(address, PEER_PORT, "/message", envelope, REQUEST_TIMEOUT)
 
 
-def add_learner(bench, address):
-    """Add the node as a learner, and return its ID."""
-    retry_while_transient(bench, lambda: bench.control.admit(address, bench.voters))
-    return bench.describe(address)["node"]
+def write_megabyte(bench, address, key):
+    body = json.dumps({"value": "x" * 2**20}).encode()
+    assert bench.request(address, "PUT", f"/kv/{key}", [body])[0] == 200
 
 
-def add_voter(bench, address):
-    node = add_learner(bench, address)
-    retry_while_transient(bench, lambda: bench.control.promote(node, bench.voters))
-    return node
+def build_snapshot(keys, value):
+    """Return a snapshot in the format of the example's ``store.rs``."""
+    fields = (field for key in range(keys) for field in (str(key).encode(), value))
+    state = keys.to_bytes(8) + b"".join(len(field).to_bytes(8) + field for field in fields)
+    return state + hashlib.sha256(state).digest()
 
 
+class MeasuredBench(OpenraftBench):
+    def read_peak_bytes(self, address):
+        status = Path(f"/proc/{self._processes[address].pid}/status").read_text()
+        return int(re.findall(r"VmHWM:\s*(\d+) kB", status)[0]) * 1024
+
+
+def count_installed_snapshots(bench, address):
+    return bench.read_log(address).count("Installed a snapshot")
+
+
+@pytest.mark.timeout(900)
 def test_the_example_passes_clippy_and_rustfmt():
     """``run_cargo`` raises if the command fails."""
-    run_cargo("clippy", "--locked", "--", "--deny", "warnings")
-    run_cargo("fmt", "--check")
+    run_cargo("clippy", "--locked", "--workspace", "--", "--deny", "warnings")
+    run_cargo("fmt", "--all", "--check")
+
+
+@pytest.mark.parametrize(
+    ("arguments", "environment", "message"),
+    [
+        ([], {}, "Outside ECS, pass this node's IP address"),
+        (["node-1"], {}, "node-1 isn't an IP address"),
+        (["127.0.0.1", "127.0.0.2"], {}, "List 127.0.0.1 among the founders"),
+        (["127.0.0.1"], {"QUORUMSHIFT_RAFT_PORT": "x"}, "QUORUMSHIFT_RAFT_PORT must be a number"),
+    ],
+)
+def test_bad_settings_are_explained(arguments, environment, message):
+    command = [build_openraft(), *arguments]
+    result = subprocess.run(
+        command, env=environment, capture_output=True, text=True, timeout=30, check=False
+    )
+    assert result.returncode == 1
+    assert message in result.stderr
 
 
 @on_openraft
 def test_changing_one_voter_needs_no_joint_configuration(bench):
     """A joint configuration takes a second log entry, and the example has no code to finish one."""
-    leader, node = bench.leader(), add_learner(bench, bench.spare(0))
-    before = bench.ask(leader, "GET", STATUS).body["lastIndex"]
-    retry_while_transient(bench, lambda: bench.control.promote(node, bench.voters))
-    retry_while_transient(bench, lambda: bench.control.remove(node, bench.voters))
-    assert bench.ask(leader, "GET", STATUS).body["lastIndex"] == before + 2  # one entry per change
+    leader, spare = bench.leader(), bench.spare(0)
+    bench.add_learner(spare)
+    before = bench.status(leader)["lastIndex"]
+    bench.add_voter(spare)
+    bench.remove(spare)
+    assert bench.status(leader)["lastIndex"] == before + 2  # one entry per change
 
 
 @on_openraft
 @pytest.mark.parametrize(("configs", "committed"), [([["a"]], True), ([["a"], ["b"]], False)])
 def test_an_applied_member_list_counts_as_committed_unless_it_is_joint(bench, configs, committed):
-    """The test acts as the leader, because the endpoints never start a joint configuration."""
-    address, leader = bench.spare(0), {"term": 1, "voted_for": "a"}
-    nodes = {name: {"address": bench.spare(5), "cluster": "other"} for name in "ab"}
-    log_id = {"leader_id": 1, "index": 0}
-    payload = {"Membership": {"configs": configs, "nodes": nodes}}
-    last = {**log_id, "index": 1}
-    append = {
-        "vote": {"leader_id": leader, "committed": True},
-        "entries": [{"log_id": log_id, "payload": payload}, {"log_id": last, "payload": "Blank"}],
-        "leader_commit": last,
-    }
-    path = f"/nodes/{bench.describe(address)['node']}"
-    assert post(address, PEER_PORT, path, {"Append": append}, REQUEST_TIMEOUT).ok
-    until(bench, "both entries", lambda: bench.ask(address, "GET", STATUS).body.get("appliedIndex"))
-    assert bench.ask(address, "GET", STATUS).body["membersCommitted"] is committed
+    address = bench.spare(0)
+    replicate(bench, address, configs)
+    until(bench, "both entries", lambda: bench.status(address).get("appliedIndex"))
+    assert bench.status(address)["membersCommitted"] is committed
+
+
+@on_openraft
+def test_a_joining_node_has_no_status_while_its_member_list_is_from_before_its_admission(bench):
+    address = bench.spare(0)
+    replicate(bench, address, [["a"]], admitted=False)
+
+    def count_voters():
+        return post(address, PEER_PORT, "/view", {}, REQUEST_TIMEOUT).body["voters"]
+
+    until(bench, "the member list", count_voters)
+    assert bench.ask(address, "GET", STATUS).status == 503
+
+
+@on_openraft
+def test_a_command_from_a_newer_version_stops_the_member_without_being_logged(bench):
+    address = bench.spare(0)
+    replicate(bench, address, [["a"]], {"Normal": {"Command": "a secret"}}, "Blank")
+    until(bench, "the alarm", lambda: "Raft has stopped" in bench.read_log(address))
+    (alarm,) = bench.status(address)["alarms"]
+    assert "can't parse the command at 2" in alarm
+    assert "a secret" not in alarm + bench.read_log(address)
+    assert bench.download_snapshot(address)[1] == 1
 
 
 @on_openraft
@@ -78,20 +145,17 @@ def test_a_change_is_not_reported_as_done_until_a_quorum_has_it(bench):
     assert bench.ask(leader, "POST", MEMBERS, address=new).status == 503
     # 421: not the leader.
     assert bench.ask(leader, "POST", MEMBERS, address=new).status in (421, 503)
-    assert not bench.ask(leader, "GET", STATUS).body["membersCommitted"]
+    assert not bench.status(leader)["membersCommitted"]
     for follower in followers:
         bench.thaw(follower)
-    assert (
-        add_learner(bench, new) in get_ids_by_address(bench.control.observe(bench.voters)).values()
-    )
+    assert bench.add_learner(new) == get_ids_by_address(bench.control.observe(bench.voters))[new]
 
 
 @on_openraft
-def test_a_learner_that_is_down_or_behind_is_not_promoted(bench):
+def test_a_learner_that_is_behind_is_not_promoted(bench):
     leader, learner = bench.leader(), bench.spare(0)
-    path = f"{MEMBERS}/{add_learner(bench, learner)}/promote"
+    path = f"{MEMBERS}/{bench.add_learner(learner)}/promote"
     bench.crash(learner)
-    assert bench.ask(leader, "POST", path).status == 503
     for number in range(101):  # the example allows a lag of 100 entries
         assert bench.write("key", str(number), leader)
     assert "hasn't caught up" in bench.ask(leader, "POST", path).message
@@ -100,35 +164,24 @@ def test_a_learner_that_is_down_or_behind_is_not_promoted(bench):
 @on_openraft
 def test_leadership_is_not_transferred_to_a_voter_that_is_down(bench):
     leader, (dead, _) = bench.leader(), list_followers(bench)
-    node = bench.describe(dead)["node"]
+    node = bench.status(dead)["id"]
     bench.crash(dead)
     assert bench.ask(leader, "POST", LEADER, id=node).message == f"{node} isn't responding"
 
 
 @on_openraft
-def test_a_removed_voter_rejoins_from_a_snapshot(bench, tmp_path):
-    address = bench.spare(0)
-    node = add_voter(bench, address)
-    retry_while_transient(bench, lambda: bench.control.remove(node, bench.voters))
-    bench.compact_log()  # writes key-0 = "1", and more keys until a snapshot is needed
-    add_voter(bench, address)
-    retry_while_transient(bench, lambda: bench.control.transfer(node, bench.voters))
-    assert bench.read("key-0", address) == "1"
-    assert "Installed a snapshot" in (tmp_path / f"{address}.log").read_text()
+@pytest.mark.parametrize(("megabytes", "snapshots"), [(1, 0), (72, 1)])
+def test_a_removed_voter_needs_a_snapshot_only_after_64_mib_of_writes(bench, megabytes, snapshots):
+    leader, (address, _) = bench.leader(), list_followers(bench)
+    bench.compute_checksums(leader, bench.voters)  # so that every founder has the whole log
+    before = count_installed_snapshots(bench, address)
+    member = bench.remove(address)
+    for number in range(megabytes):
+        write_megabyte(bench, leader, f"key-{number}")
 
-
-@on_openraft
-def test_a_bootstrap_request_never_starts_a_second_cluster(bench):
-    """The fixture has founded the cluster "first". Repeating that request is accepted (202), but a
-    different cluster name, node ID or address is refused (409)."""
-    voter, spare = bench.voters[0], bench.spare(0)
-    tasks = {address: bench.describe(address)["node"] for address in bench.voters}
-    assert bench.describe(voter)["data"]
-    assert bench.bootstrap(voter, "first", tasks) == 202
-    assert bench.bootstrap(voter, "second", tasks) == 409
-    assert bench.bootstrap(spare, "first", {spare: "an-earlier-process"}) == 409
-    assert bench.bootstrap(spare, "first", {voter: bench.describe(spare)["node"]}) == 409
-    assert not bench.describe(spare)["data"]
+    assert bench.add_voter(address) == member
+    assert len({one["value"] for one in bench.compute_checksums(leader, bench.voters)}) == 1
+    assert count_installed_snapshots(bench, address) - before == snapshots
 
 
 def test_a_bootstrapped_node_keeps_its_member_list_through_the_first_election(tmp_path):
@@ -149,19 +202,60 @@ def test_a_bootstrapped_node_keeps_its_member_list_through_the_first_election(tm
             list(pool.map(bootstrap_and_watch, tasks))
 
 
-@on_openraft
-def test_a_follower_forwards_writes_even_after_sigterm(bench):
-    follower, _ = list_followers(bench)
-    bench.terminate(follower)
-    assert post(follower, KV_PORT, "/kv/key", {"value": "1"}, REQUEST_TIMEOUT, method="PUT").ok
-    assert bench.read("key", bench.leader()) == "1"
+def test_no_node_needs_memory_for_a_second_copy_of_the_state(tmp_path):
+    """The first node restores and sends the state. The second joins it, is removed, and then
+    restores the state over its own."""
+    snapshot = build_snapshot(1000, b"x" * 100_000)
+    with contextlib.closing(MeasuredBench(tmp_path, 1)) as bench:
+        first, second = bench.voters[0], bench.spare(0)
+        bench.start({first: (), second: ()})
+        assert bench.restore(first, snapshot) == 202
+        assert len(bench.download_snapshot(first)[0]) == len(snapshot)
+        bench.add_voter(second)
+        bench.remove(second)
+        until(bench, "its notice", lambda: not bench.describe(second)["data"])
+        assert bench.restore(second, snapshot) == 202
+        for address in (first, second):
+            assert len(snapshot) < bench.read_peak_bytes(address) < 1.5 * len(snapshot)
+
+
+def test_a_node_that_restarted_alone_keeps_its_data_when_the_old_majority_returns(tmp_path):
+    with contextlib.closing(OpenraftBench(tmp_path)) as bench:
+        bench.found()
+        leader, (survivor, other) = bench.leader(), list_followers(bench)
+        member = bench.status(survivor)["id"]
+        bench.freeze(leader)
+        bench.freeze(other)
+        until(bench, "its restart", lambda: bench.restart_alone(survivor).status == 202)
+        assert bench.write("key", "after the restart", survivor)
+        assert bench.hold(survivor, paused=True) == 204  # so that it has no leader of its own
+        bench.thaw(leader)
+        bench.thaw(other)
+        retry_while_transient(bench, lambda: bench.control.remove(member, (leader, other)))
+
+        with pytest.raises(ChangeRefused, match="a later restart"):
+            retry_while_transient(bench, lambda: bench.control.admit(survivor, (leader, other)))
+        assert b"after the restart" in bench.download_snapshot(survivor)[0]
 
 
 @on_openraft
-def test_a_new_task_finds_the_leader_when_dns_lists_only_a_follower(bench, monkeypatch):
-    follower, _ = list_followers(bench)
-    monkeypatch.setenv("QUORUMSHIFT_PEERS", follower)
-    task = bench.spare(3)
-    bench.boot(task)
-    assert post(task, KV_PORT, "/kv/key", {"value": "1"}, REQUEST_TIMEOUT, method="PUT").ok
-    assert post(task, KV_PORT, "/kv/key", {}, REQUEST_TIMEOUT, method="GET").body == {"value": "1"}
+def test_a_removed_member_does_not_forward_to_another_cluster_while_its_own_is_running(bench):
+    """The other cluster is a spare node that `raft check` has restored, and will discard."""
+    leader, (follower, removed), spare = bench.leader(), list_followers(bench), bench.spare(0)
+    bench.add_learner(spare)  # so that the others know its address
+    bench.remove(spare)
+    bench.remove(removed)
+    for address in (spare, removed):
+        until(bench, "its notice", lambda address=address: not bench.describe(address)["data"])
+    assert bench.restore(spare, build_snapshot(0, b"")) == 202
+    bench.crash(leader)
+    until(bench, "the loss of the leader", lambda: bench.status(follower)["leader"] is None)
+
+    assert bench.request(removed, "PUT", "/kv/key", [b'{"value": "1"}'])[0] == 503
+    assert bench.read("key", spare) is None
+
+
+@on_openraft
+def test_a_hold_with_an_oversized_note_is_refused(bench):
+    assert bench.hold(bench.leader(), "x" * 8192) == 204
+    assert bench.hold(bench.leader(), "x" * 8193) == 409
