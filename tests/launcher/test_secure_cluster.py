@@ -39,8 +39,8 @@ RELEASE_0_10_0, RELEASE_0_11_0 = "805c5df9", "6f6c2b7f"
 MINOR_VERSIONS = ["3.5", "3.6", pytest.param(CURRENT, marks=pytest.mark.seam("etcd"))]
 
 
-def build_variables(minor=CURRENT):
-    return build_secure_variables(minor) | {"PATH": build_path(minor)}
+def build_variables(minor=CURRENT, **options):
+    return build_secure_variables(minor, **options) | {"PATH": build_path(minor)}
 
 
 def test_a_new_cluster_admits_only_the_application_and_logs_no_secret(tmp_path):
@@ -186,7 +186,7 @@ def test_a_task_with_another_token_key_is_reported(tmp_path):
 
 
 def test_certificates_cannot_be_required_beside_a_launcher_that_sends_none(tmp_path):
-    variables = build_secure_variables(CURRENT, requires_certificates=False)
+    variables = build_variables(requires_certificates=False)
     with launch_bench(tmp_path, size=0, release=RELEASE_0_11_0) as old:
         fleet, required = old.fleet, variables | {"ETCD_CLIENT_CERT_AUTH": "true"}
         fleet.says(fleet.start(**required), "ETCD_CLIENT_CERT_AUTH is managed by the launcher")
@@ -216,7 +216,7 @@ def test_doctor_learns_what_is_wrong_with_the_client_secret(tmp_path):
 
 
 def test_a_launcher_that_would_leave_the_cluster_open_cannot_start_one(tmp_path):
-    variables = build_secure_variables(CURRENT, requires_certificates=False)
+    variables = build_variables(requires_certificates=False)
     with launch_bench(tmp_path, size=0, release=RELEASE_0_10_0) as old:
         address = old.fleet.listening(**variables)
         bench = RealBench(old.fleet, 1, variables)
