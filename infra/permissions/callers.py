@@ -143,7 +143,8 @@ COMMANDS: Mapping[tuple[str, ...], CallerPermissions] = {
     ("doctor",): CallerPermissions(
         includes=("status",),
         note="If a permission is missing, `doctor` skips the affected check and reports the "
-        "action that was denied.",
+        "action that was denied. To let it try etcd's client secret, also grant "
+        "`secretsmanager:GetSecretValue` on that secret.",
     ),
     ("install", "uninstall"): CallerPermissions(
         "cloudformation:DescribeStacks ListStacks DescribeStackEvents ListStackResources "

@@ -148,7 +148,7 @@ def check_health_commands(
             )
 
 
-@query("secretsmanager:GetSecretValue", "lambda:InvokeFunction")
+@query("lambda:InvokeFunction")  # reading the secret is optional, so no printed policy allows it
 def read_client_secret_problem(aws: Aws) -> str | None:
     """Have Observe log in with the applications' secret, and return what's wrong with it."""
     configuration = aws.expected.configuration
