@@ -119,29 +119,30 @@ def _measure_load(
         fleet = stack.enter_context(launch_fleet(folder, 0))
         address = fleet.listening(**variables)
         fleet.bootstrap()
-        tls, files = fleet.disks[0] / "tls", {}
+        tls, login = fleet.disks[0] / "tls", {}
         if is_secure:
             application = Application.of(variables)
             until(lambda: application.can_write(address))
             files = write_pem_files(read_client_secret(variables), folder)
             options = {**options, **files}
+            unnamed = {"cert": tls / "task.pem", "key": tls / "task.key"}
+            login = {"user": f"app:{application.password}", **unnamed}
         else:
             until(lambda: put_key(address, "key", "value") == 200)
         proxies = {_DIRECT: 0, _LAUNCHER: fleet.tasks[address].pid}
         commands = {_HAPROXY: _build_haproxy_command(address, folder)}
-        json_options = {}
-        if not str(options["load"]).startswith("json"):
-            commands[_GRPC_PROXY] = _build_grpc_proxy_command(address, folder, tls, files)
-        elif is_secure:  # etcd's own gateway rejects a certificate with a name
-            unnamed = {"cert": tls / "task.pem", "key": tls / "task.key"}
-            json_options = {"user": f"app:{application.password}", **unnamed}
+        is_json = str(options["load"]).startswith("json")
+        if not is_json:
+            commands[_GRPC_PROXY] = _build_grpc_proxy_command(address, folder, tls)
         for route, command in commands.items():
             proxies[route] = stack.enter_context(_run_proxy(command, address, _PORTS[route]))
         etcd = psutil.Process(fleet.etcd(address))
         samples: dict[str, list[Sample]] = {route: [] for route in proxies}
         for _ in range(runs):
             for route, pid in proxies.items():
-                with EtcdLoad(f"{address}:{_PORTS[route]}", **{**options, **json_options}) as load:
+                # Neither etcd's JSON gateway nor grpc-proxy accepts a certificate with a name.
+                own = {**options, **login} if is_json or route == _GRPC_PROXY else options
+                with EtcdLoad(f"{address}:{_PORTS[route]}", **own) as load:
                     samples[route].append(_take_sample(load, etcd.pid, pid))
     etcd.wait()  # with a large database, it's slow to free the address that the next load uses
     return {
@@ -180,11 +181,8 @@ def _read_cpu_seconds(processes: list[psutil.Process]) -> float:
     return sum(sum(process.cpu_times()[:2]) for process in processes)
 
 
-def _build_grpc_proxy_command(
-    address: str, folder: Path, tls: Path, application: Mapping[str, str]
-) -> list[str]:
-    """With TLS, it decrypts and encrypts again, as the launcher does. It can't pass on a client's
-    name, so it has the ``application``'s certificate itself."""
+def _build_grpc_proxy_command(address: str, folder: Path, tls: Path) -> list[str]:
+    """With TLS, it decrypts and encrypts again, as the launcher does."""
     flags = {
         "endpoints": f"{address}:{_PORTS[_DIRECT]}",
         "listen-addr": f"{address}:{_PORTS[_GRPC_PROXY]}",
@@ -192,8 +190,9 @@ def _build_grpc_proxy_command(
         "data-dir": folder / "grpc-proxy",
     }
     if tls.exists():
-        flags |= {"cert-file": tls / "task.pem", "key-file": tls / "task.key", **application}
-        flags["trusted-ca-file"] = tls / "ca.pem"
+        flags["cacert"] = tls / "ca.pem"
+        for suffix in ("", "-file"):  # its two sides
+            flags |= {f"cert{suffix}": tls / "task.pem", f"key{suffix}": tls / "task.key"}
     options = (f"--{name}={value}" for name, value in flags.items())
     return [str(find_etcd().files["etcd"]), "grpc-proxy", "start", *options]
 
