@@ -24,7 +24,12 @@ from benchmarks.memory import read_peak_memory_bytes
 from benchmarks.page import Section, format_caption, format_table
 from quorumshift_rehearsal.programs.etcd import find_etcd
 from tests.etcd_clients.program import EtcdLoad
-from tests.launcher.secure import Application, build_secure_variables
+from tests.launcher.secure import (
+    Application,
+    build_secure_variables,
+    read_client_secret,
+    write_pem_files,
+)
 from tests.launcher.tasks import launch_fleet, put_key
 from tests.rehearsal.fleet import until
 
@@ -40,7 +45,7 @@ LOADS: dict[str, dict[str, object]] = {
     "gRPC put, 50": {"load": "put", "connections": 50},
     "gRPC get of 1 MB, 10": {"load": "get", "connections": 10, "bytes": _MEGABYTE},
     "gRPC put of 1 MB, 10": {"load": "put", "connections": 10, "bytes": _MEGABYTE},
-    "5,000 watches, 500": {"load": "watch", "connections": 500, "callers": 10, "pause": "100ms"},
+    "5,000 watches, 500": {"load": "watch", "connections": 500, "callers": 10},
     "JSON get, 1": {"load": "json-get"},
     "JSON get, 500": {"load": "json-get", "connections": 500},
     "JSON put, 50": {"load": "json-put", "connections": 50},
@@ -114,16 +119,20 @@ def _measure_load(
         fleet = stack.enter_context(launch_fleet(folder, 0))
         address = fleet.listening(**variables)
         fleet.bootstrap()
-        tls = fleet.disks[0] / "tls"
+        tls, login = fleet.disks[0] / "tls", {}
         if is_secure:
             application = Application.of(variables)
             until(lambda: application.can_write(address))
-            options = {**options, "cacert": tls / "ca.pem", "user": f"app:{application.password}"}
+            files = write_pem_files(read_client_secret(variables), folder)
+            options = {**options, **files}
+            unnamed = {"cert": tls / "task.pem", "key": tls / "task.key"}
+            login = {"user": f"app:{application.password}", **unnamed}
         else:
             until(lambda: put_key(address, "key", "value") == 200)
         proxies = {_DIRECT: 0, _LAUNCHER: fleet.tasks[address].pid}
         commands = {_HAPROXY: _build_haproxy_command(address, folder)}
-        if not str(options["load"]).startswith("json"):
+        is_json = str(options["load"]).startswith("json")
+        if not is_json:
             commands[_GRPC_PROXY] = _build_grpc_proxy_command(address, folder, tls)
         for route, command in commands.items():
             proxies[route] = stack.enter_context(_run_proxy(command, address, _PORTS[route]))
@@ -131,7 +140,9 @@ def _measure_load(
         samples: dict[str, list[Sample]] = {route: [] for route in proxies}
         for _ in range(runs):
             for route, pid in proxies.items():
-                with EtcdLoad(f"{address}:{_PORTS[route]}", **options) as load:
+                # Neither etcd's JSON gateway nor grpc-proxy accepts a certificate with a name.
+                own = {**options, **login} if is_json or route == _GRPC_PROXY else options
+                with EtcdLoad(f"{address}:{_PORTS[route]}", **own) as load:
                     samples[route].append(_take_sample(load, etcd.pid, pid))
     etcd.wait()  # with a large database, it's slow to free the address that the next load uses
     return {

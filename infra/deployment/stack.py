@@ -50,6 +50,7 @@ from .events import (
 )
 from .functions import Functions, settings_of
 from .image_build import ImageBuild
+from .memory_alarm import add_memory_alarm
 from .monitoring import (
     Dashboard,
     DeploymentAlarms,
@@ -113,6 +114,7 @@ class DeploymentStack(Stack):
         )
         forward_own_alarms(self, configuration, notifications.topic, self._undelivered)
         Dashboard(self, names, arns, traffic)
+        add_memory_alarm(self, configuration, notifications.topic)
         OperatingAlarms(
             self,
             names,

@@ -126,6 +126,11 @@ COMMANDS: Mapping[tuple[str, ...], CallerPermissions] = {
         note="Grant this on the `<name>-recover` and `<name>-save-snapshot` functions. Limit it "
         "to a few people, because a recovery can replace the cluster's data.",
     ),
+    ("user",): CallerPermissions(
+        "secretsmanager:GetSecretValue CreateSecret PutSecretValue",
+        note="Grant these on the `<name>/etcd-*` secrets. Limit them to administrators, because "
+        "they include the key of the cluster's certificate authority.",
+    ),
     ("init",): CallerPermissions(
         "ecs:DescribeServices DescribeTaskDefinition ListServices ListTasks DescribeTasks "
         "DescribeContainerInstances ec2:DescribeSubnets DescribeInstances "
@@ -138,7 +143,8 @@ COMMANDS: Mapping[tuple[str, ...], CallerPermissions] = {
     ("doctor",): CallerPermissions(
         includes=("status",),
         note="If a permission is missing, `doctor` skips the affected check and reports the "
-        "action that was denied.",
+        "action that was denied. To let it try etcd's client secret, also grant "
+        "`secretsmanager:GetSecretValue` on that secret.",
     ),
     ("install", "uninstall"): CallerPermissions(
         "cloudformation:DescribeStacks ListStacks DescribeStackEvents ListStackResources "

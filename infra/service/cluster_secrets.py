@@ -70,6 +70,8 @@ class ClusterSecrets(Construct):
                 "AdminSecret": admin.secret_arn,
                 "ClientSecret": self.client.secret_arn,
                 "Endpoint": secure.endpoint,
+                # Adding this also makes the stack of 0.11.0 run the function again.
+                **({"Certificates": True} if secure.setup.certificate_commands else {}),
             },
         )
         output = CfnOutput(self, "ClientSecret", value=self.client.secret_arn)

@@ -138,6 +138,9 @@ class SecureSetup(NamedTuple):
     commands: tuple[str, ...] = ()
     """Shell commands that connect, given that secret's JSON in ``$secret``. ``{endpoint}`` stands
     for the clients' address."""
+    certificate_commands: tuple[str, ...] = ()
+    """The same with ``raft.client_certificates``, where ``{key}`` is a key that the user may write.
+    Only a server that has these gets client certificates."""
 
 
 class ConfigExtension(NamedTuple):

@@ -26,6 +26,8 @@ CLIENT_VARIABLES = {
 PRINT_LOGIN = """$(printf %s "$secret" | jq -r '.username + ":" + .password')"""
 """A shell expression for ``USER:PASSWORD``, in a server's ``SecureSetup.commands``."""
 UNSUPPORTED = "quorumshift creates certificates and logins only for etcd, Vault and ZooKeeper"
+CLIENT_CERTIFICATES_VARIABLE = "ETCD_CLIENT_CERT_AUTH"
+"""Passes ``raft.client_certificates`` on. The launcher of 0.11.0 exits instead of ignoring it."""
 _KEY = "raft.secure"
 _OWN_CREDENTIALS = "To manage TLS and users yourself, remove raft.secure instead"
 
@@ -46,7 +48,9 @@ class SecureNames:
 
     @property
     def client_secret(self) -> str:
-        return self.configuration.names.secret(f"{self.configuration.raft.dialect}-client")
+        raft = self.configuration.raft
+        name = raft.client_secret if self.setup.certificate_commands else f"{raft.dialect}-client"
+        return self.configuration.names.secret(name)
 
     @property
     def endpoint(self) -> str:
@@ -86,7 +90,11 @@ def check(configuration: Configuration, source: ConfigSource, *, needs_launcher:
         "adopt.secrets": adopt.secrets,
     }
     for table, variables in tables.items():
-        for name in variables.keys() & (ADMIN_VARIABLES | CLIENT_VARIABLES):
+        for name in variables.keys() & {
+            *ADMIN_VARIABLES,
+            *CLIENT_VARIABLES,
+            CLIENT_CERTIFICATES_VARIABLE,
+        }:
             source.refuse(
                 f"{table}.{name}", f"is set by {_KEY}. Remove the key. {_OWN_CREDENTIALS}"
             )

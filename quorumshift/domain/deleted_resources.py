@@ -10,10 +10,10 @@ _REPLACE_SECRET = (
     "value"
 )
 REBUILD = f"reinstall the service and restore its data (see {_MANUAL})"
-SECURE_SECRETS = tuple(
-    f"{server}-{reader}"
-    for server in ("etcd", "vault", "zookeeper")
-    for reader in ("admin", "client")
+CLIENT_SECRETS = ("etcd-client", "etcd-app")
+SECURE_SECRETS = (
+    *CLIENT_SECRETS,
+    *("etcd-admin", "vault-admin", "vault-client", "zookeeper-admin", "zookeeper-client"),
 )
 """The names of the secrets of ``raft.secure``, after the service's prefix."""
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import shlex
+
 from quorumshift.adapters.aws.account import Account
 from quorumshift.config import Configuration
 from quorumshift.config.secure import SecureNames
@@ -12,17 +14,25 @@ def describe_connection(configuration: Configuration, account: Account) -> list[
     commands read the secret, so that no password is printed."""
     if not configuration.raft.secure:
         return []
-    names = SecureNames(configuration)
+    return describe_secret(configuration, account, SecureNames(configuration).client_secret)
+
+
+def describe_secret(
+    configuration: Configuration, account: Account, name: str, prefix: str = ""
+) -> list[str]:
+    """Like :func:`describe_connection`, for a secret whose user has the keys with ``prefix``."""
     read = account.command(
-        "secretsmanager get-secret-value --query SecretString --output text --secret-id",
-        names.client_secret,
+        "secretsmanager get-secret-value --query SecretString --output text --secret-id", name
     )
-    commands = (
-        f"secret=$({read})",
-        *(command.format(endpoint=names.endpoint) for command in names.setup.commands),
+    names = SecureNames(configuration)
+    setup = names.setup
+    templates = (
+        setup.certificate_commands if configuration.raft.client_certificates else setup.commands
     )
+    values = {"endpoint": names.endpoint, "key": shlex.quote(f"{prefix}greeting")}
+    commands = (f"secret=$({read})", *(template.format(**values) for template in templates))
     sentence = (
-        f"The secret {names.client_secret} has {names.setup.contents} for your applications. To "
-        "connect from a host that is allowed in, run:"
+        f"The secret {name} has {setup.contents} for your applications. To connect from a host "
+        "that is allowed in, run:"
     )
     return [sentence, *(f"  {command}" for command in commands)]

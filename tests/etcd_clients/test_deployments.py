@@ -125,8 +125,7 @@ def install_starter(engine, folder, **variables):
 
 
 def main(engine, folder):
-    # Every scenario outlasts several logins.
-    with install_starter(engine, folder, QUORUMSHIFT_LOGIN_SECONDS="30") as (service, terminal):
+    with install_starter(engine, folder) as (service, terminal):
         run_scenarios(service, terminal)
 
 

@@ -58,6 +58,8 @@ KEYS = ConfigExtension(
         "raft.launcher": "the launcher only supports etcd and ZooKeeper",
         "raft.snapshot_days": "this dialect does not support snapshots",
         "raft.secure": secure.UNSUPPORTED,
+        "raft.client_certificates": "this setting is specific to etcd",
+        "raft.client_secret": "this setting is specific to etcd",
         "raft.grpc": "the other dialects support only one protocol",
         "raft.max_learners": "this setting is specific to etcd",
         "raft.tls": "this dialect does not support TLS",
@@ -67,12 +69,20 @@ KEYS = ConfigExtension(
     check=_check_launcher,
     secure=SecureSetup(
         variables=(*secure.ADMIN_VARIABLES, *secure.CLIENT_VARIABLES),
-        contents="the endpoint, the CA certificate and the login",
+        contents="the endpoint, the certificates and the login",
         commands=(
             'printf %s "$secret" | jq -r .ca > etcd-ca.pem',
             "export ETCDCTL_ENDPOINTS={endpoint} ETCDCTL_CACERT=etcd-ca.pem",
             f'export ETCDCTL_USER="{secure.PRINT_LOGIN}"',
             "etcdctl put greeting hello",
+        ),
+        certificate_commands=(
+            "for part in ca certificate key; do",
+            '  (umask 077; printf %s "$secret" | jq -r .$part > etcd-$part.pem)',
+            "done",
+            "export ETCDCTL_ENDPOINTS={endpoint} ETCDCTL_CACERT=etcd-ca.pem",
+            "export ETCDCTL_CERT=etcd-certificate.pem ETCDCTL_KEY=etcd-key.pem",
+            "etcdctl put {key} hello",
         ),
     ),
     # These aren't secrets: one seeds the cluster's ID, and the other selects a type of token.
