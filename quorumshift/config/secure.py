@@ -49,7 +49,7 @@ class SecureNames:
     @property
     def client_secret(self) -> str:
         raft = self.configuration.raft
-        name = raft.client_secret if self.setup.certificate_commands else f"{raft.dialect}-client"
+        name = raft.client_secret if self.setup.certificate_commands else f"{raft.dialect}-app"
         return self.configuration.names.secret(name)
 
     @property

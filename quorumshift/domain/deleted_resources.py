@@ -13,7 +13,7 @@ REBUILD = f"reinstall the service and restore its data (see {_MANUAL})"
 CLIENT_SECRETS = ("etcd-client", "etcd-app")
 SECURE_SECRETS = (
     *CLIENT_SECRETS,
-    *("etcd-admin", "vault-admin", "vault-client", "zookeeper-admin", "zookeeper-client"),
+    *("etcd-admin", "vault-admin", "vault-app", "zookeeper-admin", "zookeeper-app"),
 )
 """The names of the secrets of ``raft.secure``, after the service's prefix."""
 
