@@ -30,6 +30,7 @@ ARGUMENTS = {
     "probe": "protected --yes",
     "replace": "db-1 --yes",
     "unlock": "--all",
+    "user": "billing",
     "wait": "true",
 }
 COMMANDS_WITH_GUARD_OPTION = [
@@ -42,7 +43,7 @@ COMMANDS_THAT_NEED_A_GUARD = [
 ]
 EXIT_CODES_WITHOUT_GUARD = {
     **dict.fromkeys(("approve", "reject", "pause", "resume"), 4),
-    **dict.fromkeys(("rollback", "recover", "snapshot", "unlock"), 2),
+    **dict.fromkeys(("rollback", "recover", "snapshot", "unlock", "user"), 2),
 }
 
 

@@ -30,6 +30,11 @@ pytestmark = pytest.mark.extended
 
 NEVER_STARTING_SPARE = 3
 """The index of the spare address whose node never starts."""
+NEED_DATA_ENDPOINTS = {
+    *("copies", "forwarding", "checksum", "snapshot", "restore", "pause"),
+    *("health without a quorum", "restarting alone"),
+}
+"""The checks that this cluster skips. tests/servers/examples runs them."""
 CHANGE_WITH_SHORT_TIMEOUT = ("--change", "--patience", "2")
 
 
@@ -90,7 +95,8 @@ def test_a_healthy_cluster_passes_every_check_and_keeps_its_original_members(
     cluster: TickingCluster, capsys: pytest.CaptureFixture[str]
 ) -> None:
     code, found = run_raft_check(capsys, cluster, "--change", "--spare", cluster.spare(0))
-    assert (code, {state for state, _ in found.values()}) == (0, {"ok"}), found
+    others = {name: state for name, (state, _) in found.items() if state != "ok"}
+    assert (code, others) == (0, dict.fromkeys(NEED_DATA_ENDPOINTS, "skip")), found
     # The check plans a handover from the cluster's three voters to three new nodes.
     assert "possible in 15 steps, with a minimum failure tolerance of 1" in found["handover"][1]
     assert set(found) >= {"status", "leadership", "admission", "promotion", "removal"}
@@ -118,7 +124,7 @@ def test_nodes_that_share_an_address_are_distinguished_by_their_ports(cluster, c
     code = main(["raft", "check", *urls, "--change", "--spare", f"{cluster.spare(0)}:{PORT}"])
     page = capsys.readouterr().out
     assert code == 0, page
-    assert " 0 SKIP" in page, page
+    assert f" {len(NEED_DATA_ENDPOINTS)} SKIP" in page, page
     assert "transferred to 127.0.0.1:" in page, page
     assert main(["raft", "check", urls[0], "--change"]) == 4
     assert "several members share the address 127.0.0.1" in capsys.readouterr().out

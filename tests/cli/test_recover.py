@@ -7,6 +7,7 @@ error, 2 is bad usage, and 4 is a refusal.
 from __future__ import annotations
 
 import contextlib
+import hashlib
 import io
 import json
 import sys
@@ -41,6 +42,7 @@ HANDLERS = {
     "sample-save-snapshot": save_snapshot.handler,
 }
 CONTEXT = SimpleNamespace(get_remaining_time_in_millis=lambda: 90_000)
+SNAPSHOT = b"data" + hashlib.sha256(b"data").digest()
 
 
 class FakeLambda:
@@ -126,7 +128,7 @@ def test_recover_restores_a_snapshot_if_every_voter_is_lost(
     world.sleep(20)
     assert main(["recover"]) == 4
     assert "restore from a snapshot" in capsys.readouterr().out
-    snapshots = MemorySnapshots({"s3://kept/one.db": b"data"})
+    snapshots = MemorySnapshots({"s3://kept/one.db": SNAPSHOT})
     bucket = "quorumshift.adapters.aws.snapshot_bucket.SnapshotBucket"
     monkeypatch.setattr(bucket, lambda _client, name: {"kept": snapshots}[name])
     monkeypatch.setenv("QUORUMSHIFT_SNAPSHOTS", "kept")
@@ -173,7 +175,7 @@ def test_recover_warns_of_a_snapshot_taken_after_data_loss_and_accepts_an_older_
     """``--snapshot`` is rejected for as long as a voter still has its data."""
     good = "s3://kept/daily/1/1.db"
     # Each folder is a series of snapshots, and a new series may follow a data loss.
-    kept.saved |= {good: b"data", "s3://kept/daily/2/2.db": b"none"}
+    kept.saved |= {good: SNAPSHOT, "s3://kept/daily/2/2.db": b"none"}
     monkeypatch.setattr(
         "quorumshift.report.read.snapshots.fetch_snapshots", lambda _: kept.newest_first()
     )

@@ -29,7 +29,7 @@ CDK_OPTIONS = {
 """The CDK CLI's commands and options that the manual uses. The CLI itself comes from npm."""
 UNCHECKED_PROGRAMS = {
     *(".", "cd", "curl", "cut", "date", "docker", "export", "git", "gh", "jobs", "jq", "kill"),
-    *("done", "for", "while", "./node", "go"),
+    *("done", "for", "while", "./node", "./target/debug/kv", "go"),
     *("mkdir", "openssl", "pip", "pipx", "printenv", "printf", "python3", "pytest", "uv", "vault"),
 }
 """Programs whose arguments aren't checked. tests/wheels/test_readme.py runs the README's uses."""

@@ -17,7 +17,10 @@ from tests.docs.programs import find_usage_error
 pytestmark = pytest.mark.extended
 
 ALL_BLOCKS = list(iter_code_blocks())
-LANGUAGES = {"console", "hcl", "sh", "text", "toml", "python", "yaml", "json", "mermaid"}
+LANGUAGES = {
+    *("console", "hcl", "sh", "text", "toml", "python", "yaml", "json", "mermaid"),
+    *("go", "rust"),
+}
 """The allowed language tags. Some kinds of block are checked elsewhere:
 
 - ``console``: in test_output.py.

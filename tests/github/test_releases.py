@@ -334,7 +334,7 @@ def test_stacks_that_reject_a_key_block_a_new_version_but_not_a_rollback(pipelin
 def test_every_printed_command_names_the_service(pipeline):
     step = pipeline.step(1, image=pipeline.push(crashes=True))
     text = step.log + step.summary.replace("\\", "")
-    commands = re.findall(r"(?:`|\| next \| )quorumshift ([^`|]+)", text)
+    commands = re.findall(r"(?:`|\| next \| |Next: )quorumshift ([^`|\n]+)", text)
     assert len(commands) > 1
     for words in map(shlex.split, commands):
         options = build_parser(words[0]).parse_args(words)

@@ -346,7 +346,8 @@ def test_each_alarm_has_the_same_ok_actions_as_alarm_actions():
 def test_existing_sns_topic_gets_all_notifications_and_is_not_modified():
     template = load_guard_template(TEAM_TOPIC)
     arn = "arn:aws:sns:us-east-1:123456789012:platform-alerts"  # the topic in TEAM_TOPIC
-    assert not {one["Type"].split("::")[1] for one in template.resources.values()} & {"SNS", "KMS"}
+    assert "SNS" not in {one["Type"].split("::")[1] for one in template.resources.values()}
+    assert all(name.startswith("SnapshotBucketKey") for name in template.of("AWS::KMS::Key"))
     alarms = template.of("AWS::CloudWatch::Alarm").values()
     assert {template.text(alarm["AlarmActions"][0]) for alarm in alarms} == {arn}
     assert arn in render_compact_json(
@@ -374,5 +375,6 @@ def test_the_teams_own_alarms_notify_the_topic():
     assert "`quorumshift logs --name nine --region us-east-1`" in template.text(
         target["InputTransformer"]["InputTemplate"]
     )
-    for kind in ("AWS::SNS::TopicPolicy", "AWS::KMS::Key"):
-        assert "events.amazonaws.com" in json.dumps(template.one(kind))
+    key = template.target(template.one("AWS::SNS::Topic")["KmsMasterKeyId"])
+    for policy in (template.one("AWS::SNS::TopicPolicy"), template.resources[key]):
+        assert "events.amazonaws.com" in json.dumps(policy)

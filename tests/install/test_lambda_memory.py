@@ -54,7 +54,7 @@ def test_a_guards_upgrade_warns_until_the_advice_is_followed(monkeypatch, tmp_pa
     )
     monkeypatch.setattr(installer.Installer, "synthesize", lambda *_: (0, [stack]))
     monkeypatch.setattr(installer.PackageBucket, "list_keys", lambda _: set())
-    monkeypatch.setattr(guard, "_grant_key_to_creator", lambda _, stacks, __: stacks)
+    monkeypatch.setattr(guard, "_grant_keys_to_creator", lambda _, stack: stack)
     monkeypatch.setattr(Stacks, "prepared", lambda *_: nullcontext(Prepared(stack, ())))
 
     def preview():

@@ -33,7 +33,8 @@ MAX_ENVIRONMENT_BYTES = 4096
 def test_only_functions_that_run_custom_checks_may_invoke_the_check_functions(
     engine: Mapping[str, Any], between_steps: str
 ) -> None:
-    """``between_steps`` is the function that runs the checks at each step of the traffic shift."""
+    """``between_steps`` is the function that runs the checks at each step of the traffic shift.
+    With either engine, ``PollDeployment`` runs them once the new version leads."""
     template = Template(merge_stacks(synthesized(ETCD, {**engine, **CUSTOM_ALARMS_AND_CHECKS})))
     may = {
         state
@@ -43,7 +44,7 @@ def test_only_functions_that_run_custom_checks_may_invoke_the_check_functions(
         )
         >= CHECK_FUNCTION_ARNS
     }
-    assert may == {"AfterAllowTestTraffic", between_steps}
+    assert may == {"AfterAllowTestTraffic", between_steps, "PollDeployment"}
     logs = template.granted(get_function_role(template, between_steps))["logs:PutLogEvents"]
     assert any("/quorumshift/sample/evidence" in log for log in logs)
     poll = template.granted(get_function_role(template, "PollDeployment"))
