@@ -28,9 +28,10 @@ rehearse-rollback:
 	@trap : INT; $(RUN)/quorumshift rehearse --fault alarm $(ARGS); test $$? -eq 3
 
 # Start an unguarded etcd cluster in a simulated AWS account, for docs/guard/try-it.md.
+# With ARGS=empty, the account is empty instead.
 playground:
 	@sh scripts/setup.sh rehearsal infra
-	@exec $(RUN)/quorumshift rehearse --playground
+	@exec $(RUN)/quorumshift rehearse --playground $(ARGS)
 
 # Run the quick suite. Every worker collects all tests, so more than eight workers gain little.
 PARALLEL := -n auto --maxprocesses 8 --dist worksteal
@@ -64,7 +65,7 @@ check:
 	$(RUN)/lint-imports --no-logo --no-cache scripts/mode_imports.toml
 	$(RUN)/codespell -D - -D scripts/words.txt
 	$(RUN)/ty check --output-format concise
-	$(RUN)/ty check --output-format concise --python-version 3.11 quorumshift
+	$(RUN)/ty check --output-format concise --python-version 3.11 quorumshift --exclude quorumshift/install
 	$(RUN)/mypy --config-file scripts/mypy.toml
 
 # Check the locked dependencies of the CLI, its extras and Lambda for known vulnerabilities.

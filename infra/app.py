@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import argparse
+import functools
 import json
 import os
 import sys
@@ -50,6 +51,11 @@ def main(arguments: Sequence[str] | None = None) -> None:
         help="a folder that contains python/, used instead of the libraries in libraries.txt",
     )
     parser.add_argument("--format", choices=("cdk", "terraform"), default="cdk")
+    parser.add_argument(
+        "--first-image",
+        action="store_true",
+        help="add the stack with which `quorumshift install` builds the first image",
+    )
     options = parser.parse_args(arguments)
     output = Path(options.output)
     is_terraform = options.format == "terraform"
@@ -65,7 +71,9 @@ def main(arguments: Sequence[str] | None = None) -> None:
         raise SystemExit(2) from None
     use_bundled_node()
     disable_cache_unless_private()
-    from .stacks import synthesize  # takes seconds, so the arguments are checked first
+    # These imports take seconds, so the arguments are checked first.
+    from .first_image import add_first_image_stack
+    from .stacks import synthesize
 
     try:
         configurations = [configuration for _, configuration in loaded_files]
@@ -73,6 +81,9 @@ def main(arguments: Sequence[str] | None = None) -> None:
             with tempfile.TemporaryDirectory(prefix="quorumshift-assembly-") as folder:
                 assembly = synthesize(configurations, Path(folder), layer=options.libraries)
                 terraform.write_module(assembly, output)
+        elif options.first_image:
+            prepare = functools.partial(add_first_image_stack, configuration=configurations[0])
+            synthesize(configurations, output, layer=options.libraries, prepare=prepare)
         else:
             synthesize(configurations, output, layer=options.libraries)
     except libraries.CannotBuild as error:

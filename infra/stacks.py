@@ -15,7 +15,6 @@ from functools import cached_property
 from pathlib import Path
 
 from aws_cdk import Annotations, App, CfnOutput, Environment, Stack
-from aws_cdk import aws_iam as iam
 from constructs import Construct
 
 from quorumshift import bundle
@@ -27,6 +26,7 @@ from .environment_check import add_environment_check
 from .network import NetworkStack, is_needed
 from .packaging import libraries, packages
 from .packaging.packages import Artifacts
+from .permissions.roles import apply_boundary
 from .resources import NetworkResources, ServiceResources
 from .service.stack import ServiceStack
 from .update_check import UpdateCheck
@@ -89,9 +89,7 @@ def add_stacks(
             "@aws-cdk/core:crossStackReferencesDefaultStrong",
             "exports prevent the deletion of resources that another stack uses",
         )
-        if boundary := configuration.environment.permissions_boundary:
-            policy = iam.ManagedPolicy.from_managed_policy_name(stack, "Boundary", boundary)
-            iam.PermissionsBoundary.of(stack).apply(policy)
+        apply_boundary(stack, configuration.environment.permissions_boundary)
     return Stacks(network_stack, service_stack, deployment)
 
 

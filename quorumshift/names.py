@@ -130,6 +130,11 @@ class Names:
         return f"{self.root}-build"
 
     @property
+    def first_image(self) -> str:
+        """The name of the temporary stack and CodeBuild project that build the first image."""
+        return f"{self.root}-first-image"
+
+    @property
     def build_log_group(self) -> str:
         """The name of the CodeBuild project's log group."""
         return f"/aws/codebuild/{self.project}"

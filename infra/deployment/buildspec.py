@@ -14,6 +14,7 @@ import base64
 import hashlib
 import json
 import posixpath
+import shlex
 from collections.abc import Sequence
 from typing import Any
 
@@ -31,6 +32,20 @@ _IMAGE_EXISTS = f"{_PRINT_DIGEST} >/dev/null 2>&1"
 _LOG_IN_TO_ECR = (
     'aws ecr get-login-password | docker login --username AWS --password-stdin "$REGISTRY"'
 )
+_LOG_IN_TO_ECR_PUBLIC = (
+    "aws ecr-public get-login-password --region us-east-1"
+    " | docker login --username AWS --password-stdin public.ecr.aws"
+    ' || echo "Could not log in to ECR Public, so this build pulls from it anonymously"'
+)
+"""ECR Public allows one anonymous pull a second, and ten after a login (its service quotas)."""
+_DOCKER_BUILD = (
+    'log=$(mktemp); for pause in 0 5 20 60; do sleep "$pause"; { echo "$OPTIONS" | base64 -d'
+    ' | xargs -0 docker build --tag "$IMAGE" 2>&1 && touch "$log.ok"; } | tee "$log";'
+    ' [ -e "$log.ok" ] && exit 0;'
+    ' grep -Eqi "toomanyrequests|429 Too Many Requests" "$log" || break; done; exit 1'
+)
+"""A script that builds the image, and tries again if a registry throttled a base image. A file
+records its success, because ``tee`` hides the exit code."""
 _LOG_IN_TO_DOCKER_HUB = (
     'printf %s "$DOCKER_HUB_PASSWORD"'
     ' | docker login --username="$DOCKER_HUB_USERNAME" --password-stdin'
@@ -38,11 +53,16 @@ _LOG_IN_TO_DOCKER_HUB = (
 
 
 def make_buildspec(
-    build: Build, architecture: str, allowed_repositories: Sequence[str] = ()
+    build: Build,
+    architecture: str,
+    allowed_repositories: Sequence[str] = (),
+    *,
+    is_first: bool = False,
 ) -> dict[str, Any]:
     """Return the buildspec. The project must set ``REGISTRY`` and ``REPOSITORY``.
 
     ``allowed_repositories`` is ``images.allow``, from which the Dockerfile may pull base images.
+    With ``is_first``, it builds the archive at the S3 URL in ``SOURCE``, and tags it ``TAG``.
     """
     options = _list_docker_options(build)
     settings = json.dumps([architecture, build.submodules, options])
@@ -53,9 +73,15 @@ def make_buildspec(
     if _prefers_commit_tag(build):
         # Add the fingerprint only if an image with other settings already has the plain tag.
         choose_tag = f"if {_IMAGE_EXISTS} && ! {image_matches}; then {choose_tag}; fi"
+    prepare = [
+        'export IMAGE="$REGISTRY/$REPOSITORY:$CODEBUILD_RESOLVED_SOURCE_VERSION"',
+        choose_tag,
+    ]
+    if is_first:
+        prepare = ['aws s3 cp "$SOURCE" - | tar -xz', 'export IMAGE="$REGISTRY/$REPOSITORY:$TAG"']
 
     environment: dict[str, Any] = {"exported-variables": ["IMAGE", "IMAGE_DIGEST"]}
-    logins = [_LOG_IN_TO_ECR, *_list_base_image_logins(allowed_repositories)]
+    logins = [_LOG_IN_TO_ECR, _LOG_IN_TO_ECR_PUBLIC, *_list_base_image_logins(allowed_repositories)]
     if build.docker_hub_secret:
         logins.append(_LOG_IN_TO_DOCKER_HUB)
         environment["secrets-manager"] = {
@@ -65,14 +91,14 @@ def make_buildspec(
     phases = {
         "pre_build": [
             *logins,
-            'export IMAGE="$REGISTRY/$REPOSITORY:$CODEBUILD_RESOLVED_SOURCE_VERSION"',
-            choose_tag,
+            *prepare,
             f'if {_IMAGE_EXISTS}; then export REUSE=true; echo "$IMAGE was built before";'
             " else export REUSE=false; fi",
             f"export OPTIONS={_encode_arguments([f'--label={_LABEL}={fingerprint}', *options])}",
+            f"export DOCKER_BUILD={shlex.quote(_DOCKER_BUILD)}",
         ],
         "build": [
-            '$REUSE || echo "$OPTIONS" | base64 -d | xargs -0 docker build --tag "$IMAGE"',
+            '$REUSE || sh -c "$DOCKER_BUILD"',
             # If two builds run at once, the repository accepts only the first push.
             f'$REUSE || docker push "$IMAGE" || {image_matches}',
         ],

@@ -151,7 +151,8 @@ COMMANDS: Mapping[tuple[str, ...], CallerPermissions] = {
         "CreateStack CreateChangeSet DescribeChangeSet ExecuteChangeSet DeleteChangeSet "
         "DeleteStack UpdateTerminationProtection GetTemplate s3:CreateBucket PutBucketTagging "
         "ListBucket PutObject GetObject DeleteObject DeleteBucket logs:DescribeLogGroups "
-        "cloudwatch:GetDashboard ec2:DescribeNetworkInterfaces",
+        "cloudwatch:GetDashboard ec2:DescribeNetworkInterfaces ecr:CreateRepository TagResource "
+        "iam:CreateOpenIDConnectProvider",
         ("doctor", "unlock"),
         "The Lambda packages are uploaded to the `<name>-guard-<account>-<region>` bucket. "
         "CloudFormation creates the resources with your credentials, unless you set "
@@ -163,7 +164,8 @@ COMMANDS: Mapping[tuple[str, ...], CallerPermissions] = {
         "role, `iam:CreateServiceLinkedRole`, `lambda:InvokeFunction`, `PutFunctionConcurrency` "
         "and `DeleteFunctionConcurrency`, `cloudwatch:DisableAlarmActions` and "
         "`EnableAlarmActions`, `states:StopExecution`, `logs:DeleteLogGroup`, "
-        "`logs:GetLogEvents`, `secretsmanager:DeleteSecret`, "
+        "`logs:GetLogEvents`, `secretsmanager:DeleteSecret`, `codebuild:StartBuild`, "
+        "`BatchGetBuilds`, `ListBuildsForProject` and `StopBuild`, "
         "`elasticloadbalancing:DescribeLoadBalancerAttributes` and `ModifyLoadBalancerAttributes`, "
         "and permission to update an adopted service and its auto scaling. We haven't tested a "
         "restricted policy for blue/green.",

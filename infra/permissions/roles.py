@@ -86,6 +86,13 @@ def role_of(
     return role.without_policy_updates()
 
 
+def apply_boundary(stack: Stack, boundary: str) -> None:
+    """Give all the stack's roles the permissions boundary with this name, if there is one."""
+    if boundary:
+        policy = iam.ManagedPolicy.from_managed_policy_name(stack, "Boundary", boundary)
+        iam.PermissionsBoundary.of(stack).apply(policy)
+
+
 def narrow(role: iam.IRole, service: str) -> None:
     """Add the source conditions to a role that the CDK creates. It keeps its logical id: with
     another id, CloudFormation would replace the role, and running tasks would lose theirs."""

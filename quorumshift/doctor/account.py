@@ -17,9 +17,11 @@ stack doesn't exist yet. ``checks.require_value`` returns a result's value, or e
 from __future__ import annotations
 
 from collections.abc import Mapping
+from typing import Any
 
 from quorumshift.adapters.aws.client import ORGANIZATION_ADVICE, SERVICE_CONTROL_POLICY
 from quorumshift.doctor.checks import (
+    CREATED_BY_INSTALL,
     NOT_CREATED,
     Checklist,
     PendingStacks,
@@ -39,7 +41,9 @@ from quorumshift.domain.request.safeguards import UPDATE_STACKS
 BOOTSTRAP_PARAMETER = "/cdk-bootstrap/hnb659fds/version"
 """The parameter with the version of the CDK's bootstrap stack (AWS CDK,
 ``DefaultStackSynthesizer``)."""
-_GITHUB_PROVIDER_SUFFIX = "oidc-provider/token.actions.githubusercontent.com"
+GITHUB_URL = "https://token.actions.githubusercontent.com"
+GITHUB_AUDIENCE = "sts.amazonaws.com"
+_GITHUB_PROVIDER_SUFFIX = GITHUB_URL.replace("https://", "oidc-provider/")
 _VCPU_QUOTA_CODES = {"FARGATE": "L-3032A538", "FARGATE_SPOT": "L-36FBB829"}
 """The quota that limits each capacity provider's running vCPUs (Amazon ECS Developer Guide, "AWS
 Fargate service quotas")."""
@@ -62,7 +66,12 @@ def read_github(aws: Aws) -> str | None:
     """Read the ARN of GitHub's identity provider, if the configuration needs it."""
     if not aws.expected.configuration.github.repository:
         return None
-    providers = aws("iam").list_open_id_connect_providers()["OpenIDConnectProviderList"]
+    return find_github_provider(aws("iam"))
+
+
+def find_github_provider(iam: Any) -> str | None:
+    """Return the ARN of the account's identity provider for GitHub Actions, if it has one."""
+    providers = iam.list_open_id_connect_providers()["OpenIDConnectProviderList"]
     return next(
         (
             str(provider["Arn"])
@@ -137,7 +146,9 @@ def check_configuration(
 
 
 @check("account")
-def check_account(checks: Checklist, expected: Expected, facts: Facts, _: PendingStacks) -> None:
+def check_account(
+    checks: Checklist, expected: Expected, facts: Facts, pending: PendingStacks
+) -> None:
     """Check the caller's identity, the region, the CDK's bootstrap stack and GitHub's identity
     provider."""
     identity = facts[read_identity].value
@@ -168,13 +179,12 @@ def check_account(checks: Checklist, expected: Expected, facts: Facts, _: Pendin
     if repository := expected.configuration.github.repository:
         name = "GitHub's identity provider"
         fix = (
-            "aws iam create-open-id-connect-provider --url "
-            "https://token.actions.githubusercontent.com --client-id-list sts.amazonaws.com"
+            f"aws iam create-open-id-connect-provider --url {GITHUB_URL} --client-id-list "
+            f"{GITHUB_AUDIENCE}"
         )
-        if (
-            checks.require_value(facts[read_github], name, "not registered with IAM", fix)
-            is not None
-        ):
+        is_new = pending.deployment or expected.why_new(lambda config: config.github.repository)
+        missing, deferred = "not registered with IAM", CREATED_BY_INSTALL if is_new else ""
+        if checks.require_value(facts[read_github], name, missing, fix, deferred) is not None:
             checks.ok(name, f"registered, so workflows in {repository} can deploy")
 
 

@@ -33,6 +33,7 @@ REDEPLOY_OWN_APP = "redeploy the stack with `cdk deploy`"
 
 NOT_INSTALLED = "not installed yet: run `quorumshift install`"
 NOT_CREATED = "not created yet: the next stack update adds the missing resources"
+CREATED_BY_INSTALL = "not created yet: `quorumshift install` creates it, but `cdk deploy` doesn't"
 DEFERRED_REASONS = (NOT_YET, NOT_INSTALLED, NOT_CREATED)
 """The reasons for a SKIP that only waits for a stack to be created or updated."""
 NOT_APPLICABLE = "not applicable: "

@@ -16,6 +16,7 @@ from quorumshift.adapters.aws.account import Account
 from quorumshift.adapters.aws.functions import ObserveFunction
 from quorumshift.doctor import (
     account,
+    build_quota,
     clients,
     deletions,
     deployment,
@@ -51,6 +52,7 @@ T = TypeVar("T")
 
 SUBJECTS = (
     *(account, keys, vpc, network, clients, service, deployment, roles, role_quota, images),
+    build_quota,
     *(notifications, raft, formation, launcher, warnings, deletions),
 )
 GROUPS = (

@@ -21,24 +21,27 @@ setting.
 from __future__ import annotations
 
 import contextlib
-import shlex
 from dataclasses import dataclass
 from pathlib import Path
 
 from quorumshift import registry
-from quorumshift.adapters.aws.account import cli_options
 from quorumshift.adapters.aws.ecs.architecture import read_architecture
-from quorumshift.config.inheritance import find_folder_with
 from quorumshift.config.keys import ARM64, X86_64
-from quorumshift.doctor.checks import Checklist, PendingStacks, Unknown, because, check
+from quorumshift.doctor.checks import (
+    CREATED_BY_INSTALL,
+    Checklist,
+    PendingStacks,
+    Unknown,
+    because,
+    check,
+)
 from quorumshift.doctor.expected import Expected
-from quorumshift.doctor.queries import Aws, Facts, query, read_identity
+from quorumshift.doctor.queries import Aws, Facts, query
 from quorumshift.doctor.resource_types import PROJECT, describe_resource
 from quorumshift.doctor.service import Definition, read_definition, read_service
 from quorumshift.domain.deployment.appspec import ON_DEMAND, SPOT
 from quorumshift.domain.errors import InvalidConfiguration, InvalidRequest
 from quorumshift.domain.request.images import (
-    EcrRegistry,
     digest_of,
     is_allowed,
     is_archived,
@@ -50,6 +53,7 @@ from quorumshift.domain.request.images import (
     repository_of,
     with_default_tag,
 )
+from quorumshift.install.build_files import find_build_root
 
 _NO_REPOSITORY = "RepositoryNotFoundException"
 _LIVE_IMAGE_CHECK = "image that serves"
@@ -150,7 +154,9 @@ def read_project(aws: Aws) -> Project | None:
 
 
 @check("images")
-def check_images(checks: Checklist, expected: Expected, facts: Facts, _: PendingStacks) -> None:
+def check_images(
+    checks: Checklist, expected: Expected, facts: Facts, pending: PendingStacks
+) -> None:
     """Check that the service's ECR repository exists and has immutable tags, and that the first and
     live images are available.
 
@@ -184,14 +190,19 @@ def check_images(checks: Checklist, expected: Expected, facts: Facts, _: Pending
             return
     is_new_service = not expected.adopt.service and facts[read_service].value is None
     if facts[read_repository].absent and is_new_service:
-        commands = _list_push_commands(expected, facts)
-        fix = "create the repository and push the first image"
-        checks.fail("repository", f"ECR repository {name} not found", fix, (commands, ()))
-        own_repository = None
-    else:
-        own_repository = checks.require_value(
-            facts[read_repository], "repository", f"ECR repository {name} not found", fix
-        )
+        checks.skip(CREATED_BY_INSTALL, "repository", "tags")
+        _check_can_build_first_image(checks, expected, f"create the repository with `{fix}`, and ")
+        return
+    is_new_build = expected.configuration.build.repository and (
+        pending.deployment or expected.why_new(lambda config: config.build.repository)
+    )
+    own_repository = checks.require_value(
+        facts[read_repository],
+        "repository",
+        f"ECR repository {name} not found",
+        fix,
+        CREATED_BY_INSTALL if is_new_build else "",
+    )
     if own_repository is None:
         reason = because("the ECR repository is missing or unreadable")
         checks.skip(reason, "tags", "first image", _LIVE_IMAGE_CHECK, _ALLOWED_IMAGE_CHECK)
@@ -205,9 +216,7 @@ def check_images(checks: Checklist, expected: Expected, facts: Facts, _: Pending
         )
         checks.not_applicable(reason, "first image")
     elif facts[read_first_image].absent:
-        fix = f"push {own_repository.uri}:{tag}, or correct service.image_tag"
-        commands = _list_push_commands(expected, facts)
-        checks.fail("first image", f"image tag {tag} not found", fix, (commands, ()))
+        _check_can_build_first_image(checks, expected)
     elif digest := facts[read_first_image].value:
         checks.ok("first image", f"{tag} is {digest}")
     else:
@@ -215,31 +224,24 @@ def check_images(checks: Checklist, expected: Expected, facts: Facts, _: Pending
     _check_live_image(checks, expected, facts, own_repository.uri)
 
 
-def _list_push_commands(expected: Expected, facts: Facts) -> tuple[str, ...]:
-    """Return the commands that push the first image, and create its repository if necessary."""
-    identity = facts[read_identity].required
-    name = expected.names.repository
-    host = EcrRegistry(identity.account, identity.region).host
-    options = shlex.join(cli_options(identity.region, expected.profile))
-    image = f"{host}/{name}:{expected.service.image_tag}"
-    platform = "linux/arm64" if expected.service.architecture == ARM64 else "linux/amd64"
-    folder = shlex.quote(str(_find_build_folder(Path(expected.file))))
-    create = f"aws ecr create-repository --repository-name {name} --image-tag-mutability IMMUTABLE"
-    push = (
-        f"aws ecr get-login-password {options} | "
-        f"docker login --username AWS --password-stdin {host}",
-        f"docker build --platform {platform} -t {image} {folder}",
-        f"docker push {image}",
+def _check_can_build_first_image(
+    checks: Checklist, expected: Expected, before_pushing: str = ""
+) -> None:
+    """Check that there's a Dockerfile from which ``install`` can build the missing first image."""
+    build, file = expected.configuration.build, Path(expected.file)
+    dockerfile = Path(build.dockerfile)
+    with contextlib.suppress(InvalidConfiguration):  # the configuration came from a stack
+        dockerfile = find_build_root(file, build) / dockerfile
+    if dockerfile.is_file():
+        checks.skip(CREATED_BY_INSTALL, "first image")
+        return
+    image = f"{expected.names.repository}:{expected.service.image_tag}"
+    checks.fail(
+        "first image",
+        f"ECR has no image {image}, and there's no {dockerfile} to build it from",
+        f"add that file, or set build.dockerfile. To use an image of your own, {before_pushing}"
+        f"push it as {image}",
     )
-    return (f"{create} {options}", *push) if facts[read_repository].absent else push
-
-
-def _find_build_folder(file: Path) -> Path:
-    """Return the folder that probably has the Dockerfile, which may be beside the base file."""
-    try:
-        return find_folder_with("Dockerfile", file)
-    except InvalidConfiguration:  # the configuration came from a stack
-        return file.parent
 
 
 def _check_tag_immutability(

@@ -19,6 +19,8 @@ Json = dict[str, Any]
 
 BUCKET = "AssetBucket"
 """The parameter that names the bucket with the packages."""
+FIRST_IMAGE_SOURCE = "first-image.tar.gz"
+"""The object in that bucket from which the first image is built."""
 
 
 @dataclass(frozen=True, slots=True)

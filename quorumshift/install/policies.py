@@ -178,6 +178,12 @@ class Policies:
             yield from self._allow_managing_stack()
         yield from self._allow_upload_key("kms:GenerateDataKey Decrypt")
         yield allow("cloudformation:*", self._stack_arns)
+        if self.configuration.build.repository:
+            repository = arns.build("ecr", "repository/{}", self._names.repository)
+            yield allow("ecr:CreateRepository TagResource", repository)
+        if self.configuration.github.repository:
+            provider = arns.build("iam", "oidc-provider/{}", "token.actions.githubusercontent.com")
+            yield allow("iam:CreateOpenIDConnectProvider", provider)
         yield allow(
             "s3:CreateBucket PutBucketTagging ListBucket PutObject GetObject DeleteObject "
             "DeleteBucket",

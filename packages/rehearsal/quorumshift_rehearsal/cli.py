@@ -79,9 +79,12 @@ def add_to(parser: Any) -> None:
     )
     parser.add_argument(
         "--playground",
-        action="store_true",
-        help="start a simulated AWS account with an unguarded etcd cluster instead of deploying, "
-        "and print the shell command that connects your terminal to it; runs until Ctrl-C",
+        nargs="?",
+        const="etcd",
+        choices=("etcd", "empty"),
+        help="start a simulated AWS account instead of deploying, and print the shell command that "
+        "connects your terminal to it; runs until Ctrl-C. It has an unguarded etcd cluster, unless "
+        "you choose empty, in which you can try `init` and `install`",
     )
     add_web(parser)
     parser.add_argument(
@@ -146,23 +149,28 @@ def run(options: argparse.Namespace) -> int:
 
 
 def _run_playground(options: argparse.Namespace) -> int:
-    """Run ``--playground``, unless an option other than ``--debug`` differs from its default."""
+    """Run ``--playground``, unless an option that it would ignore differs from its default."""
     from quorumshift.cli.main import REHEARSE, build_parser
 
-    allowed_options = vars(build_parser(REHEARSE).parse_args([REHEARSE, "--playground"])) | {
-        "debug": options.debug
-    }
+    is_empty = options.playground == "empty"
+    used = ("playground", "debug", "own_command") if is_empty else ("playground", "debug")
+    allowed_options = vars(build_parser(REHEARSE).parse_args([REHEARSE]))
+    allowed_options |= {name: getattr(options, name) for name in used}
     if any(getattr(options, name) != value for name, value in allowed_options.items()):
         return report_exit(
             "rehearse",
-            "--playground can't be combined with any option except --debug",
+            "--playground can't be combined with any option except --debug, or --command for an "
+            "empty account",
             ExitCode.USAGE,
         )
 
     def play() -> int:
         from quorumshift_rehearsal import playground
 
-        playground.play(tell, print_result)
+        if is_empty:
+            playground.play_empty(tell, print_result, options.own_command)
+        else:
+            playground.play(tell, print_result)
         return ExitCode.OK
 
     return run_reporting_errors(play, options.debug)

@@ -1,4 +1,5 @@
-"""``rehearse --playground``: an embedded account with a running etcd cluster, and no guard."""
+"""``rehearse --playground``: a simulated account that is empty, or has an unguarded etcd
+cluster."""
 
 from __future__ import annotations
 
@@ -9,14 +10,19 @@ import select
 import shlex
 import sys
 import urllib.request
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
+from pathlib import Path
+from typing import Any
 
 from awsstage.core.world import Event
 from awsstage.stage import Stage
+from quorumshift.names import Names
 from quorumshift.report.wrapping import format_log_line
 from quorumshift_rehearsal.folder import create_locked_folder
 from quorumshift_rehearsal.prerequisites import check_first_tasks
+from quorumshift_rehearsal.programs.choice import resolve_command
 from quorumshift_rehearsal.programs.images import push_command, push_stock_etcd
+from quorumshift_rehearsal.programs.stand_in_build import StandInBuilder
 from quorumshift_rehearsal.rolling.services import NodeServices, create_network
 from quorumshift_rehearsal.run import BOOT_SECONDS, Interrupted
 from quorumshift_rehearsal.service.node import CLIENT_PORT
@@ -39,15 +45,58 @@ def play(tell: Callable[[str], None], put: Callable[[str], None]) -> None:
         tell(f"starting etcd in the ECS cluster {CLUSTER} (services {', '.join(NODES)})")
         start_cluster(stage)
         tell("The nodes run image tag v1. You can deploy v2 (healthy) or bad (crashes).")
-        tell("Run this in every terminal that you use, or your commands will go to real AWS:")
-        put(shlex.join(["export", *(f"{name}={value}" for name, value in stage.variables.items())]))
+        _show_connection(stage, tell, put)
         tell("Press Enter to redeploy all three services at once, or Ctrl-C to quit.")
-        tell(f"Task events and notifications appear below. Logs: {folder}")
-        stage.listen(lambda event: tell(event_text(event)) if event.kind in _SHOWN else None)
-        with contextlib.suppress(KeyboardInterrupt, Interrupted):
-            while not stage.world.stopping.wait(0.1):  # a signal does not end a longer wait
-                if _has_pressed_enter():
-                    deploy_all_at_once(stage)
+        _stay_up(stage, tell, on_enter=deploy_all_at_once)
+
+
+def play_empty(
+    tell: Callable[[str], None], put: Callable[[str], None], command: Sequence[str]
+) -> None:
+    """Like ``play``, with an empty account. The images that it builds run ``command``, if any."""
+    program = resolve_command(command, Path.cwd()) if command else ()
+    folder, lock = create_locked_folder()
+    with lock, Stage(folder, SPEED) as stage:
+        stage.ecs.stage_variables = False  # a task gets what AWS would give it
+        builder = StandInBuilder(stage.world, program)
+
+        def build(project: dict[str, Any], commit: str) -> str:
+            if not commit:  # a new service, whose schedules would fire too often at this speed
+                names = Names(project["name"].removesuffix("-first-image"))
+                stage.aws.schedules.hold(names.canary)
+                stage.aws.schedules.hold(names.pings)
+                stage.aws.schedules.keep_real_pace(names.backup)
+            return builder(project, commit)
+
+        stage.aws.builds.builder = build
+        stand_in = shlex.join(program) or "a sample Raft service (choose yours with --command)"
+        tell(
+            "This simulated AWS account is empty. Its CodeBuild doesn't run Docker: an image of "
+            f"the etcd starter runs this machine's etcd, and any other image runs {stand_in}."
+        )
+        _show_connection(stage, tell, put)
+        tell(
+            "Then run `quorumshift init` and `quorumshift install` in a folder with a Dockerfile, "
+            "or add `--server etcd` to `init`. After that, you can deploy the image tags v2 "
+            "(healthy) and bad (crashes). Press Ctrl-C to quit."
+        )
+        _stay_up(stage, tell)
+
+
+def _show_connection(stage: Stage, tell: Callable[[str], None], put: Callable[[str], None]) -> None:
+    tell("Run this in every terminal that you use, or your commands will go to real AWS:")
+    put(shlex.join(["export", *(f"{name}={value}" for name, value in stage.variables.items())]))
+
+
+def _stay_up(
+    stage: Stage, tell: Callable[[str], None], on_enter: Callable[[Stage], None] | None = None
+) -> None:
+    tell(f"Task events and notifications appear below. Logs: {stage.world.directory}")
+    stage.listen(lambda event: tell(event_text(event)) if event.kind in _SHOWN else None)
+    with contextlib.suppress(KeyboardInterrupt, Interrupted):
+        while not stage.world.stopping.wait(0.1):  # a signal does not end a longer wait
+            if on_enter and _has_pressed_enter():
+                on_enter(stage)
 
 
 def _has_pressed_enter() -> bool:

@@ -20,6 +20,9 @@ from quorumshift.domain.request.builds import BuildStatus
 if TYPE_CHECKING:
     from quorumshift.domain.request.request import Source
 
+RAISE_QUOTA = (
+    "request a higher quota in Service Quotas (AWS CodeBuild, concurrently running builds)"
+)
 _RUNNING = "IN_PROGRESS"
 _MARK_VARIABLE = "EXECUTION_MARK"
 """The variable of a build that names the execution that waits for it."""
@@ -56,19 +59,26 @@ class CodeBuilds:
         if CodeBuild refuses to start.
         """
         self.check_source(source)
+        # The token is valid for five minutes, which is longer than our retries.
+        return self.start_build(mark, sourceVersion=source.commit, idempotencyToken=mark)
+
+    def start_build(self, mark: str, **request: str) -> str:
+        """Call StartBuild, and return the build's ID. Raises ``BuildFailed``."""
         try:
             build = self._codebuild.start_build(
                 projectName=self._project,
-                sourceVersion=source.commit,
-                idempotencyToken=mark,  # valid for five minutes, longer than our retries
                 environmentVariablesOverride=[
                     {"name": _MARK_VARIABLE, "value": mark, "type": "PLAINTEXT"}
                 ],
+                **request,
             )
         except ClientError as error:
+            advice = "Run `quorumshift doctor` to check the build project"
+            if aws_error_code(error) == "AccountLimitExceededException":
+                advice = f"A new account may be allowed no builds, so {RAISE_QUOTA}"
             raise BuildFailed(
                 f"CodeBuild could not start {self._project}: {aws_error_message(error)} "
-                f"({aws_error_code(error)}). Run `quorumshift doctor` to check the build project"
+                f"({aws_error_code(error)}). {advice}"
             ) from error
         return str(build["build"]["id"])
 

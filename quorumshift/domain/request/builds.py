@@ -60,10 +60,17 @@ def check_image_ready(build: BuildStatus, commit: str, waited: int, deadline: in
 
 
 def _create_build_error(build: BuildStatus, reason: str) -> BuildFailed:
+    if build.phase == "DOWNLOAD_SOURCE" and "authentication required" in reason:
+        reason += ". For a private repository, set build.connection and run `quorumshift install`"
+    return BuildFailed(describe_build_failure(build, reason))
+
+
+def describe_build_failure(build: BuildStatus, reason: str) -> str:
+    """Return the reason, with the end of the build's output and the location of its log."""
     quoted = quote_lines(build.log_tail)
     output = f"Its output ends with:\n{quoted}" if quoted else ""
     where = f"at {build.log}" if build.log else "in the CodeBuild console"
-    return BuildFailed(
+    return (
         f"build {build.id} did not produce an image (phase {build.phase}): {reason.rstrip('.')}. "
         f"{output}See the build log {where}"
     )

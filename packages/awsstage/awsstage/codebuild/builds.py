@@ -1,8 +1,9 @@
 """Simulates CodeBuild: a build goes through its phases, and pushes an image tagged with its commit.
 
 There is no Docker or source repository. Instead, the caller registers each commit in
-``BuildsEngine.commits``. Whenever a build is read, it advances by the simulated time that has
-passed. moto alone would report every build as successful without building anything.
+``BuildsEngine.commits``, or sets ``BuildsEngine.builder``. Whenever a build is read, it advances
+by the simulated time that has passed. moto alone would report every build as successful without
+building anything.
 """
 
 from __future__ import annotations
@@ -17,13 +18,16 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from awsstage.core.patching import patch_moto
-from awsstage.core.unsupported import NotStaged
+from awsstage.core.unsupported import NotStaged, Refused
 from awsstage.core.world import ACCOUNT, REGION, World
 
 Push = Callable[[str], str | Future[str]]
 """Pushes a commit's image with the given tag, and returns its digest. To fail the build, it raises
 ``RuntimeError`` with the failure message. If it returns a future, the build stays in its BUILD
 phase until the future is done."""
+Builder = Callable[[dict[str, Any], str], str | Future[str]]
+"""Like :data:`Push`, but gets the project as BatchGetProjects describes it, and the commit. That is
+empty if the project has no source."""
 _PHASE_SECONDS = {
     "SUBMITTED": 0,
     "QUEUED": 1,
@@ -54,6 +58,10 @@ class CommandFailed(RuntimeError):
         self.log = log
 
 
+class _AccountLimitExceeded(Refused):
+    code = "AccountLimitExceededException"
+
+
 @dataclass(slots=True)
 class _Build:
     """The state of one build.
@@ -65,6 +73,7 @@ class _Build:
 
     id: str
     project: str
+    definition: dict[str, Any]
     source_version: str
     variables: list[dict[str, str]]
     began: float
@@ -82,7 +91,7 @@ class _Build:
         remaining = [name for name in _PHASE_SECONDS if name not in self.done]
         return remaining[0] if remaining else "COMPLETED"
 
-    def describe(self, environment: dict[str, Any]) -> dict[str, Any]:
+    def describe(self) -> dict[str, Any]:
         """Return the build in the format of BatchGetBuilds."""
         phases: list[dict[str, Any]] = [
             {"phaseType": name, "phaseStatus": "SUCCEEDED"} for name in self.done
@@ -104,7 +113,10 @@ class _Build:
             "logs": self.logs,
             "sourceVersion": self.source_version,
             **({"resolvedSourceVersion": self.commit} if self.commit else {}),
-            "environment": {**environment, "environmentVariables": self.variables},
+            "environment": {
+                **self.definition["environment"],
+                "environmentVariables": self.variables,
+            },
             "exportedEnvironmentVariables": [
                 {"name": name, "value": value} for name, value in exported.items()
             ],
@@ -113,21 +125,25 @@ class _Build:
 
 class BuildsEngine:
     """Runs simulated builds. ``commits`` maps each full commit ID to the function that pushes its
-    image."""
+    image, and ``builder`` runs every other build. ``quota`` is the account's quota of concurrent
+    builds, which only matters if it's zero."""
 
     def __init__(self, world: World) -> None:
         self.world = world
         self.commits: dict[str, Push] = {}
+        self.builder: Builder | None = None
+        self.quota = 1
         self._builds: dict[str, _Build] = {}
         self._by_token: dict[str, str] = {}
         self._lock = threading.Lock()
 
     def install(self) -> None:
-        """Replace moto's build operations, and add UpdateProject."""
+        """Replace moto's build operations, and add UpdateProject and the quota."""
         from moto.codebuild.exceptions import ResourceNotFoundException
         from moto.codebuild.models import CodeBuildBackend
         from moto.codebuild.responses import CodeBuildResponse
         from moto.core.responses import ActionResult
+        from moto.servicequotas.models import ServiceQuotasBackend
 
         engine = self
 
@@ -137,19 +153,21 @@ class BuildsEngine:
                 raise NotStaged(f"StartBuild: {', '.join(sorted(unsupported))} would be ignored")
             if request["projectName"] not in self.codebuild_backend.codebuild_projects:
                 return original_start_build(self)  # moto reports the missing project
+            if not engine.quota:  # as in awslabs/landing-zone-accelerator-on-aws, issue 1013
+                raise _AccountLimitExceeded(
+                    "Cannot have more than 0 builds in queue for the account"
+                )
             build_id = engine.start_build(request, self.codebuild_backend)
-            return ActionResult({"build": engine.describe_build(build_id, self.codebuild_backend)})
+            return ActionResult({"build": engine.describe_build(build_id)})
 
         def batch_get_builds(self: Any, ids: list[str]) -> list[dict[str, Any]]:
             return [
-                engine.describe_build(build_id, self)
-                for build_id in ids
-                if build_id in engine._builds
+                engine.describe_build(build_id) for build_id in ids if build_id in engine._builds
             ]
 
         def stop_build(self: Any, build_id: str) -> dict[str, Any]:
             engine.stop_build(build_id)
-            return engine.describe_build(build_id, self)
+            return engine.describe_build(build_id)
 
         def update_project(self: Any) -> Any:
             changes = json.loads(self.body)
@@ -159,6 +177,17 @@ class BuildsEngine:
             project.project_metadata.update(changes)
             return ActionResult({"project": project.project_metadata})
 
+        def get_service_quota(self: Any, service_code: str, quota_code: str) -> Any:
+            if service_code == "codebuild":
+                return {"QuotaCode": quota_code, "Value": float(engine.quota)}
+            return original_get_quota(self, service_code, quota_code)
+
+        original_get_quota = patch_moto(
+            ServiceQuotasBackend,
+            "get_service_quota",
+            get_service_quota,
+            "self service_code quota_code",
+        )
         setattr(CodeBuildResponse, update_project.__name__, update_project)  # moto lacks it
         original_start_build = patch_moto(CodeBuildResponse, "start_build", start_build, "self")
         patch_moto(CodeBuildBackend, "batch_get_builds", batch_get_builds, "self ids")
@@ -181,7 +210,10 @@ class BuildsEngine:
                 variables = request.get("environmentVariablesOverride") or []
                 build_id = f"{project}:{uuid.uuid4()}"
                 began = time.monotonic()
-                self._builds[build_id] = _Build(build_id, project, source, variables, began)
+                definition = dict(backend.codebuild_projects[project].project_metadata)
+                self._builds[build_id] = _Build(
+                    build_id, project, definition, source, variables, began
+                )
                 self._by_token[token] = build_id
                 backend.build_history[project].append(build_id)
             return self._by_token[token]
@@ -193,13 +225,12 @@ class BuildsEngine:
             if self._builds[build_id].status == _RUNNING:
                 self._builds[build_id].status = "STOPPED"
 
-    def describe_build(self, build_id: str, backend: Any) -> dict[str, Any]:
+    def describe_build(self, build_id: str) -> dict[str, Any]:
         """Bring a build up to date, and return it in the format of BatchGetBuilds."""
         with self._lock:
             build = self._builds[build_id]
             self._advance(build)
-            project = backend.codebuild_projects[build.project].project_metadata
-            return build.describe(project["environment"])
+            return build.describe()
 
     def _advance(self, build: _Build) -> None:
         """Finish each phase whose simulated time is up."""
@@ -215,12 +246,14 @@ class BuildsEngine:
     def _end_phase(self, build: _Build) -> None:
         """Do the current phase's work and record its result, unless the push is still running."""
         try:
-            if build.phase == "DOWNLOAD_SOURCE":
+            if (
+                build.phase == "DOWNLOAD_SOURCE"
+                and build.definition["source"]["type"] != "NO_SOURCE"
+            ):
                 build.commit = self._resolve_commit(build.source_version)
             if build.phase == "BUILD":
                 if not build.push:
-                    push_image = self.commits[build.commit]
-                    build.push = push_image(build.commit)
+                    build.push = self._start_push(build)
                 push = build.push
                 if not isinstance(push, str) and not push.done():
                     return
@@ -235,6 +268,13 @@ class BuildsEngine:
         if len(build.done) == len(_PHASE_SECONDS):
             build.status = "SUCCEEDED"
 
+    def _start_push(self, build: _Build) -> str | Future[str]:
+        if push_image := self.commits.get(build.commit):
+            return push_image(build.commit)
+        if self.builder is None:
+            raise RuntimeError("the simulated CodeBuild has no builder for this project")
+        return self.builder(build.definition, build.commit)
+
     def _write_log(self, build: _Build, log: str) -> None:
         group = f"/aws/codebuild/{build.project}"
         stream = build.id.partition(":")[2]
@@ -247,6 +287,8 @@ class BuildsEngine:
 
     def _resolve_commit(self, prefix: str) -> str:
         matches = [commit for commit in self.commits if prefix and commit.startswith(prefix)]
+        if self.builder and prefix and not matches:
+            return prefix.ljust(40, "0")
         if len(matches) != 1:
             raise RuntimeError(
                 f"reference not found for primary source and source version {prefix}"

@@ -31,7 +31,7 @@ from quorumshift_rehearsal.stock.base import StockServer
 
 _GENERIC_BEHAVIOURS = {"normal", "exit"}
 """The behaviours that need no sample: any program can be replaced by one that exits."""
-_CRASH_COMMAND = ("/bin/sh", "-c", "echo 'simulated crash at startup' >&2; exit 1")
+CRASH_COMMAND = ("/bin/sh", "-c", "echo 'simulated crash at startup' >&2; exit 1")
 _MEMBERSHIP_API_PORT = 8081
 
 
@@ -130,7 +130,7 @@ class Program:
             overrides |= {"raft.launcher": False, "service.health_path": "/health"}
         if raft.dialect == "etcd" and (raft.port, raft.peer_port) != (CLIENT_PORT, PEER_PORT):
             overrides |= {"raft.port": CLIENT_PORT, "raft.peer_port": PEER_PORT}
-        if raft.dialect == "http" and raft.snapshot_days:  # the samples have no /raft/snapshot
+        if raft.dialect == "http" and raft.snapshot_days:  # not every sample has snapshots
             overrides |= {"raft.snapshot_days": 0, "raft.snapshot_daily": False}
         if raft.dialect == "http" and raft.port in (CLIENT_PORT, service.port):
             overrides["raft.port"] = _MEMBERSHIP_API_PORT
@@ -159,7 +159,7 @@ class Program:
             module = self.sample.module
             return images.push(world, repository, tag, version, behaviour, module, **sample_options)
         if self.command or behaviour == "exit":
-            command = _CRASH_COMMAND if behaviour == "exit" else self.command
+            command = CRASH_COMMAND if behaviour == "exit" else self.command
             return images.push_command(world, repository, tag, version, command)
         return images.push_launcher(world, repository, tag, version, self.dockerfile)
 
@@ -195,7 +195,7 @@ def choose_program(
         command_file = Path(read_config_file(file).source.find_file("rehearsal.command").path)
         return Program(
             replace(sample, etcd=dialect == "etcd", players=0, contracts=False),
-            _resolve_command(user_command, Path.cwd() if command else command_file.parent),
+            resolve_command(user_command, Path.cwd() if command else command_file.parent),
             observed=dialect == "etcd" or (dialect == "http" and not configuration.raft.admin_api),
             requests=(write, read) if write else (f"GET {configuration.service.trial}",),
         )
@@ -219,7 +219,7 @@ def _get_cached_version(server: StockServer) -> str:
     return server.version()
 
 
-def _resolve_command(command: Sequence[str], folder: Path) -> tuple[str, ...]:
+def resolve_command(command: Sequence[str], folder: Path) -> tuple[str, ...]:
     """Make the program's path absolute, along with each argument that is a file in ``folder``,
     because a task runs in its own directory. Raises ``CannotStart`` if the program can't be
     executed."""

@@ -7,13 +7,14 @@ leader, 409 if it's rejected, and 503 if a retry may succeed.
 
 from __future__ import annotations
 
+import base64
 import json
 from typing import Any
 
-from aiohttp import web
+from aiohttp import ClientError, ClientSession, web
 
 from quorumshift.servers.etcd.launcher.client import Gateway, Invalid, Member, NoAnswer
-from quorumshift_rehearsal.service.node import PEER_PORT
+from quorumshift_rehearsal.service.node import CLIENT_PORT, PEER_PORT
 
 _STATUS_SECONDS = 0.4
 _CHANGE_SECONDS = 0.9
@@ -39,6 +40,7 @@ class MembersApi:
         app.router.add_post("/raft/members/{id}/promote", self._promote)
         app.router.add_delete("/raft/members/{id}", self._remove)
         app.router.add_post("/raft/leader", self._transfer)
+        app.router.add_get("/raft/snapshot", self._snapshot)
         self._runner = web.AppRunner(app, access_log=None, handle_signals=False)
         await self._runner.setup()
         await web.TCPSite(self._runner, self._address, self._port).start()
@@ -118,6 +120,20 @@ class MembersApi:
     async def _transfer(self, request: web.Request) -> web.Response:
         target_id = (await request.json())["id"]
         return await self._apply_change("/v3/maintenance/transfer-leadership", targetID=target_id)
+
+    async def _snapshot(self, _request: web.Request) -> web.Response:
+        """Return etcd's snapshot, which ends with its SHA-256 hash, as the API requires."""
+        url = f"http://{self._address}:{CLIENT_PORT}/v3/maintenance/snapshot"
+        try:
+            status = await self._gateway.status(self._address, _STATUS_SECONDS)
+            async with ClientSession() as session, session.post(url, json={}) as response:
+                messages = [json.loads(line) for line in (await response.read()).splitlines()]
+            pieces = [base64.b64decode(message["result"]["blob"]) for message in messages]
+        except (NoAnswer, ClientError, KeyError) as error:
+            return _error_response(503, str(error))
+        return web.Response(
+            body=b"".join(pieces), headers={"Raft-Applied-Index": str(status.applied)}
+        )
 
     async def _apply_change(self, path: str, **body: Any) -> web.Response:
         """Send a change to the local etcd, and translate the result into the API's status code."""

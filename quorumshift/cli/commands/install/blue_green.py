@@ -10,6 +10,7 @@ from __future__ import annotations
 import contextlib
 import shlex
 from collections.abc import Sequence
+from functools import cached_property
 
 from quorumshift.adapters.aws.installed_services import parse_deployment_template
 from quorumshift.adopt.cost import describe_installed_cost
@@ -22,6 +23,7 @@ from quorumshift.cli.commands.install.blue_green_state import (
     read_stacks,
 )
 from quorumshift.cli.commands.install.installer import Installer
+from quorumshift.cli.commands.install.prerequisites import Prerequisites
 from quorumshift.cli.commands.install.recreate import describe_deleted, explain_doomed_update
 from quorumshift.cli.commands.install.settings import offer_pending_settings
 from quorumshift.cli.commands.install.waiting import ClusterStatus, advise, wait_for_cluster
@@ -74,6 +76,10 @@ class _Installation:
         )
         """The service with the stacks' configuration, or ``None`` in a first installation."""
 
+    @cached_property
+    def _prerequisites(self) -> Prerequisites:
+        return Prerequisites(self._installer, is_first=not self._deployed)
+
     def run(self) -> int:
         """Run the checks, generate the templates, change the stacks, and return the exit code."""
         installer = self._installer
@@ -82,7 +88,7 @@ class _Installation:
         self._show_config_changes()
         if obstacles := downgrade or self._check_stacks() or self._check_prerequisites():
             return installer.refuse(obstacles)
-        exit_code, stacks = installer.synthesize()
+        exit_code, stacks = installer.synthesize(first_image=self._prerequisites.builds_image)
         if exit_code:
             return exit_code
         failed_creations = creation.read_failed_creations(installer.stacks, self._installed)
@@ -179,7 +185,8 @@ class _Installation:
                     return installer.refuse([Obstacle(reason)])
                 if ending := self._preview_and_ask(changes, failed_creations):
                     return installer.print_result(ending, changes, "Nothing was changed.")
-                # Check again, because the answer may have taken a long time.
+                self._prerequisites.create()
+                # Check again, because the answer and the build may have taken a long time.
                 if obstacles := (
                     self._check_version() or self._check_stacks() or self._check_listeners(changes)
                 ):
@@ -218,6 +225,7 @@ class _Installation:
         command ends. A first installation also shows its cost and the cleanup of failed attempts.
         """
         self._installer.show_changes(changes)
+        self._prerequisites.show()
         if pipeline := self._installed.pipeline:
             installed = parse_deployment_template(pipeline.template, self._installer.name)
             if warning := warn_of_less_memory(installed, self._service.configuration):

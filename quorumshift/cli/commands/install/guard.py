@@ -24,7 +24,9 @@ from quorumshift.adapters.aws.installed_services import (
 )
 from quorumshift.cli.commands.build import warn_about_todo_comments
 from quorumshift.cli.commands.install import guard_checks, new_service, unfinished
+from quorumshift.cli.commands.install.first_image import delete_bucket
 from quorumshift.cli.commands.install.installer import SLOW_DELETION_NOTE, Installer
+from quorumshift.cli.commands.install.prerequisites import Prerequisites
 from quorumshift.cli.commands.install.recreate import describe_deleted, explain_doomed_update
 from quorumshift.cli.commands.install.settings import offer_pending_settings
 from quorumshift.cli.commands.install.stranding import check_not_stranded
@@ -67,6 +69,10 @@ class GuardInstaller(Installer):
         self.stops_guarding = (
             self.observes and service.installed is not None and not was_observe_only
         )
+
+    @cached_property
+    def prerequisites(self) -> Prerequisites:
+        return Prerequisites(self, is_first=self.is_first)
 
     @cached_property
     def failed_service(self) -> ServiceStacks:
@@ -146,6 +152,7 @@ class GuardInstaller(Installer):
         self.show_config_changes()
         self.show_changes(changes)
         if self.command == "install":
+            self.prerequisites.show()
             for attempt in self.failed_creations:
                 tell(attempt.describe_cleanup())
             if warning := warn_of_less_memory(self.service.installed, self.service.configuration):
@@ -163,7 +170,10 @@ def install(service: Service) -> int:
         return installer.refuse(obstacles)
     if refusal := _find_refusal(installer, guard, has_stack=bool(stack)):
         return installer.print_result(StackEnding.REFUSED, (), f"Nothing was installed. {refusal}")
-    exit_code, stacks = installer.synthesize(lambda: _find_retained_log_group(installer, stack))
+    exit_code, stacks = installer.synthesize(
+        lambda: _find_retained_log_group(installer, stack),
+        first_image=installer.prerequisites.builds_image,
+    )
     if exit_code:
         return exit_code
     if obstacles := installer.check_version(stack.name for stack in stacks):
@@ -263,7 +273,8 @@ def _change_stacks(
         ending = installer.preview_and_ask(changes) if plans else StackEnding.UNCHANGED
         if ending:
             return ending, changes, ""
-        # Recheck after the prompt.
+        installer.prerequisites.create()
+        # Recheck after the prompt and the build.
         if refusal := installer.check_failed_service() or installer.check_upgrade():
             return StackEnding.REFUSED, changes, f"Nothing was installed. {refusal}"
         if installer.failed_creations:
@@ -391,7 +402,7 @@ def uninstall(service: Service) -> int:
     installer = GuardInstaller("uninstall", service)
     if (guard_stack := installer.find_stack(installer.stack_name)) is None:
         if not installer.options.dry_run:
-            installer.bucket.keep_only(None)
+            delete_bucket(installer)
         return installer.print_result(
             StackEnding.UNCHANGED,
             (),

@@ -77,6 +77,8 @@ class Installer:
         """The configuration keys that the update changes, for the preview and the result."""
         self.stack_version = ""
         """The stacks' quorumshift version before the update, once ``check_version`` has read it."""
+        self.build_stack: Stack | None = None
+        """The temporary stack that builds the first image, if this run needs one."""
 
     def find_stack(self, name: str) -> Existing | None:
         """Describe one of the service's stacks, or return ``None`` if it doesn't exist.
@@ -145,12 +147,12 @@ class Installer:
         )
 
     def synthesize(
-        self, find_retained_log: Callable[[], str] = lambda: ""
+        self, find_retained_log: Callable[[], str] = lambda: "", *, first_image: bool = False
     ) -> tuple[int, list[Stack]]:
         """Run the CDK app, and return its exit code and its stacks in dependency order.
 
         ``find_retained_log`` returns the name of an existing log group that the stacks should reuse
-        instead of creating, or an empty string.
+        instead of creating, or an empty string. ``first_image`` also sets ``build_stack``.
         """
         options = self.options
         with tempfile.TemporaryDirectory(prefix="quorumshift-assembly-") as folder:
@@ -158,8 +160,13 @@ class Installer:
             arguments = ["--config", str(options.config), "--output", folder]
             if options.libraries:
                 arguments += ["--libraries", str(options.libraries)]
-            exit_code = run_module("install", "infra", *arguments)
-            return exit_code, [] if exit_code else stacks_of(Path(folder), find_retained_log())
+            if first_image:
+                arguments.append("--first-image")
+            if exit_code := run_module("install", "infra", *arguments):
+                return exit_code, []
+            stacks = {stack.name: stack for stack in stacks_of(Path(folder), find_retained_log())}
+        self.build_stack = stacks.pop(self.service.names.first_image, None)
+        return ExitCode.OK, list(stacks.values())
 
     def _find_updatable(self, name: str) -> Existing | None:
         """Describe a stack after any update has ended. Don't wait for a creation, which may be

@@ -15,6 +15,7 @@ from quorumshift.cli.commands.install.blue_green_state import (
     copy_with_deployed_configuration,
     read_stacks,
 )
+from quorumshift.cli.commands.install.first_image import delete_bucket
 from quorumshift.cli.commands.install.installer import SLOW_DELETION_NOTE, Installer
 from quorumshift.cli.commands.install.stranding import check_not_stranded
 from quorumshift.cli.commands.install.unfinished import has_never_served
@@ -45,7 +46,7 @@ def uninstall(service: Service) -> int:
     if installed.stacks:
         return _Removal(installer, installed).run()
     if not service.options.dry_run:
-        installer.bucket.keep_only(None)  # deletes the bucket, if an earlier run left one
+        delete_bucket(installer)
     message = f"Nothing to uninstall: {installer.name} has no stacks in this account and region."
     return installer.print_result(StackEnding.UNCHANGED, (), message)
 
@@ -105,7 +106,7 @@ class _Removal:
         tell(SLOW_DELETION_NOTE)
         with installer.explain_interruption():
             retained = Teardown(self._service, installer.stacks, self._installed).run()
-        installer.bucket.keep_only(None)  # deletes the package bucket
+        delete_bucket(installer)
         return self._print_result(changes, list(dict.fromkeys(retained + kept_logs)), snapshot)
 
     @property

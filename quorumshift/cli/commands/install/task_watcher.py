@@ -13,7 +13,7 @@ from quorumshift.install.stacks import Existing, StackFailed, Stacks
 from quorumshift.names import Names
 
 _HINTS = {
-    "Essential container": "To use another image, push it and set service.image_tag to its tag.",
+    "Essential container": "To build a corrected image, set service.image_tag to a new tag.",
     "container health checks": "Check service.health_command. The default needs curl in the image.",
     "ELB health checks": "Check service.health_path, and the port on which the image listens.",
     "CannotPull": "Check service.image_tag, service.architecture and the subnets' route to ECR.",
