@@ -51,7 +51,7 @@ def check_build_quota(
         checks.require_or_warn(
             builds >= 1,
             name,
-            f"the account may run {builds:g} builds of this size at once (quota {code})",
+            f"the quota of concurrent builds of this size ({code}) is {builds:g}",
             RAISE_QUOTA,
             lenient=expected.in_place and bool(expected.adopt.service),
         )

@@ -224,6 +224,7 @@ def fit(**overrides: Any) -> Account:
         topic=QueryResult(Topic(1, 0)),
         schedule=QueryResult(Canary(True, "cron(0 4 ? * MON-FRI *)", "arn:deploy")),
         quota={"FARGATE": QueryResult(6.0)},
+        build_quota=QueryResult(("L-9D07B6EF", 1.0)),
         unreserved=QueryResult(988),
         observation=QueryResult(
             ClusterState(build_cluster_in_zones("zone-0", "zone-1", "zone-2"), stopped=False)

@@ -131,30 +131,26 @@ def test_before_install_only_missing_prerequisites_fail_not_the_stacks_own_resou
     }
 
 
-def test_a_missing_repository_comes_with_the_commands_that_push_the_first_image():
-    account = replace(
-        bare(), repository=QueryResult(), first_image=QueryResult(), bootstrap=QueryResult()
-    )
-    expected = replace(EXPECTED, file="my app/quorumshift.toml", profile="prod")
-    (failed,) = find_checks_in_state(CheckState.FAIL, account, expected).values()
-    create, login, build, push = failed.commands
-    image = f"123456789012.dkr.ecr.us-east-1.amazonaws.com/app:{EXPECTED.service.image_tag}"
-    assert create.endswith("IMMUTABLE --region us-east-1 --profile prod")
-    assert "--profile prod | docker login" in login
-    assert build == f"docker build --platform linux/amd64 -t {image} 'my app'"
-    assert push == f"docker push {image}"
-
-
-def test_the_first_image_is_built_in_the_base_files_folder_if_it_has_the_dockerfile(tmp_path):
+def test_an_empty_account_passes_only_if_install_can_build_the_first_image(tmp_path):
+    missing = dict.fromkeys(("repository", "first_image", "bootstrap", "github"), QueryResult())
+    account = replace(bare(), **missing)
     (tmp_path / "environments").mkdir()
     file = tmp_path / "environments" / "staging.toml"
     file.write_text('extends = "../base.toml"')
-    for name in ("base.toml", "Dockerfile"):
-        (tmp_path / name).touch()
-    account = replace(bare(), first_image=QueryResult(), bootstrap=QueryResult())
+    (tmp_path / "base.toml").touch()
     expected = replace(EXPECTED, file=str(file))
     (failed,) = find_checks_in_state(CheckState.FAIL, account, expected).values()
-    assert tmp_path.samefile(failed.commands[-2].split()[-1])
+    assert "Dockerfile to build it from" in failed.seen
+    assert "aws ecr create-repository" in failed.fix
+
+    (tmp_path / "Dockerfile").touch()  # beside the base file
+    assert not find_checks_in_state(CheckState.FAIL, account, expected)
+
+
+@pytest.mark.parametrize(("builds", "state"), [(1, CheckState.OK), (0, CheckState.FAIL)])
+def test_before_install_the_account_must_be_allowed_to_run_a_build(builds, state):
+    account = replace(bare(), build_quota=QueryResult(("L-9D07B6EF", builds)))
+    assert run_checks(account)["limits/CodeBuild quota"].state is state
 
 
 @pytest.mark.parametrize(("unreserved", "state"), [(113, CheckState.OK), (112, CheckState.FAIL)])

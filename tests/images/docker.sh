@@ -10,7 +10,7 @@ image) exec buildah inspect --type image --format "{{with .Docker}}$3{{end}}" "$
 login)
     case $* in
     *" $REGISTRY") exec buildah login --tls-verify=false "$@" ;;
-    *.dkr.ecr.*) exec buildah login --tls-verify=false "$1" "$2" "$3" "$REGISTRY/$4" ;;
+    *.ecr.*) exec buildah login --tls-verify=false "$1" "$2" "$3" "$REGISTRY/$4" ;;
     *) exec buildah login --tls-verify=false "$@" "$REGISTRY/docker-hub" ;;
     esac
     ;;

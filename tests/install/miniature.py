@@ -161,6 +161,29 @@ class Miniature:
             stacks.append(Stack(f"{self.name}-{part}", template, key, objects, {}, protected))
         return stacks
 
+    def synthesize_build_stack(self):
+        name = f"{self.name}-first-image"
+        project = build_resource(
+            "CodeBuild::Project",
+            Name=name,
+            ServiceRole=self.role,
+            Source={"Type": "NO_SOURCE"},
+            Artifacts={"Type": "NO_ARTIFACTS"},
+            Environment={
+                "Type": "LINUX_CONTAINER",
+                "Image": "aws/codebuild/standard:7.0",
+                "ComputeType": "BUILD_GENERAL1_SMALL",
+            },
+        )
+        logs = build_resource("Logs::LogGroup", LogGroupName=f"/aws/codebuild/{name}")
+        template = {
+            "Description": f"Service {self.name}: builds its first image",
+            "Parameters": {BUCKET: {"Type": "String"}},
+            "Resources": {"Project": project, "Logs": logs},
+        }
+        key, text = packed(template)
+        return Stack(name, template, key, {key: text}, {}, False)
+
     def _pipeline(self, configuration):
         names = configuration.names
         resources = {
@@ -203,10 +226,15 @@ def miniature(world, engine, role, tmp_path, capsys, monkeypatch):
     monkeypatch.setattr(world, "speed", 600)
     service = create_stage(world, engine)
     stacks = Miniature(service, role, tmp_path, capsys)
+
+    def synthesize(run, *_, first_image=False):
+        run.build_stack = stacks.synthesize_build_stack() if first_image else None
+        return 0, stacks.synthesize()
+
     monkeypatch.setenv("AWS_ENDPOINT_URL", service.world.endpoint)
     monkeypatch.setenv("AWS_ACCESS_KEY_ID", "test")
     monkeypatch.setenv("AWS_SECRET_ACCESS_KEY", "test")
-    monkeypatch.setattr(installer.Installer, "synthesize", lambda *_: (0, stacks.synthesize()))
+    monkeypatch.setattr(installer.Installer, "synthesize", synthesize)
     monkeypatch.setattr(blue_green.doctor, "run_checks", lambda _: stacks.doctor_groups)
     monkeypatch.setattr(blue_green, "wait_for_cluster", stacks.wait_for_cluster)
     monkeypatch.setattr(settings, "describe_pending_settings", lambda _: "")

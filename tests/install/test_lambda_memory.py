@@ -52,7 +52,7 @@ def test_a_guards_upgrade_warns_until_the_advice_is_followed(monkeypatch, tmp_pa
         "quorumshift.adapters.aws.account.Account.client",
         lambda _, service, *more: Client(lambda: account.api(service)),
     )
-    monkeypatch.setattr(installer.Installer, "synthesize", lambda *_: (0, [stack]))
+    monkeypatch.setattr(installer.Installer, "synthesize", lambda *_, **__: (0, [stack]))
     monkeypatch.setattr(installer.PackageBucket, "list_keys", lambda _: set())
     monkeypatch.setattr(guard, "_grant_keys_to_creator", lambda _, stack: stack)
     monkeypatch.setattr(Stacks, "prepared", lambda *_: nullcontext(Prepared(stack, ())))

@@ -261,7 +261,7 @@ def test_a_guard_is_not_downgraded(monkeypatch, tmp_path):
         lambda _, service, *more: Client(lambda: account.api(service)),
     )
     stack = Stack(load(file).names.stack, {}, "", {}, {}, protected=False)
-    monkeypatch.setattr(installer.Installer, "synthesize", lambda *_: (0, [stack]))
+    monkeypatch.setattr(installer.Installer, "synthesize", lambda *_, **__: (0, [stack]))
     exit_code, output, _ = run_in_account(account, file, "install", "--yes")
     assert exit_code == 4
     assert f"The stacks run quorumshift {VERSION}" in output

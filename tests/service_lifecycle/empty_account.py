@@ -11,6 +11,7 @@ from awsstage.core.world import ACCOUNT, REGION
 from awsstage.elb.engine import BalancerEngine
 from awsstage.server import EmbeddedAws
 from quorumshift_rehearsal.options import Options
+from quorumshift_rehearsal.programs.stand_in_build import StandInBuilder
 from tests.service_lifecycle.service import SPEED, TerminalRehearsal
 from tests.service_lifecycle.terminal import Terminal
 
@@ -30,6 +31,7 @@ class EmptyAccount(TerminalRehearsal):
         self.aws.schedules.hold(self.configuration.names.canary)
         self.aws.schedules.hold(self.configuration.names.pings)
         self.aws.schedules.keep_real_pace(self.configuration.names.backup)
+        self.aws.builds.builder = StandInBuilder(world, self.program.command)
         self._exits.callback(self.aws.stop)
         self.aws.start()
         return self

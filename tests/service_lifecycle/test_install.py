@@ -5,7 +5,6 @@ like ``test_acceptance.py``.
 """
 
 import os
-import re
 import signal
 import subprocess
 import sys
@@ -52,12 +51,13 @@ def interrupt(terminal, command, at):
 
 
 def create(account, terminal):
-    output = terminal.run(INSTALL, REFUSED)
-    terminal.run(re.search(r"aws ecr create-repository .*? --region \S+", output)[0])
-    assert "docker push 123456789012.dkr.ecr" in terminal.run(INSTALL, REFUSED)
+    account.aws.builds.quota = 0
+    assert "AWS CodeBuild, concurrently running builds" in terminal.run(INSTALL, REFUSED)
+    assert not account.world.client("ecr").describe_repositories()["repositories"]
     assert not account.list_physical_ids()
-    account.push_image("v1")
+    account.aws.builds.quota = 1
 
+    interrupt(terminal, INSTALL, at="CodeBuild phase")
     interrupt(terminal, INSTALL, at="orders-service: CREATE_IN_PROGRESS")
     output = terminal.run(INSTALL)
     assert "about $250 a month" in output

@@ -44,7 +44,9 @@ def test_start_fails_for_a_wrong_repository_missing_project_or_account_limit() -
         CodeBuilds(Client(lambda: api), "", "r").start(SOURCE, "mark")  # an empty project name
     with pytest.raises(BuildFailed, match="project sample-build was not found"):
         make_adapter(batch_get_projects={"projects": []})[0].start(SOURCE, "mark")
-    with pytest.raises(BuildFailed, match="AccountLimitExceededException"):
+    with pytest.raises(
+        BuildFailed, match=r"AccountLimitExceededException.* request a higher quota"
+    ):
         make_adapter(start_build=make_client_error("AccountLimitExceededException"))[0].start(
             SOURCE, "mark"
         )

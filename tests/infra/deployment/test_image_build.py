@@ -15,6 +15,7 @@ import pytest
 from infra.deployment.buildspec import make_buildspec
 from quorumshift.config import load
 from quorumshift.config.deployment import Build
+from quorumshift.install.build_files import pack_files
 from tests.images.buildspec_runner import run_buildspec
 from tests.infra.template import Template, merge_stacks
 from tests.synthesized import (
@@ -33,6 +34,8 @@ OTHER_REGISTRY = "210987654321.dkr.ecr.eu-west-1.amazonaws.com"
 FAKE_AWS_SCRIPT = """#!/bin/sh
 case "$1 $2" in
 "ecr get-login-password") test "$4" != "${DENIED-none}" && echo "token-$4" ;;
+"ecr-public get-login-password") echo "public-$4" ;;
+"s3 cp") cat "$3" ;;
 "ecr describe-images") cat "$TAGS/${6#imageTag=}" 2>/dev/null || exit 254 ;;
 *) exit 2 ;;
 esac
@@ -40,7 +43,9 @@ esac
 FAKE_DOCKER_SCRIPT = """#!/bin/sh
 case "$1" in
 login) token=$(cat) && test -n "$token" && echo "$5 $token" >>"$TAGS/../logins" ;;
-build) echo >>"$TAGS/../built"; printf '%s\\0' "$@" >"$TAGS/../arguments" ;;
+build)
+    echo >>"$TAGS/../built"; printf '%s\\0' "$@" >"$TAGS/../arguments"
+    if [ "$(wc -l <"$TAGS/../built")" -le "${FAILURES-0}" ]; then echo "$ERROR" >&2; exit 1; fi ;;
 pull) test -e "$TAGS/${3##*:}" ;;
 image) echo "${INSPECTED-amd64:}" ;;
 push)
@@ -60,7 +65,11 @@ class FakeCodeBuild:
         self.buildspec = json.loads(template.text(project["Source"]["BuildSpec"]))
         self.folder, self.tags = folder, folder / "tags"
         self.tags.mkdir()
-        for name, text in (("aws", FAKE_AWS_SCRIPT), ("docker", FAKE_DOCKER_SCRIPT)):
+        for name, text in (
+            ("aws", FAKE_AWS_SCRIPT),
+            ("docker", FAKE_DOCKER_SCRIPT),
+            ("sleep", "#!/bin/sh"),
+        ):
             (folder / name).write_text(text)
             (folder / name).chmod(0o755)
 
@@ -74,6 +83,7 @@ class FakeCodeBuild:
         - ``REFUSED``: if set, the push fails.
         - ``INSPECTED``: the existing image's architecture and build settings label.
         - ``DENIED``: a region in which the ECR login fails.
+        - ``FAILURES``, ``ERROR``: how many builds fail at first, and with what message.
         """
         environment = {
             "PATH": f"{self.folder}:{os.environ['PATH']}",
@@ -120,6 +130,33 @@ def test_build_reports_the_digest_of_a_concurrent_build_that_pushed_first(
 def test_a_push_that_fails_fails_the_build(building: FakeCodeBuild) -> None:
     assert building.run(REFUSED="yes") == (1, "")
     assert building.built == 1
+
+
+@pytest.mark.parametrize(
+    ("error", "failures", "exit_code", "attempts"),
+    [
+        ("toomanyrequests: Rate exceeded", 2, 0, 3),
+        ("unexpected status code: 429 Too Many Requests", 9, 1, 4),
+        ("main.go:3: undefined: x", 1, 1, 1),
+    ],
+)
+def test_only_a_throttled_build_is_tried_again(building, error, failures, exit_code, attempts):
+    assert building.run(ERROR=error, FAILURES=str(failures))[0] == exit_code
+    assert building.built == attempts
+    assert error in building.result.log
+
+
+def test_the_first_image_is_built_from_the_upload_with_every_setting(building, tmp_path_factory):
+    local = tmp_path_factory.mktemp("local")
+    (local / "Prod").write_text("FROM scratch")
+    (local / "upload").write_bytes(pack_files(local, ["Prod"]))
+    build = Build(dockerfile="Prod", context="server", target="runtime", args={"A": "1"})
+    building.buildspec = make_buildspec(build, "x86_64", is_first=True)
+    assert building.run(SOURCE=str(local / "upload"), TAG="v1") == (0, FIRST_DIGEST)
+    assert building.result.tag == "v1"
+    assert (building.folder / "Prod").read_text() == "FROM scratch"
+    arguments = (building.folder / "arguments").read_text().split("\0")[4:-1]
+    assert arguments == ["--file=./Prod", "--target=runtime", "--build-arg=A=1", "./server"]
 
 
 def test_losing_the_push_to_a_build_with_other_settings_fails_the_build(building):
@@ -206,7 +243,11 @@ def test_the_build_logs_in_once_to_each_allowed_ecr_registry_with_its_regions_to
     assert building.run() == (0, FIRST_DIGEST)
     logins = (building.folder / "logins").read_text().splitlines()
     # The login to the service's own registry passes no region.
-    assert logins == ["r.example token-", f"{OTHER_REGISTRY} token-eu-west-1"]
+    assert logins == [
+        "r.example token-",
+        "public.ecr.aws public-us-east-1",
+        f"{OTHER_REGISTRY} token-eu-west-1",
+    ]
 
 
 def test_a_failed_login_to_an_allowed_registry_does_not_fail_the_build(building):
