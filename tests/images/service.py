@@ -1,14 +1,10 @@
 """Provides the etcd starter in a Git repository, with a simulated CodeBuild that runs real
 builds."""
 
-import json
-import subprocess
-from concurrent.futures import ThreadPoolExecutor
-
-from awsstage.codebuild.builds import CommandFailed
 from quorumshift_rehearsal.options import Options
 from quorumshift_rehearsal.run import Rehearsal
 from tests.images.base_images import add_base_images
+from tests.images.real_builds import RealBuilds
 from tests.service_lifecycle.service import SETTINGS
 from tests.service_lifecycle.terminal import Terminal
 
@@ -35,40 +31,18 @@ class BuildingService(Rehearsal):
         add_base_images(builder, terminal.project / "Dockerfile")
         super().__init__(Options(3, 5, 50, SPEED, None, terminal.file, bakes=False))
         terminal.variables["AWS_ENDPOINT_URL"] = self.world.endpoint
-        self._machine = self._exits.enter_context(ThreadPoolExecutor(1))
+
+    def bring_up(self):
+        super().bring_up()
+        self.aws.builds.builder = RealBuilds(self.world, self.builder, self.terminal.project)
 
     def commit(self):
         """Commit the project's files, and return the commit's hash."""
         self.terminal.run("git add . && git -c user.name=test -c user.email= commit -qm change")
-        commit = self.terminal.run("git rev-parse HEAD")
-        self.aws.builds.commits[commit] = lambda _: self._machine.submit(self._build, commit)
-        return commit
+        return self.terminal.run("git rev-parse HEAD")
 
     def list_tasks(self):
         return [task for task in self.ecs.tasks() if task.pid]
 
     def list_revisions(self):
         return self.world.client("ecs").list_task_definitions()["taskDefinitionArns"]
-
-    def _build(self, commit):
-        """Run the deployed project's buildspec in a fresh clone, with the project's IAM role."""
-        source = self.builder.folder / commit
-        subprocess.run(["git", "clone", "--quiet", self.terminal.project, source], check=True)
-        names = [self.configuration.names.project]
-        (project,) = self.world.client("codebuild").batch_get_projects(names=names)["projects"]
-        key = "ASIA" + commit[:16].upper()
-        self.world.task_roles[key] = (project["serviceRole"], "build")
-        variables = {
-            **{
-                entry["name"]: entry["value"]
-                for entry in project["environment"]["environmentVariables"]
-            },
-            "AWS_ACCESS_KEY_ID": key,
-            "CODEBUILD_RESOLVED_SOURCE_VERSION": commit,
-        }
-        buildspec = json.loads(project["source"]["buildspec"])
-        result = self.builder.build(self.world, buildspec, source, variables)
-        print(result.log, flush=True)
-        if result.error:
-            raise CommandFailed(result.error, result.log)
-        return result.digest

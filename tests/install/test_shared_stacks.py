@@ -67,7 +67,7 @@ def update_from_outside(miniature, part, **arguments):
 def test_an_outside_tag_is_kept_and_one_that_left_the_configuration_is_removed(
     miniature, monkeypatch
 ):
-    def synthesize(_):
+    def synthesize(_, **__):
         tags = build_stack_tags(load(miniature.file))
         return 0, [replace(stack, tags=tags) for stack in miniature.synthesize()]
 
