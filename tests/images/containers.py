@@ -1,6 +1,7 @@
 """Makes the simulated ECS pull a built image from the registry, and run it with buildah."""
 
 import contextlib
+import re
 import shutil
 from pathlib import Path
 from unittest import mock
@@ -13,13 +14,13 @@ _IMAGE = "BUILT_IMAGE"
 
 
 @contextlib.contextmanager
-def run_built_images(builder, repository):
+def run_built_images(builder):
     """Images that aren't in the builder's registry still run as plain processes."""
     pull_simulated = images.pull
 
     def pull(world, reference):
-        digest = reference.partition("@")[2]
-        if not digest or not builder.read_digest(repository, digest):
+        repository, _, version = re.split("([:@])", reference.partition("/")[2] + ":", maxsplit=1)
+        if not (digest := builder.read_digest(repository, version.removesuffix(":") or "latest")):
             return pull_simulated(world, reference)
         entrypoint = builder.read_image(repository, digest)["config"]["Entrypoint"]
         variables = {_IMAGE: f"{builder.registry}/{repository}@{digest}"}
@@ -51,14 +52,18 @@ class BuildahContainer(Container):
             *(shutil.which("buildah"), "run"),
             *(f"--env={name}={value}" for name, value in passed.items()),
             *(f"--volume={folder}:{folder}:ro" for folder in shared),
-            *(container, "--"),
         ]
+        self._container = container
 
     def _start(self, command, log):
-        return super()._start([*self._prefix, *command], log)
+        return super()._start([*self._prefix, self._container, "--", *command], log)
 
     def start_program(self, command, cloud_map, volumes):
         self._reaper.watch(self._mark)
+        if cloud_map.etc.exists():  # Cloud Map's DNS, for programs other than Python
+            self._prefix += [
+                f"--volume={file}:/etc/{file.name}:ro" for file in cloud_map.etc.iterdir()
+            ]
         process = self._start(command, self._log)
         self._session = process.pid
         return process

@@ -4,7 +4,10 @@ set -eu
 command=$1
 shift
 case $command in
-build) exec buildah build --pull-never --format docker ${MACHINE:+--arch "$MACHINE"} "$@" ;;
+build)
+    # shellcheck disable=SC2086 # $VOLUMES must split into arguments
+    exec buildah build --pull-never --format docker ${MACHINE:+--arch "$MACHINE"} ${VOLUMES-} "$@"
+    ;;
 pull) exec buildah pull --policy always "$@" ;;
 image) exec buildah inspect --type image --format "{{with .Docker}}$3{{end}}" "$4" ;;
 login)

@@ -1,11 +1,16 @@
 """Lets the simulated CodeBuild run a project's own buildspec with a real builder."""
 
+import contextlib
 import json
 import subprocess
 import uuid
 from concurrent.futures import ThreadPoolExecutor
 
 from awsstage.codebuild.builds import CommandFailed
+from awsstage.stage import Stage
+from quorumshift_rehearsal.playground import prepare_empty_account
+from tests.images.builder import start_builder
+from tests.images.containers import run_built_images
 
 
 class RealBuilds:
@@ -37,3 +42,16 @@ class RealBuilds:
         if result.error:
             raise CommandFailed(result.error, result.log)
         return result.digest
+
+
+@contextlib.contextmanager
+def open_building_account(folder, remote, speed):
+    """Start the empty playground, with real builds and containers. Yield it and the builder."""
+    (folder / "account").mkdir()
+    with (
+        start_builder(folder / "builder") as builder,
+        run_built_images(builder),
+        Stage(folder / "account", speed) as stage,
+    ):
+        prepare_empty_account(stage, RealBuilds(stage.world, builder, remote))
+        yield stage, builder

@@ -76,7 +76,7 @@ if __name__ == "__main__":
     folder = Path(sys.argv[2])
     with (
         start_builder(folder / "builder") as builder,
-        run_built_images(builder, "orders"),
+        run_built_images(builder),
         BuildingService(sys.argv[1], folder, builder) as building,
     ):
         building.bring_up()

@@ -126,7 +126,7 @@ OTHERS = (
         by_test,
     ),
     Row("etcd-clients", r"^tests/etcd_clients/|::test_a_snapshot_from_a_newer_etcd_is_ref", 0.65),
-    Row("build", r"^tests/images/test_commit_to_deployment", 1, by_test),
+    Row("build", r"^tests/images/test_(commit_to_deployment|three_commands)", 1, by_test),
     Row("build", r"^tests/images/", 1),
     Row("opentofu", r"^tests/clients/test_(opentofu|bad_versions|chain|pipelines)", 0.65, by_test),
     Row("nomad", _rehearsals_of("nomad"), 0.65, by_test),

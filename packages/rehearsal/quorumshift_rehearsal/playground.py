@@ -11,9 +11,11 @@ import shlex
 import sys
 import urllib.request
 from collections.abc import Callable, Iterable, Sequence
+from concurrent.futures import Future
 from pathlib import Path
 from typing import Any
 
+from awsstage.codebuild.builds import Builder
 from awsstage.core.world import Event
 from awsstage.stage import Stage
 from quorumshift.names import Names
@@ -57,18 +59,7 @@ def play_empty(
     program = resolve_command(command, Path.cwd()) if command else ()
     folder, lock = create_locked_folder()
     with lock, Stage(folder, SPEED) as stage:
-        stage.ecs.stage_variables = False  # a task gets what AWS would give it
-        builder = StandInBuilder(stage.world, program)
-
-        def build(project: dict[str, Any], commit: str) -> str:
-            if not commit:  # a new service, whose schedules would fire too often at this speed
-                names = Names(project["name"].removesuffix("-first-image"))
-                stage.aws.schedules.hold(names.canary)
-                stage.aws.schedules.hold(names.pings)
-                stage.aws.schedules.keep_real_pace(names.backup)
-            return builder(project, commit)
-
-        stage.aws.builds.builder = build
+        prepare_empty_account(stage, StandInBuilder(stage.world, program))
         stand_in = shlex.join(program) or "a sample Raft service (choose yours with --command)"
         tell(
             "This simulated AWS account is empty. Its CodeBuild doesn't run Docker: an image of "
@@ -81,6 +72,21 @@ def play_empty(
             "(healthy) and bad (crashes). Press Ctrl-C to quit."
         )
         _stay_up(stage, tell)
+
+
+def prepare_empty_account(stage: Stage, builder: Builder) -> None:
+    """Let ``builder`` run the account's builds, and slow down each new service's schedules."""
+
+    def build(project: dict[str, Any], commit: str) -> str | Future[str]:
+        if not commit:  # a first image, which is built before the schedules exist
+            names = Names(project["name"].removesuffix("-first-image"))
+            stage.aws.schedules.hold(names.canary)
+            stage.aws.schedules.hold(names.pings)
+            stage.aws.schedules.keep_real_pace(names.backup)
+        return builder(project, commit)
+
+    stage.ecs.stage_variables = False  # a task gets what AWS would give it
+    stage.aws.builds.builder = build
 
 
 def _show_connection(stage: Stage, tell: Callable[[str], None], put: Callable[[str], None]) -> None:
