@@ -150,12 +150,17 @@ runs:
   using: composite
   steps:
     - name: Assume the role
+      id: role
       if: inputs.role-to-assume != ''
       uses: aws-actions/configure-aws-credentials@e6de054238d6b7531b4efff3b6587d9aade6a06c # v6.2.3
       with:
         role-to-assume: ${{ inputs.role-to-assume }}
         aws-region: ${{ inputs.region }}
         role-duration-seconds: ${{ inputs.role-duration-seconds }}
+    - name: Explain a failed sign-in
+      if: failure() && steps.role.outcome == 'failure'
+      shell: bash
+      run: echo "::error title=quorumshift::Cannot assume the role. This job is on $GITHUB_REF of $GITHUB_REPOSITORY. Check that build.branch and github.repository match these, including their letter case, and that github.environment matches the job's environment. After an edit, run quorumshift install."
     - name: Deploy and follow
       id: follow
       shell: bash

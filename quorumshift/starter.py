@@ -54,10 +54,10 @@ def build_files(server: str, name: str, engine: str = "") -> dict[str, bytes]:
             CONFIGURATION: insert_team_tables(presets.render_example_file(server, name)).encode()
         }
     folder = _get_starter_folder(server)
-    default_engine = next(iter(registry.ENGINES))
+    # The blue/green engines share a template. Only the rolling engine has a reader class.
     file_names = {
-        engine_name: CONFIGURATION if engine_name == default_engine else f"{engine_name}.toml"
-        for engine_name in registry.ENGINES
+        key: f"{key}.toml" if registry.engine(key).reader_class() else CONFIGURATION
+        for key in registry.ENGINES
     }
     templates = {
         engine_name: folder / file
@@ -71,6 +71,8 @@ def build_files(server: str, name: str, engine: str = "") -> dict[str, bytes]:
             f"{' and '.join(templates)}); omit --engine"
         )
     text = re.sub(r"\bNAME\b", name, template.read_text(encoding="utf-8"))
+    if template.name == CONFIGURATION and engine not in ("", next(iter(templates))):
+        text = text.replace("\n[deployment]\n", f'\n[deployment]\nengine = "{engine}"\n')
     other_files = (
         path for path in sorted(folder.iterdir()) if path.is_file() and path.suffix != ".toml"
     )
@@ -79,6 +81,13 @@ def build_files(server: str, name: str, engine: str = "") -> dict[str, bytes]:
         **{path.name: path.read_bytes() for path in other_files},
         **({LAUNCHER: build_launcher(server)} if registry.server_kind(server).launcher else {}),
     }
+
+
+def creates_service(server: str) -> bool:
+    """Whether the starter is for a new service, instead of guarding one that is running."""
+    if server not in registry.SERVERS:
+        return False
+    return server == DEFAULT_SERVER or (_get_starter_folder(server) / DOCKERFILE).exists()
 
 
 def _get_starter_folder(server: str) -> Path:

@@ -1,9 +1,6 @@
 # Deploys when you push to the release branch. Run it manually to deploy or to roll back.
-# Set these variables in the job's environment (see `quorumshift manual github-actions`):
-#   AWS_REGION
-#   AWS_ROLE_ARN       the stack's GitHubRole output
-#   STATE_MACHINE_ARN  the stack's Deploy output
-# If neither ARN is set, the deployment is skipped.
+# Set the repository variables AWS_REGION, AWS_ROLE_ARN (the stack's GitHubRole output) and
+# STATE_MACHINE_ARN (its Deploy output). See `quorumshift manual github-actions`.
 # In quorumshift.toml, build.repository and github.repository must both name this repository.
 name: deploy
 
@@ -54,7 +51,7 @@ jobs:
   deploy:
     name: deploy
     runs-on: ubuntu-24.04
-    environment: production
+    # environment: production # only if github.environment names it
     timeout-minutes: 240 # the credentials expire after four hours
     permissions:
       contents: read # to check out the code
@@ -69,8 +66,9 @@ jobs:
           # The path of this environment's configuration file, such as production.toml. If this is
           # empty, the workflow uses ./quorumshift.toml if it exists.
           CONFIG: ""
-          # The path of your task definition file, such as .aws/task-definition.json. If this is
-          # empty, the workflow uses ./task-definition.json if it exists.
+          # A push deploys this task definition file if it exists.
+          OPTIONAL_TASK_DEFINITION: "task-definition.json"
+          # The path of a file that must exist instead, such as .aws/task-definition.json.
           TASK_DEFINITION: ""
           # Set this to true to deploy the image that the task definition names, such as a
           # third-party server's, instead of the pushed commit's image.
@@ -92,7 +90,7 @@ jobs:
           if [ "$GITHUB_EVENT_NAME" = workflow_dispatch ]; then
             exit 0 # a manual run deploys its own inputs
           fi
-          file=${TASK_DEFINITION:-task-definition.json}
+          file=${TASK_DEFINITION:-${OPTIONAL_TASK_DEFINITION:-task-definition.json}}
           if [ -e "$file" ] || [ -n "$TASK_DEFINITION" ] || [ "$PINNED_IMAGE" = true ]; then
             echo "task-definition=$file"
             echo "every-node=true"
@@ -108,8 +106,6 @@ jobs:
       # syntax for "this repository", but self-hosted runners may not support it yet.
       - uses: ./ # zizmor: ignore[self-repository]
         id: deploy
-        # This condition is on the step because a job's condition can't read its environment's vars.
-        if: vars.STATE_MACHINE_ARN || vars.AWS_ROLE_ARN
         with:
           state-machine: ${{ vars.STATE_MACHINE_ARN }}
           role-to-assume: ${{ vars.AWS_ROLE_ARN }}
@@ -125,8 +121,6 @@ jobs:
           ignore-firing-alarms: ${{ inputs.ignore-firing-alarms }}
           allow-degraded: ${{ inputs.allow-degraded }}
           skip-pre-deploy: ${{ inputs.skip-pre-deploy }}
-      - if: steps.deploy.outcome == 'skipped'
-        run: echo "::warning::Nothing was deployed. Set AWS_REGION, AWS_ROLE_ARN and STATE_MACHINE_ARN in the job's environment (see the manual's github-actions page)."
       # Upload the HTML report. Anyone with read access to the repository can open it.
       - uses: actions/upload-artifact@cf430e030ddbb5b0abf93d22962f4752f3646cd9 # v7.0.2
         if: ${{ !cancelled() && steps.deploy.outputs.report != '' }}

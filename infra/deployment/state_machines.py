@@ -24,6 +24,7 @@ from constructs import Construct
 
 from quorumshift.config import Configuration
 from quorumshift.function_specs import PINGED
+from quorumshift.install.github_trust import ISSUER, build_trust_conditions
 from quorumshift.install.rendered_workflows import refuse_stale_workflows
 from quorumshift.names import PING, Names
 from quorumshift.states import STATES
@@ -34,9 +35,6 @@ from ..permissions.roles import anything_of, exact_role, role_of
 
 _PLACEHOLDER = re.compile(r"\$\{([A-Za-z0-9]+)\}")
 _SEND_TOKEN = f"arn:{Aws.PARTITION}:states:::sqs:sendMessage.waitForTaskToken"
-ISSUER = "token.actions.githubusercontent.com"
-AUDIENCE = "sts.amazonaws.com"
-"""The audience of the tokens that aws-actions/configure-aws-credentials requests."""
 _REGISTER_REVISION_ACTIONS = ("ecs:RegisterTaskDefinition", "ecs:TagResource", "iam:PassRole")
 MAX_SESSION_HOURS = 6
 """GitHub's time limit for a job, so that credentials last while a job follows a long deployment."""
@@ -255,12 +253,8 @@ class GitHubRole(Construct):
         role = role_of(
             self,
             "Role",
-            # If a job names an environment, the subject of its token contains the environment
-            # instead of branch or tag (GitHub documentation, "OpenID Connect reference", subject
-            # claims).
             iam.WebIdentityPrincipal(
-                provider,
-                {"StringEquals": {f"{ISSUER}:aud": AUDIENCE, f"{ISSUER}:sub": github.subject}},
+                provider, build_trust_conditions(github, configuration.build.branch)
             ),
             [
                 *_list_github_statements(arns, names),

@@ -133,11 +133,12 @@ COMMANDS: Mapping[tuple[str, ...], CallerPermissions] = {
     ),
     ("init",): CallerPermissions(
         "ecs:DescribeServices DescribeTaskDefinition ListServices ListTasks DescribeTasks "
-        "DescribeContainerInstances ec2:DescribeSubnets DescribeInstances "
+        "DescribeContainerInstances ec2:DescribeSubnets DescribeInstances DescribeRouteTables "
+        "DescribeNatGateways "
         "elasticloadbalancing:DescribeTargetGroups DescribeLoadBalancers DescribeListeners "
         "DescribeRules codedeploy:ListApplications ListDeploymentGroups GetDeploymentGroup "
         "GetDeploymentConfig GetApplicationRevision cloudformation:DescribeStacks GetTemplate",
-        note="`init` needs these only when you pass `--from-service`.",
+        note="`init` needs these only for `--from-service` or an existing VPC.",
     ),
     # Each query of the doctor declares its own actions (`quorumshift.doctor.queries`).
     ("doctor",): CallerPermissions(

@@ -10,6 +10,7 @@ from pathlib import Path
 from urllib.parse import urlsplit
 from urllib.request import url2pathname
 
+SOURCE_FILE = "source.txt"
 _GITHUB_URL = re.compile(
     r"(?:[a-z+]+://)?(?:[^/]*@)?(?:www\.|ssh\.)?github\.com(?::\d+)?[:/]+"
     r"(?P<name>[\w.-]+/[\w.-]+?)(?:\.git)?/*",
@@ -31,19 +32,34 @@ def find_github_name(folder: Path) -> str:
     return _parse_github_url(_run_git(folder, "remote", "get-url", "--", remote))
 
 
+def list_files(folder: Path, pattern: str) -> list[Path]:
+    """Return the repository's files that match the pattern, except those that Git ignores."""
+    root = find_root(folder)
+    names = _run_git(root, "ls-files", "-zco", "--exclude-standard", "--", pattern)
+    return [root / name for name in names.split("\0") if name]
+
+
+def describe_clone(folder: Path) -> tuple[str, str]:
+    """Return the GitHub repository and the commit of a clone. Either is empty if it's unknown."""
+    if not (folder / ".git").exists():  # Git would describe any repository that contains it
+        return "", ""
+    return find_github_name(folder), _run_git(folder, "rev-parse", "--verify", "HEAD")
+
+
 def find_own_source() -> tuple[str, str]:
     """Return the GitHub repository and the commit from which quorumshift was installed. Either is
-    empty if it's unknown, as it is for a wheel. Installers record the source (PEP 610)."""
-    source = json.loads(metadata.distribution("quorumshift").read_text("direct_url.json") or "{}")
+    empty if it's unknown. ``hatch_build.py`` records them in a wheel, and installers record their
+    own source (PEP 610)."""
+    distribution = metadata.distribution("quorumshift")
+    built_from = (distribution.read_text(f"extra_metadata/{SOURCE_FILE}") or "").split()
+    if len(built_from) == 2:
+        return built_from[0], built_from[1]
+    source = json.loads(distribution.read_text("direct_url.json") or "{}")
     url, commit = source.get("url", ""), source.get("vcs_info", {}).get("commit_id", "")
     if not url.startswith("file:"):
         return _parse_github_url(url), commit
-    clone = Path(url2pathname(urlsplit(url).path))
-    if not (clone / ".git").exists():  # Git would describe any repository that contains it
-        return "", commit
-    if source.get("dir_info", {}).get("editable"):
-        commit = _run_git(clone, "rev-parse", "HEAD")
-    return find_github_name(clone), commit
+    name, head = describe_clone(Path(url2pathname(urlsplit(url).path)))
+    return name, head if source.get("dir_info", {}).get("editable") else commit
 
 
 def _parse_github_url(url: str) -> str:

@@ -1,8 +1,9 @@
-"""Connects a starter to the team's GitHub repository. It fills in ``[build]`` and ``[github]``, and
+"""Connects a starter to the team's GitHub repository. It adds ``[build]`` and ``[github]``, and
 adapts the example workflow, ``.github/workflows/deploy.yml``."""
 
 from __future__ import annotations
 
+import itertools
 import json
 import os
 import re
@@ -12,8 +13,29 @@ from pathlib import Path
 
 from quorumshift import bundle
 from quorumshift.adopt.git_repository import find_github_name, find_own_source, find_root
+from quorumshift.domain.environments import is_protected
 
 _EXAMPLE = Path(".github", "workflows", "deploy.yml")
+_MARK = " # `quorumshift install` fills this in"
+PLACEHOLDERS = {
+    "state-machine": "state-machine: ${{ vars.STATE_MACHINE_ARN }}" + _MARK,
+    "role-to-assume": "role-to-assume: ${{ vars.AWS_ROLE_ARN }}" + _MARK,
+    "region": "region: ${{ vars.AWS_REGION }}" + _MARK,
+}
+"""The lines of a new workflow that ``install`` replaces, by the name of the action's input."""
+_TABLES = """
+# CodeBuild builds each commit that the workflow deploys. A private repository needs the connection.
+[build]
+{url}
+# connection = "arn:aws:codeconnections:REGION:ACCOUNT:connection/ID"
+branch = "{branch}" # only this branch can deploy
+dockerfile = {dockerfile}
+context = {context}
+
+[github]
+{repository}
+environment = "" # the jobs need no GitHub environment
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,55 +47,80 @@ class GitHubDraft:
     summary: str
 
 
-def connect_to_github(file: Path, draft: str) -> GitHubDraft:
+def connect_to_github(file: Path, draft: str, context: Path) -> GitHubDraft:
     """Complete ``draft``, the configuration that will be saved as ``file``. Add a workflow unless
-    the service has one."""
-    folder = file.parent.resolve()
+    the service has one. ``context`` is the folder with the Dockerfile."""
+    folder, tables = file.parent.resolve(), tomllib.loads(draft)
     root, repository = find_root(folder), find_github_name(folder)
-    to_dos = []
-    if repository:
-        draft = re.sub(
-            r'# TO DO: set repository to "(.*)OWNER/REPOSITORY"\.',
-            rf'repository = "\g<1>{repository}"',
-            draft,
-        )
-    else:
-        to_dos.append(f"found no GitHub remote, so set both repository keys in {file}")
-
-    folders = (path for path in (folder, *folder.parents) if path.is_relative_to(root))
-    context = next((path for path in folders if (path / "Dockerfile").exists()), folder)
-    if not (context / "Dockerfile").exists():
-        to_dos.append(f"add a Dockerfile beside {file}, or set build.dockerfile and build.context")
-    draft = draft.replace('"Dockerfile"', _quote(context / "Dockerfile", root))
-    draft = draft.replace('context = "."', f"context = {_quote(context, root)}")
-
-    files, tables = {file: draft.encode()}, tomllib.loads(draft)
     name = tables["service"]["name"]
-    workflow = Path(os.path.relpath(root / _EXAMPLE.with_stem(f"deploy-{name}")))
-    if os.path.lexists(workflow):
-        return GitHubDraft(files, tuple(to_dos), f"Kept {workflow}, which already exists.")
+    branch = "release" if is_protected(tables["environment"]["name"]) else "staging"
+    to_dos = (
+        [] if repository else [f"found no GitHub remote, so set both repository keys in {file}"]
+    )
+    line = 'repository = "{}"' if repository else '# TO DO: set repository to "{}".'
+    draft += _TABLES.format(
+        url=line.format(f"https://github.com/{repository or 'OWNER/REPOSITORY'}"),
+        repository=line.format(repository or "OWNER/REPOSITORY"),
+        branch=branch,
+        dockerfile=_quote(context / "Dockerfile", root),
+        context=_quote(context, root),
+    )
+    files = {file: draft.encode()}
+    if existing := find_workflows(file):
+        summary = f"Kept {existing[0]}, which already deploys {file}."
+        return GitHubDraft(files, tuple(to_dos), summary)
+
+    suffixes = itertools.chain(("", f"-{branch}"), (f"-{number}" for number in itertools.count(2)))
+    candidates = (root / _EXAMPLE.with_stem(f"deploy-{name}{suffix}") for suffix in suffixes)
+    workflow = next(path for path in candidates if not os.path.lexists(path))
+    shown = Path(os.path.relpath(workflow))
     source, commit = find_own_source()
     action = f"{source or '<owner>/quorumshift'}@{commit or '<commit>'}"
     if not (source and commit):
         to_dos.append(
-            f"complete `uses: {action}` in {workflow}, because quorumshift wasn't installed from a "
+            f"complete `uses: {action}` in {shown}, because quorumshift wasn't installed from a "
             "GitHub repository"
         )
-    config = _quote(folder / file.name, root)
-    files[workflow] = _adapt_example(name, tables["github"]["environment"], config, action).encode()
-    summary = f"The workflow deploys the release branch of {repository or 'your repository'}."
-    return GitHubDraft(files, tuple(to_dos), summary)
-
-
-def _adapt_example(name: str, environment: str, config: str, action: str) -> str:
+    prefix = "" if file.stem == "quorumshift" else f"{file.stem}."
+    config, task_definition = folder / file.name, folder / f"{prefix}task-definition.json"
+    if task_definition.exists():
+        to_dos.append(f"a push deploys {task_definition.name}, so set github.register in {file}")
+    # A path filter is a pattern. Any file can affect an image that is built from the root.
+    paths = [context / "**"] + [p for p in (config, workflow) if not p.is_relative_to(context)]
+    patterns = ", ".join(re.sub(r"([][?+!])", r"\\\\\1", _quote(path, root)) for path in paths)
+    path_filter = "" if context == root else f"\n    paths: [{patterns}]"
+    edits = {
+        # The workflow's name is also its concurrency group, which services must not share.
+        "name: deploy\n\n": f"name: {workflow.stem}\n\n",
+        "branches: [release]": f"branches: [{branch}]{path_filter}",
+        'CONFIG: ""': f"CONFIG: {_quote(config, root)}",
+        '"task-definition.json"': _quote(task_definition, root),
+        **{line.removesuffix(_MARK): line for line in PLACEHOLDERS.values()},
+    }
     text = (bundle.root() / _EXAMPLE).read_text(encoding="utf-8")
     text = re.sub(
-        r"# In your own repository.*?- uses: \./[^\n]*", f"- uses: {action}", text, flags=re.S
+        r"# Set the repository variables .*?(?=\nname:)",
+        "# See `quorumshift manual github-actions`.",
+        text,
+        flags=re.S,
     )
-    # The workflow's name is also its concurrency group, which services must not share.
-    text = text.replace("\nname: deploy\n", f"\nname: deploy-{name}\n")
-    text = text.replace("environment: production", f"environment: {environment}")
-    return text.replace('CONFIG: ""', f"CONFIG: {config}")
+    text = re.sub(r"# In your own.*?- uses: \./[^\n]*", f"- uses: {action}", text, flags=re.S)
+    for old, new in edits.items():
+        text = text.replace(old, new)
+    summary = f"The workflow deploys the {branch} branch of {repository or 'your repository'}."
+    return GitHubDraft({**files, shown: text.encode()}, tuple(to_dos), summary)
+
+
+def find_workflows(file: Path) -> list[Path]:
+    """Return the workflows whose ``CONFIG`` is this configuration file."""
+    folder = file.parent.resolve()
+    root = find_root(folder)
+    line = f" CONFIG: {_quote(folder / file.name, root)}".encode()
+    return [
+        Path(os.path.relpath(path))
+        for path in sorted((root / _EXAMPLE.parent).glob("*.y*ml"))
+        if path.is_file() and os.access(path, os.R_OK) and line in path.read_bytes()
+    ]
 
 
 def _quote(path: Path, root: Path) -> str:

@@ -445,10 +445,10 @@ def usual_raft_keys(dialect: str) -> dict[str, Any]:
     return {key.removeprefix("raft."): usual[key] for key in usual if key.startswith("raft.")}
 
 
-def short_name(service: str) -> str:
+def short_name(service: str, suffix: str = "") -> str:
     """A name for ``service.name``: up to 25 small letters, digits and hyphens. AWS reserves
     ``internal-`` in the name of a load balancer."""
     name = re.sub(r"[^a-z0-9-]+", "-", service.lower()).strip("-") or "service"
     if not name[0].isalpha() or len(name) == 1 or name.startswith("internal-"):
         name = f"s-{name}"
-    return name[:_LONGEST_NAME].rstrip("-")
+    return name[: _LONGEST_NAME - len(suffix)].rstrip("-") + suffix

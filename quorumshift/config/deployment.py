@@ -360,7 +360,8 @@ class Build:
     branch: str = key(
         "release", effect=SAFE, pattern=r"[A-Za-z0-9_./-]{1,100}", allowed="a branch name"
     )
-    """The branch that's built when you start a build manually in CodeBuild."""
+    """The release branch. Only its jobs can assume the role in ``[github]``, even if you omit
+    ``repository``. It's also built when you start a build manually in CodeBuild."""
     dockerfile: str = key(
         "Dockerfile", effect=SAFE, pattern=r"[A-Za-z0-9_./-]{1,200}", allowed="a path"
     )
@@ -426,28 +427,22 @@ class GitHub:
         allowed="<owner>/<repository>, or empty",
         check=_check_github_repository,
     )
-    """The repository whose jobs can assume the role. Write it as it appears in the subject claim of
-    GitHub's OIDC tokens, which may include IDs, as in ``owner@1/name@2``. If you omit it, the
-    stacks don't create the role."""
+    """The repository whose jobs on ``build.branch`` can assume the role, in the same letter case as
+    on GitHub. If its OIDC subject has IDs, you can require them, as in ``owner@1/name@2``. If you
+    omit this key, the stacks don't create the role."""
     environment: str = key(
         "production",
         effect=SAFE,
-        pattern=r"(?! )(?:(?![*?$])[ -~¡-ÿ]){1,255}(?<! )",
+        pattern=r"|(?! )(?:(?![*?$])[ -~¡-ÿ]){1,255}(?<! )",
         allowed="an environment name of up to 255 Latin letters, digits and symbols, except *, ? "
-        "and $",
+        "and $, or empty",
     )
-    """The GitHub environment that a job must use to assume the role."""
+    """The GitHub environment that a job must also use, for example to require a review. ``init``
+    writes an empty string, with which a job must use none."""
     register: bool = keyword(False, effect=SAFE)
     """Also lets the role register task definitions that use the tasks' IAM roles. The GitHub action
     needs this to deploy a task definition file. **A job can then run any command with access to the
     service's secrets.**"""
-
-    @property
-    def subject(self) -> str:
-        """The OIDC subject claim of a job in this repository and environment. GitHub escapes only
-        colons (GitHub documentation, "OpenID Connect reference", example subject claims)."""
-        environment = self.environment.replace(":", "%3A")
-        return f"repo:{self.repository}:environment:{environment}"
 
 
 def check(configuration: Configuration, source: ConfigSource) -> None:

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
@@ -26,6 +26,7 @@ from quorumshift.doctor.service import Placement, read_instances, read_service
 from quorumshift.doctor.traffic import read_balancer
 
 _INTERNET_GATEWAY_PREFIX = "igw-"
+_Clients = Callable[[str], Any]
 _DEFAULT_DESTINATIONS = ("0.0.0.0/0", "::/0")
 _ROUTE_TARGET_KEYS = (
     *("NatGatewayId", "GatewayId", "TransitGatewayId", "NetworkInterfaceId", "InstanceId"),
@@ -268,8 +269,17 @@ def _list_placements(aws: Aws) -> list[Placement]:
     ]
 
 
+def fetch_vpc_subnets(aws: _Clients, vpc: str) -> list[Subnet]:
+    """Return all the subnets of a VPC, with their default routes."""
+    routes = _fetch_default_routes(aws, {vpc})
+    gateways = {gateway for gateway, _ in routes.values() if gateway.startswith("nat-")}
+    addresses = _fetch_nat_addresses(aws, gateways)
+    subnets = _describe_by_filter(aws, "describe_subnets", "Subnets", "vpc-id", {vpc})
+    return [_parse_subnet(subnet, routes, addresses) for subnet in subnets]
+
+
 def _describe_by_filter(
-    aws: Aws, operation: str, result_key: str, filter_name: str, ids: set[str]
+    aws: _Clients, operation: str, result_key: str, filter_name: str, ids: set[str]
 ) -> list[Any]:
     """Call an EC2 describe operation, filtered to these IDs. Passing the IDs directly would fail if
     any of them doesn't exist."""
@@ -294,7 +304,7 @@ def _parse_subnet(
     return Subnet(subnet_id, vpc, zone, cidr, gateway, public_addresses.get(gateway, ()), table)
 
 
-def _fetch_default_routes(aws: Aws, vpcs: set[str]) -> dict[str, tuple[str, str]]:
+def _fetch_default_routes(aws: _Clients, vpcs: set[str]) -> dict[str, tuple[str, str]]:
     """Map each subnet ID to (default gateway ID, route table ID). A VPC's main table is listed
     under the VPC's ID."""
     routes: dict[str, tuple[str, str]] = {}
@@ -323,7 +333,7 @@ def _find_default_gateway(routes: Iterable[Mapping[str, Any]]) -> str:
     return ""
 
 
-def _fetch_nat_addresses(aws: Aws, gateways: set[str]) -> dict[str, tuple[str, ...]]:
+def _fetch_nat_addresses(aws: _Clients, gateways: set[str]) -> dict[str, tuple[str, ...]]:
     """Map each NAT gateway's ID to its public IP addresses."""
     if not gateways:
         return {}

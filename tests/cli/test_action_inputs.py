@@ -83,7 +83,7 @@ def test_the_root_configuration_matches_the_workflow(tmp_path):
     inputs = read_inputs(commit=push["commit"], config=str(ROOT / push["config"]))
     source = json.loads(inputs.input)["source"]
     assert f"https://github.com/{source['repository']}" == build.repository
-    assert WORKFLOW["jobs"]["deploy"]["environment"] == github.environment
+    assert WORKFLOW["jobs"]["deploy"].get("environment", "") == github.environment
     assert WORKFLOW[True]["push"]["branches"] == [build.branch]  # YAML reads `on` as true
 
 

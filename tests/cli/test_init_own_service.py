@@ -24,7 +24,7 @@ TOKEN = "ghp_secret"
 def installed_from(monkeypatch):
     """Return a function that sets quorumshift's ``direct_url.json``, as an installer would."""
 
-    def record(source):
+    def record(source, built_from=None):
         read_text = metadata.PathDistribution.read_text
         monkeypatch.setattr(
             metadata.PathDistribution,
@@ -32,6 +32,8 @@ def installed_from(monkeypatch):
             lambda self, name: (
                 source and json.dumps(source)
                 if name == "direct_url.json"
+                else built_from
+                if name == "extra_metadata/source.txt"
                 else read_text(self, name)
             ),
         )
@@ -79,7 +81,8 @@ def test_the_starter_is_private_alerts_someone_and_is_backed_up(repository, caps
     assert "to do" not in printed
     assert "TO DO" not in (repository / "quorumshift.toml").read_text()
     job, steps = read_job(repository)
-    assert job["environment"] == configuration.github.environment == "orders-production"
+    assert job.get("environment", "") == configuration.github.environment == ""
+    assert "if" not in steps["deploy"]  # a job that skips its deployment would pass
     assert steps["deploy"]["uses"] == f"tools/quorumshift@{COMMIT}"
 
 
@@ -164,9 +167,9 @@ def test_a_path_that_the_build_cannot_use_is_reported(repository, capsys):
 
 def test_existing_files_are_kept(repository, capsys):
     WORKFLOW.parent.mkdir(parents=True)
-    WORKFLOW.write_text("ours")
+    WORKFLOW.write_text('ours\n CONFIG: "quorumshift.toml"')
     assert f"Kept {WORKFLOW}" in init(capsys)
-    assert WORKFLOW.read_text() == "ours"
+    assert WORKFLOW.read_text().startswith("ours")
 
     WORKFLOW.unlink()
     Path("quorumshift.toml").write_text("ours")
@@ -213,9 +216,17 @@ def test_a_wheel_leaves_the_action_for_the_user_to_pin(
     assert "to do: complete `uses: <owner>/quorumshift@<commit>`" in init(capsys)
 
 
+def test_a_wheel_that_was_built_in_a_clone_pins_the_action(repository, installed_from, capsys):
+    installed_from({"url": "file:///quorumshift.whl"}, built_from=f"tools/fork {COMMIT}")
+    init(capsys)
+    assert read_job(repository)[1]["deploy"]["uses"] == f"tools/fork@{COMMIT}"
+
+
 @pytest.mark.extended
 def test_the_workflow_passes_both_linters(repository, capsys):
-    init(capsys)
+    (repository / "orders").mkdir()
+    (repository / "orders" / "Dockerfile").touch()  # so that it has a path filter
+    init(capsys, "--config", "orders/quorumshift.toml")
     for linted in (
         run_linter("actionlint", "-shellcheck=", "-pyflakes=", repository / WORKFLOW),
         run_linter("zizmor", "--offline", "--persona=pedantic", repository / WORKFLOW),

@@ -4,7 +4,7 @@ import io
 
 import pytest
 
-from quorumshift.cli import recipient
+from quorumshift.cli import questions
 from quorumshift.cli.main import main
 from quorumshift.config import load
 
@@ -21,14 +21,15 @@ def init(file, *options):
 
 
 def type_in_terminal(monkeypatch, text):
-    monkeypatch.setattr(recipient, "has_terminal", lambda: True)
+    monkeypatch.setattr(questions, "has_terminal", lambda: True)
     monkeypatch.setattr("sys.stdin", io.StringIO(text))
 
 
 @pytest.mark.parametrize("options", ["", "--server etcd", "--server rabbitmq"])
-def test_the_option_sets_the_recipient_without_a_prompt(file, monkeypatch, options):
-    type_in_terminal(monkeypatch, "other@example.com\n")
+def test_the_option_sets_the_recipient_without_a_prompt(file, monkeypatch, capsys, options):
+    type_in_terminal(monkeypatch, "")
     assert init(file, "--email", ADDRESS, *options.split()) == 0
+    assert "Email address" not in capsys.readouterr().err
     assert load(file).notifications.email == ADDRESS
 
 
@@ -46,7 +47,7 @@ def test_a_terminal_is_asked_until_it_gives_an_address_or_nothing(
     file, monkeypatch, typed, expected
 ):
     type_in_terminal(monkeypatch, typed)
-    assert init(file) == 0
+    assert init(file, "--environment", "production", "--host", "none", "--vpc", "new") == 0
     assert load(file).notifications.email == expected
 
 

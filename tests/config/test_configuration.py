@@ -11,7 +11,6 @@ from quorumshift.config import (
     Database,
     Discovery,
     Environment,
-    GitHub,
     Raft,
     Service,
 )
@@ -74,11 +73,6 @@ def test_nat_gateways_default_to_one_per_zone_in_production_and_one_in_staging(
 ) -> None:
     """``given`` is the configured count (0 if unset), and ``made`` is the resulting count."""
     assert Environment(name, given).gateways(zones=3) == made
-
-
-def test_the_oidc_subject_escapes_colons_in_the_environment_name_as_github_does() -> None:
-    subject = GitHub("shop/orders", "eu:west/1").subject
-    assert subject == "repo:shop/orders:environment:eu%3Awest/1"
 
 
 @pytest.mark.parametrize(

@@ -61,14 +61,16 @@ def test_the_rolling_cluster_has_no_load_balancer_and_sends_clients_to_the_launc
 @pytest.mark.parametrize(
     ("options", "said"),
     [
-        ("--engine rolling", "--engine requires --server"),
-        (
-            "--server etcd --engine ecs",
-            "no template for --engine ecs (available: codedeploy and rolling)",
-        ),
+        ("--engine rolling", "no template for --engine rolling (available: codedeploy and ecs)"),
+        ("--server nats --engine ecs", "no template for --engine ecs (available: rolling)"),
+        ("--server etcd --host etcd.example.com", "--host would publish etcd's own API"),
+        ("--server rabbitmq --vpc vpc-0123abcd", "apply only to a new service"),
+        ("--host https://example.com/a", "is not a hostname"),
+        ("--vpc default", "is not a VPC's ID"),
+        ("--environment stagign", "is neither production nor staging"),
     ],
 )
-def test_init_rejects_an_engine_without_a_server_or_a_template(folder, options, said, capsys):
+def test_init_rejects_an_option_that_does_not_fit_the_server(folder, options, said, capsys):
     assert main(["init", *options.split()]) == 2
     assert said in capsys.readouterr().err
     assert list_file_names(folder) == []

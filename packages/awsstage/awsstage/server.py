@@ -42,6 +42,7 @@ from awsstage.core.world import AWS_PORT, REGION, World
 from awsstage.ecr.tags import TagsEngine
 from awsstage.eventbridge.events import EventsEngine
 from awsstage.eventbridge.schedules import SchedulesEngine
+from awsstage.iam import web_identity
 from awsstage.iam.simulator import SimulatorEngine
 from awsstage.lambdas.engine import LambdaEngine
 from awsstage.s3.bucket_tags import BucketTagsEngine
@@ -121,6 +122,7 @@ class EmbeddedAws:
             self._settings()
             import_moto()
             install_moto_speedups()
+            web_identity.install()
             for engine in self.engines:
                 engine.install()
             gate = Gate(self.world, self.calls, self.outage, self.network)

@@ -96,7 +96,8 @@ def asked(environment: Mapping[str, str]) -> Asked:
     if not _MACHINE.fullmatch(machine):
         raise BadInput(
             f"state-machine: {machine!r} is not a state machine ARN; use the Deploy output from "
-            "the service's CloudFormation stack"
+            "the service's CloudFormation stack. If `quorumshift init` wrote this workflow, run "
+            "`quorumshift install` and commit the workflow again"
         )
     name = _name(environment)
     request = _request({**environment, **_resolve_commit(environment)})

@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 import contextlib
 import re
+import tomllib
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -14,6 +15,7 @@ from quorumshift.adopt import git_settings
 from quorumshift.cli.errors import ExitCode, add_debug, run_reporting_errors
 from quorumshift.cli.output import print_wrapped
 from quorumshift.cli.service import command_line, default_configuration, tell
+from quorumshift.domain.environments import is_protected
 from quorumshift.domain.errors import InvalidConfiguration, InvalidRequest
 from quorumshift.domain.text import and_list, escape_control_characters
 
@@ -25,8 +27,9 @@ def add_to(verb: Any) -> None:
     """Define the command's description and options."""
     verb.description = (
         "Create a commented quorumshift.toml for a new or existing cluster. By default, it's for "
-        "your own Raft service, and comes with a GitHub workflow that deploys it. This command "
-        "never overwrites a file, and changes nothing in AWS."
+        "your own Raft service. A new service comes with a GitHub workflow that deploys it. In a "
+        "terminal, this command asks for what you can't change later. It never overwrites a file, "
+        "and changes nothing in AWS."
     )
     verb.epilog = (
         "exit codes: 0 file created; 1 couldn't read the ECS service; 2 bad usage, the file "
@@ -44,7 +47,7 @@ def add_to(verb: Any) -> None:
     what.add_argument(
         "--name",
         help="the value for service.name; ignored with --from-service (default: the name of the "
-        "current folder)",
+        "current folder, unless another service in the repository has it)",
     )
     what.add_argument(
         "--from-service",
@@ -67,8 +70,22 @@ def add_to(verb: Any) -> None:
     verb.add_argument(
         "--engine",
         choices=tuple(registry.ENGINES),
-        help="the deployment engine to configure; requires --server. The rolling engine doesn't "
-        "need a load balancer",
+        help="the deployment engine to configure. The rolling engine doesn't need a load balancer",
+    )
+    verb.add_argument(
+        "--environment",
+        metavar="NAME",
+        help="production (the default) or staging, which gets its own name, branch and workflow. "
+        "If quorumshift.toml exists, staging's file is staging.toml",
+    )
+    verb.add_argument(
+        "--host",
+        metavar="NAME",
+        help="a public hostname at which anyone can reach your own Raft service over HTTPS, or "
+        "none (the default) for a private service",
+    )
+    verb.add_argument(
+        "--vpc", metavar="ID", help="an existing VPC for the service, or new (the default)"
     )
     verb.add_argument(
         "--observe",
@@ -104,75 +121,83 @@ def _run(options: argparse.Namespace) -> int:
     from quorumshift.adopt import presets
     from quorumshift.adopt.backups import explain_missing_backup
     from quorumshift.adopt.cost import describe_cost
-    from quorumshift.adopt.github_workflow import connect_to_github
     from quorumshift.adopt.running_service import short_name
-    from quorumshift.cli.recipient import add_recipient, parse_email
+    from quorumshift.adopt.team_tables import insert_email
+    from quorumshift.cli.new_starter import Draft, draft_new_service
+    from quorumshift.cli.questions import ask, parse_email
     from quorumshift.config import load
     from quorumshift.doctor.preset_limits import describe_preset_limits
 
-    target = Path(options.config)
+    target, server = Path(options.config), options.server or starter.DEFAULT_SERVER
+    is_new = not options.from_service and starter.creates_service(server)
+    _check_options(options, is_new=is_new)
+    parse_email(options.email or "")  # before any question
+    preset = "" if server in registry.SERVERS else server
+    has_volumes = server in presets.list_names()  # an example that knows no service
+    if is_new:
+        draft = draft_new_service(options, server)
+        target = options.config = draft.configuration
+        then = f"run `{command_line('install', options, with_file=True)}`"
+    else:
+        starter.refuse_existing(target, "use --config to choose a different file")
+        then = f"run `{command_line('doctor', options, with_file=True)}`"
+        if options.from_service:
+            text, left, preset, has_volumes = _from_service(options)
+            content = escape_control_characters(text).encode()
+        else:
+            name, left = short_name(options.name or Path.cwd().name), presets.list_caveats(preset)
+            content = starter.build_files(server, name, options.engine or "")[starter.CONFIGURATION]
+            then = f"resolve the TO DO comments in the file, then {then}"
+        draft = Draft(target, {target: content}, list(left))
+    text = draft.files[target].decode()
+    is_needed = is_protected(tomllib.loads(text)["environment"]["name"])
+    given = options.email if is_needed else options.email or ""
+    if email := ask("Email address for alerts (or Enter to skip)", given, parse_email):
+        draft.files[target] = insert_email(text, email).encode()
+    starter.write_new_files(draft.files)
+    if is_new or options.from_service:
+        draft.to_dos += _unreadable(target, draft.to_dos)
+        then = f"resolve the to-do items above, then {then}" if draft.to_dos else then
+    for sentence in draft.to_dos:
+        tell(f"to do: {sentence}")
+    if limits := describe_preset_limits(preset):
+        tell(f"note: {limits}")
+    lines = [f"Created {and_list([str(file) for file in draft.files])}"]
+    if draft.image_files:
+        lines.append(git_settings.protect_files(draft.image_files))
+    with contextlib.suppress(InvalidConfiguration):  # the next command reports it
+        configuration = load(target)
+        if warning := explain_missing_backup(configuration, has_volumes=has_volumes):
+            lines.append(warning)
+        if is_new:
+            lines.append(describe_cost(configuration))
+    print_wrapped("\n".join(filter(None, [*lines, draft.summary, f"Next: {then}"])))
+    return ExitCode.DEPLOYED
+
+
+def _check_options(options: argparse.Namespace, *, is_new: bool) -> None:
+    """Raise ``InvalidRequest`` for options that don't go together."""
+    from quorumshift.adopt import presets
+
     if options.from_service and options.server not in (None, *presets.list_names()):
         raise InvalidRequest(
             "a built-in --server is for new services, and cannot be combined with --from-service. "
             "Remove one of the two options"
         )
-    if options.engine and not options.server:
-        raise InvalidRequest(
-            "--engine requires --server. Alternatively, set deployment.engine in the configuration "
-            "file"
-        )
+    if options.engine and options.from_service and not options.server:
+        raise InvalidRequest("--from-service finds the engine itself. Remove --engine")
     if options.observe and not options.from_service:
         raise InvalidRequest(
             "--observe requires --from-service, because only a running cluster can be observed"
         )
-    email = None if options.email is None else parse_email(options.email)
-    starter.refuse_existing(target, "use --config to choose a different file")
-    name, left = short_name(options.name or Path.cwd().name), ()
-    preset = "" if options.server in registry.SERVERS else options.server or ""
-    which = "" if target == default_configuration() else f" --config {target}"
-    has_volumes = options.server in presets.list_names()  # an example that knows no service
-    github = None
-    if options.from_service:
-        text, left, preset, has_volumes = _from_service(options)
-        files = {target: escape_control_characters(text).encode()}
-        doctor = command_line("doctor", options, with_file=True)
-        then = f"{'resolve the to-do items above, then ' if left else ''}run `{doctor}`"
-    else:
-        server = options.server or starter.DEFAULT_SERVER
-        files = {
-            target if file == starter.CONFIGURATION else target.with_name(file): content
-            for file, content in starter.build_files(server, name, options.engine or "").items()
-        }
-        then = f"run `quorumshift rehearse{which}`, then `quorumshift install{which}`"
-        if server in presets.list_names():
-            left = presets.list_caveats(preset)
-            then = f"resolve the TO DO comments in the file, then run `quorumshift doctor{which}`"
-        elif server == starter.DEFAULT_SERVER:
-            github = connect_to_github(target, files[target].decode())
-            files, left = github.files, github.to_dos
-            then = "follow `quorumshift manual from-a-repository`"
-    files[target] = add_recipient(files[target], email)
-    starter.write_new_files(files)
-    for sentence in (*left, *(_unreadable(target, left) if options.from_service or github else ())):
-        tell(f"to do: {sentence}")
-    if limits := describe_preset_limits(preset):
-        tell(f"note: {limits}")
-    lines = [f"Created {and_list([str(file) for file in files])}"]
-    if github:
-        lines.append(github.summary)
-    elif image_files := [file for file in files if file != target]:
-        lines.append(git_settings.protect_files(image_files))
-    with contextlib.suppress(InvalidConfiguration):  # the next command reports it
-        configuration = load(target)
-        if warning := explain_missing_backup(configuration, has_volumes=has_volumes):
-            lines.append(warning)
-        if not options.from_service and options.server not in presets.list_names():
-            lines.append(describe_cost(configuration))
-    print_wrapped("\n".join([*lines, f"Next: {then}"]))
-    return ExitCode.DEPLOYED
+    if not is_new and (options.environment or options.host or options.vpc):
+        raise InvalidRequest(
+            "--environment, --host and --vpc apply only to a new service. Remove them, and edit "
+            "the configuration file instead"
+        )
 
 
-def _unreadable(file: Path, left: tuple[str, ...]) -> tuple[str, ...]:
+def _unreadable(file: Path, left: list[str]) -> tuple[str, ...]:
     """Return the draft's validation error, unless a to-do in ``left`` already names its key."""
     from quorumshift.config import load
 

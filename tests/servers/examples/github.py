@@ -8,18 +8,14 @@ import subprocess
 
 import yaml
 
+from awsstage.iam.web_identity import make_github_token
 from tests.rehearsal.action.action_runner import Runner
 
 REPOSITORY = "acme/orders"
 _GH = """
-if [ "$1" = variable ]; then
-  mkdir -p "$FOLDER/$5"
-  if [ "$6" = --body ]; then echo "$7"; else cat; fi > "$FOLDER/$5/$3"
-else
-  printf '%s\\n' "$@" > "$FOLDER/dispatch"
-fi
+printf '%s\\n' "$@" > "$FOLDER/dispatch"
 """
-"""Records ``gh variable set NAME --env ENVIRONMENT`` and ``gh workflow run``."""
+"""Records ``gh workflow run``."""
 
 
 class GitHub:
@@ -62,8 +58,6 @@ class GitHub:
         job = workflow["jobs"]["deploy"]
         steps = {step.get("id"): step for step in job["steps"]}
         context = {f"inputs.{name}": value for name, value in inputs.items()}
-        for variable in (self._folder / job["environment"]).iterdir():
-            context[f"vars.{variable.name}"] = variable.read_text().strip()
 
         def evaluate(expressions):
             """Evaluate each ``${{ a || b }}``, and keep any other value."""
@@ -90,7 +84,11 @@ class GitHub:
             name, _, value = line.partition("=")
             context[f"steps.push.outputs.{name}"] = value
         action_inputs = evaluate(steps["deploy"]["with"])
-        assert action_inputs["role-to-assume"].startswith("arn:aws:iam::")
+        environment = job.get("environment", "")
+        token = make_github_token(REPOSITORY, "refs/heads/release", environment=environment)
+        world.client("sts").assume_role_with_web_identity(
+            RoleArn=action_inputs["role-to-assume"], RoleSessionName="job", WebIdentityToken=token
+        )
         runner = Runner(checkout, world, run_id=run_id, every_seconds=5, variables=variables)
         runner.start(action_inputs["state-machine"], **action_inputs).wait(1200)
         print(runner.told, flush=True)

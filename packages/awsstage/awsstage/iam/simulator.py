@@ -7,6 +7,7 @@ As on AWS, a context key that only the organization's policy needs isn't reporte
 from __future__ import annotations
 
 import fnmatch
+import glob
 import json
 from collections.abc import Iterable, Mapping
 from typing import Any
@@ -60,18 +61,18 @@ class SimulatorEngine:
             for statement in listed(json.loads(policy)["Statement"])
         ]
         applicable = [
-            statement for statement in role_statements if _applies_to(statement, action, resource)
+            statement for statement in role_statements if applies_to(statement, action, resource)
         ]
         effects = {
             statement["Effect"]
             for statement in applicable
-            if _are_conditions_met(statement, context)
+            if are_conditions_met(statement, context)
         }
         organization_statements = (
-            statement for statement in self.organization if _applies_to(statement, action, resource)
+            statement for statement in self.organization if applies_to(statement, action, resource)
         )
         organization_denies = any(
-            statement["Effect"] == "Deny" and _are_conditions_met(statement, context)
+            statement["Effect"] == "Deny" and are_conditions_met(statement, context)
             for statement in organization_statements
         )
         if organization_denies or "Deny" in effects:
@@ -98,7 +99,7 @@ def role_allows(role: str, action: str, resource: str) -> bool:
     return bool(SimulatorEngine().result(role, action, resource, {})["EvalDecision"] == "allowed")
 
 
-def _applies_to(statement: Json, action: str, resource: str) -> bool:
+def applies_to(statement: Json, action: str, resource: str) -> bool:
     """Return whether a statement covers the action and the resource, ignoring its conditions."""
 
     def covers(key: str, value: str) -> bool:
@@ -113,7 +114,8 @@ def _applies_to(statement: Json, action: str, resource: str) -> bool:
     return covers("Action", action) and covers("Resource", resource)
 
 
-def _are_conditions_met(statement: Json, context: Context) -> bool:
+def are_conditions_met(statement: Json, context: Context) -> bool:
+    """Return whether a request with these context keys meets all the statement's conditions."""
     return all(
         _is_condition_met(operator, context.get(key), listed(policy_values))
         for operator, keys in statement.get("Condition", {}).items()
@@ -133,6 +135,8 @@ def _is_condition_met(
     is_negated = "Not" in name
     if request_values is None:
         return is_negated or name.endswith("IfExists") or quantifier == "ForAllValues"
+    if name.replace("Not", "").startswith("StringEquals"):  # which has no wildcards
+        policy_values = [glob.escape(value) for value in policy_values]
     results = (_matches(value, policy_values) != is_negated for value in request_values)
     return all(results) if quantifier == "ForAllValues" else any(results)
 

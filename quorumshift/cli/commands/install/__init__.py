@@ -8,7 +8,7 @@ from typing import Any
 
 from quorumshift.cli.errors import ExitCode, report_exit
 from quorumshift.cli.prompts import NO_TERMINAL, has_terminal
-from quorumshift.cli.service import Service, add_options, explained
+from quorumshift.cli.service import Service, add_options, explained, tell
 from quorumshift.domain.errors import InvalidRequest
 
 
@@ -129,7 +129,7 @@ def _add_shared_options(command: Any, name: str, handler: Callable[[Service], in
 
 def _run_install(service: Service) -> int:
     """Reject options that don't apply, and install the blue/green stacks or the guard."""
-    from quorumshift.cli.commands.install import blue_green, guard, recreate
+    from quorumshift.cli.commands.install import blue_green, guard, recreate, takeover, workflow
 
     if service.options.restore_deleted:
         if service.options.apply_settings:
@@ -141,14 +141,17 @@ def _run_install(service: Service) -> int:
             "--apply-settings doesn't apply to an adopted service, because the stacks don't manage "
             "its task definition. Remove the option"
         )
-    if not service.configuration.is_blue_green:
-        return guard.install(service)
-    if service.options.force:
+    if service.options.force and service.configuration.is_blue_green:
         raise InvalidRequest(
             "--force applies only to a guard. For blue/green, see environment.force_changes in "
             "`quorumshift manual changes`"
         )
-    return blue_green.install(service)
+    takeover.refuse_takeover(service)
+    install = blue_green.install if service.configuration.is_blue_green else guard.install
+    exit_code = install(service)
+    if exit_code == ExitCode.OK and (note := workflow.connect_workflow(service)):
+        tell(note)
+    return exit_code
 
 
 def _run_uninstall(service: Service) -> int:

@@ -1,0 +1,99 @@
+"""Fits a server's starter files to the team's answers and to its repository, for ``init``."""
+
+from __future__ import annotations
+
+import argparse
+import re
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from quorumshift import starter
+from quorumshift.adopt import dockerfile, service_names
+from quorumshift.adopt.git_repository import find_github_name
+from quorumshift.adopt.github_workflow import connect_to_github
+from quorumshift.adopt.running_service import short_name
+from quorumshift.cli import questions
+from quorumshift.cli.service import default_configuration
+from quorumshift.domain.errors import InvalidRequest
+from quorumshift.names import Names
+
+_PUBLIC = """\
+# Anyone on the internet can connect. If Route 53 has the host's zone, the stacks create the
+# certificate and the DNS record. Otherwise, set certificate to the ARN of your ACM certificate.
+internal = false
+host = "{host}"
+listener_port = 443
+"""
+
+
+@dataclass(slots=True)
+class Draft:
+    """The files that ``init`` creates, and what it tells the user about them."""
+
+    configuration: Path
+    files: dict[Path, bytes]
+    to_dos: list[str] = field(default_factory=list)
+    image_files: list[Path] = field(default_factory=list)
+    summary: str = ""
+
+
+def draft_new_service(options: argparse.Namespace, server: str) -> Draft:
+    """Ask what can't be changed later, and return the files. Raises ``InvalidRequest``."""
+    target, is_own_server = Path(options.config), server == starter.DEFAULT_SERVER
+    starter.build_files(server, "", options.engine or "")  # refuse the engine before any question
+    question = "Environment, production or staging (Enter for production)"
+    environment = questions.ask(question, options.environment, questions.parse_environment)
+    is_staging = environment == "staging"
+    if is_staging and target == default_configuration() and target.exists():
+        target = target.with_name("staging.toml")
+    starter.refuse_existing(target, "use --config to choose a different file")
+    question = "Public hostname, which anyone can reach (Enter for a private service)"
+    given = options.host if is_own_server else options.host or ""
+    host = questions.ask(question, given, questions.parse_host)
+    if host and not is_own_server:
+        raise InvalidRequest(f"--host would publish {server}'s own API. Remove the option")
+    question = "ID of an existing VPC (Enter for a new VPC)"
+    vpc = questions.ask(question, options.vpc, questions.parse_vpc)
+
+    folder = target.parent.resolve()
+    others = service_names.find_other_services(folder)
+    name = service_names.choose_name(target, "-staging" if is_staging else "", others)
+    name = short_name(options.name) if options.name else name
+    contents = starter.build_files(server, name, options.engine or "")
+    text = contents.pop(starter.CONFIGURATION).decode()
+    if is_staging:
+        text = re.sub(r'\nname = "prod".*', '\nname = "staging"', text, count=1)
+    image_files = {target.with_name(file): content for file, content in contents.items()}
+    if all(file.is_file() and file.read_bytes() == image_files[file] for file in image_files):
+        image_files = {}  # another configuration in this folder uses them too
+    draft = Draft(target, {target: b"", **image_files}, image_files=list(image_files))
+    if name in others:
+        draft.to_dos.append(
+            f"{others[name]} also has the name {name}. Change service.name in {target}, unless "
+            "you'll install it in another account or region"
+        )
+    context = dockerfile.find_context(folder) if is_own_server else folder
+    if is_own_server:
+        text, to_dos = dockerfile.fit_port(text, context / starter.DOCKERFILE)
+        draft.to_dos += to_dos
+    if host:
+        text = re.sub(r"(?s)# Only clients.*?(?=idle_timeout)", _PUBLIC.format(host=host), text)
+    if vpc:
+        text += _draft_network(options, name, vpc, is_public=bool(host))
+    draft.files[target] = text.encode()
+    if is_own_server or find_github_name(folder):
+        github = connect_to_github(target, text, context)
+        draft.files |= github.files
+        draft.to_dos += github.to_dos
+        draft.summary = github.summary
+    return draft
+
+
+def _draft_network(options: argparse.Namespace, name: str, vpc: str, *, is_public: bool) -> str:
+    from quorumshift.adapters.aws.account import Account, readable_errors
+    from quorumshift.adopt.existing_vpc import draft_network
+    from quorumshift.doctor.vpc import fetch_vpc_subnets
+
+    account = Account(Names(name), options.region, options.profile)
+    with readable_errors(Names(name)):
+        return draft_network(vpc, fetch_vpc_subnets(account.client, vpc), is_public=is_public)
