@@ -8,12 +8,12 @@ import json
 import os
 import re
 import tomllib
-from dataclasses import dataclass
 from pathlib import Path
 
 from quorumshift import bundle
 from quorumshift.adopt.git_repository import find_github_name, find_own_source, find_root
 from quorumshift.domain.environments import is_protected
+from quorumshift.starter import Draft
 
 _EXAMPLE = Path(".github", "workflows", "deploy.yml")
 _MARK = " # `quorumshift install` fills this in"
@@ -38,37 +38,27 @@ environment = "" # the jobs need no GitHub environment
 """
 
 
-@dataclass(frozen=True, slots=True)
-class GitHubDraft:
-    """The files to create, including the configuration, and what to tell the user about them."""
-
-    files: dict[Path, bytes]
-    to_dos: tuple[str, ...]
-    summary: str
-
-
-def connect_to_github(file: Path, draft: str, context: Path) -> GitHubDraft:
-    """Complete ``draft``, the configuration that will be saved as ``file``. Add a workflow unless
-    the service has one. ``context`` is the folder with the Dockerfile."""
-    folder, tables = file.parent.resolve(), tomllib.loads(draft)
+def connect_to_github(draft: Draft, context: Path) -> None:
+    """Add both tables to the draft's configuration, and a workflow unless the service has one.
+    ``context`` is the folder with the Dockerfile."""
+    file, to_dos = draft.configuration, draft.to_dos
+    folder, tables = file.parent.resolve(), tomllib.loads(draft.files[file].decode())
     root, repository = find_root(folder), find_github_name(folder)
     name = tables["service"]["name"]
     branch = "release" if is_protected(tables["environment"]["name"]) else "staging"
-    to_dos = (
-        [] if repository else [f"found no GitHub remote, so set both repository keys in {file}"]
-    )
+    if not repository:
+        to_dos.append(f"found no GitHub remote, so set both repository keys in {file}")
     line = 'repository = "{}"' if repository else '# TO DO: set repository to "{}".'
-    draft += _TABLES.format(
+    draft.files[file] += _TABLES.format(
         url=line.format(f"https://github.com/{repository or 'OWNER/REPOSITORY'}"),
         repository=line.format(repository or "OWNER/REPOSITORY"),
         branch=branch,
         dockerfile=_quote(context / "Dockerfile", root),
         context=_quote(context, root),
-    )
-    files = {file: draft.encode()}
+    ).encode()
     if existing := find_workflows(file):
-        summary = f"Kept {existing[0]}, which already deploys {file}."
-        return GitHubDraft(files, tuple(to_dos), summary)
+        draft.summary = f"Kept {existing[0]}, which already deploys {file}."
+        return
 
     suffixes = itertools.chain(("", f"-{branch}"), (f"-{number}" for number in itertools.count(2)))
     candidates = (root / _EXAMPLE.with_stem(f"deploy-{name}{suffix}") for suffix in suffixes)
@@ -98,17 +88,14 @@ def connect_to_github(file: Path, draft: str, context: Path) -> GitHubDraft:
         **{line.removesuffix(_MARK): line for line in PLACEHOLDERS.values()},
     }
     text = (bundle.root() / _EXAMPLE).read_text(encoding="utf-8")
-    text = re.sub(
-        r"# Set the repository variables .*?(?=\nname:)",
-        "# See `quorumshift manual github-actions`.",
-        text,
-        flags=re.S,
-    )
+    text = re.sub(r"# Set the repository variables .*\n.*?\. (?=See )", "# ", text)
     text = re.sub(r"# In your own.*?- uses: \./[^\n]*", f"- uses: {action}", text, flags=re.S)
     for old, new in edits.items():
         text = text.replace(old, new)
-    summary = f"The workflow deploys the {branch} branch of {repository or 'your repository'}."
-    return GitHubDraft({**files, shown: text.encode()}, tuple(to_dos), summary)
+    draft.files[shown] = text.encode()
+    draft.summary = (
+        f"The workflow deploys the {branch} branch of {repository or 'the repository'}."
+    )
 
 
 def find_workflows(file: Path) -> list[Path]:

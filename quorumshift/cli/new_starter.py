@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import argparse
 import re
-from dataclasses import dataclass, field
 from pathlib import Path
 
 from quorumshift import starter
@@ -16,6 +15,7 @@ from quorumshift.cli import questions
 from quorumshift.cli.service import default_configuration
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.names import Names
+from quorumshift.starter import Draft
 
 _PUBLIC = """\
 # Anyone on the internet can connect. If Route 53 has the host's zone, the stacks create the
@@ -24,17 +24,6 @@ internal = false
 host = "{host}"
 listener_port = 443
 """
-
-
-@dataclass(slots=True)
-class Draft:
-    """The files that ``init`` creates, and what it tells the user about them."""
-
-    configuration: Path
-    files: dict[Path, bytes]
-    to_dos: list[str] = field(default_factory=list)
-    image_files: list[Path] = field(default_factory=list)
-    summary: str = ""
 
 
 def draft_new_service(options: argparse.Namespace, server: str) -> Draft:
@@ -82,10 +71,7 @@ def draft_new_service(options: argparse.Namespace, server: str) -> Draft:
         text += _draft_network(options, name, vpc, is_public=bool(host))
     draft.files[target] = text.encode()
     if is_own_server or find_github_name(folder):
-        github = connect_to_github(target, text, context)
-        draft.files |= github.files
-        draft.to_dos += github.to_dos
-        draft.summary = github.summary
+        connect_to_github(draft, context)
     return draft
 
 

@@ -14,8 +14,8 @@ from quorumshift.domain.text import and_list
 from quorumshift.domain.version_numbers import parse_version
 
 REBUILD_ADVICE = (
-    "run `quorumshift init --server {server}` in an empty directory, copy its launcher.pyz to your "
-    "project, and deploy a new image"
+    "run `quorumshift init --server {server}` in an empty directory outside your repository, copy "
+    "its launcher.pyz to your project, and deploy a new image"
 )
 
 
