@@ -97,9 +97,7 @@ def build_files(server: str, name: str, engine: str = "") -> dict[str, bytes]:
 
 def creates_service(server: str) -> bool:
     """Whether the starter is for a new service, instead of guarding one that is running."""
-    if server not in registry.SERVERS:
-        return False
-    return server == DEFAULT_SERVER or (_get_starter_folder(server) / DOCKERFILE).exists()
+    return b"\n[adopt]\n" not in build_files(server, "")[CONFIGURATION]
 
 
 def _get_starter_folder(server: str) -> Path:

@@ -28,8 +28,8 @@ listener_port = 443
 
 def draft_new_service(options: argparse.Namespace, server: str) -> Draft:
     """Ask what can't be changed later, and return the files. Raises ``InvalidRequest``."""
-    target, is_own_server = Path(options.config), server == starter.DEFAULT_SERVER
-    starter.build_files(server, "", options.engine or "")  # refuse the engine before any question
+    target = Path(options.config)
+    is_own_server = starter.DOCKERFILE not in starter.build_files(server, "", options.engine or "")
     question = "Environment, production or staging (Enter for production)"
     environment = questions.ask(question, options.environment, questions.parse_environment)
     is_staging = environment == "staging"
