@@ -93,9 +93,7 @@ def connect_to_github(draft: Draft, context: Path) -> None:
     for old, new in edits.items():
         text = text.replace(old, new)
     draft.files[shown] = text.encode()
-    draft.summary = (
-        f"The workflow deploys the {branch} branch of {repository or 'the repository'}."
-    )
+    draft.summary = f"The workflow deploys the {branch} branch of {repository or 'the repository'}."
 
 
 def find_workflows(file: Path) -> list[Path]:
