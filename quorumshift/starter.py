@@ -11,7 +11,6 @@ import os
 import re
 import zipfile
 from collections.abc import Mapping
-from dataclasses import dataclass, field
 from importlib import metadata
 from pathlib import Path
 
@@ -32,17 +31,6 @@ from quorumshift.launcher.main import main
 
 sys.exit(main({server!r}, {module!r}, sys.argv[1:]))
 """
-
-
-@dataclass(slots=True)
-class Draft:
-    """The files that ``init`` creates, and what it tells the user about them."""
-
-    configuration: Path
-    files: dict[Path, bytes]
-    to_dos: list[str] = field(default_factory=list)
-    image_files: list[Path] = field(default_factory=list)
-    summary: str = ""
 
 
 def list_servers() -> tuple[str, ...]:

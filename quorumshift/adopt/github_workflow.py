@@ -8,12 +8,12 @@ import json
 import os
 import re
 import tomllib
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from quorumshift import bundle
 from quorumshift.adopt.git_repository import find_github_name, find_own_source, find_root
 from quorumshift.domain.environments import is_protected
-from quorumshift.starter import Draft
 
 _EXAMPLE = Path(".github", "workflows", "deploy.yml")
 _MARK = " # `quorumshift install` fills this in"
@@ -36,6 +36,17 @@ context = {context}
 {repository}
 environment = "" # the jobs need no GitHub environment
 """
+
+
+@dataclass(slots=True)
+class Draft:
+    """The files that ``init`` creates, and what it tells the user about them."""
+
+    configuration: Path
+    files: dict[Path, bytes]
+    to_dos: list[str] = field(default_factory=list)
+    image_files: list[Path] = field(default_factory=list)
+    summary: str = ""
 
 
 def connect_to_github(draft: Draft, context: Path) -> None:

@@ -9,13 +9,12 @@ from pathlib import Path
 from quorumshift import starter
 from quorumshift.adopt import dockerfile, service_names
 from quorumshift.adopt.git_repository import find_github_name
-from quorumshift.adopt.github_workflow import connect_to_github
+from quorumshift.adopt.github_workflow import Draft, connect_to_github
 from quorumshift.adopt.running_service import short_name
 from quorumshift.cli import questions
 from quorumshift.cli.service import default_configuration
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.names import Names
-from quorumshift.starter import Draft
 
 _PUBLIC = """\
 # Anyone on the internet can connect. If Route 53 has the host's zone, the stacks create the

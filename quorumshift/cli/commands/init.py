@@ -121,6 +121,7 @@ def _run(options: argparse.Namespace) -> int:
     from quorumshift.adopt import presets
     from quorumshift.adopt.backups import explain_missing_backup
     from quorumshift.adopt.cost import describe_cost
+    from quorumshift.adopt.github_workflow import Draft
     from quorumshift.adopt.running_service import short_name
     from quorumshift.adopt.team_tables import insert_email
     from quorumshift.cli.new_starter import draft_new_service
@@ -148,7 +149,7 @@ def _run(options: argparse.Namespace) -> int:
             name, left = short_name(options.name or Path.cwd().name), presets.list_caveats(preset)
             content = starter.build_files(server, name, options.engine or "")[starter.CONFIGURATION]
             then = f"resolve the TO DO comments in the file, then {then}"
-        draft = starter.Draft(target, {target: content}, list(left))
+        draft = Draft(target, {target: content}, list(left))
     text = draft.files[target].decode()
     is_needed = is_protected(tomllib.loads(text)["environment"]["name"])
     given = options.email if is_needed else options.email or ""
