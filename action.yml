@@ -19,7 +19,8 @@ inputs:
     description: >-
       The path of this service's quorumshift.toml. A blue/green deployment of a new version is
       refused if the file has a safeguard, such as a migration, that the deployed stacks lack. In
-      either mode, another environment's file can only roll a protected environment back.
+      either mode, a new image is deployed with the file's task settings, or refused until the
+      stacks have them, and another environment's file can only roll a protected environment back.
       Without this input, the action compares ./quorumshift.toml and only logs a warning.
     default: ""
   task-definition:
@@ -151,7 +152,7 @@ runs:
   steps:
     - name: Assume the role
       if: inputs.role-to-assume != ''
-      uses: aws-actions/configure-aws-credentials@e6de054238d6b7531b4efff3b6587d9aade6a06c # v6.2.3
+      uses: aws-actions/configure-aws-credentials@789683517d297d8e6dae7a179e3ab5483a61a739 # v6.3.3
       with:
         role-to-assume: ${{ inputs.role-to-assume }}
         aws-region: ${{ inputs.region }}

@@ -5,7 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
+from quorumshift.domain.errors import DeploymentRefused
+from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.request.request import PREVIOUS
+from quorumshift.usecases.stack_settings import explain_uninstalled_settings
 from quorumshift.usecases.validate_request import RequestValidator
 from tasks.wiring import answers_ping, wiring
 
@@ -29,6 +32,10 @@ def validate(
         app.settings, app.engine.check_strategy, lambda: app.deployments.active(), app.clock
     )
     data = validator.validate(event.get("input"), event["execution"])
+    if "taskSettings" in data["request"] and (
+        refusal := explain_uninstalled_settings(DeployState.read(data).request, app.definitions)
+    ):
+        raise DeploymentRefused(refusal)  # before a build starts, or a deployment is replaced
     if data["request"].get("taskDefinition") == PREVIOUS and "skipped" not in data:
         from quorumshift.usecases.needless_rollback import refuse_needless_rollback
 

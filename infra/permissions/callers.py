@@ -204,7 +204,7 @@ COMMANDS: Mapping[tuple[str, ...], CallerPermissions] = {
         "DescribeTargetGroups DescribeListeners DescribeRules "
         "codedeploy:CreateApplication CreateDeploymentGroup CreateDeployment GetDeploymentConfig "
         "RegisterApplicationRevision GetApplicationRevision GetDeployment StopDeployment "
-        "DeleteApplication "
+        "UpdateDeploymentGroup DeleteApplication "
         "cloudwatch:PutMetricAlarm PutMetricData DeleteAlarms DescribeAlarms "
         "ecs:RegisterTaskDefinition DeregisterTaskDefinition DeleteTaskDefinitions CreateService "
         "UpdateService DeleteService StopServiceDeployment UpdateTaskProtection StopTask "

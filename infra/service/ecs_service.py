@@ -76,7 +76,7 @@ class EcsService(Construct):
         if secrets:  # no task can start until the secrets have their values
             cast(ecs.CfnTaskDefinition, definition.node.default_child).node.add_dependency(secrets)
         self.task_role = definition.task_role
-        record_revision(self, definition)
+        record_revision(self, definition, configuration)
         cluster = self._cluster(vpc)
         registry = self._registry(vpc) if configuration.peers_name else None
         task_roles = (definition.task_role.role_arn, definition.obtain_execution_role().role_arn)

@@ -2,17 +2,23 @@
 
 from __future__ import annotations
 
+import json
+
 from aws_cdk import aws_ecs as ecs
 from constructs import Construct
 
-from quorumshift.domain.request.provenance import RECORD_LABEL, name_record_family
+from quorumshift.config import Configuration
+from quorumshift.config.safeguards import hash_task_settings
+from quorumshift.domain.request.provenance import RECORD_LABEL, SETTINGS_LABEL, name_record_family
 
 from ..permissions.roles import accept
 
 
-def record_revision(scope: Construct, definition: ecs.TaskDefinition) -> None:
-    """Add the *stack record*: a task definition that never runs, and whose label tells commands
-    which revision the stack registered.
+def record_revision(
+    scope: Construct, definition: ecs.TaskDefinition, configuration: Configuration
+) -> None:
+    """Add the *stack record*: a task definition that never runs, and whose labels tell commands
+    which revision the stack registered, and from which task settings.
 
     The record mustn't be retained. When an update fails, CloudFormation deregisters the new record,
     which makes the previous record the latest again.
@@ -21,7 +27,10 @@ def record_revision(scope: Construct, definition: ecs.TaskDefinition) -> None:
         name="record",
         image="never-runs.invalid/record",
         memory=128,
-        docker_labels={RECORD_LABEL: definition.task_definition_arn},
+        docker_labels={
+            RECORD_LABEL: definition.task_definition_arn,
+            SETTINGS_LABEL: json.dumps(hash_task_settings(configuration), sort_keys=True),
+        },
     )
     record = ecs.CfnTaskDefinition(
         scope,

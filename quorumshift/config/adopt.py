@@ -189,6 +189,7 @@ class Adopt:
     secrets: Mapping[str, str] = key(
         {},
         effect=CHECKED,
+        in_task=True,
         names=VARIABLE,
         pattern=f"(?:{SECRET})(?:#{_JSON_KEY})?",
         allowed="a secret name or ARN, optionally followed by #key to select a JSON field",

@@ -187,9 +187,11 @@ class UnsetInt(int):
 def key(default: Any = MISSING, *, effect: Effect | None = None, **rule: Any) -> Any:
     """Return the dataclass field for a key, which is required unless it has a default.
 
-    ``rule`` holds the arguments for :class:`KeyRule`.
+    ``rule`` holds the arguments for :class:`KeyRule`. It also has ``in_task=True`` if a checked or
+    fixed key reaches the task definition, as every ``NEXT_DEPLOYMENT`` key does.
     """
-    metadata = {"rule": KeyRule(**rule), "effect": effect}
+    in_task = rule.pop("in_task", effect is NEXT_DEPLOYMENT)
+    metadata = {"rule": KeyRule(**rule), "effect": effect, "in_task": in_task}
     if isinstance(default, dict):
         read_only_default = MappingProxyType(dict(default))
         return field(default_factory=lambda: read_only_default, metadata=metadata)

@@ -71,25 +71,25 @@ class Raft:
     """The optional features that your Raft implementation lacks: learners, leadership transfer, or
     both. Member removal isn't optional, because old voters would stay in the cluster forever. For
     ``consul``, the default is ``["transfer"]``."""
-    port: int = key(UnsetInt(2379), effect=FIXED, **PORT)
+    port: int = key(UnsetInt(2379), effect=FIXED, in_task=True, **PORT)
     """The port on which each node reports its Raft status. NATS, ZooKeeper, Vault, Consul and Nomad
     default to their standard ports instead. It can be the same as ``service.port``, but then anyone
     who can reach the load balancer can also reach the membership API."""
-    peer_port: int = key(UnsetInt(PEER_PORT), effect=FIXED, **PORT)
+    peer_port: int = key(UnsetInt(PEER_PORT), effect=FIXED, in_task=True, **PORT)
     """The port that the nodes use to communicate with each other. As with ``port``, the default
     depends on ``dialect``."""
     recovery_port: int = key(0, effect=FIXED, least=0, most=65535)
     """The port of each task's recovery API, which ``quorumshift recover`` calls to restart the
     server as a single-node cluster. Leave it at 0 if your image doesn't provide this API. You can
     add it later. See docs/guides/recovery.md."""
-    bootstrap_port: int = keyword(0, effect=FIXED, least=0, most=65535)
+    bootstrap_port: int = keyword(0, effect=FIXED, in_task=True, least=0, most=65535)
     """The port of each task's bootstrap API, which quorumshift calls to form the initial cluster.
     It can be the same as ``recovery_port``. Leave it at 0 if your service bootstraps its own
     cluster. You can add it later."""
     launcher: bool = keyword(False, effect=FIXED)
     """Set this to ``true`` if your image starts etcd or ZooKeeper through quorumshift's
     launcher. You can turn it on later."""
-    secure: bool = keyword(False, effect=FIXED)
+    secure: bool = keyword(False, effect=FIXED, in_task=True)
     """Gives a new service TLS and logins with etcd, TLS with Vault, or working ACLs with ZooKeeper.
     The stack creates the certificate authority and the passwords, and puts what an application
     needs in one secret. Except with Vault, it requires ``launcher``. See
@@ -220,6 +220,7 @@ class Discovery:
     cloud_map: str = keyword(
         "",
         effect=FIXED,
+        in_task=True,
         pattern=r"|(?=.{1,227}$)([a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\.)*[a-z]([a-z0-9-]{0,61}[a-z0-9])?",
         allowed="a lowercase domain name such as orders.internal, or empty",
         clean=normalize_host,
@@ -239,7 +240,7 @@ class Database:
     allow inbound connections from the security groups in the network stack's ``TasksSecurityGroup``
     and ``FunctionsSecurityGroup`` outputs."""
 
-    secret: str = key("", effect=CHECKED, **OPTIONAL_SECRET)
+    secret: str = key("", effect=CHECKED, in_task=True, **OPTIONAL_SECRET)
     """A secret that contains a JSON object with ``host``, ``port``, ``username``, ``password`` and
     ``dbname``. Prefer the complete ARN. You can't use a name that ends with a hyphen and six
     characters, because Secrets Manager would mistake that for an ARN's suffix."""
@@ -265,6 +266,7 @@ class Database:
     environment: Mapping[str, str] = key(
         {},
         effect=CHECKED,
+        in_task=True,
         names=VARIABLE,
         pattern="host|port|username|password|dbname",
         allowed="host, port, username, password or dbname",

@@ -8,12 +8,14 @@ from __future__ import annotations
 
 import hashlib
 import json
-from dataclasses import replace
+from collections.abc import Mapping
+from dataclasses import fields, replace
 from typing import TYPE_CHECKING
 
 from quorumshift.config.checks import OwnCheck
+from quorumshift.config.keys import get_key_fields
 from quorumshift.config.settings import Settings
-from quorumshift.domain.request.safeguards import Safeguards
+from quorumshift.domain.request.safeguards import NOT_COMPARED, Safeguards
 from quorumshift.domain.serialization import to_json
 
 if TYPE_CHECKING:
@@ -49,10 +51,31 @@ def safeguards_of_configuration(configuration: Configuration) -> Safeguards:
     )
 
 
+def hash_task_settings(configuration: Configuration) -> dict[str, str]:
+    """Hash each key that reaches the task definition, or each of its entries. As with checks,
+    defaults are left out. So is the image tag, because a commit brings its own image."""
+    values: dict[str, object] = {}
+    for table in fields(configuration):
+        section = getattr(configuration, table.name)
+        for name, key in ({} if isinstance(section, tuple) else get_key_fields(section)).items():
+            value, path = getattr(section, name), f"{table.name}.{name}"
+            if key.metadata["in_task"] and isinstance(value, Mapping):
+                values |= {f"{path}.{entry}": value[entry] for entry in value}
+            elif key.metadata["in_task"] and value != key.default and name != "image_tag":
+                values[path] = value
+    return {
+        path: NOT_COMPARED if "{Token[" in str(value) else _hash(value)
+        for path, value in values.items()
+    }
+
+
 def _hash_check(check: OwnCheck) -> str:
     """Hash a check's definition without its timeout. Defaults are left out too, so that the GitHub
     action and stacks from different releases still agree after a key is added."""
     # Using the check's own timeout as the default drops it from ``values``.
     defaults = to_json(OwnCheck(name="", seconds=check.seconds))
-    values = {key: value for key, value in to_json(check).items() if value != defaults[key]}
-    return hashlib.sha256(json.dumps(values, sort_keys=True).encode()).hexdigest()[:12]
+    return _hash({key: value for key, value in to_json(check).items() if value != defaults[key]})
+
+
+def _hash(value: object) -> str:
+    return hashlib.sha256(json.dumps(value, sort_keys=True).encode()).hexdigest()[:12]

@@ -104,12 +104,13 @@ class Service:
     container: str = key(
         "app",
         effect=FIXED,
+        in_task=True,
         pattern=r"[A-Za-z0-9_-]{1,255}",
         allowed="up to 255 characters from A-Z, a-z, 0-9, _ and -",
     )
     """The name of the container whose image you deploy. In an adopted service, the load balancer
     can target a different container, such as a proxy."""
-    port: int = key(8080, effect=FIXED, **PORT)
+    port: int = key(8080, effect=FIXED, in_task=True, **PORT)
     """The port on which each task serves clients. The load balancer forwards traffic to this
     port."""
     clients: tuple[str, ...] = keyword(
@@ -123,16 +124,16 @@ class Service:
     client security group that the stacks create. This applies if the stacks create an internal load
     balancer, or a service without one. Before format 4, the default is ``environment.vpc_range``.
     See docs/guides/clients.md."""
-    health_path: str = key("/health", effect=CHECKED, **PATH)
+    health_path: str = key("/health", effect=CHECKED, in_task=True, **PATH)
     """The health check path, which must return 2xx when the task can accept traffic. The result
     must not depend on the cluster having a quorum, or on this node being the leader. Unless you set
     ``health_command``, the ECS container health check also requests this path, using ``curl``
     inside the container."""
-    health_command: tuple[str, ...] = keyword((), effect=CHECKED, **COMMAND)
+    health_command: tuple[str, ...] = keyword((), effect=CHECKED, in_task=True, **COMMAND)
     """The container health check command, for an image that has no shell or no ``curl``. For
     example, ``["/app/server", "health"]``. The command must succeed even when the cluster has no
     quorum."""
-    health_port: int = key(0, effect=CHECKED, least=0, most=65535)
+    health_port: int = key(0, effect=CHECKED, in_task=True, least=0, most=65535)
     """The port that serves ``health_path``. If it's 0, ``port`` is used."""
     extra_health_port: int = keyword(0, effect=CHECKED, least=0, most=65535)
     """A second port to open for health checks while you change ``health_port``."""
@@ -190,7 +191,7 @@ class Service:
     )
     """The variables in ``environment`` or ``build.args`` to accept even though they look like
     secrets."""
-    secrets: Mapping[str, str] = key({}, effect=CHECKED, names=VARIABLE, **_NAME)
+    secrets: Mapping[str, str] = key({}, effect=CHECKED, in_task=True, names=VARIABLE, **_NAME)
     """Secrets for the stack to generate, as a map from environment variable to secret name. For
     example, ``{JWT_SECRET = "jwt"}`` creates the secret ``<name>/jwt`` and passes it to the
     container as ``JWT_SECRET``. For existing secrets, use ``adopt.secrets``."""
@@ -198,7 +199,11 @@ class Service:
     """Entries that you've moved out of ``secrets``. New revisions don't get these secrets, but the
     stack keeps them so that older revisions can still start."""
     kms_key_variable: str = keyword(
-        "", effect=CHECKED, pattern=f"|{VARIABLE}", allowed="an environment variable name, or empty"
+        "",
+        effect=CHECKED,
+        in_task=True,
+        pattern=f"|{VARIABLE}",
+        allowed="an environment variable name, or empty",
     )
     """If you set this, the stack creates a KMS key that the tasks can use, and passes its ARN in
     the environment variable with this name. The KMS key is retained when you delete the stack. You

@@ -30,10 +30,11 @@ _ADD_RECIPIENT = (
 
 @dataclass(frozen=True, slots=True)
 class Topic:
-    """The SNS topic's numbers of confirmed and pending subscriptions, and its KMS key, if any."""
+    """The SNS topic's numbers of subscriptions in each state, and its KMS key, if any."""
 
     confirmed: int
     pending: int
+    unsubscribed: int = 0
     key: str = ""
 
 
@@ -115,6 +116,8 @@ def check_notifications(
     update_adds_email = email and expected.why_new(lambda config: config.notifications.email)
     if update_adds_email and not topic.confirmed:
         checks.skip(f"after the stack update, confirm the subscription email sent to {email}", name)
+    elif topic.unsubscribed and not (topic.confirmed or topic.pending):
+        checks.fail(name, "every recipient has unsubscribed", "subscribe to the topic again")
     elif topic.confirmed or topic.pending or email:
         effect = "" if topic.confirmed else ", so no one receives notifications"
         fix = (

@@ -180,6 +180,9 @@ class TaskDefinitions(Protocol):
         """Yield the numbers of the revisions that our CloudFormation stack has recorded as its own,
         newest first."""
 
+    def recorded_settings(self) -> dict[str, str] | None:
+        """Return the hashes of the stack's task settings, or ``None`` if it has recorded none."""
+
     def latest_number(self) -> int:
         """The number of the latest active revision, or 0 if there is none."""
 

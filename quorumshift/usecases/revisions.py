@@ -35,6 +35,7 @@ from quorumshift.ports.tasks import ImageResolver, TaskDefinitions
 from quorumshift.usecases.stack_settings import (
     MAX_REVISIONS_FOR_ADVICE,
     StackSettings,
+    explain_uninstalled_settings,
     list_changed_settings,
     summarize_settings,
 )
@@ -97,13 +98,17 @@ class RevisionChooser:
         image = built or request.image
         live = definitions.live()
         stack = StackSettings(definitions, live)
+        is_commit = request.has_image and request.task_settings is not None
+        if is_commit and not request.task_definition and stack.is_due():
+            request = replace(request, apply_settings=True)
         base, only_settings = self.choose_base(request, stack)
         choice = RevisionChoice(
             live, base, definitions.image(base), serving_digest=definitions.serving_digest(live)
         )
         refusal = definitions.why_self_promoting(base)
         if request.apply_settings and stack.latest and not stack.owns_settings:
-            refusal = f"applySettings: {stack.explain_own_settings(stack.latest)}"
+            refusal = stack.explain_own_settings(stack.latest, request)
+        refusal = explain_uninstalled_settings(request, definitions) or refusal
         # Pending settings can be older than an irreversible deployment without undoing it.
         if not only_settings and not refusal:
             refusal = definitions.why_rollback_is_unsafe(base)
@@ -466,7 +471,8 @@ def register_revision(
     if choice.refusals:
         raise InvalidRequest(choice.refusals[0])
     warnings = [*choice.warnings]
-    if request.has_image and not (request.task_definition or request.apply_settings):
+    names_settings = request.task_definition or request.apply_settings
+    if request.has_image and not names_settings and choice.base == choice.live:
         warnings += revisions.warn_of_newer_revision(choice.live)
     arn, is_new = choice.base, False
     if choice.needs_copy and choice.image_containers:

@@ -12,13 +12,15 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from functools import cached_property
-from itertools import islice
+from itertools import islice, takewhile
 from typing import Any
 
 from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.request.images import digest_of, with_digest
 from quorumshift.domain.request.preview import diff_revisions
 from quorumshift.domain.request.provenance import PIN_LABEL, TaggedRevision, revision_number
+from quorumshift.domain.request.request import Request
+from quorumshift.domain.request.safeguards import NOT_COMPARED, UPDATE_STACKS
 from quorumshift.domain.text import comma_list
 from quorumshift.ports.tasks import TaskDefinitions
 
@@ -110,8 +112,11 @@ class StackSettings:
             f"`{APPLY_COMMAND}`"
         )
 
-    def explain_own_settings(self, latest: TaggedRevision) -> str:
+    def explain_own_settings(self, latest: TaggedRevision, request: Request | None = None) -> str:
         """Explain where a team with its own task definition makes changes, and how to go back."""
+        code = f"--image {(request and request.image) or self.serving_image}"
+        if request and request.source:
+            code = f"--source {request.source.repository}@{request.source.commit}"
         settings = list_changed_settings(self.definitions, self.live, latest.arn)
         return (
             "the task settings in quorumshift.toml don't apply, because the serving revision "
@@ -119,8 +124,36 @@ class StackSettings:
             "your own task definition, such as task-definition.json, and deploy that. To switch "
             f"back to the stack's settings, which changes {summarize_settings(settings)}, stop "
             "deploying your own task definition and run `quorumshift deploy --task-definition "
-            f"{arn_suffix(latest.arn)} --image {self.serving_image}`"
+            f"{arn_suffix(latest.arn)} {code}`"
         )
+
+    def is_due(self) -> bool:
+        """Return whether a commit's code would lack some of the stack's settings, if it kept the
+        serving ones. A team's own revision may differ in whatever no stack update has changed."""
+        latest, definitions = self.latest, self.definitions
+        is_newer = next(definitions.recorded_numbers(), 0) > revision_number(self.live)
+        if latest is None:
+            return is_newer
+        missing = set(list_changed_settings(definitions, self.live, latest.arn))
+        if not missing or self._was_replaced_by_hand(latest):
+            return False
+        return self.owns_settings or any(
+            missing.intersection(list_changed_settings(definitions, earlier.arn, latest.arn))
+            if earlier
+            else is_newer  # it was deleted, so the update may have changed anything
+            for earlier in map(definitions.find, definitions.recorded_numbers())
+        )
+
+    def _was_replaced_by_hand(self, latest: TaggedRevision) -> bool:
+        """Return whether the stack's settings served until someone deployed a new revision of the
+        same image. A rollback doesn't count, because the next commit needs them again."""
+        find = self.definitions.find
+        history = self.definitions.history()[:MAX_REVISIONS_FOR_ADVICE]
+        for past in takewhile(lambda past: past.revision > latest.number, history):
+            old, new = find(past.previous_revision or 0), find(past.revision)
+            if old and new and not list_changed_settings(self.definitions, old.arn, latest.arn):
+                return new.number > old.number and new.image == old.image
+        return False
 
     def _changed_tag_since(self, number: int, revision: TaggedRevision) -> bool:
         """Return whether, when revision ``number`` was registered, the stack's ``image_tag``
@@ -151,6 +184,23 @@ class StackSettings:
             yield number
         newest_unrecorded = number - 1 if number else self.definitions.latest_number()
         yield from range(newest_unrecorded, 0, -1)
+
+
+def explain_uninstalled_settings(request: Request, definitions: TaskDefinitions) -> str:
+    """Return a refusal if the stacks' task settings aren't the request's, or an empty string."""
+    if (wanted := request.task_settings) is None or request.is_rollback:
+        return ""
+    if (installed := definitions.recorded_settings()) is None:
+        return f"the stacks have no record of their task settings, so {UPDATE_STACKS} first"
+    keys = sorted({*wanted, *installed})
+    if keys := [key for key in keys if installed.get(key) not in (wanted.get(key), NOT_COMPARED)]:
+        return (
+            f"the configuration file and the stacks differ in {summarize_settings(keys)}. Run "
+            "`quorumshift install` with this commit's file (or update the stacks with the CDK) and "
+            "try again, which deploys the settings together with the code. If the stacks have a "
+            "newer commit's settings, deploy that commit instead"
+        )
+    return ""
 
 
 def list_changed_settings(definitions: TaskDefinitions, before: str, after: str) -> list[str]:

@@ -19,7 +19,11 @@ from awsstage.testing.isolation import NO_ACCOUNT
 from quorumshift.cli.action.configuration import read_safeguards
 from quorumshift.cli.action.request import BadInput, asked
 from quorumshift.config import load
-from quorumshift.config.safeguards import safeguards_of_configuration, safeguards_of_settings
+from quorumshift.config.safeguards import (
+    hash_task_settings,
+    safeguards_of_configuration,
+    safeguards_of_settings,
+)
 from quorumshift.config.settings import ENVIRONMENT_VARIABLE, Settings
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.request.request import parse_request
@@ -64,6 +68,11 @@ def read_inputs(**inputs):
     return asked({"GITHUB_RUN_ID": "7", "QUORUMSHIFT_STATE_MACHINE": MACHINE, **variables})
 
 
+def read_request(**action_inputs):
+    inputs = read_inputs(**action_inputs)
+    return read_safeguards(inputs).add_to_request(inputs).input
+
+
 def install_as(environment):
     """Name the running simulation's environment. The simulation restores the variables."""
     os.environ[ENVIRONMENT_VARIABLE] = environment
@@ -95,6 +104,48 @@ def test_a_push_deploys_without_a_warning_if_the_stacks_have_its_safeguards(serv
     Path(FILE).write_text(f'{CONFIGURATION}alarms.own = ["{ALARM}"]{step}')
     assert run_job(service, "Deployed", config=FILE, image=service.push_image()) == ""
     assert service.migrations == ["v2"]
+
+
+@pytest.mark.extended
+def test_a_push_with_a_new_variable_is_refused_and_then_deploys_it_with_its_code(service):
+    Path(FILE).write_text(CONFIGURATION.replace("8080", '8080, environment.SETTING = "db.test"'))
+    tag = service.push_image()
+    service.source.tags[COMMIT] = service.source.tags[tag]
+    push = evaluate_push_inputs("team/app", COMMIT, Path.cwd())
+    refusal = run_job(service, "Failed", **push)
+    assert "differ in service.environment.SETTING. Run `quorumshift install`" in refusal
+    assert "db.test" not in refusal + read_request(**push)
+    assert (service.deployments, service.migrations) == ({}, [])
+
+    service.update_stack("db.test", hash_task_settings(load(FILE)))
+    run_job(service, "Deployed", **push)
+    version = service.source.version(service.service.primary.revision)
+    assert version == f"{service.source.tags[tag]}+db.test"
+
+
+@pytest.mark.parametrize(
+    ("inputs", "is_compared"),
+    [
+        ({"config": FILE, "image": "v2"}, True),
+        ({"config": FILE, "apply_settings": "true"}, True),
+        ({"config": FILE, "task_definition": "previous"}, False),
+        ({"config": FILE, "task_definition": "sample:1"}, False),
+        ({"config": FILE, "task_definition": "current"}, False),
+        ({"image": "v2"}, False),
+    ],
+)
+def test_task_settings_are_compared_only_for_a_new_version(inputs, is_compared):
+    assert ("taskSettings" in read_request(**inputs)) is is_compared
+
+
+def test_an_adopted_service_has_no_task_settings_to_compare():
+    Path(FILE).write_text(f"{CONFIGURATION}adopt.service = true")
+    assert "taskSettings" not in read_request(config=FILE, image="v2")
+
+
+def test_defaults_the_image_tag_and_other_keys_are_not_task_settings():
+    keys = {"service.image_tag": "v9", "service.memory": 512, "deployment.poll_seconds": 7}
+    assert hash_task_settings(load(FILE, keys)) == {}
 
 
 @pytest.mark.extended
@@ -184,10 +235,11 @@ def test_a_step_that_only_waits_rejects_config():
         read_inputs(wait="before", config=FILE)
 
 
+@pytest.mark.parametrize("key", ["requireSafeguards", "taskSettings"])
 @pytest.mark.parametrize("value", [None, True, {"steps": ["migrate"]}])
-def test_malformed_safeguards_are_rejected(value):
-    with pytest.raises(InvalidRequest, match="requireSafeguards"):
-        parse_request({"requireSafeguards": value}, "config")
+def test_malformed_safeguards_are_rejected(key, value):
+    with pytest.raises(InvalidRequest, match=key):
+        parse_request({key: value}, "config")
 
 
 @pytest.mark.parametrize(

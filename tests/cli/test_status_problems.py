@@ -79,6 +79,7 @@ class Account:
         ({}, [], "set notifications.email"),
         (EMAIL, [PENDING], "follow the link that SNS sent to on-call@example.com"),
         (EMAIL | STAGING, [], "subscribe to the SNS topic"),
+        (STAGING, ["Deleted"], "subscribe to the SNS topic orders-deployments again"),
     ],
 )
 def test_a_topic_without_a_confirmed_subscriber_is_a_problem(keys, subscriptions, advice):

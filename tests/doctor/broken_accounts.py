@@ -452,7 +452,7 @@ ACCOUNT_FAULTS: Mapping[str, tuple[dict[str, Any], set[str], str]] = {
     ),
     "no topic": ({"topic": QueryResult()}, {"notifications/topic"}, "app-deployments"),
     "no alarm can publish": (
-        {"topic": QueryResult(Topic(1, 0, "alias/aws/sns"))},
+        {"topic": QueryResult(Topic(1, 0, key="alias/aws/sns"))},
         {"notifications/topic"},
         "cloudwatch.amazonaws.com",
     ),

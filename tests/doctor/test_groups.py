@@ -636,6 +636,7 @@ def test_the_notification_checks_require_a_configured_email_to_be_confirmed() ->
     none = {"email": ""}
     cases = {
         "the subscription has expired": build_case({"topic": QueryResult(Topic(0, 0))}),
+        "the recipient has unsubscribed": build_case({"topic": QueryResult(Topic(0, 0, 1))}),
         "no e-mail, no subscriber": build_case(
             {"topic": QueryResult(Topic(0, 0))}, notifications=none
         ),

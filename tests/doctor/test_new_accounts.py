@@ -74,3 +74,18 @@ def test_production_without_a_recipient_gets_a_warning(facts, environment, keys,
     tables = {"environment": {"name": environment}, "notifications": {"email": "", **keys}}
     checks = run_check_group("notifications", *build_case(facts, **tables)).checks
     assert any(one.seen.startswith(WARNING) for one in checks) is warns
+
+
+@pytest.mark.parametrize(
+    ("count", "certificate", "warns"),
+    [(50, "", False), (51, "", True), (25, PLACEHOLDER, False), (26, PLACEHOLDER, True)],
+)
+def test_more_clients_than_a_security_group_holds_get_a_warning(count, certificate, warns):
+    """With a certificate, each client also needs a rule for the port that redirects to HTTPS."""
+    case = build_case(
+        bare(),
+        service={"clients": tuple(f"10.9.{number}.0/24" for number in range(count))},
+        load_balancer={"internal": True, "certificate": certificate},
+    )
+    checks = run_check_group("network", *case).checks
+    assert any("quota of 60 rules" in check.seen for check in checks) is warns

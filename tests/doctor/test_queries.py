@@ -308,9 +308,10 @@ def test_the_sns_topic_oidc_provider_and_cdk_bootstrap_version_are_read_once_cre
     assert build_query_runner(clients)[read_bootstrap].value == "21"
 
 
-def test_a_subscription_without_an_arn_counts_as_pending() -> None:
+def test_subscriptions_are_counted_by_state() -> None:
     listed = [
         {"SubscriptionArn": "PendingConfirmation"},
+        {"SubscriptionArn": "Deleted"},
         {"SubscriptionArn": "arn:aws:sns:x:1:t:2"},
     ]
     api = Api(
@@ -319,7 +320,7 @@ def test_a_subscription_without_an_arn_counts_as_pending() -> None:
         list_subscriptions_by_topic={"Subscriptions": listed},
     )
     found = build_query_runner(make_scripted_clients(sns=api))[read_topic].required
-    assert (found.confirmed, found.pending) == (1, 1)
+    assert (found.confirmed, found.pending, found.unsubscribed) == (1, 1, 1)
 
 
 def test_the_controller_defaults_to_ecs_and_an_inactive_service_counts_as_absent() -> None:

@@ -13,7 +13,11 @@ import pytest
 from quorumshift.config import load
 from quorumshift.config.effects import list_effects, list_tables
 from quorumshift.config.keys import CHECKED, FIXED, NEXT_DEPLOYMENT, SAFE, Effect
+from quorumshift.config.reading import load_for_comparison
+from quorumshift.config.safeguards import hash_task_settings
+from quorumshift.domain.request.provenance import SETTINGS_LABEL
 from quorumshift.updates.rules import list_refusals
+from quorumshift_rehearsal.samples import ETCD
 from quorumshift_rehearsal.synthesis import get_assemblies
 from tests.infra.template import as_list, read_stack_templates
 from tests.updates.edits import find_edit, make_fragile_service
@@ -28,6 +32,13 @@ NOT_REFUSED = {
     "load_balancer.unhealthy_threshold": "the health check's request stays the same",
 }
 """Checked edits that change a resource of the running service, and why they're allowed anyway."""
+NOT_HASHED = {
+    "service.image_tag": "a commit brings its own image",
+    "names.repository": "a commit brings its own image",
+    "names.family": "a running service can't change it",
+    "environment.tags": "the code can't depend on them",
+}
+"""Keys that change the task definition, and why a push needn't compare them with the stacks."""
 BATCH = 10
 """The number of configurations for one CDK process, which never frees their memory."""
 
@@ -92,6 +103,18 @@ def test_every_resource_waits_for_the_update_check(assembly, request):
         assert list_unchecked_resources(template) == []
 
 
+def test_the_stack_records_the_hashes_that_the_action_computes(cloud_assembly):
+    (labels,) = (
+        resource["Properties"]["ContainerDefinitions"][0]["DockerLabels"]
+        for template in read_stack_templates(cloud_assembly).values()
+        for name, resource in template["Resources"].items()
+        if "StackRecord" in name
+    )
+    hashes = hash_task_settings(load_for_comparison(ETCD.configuration))
+    assert hashes
+    assert json.loads(labels[SETTINGS_LABEL]) == hashes
+
+
 def synthesize(edits):
     """Return the templates before and after each edit."""
     before = [(edit.file, edit.before) for edit in edits]
@@ -104,7 +127,16 @@ def find_contradictions(key, effect, edit, before, after):
     """Yield each way in which the templates before and after the edit contradict ``effect``."""
     changes = list(list_changes(before, after))
     risky = [f"{change.type} {change.name}" for change in changes if is_risky(change)]
-    changes_tasks = any(change.type == TASK_DEFINITION for change in changes)
+    changes_tasks = any(
+        change.type == TASK_DEFINITION and "StackRecord" not in change.name for change in changes
+    )
+    old, new = (load(edit.file, keys) for keys in (edit.before, edit.before | edit.changes))
+    if (
+        changes_tasks
+        and key not in NOT_HASHED
+        and hash_task_settings(old) == hash_task_settings(new)
+    ):
+        yield "it changes the task definition without in_task=True, so a push would ignore it"
     if effect is SAFE and changes_tasks:
         yield "it changes the task definition"
     if effect is NEXT_DEPLOYMENT and not changes_tasks:

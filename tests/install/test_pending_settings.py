@@ -17,7 +17,7 @@ PENDING = "a stack update changed memory. To apply it, run `quorumshift deploy -
 
 @pytest.fixture
 def offer(monkeypatch):
-    def run(options, *, answer=False, pending=PENDING, deploy_exit_code=0):
+    def run(options, *, pending=PENDING, deploy_exit_code=0):
         """Return the exit code, the sentence, and the options of each deployment."""
         deployments = []
 
@@ -26,12 +26,11 @@ def offer(monkeypatch):
             return deploy_exit_code
 
         monkeypatch.setattr(deploy, "run", record_deployment)
-        monkeypatch.setattr(deploy, "ask_yes_no", lambda _: answer)
+        monkeypatch.setattr(deploy, "ask_yes_no", lambda _: True)
         monkeypatch.setattr(settings.StackSettings, "describe_pending", lambda _: pending)
         monkeypatch.setattr(settings, "describe_pending_settings", lambda _: pending)
         service = SimpleNamespace(
             options=build_parser("install").parse_args(["install", *options.split()]),
-            configuration=SimpleNamespace(environment=SimpleNamespace(name="prod")),
             definitions=SimpleNamespace(live=lambda: "orders:1"),
         )
         return *settings.offer_pending_settings(service), deployments
@@ -41,18 +40,18 @@ def offer(monkeypatch):
 
 @pytest.mark.parametrize("options", ["", "--yes", "--dry-run --apply-settings"])
 def test_settings_stay_pending_without_consent(offer, options):
-    # Without options, the prompt is declined. The others mustn't prompt, so a yes has no effect.
-    exit_code, sentence, deployments = offer(f"{options} --profile prod", answer=bool(options))
+    """A prompt would be answered with yes, and deploy the settings without their code."""
+    exit_code, sentence, deployments = offer(f"{options} --profile prod")
     assert (exit_code, deployments) == (0, [])
     assert "`quorumshift deploy --profile prod --apply-settings`" in sentence
 
 
 @pytest.mark.parametrize(
     ("options", "asks_again"),
-    [("", False), ("--apply-settings", True), ("--apply-settings --yes", False)],
+    [("--apply-settings", True), ("--apply-settings --yes", False)],
 )
 def test_settings_are_deployed_to_the_same_account(offer, options, asks_again):
-    _, _, (deployment,) = offer(f"{options} --profile prod", answer=True)
+    _, _, (deployment,) = offer(f"{options} --profile prod")
     assert (deployment.apply_settings, deployment.profile) == (True, "prod")
     assert deployment.yes is not asks_again
 

@@ -13,7 +13,12 @@ from quorumshift.adapters.aws.keep_revision import keep_revision
 from quorumshift.domain.deployment.metadata import append_metadata, build_metadata, parse_metadata
 from quorumshift.domain.deployment.serving import SuccessfulDeployment
 from quorumshift.domain.execution_state import DeployState
-from quorumshift.domain.request.provenance import RECORD_LABEL, STACK_TAG, name_record_family
+from quorumshift.domain.request.provenance import (
+    RECORD_LABEL,
+    SETTINGS_LABEL,
+    STACK_TAG,
+    name_record_family,
+)
 from quorumshift.domain.request.request import parse_request
 from quorumshift.domain.serialization import key_of, stored_fields, to_json
 from quorumshift.report.model.execution import Revision
@@ -82,9 +87,12 @@ class Account:
         """Register and record a revision as the stack does."""
         return self.record(self.update_old_stack(image_tag, **variables))
 
-    def record(self, arn):
-        """Record ``arn`` as the stack's latest revision."""
-        record = {"name": "record", "image": "-", "memory": 6, "dockerLabels": {RECORD_LABEL: arn}}
+    def record(self, arn, hashes=None):
+        """Record ``arn`` as the stack's latest revision. Stacks up to 0.11.0 have no ``hashes``."""
+        labels = {RECORD_LABEL: arn}
+        if hashes is not None:
+            labels[SETTINGS_LABEL] = json.dumps(hashes)
+        record = {"name": "record", "image": "-", "memory": 6, "dockerLabels": labels}
         self.ecs.register_task_definition(
             family=name_record_family("app"), containerDefinitions=[record]
         )

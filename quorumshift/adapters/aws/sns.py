@@ -63,13 +63,14 @@ class SnsNotifier:
         )
 
 
-def count_subscriptions(sns: Any, arn: str) -> tuple[int, int]:
-    """Count a topic's confirmed and pending subscriptions. A subscription has no ARN until it's
-    confirmed (Amazon SNS API Reference, "ListSubscriptionsByTopic")."""
+def count_subscriptions(sns: Any, arn: str) -> tuple[int, int, int]:
+    """Count a topic's confirmed, pending and unsubscribed recipients. Only a confirmed one has an
+    ARN, and SNS lists an address that has unsubscribed as ``Deleted``."""
     subscriptions = paginate(
         sns.list_subscriptions_by_topic, "Subscriptions", "NextToken", TopicArn=arn
     )
-    confirmed = [
-        str(subscription["SubscriptionArn"]).startswith("arn:") for subscription in subscriptions
+    states = [
+        str(subscription["SubscriptionArn"]).partition(":")[0] for subscription in subscriptions
     ]
-    return confirmed.count(True), confirmed.count(False)
+    confirmed, unsubscribed = states.count("arn"), states.count("Deleted")
+    return confirmed, len(states) - confirmed - unsubscribed, unsubscribed

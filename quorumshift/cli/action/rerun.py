@@ -102,5 +102,5 @@ def list_names(inputs: Asked, attempt: int) -> tuple[str, str]:
 def _identify(inputs: Asked, request: Mapping[str, Any]) -> dict[str, Any]:
     """Return the keys that distinguish a run's requests. A file gets a new revision each time that
     it's registered, so a note with its fingerprint stands in for ``taskDefinition``."""
-    ignored = ("requireSafeguards", "taskDefinition" if inputs.definition else "")
+    ignored = ("requireSafeguards", "taskSettings", "taskDefinition" if inputs.definition else "")
     return {key: value for key, value in request.items() if key not in ignored}

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
@@ -92,4 +93,18 @@ def build_app_spec(
         "version": 0.0,
         "Resources": [{"TargetService": service}],
         "Hooks": [{stage: function} for stage, function in hooks.items()],
+    }
+
+
+def build_deployment_arguments(app_spec: Mapping[str, Any]) -> dict[str, Any]:
+    """Build the CreateDeployment arguments that the self-test shares with real deployments.
+
+    CodeDeploy keeps waiting after the handover, and would roll back for an alarm even if no old
+    task were left. Its alarms can't be turned off halfway, so only our poll acts on them. A null
+    list of alarms is invalid (CodeDeploy API Reference, InvalidAlarmConfigException).
+    """
+    content = {"content": json.dumps(app_spec)}
+    return {
+        "revision": {"revisionType": "AppSpecContent", "appSpecContent": content},
+        "overrideAlarmConfiguration": {"enabled": False, "alarms": []},
     }

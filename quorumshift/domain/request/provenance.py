@@ -17,6 +17,8 @@ COPY_TAG = "quorumshift:copy-of"
 """Marks a stack update's copy of the serving revision. The value is the original's number."""
 RECORD_LABEL = "quorumshift.stack-revision"
 """The Docker label in a stack record that holds the ARN. A tag would be updated in place."""
+SETTINGS_LABEL = "quorumshift.task-settings"
+"""The Docker label in a stack record that holds the hashes of the task settings, as JSON."""
 PIN_LABEL = "quorumshift.pinned"
 """Marks a container whose image the guard pinned. The value is ``original reference@digest``."""
 _MAX_FAMILY_LENGTH = 255

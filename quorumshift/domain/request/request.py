@@ -16,7 +16,7 @@ from quorumshift.domain.deployment.approval import APPROVALS, BEFORE_TRAFFIC
 from quorumshift.domain.deployment.strategy import get_shift_minutes
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.request.safeguards import Safeguards
-from quorumshift.domain.serialization import from_json
+from quorumshift.domain.serialization import T, from_json
 
 MAX_DESCRIPTION_LENGTH = 200
 """CodeDeploy accepts 256 characters, and the rest is reserved for the deployment's metadata."""
@@ -24,7 +24,7 @@ _MAX_TEXT_LENGTH = 256
 
 KEYS = (
     *("source", "image", "taskDefinition", "description", "deploymentConfig", "initiator"),
-    *("applySettings", "updateSidecars", "skipPreDeploy", "requireSafeguards"),
+    *("applySettings", "updateSidecars", "skipPreDeploy", "requireSafeguards", "taskSettings"),
     *("whenBusy", "ignoreAlarms", "irreversible", "approval", "overrideFreeze", "skipSnapshot"),
     *("asServed", "skipBake", "everyNode", "ignoreFiringAlarms", "allowDegraded"),
 )
@@ -103,6 +103,7 @@ class Request:
     ``update_sidecars``: containers with the same image as the service's also get the new image.
     ``skip_pre_deploy``: run no pre-deploy steps. The image must be the one that is serving.
     ``require_safeguards``: a new version is refused unless the stacks have these safeguards.
+    ``task_settings``: hashes of the settings that the stacks must have, and that the image gets.
     """
 
     deployment_config: str
@@ -128,6 +129,7 @@ class Request:
     update_sidecars: bool | None = None
     skip_pre_deploy: bool | None = None
     require_safeguards: Safeguards | None = None
+    task_settings: Mapping[str, str] | None = None
 
     @property
     def has_image(self) -> bool:
@@ -261,7 +263,8 @@ def parse_request(
         allow_degraded=_read_flag(document, "allowDegraded") or None,
         update_sidecars=_read_update_sidecars(document) or None,
         skip_pre_deploy=_read_skip_pre_deploy(document) or None,
-        require_safeguards=_read_safeguards(document),
+        require_safeguards=_read_generated(document, "requireSafeguards", Safeguards),
+        task_settings=_read_generated(document, "taskSettings", dict[str, str]),
     )
 
 
@@ -490,14 +493,14 @@ def _read_skip_pre_deploy(document: Mapping[str, Any]) -> bool:
     return skip
 
 
-def _read_safeguards(document: Mapping[str, Any]) -> Safeguards | None:
-    if "requireSafeguards" not in document:
+def _read_generated(document: Mapping[str, Any], key: str, value_type: type[T]) -> T | None:
+    if key not in document:
         return None
     try:
-        return from_json(Safeguards, document["requireSafeguards"])
+        return from_json(value_type, document[key])
     except ValueError as error:
         raise InvalidRequest(
-            f"requireSafeguards: {error}; omit this key, which is for the GitHub action"
+            f"{key}: {error}; omit this key, which is for the GitHub action"
         ) from None
 
 

@@ -6,6 +6,8 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
 
 UPDATE_STACKS = "update the stacks with `quorumshift install` or the CDK"
+NOT_COMPARED = "?"
+"""Stands in for the hash of a task setting whose value is a CDK token."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,7 +7,6 @@ that the team created.
 
 from __future__ import annotations
 
-import json
 import re
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
@@ -15,7 +14,12 @@ from typing import Any
 from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws.client import aws_error_code, aws_error_message
-from quorumshift.domain.deployment.appspec import ROLLBACK_EVENTS, Blueprint, build_app_spec
+from quorumshift.domain.deployment.appspec import (
+    ROLLBACK_EVENTS,
+    Blueprint,
+    build_app_spec,
+    build_deployment_arguments,
+)
 from quorumshift.domain.deployment.metadata import DeploymentMetadata, append_metadata
 from quorumshift.domain.errors import DeploymentActive, DeploymentRefused, Transient
 from quorumshift.engines.codedeploy.deployments import ACTIVE, DeploymentFinder, find_started_by
@@ -69,17 +73,16 @@ class CodeDeployStarter:
         )
         if own_id:
             return StartedDeployment(own_id, adopted=True)
-        content = json.dumps(build_app_spec(task_definition, self._read_blueprint(), self._hooks))
+        app_spec = build_app_spec(task_definition, self._read_blueprint(), self._hooks)
+        arguments = build_deployment_arguments(app_spec)
+        if self._is_adopted:  # we never change the group itself, so its owner has nothing to undo
+            arguments["autoRollbackConfiguration"] = {"enabled": True, "events": [*ROLLBACK_EVENTS]}
         try:
             response = self._codedeploy.create_deployment(
                 **self._finder.group,
                 deploymentConfigName=config,
                 description=append_metadata(description, mark),
-                revision={
-                    "revisionType": "AppSpecContent",
-                    "appSpecContent": {"content": content},
-                },
-                **self._build_overrides(),
+                **arguments,
             )
         except ClientError as error:
             if aws_error_code(error) == "DeploymentLimitExceededException":
@@ -90,18 +93,6 @@ class CodeDeployStarter:
                 "Run `quorumshift doctor` to check the deployment group"
             ) from error
         return StartedDeployment(str(response["deploymentId"]), adopted=False)
-
-    def _build_overrides(self) -> dict[str, Any]:
-        """Build the CreateDeployment arguments that override the group's rollback and alarm
-        settings. We never change an adopted group itself, so its owner has nothing to undo.
-
-        CodeDeploy keeps waiting after the handover, and would roll back for an alarm even if no old
-        task were left. Its alarms can't be turned off halfway, so only our poll acts on them.
-        """
-        overrides: dict[str, Any] = {"overrideAlarmConfiguration": {"enabled": False}}
-        if self._is_adopted:
-            overrides["autoRollbackConfiguration"] = {"enabled": True, "events": [*ROLLBACK_EVENTS]}
-        return overrides
 
     def _adopt_after_refusal(
         self, error: ClientError, execution: str, since: str

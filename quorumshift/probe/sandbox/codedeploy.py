@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import functools
-import json
 from collections.abc import Sequence
 from typing import Any
 
@@ -12,7 +11,11 @@ from botocore.exceptions import ClientError
 from quorumshift.adapters.aws.client import aws_error_code
 from quorumshift.adapters.aws.ecs import service as active_service
 from quorumshift.adapters.aws.listeners import group_name, parse_weights
-from quorumshift.domain.deployment.appspec import Blueprint, build_app_spec
+from quorumshift.domain.deployment.appspec import (
+    Blueprint,
+    build_app_spec,
+    build_deployment_arguments,
+)
 from quorumshift.domain.deployment.strategy import BAKE_TIME
 from quorumshift.probe.questions import (
     CODEDEPLOY_FROM_ZERO,
@@ -96,10 +99,7 @@ class CodeDeploySandbox(EcsSandbox):
         response = self._ask("codedeploy").create_deployment(
             applicationName=self._name,
             deploymentGroupName=self._name,
-            revision={
-                "revisionType": "AppSpecContent",
-                "appSpecContent": {"content": json.dumps(spec)},
-            },
+            **build_deployment_arguments(spec),
         )
         self._deployment = str(response["deploymentId"])
         return self._deployment

@@ -227,14 +227,16 @@ def check_recipients(service: LiveService, status: Status) -> Status:
     try:
         with readable_errors(service.names):
             sns = service.client("sns", _READ_SECONDS)
-            confirmed, pending = count_subscriptions(sns, service.account.arn("sns", topic))
+            confirmed, pending, left = count_subscriptions(sns, service.account.arn("sns", topic))
     except ObservationFailed as error:
         return replace(status, alerts=f"cannot tell whether anyone receives them: {error}")
-    is_wanted = pending or notifications.email or notifications.slack_secret
+    is_wanted = pending or left or notifications.email or notifications.slack_secret
     if confirmed or not (is_wanted or configuration.environment.is_kept):
         return status
     if pending:
         fix = f"follow the link that SNS sent to {notifications.email or 'the subscriber'}"
+    elif left:
+        fix = f"subscribe to the SNS topic {topic} again (its recipient has unsubscribed)"
     elif is_wanted or notifications.topic:  # SNS deletes a subscription that nobody confirms
         fix = f"subscribe to the SNS topic {topic}"
     else:

@@ -98,7 +98,7 @@ def test_codedeploy_never_watches_the_alarms_and_the_metadata_says_whether_the_p
     api = FakeDeploymentGroup().api({"deploymentId": "d-NEW"})
     start_with_api(api, ignore_alarms=ignored)
     (asked,) = api.asked("create_deployment")
-    assert asked["overrideAlarmConfiguration"] == {"enabled": False}
+    assert asked["overrideAlarmConfiguration"] == {"enabled": False, "alarms": []}
     assert asked["description"].endswith(" ignores:none]") is not ignored
     assert "autoRollbackConfiguration" not in asked
 

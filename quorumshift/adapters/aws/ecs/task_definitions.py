@@ -7,6 +7,7 @@ RegisterTaskDefinition accepts. Parameters named ``task_definition`` or ``base``
 from __future__ import annotations
 
 import copy
+import json
 import re
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any, cast
@@ -30,6 +31,7 @@ from quorumshift.domain.request.preview import diff_revisions
 from quorumshift.domain.request.provenance import (
     COPY_TAG,
     RECORD_LABEL,
+    SETTINGS_LABEL,
     STACK_TAG,
     TaggedRevision,
     name_record_family,
@@ -132,6 +134,13 @@ class EcsTaskDefinitions:
             if record["revision"] == 1:
                 return
             name = f"{family}:{record['revision'] - 1}"
+
+    def recorded_settings(self) -> dict[str, str] | None:
+        """Return the hashes of the stack's task settings, or ``None`` if it has recorded none."""
+        response = self._describe_if_exists(name_record_family(self._family))
+        container = response["taskDefinition"]["containerDefinitions"][0] if response else {}
+        label = container.get("dockerLabels", {}).get(SETTINGS_LABEL)
+        return json.loads(label) if label else None
 
     def latest_number(self) -> int:
         """The number of the latest active revision, or 0 if there is none."""

@@ -35,8 +35,8 @@ def add_install(command: Any) -> None:
     command.add_argument(
         "--apply-settings",
         action="store_true",
-        help="after the update, deploy any pending task settings, such as environment variables; "
-        "--yes alone leaves them pending",
+        help="after the update, deploy any pending task settings, such as environment variables, "
+        "with the image that is serving",
     )
     command.add_argument(
         "--skip-check",

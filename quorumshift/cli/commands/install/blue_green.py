@@ -248,7 +248,7 @@ class _Installation:
             raise StackFailed(f"stopped before stack {plan.stack.name}. {obstacles[0].reason}")
 
     def _finish(self, ending: StackEnding, changes: Sequence[ResourceChange]) -> int:
-        """Wait for the cluster, offer to deploy pending task settings, print the result, and return
+        """Wait for the cluster, handle pending task settings, print the result, and return
         the exit code."""
         service = self._service
         cluster = self._wait_for_cluster()
