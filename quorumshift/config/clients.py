@@ -16,6 +16,8 @@ if TYPE_CHECKING:
 
 CLIENT_GROUP_OUTPUT = "ClientSecurityGroup"
 """The network stack's output that has the ID of the client security group."""
+_MAX_CLIENT_RULES = 50
+"""A security group takes 60 inbound rules by default, and the stacks need some of their own."""
 
 
 def is_private(configuration: Configuration) -> bool:
@@ -37,6 +39,17 @@ def list_vpc_wide_ranges(configuration: Configuration) -> tuple[str, ...]:
     vpc = ipaddress.IPv4Network(configuration.environment.vpc_range)
     ranges = (client for client in configuration.service.clients if "/" in client)
     return tuple(block for block in ranges if ipaddress.IPv4Network(block).supernet_of(vpc))
+
+
+def warn_of_rule_quota(configuration: Configuration) -> str:
+    """Warn of too many clients. That isn't an error, because the account's quota may be higher."""
+    limit = _MAX_CLIENT_RULES // (2 if configuration.redirecting_port else 1)  # a rule per listener
+    if len(list_clients(configuration)) <= limit:
+        return ""
+    return (
+        f"service.clients has more than {limit} entries, so the stack may roll back unless you've "
+        "raised the VPC quota of 60 rules per security group"
+    )
 
 
 def check(configuration: Configuration, source: ConfigSource) -> None:

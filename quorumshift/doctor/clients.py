@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
-from quorumshift.config.clients import is_private, list_clients, list_vpc_wide_ranges
+from quorumshift.config.clients import (
+    is_private,
+    list_clients,
+    list_vpc_wide_ranges,
+    warn_of_rule_quota,
+)
 from quorumshift.doctor.checks import Checklist, PendingStacks, check
 from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.queries import Facts
 from quorumshift.domain.text import and_list
 
 _CHECK = "clients"
-_MAX_CLIENT_RULES = 50
-"""A security group takes 60 inbound rules by default, and the stacks need some of their own."""
 
 
 @check("network")
@@ -20,16 +23,8 @@ def check_clients(checks: Checklist, expected: Expected, _: Facts, __: PendingSt
     configuration = expected.configuration
     if not is_private(configuration):
         return
-    # Each client needs a rule for each listener.
-    limit = _MAX_CLIENT_RULES // (2 if configuration.redirecting_port else 1)
-    if len(list_clients(configuration)) > limit:
-        checks.warn(
-            _CHECK,
-            f"more than {limit} clients may exceed a security group's quota of 60 rules, which "
-            "would roll the stack back",
-            "attach the client security group instead of listing them, or raise the VPC quota "
-            '"Inbound or outbound rules per security group"',
-        )
+    if warning := warn_of_rule_quota(configuration):
+        checks.warn(_CHECK, warning, "attach the client security group, or raise the VPC quota")
     if ranges := list_vpc_wide_ranges(configuration):
         removal = ", remove adopt.vpc_ranges" if configuration.adopt.vpc_ranges else ""
         checks.warn(

@@ -100,6 +100,7 @@ def test_another_listener_on_the_serving_target_group_is_refused(shell, monkeypa
 
 @pytest.mark.parametrize("layout", ["codedeploy"])
 def test_a_commit_of_another_repository_is_refused(shell):
+    shell.record_stack_revision()
     shell.run(0, "deploy --source team/sample@3f2a9c1 --dry-run")
     assert_both_refuse(shell, "use the project's repository", "--source other/name@3f2a9c1")
 

@@ -34,6 +34,10 @@ class SimulatedStack:
         self._revisions.append(response["taskDefinition"]["taskDefinitionArn"])
         return self._revisions[-1]
 
+    def record(self, revision: str) -> None:
+        """Claim an existing revision, as if the stack had created the service with it."""
+        self._revisions.append(revision)
+
     def describe(self, taskDefinition: str, **_: object) -> dict[str, object]:
         family, _, number = taskDefinition.partition(":")
         if family == name_record_family(SETTINGS.family):

@@ -23,10 +23,12 @@ from greenlet import getcurrent
 
 from awsstage.testing.isolation import NO_ACCOUNT
 from quorumshift.cli.main import main
+from quorumshift.config import load
 from tests.config.files import PLAIN_HTTP_TOML
 from tests.crash.faults import read
 from tests.crash.recording import Invocation
 from tests.crash.rolling.world import KINDS, RollingWorld
+from tests.crash.stack import SimulatedStack
 from tests.crash.world import World
 from tests.docs.operator_calls import OperatorCalls
 from tests.engines.rolling.terminal import Terminal, keyboard
@@ -73,6 +75,14 @@ class Shell(Terminal):
         operations["codedeploy"]["get_deployment_config"] = lambda **_: {"deploymentConfigInfo": {}}
         if world.settings.engine in BLUE_GREEN:
             OperatorCalls(world).install()
+
+    def record_stack_revision(self) -> None:
+        """Add the stack record, without which ``deploy --source`` is refused."""
+        if load(self._configuration).adopt.service:
+            return
+        stack = SimulatedStack(self.world.aws.source)
+        stack.record(min(self.world.aws.source.revisions))
+        self.world.aws.operations["ecs"]["describe_task_definition"] = stack.describe
 
     def paste(self, script: str, code: int = 0, **variables: str) -> None:
         """Run a script with these variables. Each of its commands must exit with ``code``."""

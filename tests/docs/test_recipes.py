@@ -358,6 +358,7 @@ def test_deploy_builds_and_deploys_a_commit(shell, script):
     codebuild = shell.world.aws.operations["codebuild"]
     project = {"source": {"location": "https://github.com/owner/name.git"}}
     codebuild["batch_get_projects"] = lambda **_: {"projects": [project]}
+    shell.record_stack_revision()
     shell.paste(script)
     (build,) = codebuild["batch_get_builds"](shell.world.aws.source.builds)["builds"]
     assert build["resolvedSourceVersion"] == script.rpartition("@")[2]

@@ -17,9 +17,9 @@ from quorumshift.config.reading import load_for_comparison
 from quorumshift.config.safeguards import hash_task_settings
 from quorumshift.domain.request.provenance import SETTINGS_LABEL
 from quorumshift.updates.rules import list_refusals
-from quorumshift_rehearsal.samples import ETCD
 from quorumshift_rehearsal.synthesis import get_assemblies
 from tests.infra.template import as_list, read_stack_templates
+from tests.synthesized import ETCD
 from tests.updates.edits import find_edit, make_fragile_service
 from tests.updates.services import ENGINES, make_edit
 
@@ -110,7 +110,7 @@ def test_the_stack_records_the_hashes_that_the_action_computes(cloud_assembly):
         for name, resource in template["Resources"].items()
         if "StackRecord" in name
     )
-    hashes = hash_task_settings(load_for_comparison(ETCD.configuration))
+    hashes = hash_task_settings(load_for_comparison(ETCD))
     assert hashes
     assert json.loads(labels[SETTINGS_LABEL]) == hashes
 

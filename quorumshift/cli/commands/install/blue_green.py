@@ -29,6 +29,7 @@ from quorumshift.cli.errors import ExitCode
 from quorumshift.cli.service import Service, command_line, tell
 from quorumshift.cli.snapshot_saving import back_up_installation
 from quorumshift.cli.stored_configuration import find_changed_keys
+from quorumshift.config.clients import warn_of_rule_quota
 from quorumshift.config.effects import find_effect
 from quorumshift.doctor.report import format_problems
 from quorumshift.doctor.risks import list_blue_green_blockers
@@ -222,6 +223,8 @@ class _Installation:
             installed = parse_deployment_template(pipeline.template, self._installer.name)
             if warning := warn_of_less_memory(installed, self._service.configuration):
                 tell(warning)
+            if warning := warn_of_rule_quota(self._service.configuration):
+                tell(f"{warning}.")
             return self._installer.confirm("Update the stacks?")
         for attempt in failed_creations:
             tell(attempt.describe_cleanup())
