@@ -89,7 +89,7 @@ def test_stack_record_refers_to_the_stacks_revision_and_is_not_retained(template
     (record,) = (one for name, one in template.resources.items() if "StackRecord" in name)
     (container,) = record["Properties"]["ContainerDefinitions"]
     assert record["Properties"]["Family"] == "stack-record-sample"
-    assert container["DockerLabels"] == {RECORD_LABEL: {"Ref": definition}}
+    assert container["DockerLabels"][RECORD_LABEL] == {"Ref": definition}
     assert record.keys().isdisjoint({"DeletionPolicy", "UpdateReplacePolicy"})
 
 

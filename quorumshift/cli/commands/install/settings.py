@@ -29,7 +29,7 @@ def offer_pending_settings(service: Service) -> tuple[int, str]:
     command = command_line("deploy", options, with_file=True) + " --apply-settings"
     reminder = f"Task settings are pending: {pending.replace(APPLY_COMMAND, command).rstrip('.')}."
     if APPLY_COMMAND in pending:
-        reminder += " If they need a commit's new code, push it instead, which deploys both."
+        reminder += " If they need a commit's code, push it or re-run its job to deploy both."
     if options.dry_run or not options.apply_settings:
         return ExitCode.OK, reminder
     exit_code = _deploy_settings(options)
