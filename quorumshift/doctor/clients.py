@@ -2,7 +2,12 @@
 
 from __future__ import annotations
 
-from quorumshift.config.clients import is_private, list_clients, list_vpc_wide_ranges
+from quorumshift.config.clients import (
+    is_private,
+    list_clients,
+    list_vpc_wide_ranges,
+    warn_of_rule_quota,
+)
 from quorumshift.doctor.checks import Checklist, PendingStacks, check
 from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.queries import Facts
@@ -18,6 +23,8 @@ def check_clients(checks: Checklist, expected: Expected, _: Facts, __: PendingSt
     configuration = expected.configuration
     if not is_private(configuration):
         return
+    if warning := warn_of_rule_quota(configuration):
+        checks.warn(_CHECK, warning, "attach the client security group, or raise the VPC quota")
     if ranges := list_vpc_wide_ranges(configuration):
         removal = ", remove adopt.vpc_ranges" if configuration.adopt.vpc_ranges else ""
         checks.warn(

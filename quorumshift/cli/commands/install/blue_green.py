@@ -31,6 +31,7 @@ from quorumshift.cli.errors import ExitCode
 from quorumshift.cli.service import Service, command_line, tell
 from quorumshift.cli.snapshot_saving import back_up_installation
 from quorumshift.cli.stored_configuration import find_changed_keys
+from quorumshift.config.clients import warn_of_rule_quota
 from quorumshift.config.effects import find_effect
 from quorumshift.doctor.report import format_problems
 from quorumshift.doctor.risks import list_blue_green_blockers
@@ -230,6 +231,8 @@ class _Installation:
             installed = parse_deployment_template(pipeline.template, self._installer.name)
             if warning := warn_of_less_memory(installed, self._service.configuration):
                 tell(warning)
+            if warning := warn_of_rule_quota(self._service.configuration):
+                tell(f"{warning}.")
             return self._installer.confirm("Update the stacks?")
         for attempt in failed_creations:
             tell(attempt.describe_cleanup())
@@ -256,7 +259,7 @@ class _Installation:
             raise StackFailed(f"stopped before stack {plan.stack.name}. {obstacles[0].reason}")
 
     def _finish(self, ending: StackEnding, changes: Sequence[ResourceChange]) -> int:
-        """Wait for the cluster, offer to deploy pending task settings, print the result, and return
+        """Wait for the cluster, handle pending task settings, print the result, and return
         the exit code."""
         service = self._service
         cluster = self._wait_for_cluster()
