@@ -185,8 +185,18 @@ class Wiring:
 
         is_blue_green = bool(self.engine.hooks)
         return Observer(
-            self.service, self.raft, self.clock, self.policy, checks_ownership=is_blue_green
+            self.service,
+            self.raft,
+            self.clock,
+            self.policy,
+            checks_ownership=is_blue_green,
+            passes_health_path=self._passes_health_path if is_blue_green else None,
         )
+
+    def _passes_health_path(self, address: str) -> bool:
+        from quorumshift.adapters.http_probe import HttpProbe
+
+        return HttpProbe().get(f"http://{address}{self.settings.health_url}").ok
 
     @cached_property
     def protection(self) -> EcsTaskProtection:

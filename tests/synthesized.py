@@ -8,6 +8,7 @@ synthesized in two batches. The quick suite uses only ``_common``. Add any new c
 from __future__ import annotations
 
 import functools
+import json
 import sys
 from collections.abc import Callable, Mapping
 from pathlib import Path
@@ -118,6 +119,15 @@ STOCK_BY_ECS = {
     "raft.bootstrap_port": 2382,
 }
 """``STOCK`` with the ``ecs`` engine and gRPC, in an adopted VPC."""
+READ_RECEIPTS = {"Effect": "Allow", "Action": "s3:GetObject", "Resource": "arn:aws:s3:::receipts/a"}
+MANAGED_POLICY = "arn:aws:iam::123456789012:policy/orders-database"
+PUBLIC_HOST = {
+    "load_balancer.internal": False,
+    "load_balancer.plain_http": False,
+    "load_balancer.host": "play.example.com",
+    "service.policies": [MANAGED_POLICY, json.dumps({"Statement": [READ_RECEIPTS]})],
+}
+"""The stacks create the certificate and the DNS record, and the tasks have their own policies."""
 ACCOUNT_RESTRICTIONS = {
     **BY_ECS,
     **OPEN_TO_GITHUB,
@@ -255,6 +265,7 @@ def _variants() -> list[ConfigInput]:
         *((LAUNCHED, overrides) for overrides in (BY_ECS, SECURE, FORMAT_3, IDLE_TIMEOUT)),
         (ETCD, WITHOUT_TRANSFER),
         (ETCD, OTHER_IMAGES),
+        (SMALLEST, PUBLIC_HOST),
         (ETCD, DAILY_SNAPSHOTS),
         (ETCD, ACCOUNT_RESTRICTIONS),
         *((HTTP, BOOTSTRAPPED | more) for more in ({}, BY_ECS, BY_ECS | WITHOUT_RECONCILE)),

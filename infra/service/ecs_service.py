@@ -29,9 +29,10 @@ from aws_cdk import aws_secretsmanager as secretsmanager
 from aws_cdk import aws_servicediscovery as cloudmap
 from constructs import Construct
 
-from quorumshift.config import Configuration, Service
+from quorumshift.config import Configuration
 from quorumshift.config.keys import ARM64
 from quorumshift.config.service import INCLUDED_DISK_GIB
+from quorumshift.config.task_policies import parse_statements
 from quorumshift.domain.request.provenance import STACK_TAG
 from quorumshift.names import Names
 from quorumshift.registry import server_kind
@@ -191,13 +192,7 @@ class EcsService(Construct):
             secrets={**secrets, **self._generated(), **self._adopted(), **self._of_database()},
             port_mappings=[ecs.PortMapping(container_port=each) for each in ports],
             stop_timeout=Duration.seconds(service.stop_timeout_seconds),
-            health_check=ecs.HealthCheck(
-                command=_health_command(service),
-                interval=Duration.seconds(30),
-                timeout=Duration.seconds(5),
-                retries=3,
-                start_period=Duration.seconds(60),
-            ),
+            health_check=_build_health_check(self._configuration),
             logging=ecs.LogDrivers.aws_logs(
                 stream_prefix="task",
                 log_group=logs.LogGroup(
@@ -217,7 +212,16 @@ class EcsService(Construct):
         self._grant_retired_secrets(definition.obtain_execution_role())
         if self._configuration.discovery.list_tasks:
             self._let_list_tasks(definition.task_role)
+        self._attach_policies(definition.task_role)
         return definition
+
+    def _attach_policies(self, role: iam.IRole) -> None:
+        for number, policy in enumerate(self._configuration.service.policies):
+            if policy.startswith("arn:"):
+                managed = iam.ManagedPolicy.from_managed_policy_arn(self, f"Policy{number}", policy)
+                role.add_managed_policy(managed)
+            for statement in parse_statements(policy):
+                role.add_to_principal_policy(iam.PolicyStatement.from_json(statement))
 
     def _kms_key(self, role: iam.IRole) -> dict[str, str]:
         """Create the tasks' key, if they want one. Returns the variable with its ARN."""
@@ -356,11 +360,24 @@ class EcsService(Construct):
         )
 
 
-def _health_command(service: Service) -> list[str]:
+def _build_health_check(configuration: Configuration) -> ecs.HealthCheck | None:
+    """Return the container's health check, if it needs one. ECS also replaces a task that fails
+    its target group's check, which needs no program in the image."""
+    service = configuration.service
     if service.health_command:
-        return ["CMD", *service.health_command]
-    url = quote(f"http://localhost{service.health_url}")
-    return ["CMD-SHELL", f"curl -f {url} || exit 1"]
+        command = ["CMD", *service.health_command]
+    elif configuration.balancer_checks_health_path:
+        return None
+    else:
+        url = quote(f"http://localhost{service.health_url}")
+        command = ["CMD-SHELL", f"curl -f {url} || exit 1"]
+    return ecs.HealthCheck(
+        command=command,
+        interval=Duration.seconds(30),
+        timeout=Duration.seconds(5),
+        retries=3,
+        start_period=Duration.seconds(60),
+    )
 
 
 def rebalancing(configuration: Configuration) -> ecs.AvailabilityZoneRebalancing:

@@ -45,6 +45,7 @@ from ..resources import (
     TrafficResources,
     parse_balancer_name,
 )
+from .hostname import create_hostname
 
 TLS_POLICY = elb.SslPolicy.TLS13_12_RES_PQ
 """TLS 1.3 and 1.2, with post-quantum key exchange if the client supports it. AWS recommends this
@@ -81,6 +82,9 @@ class LoadBalancing(Construct):
         self._balancer, full_name = (
             self._adopted(vpc) if adopt.load_balancer else self._made(network, vpc)
         )
+        self._certificate = ports.certificate
+        if configuration.creates_certificate:
+            self._certificate = create_hostname(self, ports.host, self._balancer)
         self.blue, blue = self._group("Blue", names.blue, adopt.blue_target_group, vpc)
         self._green, green = self._group("Green", names.green, adopt.green_target_group, vpc)
         production = adopt.production_listener or self._listener("Production", ports.listener_port)
@@ -205,7 +209,7 @@ class LoadBalancing(Construct):
         return group
 
     def _listener(self, name: str, port: int) -> str:
-        certificate = self._configuration.load_balancer.certificate
+        certificate = self._certificate
         secured = elb.ApplicationProtocol.HTTPS if certificate else elb.ApplicationProtocol.HTTP
         listener = elb.ApplicationListener(
             self,

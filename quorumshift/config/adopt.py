@@ -389,6 +389,7 @@ def _check_adopted_service(configuration: Configuration, source: ConfigSource) -
             discovery.cloud_map,
             "you manage the service's Cloud Map registration",
         ),
+        ("service.policies", service.policies, "you manage the task role's permissions"),
         ("discovery.list_tasks", discovery.list_tasks, "you manage the task role's permissions"),
     ):
         if is_set:

@@ -68,6 +68,7 @@ _DISCONNECTED = "clients in {} can no longer connect, unless another rule admits
 _WARNINGS: Mapping[str, Warn] = {
     "service.clients": _if_entries_removed(_DISCONNECTED),
     "adopt.vpc_ranges": _if_entries_removed(_DISCONNECTED),
+    "service.policies": _if_entries_removed("the running tasks lose any removed permission"),
     "raft.snapshot_days": _warn_of_retention,
     "raft.snapshot_daily": _warn_of_schedule,
     "notifications.email": _warn_of_email,

@@ -19,6 +19,9 @@ if TYPE_CHECKING:
 _GRPC_METHOD = re.compile(r"/[\w.]+/\w+")
 REDIRECTING_PORT = 80
 """The port of the listener that sends users from HTTP to HTTPS."""
+HTTPS_PORT = 443
+HOSTED_ZONE = "HostedZone"
+"""The service stack's parameter for the ID of the host's Route 53 hosted zone."""
 IDLE_TIMEOUT_SECONDS = 60
 """Elastic Load Balancing's default."""
 GRPC_HEALTH_METHOD = "/AWS.ALB/healthcheck"
@@ -49,10 +52,10 @@ class LoadBalancer:
         pattern=r"|arn:aws[a-z-]*:acm:[a-z0-9-]+:\d{12}:certificate/[0-9a-f-]{36}",
         allowed="the ARN of a certificate in AWS Certificate Manager, or empty",
     )
-    """The certificate for the listeners that the stacks create. It must be in the same region, and
-    be issued by a public certificate authority, because the lifecycle hooks don't trust private
-    ones. ``certificate`` and ``host`` are required unless you set ``plain_http``. If you adopt both
-    listeners, set only ``host``."""
+    """Your own certificate for the listeners that the stacks create. It must be in the same region,
+    and be issued by a public certificate authority, because the lifecycle hooks don't trust private
+    ones. You then create the DNS record yourself. It's required for HTTPS listeners on an adopted
+    load balancer, unless you adopt both listeners too."""
     host: str = key(
         "",
         effect=CHECKED,
@@ -60,7 +63,9 @@ class LoadBalancer:
         allowed="a lowercase hostname such as play.example.com, or empty",
         clean=normalize_host,
     )
-    """The hostname that clients connect to. The certificate must be valid for this name."""
+    """The hostname that clients connect to, which is required unless you set ``plain_http``.
+    Without ``certificate``, the stacks create a certificate and a DNS record for it in its public
+    Route 53 hosted zone. See docs/guides/clients.md."""
     plain_http: bool = key(False, effect=CHECKED)
     """Uses HTTP listeners instead of HTTPS, so you don't need ``certificate`` or ``host``. Anyone
     on the network path can read the traffic."""
@@ -75,8 +80,8 @@ class LoadBalancer:
     The failed requests alarm counts only HTTP 5xx responses, so add an alarm for gRPC errors to
     ``alarms.own``."""
     listener_port: int = key(8080, effect=CHECKED, **PORT)
-    """The production listener's port. It can't be 80 if the stacks create the load balancer with
-    HTTPS."""
+    """The production listener's port. The default is 443 if the stacks create the certificate. It
+    can't be 80 if they create the load balancer with HTTPS."""
     test_listener_port: int = key(9090, effect=CHECKED, **PORT)
     """The test listener's port, which only the Lambda functions can reach."""
     rule_priority: int = key(1, effect=CHECKED, least=1, most=50_000)
@@ -133,15 +138,15 @@ def check(configuration: Configuration, source: ConfigSource) -> None:
     if not balancer.plain_http and not balancer.host:
         source.refuse(
             "load_balancer.host",
-            "is missing. Set it to the hostname that clients connect to. The lifecycle hooks need "
-            "it to verify the test listener's certificate, which does not cover the load "
-            "balancer's own DNS name",
+            "is missing. Set it to the hostname that clients connect to, which HTTPS requires. To "
+            "use unencrypted HTTP, which can be read or modified in transit, set "
+            "load_balancer.plain_http = true",
         )
     for name in ("listener_port", "test_listener_port"):
         if getattr(balancer, name) == configuration.redirecting_port:
             source.refuse(
                 f"load_balancer.{name}",
-                f"cannot be {REDIRECTING_PORT} when a certificate is set, because that port "
+                f"cannot be {REDIRECTING_PORT} with HTTPS, because that port "
                 "redirects HTTP requests to the production listener. Use 443",
             )
 
@@ -171,11 +176,10 @@ def _check_grpc(configuration: Configuration, source: ConfigSource) -> None:
     """Check the limits in the Elastic Load Balancing User Guide, "Considerations for the gRPC
     protocol version"."""
     balancer, service = configuration.load_balancer, configuration.service
-    # Adopted listeners have their own certificates.
-    if balancer.plain_http or not (balancer.certificate or configuration.adopt.test_listener):
+    if balancer.plain_http:
         source.refuse(
             "load_balancer.grpc",
-            "requires load_balancer.certificate and cannot be used with plain_http, because AWS "
+            "requires load_balancer.host and cannot be used with plain_http, because AWS "
             "forwards gRPC only from HTTPS listeners. If you have no certificate, use an internal "
             "load balancer, and set discovery.cloud_map so that gRPC clients can connect "
             "directly to the tasks",
@@ -199,7 +203,8 @@ def _check_grpc(configuration: Configuration, source: ConfigSource) -> None:
 
 
 def _check_protocol(configuration: Configuration, source: ConfigSource) -> None:
-    """Require either a certificate or ``plain_http``, unless both listeners are adopted."""
+    """Require a certificate or ``plain_http``, unless the stacks create the certificate or both
+    listeners are adopted."""
     balancer = configuration.load_balancer
     key_path = "load_balancer.certificate"
     if balancer.certificate and balancer.plain_http:
@@ -213,7 +218,7 @@ def _check_protocol(configuration: Configuration, source: ConfigSource) -> None:
                 "has no effect, because both listeners are adopted and keep their own "
                 "certificates. Remove the key",
             )
-    elif not balancer.certificate and not balancer.plain_http:
+    elif configuration.adopt.load_balancer and not (balancer.certificate or balancer.plain_http):
         source.refuse(
             key_path,
             "is missing. Set it to the ARN of an AWS Certificate Manager certificate in the load "

@@ -12,6 +12,7 @@ import logging
 from typing import Any
 
 from quorumshift.config.deployment import PREDEFINED_CONFIGS
+from quorumshift.config.load_balancer import HTTPS_PORT
 from quorumshift.config.schema import ConfigSource
 from quorumshift.domain.handover.locks import MIN_LOCK_MINUTES
 from quorumshift.domain.text import one_line
@@ -50,6 +51,17 @@ def drop_unused_time_zone(tables: dict[str, Any]) -> None:
     deployment = _get_table(tables, "deployment")
     if deployment.get("freeze_time_zone") == "localtime" and not deployment.get("freeze"):
         del deployment["freeze_time_zone"]
+
+
+def choose_listener_port(tables: dict[str, Any]) -> dict[str, int]:
+    """Return HTTPS's port as the default if the stacks create the certificate. Earlier releases
+    accepted every other way to use HTTPS, so those must stay on port 8080."""
+    balancer, adopt = _get_table(tables, "load_balancer"), _get_table(tables, "adopt")
+    is_other_way = (
+        balancer.get("certificate") or balancer.get("plain_http") or adopt.get("load_balancer")
+    )
+    is_default = balancer.get("host") and not is_other_way
+    return {"load_balancer.listener_port": HTTPS_PORT} if is_default else {}
 
 
 def _default_to_plain_http(tables: dict[str, Any], source: ConfigSource) -> None:

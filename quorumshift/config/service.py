@@ -31,6 +31,7 @@ from quorumshift.config.keys import (
 )
 from quorumshift.config.sample_requests import REQUEST, check_read, check_write
 from quorumshift.config.tags import check_tags
+from quorumshift.config.task_policies import parse_statements
 from quorumshift.domain.deployment.appspec import ON_DEMAND, SPOT, Capacity
 from quorumshift.domain.environments import is_protected
 from quorumshift.domain.handover.steps import DEPARTURE_SECONDS
@@ -125,13 +126,13 @@ class Service:
     See docs/guides/clients.md."""
     health_path: str = key("/health", effect=CHECKED, **PATH)
     """The health check path, which must return 2xx when the task can accept traffic. The result
-    must not depend on the cluster having a quorum, or on this node being the leader. Unless you set
-    ``health_command``, the ECS container health check also requests this path, using ``curl``
-    inside the container."""
+    must not depend on the cluster having a quorum, or on this node being the leader. The load
+    balancer requests it, so your image needs no shell or ``curl``."""
     health_command: tuple[str, ...] = keyword((), effect=CHECKED, **COMMAND)
-    """The container health check command, for an image that has no shell or no ``curl``. For
-    example, ``["/app/server", "health"]``. The command must succeed even when the cluster has no
-    quorum."""
+    """A container health check, such as ``["/app/server", "health"]``. It must succeed even when
+    the cluster has no quorum. By default there is none, unless the load balancer doesn't request
+    ``health_path``: with the guard, gRPC or adopted target groups, ECS runs ``curl`` in the
+    container instead."""
     health_port: int = key(0, effect=CHECKED, least=0, most=65535)
     """The port that serves ``health_path``. If it's 0, ``port`` is used."""
     extra_health_port: int = keyword(0, effect=CHECKED, least=0, most=65535)
@@ -203,6 +204,16 @@ class Service:
     """If you set this, the stack creates a KMS key that the tasks can use, and passes its ARN in
     the environment variable with this name. The KMS key is retained when you delete the stack. You
     can't remove this setting once it has been deployed."""
+    policies: tuple[str, ...] = keyword(
+        (),
+        effect=SAFE,
+        pattern=r"(?s:.+)",
+        allowed="the ARN of a managed IAM policy, or a policy document as a JSON string",
+        verbatim=True,
+        check=parse_statements,
+    )
+    """The task role's own permissions, for example to read a bucket. An edit applies to the running
+    tasks at once. See docs/guides/changes.md."""
     capacity_providers: Mapping[str, int] = key(
         {"FARGATE": 1}, effect=CHECKED, names="FARGATE|FARGATE_SPOT", least=0, most=1000
     )

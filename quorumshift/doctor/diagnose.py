@@ -20,6 +20,7 @@ from quorumshift.doctor import (
     deletions,
     deployment,
     formation,
+    hostname,
     images,
     keys,
     launcher,
@@ -51,7 +52,7 @@ T = TypeVar("T")
 
 SUBJECTS = (
     *(account, keys, vpc, network, clients, service, deployment, roles, role_quota, images),
-    *(notifications, raft, formation, launcher, warnings, deletions),
+    *(notifications, raft, formation, launcher, hostname, warnings, deletions),
 )
 GROUPS = (
     *("configuration", "account", "network", "service", "voters", "traffic", "deployment", "roles"),

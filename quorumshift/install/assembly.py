@@ -33,6 +33,7 @@ class Stack:
     tags: Mapping[str, str]
     protected: bool
     parameters: Sequence[Json] | None = None
+    hosted_zone: str = ""
 
 
 def stacks_of(assembly: Path, kept_log: str = "") -> list[Stack]:

@@ -105,8 +105,9 @@ def _read_tasks(client: Callable[..., Any], names: Names, since: datetime) -> Fi
         if any(words in event["message"] for words in _SCHEDULER_PROBLEMS)
     ]
     passes_container_check = any(
-        task["desiredStatus"] == "RUNNING" and task.get("healthStatus") == "HEALTHY"
+        _passes_container_check(ecs, task)
         for task in listing.tasks
+        if task["desiredStatus"] == task["lastStatus"] == "RUNNING"
     )
     is_healthy = passes_container_check and _passes_balancer_check(client, service)
     return FirstTasks(service["desiredCount"], failed, problems, is_healthy)
@@ -123,6 +124,15 @@ def _parse_failed_task(task: Json) -> FailedTask:
     reason = "; ".join(dict.fromkeys(text.rstrip(". ") for text in reasons))
     has_started = task.get("stopCode") != "TaskFailedToStart"
     return FailedTask(task["taskArn"], reason, has_started)
+
+
+def _passes_container_check(ecs: Any, task: Json) -> bool:
+    """Return whether a running task is healthy, or has no container health check."""
+    if task.get("healthStatus") == "HEALTHY":
+        return True
+    definition = ecs.describe_task_definition(taskDefinition=task["taskDefinitionArn"])
+    containers = definition["taskDefinition"]["containerDefinitions"]
+    return not any(container.get("healthCheck") for container in containers)
 
 
 def _passes_balancer_check(client: Callable[..., Any], service: Json) -> bool:

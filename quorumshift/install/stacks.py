@@ -13,6 +13,7 @@ from typing import Any
 from botocore.exceptions import ClientError
 
 from quorumshift.adapters.aws.client import aws_error_code, paginate
+from quorumshift.config.load_balancer import HOSTED_ZONE
 from quorumshift.domain.errors import QuorumshiftError, Transient
 from quorumshift.domain.releases import VERSION
 from quorumshift.domain.version_numbers import DOWNGRADE_FROM, rank_release
@@ -69,6 +70,7 @@ class Existing:
     outputs: Mapping[str, str] = field(default_factory=dict)
     tags: Mapping[str, str] = field(default_factory=dict)
     created: datetime = _EPOCH
+    parameters: Mapping[str, str] = field(default_factory=dict)
 
     @property
     def version(self) -> str:
@@ -167,6 +169,7 @@ class Stacks:
                 if not tag["Key"].startswith("aws:")
             },
             one.get("CreationTime", _EPOCH),
+            given,
         )
 
     def read_template(self, existing: Existing) -> Json:
@@ -324,6 +327,8 @@ class Stacks:
         """
         self._bucket.upload_missing(stack.objects)
         ours = [{"ParameterKey": BUCKET, "ParameterValue": self._bucket.name}]
+        if HOSTED_ZONE in stack.template.get("Parameters", ()):
+            ours.append({"ParameterKey": HOSTED_ZONE, "ParameterValue": stack.hosted_zone})
         is_downgrade = old_version and rank_release(old_version) > rank_release(VERSION)
         if is_downgrade and DOWNGRADE_FROM in stack.template.get("Parameters", ()):
             ours.append({"ParameterKey": DOWNGRADE_FROM, "ParameterValue": old_version})

@@ -32,9 +32,7 @@ def check_health_check(edit: Edit, service: RunningService) -> Iterator[str]:
         return
     current = service.list_health_checks()
     wanted = HealthCheck(*new.service.health, new.load_balancer.health_timeout_seconds)
-    # We don't change the check of a team's own group, and a gRPC check accepts any status.
-    affects_tasks = not (new.adopt.blue_target_group or new.load_balancer.grpc)
-    is_stricter = affects_tasks and not all(
+    is_stricter = new.balancer_checks_health_path and not all(
         _is_at_least_as_strict(check, wanted) for check in current
     )
     closed_ports = old.service.open_ports - new.service.open_ports

@@ -32,11 +32,7 @@ def list_health_checks(configuration: Configuration) -> dict[str, str]:
     """Return the health checks that the stacks give ECS, by the key that sets each one. A check is
     a command line, or a port and a path."""
     service = configuration.service
-    # A gRPC target group calls a method instead, and we don't change the team's own groups.
-    balancer_uses_path = configuration.is_blue_green and not (
-        configuration.load_balancer.grpc or configuration.adopt.blue_target_group
-    )
-    checks = {_PATH: service.health_url} if balancer_uses_path else {}
+    checks = {_PATH: service.health_url} if configuration.balancer_checks_health_path else {}
     if configuration.adopt.service:  # the task definition is the team's own
         return checks
     if service.health_command:

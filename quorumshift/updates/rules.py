@@ -37,6 +37,7 @@ _ECS_SERVICE_KEYS = (
     "service.health_grace_seconds",
     "service.on_demand_base",
 )
+_DNS_RECORD_KEYS = ("load_balancer.certificate", "load_balancer.host", "load_balancer.plain_http")
 _HOOK_KEYS = ("alarms.own", "deployment.hook_minutes")
 _TAG_KEYS = ("environment.name", "environment.tags")
 
@@ -57,6 +58,7 @@ def list_refusals(edit: Edit, service: RunningService) -> list[str]:
         check_secrets,
         check_images,
         check_kms_key,
+        _check_dns_record,
         _check_listeners,
         _check_ecs_service,
     )
@@ -105,6 +107,17 @@ def _is_engine_migration(edit: Edit, service: RunningService) -> bool:
     return edit.new.deployment.moved_from_codedeploy or service.is_deployed_by_codedeploy()
 
 
+def _check_dns_record(edit: Edit, _: RunningService) -> Iterator[str]:
+    """Yield a refusal if the edit would delete the DNS record through which clients connect."""
+    changed = edit.list_changed(_DNS_RECORD_KEYS)
+    if edit.old.creates_certificate and changed and edit.forced_keys.isdisjoint(changed):
+        yield (
+            f"Changing {and_list(changed)} would delete the DNS record of "
+            f"{edit.old.load_balancer.host}, so its clients couldn't connect. Undo the edit, or "
+            f"add {changed[0]} to environment.force_changes."
+        )
+
+
 def _check_listeners(edit: Edit, service: RunningService) -> Iterator[str]:
     """Yield a refusal if the edit would update a listener while green serves traffic, because
     CloudFormation would reset the weights to blue.
@@ -132,7 +145,8 @@ def _list_route_settings(configuration: Configuration) -> list[object]:
     if not configuration.is_blue_green or adopt.test_listener:
         return []
     production_port = None if adopt.production_listener else balancer.listener_port
-    return [tags, balancer.certificate, balancer.test_listener_port, production_port]
+    certificate = balancer.host if configuration.creates_certificate else balancer.certificate
+    return [tags, certificate, balancer.test_listener_port, production_port]
 
 
 def _list_ecs_service_keys(configuration: Configuration) -> tuple[str, ...]:

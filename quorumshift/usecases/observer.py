@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import copy
 from collections.abc import Callable, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
 from typing import Self, TypeVar, cast
 
@@ -25,8 +26,9 @@ from quorumshift.domain.cluster.matching import (
     build_cluster_observation,
     delay_votes_after_scale_in,
 )
-from quorumshift.domain.cluster.observation import ClusterObservation, RaftView
+from quorumshift.domain.cluster.observation import ClusterObservation, RaftView, Task
 from quorumshift.domain.cluster.policy import LimitedContract, Policy
+from quorumshift.domain.cluster.replacement import mark_leaving
 from quorumshift.domain.cluster.replica_consistency import Comparison, build_unknown_comparison
 from quorumshift.domain.errors import ClusterUnsafe, ClusterUnsettled, Transient
 from quorumshift.ports.raft import RaftControl, Ready
@@ -200,12 +202,15 @@ class Observer(HealthWait):
         policy: Policy,
         *,
         checks_ownership: bool = False,
+        passes_health_path: Callable[[str], bool] | None = None,
     ) -> None:
-        """``checks_ownership``: look for a stopped task behind each unreachable member."""
+        """``checks_ownership``: look for a stopped task behind each unreachable member.
+        ``passes_health_path``: requests ``service.health_path`` from an address."""
         super().__init__(self.observe, raft.dialect.limited_contract, clock, policy)
         self._discovery = discovery
         self._raft = raft
         self._checks_ownership = checks_ownership
+        self._passes_health_path = passes_health_path
 
     def observe(self, deployment: str | None) -> ClusterObservation:
         """Observe the cluster now. ``deployment``: the one whose green tasks are meant. Raises
@@ -240,7 +245,7 @@ class Observer(HealthWait):
             view = self._ask([*(task.address for task in roster.tasks), *roster.stopping])
         seen = build_cluster_observation(
             at=at,
-            tasks=roster.tasks,
+            tasks=self._check_newcomers(roster, view),
             desired=roster.desired,
             view=protect_data(view, roster.tasks),
             stopping=roster.stopping,
@@ -250,6 +255,25 @@ class Observer(HealthWait):
             stopped=roster.stopped if self._checks_ownership else None,
         )
         return replace(seen, unreadable=roster.unreadable)
+
+    def _check_newcomers(self, roster: Roster, view: RaftView) -> Sequence[Task]:
+        """Return the tasks. One that has no container health check and isn't a member is ready only
+        if it passes the health path, so that it's never admitted while it's still starting."""
+        members = {member.address for member in view.members}
+        newcomers = {task.address for task in roster.tasks if task.ready and task.unchecked}
+        newcomers -= members
+        if not (self._passes_health_path and members and newcomers):
+            return roster.tasks
+        with ThreadPoolExecutor(len(newcomers)) as pool:
+            passed = dict(
+                zip(newcomers, pool.map(self._passes_health_path, newcomers), strict=True)
+            )
+        tasks = (
+            replace(task, ready=task.ready and passed.get(task.address, True))
+            for task in roster.tasks
+        )
+        is_replacing = any(task.leaving for task in roster.tasks)
+        return mark_leaving(tasks, roster.replacement if is_replacing else None)
 
     def _ask(self, addresses: Sequence[str]) -> RaftView:
         """Ask the tasks, and also the members without a task: only an unreachable one is gone. A

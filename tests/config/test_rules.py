@@ -21,8 +21,8 @@ HTTPS_TOML = f'certificate = "{CERTIFICATE}"\nhost = "play.example.com"\n'
 @pytest.mark.parametrize(
     ("text", "line", "says"),
     [
-        ("", 3, ["load_balancer.certificate is missing", "AWS Certificate", "plain_http = true"]),
-        ('host = "play.example.com"\n', 3, ["load_balancer.certificate is missing"]),
+        ("", 3, ["load_balancer.host is missing", "plain_http = true"]),
+        ('host = "play.example.com"\nlistener_port = 80\n', 5, ["cannot be 80"]),
         (
             f'certificate = "{CERTIFICATE}"\n',
             3,
@@ -117,7 +117,10 @@ WITH_LAUNCHER = {
         (ADOPTED | {"discovery.cloud_map": "a.internal"}, "you manage the service's Cloud Map"),
         (ADOPTED | {"discovery.list_tasks": True}, "you manage the task role's"),
         ({"load_balancer.grpc": True}, "only from HTTPS listeners"),
-        (GRPC | {"load_balancer.certificate": ""}, "only from HTTPS listeners"),
+        (
+            GRPC | {"load_balancer.certificate": "", "load_balancer.plain_http": True},
+            "only from HTTPS listeners",
+        ),
         (ADOPTED | {"load_balancer.grpc": True}, "only from HTTPS listeners"),
         (GRPC | {"service.websocket_path": "/ws"}, "with status 464. Remove the key"),
         (GRPC | {"checks": [{"name": "cart", "path": "/cart"}]}, "Use a `function` check"),

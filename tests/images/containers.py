@@ -23,7 +23,7 @@ def run_built_images(builder, repository):
             return pull_simulated(world, reference)
         entrypoint = builder.read_image(repository, digest)["config"]["Entrypoint"]
         variables = {_IMAGE: f"{builder.registry}/{repository}@{digest}"}
-        return images.Image("", variables, digest, tuple(entrypoint))
+        return images.Image("", variables, digest, tuple(entrypoint), is_built=True)
 
     def make_container(world, reaper, variables, *paths):
         if _IMAGE not in variables:

@@ -20,6 +20,7 @@ from tests.synthesized import (
     LAUNCHED,
     NINE_SERVICE_GUARD,
     OTHER_IMAGES,
+    PUBLIC_HOST,
     ROLLING,
     ROOT,
     SCALING,
@@ -84,6 +85,7 @@ def test_cfn_lint_finds_nothing(snaketron_assembly: Path, adopting_assembly: Pat
     assemblies = (snaketron_assembly, adopting_assembly, scaling, *stock, *rolling)
     templates = [file for one in assemblies for file in sorted(one.glob("*.template.json"))]
     templates += synthesized(LAUNCHED, SECURE).glob("*-service.template.json")
+    templates += synthesized(SMALLEST, PUBLIC_HOST).glob("*-service.template.json")
     assert len(templates) >= len(assemblies)
     done = subprocess.run(
         [Path(sys.executable).with_name("cfn-lint"), *templates],

@@ -115,10 +115,6 @@ def test_service_and_container_have_the_configured_capacity_ports_and_health_che
     assert (definition["Cpu"], definition["Memory"]) == ("256", "512")
     assert server["Name"] == "snaketron-server"
     assert [each["ContainerPort"] for each in server["PortMappings"]] == [8080, 3001, 50051, 50052]
-    assert server["HealthCheck"]["Command"] == [
-        "CMD-SHELL",
-        "curl -f http://localhost:3001/api/health || exit 1",
-    ]
 
 
 def test_target_groups_use_the_health_check_of_the_service(snaketron: Template) -> None:

@@ -40,11 +40,12 @@ NOT_LOOKED_UP = {
     ),
     "neither the quorum nor a deployment depends on it": (
         "CloudWatch::Dashboard EC2::FlowLog ApplicationAutoScaling::ScalableTarget "
-        "ApplicationAutoScaling::ScalingPolicy"
+        "ApplicationAutoScaling::ScalingPolicy Route53::RecordSet"
     ),
     "deployments register their own revisions, and doctor checks the serving one": (
         "ECS::TaskDefinition"
     ),
+    "AWS refuses to delete it while a listener uses it": "CertificateManager::Certificate",
     "a function keeps its copy of a deleted layer": "Lambda::LayerVersion",
     "it exists only in the stack": "CloudFormation::CustomResource",
 }

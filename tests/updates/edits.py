@@ -24,7 +24,7 @@ from tests.config.sample_keys import (
     TRAFFIC,
     VPC,
 )
-from tests.synthesized import IN_A_COMPANY, PRIVATE_BUILD, ROLLING, ROOT, SMALLEST
+from tests.synthesized import IN_A_COMPANY, PRIVATE_BUILD, PUBLIC_HOST, ROLLING, ROOT, SMALLEST
 from tests.updates.services import ENGINES, FAMILY, ORDERS, REGISTRY, SECRETS, FakeService
 
 
@@ -194,6 +194,7 @@ VALUES = {
     "service.kms_key_variable": "",
     "service.memory": 1024,
     "service.not_secret": ["NEXT_TOKEN"],
+    "service.policies": PUBLIC_HOST["service.policies"][1:],
     "service.retired_secrets": {},
     "service.secrets": {},
 }

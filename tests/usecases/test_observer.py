@@ -229,3 +229,19 @@ def test_a_member_labelled_as_a_read_replica_is_not_polled(monkeypatch: pytest.M
     monkeypatch.setattr(service.raft, "observe", lambda whom: asked.extend(whom) or view)
     assert build_observer(service).observe(None).read_replicas == ("e1",)
     assert asked == list(service.tasks)
+
+
+@pytest.mark.parametrize("unchecked", [True, False])
+def test_a_newcomer_without_a_container_health_check_must_pass_the_health_path(unchecked) -> None:
+    service = MemoryService()
+    roster = service.roster(DEPLOYMENT)
+    roster = replace(roster, tasks=tuple(replace(t, unchecked=unchecked) for t in roster.tasks))
+    asked = []
+
+    def passes(address):
+        asked.append(address)
+        return address != "g2"
+
+    observer = Observer(service, service.raft, service.clock, POLICY, passes_health_path=passes)
+    unready = [node.address for node in observer.of_roster(roster).nodes if not node.ready]
+    assert (sorted(asked), unready) == ((["g1", "g2", "g3"], ["g2"]) if unchecked else ([], []))

@@ -4,8 +4,7 @@ COPY go.mod go.sum *.go ./
 COPY quorumshift quorumshift
 RUN CGO_ENABLED=0 go build -o node .
 
-# This image has curl, which the container's health check needs.
-FROM public.ecr.aws/docker/library/buildpack-deps:trixie-curl
+FROM public.ecr.aws/docker/library/debian:trixie-slim
 COPY --from=build /build/node /usr/local/bin/node
 USER 65532:65532
 ENTRYPOINT ["node"]

@@ -5,8 +5,7 @@ COPY quorumshift quorumshift
 COPY src src
 RUN cargo build --release --locked
 
-# This image has curl, which the container's health check needs.
-FROM public.ecr.aws/docker/library/buildpack-deps:trixie-curl
+FROM public.ecr.aws/docker/library/debian:trixie-slim
 COPY --from=build /build/target/release/kv /usr/local/bin/kv
 USER 65532:65532
 ENTRYPOINT ["kv"]

@@ -189,6 +189,9 @@ class Options:
             overrides["schedule.enabled"] = True
         if original.deployment.approve:
             overrides["deployment.approve"] = []  # nobody is there to approve
+        policies = original.service.policies
+        if any(policy.startswith("arn:") for policy in policies):  # they're in the user's account
+            overrides["service.policies"] = [one for one in policies if not one.startswith("arn:")]
         if original.alarms.own:
             overrides["alarms.own"] = []  # the user's alarms aren't simulated
         if original.checks:

@@ -107,7 +107,9 @@ def describe_left_out(original: Configuration, effective: Configuration) -> str:
     is_missing = {
         "the nodes' TLS": original.nodes_tls != TLS_OFF and effective.nodes_tls == TLS_OFF,
         "logins": original.nodes_secret and not has_own_logins,
-        "the load balancer's HTTPS": original.load_balancer.certificate,
+        "the load balancer's HTTPS": (
+            original.load_balancer.certificate or original.creates_certificate
+        ),
         "snapshots": original.raft.snapshot_days and not effective.raft.snapshot_days,
     }
     text = and_list([name for name, missing in is_missing.items() if missing] or [""])

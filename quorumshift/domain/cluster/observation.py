@@ -203,6 +203,8 @@ class Task:
     deployments every voter is locked, so an unreachable voter at this address is not this task."""
     instance: str = ""
     """The id of its container instance, or an empty string on Fargate."""
+    unchecked: bool = False
+    """Whether ECS reports no health status for it."""
     healthy: tuple[str, ...] = ()
     """The names of its containers that pass their health check."""
     containers: tuple[str, ...] = ()

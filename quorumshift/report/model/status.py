@@ -154,6 +154,7 @@ class Status:
 
     ``service``: its name.
     ``environment``: the installed ``environment.name``, or empty if that's unknown.
+    ``address``: only if the stacks created an HTTPS production listener: its URL.
     ``serving``: the revision that serves.
     ``deployment``: the deployment that is in progress.
     ``execution``: the execution that is in progress.
@@ -170,6 +171,7 @@ class Status:
 
     service: str
     environment: str = ""
+    address: str = field(default="", metadata=OPTIONAL)
     serving: Serving
     deployment: ActiveDeployment | None
     execution: ExecutionRecord | None

@@ -63,6 +63,7 @@ def read_status(service: LiveService) -> Status:
     status = Status(
         service=service.names.service,
         environment=service.installed_environment,
+        address=service.configuration.https_address,
         serving=Serving(revision, image, users, tuple(tags or ())),
         deployment=_read_stage(service, deployment) if deployment else None,
         execution=running,

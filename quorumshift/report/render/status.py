@@ -115,6 +115,7 @@ def _build_detail_rows(status: Status) -> list[tuple[str, str]]:
     hides_last = deployment or execution or status.observer
     return [
         ("service", "" if has_several_services else status.service),
+        ("address", status.address),
         ("revision", _describe_serving_revision(status.serving)),
         ("image", _MISSING_IMAGE if status.missing_image else ""),
         *(_build_progress_rows(status) if status.guard else _build_routing_rows(status)),

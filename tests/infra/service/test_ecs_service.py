@@ -18,7 +18,7 @@ import pytest
 from quorumshift.domain.handover.steps import DEPARTURE_SECONDS
 from quorumshift.domain.request.provenance import RECORD_LABEL
 from tests.infra.template import Template, as_list, merge_stacks
-from tests.synthesized import ETCD, OTHER_IMAGES, SECURED, synthesized
+from tests.synthesized import CREATED_ROLLING, ETCD, OTHER_IMAGES, SECURED, SMALLEST, synthesized
 
 
 def test_code_deploy_controls_the_service(template: Template) -> None:
@@ -109,6 +109,13 @@ def test_task_definition_has_the_configured_size_image_ports_and_health_check(
     )
     assert [each["ContainerPort"] for each in container["PortMappings"]] == [8080, 2379, 2380]
     assert container["StopTimeout"] == 30
+    assert "HealthCheck" not in container  # the image needs neither a shell nor curl
+
+
+@pytest.mark.extended
+def test_the_container_requests_the_health_path_if_no_target_group_does() -> None:
+    template = Template(merge_stacks(synthesized(SMALLEST, CREATED_ROLLING)))
+    (container,) = template.one("AWS::ECS::TaskDefinition")["ContainerDefinitions"]
     assert container["HealthCheck"] == {
         "Command": ["CMD-SHELL", "curl -f http://localhost:8080/health || exit 1"],
         "Interval": 30,
@@ -119,13 +126,9 @@ def test_task_definition_has_the_configured_size_image_ports_and_health_check(
 
 
 @pytest.mark.extended
-def test_health_path_with_a_query_string_is_quoted_only_in_the_shell_command() -> None:
+def test_the_target_groups_request_a_health_path_with_its_query_string() -> None:
     template = Template(merge_stacks(synthesized(ETCD, SECURED)))
-    (container,) = template.one("AWS::ECS::TaskDefinition")["ContainerDefinitions"]
     path = "/health?serializable=true&exclude=NOSPACE"  # service.health_path in SECURED
-    assert container["HealthCheck"]["Command"][1] == (
-        f"curl -f 'http://localhost:8080{path}' || exit 1"
-    )
     groups = template.of("AWS::ElasticLoadBalancingV2::TargetGroup").values()
     assert {each["HealthCheckPath"] for each in groups} == {path}
 

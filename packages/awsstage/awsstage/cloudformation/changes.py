@@ -93,7 +93,7 @@ def _update_function(world: World, change: Change) -> None:
 
 
 def _update_role(world: World, change: Change) -> None:
-    """Update a role's trust policy, description and inline policies. Its tags are validated by
+    """Update a role's trust policy, description and policies. Its tags are validated by
     ``conflicts.check_tags``, and aren't stored."""
     client = world.client("iam")
     name = change.physical_id
@@ -103,6 +103,11 @@ def _update_role(world: World, change: Change) -> None:
     if "Description" in change.differing:
         description = change.after.get("Description", "")
         client.update_role_description(RoleName=name, Description=description)
+    had, has = (set(role.get("ManagedPolicyArns", ())) for role in (change.before, change.after))
+    for arn in has - had:
+        client.attach_role_policy(RoleName=name, PolicyArn=arn)
+    for arn in had - has:
+        client.detach_role_policy(RoleName=name, PolicyArn=arn)
     if "Policies" in change.differing:
         old, new = (
             {
@@ -333,7 +338,10 @@ _UPDATERS: dict[str, tuple[str, Updater]] = {
     ),
     "AWS::Events::Rule": ("Description EventPattern", _build_updater("events", "PutRule", "Name")),
     "AWS::IAM::Policy": ("PolicyDocument PolicyName Roles", _update_policy),
-    "AWS::IAM::Role": ("AssumeRolePolicyDocument Description Policies Tags", _update_role),
+    "AWS::IAM::Role": (
+        "AssumeRolePolicyDocument Description ManagedPolicyArns Policies Tags",
+        _update_role,
+    ),
     "AWS::Lambda::Function": (
         " ".join([*_FUNCTION_DEFAULTS, "Code", "Handler", "Role", "Runtime"]),
         _update_function,

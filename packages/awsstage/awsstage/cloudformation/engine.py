@@ -165,6 +165,10 @@ def _patch_creation(parsing: Any, world: World) -> None:
                 rules = resource_json["Properties"].get("SecurityGroupEgress", [])
                 ec2 = world.client("ec2")
                 security_groups.add_inline_egress(ec2, made.id, clean_json(rules, resources_map))
+            if kind == "AWS::IAM::Role":  # moto's role ignores this property
+                arns = resource_json["Properties"].get("ManagedPolicyArns", [])
+                for arn in clean_json(arns, resources_map):
+                    world.client("iam").attach_role_policy(RoleName=made.name, PolicyArn=arn)
             if kind == waiting.ECS_SERVICE:
                 # Record the service first, so that a rollback deletes it if the wait fails.
                 resources_map._parsed_resources[logical_id] = made

@@ -145,6 +145,12 @@ CREATED_BY_API: dict[str, CreationRecipe] = {
         lambda response, _: (response["PolicyARN"], {"Arn": response["PolicyARN"]}),
         prepare=prepared.scaling_policy,
     ),
+    "AWS::CertificateManager::Certificate": CreationRecipe(
+        "acm",
+        "RequestCertificate",
+        lambda response, _: (response["CertificateArn"], {}),
+        prepare=prepared.validate_domain,
+    ),
     "AWS::CloudWatch::Alarm": CreationRecipe(
         "cloudwatch",
         "PutMetricAlarm",
@@ -252,6 +258,12 @@ CREATED_BY_API: dict[str, CreationRecipe] = {
         ),
         name="LayerName",
     ),
+    "AWS::Route53::RecordSet": CreationRecipe(
+        "route53",
+        "ChangeResourceRecordSets",
+        lambda _, request: (request["ChangeBatch"]["Changes"][0]["ResourceRecordSet"]["Name"], {}),
+        prepare=lambda properties, _: prepared.build_record_change("CREATE", properties),
+    ),
     "AWS::S3::BucketPolicy": CreationRecipe(
         "s3", "PutBucketPolicy", _identify_by("Bucket"), prepare=prepared.bucket_policy
     ),
@@ -337,8 +349,8 @@ NATIVE: dict[str, frozenset[str]] = {
         "AWS::IAM::ManagedPolicy": "Description Groups ManagedPolicyName Path PolicyDocument"
         " Roles Tags Users",
         "AWS::IAM::Policy": "PolicyDocument PolicyName Roles",
-        "AWS::IAM::Role": "AssumeRolePolicyDocument Description MaxSessionDuration Path"
-        " PermissionsBoundary Policies RoleName Tags",
+        "AWS::IAM::Role": "AssumeRolePolicyDocument Description ManagedPolicyArns"
+        " MaxSessionDuration Path PermissionsBoundary Policies RoleName Tags",
         "AWS::KMS::Alias": "AliasName TargetKeyId",
         "AWS::KMS::Key": "Description Enabled EnableKeyRotation KeyPolicy KeySpec KeyUsage Tags"
         " PendingWindowInDays",

@@ -166,3 +166,21 @@ def set_reserved_concurrency(client: Any, response: dict[str, Any], properties: 
         client.put_function_concurrency(
             FunctionName=response["FunctionName"], ReservedConcurrentExecutions=reserved
         )
+
+
+def validate_domain(properties: Properties, client: Clients) -> Properties:
+    """Check that a certificate's validation record could go in its hosted zone. CloudFormation
+    writes that record, so ACM's own API doesn't take the zone."""
+    for option in properties.get("DomainValidationOptions", ()):
+        zone = client("route53").get_hosted_zone(Id=option["HostedZoneId"])["HostedZone"]["Name"]
+        if not f".{option['DomainName']}.".endswith(f".{zone}"):
+            raise ValueError(f"DNS name {option['DomainName']} is not permitted in zone {zone}")
+    return _without(properties, "DomainValidationOptions")
+
+
+def build_record_change(action: str, properties: Properties) -> Properties:
+    """Return the parameters of ``ChangeResourceRecordSets`` for an alias record."""
+    record = _without(properties, "HostedZoneId")
+    record["AliasTarget"] = {"EvaluateTargetHealth": False, **record["AliasTarget"]}
+    changes = [{"Action": action, "ResourceRecordSet": record}]
+    return {"HostedZoneId": properties["HostedZoneId"], "ChangeBatch": {"Changes": changes}}

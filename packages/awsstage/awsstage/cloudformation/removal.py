@@ -80,6 +80,8 @@ def _delete_role(world: World, name: str, _: Properties) -> None:
     client = world.client("iam")
     for policy in client.list_role_policies(RoleName=name)["PolicyNames"]:
         client.delete_role_policy(RoleName=name, PolicyName=policy)
+    for policy in client.list_attached_role_policies(RoleName=name)["AttachedPolicies"]:
+        client.detach_role_policy(RoleName=name, PolicyArn=policy["PolicyArn"])
     client.delete_role(RoleName=name)
 
 
@@ -145,6 +147,7 @@ _REMOVALS: dict[str, Removal] = {
         "application-autoscaling", "deregister_scalable_target", *_SCALABLE_TARGET_KEYS
     ),
     "AWS::ApplicationAutoScaling::ScalingPolicy": _delete_scaling_policy,
+    "AWS::CertificateManager::Certificate": _by_id("acm", "delete_certificate", "CertificateArn"),
     "AWS::CloudWatch::Alarm": lambda world, name, _: world.client("cloudwatch").delete_alarms(
         AlarmNames=[name]
     ),
@@ -207,6 +210,9 @@ _REMOVALS: dict[str, Removal] = {
         LayerName=properties["LayerName"], VersionNumber=int(arn.split(":")[-1])
     ),
     "AWS::Logs::LogGroup": _by_id("logs", "delete_log_group", "logGroupName"),
+    "AWS::Route53::RecordSet": lambda world, _, properties: world.client(
+        "route53"
+    ).change_resource_record_sets(**prepare.build_record_change("DELETE", properties)),
     "AWS::S3::Bucket": _by_id("s3", "delete_bucket", "Bucket"),
     "AWS::Scheduler::Schedule": _by_id("scheduler", "delete_schedule", "Name"),
     "AWS::SecretsManager::Secret": _by_id(

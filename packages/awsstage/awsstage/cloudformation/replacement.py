@@ -9,7 +9,12 @@ from awsstage.cloudformation import custom
 from awsstage.cloudformation.changes import Change
 
 _IMMUTABLE = frozenset(
-    {"AWS::ECS::TaskDefinition", "AWS::Lambda::LayerVersion", "AWS::Lambda::Permission"}
+    {
+        "AWS::CertificateManager::Certificate",
+        "AWS::ECS::TaskDefinition",
+        "AWS::Lambda::LayerVersion",
+        "AWS::Lambda::Permission",
+    }
 )
 """Resource types that are replaced when any property changes."""
 _RULE_PROPERTIES = "CidrIp FromPort GroupId IpProtocol ToPort"

@@ -12,6 +12,7 @@ import contextlib
 import hashlib
 import json
 import re
+import shutil
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from types import MappingProxyType
@@ -43,6 +44,7 @@ class Image:
     ``digest``: the manifest's ``sha256:…`` digest.
     ``entrypoint``: a program and its first arguments, to run instead of a module.
     ``has_shell``: whether a container's ``entryPoint`` can run instead of the module.
+    ``is_built``: whether it's a real image, whose containers have only its own files.
     """
 
     module: str
@@ -50,6 +52,13 @@ class Image:
     digest: str
     entrypoint: tuple[str, ...] = ()
     has_shell: bool = False
+    is_built: bool = False
+
+    @property
+    def simulates_curl(self) -> bool:
+        """Whether the simulator may send a health check's request in place of the image's curl."""
+        path = self.environment.get("PATH")
+        return not self.is_built and (path is None or bool(shutil.which("curl", path=path)))
 
 
 def registry() -> str:

@@ -316,6 +316,7 @@ class EcsService:
                 foreign_until=find_external_expiry(record_of(task), until),
                 zone=str(task.get("availabilityZone") or ""),
                 instance=arn_suffix(task.get("containerInstanceArn") or ""),
+                unchecked=task.get("healthStatus") == "UNKNOWN" and not _healthy(task),
                 healthy=tuple(sorted(_healthy(task))),
                 containers=tuple(sorted(one["name"] for one in task.get("containers") or ())),
                 spot=task.get("capacityProviderName") == SPOT,

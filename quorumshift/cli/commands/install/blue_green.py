@@ -10,6 +10,7 @@ from __future__ import annotations
 import contextlib
 import shlex
 from collections.abc import Sequence
+from dataclasses import replace
 
 from quorumshift.adapters.aws.installed_services import parse_deployment_template
 from quorumshift.adopt.cost import describe_installed_cost
@@ -21,6 +22,7 @@ from quorumshift.cli.commands.install.blue_green_state import (
     copy_with_deployed_configuration,
     read_stacks,
 )
+from quorumshift.cli.commands.install.hostname import choose_zone
 from quorumshift.cli.commands.install.installer import Installer
 from quorumshift.cli.commands.install.recreate import describe_deleted, explain_doomed_update
 from quorumshift.cli.commands.install.settings import offer_pending_settings
@@ -82,6 +84,9 @@ class _Installation:
         self._show_config_changes()
         if obstacles := downgrade or self._check_stacks() or self._check_prerequisites():
             return installer.refuse(obstacles)
+        zone, obstacles = choose_zone(self._service, self._installed)
+        if obstacles:
+            return installer.refuse(obstacles)
         exit_code, stacks = installer.synthesize()
         if exit_code:
             return exit_code
@@ -93,7 +98,7 @@ class _Installation:
         obstacles = obstacles + self._check_dashboard()
         if obstacles:
             return installer.refuse(obstacles)
-        stacks = [installer.keep_outside_tags(stack) for stack in stacks]
+        stacks = [replace(installer.keep_outside_tags(stack), hosted_zone=zone) for stack in stacks]
         return self._change_stacks(stacks, failed_creations)
 
     def _show_config_changes(self) -> None:
@@ -269,7 +274,9 @@ class _Installation:
             sentences.append(self._suggest_next_command())
         client_group = new_service.read_client_group(self._installer)
         # With raft.secure, clients connect to the tasks, and the load balancer admits none.
-        shown_address = "" if service.configuration.raft.secure else address
+        shown_address = service.configuration.https_address or address
+        if service.configuration.raft.secure:
+            shown_address = ""
         notes = wrap_with_prefix("address  ", shown_address, get_page_width())
         self._installer.print_result(
             ending,

@@ -14,7 +14,7 @@ from quorumshift.names import Names
 
 _HINTS = {
     "Essential container": "To use another image, push it and set service.image_tag to its tag.",
-    "container health checks": "Check service.health_command. The default needs curl in the image.",
+    "container health checks": "Check service.health_command. Without it, the image needs curl.",
     "ELB health checks": "Check service.health_path, and the port on which the image listens.",
     "CannotPull": "Check service.image_tag, service.architecture and the subnets' route to ECR.",
 }

@@ -1,8 +1,9 @@
 """Runs a task definition's container health check.
 
 Like ECS, the simulator runs the command in the container, but for ``curl URL`` it sends the request
-itself. ``localhost`` in a URL means the task's own address. The interval speeds up with the
-simulated clock. The time that a real process gets to start and to respond doesn't.
+itself, if the image has curl (``Image.simulates_curl``). ``localhost`` in a URL means the task's own
+address. The interval speeds up with the simulated clock. The time that a real process gets to start
+and to respond doesn't.
 """
 
 from __future__ import annotations
@@ -63,11 +64,13 @@ def replace_localhost(words: Sequence[str], address: str) -> list[str]:
     return [_LOCALHOST.sub(f"//{address}", word) for word in words]
 
 
-def parse_health_check(world: World, check: Mapping[str, Any], address: str) -> HealthCheck:
+def parse_health_check(
+    world: World, check: Mapping[str, Any], address: str, simulates_curl: bool = True
+) -> HealthCheck:
     """Parse a container's ``healthCheck``, converting its times to real seconds. Raises
     :class:`CannotCheck`."""
     words = replace_localhost(check.get("command", []), address)
-    url, command = _parse_command(words)
+    url, command = _parse_command(words, simulates_curl)
     min_interval = MIN_COMMAND_INTERVAL_SECONDS if command else MIN_INTERVAL_SECONDS
     start_period = check.get("startPeriod", 0)
     return HealthCheck(
@@ -81,10 +84,10 @@ def parse_health_check(world: World, check: Mapping[str, Any], address: str) -> 
     )
 
 
-def _parse_command(words: list[str]) -> tuple[str, tuple[str, ...]]:
+def _parse_command(words: list[str], simulates_curl: bool) -> tuple[str, tuple[str, ...]]:
     """Return ``(url, ())`` for a curl command, and ``("", argv)`` for any other."""
     text = " ".join(words)
-    if _CURL.search(text):
+    if simulates_curl and _CURL.search(text):
         if url_match := _URL.search(text):
             return url_match[0], ()
         raise CannotCheck(

@@ -222,11 +222,10 @@ class TaskLife:
                 world, self._host, task, image, self._disk, self._instances
             )
             check = task.container.get("healthCheck")
-            return (
-                image,
-                variables,
-                health.parse_health_check(world, check, task.own_address) if check else None,
-            )
+            if not check:
+                return image, variables, None
+            parsed = health.parse_health_check(world, check, task.own_address, image.simulates_curl)
+            return image, variables, parsed
         except images.CannotPull as error:
             raise _CannotStart(f"CannotPullContainerError: {error}") from error
         except CannotResolve as error:
