@@ -42,6 +42,7 @@ EXAMPLES = {
         ["a", "App_Container-2", "a" * 255],
         ["a.b", "a" * 256],
     ),
+    r"service\.policies": (["{\n}"], [""]),
     r"service\.not_secret": (["NEXT_TOKEN", "app.token"], ["NEXT_TOKEN=1"]),
     r"environment\.name": (["prod", "Dev 2", "q"], ["", "dev "]),
     r"names\.(application|deployment_group)": (["shop.v2@eu"], ["a b"]),

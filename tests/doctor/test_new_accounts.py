@@ -53,7 +53,9 @@ def test_a_certificate_that_the_listeners_cannot_use_fails(certificate, problem)
 
 @pytest.mark.parametrize("certificate", ["", IDENTITY.arn_of("acm", "certificate/1")])
 def test_a_certificate_in_the_same_account_and_region_or_no_certificate_passes(certificate):
-    assert find_failed_checks("traffic", bare(), load_balancer={"certificate": certificate}) == []
+    balancer = {"certificate": certificate, "plain_http": not certificate}
+    failed = find_failed_checks("traffic", bare(), load_balancer=balancer)
+    assert failed == []
 
 
 @pytest.mark.parametrize(

@@ -239,6 +239,15 @@ def test_failed_health_commands_count_once_the_program_listens(service):
     assert task.stopped_reason == "Task failed container health checks"
 
 
+def test_curl_is_not_simulated_for_an_image_that_may_lack_it(world, tmp_path):
+    script = "curl -f http://127.0.0.9/health"
+    bare = images.Image("", {"PATH": str(tmp_path)}, "", ("server",))
+    for image in (bare, images.Image("", {}, "", ("server",), is_built=True)):
+        check = {"command": ["CMD-SHELL", script]}
+        parsed = health.parse_health_check(world, check, "127.0.0.9", image.simulates_curl)
+        assert (parsed.url, parsed.command) == ("", ("/bin/sh", "-c", script))
+
+
 @pytest.mark.slow
 def test_a_missing_health_command_is_reported_in_the_container_reason(service):
     check = {"command": ["CMD", "no-such-check"], "retries": 1}

@@ -1,9 +1,9 @@
 """Runs a task definition's container health check.
 
 Like ECS, the simulator runs the command in the container, but for ``curl URL`` it sends the request
-itself, if the image has curl (``Image.simulates_curl``). ``localhost`` in a URL means the task's own
-address. The interval speeds up with the simulated clock. The time that a real process gets to start
-and to respond doesn't.
+itself, if the image has curl (``Image.simulates_curl``). ``localhost`` in a URL means the task's
+own address. The interval speeds up with the simulated clock. The time that a real process gets to
+start and to respond doesn't.
 """
 
 from __future__ import annotations
