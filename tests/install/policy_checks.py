@@ -34,7 +34,7 @@ def allows(policy, action, resource=None, context=None):
 
 
 def list_required_actions(*verbs):
-    """Return the IAM actions that these commands and ``doctor`` need, except for CodeDeploy's."""
+    """Return the IAM actions that these commands and ``doctor`` need, except for blue/green's."""
     actions = {
         action
         for names, needs in COMMANDS.items()
@@ -42,4 +42,4 @@ def list_required_actions(*verbs):
         for action in needs.list_actions()
     }
     actions |= {action for query in list_all_queries() for action in query.actions}
-    return {action for action in actions if not action.startswith("codedeploy:")}
+    return {action for action in actions if not action.startswith(("codedeploy:", "route53:"))}

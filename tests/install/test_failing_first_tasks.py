@@ -7,6 +7,7 @@ real stacks.
 
 import json
 from dataclasses import replace
+from types import SimpleNamespace
 from unittest.mock import Mock
 
 import pytest
@@ -18,7 +19,12 @@ from awsstage.testing.service import PORT, engine, until
 from quorumshift.cli.commands.install import blue_green, guard, task_watcher
 from quorumshift.domain.errors import ObservationFailed, Transient
 from quorumshift.install.changes import StackEnding
-from quorumshift.install.first_tasks import FailedTask, FirstTasks, read_first_tasks
+from quorumshift.install.first_tasks import (
+    FailedTask,
+    FirstTasks,
+    _passes_container_check,
+    read_first_tasks,
+)
 from quorumshift.install.stacks import Existing
 from tests.adapters.aws.api import make_client_error
 from tests.install.miniature import READY, UNLOCKED, answer_prompt, build_resource, miniature
@@ -212,6 +218,14 @@ def test_a_failing_health_check_is_reported(miniature, monkeypatch, check):
     output = miniature.run(INSTALL, 1)
     assert f"Task failed {check} health checks" in output
     assert "Check service.health_" in output
+
+
+@pytest.mark.parametrize(("container", "passes"), [({}, True), ({"healthCheck": {"a": 1}}, False)])
+def test_a_task_of_unknown_health_passes_only_without_a_container_health_check(container, passes):
+    definition = {"taskDefinition": {"containerDefinitions": [container]}}
+    ecs = SimpleNamespace(describe_task_definition=lambda **_: definition)
+    task = {"healthStatus": "UNKNOWN", "taskDefinitionArn": "orders:1"}
+    assert _passes_container_check(ecs, task) == passes
 
 
 def test_tasks_that_fail_after_their_stack_is_complete_are_reported(miniature, monkeypatch):
