@@ -34,10 +34,11 @@ def create_hostname(scope: Construct, host: str, balancer: elb.IApplicationLoadB
     validation = acm.CfnCertificate.DomainValidationOptionProperty(
         domain_name=host, hosted_zone_id=zone.value_as_string
     )
-    return acm.CfnCertificate(
+    certificate = acm.CfnCertificate(
         scope,
         f"Certificate-{host}",
         domain_name=host,
         validation_method="DNS",
         domain_validation_options=[validation],
-    ).ref
+    )
+    return str(certificate.ref)
