@@ -21,6 +21,7 @@ from quorumshift.doctor import (
     deletions,
     deployment,
     formation,
+    hostname,
     images,
     keys,
     launcher,
@@ -53,7 +54,7 @@ T = TypeVar("T")
 SUBJECTS = (
     *(account, keys, vpc, network, clients, service, deployment, roles, role_quota, images),
     build_quota,
-    *(notifications, raft, formation, launcher, warnings, deletions),
+    *(notifications, raft, formation, launcher, hostname, warnings, deletions),
 )
 GROUPS = (
     *("configuration", "account", "network", "service", "voters", "traffic", "deployment", "roles"),
