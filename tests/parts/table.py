@@ -28,7 +28,7 @@ PARTS = {
         "etcd-other-clients",
         "patroni",
     ),
-    "build": ("buildah", "docker-registry"),
+    "build": ("buildah", "docker-registry", "go"),
     "snaketron": (),
     "opentofu": ("opentofu", "zookeeper", "ecs-deploy"),
     "zookeeper": ("zookeeper",),

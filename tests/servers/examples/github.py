@@ -21,26 +21,26 @@ printf '%s\\n' "$@" > "$FOLDER/dispatch"
 class GitHub:
     def __init__(self, terminal, folder):
         self._folder = folder
-        self._remote = folder / "orders.git"
+        self.remote = folder / "orders.git"
         self._run_ids = itertools.count(1)
         folder.mkdir()
         terminal.add_program("gh", f"FOLDER={shlex.quote(str(folder))}{_GH}")
         terminal.variables["GIT_CONFIG_GLOBAL"] = os.devnull
         terminal.run(
-            f"""git init --quiet --bare {self._remote}
+            f"""git init --quiet --bare {self.remote}
             git init --quiet --initial-branch main
             git config user.name test && git config user.email test@example.com
             git remote add origin git@github.com:{REPOSITORY}.git
-            git remote set-url --push origin {self._remote}"""
+            git remote set-url --push origin {self.remote}"""
         )
 
     def read_release_commit(self):
-        command = ["git", "--git-dir", self._remote, "rev-parse", "release"]
+        command = ["git", "--git-dir", self.remote, "rev-parse", "release"]
         return subprocess.check_output(command, text=True).strip()
 
-    def run_push(self, world):
+    def run_push(self, world, file="deploy-orders.yml"):
         """Run the workflow for the latest push to ``release``, and return the finished job."""
-        return self._run(world, "deploy-orders.yml", "push", {})
+        return self._run(world, file, "push", {})
 
     def run_dispatch(self, world):
         """Run the workflow as the latest ``gh workflow run`` asked."""
@@ -51,7 +51,7 @@ class GitHub:
     def _run(self, world, file, event, inputs):
         run_id = str(next(self._run_ids))
         checkout = self._folder / f"run-{run_id}"
-        subprocess.run(["git", "clone", "-qb", "release", self._remote, checkout], check=True)
+        subprocess.run(["git", "clone", "-qb", "release", self.remote, checkout], check=True)
         workflow = yaml.safe_load((checkout / ".github" / "workflows" / file).read_text())
         declared = workflow[True]["workflow_dispatch"]["inputs"]  # YAML reads `on` as true
         assert inputs.keys() <= declared.keys()

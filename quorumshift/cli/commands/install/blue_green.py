@@ -335,4 +335,6 @@ class _Installation:
         is_new_engine = not self._deployed or "deployment.engine" in self._installer.changed_keys
         if gets_hooks_from_deployment and is_new_engine:
             return f"Next: run `{deploy}` to add the lifecycle hooks that protect deployments."
+        if self._service.configuration.github.repository:
+            return ""  # the advice about the workflow follows
         return f"Next: push an image, and run `{deploy} --image TAG`."
