@@ -25,6 +25,7 @@ _CLI_ONLY_MODULES = (
     "adapters/aws/keep_revision.py",
     "config/drift.py",
     "config/edit_warnings.py",
+    "config/folders.py",
     "config/inheritance.py",
     "config/migration.py",
     "config/reading.py",

@@ -7,7 +7,7 @@ import string
 import tomllib
 from pathlib import Path
 
-from quorumshift.adopt.git_repository import find_root
+from quorumshift.config.folders import find_root
 from quorumshift.files import BadFile, read_text
 
 _INSTRUCTION = re.compile(r"^[ \t]*(FROM|EXPOSE|ARG|ENV)[ \t]+(.*)", re.I | re.M)

@@ -1,4 +1,4 @@
-"""Reads what ``init`` needs from a Git repository: its root, and its name on GitHub."""
+"""Reads what ``init`` needs from a Git repository: its files, and its name on GitHub."""
 
 from __future__ import annotations
 
@@ -19,11 +19,6 @@ _GITHUB_URL = re.compile(
 """An HTTPS or SSH URL. It may contain a token, so nothing but ``name`` may be copied or printed."""
 
 
-def find_root(folder: Path) -> Path:
-    """Return the root of the repository that contains the folder, or else the folder itself."""
-    return next((path for path in (folder, *folder.parents) if (path / ".git").exists()), folder)
-
-
 def find_github_name(folder: Path) -> str:
     """Return ``owner/name`` if the repository's only remote, or else ``origin``, is on GitHub.
     Otherwise, return an empty string."""
@@ -32,9 +27,8 @@ def find_github_name(folder: Path) -> str:
     return _parse_github_url(_run_git(folder, "remote", "get-url", "--", remote))
 
 
-def list_files(folder: Path, pattern: str) -> list[Path]:
+def list_files(root: Path, pattern: str) -> list[Path]:
     """Return the repository's files that match the pattern, except those that Git ignores."""
-    root = find_root(folder)
     names = _run_git(root, "ls-files", "-zco", "--exclude-standard", "--", pattern)
     return [root / name for name in names.split("\0") if name]
 

@@ -12,7 +12,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from quorumshift import bundle
-from quorumshift.adopt.git_repository import find_github_name, find_own_source, find_root
+from quorumshift.adopt.git_repository import find_github_name, find_own_source
+from quorumshift.config.folders import find_root
 from quorumshift.domain.environments import is_protected
 
 _EXAMPLE = Path(".github", "workflows", "deploy.yml")

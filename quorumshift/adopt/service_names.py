@@ -9,6 +9,7 @@ from pathlib import Path
 
 from quorumshift.adopt.git_repository import list_files
 from quorumshift.adopt.running_service import short_name
+from quorumshift.config.folders import find_root
 from quorumshift.config.inheritance import read_config_file
 from quorumshift.domain.errors import InvalidConfiguration
 
@@ -16,7 +17,7 @@ from quorumshift.domain.errors import InvalidConfiguration
 def find_other_services(folder: Path) -> dict[str, Path]:
     """Return the configuration files in this folder and its repository, by ``service.name``."""
     files = {}
-    for file in (*list_files(folder, "*.toml"), *sorted(folder.glob("*.toml"))):
+    for file in (*list_files(find_root(folder), "*.toml"), *sorted(folder.glob("*.toml"))):
         with contextlib.suppress(InvalidConfiguration, KeyError, TypeError):  # another kind of file
             files[read_config_file(file).tables["service"]["name"]] = file
     return files

@@ -26,6 +26,7 @@ from pathlib import Path
 
 from quorumshift import registry
 from quorumshift.adapters.aws.ecs.architecture import read_architecture
+from quorumshift.config.folders import find_build_root
 from quorumshift.config.keys import ARM64, X86_64
 from quorumshift.doctor.checks import (
     CREATED_BY_INSTALL,
@@ -53,7 +54,6 @@ from quorumshift.domain.request.images import (
     repository_of,
     with_default_tag,
 )
-from quorumshift.install.build_files import find_build_root
 
 _NO_REPOSITORY = "RepositoryNotFoundException"
 _LIVE_IMAGE_CHECK = "image that serves"

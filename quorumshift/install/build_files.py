@@ -13,23 +13,10 @@ import tempfile
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
-from quorumshift.adopt.git_repository import find_root
 from quorumshift.config.deployment import Build
-from quorumshift.config.inheritance import find_folder_with
+from quorumshift.config.folders import find_root
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.files import BadFile, read_text
-
-
-def find_build_root(file: Path, build: Build) -> Path:
-    """Return the folder that the paths in ``[build]`` start from, for the configuration ``file``.
-
-    That's the Git repository's root, as in CodeBuild's builds of a commit. If there are no such
-    builds, a Dockerfile beside the configuration or its base file comes first.
-    """
-    folder = find_folder_with(build.dockerfile, file).resolve()
-    if not build.repository and (folder / build.dockerfile).is_file():
-        return folder
-    return find_root(folder)
 
 
 def list_build_files(root: Path, build: Build) -> list[str]:
@@ -69,11 +56,11 @@ def _read_docker_rules(file: Path) -> Iterator[tuple[re.Pattern[str], bool]]:
 
 def _list_git_files(folder: Path, *, submodules: bool) -> Iterator[str]:
     """Yield the files in the folder that Git tracks or would add."""
-    listing = ("ls-files", "-z", "--cached", "--others", "--exclude-standard")
+    listing = ["ls-files", "-z", "--cached", "--others", "--exclude-standard"]
     with tempfile.TemporaryDirectory() as empty_repository:
         if not (find_root(folder) / ".git").exists():  # the .gitignore files still apply
             _run_git(folder, "init", "--bare", empty_repository)
-            listing = (f"--git-dir={empty_repository}", "--work-tree=.", *listing)
+            listing = [f"--git-dir={empty_repository}", "--work-tree=.", *listing]
         paths = _run_git(folder, *listing).split("\0")[:-1]
     for path in paths:
         if (folder / path).is_symlink() or (folder / path).is_file():

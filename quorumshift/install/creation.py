@@ -215,3 +215,13 @@ def ignore_missing() -> Iterator[None]:
     except ClientError as error:
         if aws_error_code(error) not in _NOT_FOUND:
             raise
+
+
+@contextlib.contextmanager
+def ignore_existing() -> Iterator[None]:
+    """Accept that another service's installation has just created the same shared resource."""
+    try:
+        yield
+    except ClientError as error:
+        if aws_error_code(error) not in ("RepositoryAlreadyExistsException", "EntityAlreadyExists"):
+            raise

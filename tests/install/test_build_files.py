@@ -8,8 +8,9 @@ import tarfile
 import pytest
 
 from quorumshift.config.deployment import Build
+from quorumshift.config.folders import find_build_root
 from quorumshift.domain.errors import InvalidRequest
-from quorumshift.install.build_files import find_build_root, list_build_files, pack_files
+from quorumshift.install.build_files import list_build_files, pack_files
 
 GITHUB = "https://github.com/example-org/orders"
 

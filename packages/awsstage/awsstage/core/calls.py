@@ -23,6 +23,7 @@ _IAM_PREFIX = {"monitoring": "cloudwatch"}
 # Operations whose IAM action has a different name.
 _IAM_ACTION = {
     ("lambda", "Invoke"): "InvokeFunction",
+    ("s3", "HeadObject"): "GetObject",  # Amazon S3 API Reference, HeadObject
     # Amazon S3 User Guide, "Multipart upload API and permissions".
     ("s3", "CreateMultipartUpload"): "PutObject",
     ("s3", "UploadPart"): "PutObject",

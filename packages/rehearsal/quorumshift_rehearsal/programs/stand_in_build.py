@@ -50,7 +50,7 @@ class StandInBuilder:
     def _download(self, url: str) -> Path:
         bucket = url.split("/")[2]
         response = self._world.client("s3").get_object(Bucket=bucket, Key=FIRST_IMAGE_SOURCE)
-        folder = self._world.directory / "sources" / response["ETag"].strip('"')
+        folder = self._world.directory / "sources" / str(response["ETag"]).strip('"')
         with tarfile.open(fileobj=io.BytesIO(response["Body"].read())) as archive:
             archive.extractall(folder, filter="tar")
         return folder

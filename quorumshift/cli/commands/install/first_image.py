@@ -8,6 +8,7 @@ sake of its log, until the next ``install`` or ``uninstall``.
 
 from __future__ import annotations
 
+import math
 import uuid
 
 from quorumshift.adapters import clock
@@ -28,7 +29,7 @@ def build_first_image(installer: Installer, stack: Stack, source: bytes) -> None
     with installer.stacks.prepared(stack, None) as plan:
         if plan:
             installer.apply(plan)
-    tell(f"Uploading {len(source) / 1e6:.1f} MB of files for the first image...")
+    tell(f"Uploading the first image's files ({math.ceil(len(source) / 1000):,} kB)...")
     try:
         installer.bucket.upload_missing({FIRST_IMAGE_SOURCE: source})
         build = _run_build(_open_builds(installer))

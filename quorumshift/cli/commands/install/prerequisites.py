@@ -3,19 +3,15 @@ provider and its first image. Other services may share these, so ``uninstall`` k
 
 from __future__ import annotations
 
-import contextlib
-from collections.abc import Iterator
-
-from botocore.exceptions import ClientError
-
-from quorumshift.adapters.aws.client import aws_error_code
 from quorumshift.cli.commands.install.first_image import build_first_image, delete_build_stack
 from quorumshift.cli.commands.install.installer import Installer
 from quorumshift.cli.service import tell
+from quorumshift.config.folders import find_build_root
 from quorumshift.doctor.account import GITHUB_AUDIENCE, GITHUB_URL, find_github_provider
 from quorumshift.doctor.queries import look_up
 from quorumshift.domain.text import and_list, format_count
-from quorumshift.install.build_files import find_build_root, list_build_files, pack_files
+from quorumshift.install.build_files import list_build_files, pack_files
+from quorumshift.install.creation import ignore_existing
 
 _NO_REPOSITORY = "RepositoryNotFoundException"
 
@@ -88,14 +84,14 @@ class Prerequisites:
         source = pack_files(self._root, self._files) if self._files else b""
         if self._lacks_repository:
             tags = self._configuration.environment.tags.items()
-            with _ignore_existing():
+            with ignore_existing():
                 client("ecr").create_repository(
                     repositoryName=self._repository,
                     imageTagMutability="IMMUTABLE",
                     tags=[{"Key": key, "Value": value} for key, value in tags],
                 )
         if self._lacks_provider:
-            with _ignore_existing():
+            with ignore_existing():
                 client("iam").create_open_id_connect_provider(
                     Url=GITHUB_URL, ClientIDList=[GITHUB_AUDIENCE]
                 )
@@ -103,13 +99,3 @@ class Prerequisites:
             delete_build_stack(self._installer)
         if stack := self._installer.build_stack:
             build_first_image(self._installer, stack, source)
-
-
-@contextlib.contextmanager
-def _ignore_existing() -> Iterator[None]:
-    """Accept that another service's installation has just created the same resource."""
-    try:
-        yield
-    except ClientError as error:
-        if aws_error_code(error) not in ("RepositoryAlreadyExistsException", "EntityAlreadyExists"):
-            raise

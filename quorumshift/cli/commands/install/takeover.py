@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from quorumshift.adopt.git_repository import find_root
 from quorumshift.cli.service import Service
 from quorumshift.cli.stored_configuration import find_stored_configuration, read_deployment_stack
 from quorumshift.config import Configuration
+from quorumshift.config.folders import find_root
 from quorumshift.domain.errors import InvalidRequest
 
 
