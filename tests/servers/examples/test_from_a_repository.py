@@ -18,7 +18,6 @@ from tests.servers.examples.programs import HASHICORP
 from tests.service_lifecycle.terminal import Terminal
 
 PAGE = "docs/blue-green/from-a-repository.md"
-REFUSED = 4
 WAIT_FOR_A_LEADER = """
 trap 'kill -9 $(jobs -p) 2>/dev/null || true' EXIT
 for n in 1 2 3; do
@@ -46,26 +45,6 @@ def create_repository(folder):
     return terminal, github
 
 
-def push_first_image(account, terminal, command):
-    """Run the commands that ``doctor`` prints, except for Docker's."""
-    output = terminal.run(command, REFUSED)
-    for pattern in (
-        "aws iam create-open-id.*? sts.amazonaws.com",
-        r"aws ecr create.*? --region \S+",
-    ):
-        terminal.run(re.search(pattern, output)[0])
-    assert "docker push" in output
-    account.push_image("v1")
-
-
-def register_build(account, commit):
-    """Let the simulated CodeBuild build this commit, as version 2."""
-    repository = account.configuration.names.repository
-    account.aws.builds.commits[commit] = lambda tag: account.program.push(
-        account.world, repository, tag, "2", "normal"
-    ).partition("@")[2]
-
-
 def list_voters(account):
     """Return the revision of each locked task."""
     tasks = [task for task in account.ecs.tasks() if task.pid and task.protected]
@@ -89,10 +68,9 @@ def main(folder):
     from tests.service_lifecycle.service import SETTINGS
 
     blocks = [block.text for block in iter_code_blocks() if block.page == PAGE]
-    init, start, check, rehearse, doctor, install, *releases = blocks
-    set_variables, push, roll_back, deploy_by_hand, history = releases
+    init, install, push, roll_back, deploy_by_hand, history, start, check, rehearse = blocks
     terminal, github = create_repository(folder)
-    output = terminal.run(init)
+    output = terminal.run(f"{init.strip()} --email on-call@example.com")
     assert f"deploys the release branch of {REPOSITORY}" in output
     assert re.search(r"about \$\d+ a month", output)[0] in (ROOT / PAGE).read_text()
     shorter_waits = ("deployment.", "raft.", "trial.", "alarms.")
@@ -106,11 +84,8 @@ def main(folder):
     assert "outcome Deployed" in terminal.run(rehearse)
 
     with EmptyAccount(terminal, command=(str(terminal.project / "node"),)) as account:
-        push_first_image(account, terminal, doctor)
         assert "3 of 3 voters are locked" in terminal.run(f"{install} --yes")
-        terminal.run(set_variables)
         terminal.run(push)
-        register_build(account, github.read_release_commit())
         assert github.run_push(account.world).outputs["ending"] == "deployed"
         assert list_voters(account) == [2] * 3
 
