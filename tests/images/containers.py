@@ -1,7 +1,6 @@
 """Makes the simulated ECS pull a built image from the registry, and run it with buildah."""
 
 import contextlib
-import re
 import shutil
 from pathlib import Path
 from unittest import mock
@@ -19,8 +18,9 @@ def run_built_images(builder):
     pull_simulated = images.pull
 
     def pull(world, reference):
-        repository, _, version = re.split("([:@])", reference.partition("/")[2] + ":", maxsplit=1)
-        if not (digest := builder.read_digest(repository, version.removesuffix(":") or "latest")):
+        name, _, digest = reference.partition("@")
+        repository, _, tag = name.rpartition("/")[2].partition(":")
+        if not (digest := builder.read_digest(repository, digest or tag)):
             return pull_simulated(world, reference)
         entrypoint = builder.read_image(repository, digest)["config"]["Entrypoint"]
         variables = {_IMAGE: f"{builder.registry}/{repository}@{digest}"}

@@ -52,17 +52,17 @@ def test_a_tracked_file_is_built_even_if_a_rule_matches_it_but_not_once_it_is_de
 @pytest.mark.parametrize(
     ("rules", "kept"),
     [
-        ("*.md", "LICENSE docs/a.md license/a.go"),
+        ("*.md", "LICENSE notes/a.md license/a.go"),
         ("**/*.md", "LICENSE license/a.go"),
-        ("# LICENSE\n\n /docs/ \n", "LICENSE README.md license/a.go"),
-        ("LICENSE", "README.md docs/a.md license/a.go"),
+        ("# LICENSE\n\n /notes/ \n", "LICENSE README.md license/a.go"),
+        ("LICENSE", "README.md notes/a.md license/a.go"),
         ("*\n!license\n", "license/a.go"),
-        ("!docs/a.md\ndocs\n", "LICENSE README.md license/a.go"),
-        ("\ufeffdocs\r\n[^d]*\r\n!LICENSE\r\n", "LICENSE"),
+        ("!notes/a.md\nnotes\n", "LICENSE README.md license/a.go"),
+        ("\ufeffnotes\r\n[^n]*\r\n!LICENSE\r\n", "LICENSE"),
     ],
 )
 def test_dockerignore_follows_dockers_rules(tmp_path, rules, kept):
-    write(tmp_path, "Dockerfile", "README.md", "LICENSE", "docs/a.md", "license/a.go")
+    write(tmp_path, "Dockerfile", "README.md", "LICENSE", "notes/a.md", "license/a.go")
     write(tmp_path, ".dockerignore", text=rules)
     assert list_build_files(tmp_path, Build()) == sorted(
         [".dockerignore", "Dockerfile", *kept.split()]
