@@ -14,7 +14,7 @@ unexport PYTHONDONTWRITEBYTECODE
 export QUORUMSHIFT_TEST_SERVERS ?= $(CURDIR)/.tools/servers
 export PATH := $(QUORUMSHIFT_TEST_SERVERS)/bin:$(PATH)
 
-.PHONY: rehearse rehearse-rollback playground test gate coverage test-seams test-full check audit unit soak etcds hashicorps mutants golden libraries dist proto synth package bench clean
+.PHONY: rehearse rehearse-rollback playground playground-empty test gate coverage test-seams test-full check audit unit soak etcds hashicorps mutants golden libraries dist proto synth package bench clean
 
 # Run a deployment under load against the simulated AWS.
 rehearse:
@@ -28,10 +28,14 @@ rehearse-rollback:
 	@trap : INT; $(RUN)/quorumshift rehearse --fault alarm $(ARGS); test $$? -eq 3
 
 # Start an unguarded etcd cluster in a simulated AWS account, for docs/guard/try-it.md.
-# With ARGS=empty, the account is empty instead.
 playground:
 	@sh scripts/setup.sh rehearsal infra
-	@exec $(RUN)/quorumshift rehearse --playground $(ARGS)
+	@exec $(RUN)/quorumshift rehearse --playground
+
+# Start an empty simulated account, in which to try `init` and `install`.
+playground-empty:
+	@sh scripts/setup.sh rehearsal infra
+	@exec $(RUN)/quorumshift rehearse --playground empty
 
 # Run the quick suite. Every worker collects all tests, so more than eight workers gain little.
 PARALLEL := -n auto --maxprocesses 8 --dist worksteal
