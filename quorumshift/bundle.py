@@ -26,6 +26,7 @@ _CLI_ONLY_MODULES = (
     "config/drift.py",
     "config/edit_warnings.py",
     "config/folders.py",
+    "config/github_trust.py",
     "config/inheritance.py",
     "config/migration.py",
     "config/reading.py",

@@ -78,7 +78,10 @@ def make_buildspec(
         choose_tag,
     ]
     if is_first:
-        prepare = ['aws s3 cp "$SOURCE" - | tar -xz', 'export IMAGE="$REGISTRY/$REPOSITORY:$TAG"']
+        prepare = [
+            'aws s3 cp "$SOURCE" - | tar -xzf -',
+            'export IMAGE="$REGISTRY/$REPOSITORY:$TAG"',
+        ]
 
     environment: dict[str, Any] = {"exported-variables": ["IMAGE", "IMAGE_DIGEST"]}
     logins = [_LOG_IN_TO_ECR, _LOG_IN_TO_ECR_PUBLIC, *_list_base_image_logins(allowed_repositories)]

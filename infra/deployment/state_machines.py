@@ -23,8 +23,8 @@ from aws_cdk import aws_stepfunctions as sfn
 from constructs import Construct
 
 from quorumshift.config import Configuration
+from quorumshift.config.github_trust import ISSUER, build_trust_conditions
 from quorumshift.function_specs import PINGED
-from quorumshift.install.github_trust import ISSUER, build_trust_conditions
 from quorumshift.install.rendered_workflows import refuse_stale_workflows
 from quorumshift.names import PING, Names
 from quorumshift.states import STATES

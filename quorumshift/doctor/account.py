@@ -20,6 +20,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from quorumshift.adapters.aws.client import ORGANIZATION_ADVICE, SERVICE_CONTROL_POLICY
+from quorumshift.config.github_trust import AUDIENCE, ISSUER
 from quorumshift.doctor.checks import (
     CREATED_BY_INSTALL,
     NOT_CREATED,
@@ -41,9 +42,6 @@ from quorumshift.domain.request.safeguards import UPDATE_STACKS
 BOOTSTRAP_PARAMETER = "/cdk-bootstrap/hnb659fds/version"
 """The parameter with the version of the CDK's bootstrap stack (AWS CDK,
 ``DefaultStackSynthesizer``)."""
-GITHUB_URL = "https://token.actions.githubusercontent.com"
-GITHUB_AUDIENCE = "sts.amazonaws.com"
-_GITHUB_PROVIDER_SUFFIX = GITHUB_URL.replace("https://", "oidc-provider/")
 _VCPU_QUOTA_CODES = {"FARGATE": "L-3032A538", "FARGATE_SPOT": "L-36FBB829"}
 """The quota that limits each capacity provider's running vCPUs (Amazon ECS Developer Guide, "AWS
 Fargate service quotas")."""
@@ -76,7 +74,7 @@ def find_github_provider(iam: Any) -> str | None:
         (
             str(provider["Arn"])
             for provider in providers
-            if provider["Arn"].endswith(_GITHUB_PROVIDER_SUFFIX)
+            if provider["Arn"].endswith(f"oidc-provider/{ISSUER}")
         ),
         None,
     )
@@ -179,8 +177,8 @@ def check_account(
     if repository := expected.configuration.github.repository:
         name = "GitHub's identity provider"
         fix = (
-            f"aws iam create-open-id-connect-provider --url {GITHUB_URL} --client-id-list "
-            f"{GITHUB_AUDIENCE}"
+            f"aws iam create-open-id-connect-provider --url https://{ISSUER} --client-id-list "
+            f"{AUDIENCE}"
         )
         is_new = pending.deployment or expected.why_new(lambda config: config.github.repository)
         missing, deferred = "not registered with IAM", CREATED_BY_INSTALL if is_new else ""

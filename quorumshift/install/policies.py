@@ -9,6 +9,7 @@ from collections.abc import Iterable, Iterator
 from typing import Any, NamedTuple
 
 from quorumshift.config import Configuration
+from quorumshift.config.github_trust import ISSUER
 from quorumshift.config.settings import evidence_group, guard_table
 from quorumshift.doctor.inventory import list_stack_names
 from quorumshift.install.arns import GuardArns
@@ -182,7 +183,7 @@ class Policies:
             repository = arns.build("ecr", "repository/{}", self._names.repository)
             yield allow("ecr:CreateRepository TagResource", repository)
         if self.configuration.github.repository:
-            provider = arns.build("iam", "oidc-provider/{}", "token.actions.githubusercontent.com")
+            provider = arns.build("iam", "oidc-provider/{}", ISSUER)
             yield allow("iam:CreateOpenIDConnectProvider", provider)
         yield allow(
             "s3:CreateBucket PutBucketTagging ListBucket PutObject GetObject DeleteObject "

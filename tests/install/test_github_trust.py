@@ -9,7 +9,7 @@ from botocore.exceptions import ClientError
 
 from awsstage.iam.web_identity import make_github_token
 from quorumshift.config.deployment import GitHub
-from quorumshift.install.github_trust import AUDIENCE, ISSUER, build_trust_conditions
+from quorumshift.config.github_trust import AUDIENCE, ISSUER, build_trust_conditions
 
 RELEASE = "refs/heads/release"
 NEW_FILE = GitHub("acme/orders", environment="")

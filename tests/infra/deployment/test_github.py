@@ -8,8 +8,8 @@ import pytest
 
 from quorumshift.config import load
 from quorumshift.config.deployment import GitHub
+from quorumshift.config.github_trust import build_trust_conditions
 from quorumshift.domain.errors import InvalidConfiguration
-from quorumshift.install.github_trust import build_trust_conditions
 from tests.infra.template import Template, merge_stacks
 from tests.synthesized import ETCD, GITHUB_REGISTERS, OPEN_TO_GITHUB, synthesized
 

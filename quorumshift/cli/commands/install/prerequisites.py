@@ -7,7 +7,8 @@ from quorumshift.cli.commands.install.first_image import build_first_image, dele
 from quorumshift.cli.commands.install.installer import Installer
 from quorumshift.cli.service import tell
 from quorumshift.config.folders import find_build_root
-from quorumshift.doctor.account import GITHUB_AUDIENCE, GITHUB_URL, find_github_provider
+from quorumshift.config.github_trust import AUDIENCE, ISSUER
+from quorumshift.doctor.account import find_github_provider
 from quorumshift.doctor.queries import look_up
 from quorumshift.domain.text import and_list, format_count
 from quorumshift.install.build_files import list_build_files, pack_files
@@ -93,7 +94,7 @@ class Prerequisites:
         if self._lacks_provider:
             with ignore_existing():
                 client("iam").create_open_id_connect_provider(
-                    Url=GITHUB_URL, ClientIDList=[GITHUB_AUDIENCE]
+                    Url=f"https://{ISSUER}", ClientIDList=[AUDIENCE]
                 )
         if self._creates_service:
             delete_build_stack(self._installer)
