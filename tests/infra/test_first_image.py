@@ -21,7 +21,7 @@ def test_the_stack_has_the_build_settings_and_reads_only_its_own_upload(tmp_path
     (stack,) = (stack for stack in stacks_of(tmp_path) if stack.name.endswith("-first-image"))
     assert not stack.protected
 
-    template = Template(stack.template)
+    template = Template(stack.template | {"Outputs": {}})
     project, role = template.one("AWS::CodeBuild::Project"), template.one("AWS::IAM::Role")
     assert project["Source"].keys() == {"Type", "BuildSpec"}  # without GitHub's connection
     assert project["Environment"]["ComputeType"] == "BUILD_GENERAL1_MEDIUM"
