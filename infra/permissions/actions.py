@@ -44,6 +44,7 @@ WITHOUT_RESOURCE = frozenset(
         "codedeploy:PutLifecycleEventHookExecutionStatus",
         "codedeploy:StopDeployment",
         "ecr:GetAuthorizationToken",
+        "ecr-public:GetAuthorizationToken",
         "ecs:DescribeTaskDefinition",
         "ecs:ListTaskDefinitions",
         "elasticloadbalancing:DescribeListeners",
@@ -51,6 +52,7 @@ WITHOUT_RESOURCE = frozenset(
         "elasticloadbalancing:DescribeTargetGroups",
         "elasticloadbalancing:DescribeTargetHealth",
         "states:SendTaskSuccess",
+        "sts:GetServiceBearerToken",
         # For the logs of Step Functions.
         "logs:CreateLogDelivery",
         "logs:DeleteLogDelivery",

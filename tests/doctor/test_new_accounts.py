@@ -87,7 +87,7 @@ def test_more_clients_than_a_security_group_holds_get_a_warning(count, certifica
     case = build_case(
         bare(),
         service={"clients": tuple(f"10.9.{number}.0/24" for number in range(count))},
-        load_balancer={"internal": True, "certificate": certificate},
+        load_balancer={"internal": True, "certificate": certificate, "plain_http": not certificate},
     )
     checks = run_check_group("network", *case).checks
     assert any("quota of 60 rules" in check.seen for check in checks) is warns

@@ -44,7 +44,14 @@ def _add_python(root):
     library = Path(sysconfig.get_path("stdlib"))
     unused = shutil.ignore_patterns("test", "config-*", "*-packages", "sitecustomize.*")
     shutil.copytree(library, root / library.relative_to("/"), ignore=unused)
-    programs = [python, "/bin/sh", "/usr/bin/env", "/usr/bin/install", "/usr/bin/openssl"]
+    programs = [
+        python,
+        "/bin/sh",
+        "/bin/chmod",
+        "/usr/bin/env",
+        "/usr/bin/install",
+        "/usr/bin/openssl",
+    ]
     _add_programs(root, programs, library.glob("lib-dynload/*.so"))
     _copy("/etc/ssl/openssl.cnf", root, "/usr/lib/ssl/openssl.cnf")
     (root / "usr/local/bin").mkdir(parents=True, exist_ok=True)

@@ -21,6 +21,8 @@ def test_selftest_policy_fits_one_managed_policy_and_covers_its_commands():
     actions = list_required_actions("selftest", "init", "install", "status", "unlock")
     # The self-test's guard has no build and no snapshots for `doctor` to check.
     actions -= {"codebuild:BatchGetProjects", "s3:GetBucketPublicAccessBlock"}
+    # Nor does it need an ECR repository, or GitHub.
+    actions -= {"ecr:CreateRepository", "ecr:TagResource", "iam:CreateOpenIDConnectProvider"}
     assert [action for action in actions if not allows(POLICY, action)] == []
 
 

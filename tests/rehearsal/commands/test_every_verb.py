@@ -507,6 +507,7 @@ def test_every_command_and_option_is_covered_by_a_step():
     used = (line for step in (*STEPS, *OF_ROLLING) for line in step.uses)
     # These need stacks of their own, so tests/service_lifecycle and tests/install run them.
     of_stacks = (
+        "init --environment --host --vpc",  # in tests/cli/test_init_repository.py
         "install --apply-settings --restore-deleted --allow-downgrade",
         "recover --overwrite",
         "snapshot --name --guard",
