@@ -86,13 +86,14 @@ class RequestMemory:
         self._shares: dict[asyncio.Timeout, int] = {}
 
     @contextlib.asynccontextmanager
-    async def hold(self) -> AsyncIterator[Callable[[int], None]]:
-        """Yield a function that sets how many bytes the block uses. Raises :class:`OutOfMemory`."""
+    async def hold(self, copies: int = 1) -> AsyncIterator[Callable[[int], None]]:
+        """Yield a function that sets how many bytes the block uses for each of its ``copies``.
+        Raises :class:`OutOfMemory`."""
         holder = asyncio.timeout(None)
         try:
             async with holder:
                 self._shares[holder] = 0
-                yield lambda size: self._resize(holder, max(size - _FREE_BYTES, 0))
+                yield lambda size: self._resize(holder, max(size * copies - _FREE_BYTES, 0))
         except TimeoutError:
             if holder.expired():
                 raise OutOfMemory("too many large requests are in progress; try again") from None

@@ -21,7 +21,6 @@ from urllib.parse import urlsplit
 
 _METADATA_URL_VARIABLE = "ECS_CONTAINER_METADATA_URI_V4"
 _METADATA_SECONDS = 10.0
-_NO_METADATA = (OSError, http.client.HTTPException, ValueError, LookupError, TypeError)
 
 
 class LaunchError(Exception):
@@ -89,44 +88,43 @@ def read_task(environment: Mapping[str, str] = os.environ) -> Task:
         control_port=read_number("QUORUMSHIFT_BOOTSTRAP_PORT"),
         stop_seconds=read_number("QUORUMSHIFT_STOP_SECONDS"),
         address=_fetch_own_address(environment),
-        memory=_fetch_memory_limit(environment[_METADATA_URL_VARIABLE]),
+        memory=_fetch_memory_limit(environment),
     )
 
 
 def _fetch_own_address(environment: Mapping[str, str]) -> str:
-    if not (url := environment.get(_METADATA_URL_VARIABLE)):
-        raise LaunchError(
-            f"environment variable {_METADATA_URL_VARIABLE} is not set, so this is not an ECS "
-            "task. To try the launcher locally, run `quorumshift rehearse`"
-        )
     try:
-        return str(_fetch_metadata(url)["Networks"][0]["IPv4Addresses"][0])
-    except _NO_METADATA as error:
+        return str(_fetch_metadata(environment)["Networks"][0]["IPv4Addresses"][0])
+    except (LookupError, TypeError) as error:
         raise LaunchError(
             f"the task metadata endpoint did not return an IPv4 address ({error!r}). The task "
             "must use the awsvpc network mode"
         ) from None
 
 
-def _fetch_memory_limit(url: str) -> int:
+def _fetch_memory_limit(environment: Mapping[str, str]) -> int:
     """Return the lowest of the container's, the task's and the machine's memory."""
     limits = [os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")]
     for path in ("", "/task"):
-        try:
-            mebibytes = _fetch_metadata(url + path).get("Limits", {}).get("Memory")
-        except _NO_METADATA as error:
-            raise LaunchError(f"the task metadata endpoint did not respond ({error!r})") from None
-        if mebibytes:
+        if mebibytes := _fetch_metadata(environment, path).get("Limits", {}).get("Memory"):
             limits.append(int(mebibytes) << 20)
     return min(limits)
 
 
-def _fetch_metadata(url: str) -> Any:
-    parts = urlsplit(url)
-    connection = http.client.HTTPConnection(parts.netloc, timeout=_METADATA_SECONDS)
-    with contextlib.closing(connection):
-        connection.request("GET", parts.path)
-        return json.load(connection.getresponse())
+def _fetch_metadata(environment: Mapping[str, str], path: str = "") -> Any:
+    if not (url := environment.get(_METADATA_URL_VARIABLE)):
+        raise LaunchError(
+            f"environment variable {_METADATA_URL_VARIABLE} is not set, so this is not an ECS "
+            "task. To try the launcher locally, run `quorumshift rehearse`"
+        )
+    parts = urlsplit(url + path)
+    try:
+        connection = http.client.HTTPConnection(parts.netloc, timeout=_METADATA_SECONDS)
+        with contextlib.closing(connection):
+            connection.request("GET", parts.path)
+            return json.load(connection.getresponse())
+    except (OSError, http.client.HTTPException, ValueError) as error:
+        raise LaunchError(f"the task metadata endpoint did not respond ({error!r})") from None
 
 
 def check_ports(address: str, ports: Mapping[str, int]) -> None:

@@ -92,21 +92,21 @@ class GrpcClients:
 
     async def _wait_for_deletion(self, relay: http2.Relay, user: str) -> None:
         """Return when the connection must close, because its user may have been deleted."""
-        await self._upstreams.wait_for_deletion({user} - {""})
+        await self._upstreams.wait_for_deletion(user)
         if not user:  # it's probably somebody else's
             await _drain([relay], _REDIRECT_SECONDS)
 
     async def _send_away_when_outdated(
         self, relay: http2.Relay, upstream: Upstream, votes: bool
     ) -> None:
-        """Never return, because open streams stay. ``votes`` is whether this task's member voted
-        when the choice was made."""
+        """Send the client away once a new connection would reach another member. Never return,
+        because open streams stay. ``votes`` is whether our member voted at the first choice."""
         view, own = self._upstreams.view, self._upstreams.own_address
         if upstream.leader and upstream.address == own and not votes:
             await upstream.leader.superseded.wait()  # to gain a vote changes nothing here
         elif upstream.leader:
             await first_of(view.vote_changes(own, votes), upstream.leader.superseded.wait())
-        elif upstream.address != own:
+        elif upstream.address != own:  # any voter, because there was no leader
             await first_of(view.vote_changes(own, votes), view.find_leader(None))
         elif not self._upstreams.is_member_leaving:
             await (view.vote_changes(own, votes) if votes else asyncio.Future())

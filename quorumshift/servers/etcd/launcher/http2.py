@@ -78,6 +78,7 @@ class Relay:
         return piece
 
     def _note_request(self, kind: int, flags: int, stream: int, length: int) -> None:
+        """A gRPC request is one HEADERS frame, followed by DATA frames. RST_STREAM cancels it."""
         if kind == _HEADERS:
             self._calls.setdefault(stream, 0)
         elif kind == _RST_STREAM:
@@ -115,6 +116,8 @@ class Relay:
         return data if safe_end == size else memoryview(data)[:safe_end]
 
     def _note_response(self, kind: int, flags: int, stream: int) -> None:
+        """A gRPC response has two HEADERS frames. The first begins it, and the second, which has
+        its status, ends the stream. A call that fails at once gets only the second."""
         if kind == _HEADERS and not flags & _END_STREAM:
             self._call_bytes -= self._calls.pop(stream, 0)
             self._streams.add(stream)

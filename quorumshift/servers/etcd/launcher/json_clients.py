@@ -55,6 +55,7 @@ class JsonClients:
     ) -> None:
         self._upstreams = upstreams
         self._port, self._tls, self._queue = port, tls, queue
+        self._connections = wire.Connections(port, tls, queue)
         self._memory = memory
         self._checks = checks
         self._forwarder = Forwarder(upstreams.view)
@@ -72,20 +73,15 @@ class JsonClients:
     async def serve_check(self, channel: Channel) -> None:
         """Serve one request from a caller that isn't a client, and so may only make a check."""
         client = wire.Incoming(channel)
-        with contextlib.closing(
-            wire.Connections(self._port, self._tls, self._queue)
-        ) as connections:
-            try:
-                head = await client.request()
-                client.is_closing = True
-                if await self._answer_check(head, client):
-                    return
-                if head.path != _TRIAL_PATH or _upgrades(head):
-                    refuse(client, 403, NEEDS_TLS)
-                else:
-                    await self._relay(head, await client.body(PIECE), client, connections)
-            except wire.Malformed as error:
-                refuse(client, 400, str(error))
+        try:
+            head = await client.request()
+            client.is_closing = True
+            if head.path == _TRIAL_PATH and not _upgrades(head):
+                await self._relay(head, await client.body(PIECE), client)
+            elif not await self._answer_check(head, client):
+                refuse(client, 403, NEEDS_TLS)
+        except wire.Malformed as error:
+            refuse(client, 400, str(error))
 
     async def serve(self, channel: Channel, user: str) -> None:
         """Serve a client's connection. ``user`` is the name in its certificate, if any."""
@@ -107,28 +103,24 @@ class JsonClients:
     async def _serve_request(
         self, head: wire.Head, client: wire.Incoming, gateway: Gateway, user: str
     ) -> None:
-        """Read the whole body first. etcd would wait for it forever, whatever its size, and a
-        forwarded request may have to be sent again."""
+        """Read the whole body first, unless it's a stream. etcd would wait for it forever, whatever
+        its size, and a forwarded request may have to be sent again."""
         is_forwarded = can_forward(head) and not self._upstreams.view.locked_out
-        has_arrived = not head.is_chunked and (head.length or 0) <= len(client.channel.received)
-        if is_forwarded and has_arrived and (head.length or 0) <= _SHORT_BYTES:  # the usual case
+        if is_forwarded and _has_short_body(head, client.channel):  # needs no deadline or limit
             await self._forward(Request(head, client.take_piece(), client, gateway))
-            return
-        if await self._answer_check(head, client):
-            return
-        async with self._memory.hold() as note_memory:
-            body = None
-            if is_forwarded or not _is_stream(head):
-                body = await client.body(_REQUEST_BYTES, lambda size: note_memory(size * _COPIES))
-                if is_forwarded:
-                    await self._forward(Request(head, body, client, gateway))
-                    return
-            gateway.close()
-            users = list_token_users(wire.encode_headers(head.headers)) | ({user} - {""})
-            await first_of(
-                self._relay(head, body, client, gateway.connections, note_memory),
-                self._upstreams.wait_for_deletion(users),
-            )
+        elif is_forwarded:
+            async with self._memory.hold(_COPIES) as note_size:
+                body = await client.body(_REQUEST_BYTES, note_size)
+                await self._forward(Request(head, body, client, gateway))
+        elif not await self._answer_check(head, client):
+            async with self._memory.hold(_COPIES) as note_size:
+                whole = None if _is_stream(head) else await client.body(_REQUEST_BYTES, note_size)
+                gateway.close()
+                token_users = list_token_users(wire.encode_headers(head.headers))
+                await first_of(
+                    self._relay(head, whole, client, note_size),
+                    self._upstreams.wait_for_deletion(user, *token_users),
+                )
             client.is_closing = True
 
     async def _forward(self, request: Request) -> None:
@@ -156,22 +148,11 @@ class JsonClients:
         head: wire.Head,
         body: bytes | None,
         client: wire.Incoming,
-        connections: wire.Connections,
-        note_memory: Callable[[int], object] = int,
+        note_size: Callable[[int], object] = int,
     ) -> None:
         """Give the rest of the connection to a request that may last, such as a watch. Without a
         ``body``, the client streams it, and all that it ever sends counts as one body."""
-        upstreams, missing, size = self._upstreams, NO_MEMBER, len(body or b"")
-        limit = _REQUEST_BYTES if body is None else size + PIECE
-
-        def count(piece: bytes) -> bytes:
-            nonlocal size
-            size += len(piece)
-            if size > limit:
-                raise wire.Malformed(f"the stream exceeds {limit:,} bytes")
-            note_memory(size * _COPIES)
-            return piece
-
+        upstreams, connections, missing = self._upstreams, self._connections, NO_MEMBER
         if _OF_THIS_MEMBER.match(head.path):
             upstream = await upstreams.to_own_member(connections)
             missing = (
@@ -187,6 +168,16 @@ class JsonClients:
             return
         client.has_read_body = True  # from now on, only etcd responds
         upstream.channel.write(_encode_as_last_request(head, body))
+        size, limit = (0, _REQUEST_BYTES) if body is None else (len(body), len(body) + PIECE)
+
+        def count(piece: bytes) -> bytes:
+            nonlocal size
+            size += len(piece)
+            if size > limit:
+                raise wire.Malformed(f"the stream exceeds {limit:,} bytes")
+            note_size(size)
+            return piece
+
         await upstreams.tunnel(client.channel, upstream, count)
 
 
@@ -194,6 +185,11 @@ def refuse(client: wire.Incoming, status: int, reason: str) -> None:
     """Respond with an error, and end the connection."""
     client.is_closing = True
     client.respond_json(status, {"error": reason})
+
+
+def _has_short_body(head: wire.Head, client: Channel) -> bool:
+    """Whether the body is short, and has already arrived."""
+    return not head.is_chunked and (head.length or 0) <= min(len(client.received), _SHORT_BYTES)
 
 
 def _upgrades(head: wire.Head) -> bool:

@@ -64,8 +64,8 @@ async def _run_launcher(task: Task, options: Sequence[str], health_socket: str) 
     os.environ.setdefault("GOMEMLIMIT", str(memory.limit_heap(task.memory)))  # etcd inherits it
     options = [*await memory.build_log_options(task.memory, options), *options]
     etcd = Etcd(task, options, certificate, secrets=secrets)
-    clients = ssl.CERT_REQUIRED if etcd.requires_client_certificates else ssl.CERT_OPTIONAL
-    if secrets and etcd.requires_client_certificates:
+    requires_certificates = etcd.requires_client_certificates
+    if secrets and requires_certificates:
         await refuse_launchers_without_certificates(task)
     connect = functools.partial(
         Gateway,
@@ -79,14 +79,14 @@ async def _run_launcher(task: Task, options: Sequence[str], health_socket: str) 
     view = View(gateway, task.peers, prepare=security.secure_once if security else None)
     membership = Membership(task, etcd, gateway, view)
     checks = TaskChecks(task, view, connect, certificate, secrets)
+    clients = ssl.CERT_REQUIRED if requires_certificates else ssl.CERT_OPTIONAL
     proxy = Proxy(task, view, certificate, security, checks, clients)
     if task.service_port != task.raft_port:  # else users connect to etcd itself
         proxy.listen()
     handlers = _build_handlers(membership, gateway, proxy, checks)
-    control_tls = None
-    if certificate:  # with etcd's requirements, so that the functions can try their certificate
-        is_required = clients is ssl.CERT_REQUIRED
-        control_tls = certificate.build_server_context(clients if is_required else ssl.CERT_NONE)
+    # The control port has etcd's requirement, so that the functions can try their certificate.
+    functions = ssl.CERT_REQUIRED if requires_certificates else ssl.CERT_NONE
+    control_tls = certificate.build_server_context(functions) if certificate else None
     ControlPort(task, membership, version, handlers).listen(control_tls)
     # The container's health check only tests that this socket accepts a connection.
     await asyncio.start_unix_server(lambda _, writer: writer.close(), health_socket)

@@ -58,6 +58,7 @@ from quorumshift.servers.etcd.launcher.client import (
 )
 from quorumshift.servers.etcd.launcher.revisions import build_revision_flags
 from quorumshift.servers.etcd.launcher.security import Secrets
+from quorumshift.servers.etcd.launcher.settings import find_setting
 
 _STOP_SECONDS = 1.0
 """The time allowed for etcd to transfer its leadership on shutdown, which takes a tenth of this."""
@@ -121,9 +122,7 @@ class Etcd:
     @property
     def requires_client_certificates(self) -> bool:
         """Whether ``--client-cert-auth`` is on, as it is with ``raft.client_certificates``."""
-        by_variable = os.environ.get("ETCD_CLIENT_CERT_AUTH", "").lower() in ("1", "t", "true")
-        flags = {"--client-cert-auth", "--client-cert-auth=true"}
-        return by_variable or not flags.isdisjoint(self._user_options)
+        return find_setting("client-cert-auth", self._user_options).lower() in ("1", "t", "true")
 
     @property
     def has_only_snapshot(self) -> bool:

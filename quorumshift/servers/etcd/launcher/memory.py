@@ -5,11 +5,10 @@ A task that runs out of memory loses its copy of the data, and a client reaches 
 
 from __future__ import annotations
 
-import itertools
-import os
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 
 from quorumshift.launcher.task import LaunchError, run_tool
+from quorumshift.servers.etcd.launcher.settings import find_setting
 
 _CONNECTION_BYTES = 256 << 10
 """What a connection with TLS and a watch costs the launcher and etcd together."""
@@ -35,23 +34,21 @@ def limit_heap(memory: int) -> int:
     return memory * 6 // 10
 
 
-async def build_log_options(
-    memory: int, options: Sequence[str], environment: Mapping[str, str] = os.environ
-) -> list[str]:
+async def build_log_options(memory: int, options: Sequence[str]) -> list[str]:
     """Return the options that fit etcd's log into a quarter of the memory, even if every entry is
     as large as etcd allows. The user's own settings take precedence."""
-    configured = _find_setting("max-request-bytes", options, environment)
+    configured = find_setting("max-request-bytes", options)
     entry_bytes = int(configured) if configured.isdecimal() else _DEFAULT_ENTRY_BYTES
     entries = memory // 4 // max(entry_bytes, 1)
     kept = min(max(entries - _COMPACTION_ENTRIES, _MIN_KEPT_ENTRIES), _DEFAULT_KEPT_ENTRIES)
     new, old = "snapshot-catchup-entries", "experimental-snapshot-catchup-entries"
-    if _find_setting(new, options, environment) or _find_setting(old, options, environment):
+    if find_setting(new, options) or find_setting(old, options):
         return []
     if await _accepts(f"--{new}={kept}"):
         return [f"--{new}={kept}"]
     if not await _accepts(f"--{old}={kept}"):
         return []
-    if _find_setting("snapshot-count", options, environment):
+    if find_setting("snapshot-count", options):
         return [f"--{old}={kept}"]
     # etcd 3.5 compacts its log only when it saves a snapshot.
     return [f"--{old}={kept}", f"--snapshot-count={_COMPACTION_ENTRIES}"]
@@ -63,11 +60,3 @@ async def _accepts(option: str) -> bool:
     except LaunchError:
         return False
     return True
-
-
-def _find_setting(name: str, options: Sequence[str], environment: Mapping[str, str]) -> str:
-    words = [word for option in options for word in option.split("=", 1)]
-    for flag, value in itertools.pairwise(words):
-        if flag.lstrip("-") == name:
-            return value
-    return environment.get(f"ETCD_{name.upper().replace('-', '_')}", "")

@@ -29,7 +29,7 @@ from quorumshift.servers.etcd.launcher.checks import TaskChecks
 from quorumshift.servers.etcd.launcher.client import View
 from quorumshift.servers.etcd.launcher.grpc_clients import GrpcClients
 from quorumshift.servers.etcd.launcher.json_clients import HEALTH_PATH, NEEDS_TLS, JsonClients
-from quorumshift.servers.etcd.launcher.security import Caller, ClusterSecurity, identify_caller
+from quorumshift.servers.etcd.launcher.security import ClusterSecurity, identify_caller
 from quorumshift.servers.etcd.launcher.upstreams import Upstreams
 
 log = logging.getLogger(__name__)
@@ -113,34 +113,32 @@ class Proxy:
         return "grpc"
 
     async def _serve_client(self, client: Channel, *, is_grpc: bool) -> None:
-        caller = identify_caller(client.peer_certificate)
-        status, refusal = await self._find_refusal(caller)
-        if refusal and is_grpc:
-            await http2.refuse(client, refusal)
-        elif refusal:
-            json_clients.refuse(wire.Incoming(client), status, refusal)
+        caller, security = identify_caller(client.peer_certificate), self._upstreams.security
+        if security and not await security.admits(caller, self._upstreams.view):
+            await _refuse(client, 403, _NO_USER, is_grpc=is_grpc)
+        elif not self._limit.admit():
+            await _refuse(client, 503, _TOO_MANY, is_grpc=is_grpc)
         elif is_grpc:
             await self.grpc.serve(client, caller.user, await self._connect_as(caller.user))
         else:
             await self._json.serve(client, caller.user)
 
-    async def _find_refusal(self, caller: Caller) -> tuple[int, str]:
-        """Return an HTTP status, and a reason unless the caller now counts as a client."""
-        security = self._upstreams.security
-        if security and not await security.admits(caller, self._upstreams.view):
-            return 403, _NO_USER
-        return (200, "") if self._limit.admit() else (503, _TOO_MANY)
-
     async def _connect_as(self, user: str) -> wire.Connections:
         """Return the gRPC connections that etcd takes for this user's."""
-        if user not in self._by_user and self._certificate:
-            async with self._issuing:
-                if user not in self._by_user:
-                    try:
-                        certificate = await issue_user_certificate(self._certificate, user)
-                    except LaunchError as error:
-                        log.error("cannot forward a client: %s", error)
-                        raise wire.NotSent(str(error)) from None
-                    tls = certificate.build_client_context("h2")
-                    self._by_user[user] = wire.Connections(self._task.raft_port, tls, self._queue)
+        async with self._issuing:
+            if user not in self._by_user and self._certificate:
+                try:
+                    certificate = await issue_user_certificate(self._certificate, user)
+                except LaunchError as error:
+                    log.error("cannot forward a client: %s", error)
+                    raise wire.NotSent(str(error)) from None
+                tls = certificate.build_client_context("h2")
+                self._by_user[user] = wire.Connections(self._task.raft_port, tls, self._queue)
         return self._by_user[user]
+
+
+async def _refuse(client: Channel, status: int, reason: str, *, is_grpc: bool) -> None:
+    if is_grpc:
+        await http2.refuse(client, reason)
+    else:
+        json_clients.refuse(wire.Incoming(client), status, reason)

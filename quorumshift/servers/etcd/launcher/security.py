@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import os
-from collections.abc import Mapping, Set
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any, NamedTuple
 
@@ -146,11 +146,12 @@ class ClusterSecurity:
                 return caller.user in self._names
         return True
 
-    async def wait_for_deletion(self, users: Set[str]) -> None:
-        """Return when one of these users is deleted, because etcd would keep its watches open. If a
-        connection's user is unknown, pass none, and any deleted user counts."""
+    async def wait_for_deletion(self, *users: str) -> None:
+        """Return when one of these users is deleted, because etcd would keep its watches open. If
+        none has a name, the connection's user is unknown, and any deleted user counts."""
+        named = set(users) - {""}
         await self._user_deleted.wait()
-        while users and users <= self._names:
+        while named and named <= self._names:
             await self._user_deleted.wait()
 
     async def is_closed(self, address: str) -> bool:

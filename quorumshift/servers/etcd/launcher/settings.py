@@ -7,6 +7,7 @@ moved the traffic.
 from __future__ import annotations
 
 import asyncio
+import itertools
 import json
 import os
 import re
@@ -36,6 +37,18 @@ def parse_version_output(text: str) -> tuple[int, ...]:
     """Parse the output of ``etcd --version``. Return an empty tuple if it contains no version."""
     match = re.search(r"etcd Version: (\d+)\.(\d+)\.(\d+)", text)
     return tuple(map(int, match.groups())) if match else ()
+
+
+def find_setting(
+    name: str, options: Sequence[str], environment: Mapping[str, str] = os.environ
+) -> str:
+    """Return the user's value for one of etcd's flags, from the flag or its variable, or an empty
+    string. A flag without a value is ``true``."""
+    for option, following in itertools.pairwise([*options, "-"]):
+        flag, _, value = option.partition("=")
+        if flag in (f"-{name}", f"--{name}"):
+            return value or ("true" if following.startswith("-") else following)
+    return environment.get(f"ETCD_{name.upper().replace('-', '_')}", "")
 
 
 async def check_etcd_setup(

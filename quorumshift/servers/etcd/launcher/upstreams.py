@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import Callable, Coroutine, Set
+from collections.abc import Callable, Coroutine
 from dataclasses import dataclass
 from typing import Any
 
@@ -78,9 +78,9 @@ class Upstreams:
                 self.wait_for_removal(upstream),
             )
 
-    async def wait_for_deletion(self, users: Set[str]) -> None:
+    async def wait_for_deletion(self, *users: str) -> None:
         """See :meth:`ClusterSecurity.wait_for_deletion`."""
-        await (self.security.wait_for_deletion(users) if self.security else asyncio.Future())
+        await (self.security.wait_for_deletion(*users) if self.security else asyncio.Future())
 
     async def wait_for_removal(self, upstream: Upstream) -> None:
         """Return when the member has been removed. If its host is lost, it closes no connection,
