@@ -13,17 +13,21 @@ import socket
 import socketserver
 import subprocess
 import threading
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
+from quorumshift.adapters.http import post
 from tests import etcd_releases
 from tests.etcd_clients.replacing import Deployer
 from tests.launcher.restore.real import launch_bench
-from tests.launcher.secure import PORT, read_client_secret, write_pem_files
+from tests.launcher.secure import PORT, Application, read_client_secret, write_pem_files
 from tests.launcher.tasks import b64
 from tests.launcher.test_secure_cluster import build_variables
 from tests.rehearsal.fleet import PEERS, until
+
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(1800)]
 
 SOURCES = Path(__file__).with_name("others")
 HELD_KEYS = {
@@ -91,17 +95,27 @@ def list_commands():
     }
 
 
-@pytest.mark.slow
-@pytest.mark.timeout(1800)
-def test_other_clients_keep_their_watches_and_leases(tmp_path):
-    def read_events(name):
-        lines = (tmp_path / f"{name}.out").read_text().splitlines()
-        return [int(line.split()[1]) for line in lines if line.startswith("saw ")]
+@contextlib.contextmanager
+def run_client(name, arguments, folder, environment=None):
+    with (folder / f"{name}.out").open("w") as output:
+        command = [*list_commands()[name], *arguments]
+        with subprocess.Popen(command, stdout=output, env=environment) as process:
+            try:
+                yield
+            finally:
+                process.kill()
 
+
+def read_events(name, folder):
+    lines = (folder / f"{name}.out").read_text().splitlines()
+    return [int(line.split()[1]) for line in lines if line.startswith("saw ")]
+
+
+def test_other_clients_keep_their_watches_and_leases(tmp_path):
     def expect_new_events():
-        counts = {name: len(read_events(name)) for name in HELD_KEYS}
+        counts = {name: len(read_events(name, tmp_path)) for name in HELD_KEYS}
         for name, count in counts.items():
-            until(lambda name=name, count=count: len(read_events(name)) > count + 3, 400)
+            until(lambda name=name, count=count: len(read_events(name, tmp_path)) > count + 3, 400)
 
     def read_held_keys():
         entries = {
@@ -117,11 +131,8 @@ def test_other_clients_keep_their_watches_and_leases(tmp_path):
         port = stack.enter_context(forward_to_any_task(deployer))
         arguments = [str(port), PEERS, *write_pem_files(secret, tmp_path).values()]
         environment = os.environ | {"USERNAME": secret["username"], "PASSWORD": secret["password"]}
-        for name, command in list_commands().items():
-            output = stack.enter_context((tmp_path / f"{name}.out").open("w"))
-            process = subprocess.Popen([*command, *arguments], stdout=output, env=environment)
-            stack.enter_context(process)
-            stack.callback(process.kill)
+        for name in HELD_KEYS:
+            stack.enter_context(run_client(name, arguments, tmp_path, environment))
         expect_new_events()
         held = read_held_keys()
         assert all(held.values())
@@ -135,6 +146,44 @@ def test_other_clients_keep_their_watches_and_leases(tmp_path):
             expect_new_events()
             assert read_held_keys() == held
     for name in HELD_KEYS:
-        events = read_events(name)
+        events = read_events(name, tmp_path)
         assert events == list(range(events[0], events[0] + len(events))), name
         print(f"{name}: {len(events)} events")
+
+
+def test_a_node_watch_outlives_the_token_that_opened_it(tmp_path):
+    """The client would resume a closed watch with its expired token, and lose it for good."""
+    variables = build_variables() | {"QUORUMSHIFT_LOGIN_SECONDS": "10"}
+    secret, application = read_client_secret(variables), Application.of(variables)
+    with launch_bench(tmp_path, size=1, **variables) as bench, contextlib.ExitStack() as stack:
+        address = bench.find_leader()
+
+        def expect_a_new_event():
+            count = len(read_events("node", tmp_path))
+            until(
+                lambda: (
+                    application.can_write(address, "node/tick")
+                    and len(read_events("node", tmp_path)) > count
+                )
+            )
+
+        def wait_until_a_new_token_expires():
+            token = application.log_in(address).body["token"]
+            security, read = replace(application.without_login, token=token), {"key": b64("key")}
+            until(
+                lambda: (
+                    "invalid auth token"
+                    in post(address, PORT, "/v3/kv/range", read, 20, security).message
+                )
+            )
+
+        until(lambda: application.can_write(address))
+        port = stack.enter_context(forward_to_any_task(Deployer(bench, tmp_path)))
+        files = write_pem_files(secret, tmp_path).values()
+        arguments = [str(port), PEERS, *files, secret["username"], secret["password"]]
+        stack.enter_context(run_client("node", arguments, tmp_path))
+        expect_a_new_event()
+        for _ in range(2):
+            wait_until_a_new_token_expires()
+            expect_a_new_event()
+    assert "error" not in (tmp_path / "node.out").read_text()
