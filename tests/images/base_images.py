@@ -41,7 +41,7 @@ def _add_etcd(root):
 
 def _add_python(root):
     python = Path(sys.executable).resolve()
-    library = Path(sysconfig.get_path("stdlib"))
+    library = Path(sysconfig.get_path("stdlib")).resolve()
     unused = shutil.ignore_patterns("test", "config-*", "*-packages", "sitecustomize.*")
     shutil.copytree(library, root / library.relative_to("/"), ignore=unused)
     programs = [
