@@ -8,6 +8,7 @@ from unittest import mock
 from awsstage.cloudmap import hosts
 from awsstage.ecr import images
 from awsstage.ecs.tasks.container import Container
+from quorumshift_rehearsal.programs.etcd import build_loopback_tls_variables
 
 _IMAGE = "BUILT_IMAGE"
 
@@ -24,6 +25,7 @@ def run_built_images(builder):
             return pull_simulated(world, reference)
         entrypoint = builder.read_image(repository, digest)["config"]["Entrypoint"]
         variables = {_IMAGE: f"{builder.registry}/{repository}@{digest}"}
+        variables |= build_loopback_tls_variables()
         return images.Image("", variables, digest, tuple(entrypoint), is_built=True)
 
     def make_container(world, reaper, variables, *paths):
