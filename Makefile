@@ -35,7 +35,7 @@ playground:
 # Start an empty simulated account, in which to try `init` and `install`.
 playground-empty:
 	@sh scripts/setup.sh rehearsal infra
-	@exec $(RUN)/quorumshift rehearse --playground empty
+	@exec $(RUN)/quorumshift rehearse --playground --empty
 
 # Run the quick suite. Every worker collects all tests, so more than eight workers gain little.
 PARALLEL := -n auto --maxprocesses 8 --dist worksteal

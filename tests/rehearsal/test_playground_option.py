@@ -23,5 +23,5 @@ def test_only_the_empty_playground_takes_a_command(monkeypatch):
         "quorumshift_rehearsal.playground.play_empty", lambda *given: commands.append(given[2])
     )
     assert main(["rehearse", "--playground", "--command", "./node"]) == 2
-    assert main(["rehearse", "--playground", "empty", "--command", "./node"]) == 0
+    assert main(["rehearse", "--playground", "--empty", "--command", "./node"]) == 0
     assert commands == [("./node",)]

@@ -79,12 +79,15 @@ def add_to(parser: Any) -> None:
     )
     parser.add_argument(
         "--playground",
-        nargs="?",
-        const="etcd",
-        choices=("etcd", "empty"),
-        help="start a simulated AWS account instead of deploying, and print the shell command that "
-        "connects your terminal to it; runs until Ctrl-C. It has an unguarded etcd cluster, unless "
-        "you choose empty, in which you can try `init` and `install`",
+        action="store_true",
+        help="start a simulated AWS account with an unguarded etcd cluster instead of deploying, "
+        "and print the shell command that connects your terminal to it; runs until Ctrl-C",
+    )
+    parser.add_argument(
+        "--empty",
+        action="store_true",
+        help="start the playground without a cluster, to try `init` and `install`; implies "
+        "--playground",
     )
     add_web(parser)
     parser.add_argument(
@@ -111,7 +114,7 @@ def _get_output_type() -> Any:
 
 def run(options: argparse.Namespace) -> int:
     """Reject conflicting options, run the requested rehearsal, and return the exit code."""
-    if options.playground:
+    if options.playground or options.empty:
         return _run_playground(options)
     if options.between and (conflict := _find_conflict_with_between(options)):
         message = (
@@ -152,22 +155,21 @@ def _run_playground(options: argparse.Namespace) -> int:
     """Run ``--playground``, unless an option that it would ignore differs from its default."""
     from quorumshift.cli.main import REHEARSE, build_parser
 
-    is_empty = options.playground == "empty"
-    used = ("playground", "debug", "own_command") if is_empty else ("playground", "debug")
+    used = ("playground", "empty", "debug", *(("own_command",) if options.empty else ()))
     allowed_options = vars(build_parser(REHEARSE).parse_args([REHEARSE]))
     allowed_options |= {name: getattr(options, name) for name in used}
     if any(getattr(options, name) != value for name, value in allowed_options.items()):
         return report_exit(
             "rehearse",
-            "--playground can't be combined with any option except --debug, or --command for an "
-            "empty account",
+            "--playground can't be combined with any option except --debug and --empty, which "
+            "also allows --command",
             ExitCode.USAGE,
         )
 
     def play() -> int:
         from quorumshift_rehearsal import playground
 
-        if is_empty:
+        if options.empty:
             playground.play_empty(tell, print_result, options.own_command)
         else:
             playground.play(tell, print_result)
