@@ -13,13 +13,14 @@ from quorumshift.config.keys import get_key_fields, resolve_rule
 from quorumshift.config.load_balancer import LoadBalancer
 from quorumshift.config.schema import ConfigSource, read_section
 from quorumshift.domain.errors import InvalidConfiguration, InvalidRequest
+from quorumshift.domain.text import escape_control_characters
 
 
 def ask(question: str, given: str | None, parse: Callable[[str], str]) -> str:
     """Return the option's parsed value. Without one, ask in a terminal until the answer is valid.
     An empty answer is the default. Raises ``InvalidRequest`` for an invalid option."""
     while given is None and has_terminal():
-        print(f"{question}: ", end="", file=sys.stderr, flush=True)
+        print(escape_control_characters(f"{question}: "), end="", file=sys.stderr, flush=True)
         try:
             return parse(sys.stdin.readline().strip())
         except InvalidRequest as error:
