@@ -8,6 +8,8 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
+from botocore.exceptions import ClientError
+
 from awsstage.core.preflight import CannotStart
 from awsstage.core.world import World
 from quorumshift import registry, starter
@@ -43,7 +45,7 @@ class StandInBuilder:
             if variables["TAG"] == "v1":  # two more images to deploy
                 self._push(repository, images.NEW_TAG)
                 images.push_command(self._world, repository, "bad", "bad", CRASH_COMMAND)
-        except CannotStart as error:
+        except (CannotStart, ClientError) as error:  # an interrupted `install` deletes its upload
             raise RuntimeError(str(error)) from error
         return digest
 
