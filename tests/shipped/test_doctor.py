@@ -49,7 +49,8 @@ def find_texts() -> Iterator[tuple[str, str]]:
 def creates_a_service(text: str) -> bool:
     if not re.search(r"^\[service\]", text, re.M):
         return False
-    return not tomllib.loads(text).get("adopt", {}).get("service")
+    tables = tomllib.loads(text)
+    return "name" in tables["service"] and not tables.get("adopt", {}).get("service")
 
 
 SHIPPED = {name: text for name, text in find_texts() if creates_a_service(text)}
