@@ -39,7 +39,7 @@ def test_readme_commands_init_rehearse_and_synthesize_a_project_in_an_empty_fold
 
     ran = here.run(*init)
     assert (ran.returncode, ran.stderr) == (0, "")
-    assert "`quorumshift rehearse`" in ran.stdout
+    assert "`quorumshift install`" in ran.stdout
     described = folder / "quorumshift.toml"
     text = described.read_text(encoding="utf-8")
     assert f'name = "{folder.name}"' in text

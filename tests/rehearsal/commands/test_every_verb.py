@@ -75,7 +75,6 @@ DOCUMENTED_COMMAND_EXIT_CODES = {
     "rollback": 4,
     "snapshot": 2,  # the sample has no snapshots
     "stop": 0,
-    "user": 2,  # the sample has no raft.secure
     "watch": 3,
 }
 """The exit codes after a rolled-back deployment, if the user declines every prompt. The code of
