@@ -46,12 +46,12 @@ def describe_cost(configuration: Configuration) -> str:
     """Describe the cost of a configuration as ``init`` wrote it, and of its staging variant."""
     costs = estimate_costs(configuration)
     staging = replace(configuration, environment=replace(configuration.environment, name="staging"))
-    parts = _format_parts(costs)
+    parts, cheaper = _format_parts(costs), _format_total(estimate_costs(staging))
+    variant = "" if staging == configuration else f', or {cheaper} if environment.name is "staging"'
     excluded = "traffic and storage" if "monitoring" in costs else "traffic, storage and monitoring"
     return (
         f"Estimated cost once you create the stacks: about {_format_total(costs)} a month "
-        f"({parts}), or {_format_total(estimate_costs(staging))} if environment.name is "
-        f'"staging". This uses us-east-1 prices, and excludes {excluded}.'
+        f"({parts}){variant}. This uses us-east-1 prices, and excludes {excluded}."
         f"{_describe_snapshot_cost(configuration)}"
     )
 

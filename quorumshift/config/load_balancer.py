@@ -74,7 +74,7 @@ class LoadBalancer:
     ``service.clients``). With ``discovery.cloud_map``, they can also connect directly to
     ``service.port`` on the tasks. Set it to ``false`` to let anyone on the internet connect. The
     default is ``true``, or ``false`` before format 4."""
-    grpc: bool = keyword(False, effect=FIXED)
+    grpc: bool = keyword(False, effect=FIXED, in_task=True)
     """Sets the target groups' protocol version to gRPC, so they forward only gRPC requests. AWS
     requires HTTPS listeners for this. Any gRPC status code passes the target group health check.
     The failed requests alarm counts only HTTP 5xx responses, so add an alarm for gRPC errors to

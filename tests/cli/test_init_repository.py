@@ -116,7 +116,9 @@ def test_a_given_name_that_is_taken_is_reported_and_gets_another_workflow(capsys
 def test_staging_gets_its_own_file_name_branch_workflow_and_role(capsys):
     init()
     init(".", "--environment", "staging")
-    assert "`quorumshift install --config staging.toml`" in capsys.readouterr().out
+    output = capsys.readouterr().out
+    assert "`quorumshift install --config staging.toml`" in output
+    assert output.count("if environment.name is") == 1  # only production has a cheaper variant
     production, staging = load(FILE), load("staging.toml")
     assert (production.environment.name, staging.environment.name) == ("prod", "staging")
     assert staging.names.github_role("r") != production.names.github_role("r")
