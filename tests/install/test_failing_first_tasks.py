@@ -248,7 +248,7 @@ def test_tasks_that_fail_after_their_stack_is_complete_are_reported(miniature, m
 def test_a_new_guard_does_not_wait_to_lock_tasks_that_keep_failing(monkeypatch, keep_failing):
     wait = Mock(return_value=UNLOCKED)
     monkeypatch.setattr(guard, "wait_for_cluster", wait)
-    monkeypatch.setattr(guard, "offer_pending_settings", lambda _: (0, ""))
+    monkeypatch.setattr(guard, "report_or_deploy_settings", lambda _: (0, ""))
     installer = Mock(options=Mock(dry_run=False), has_failing_new_service=lambda: keep_failing)
     installer.service.configuration.raft.secure = False
     assert guard._finish_guarded(installer, StackEnding.DONE, ()) == 1

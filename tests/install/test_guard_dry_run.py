@@ -20,7 +20,7 @@ def test_up_to_date_guard_runs_its_reconciler_only_without_dry_run(
     monkeypatch.setattr(waiting, "_read_status", lambda _: READY if invoke.called else UNLOCKED)
     monkeypatch.setattr(waiting.clock.SystemClock, "sleep", Mock())
     monkeypatch.setattr(guard, "read_cluster", Mock())
-    monkeypatch.setattr(guard, "offer_pending_settings", lambda _: (0, ""))
+    monkeypatch.setattr(guard, "report_or_deploy_settings", lambda _: (0, ""))
     monkeypatch.setattr(guard, "estimate_deployment_time", Mock())
     monkeypatch.setattr(guard, "back_up_installation", lambda *_, **__: "")
     installer = Mock(options=Mock(dry_run=dry_run), has_failing_new_service=lambda: False)

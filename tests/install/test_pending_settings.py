@@ -33,7 +33,7 @@ def offer(monkeypatch):
             options=build_parser("install").parse_args(["install", *options.split()]),
             definitions=SimpleNamespace(live=lambda: "orders:1"),
         )
-        return *settings.offer_pending_settings(service), deployments
+        return *settings.report_or_deploy_settings(service), deployments
 
     return run
 

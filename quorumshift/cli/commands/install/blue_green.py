@@ -27,7 +27,7 @@ from quorumshift.cli.commands.install.hostname import choose_zone
 from quorumshift.cli.commands.install.installer import Installer
 from quorumshift.cli.commands.install.prerequisites import Prerequisites
 from quorumshift.cli.commands.install.recreate import describe_deleted, explain_doomed_update
-from quorumshift.cli.commands.install.settings import offer_pending_settings
+from quorumshift.cli.commands.install.settings import report_or_deploy_settings
 from quorumshift.cli.commands.install.waiting import ClusterStatus, advise, wait_for_cluster
 from quorumshift.cli.errors import ExitCode
 from quorumshift.cli.service import Service, command_line, tell
@@ -268,7 +268,7 @@ class _Installation:
         the exit code."""
         service = self._service
         cluster = self._wait_for_cluster()
-        exit_code, settings_note = offer_pending_settings(service)
+        exit_code, settings_note = report_or_deploy_settings(service)
         if settings_note and self._is_ready(cluster):  # a deployment may have replaced the nodes
             cluster = self._wait_for_cluster()
         is_ready = self._is_ready(cluster)

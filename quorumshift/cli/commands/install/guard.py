@@ -28,7 +28,7 @@ from quorumshift.cli.commands.install.first_image import delete_bucket
 from quorumshift.cli.commands.install.installer import SLOW_DELETION_NOTE, Installer
 from quorumshift.cli.commands.install.prerequisites import Prerequisites
 from quorumshift.cli.commands.install.recreate import describe_deleted, explain_doomed_update
-from quorumshift.cli.commands.install.settings import offer_pending_settings
+from quorumshift.cli.commands.install.settings import report_or_deploy_settings
 from quorumshift.cli.commands.install.stranding import check_not_stranded
 from quorumshift.cli.commands.install.switching import unlock_during_update, why_must_guard
 from quorumshift.cli.commands.install.waiting import advise, wait_for_cluster
@@ -187,7 +187,7 @@ def install(service: Service) -> int:
         return installer.print_result(ending, changes, reason or "Nothing was changed.")
     if guard and (deleted := describe_deleted(installer)):
         # Don't wait for locks, because the function that sets them may be what is missing.
-        _, settings_note = offer_pending_settings(service)
+        _, settings_note = report_or_deploy_settings(service)
         message = f"The stacks are up to date. {deleted} {settings_note}"
         installer.print_result(ending, changes, message.strip())
         return ExitCode.BROKEN
@@ -346,10 +346,10 @@ def _finish_observe_only(
 def _finish_guarded(
     installer: GuardInstaller, ending: StackEnding, changes: Sequence[ResourceChange]
 ) -> int:
-    """Offer to deploy pending task settings, wait until every voter is locked, print the result,
+    """Report or deploy pending task settings, wait until every voter is locked, print the result,
     and return the exit code. During a deployment, an unlocked voter isn't a failure."""
     service = installer.service
-    exit_code, settings_note = offer_pending_settings(service)
+    exit_code, settings_note = report_or_deploy_settings(service)
     is_dry_run = installer.options.dry_run  # must not wait, because waiting runs the reconciler
     cluster = wait_for_cluster(
         service,

@@ -16,7 +16,7 @@ from quorumshift.report.read.status import describe_pending_settings
 from quorumshift.usecases.stack_settings import APPLY_COMMAND, StackSettings
 
 
-def offer_pending_settings(service: Service) -> tuple[int, str]:
+def report_or_deploy_settings(service: Service) -> tuple[int, str]:
     """Deploy any pending settings with ``--apply-settings``. Return the exit code for ``install``,
     and a sentence about the settings, which is empty if none were pending."""
     options = service.options
