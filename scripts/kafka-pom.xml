@@ -13,7 +13,8 @@
     <dependency>
       <groupId>org.slf4j</groupId>
       <artifactId>slf4j-simple</artifactId>
-      <version>2.0.17</version>
+      <!-- Kafka has slf4j-api 1.7, which finds no 2.x provider and would log nothing. -->
+      <version>1.7.36</version>
     </dependency>
   </dependencies>
 </project>
