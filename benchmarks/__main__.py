@@ -5,8 +5,6 @@ python -m benchmarks --only faults --match kill-green
 python -m benchmarks --only comparison --match 28
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 

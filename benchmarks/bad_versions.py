@@ -4,8 +4,6 @@ A *shape* is a layout of ECS services and membership in the ``tests/crash`` simu
 *verdict* is the guard's decision that the deployment has failed.
 """
 
-from __future__ import annotations
-
 import statistics
 from dataclasses import dataclass
 

@@ -4,8 +4,6 @@ Each run is a complete rehearsal at the scenario's own speed, and runs don't ove
 *left* once the departing task is no longer a voter.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator, Mapping, Sequence
 from statistics import median

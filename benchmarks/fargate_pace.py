@@ -4,8 +4,6 @@ The script takes the same safe steps, with the same pause before and after each 
 simulation directly, so its calls take no time. Neither bakes the first node.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable
 from typing import Any

@@ -7,8 +7,6 @@ it's ready.
 A row's *name* is a fault followed by options for ``rehearse``: ``stop@remove-2 --engine ecs``.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

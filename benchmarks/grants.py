@@ -5,8 +5,6 @@ after a change of what functions call; it takes about ten minutes, and ``--match
 the scenarios alone.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import sys

@@ -3,8 +3,6 @@
 One voter and the proxy share a core, as in the starter's task, and the clients use another.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import re

@@ -1,7 +1,5 @@
 """How long ``quorumshift list`` takes in a region with many guards and pipelines."""
 
-from __future__ import annotations
-
 import time
 
 from benchmarks.page import Section, format_section, format_spread

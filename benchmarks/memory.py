@@ -1,7 +1,5 @@
 """Reads how much memory a process has used."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Measures the build time of the templates and Lambda packages, and the packages' size."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

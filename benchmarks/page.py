@@ -1,7 +1,5 @@
 """Formats benchmark results as Markdown tables, headed by the command and the machine."""
 
-from __future__ import annotations
-
 import datetime
 import os
 import platform

@@ -1,7 +1,5 @@
 """The CPU time and memory for one observation of a Kafka cluster with many partitions."""
 
-from __future__ import annotations
-
 import re
 import statistics
 import subprocess

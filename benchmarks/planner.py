@@ -1,7 +1,5 @@
 """Times the handover planner and its model check."""
 
-from __future__ import annotations
-
 import multiprocessing
 import os
 import re

@@ -1,7 +1,5 @@
 """How much longer a guarded deployment takes if a tool updates one service after the other."""
 
-from __future__ import annotations
-
 from benchmarks.page import Section, format_caption, format_table
 from tests.crash.faults import read
 from tests.crash.rolling.world import KINDS, RollingWorld

@@ -3,8 +3,6 @@
 The prices are AWS's list prices for us-east-1, without any free tier.
 """
 
-from __future__ import annotations
-
 import contextlib
 import math
 import statistics

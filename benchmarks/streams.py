@@ -1,7 +1,5 @@
 """Times observing NATS and comparing its replicas, with 1,000 streams under load."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import itertools

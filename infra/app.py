@@ -1,7 +1,5 @@
 """The CDK app that ``cdk.json`` runs: reads the arguments and reports errors in them."""
 
-from __future__ import annotations
-
 import argparse
 import functools
 import json

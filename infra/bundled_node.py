@@ -1,7 +1,5 @@
 """Makes the CDK use the Node that is installed with it, so that none is needed on the PATH."""
 
-from __future__ import annotations
-
 import importlib.util
 import os
 import sys

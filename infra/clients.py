@@ -1,7 +1,5 @@
 """Creates the client security group, and the rules that admit a private service's clients."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from aws_cdk import CfnOutput, Stack

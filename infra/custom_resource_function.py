@@ -1,7 +1,5 @@
 """Creates the Lambda function of a custom resource, with its role and log group."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Any
 

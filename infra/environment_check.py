@@ -6,8 +6,6 @@ update check, this also covers the guard of an adopted service, and the stack's 
 protection, which the CDK CLI changes before it executes the change set.
 """
 
-from __future__ import annotations
-
 from aws_cdk import Acknowledgment, CfnOutput, CfnParameter, Stack, Validations
 
 from quorumshift.config import Configuration

@@ -1,7 +1,5 @@
 """The temporary stack with which ``install`` builds a service's first image from local files."""
 
-from __future__ import annotations
-
 from aws_cdk import CfnParameter, Stack
 from constructs import Construct
 

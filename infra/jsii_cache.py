@@ -4,8 +4,6 @@ jsii, the CDK's bridge to Node, crashes if another user could modify the cache. 
 group-writable ``~/.cache``, and a container in which ``/home`` belongs to an unmapped user.
 """
 
-from __future__ import annotations
-
 import os
 import stat
 import sys

@@ -8,8 +8,6 @@ that another stack uses into a CloudFormation export. Nothing is looked up in AW
 needs no account.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import TypedDict

@@ -5,8 +5,6 @@ A stack is left out if everything in it is *adopted*: it already exists, and is 
 ``infra/app.py`` checks the configurations first.
 """
 
-from __future__ import annotations
-
 import json
 import tempfile
 from collections.abc import Callable, Iterable, Sequence

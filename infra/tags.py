@@ -3,8 +3,6 @@
 IAM rejects tag keys that differ only in case, and the app's tags are known only during synthesis.
 """
 
-from __future__ import annotations
-
 import jsii
 from aws_cdk import AspectPriority, Aspects, IAspect, Stack
 from aws_cdk import aws_iam as iam

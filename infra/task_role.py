@@ -5,8 +5,6 @@ resource. If that stack also subscribes to our topic or starts our state machine
 be deployed before the other. So we put the grant next to the resource instead.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 import jsii

@@ -4,8 +4,6 @@ The module has a bucket of its own. A new package makes a new template at a new 
 updates the stack.
 """
 
-from __future__ import annotations
-
 import json
 import shutil
 from collections.abc import Sequence

@@ -4,8 +4,6 @@ A configuration that a team builds in Python may have tokens in keys that accept
 ``service.environment``. IDs, ARNs and names must be literal, because we validate and parse them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import is_dataclass
 

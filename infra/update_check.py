@@ -4,8 +4,6 @@ Each stack has its own copy of the function, because the stacks are upgraded and
 time, and which of them exist depends on which existing resources ``[adopt]`` lists.
 """
 
-from __future__ import annotations
-
 import hashlib
 from pathlib import Path
 from typing import Any

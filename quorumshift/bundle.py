@@ -4,8 +4,6 @@ In a checkout, their folders are beside this package. An installed distribution 
 package, so that their names can't clash with other packages.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 _PACKAGE = Path(__file__).resolve().parent

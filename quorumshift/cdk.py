@@ -3,8 +3,6 @@
 It requires the ``cdk`` extra. See ``docs/reference/construct.md`` and ``examples/cdk/app.py``.
 """
 
-from __future__ import annotations
-
 import atexit
 import tempfile
 from functools import cached_property

@@ -7,8 +7,6 @@ JSON, the Unicode spaces that come with pasted text count as plain spaces, excep
 Functions that also take the content use ``file`` only to name the file in error messages.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import sys

@@ -5,8 +5,6 @@ maps to that engine's actions. A suffix such as ``#task`` distinguishes grants o
 different resources. ``quorumshift/states.py`` describes what each state's function does.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, replace
 from enum import StrEnum, auto

@@ -5,8 +5,6 @@ CloudWatch Logs Insights query can follow one deployment across all functions. T
 of this code, and gets plain text on standard error instead.
 """
 
-from __future__ import annotations
-
 import contextlib
 import logging
 import sys

@@ -3,8 +3,6 @@
 The states of the state machines are in ``quorumshift/states.py``.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass, fields
 

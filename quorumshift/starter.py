@@ -4,8 +4,6 @@ They consist of the templates in a server's ``starter`` folder, and its launcher
 file. ``insert_team_tables`` adds ``[environment]`` and ``[notifications]`` to a configuration.
 """
 
-from __future__ import annotations
-
 import io
 import os
 import re

@@ -5,8 +5,6 @@ state also appears in three other places: its workflow (``workflows/``), its han
 and its permissions (``quorumshift/function_specs.py``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from enum import StrEnum

@@ -9,8 +9,6 @@ In the tutorial, deploy the bad image with `--initiator on-call --execution-name
 because the default execution name contains your user and host names.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """State ``Act`` of the handover: applies one step, such as promoting or removing a member."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from quorumshift.domain.cluster.state import ClusterState

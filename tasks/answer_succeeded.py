@@ -1,7 +1,5 @@
 """State ``AnswerSucceeded`` of the handover: passes the last hook, so that blue may stop."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Handles the CloudFormation custom resources that refuse a harmful stack update."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from quorumshift.adapters.aws import custom_resource

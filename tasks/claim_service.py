@@ -1,7 +1,5 @@
 """State ``ClaimService``: makes this execution the only one that may deploy the service."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from quorumshift.domain.execution_state import Claim, DeployState

@@ -1,8 +1,6 @@
 """State ``Conclude`` of the handover: ends a handover that did not move the votes to green, and
 fails the hook that waits for it."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from quorumshift.domain.cluster.observation import Colour

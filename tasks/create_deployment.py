@@ -1,7 +1,5 @@
 """State ``CreateDeployment``: starts the deployment, or adopts that of an earlier attempt."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from quorumshift.domain.deployment.empty_start import move_approval_before_traffic

@@ -1,7 +1,5 @@
 """Handles the CloudFormation custom resource that fills the secrets of ``raft.secure``."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """The periodic reconciler: every ten minutes, it repairs what no execution is responsible for."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """State ``MakeRoom``: preempts the running deployment, and waits for its end."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from quorumshift.domain.deployment.stop_records import build_preemption_record

@@ -1,7 +1,5 @@
 """State ``NotifyFailed``: leaves the service in a safe state, and notifies the operator."""
 
-from __future__ import annotations
-
 import contextlib
 from typing import Any
 

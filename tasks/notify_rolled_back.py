@@ -1,8 +1,6 @@
 """State ``NotifyRolledBack``: notifies the operator that the deployment was rolled back, and
 why."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from quorumshift.domain.messages.outcome import stored_notification

@@ -1,7 +1,5 @@
 """State ``NotifyRollingBack``: notifies the operator that the rollback begins, and why."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from quorumshift.domain.execution_state import DeployState

@@ -1,7 +1,5 @@
 """State ``NotifyStarted``: notifies the operator that a deployment has started."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from quorumshift.domain.execution_state import DeployState

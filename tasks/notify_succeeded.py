@@ -1,7 +1,5 @@
 """State ``NotifySucceeded``: notifies the operator that the revision is deployed."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from quorumshift.domain.messages.outcome import stored_notification

@@ -1,7 +1,5 @@
 """State ``Observe`` of the handover: observes the nodes, votes and locks."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

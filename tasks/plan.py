@@ -1,8 +1,6 @@
 """State ``Plan`` of the handover: chooses the next step, and notifies the operator if the reverse
 handover is blocked or an unknown member is removed."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 

@@ -1,7 +1,5 @@
 """State ``PollBuild``: polls the build."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from quorumshift.domain.execution_state import DeployState

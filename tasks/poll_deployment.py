@@ -1,7 +1,5 @@
 """State ``PollDeployment``: observes the deployment, and decides what happens next."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

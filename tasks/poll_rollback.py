@@ -1,7 +1,5 @@
 """State ``PollRollback``: observes the rollback, and has the votes moved back to blue."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The ``Reconcile`` function: keeps the voters in sync with the tasks between deployments."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from quorumshift.domain.maintenance.notices import HEALTH

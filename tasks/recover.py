@@ -1,7 +1,5 @@
 """Called by ``quorumshift recover``: plans the recovery of a lost quorum, and carries it out."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

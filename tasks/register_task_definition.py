@@ -1,7 +1,5 @@
 """State ``RegisterTaskDefinition``: finds or registers the revision to deploy."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from quorumshift.domain.errors import InvalidRequest

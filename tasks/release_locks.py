@@ -1,8 +1,6 @@
 """Handles the CloudFormation custom resources that verify an installation, migrate the guard's
 state, and release the locks when the guard's stack is deleted."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 

@@ -1,7 +1,5 @@
 """State ``RunCommandStep``: runs a pre-deploy step's command as a one-off ECS task."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from quorumshift.domain.execution_state import DeployState

@@ -1,7 +1,5 @@
 """State ``RunPreDeploy``: runs the service's pre-deploy steps, such as a database migration."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from quorumshift.domain.execution_state import DeployState

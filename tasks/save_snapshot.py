@@ -3,8 +3,6 @@
 The snapshot schedule calls it too, and so does the CLI, which may pass a voter's ``address``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The function ``Slack``: posts each message of the topic to a Slack channel."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from tasks.wiring import answers_ping, wiring

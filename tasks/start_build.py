@@ -1,7 +1,5 @@
 """State ``StartBuild``: starts the build of the requested commit."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from quorumshift.domain.deployment.metadata import hash_execution_id

@@ -1,7 +1,5 @@
 """State ``StopDeployment``: stops the deployment if it still runs, and has it rolled back."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from quorumshift.domain.deployment.poll import DeploymentObservation

@@ -1,7 +1,5 @@
 """State ``ValidateRequest``: turns the input into the data that all other states work on."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """State ``VerifyOutcome``: checks the Raft cluster and the traffic after a deployment."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from quorumshift.domain.execution_state import DeployState

@@ -1,7 +1,5 @@
 """State ``VerifyRaft``: waits until the Raft cluster is stable, and its copies agree."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from quorumshift.domain.execution_state import DeployState

@@ -1,7 +1,5 @@
 """State ``VerifyRollback``: checks the Raft cluster and the traffic after a rollback."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from quorumshift.domain.cluster.degraded import has_members, is_degraded

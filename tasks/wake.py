@@ -1,7 +1,5 @@
 """The function ``Wake``: ends the execution's wait when the deployment has changed."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from tasks.wiring import answers_ping, wiring

@@ -1,7 +1,5 @@
 """The function ``Watchdog``: cleans up after an execution or a hook that was ended from outside."""
 
-from __future__ import annotations
-
 import math
 from typing import Any
 

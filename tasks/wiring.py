@@ -4,8 +4,6 @@ The clients are botocore's and made on first use. boto3 would add a quarter of a
 start.
 """
 
-from __future__ import annotations
-
 import functools
 import os
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Launches the locally installed Chromium for tests of the HTML report."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import shutil

@@ -1,7 +1,5 @@
 """Settings and fixtures for every test. ``tests/suites.py`` decides which tests run."""
 
-from __future__ import annotations
-
 import gc
 import signal
 from collections import Counter

@@ -1,7 +1,5 @@
 """Provides the names and Lambda function settings of the sample service that tests deploy."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from quorumshift import registry

@@ -1,7 +1,5 @@
 """Lists the project's own files, in a clone or in a source archive that has no ``.git``."""
 
-from __future__ import annotations
-
 import functools
 import os
 import subprocess

@@ -5,8 +5,6 @@ synthesized in two batches. The quick suite uses only ``_common``. Add any new c
 ``_variants``, and mark the tests that use it as ``extended``.
 """
 
-from __future__ import annotations
-
 import functools
 import json
 import sys

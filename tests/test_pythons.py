@@ -1,8 +1,6 @@
 """Tests that the dependencies install without a compiler, and that the programs which run on a
 user's own Python work on Debian's, which is older than ours."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import tomllib

@@ -1,8 +1,6 @@
 """Renders the state machines: ``python -m workflows`` writes the golden files,
 ``python -m workflows --check`` compares with them."""
 
-from __future__ import annotations
-
 import argparse
 import inspect
 import json

@@ -9,8 +9,6 @@ operator why.
 What each state does is described in ``quorumshift/states.py``.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from workflows import sdk

@@ -7,8 +7,6 @@ keeps the quorum, and fails if the handover cannot be done and the votes are bac
 What each state does is described in ``quorumshift/states.py``.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from workflows import sdk

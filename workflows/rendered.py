@@ -1,8 +1,6 @@
 """Reads the rendered state machines from the golden files, without the Step Functions SDK, which
 takes five seconds to import."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

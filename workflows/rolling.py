@@ -6,8 +6,6 @@ shows whether it bakes, waits for an approval or rolls back, and whether it ende
 superseded. The phases share the function that polls, and that function decides which is next.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from quorumshift.states import ROLLING_COMMENTS

@@ -1,7 +1,5 @@
 """Finds the Python files from which the state machines are rendered."""
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Iterator
 from importlib.util import resolve_name

@@ -1,7 +1,5 @@
 """A simulated cluster with one ECS service per node, and the failures that can happen to it."""
 
-from __future__ import annotations
-
 import contextlib
 import io
 import subprocess

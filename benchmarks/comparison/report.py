@@ -1,7 +1,5 @@
 """Runs the scenarios, and formats the results as Markdown tables."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path

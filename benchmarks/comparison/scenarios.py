@@ -4,8 +4,6 @@ Each starts with a healthy cluster and is followed by ``Team.finish``. The list 
 are model-labelled estimates, not data from production clusters.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """The CI pipeline and the on-call operator of a team that uses one of the approaches."""
 
-from __future__ import annotations
-
 import json
 from enum import StrEnum
 

@@ -4,8 +4,6 @@ An *arm* is one of the compared treatments, and a *repetition* is one run of an 
 is quorumshift's own handover. A repetition's *stall* is the duration of its slowest write.
 """
 
-from __future__ import annotations
-
 import statistics
 import sys
 from collections.abc import Iterable, Mapping, Sequence

@@ -5,8 +5,6 @@ them equally. Handovers go from blue to green and back, and leaders are killed w
 *product* is quorumshift, and a *goal* is the colour that should vote after a repetition.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 import time

@@ -4,8 +4,6 @@ It takes the planner's steps in order, except those that change locks. Each call
 and is retried until etcd accepts it.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Mapping
 from typing import Any

@@ -1,7 +1,5 @@
 """Runs quorumshift's ``handover`` state machine for the benchmark, and parses its history."""
 
-from __future__ import annotations
-
 import itertools
 import json
 from collections.abc import Iterable, Mapping

@@ -4,8 +4,6 @@ A plain CodeDeploy deployment, without hooks or the ``deploy`` state machine, ha
 to green and is waiting to terminate blue. So only the benchmark changes voters or locks.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import re

@@ -1,7 +1,5 @@
 """Collects the load generator's per-second statistics during a benchmark."""
 
-from __future__ import annotations
-
 import math
 import time
 from collections.abc import Iterable

@@ -6,8 +6,6 @@ It prints its wall time, CPU time and peak memory as JSON. It imports only what 
 that the memory is theirs. A fixed list of addresses stands in for ECS.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import sys

@@ -1,7 +1,5 @@
 """Saves a snapshot of the Go example, and restores it over that cluster while a client writes."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import tempfile

@@ -1,7 +1,5 @@
 """Saves a snapshot of three launchers' etcd, and restores it onto them while a client writes."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

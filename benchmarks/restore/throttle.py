@@ -1,7 +1,5 @@
 """Limits a child process to the CPU time that Lambda gives a function."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -8,8 +8,6 @@ Each command is one line, and the commands share only exported variables. ``Buil
 ``[build]`` table of the configuration.
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import json

@@ -6,8 +6,6 @@
 scheduled redeployment of the current revision.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """The CodeBuild project that builds the image of a commit, or the first image."""
 
-from __future__ import annotations
-
 from typing import Any, cast
 from urllib.parse import urlsplit
 

@@ -1,7 +1,5 @@
 """Creates the alarm for a task that is running out of memory."""
 
-from __future__ import annotations
-
 from aws_cdk import Duration
 from aws_cdk import aws_cloudwatch as cloudwatch
 from aws_cdk import aws_cloudwatch_actions as actions

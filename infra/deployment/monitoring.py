@@ -4,8 +4,6 @@
 quorumshift's own metrics and in the evidence log's name.
 """
 
-from __future__ import annotations
-
 from urllib.parse import quote
 
 from aws_cdk import Aws, Duration, RemovalPolicy, Stack

@@ -5,8 +5,6 @@ fills in from a mapping of substitutions. ``PINGED`` lists the Lambda functions 
 weeks, which is all of them except the periodic reconciler.
 """
 
-from __future__ import annotations
-
 import itertools
 import json
 import re

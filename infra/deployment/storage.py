@@ -4,8 +4,6 @@
 ``names.store`` identifies the service in the names of its tables and evidence log.
 """
 
-from __future__ import annotations
-
 from aws_cdk import Duration, RemovalPolicy, Stack
 from aws_cdk import aws_dynamodb as dynamodb
 from aws_cdk import aws_kms as kms

@@ -3,8 +3,6 @@
 A resource is *adopted* if it already exists and is listed in ``[adopt]``, so no stack creates it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 

@@ -8,8 +8,6 @@ etcd's JSON gateway needs no library. h2, protobuf and pg8000 are much smaller t
 psycopg.
 """
 
-from __future__ import annotations
-
 import re
 import shutil
 import subprocess

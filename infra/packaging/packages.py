@@ -4,8 +4,6 @@ The same sources always give the same bytes: names are sorted, times and modes a
 compressed, because compressors differ between machines.
 """
 
-from __future__ import annotations
-
 import zipfile
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The IAM actions that the caller of each command needs, for docs/reference/permissions.md."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 

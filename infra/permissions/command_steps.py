@@ -4,8 +4,6 @@ A *step* is a user's command, such as a database migration, that runs once befor
 tasks have their own task definition family, and carry that family's name in the tag ``TAG``.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from quorumshift.domain.deployment.step_task import TAG, name_step_family

@@ -1,7 +1,5 @@
 """Builds the IAM statements for the snapshot bucket and its KMS key."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

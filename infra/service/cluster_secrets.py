@@ -4,8 +4,6 @@ The secrets are deleted with the stack. No snapshot depends on them: etcd's laun
 restored cluster the current passwords, and ZooKeeper's super user needs no ACL.
 """
 
-from __future__ import annotations
-
 from typing import cast
 
 from aws_cdk import CfnOutput, CfnResource

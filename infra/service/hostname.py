@@ -1,7 +1,5 @@
 """Creates the certificate and the DNS record for ``load_balancer.host``."""
 
-from __future__ import annotations
-
 from aws_cdk import CfnParameter
 from aws_cdk import aws_certificatemanager as acm
 from aws_cdk import aws_elasticloadbalancingv2 as elb

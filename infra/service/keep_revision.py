@@ -1,7 +1,5 @@
 """Keeps a stack update from changing the image of a service that ECS itself deploys."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """Records the stack's task definition revision. See ``quorumshift.domain.request.provenance``."""
 
-from __future__ import annotations
-
 import json
 
 from aws_cdk import aws_ecs as ecs

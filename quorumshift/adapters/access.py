@@ -1,7 +1,5 @@
 """Loads and caches the TLS settings and credentials for requests to the nodes."""
 
-from __future__ import annotations
-
 import contextlib
 import ssl
 import tempfile

@@ -4,8 +4,6 @@ The functions have no library for certificates, so this uses two private parts o
 3.13 has made the first one public.
 """
 
-from __future__ import annotations
-
 import contextlib
 import ssl
 import tempfile

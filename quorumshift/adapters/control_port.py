@@ -1,7 +1,5 @@
 """Calls a task's ports for bootstrap and recovery (docs/guides/recovery.md)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 
 from quorumshift.adapters.access import Access

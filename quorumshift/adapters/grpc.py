@@ -3,8 +3,6 @@
 Its deadlines, TLS and errors are those of :mod:`~quorumshift.adapters.connection`.
 """
 
-from __future__ import annotations
-
 import socket
 import struct
 from collections.abc import Iterator, Mapping

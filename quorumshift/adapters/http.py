@@ -6,8 +6,6 @@ It follows no redirect and uses no proxy. Its deadlines and errors are those of
 An ``address`` is a host, or a ``host:port`` that overrides the ``port`` argument.
 """
 
-from __future__ import annotations
-
 import contextlib
 import http.client
 import json

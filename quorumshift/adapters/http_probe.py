@@ -4,8 +4,6 @@ We connect to a listener by the name of its load balancer, but its certificate i
 users connect to. So the certificate is checked for that name, as strictly as any other.
 """
 
-from __future__ import annotations
-
 import base64
 import functools
 import hashlib

@@ -3,8 +3,6 @@
 A launcher from before these requests existed responds with 404, and counts as having no problem.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace

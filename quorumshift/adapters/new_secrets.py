@@ -3,8 +3,6 @@
 Of the Lambda functions, only the one that fills the secrets has ``cryptography``.
 """
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import Mapping
 from datetime import UTC, datetime, timedelta

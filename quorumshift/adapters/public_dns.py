@@ -1,7 +1,5 @@
 """Asks this machine's DNS resolver who serves a name."""
 
-from __future__ import annotations
-
 _TIMEOUT_SECONDS = 5
 
 

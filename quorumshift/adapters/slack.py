@@ -4,8 +4,6 @@ The webhook's URL is a secret, because everybody who has it can write to the cha
 in an error, a log or the environment.
 """
 
-from __future__ import annotations
-
 import re
 import ssl
 from collections.abc import Callable, Mapping

@@ -1,7 +1,5 @@
 """Turns snapshots on for nodes without volumes, or explains that nothing backs them up."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from quorumshift.config import Configuration, choices

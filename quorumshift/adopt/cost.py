@@ -1,7 +1,5 @@
 """Estimates the monthly cost of the resources that the stacks create."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from quorumshift.config import Configuration

@@ -1,7 +1,5 @@
 """Finds a team's Dockerfile, and takes the service's port from it."""
 
-from __future__ import annotations
-
 import re
 import string
 import tomllib

@@ -20,8 +20,6 @@ which ``doctor`` reports. Most ``_draft_…`` functions yield the lines of one T
 To *adopt* a resource is to use the existing one, instead of creating one in quorumshift's stacks.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator, Mapping

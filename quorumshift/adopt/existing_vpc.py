@@ -1,7 +1,5 @@
 """Drafts ``[adopt]`` for a new service in an existing VPC."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 

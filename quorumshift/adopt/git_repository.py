@@ -1,7 +1,5 @@
 """Reads what ``init`` needs from a Git repository: its files, and its name on GitHub."""
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess
@@ -65,6 +63,6 @@ def _run_git(folder: Path, *arguments: str) -> str:
     """Return the command's output, or an empty string if Git is missing or fails."""
     try:
         result = subprocess.run(["git", *arguments], cwd=folder, capture_output=True, check=True)
-    except (OSError, subprocess.CalledProcessError):
+    except OSError, subprocess.CalledProcessError:
         return ""
     return result.stdout.decode(errors="replace").strip()

@@ -5,8 +5,6 @@ GitHub's ``.gitignore`` for Python matches ``launcher.pyz``, ``* text eol=lf`` c
 of those (gitignore(5) and gitattributes(5)).
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from pathlib import Path
 

@@ -1,8 +1,6 @@
 """Connects a starter to the team's GitHub repository. It adds ``[build]`` and ``[github]``, and
 adapts the example workflow, ``.github/workflows/deploy.yml``."""
 
-from __future__ import annotations
-
 import itertools
 import json
 import os

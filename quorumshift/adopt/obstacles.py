@@ -24,8 +24,6 @@ must end up either in the draft or in that list.
 To *adopt* a service is to manage the existing one, instead of creating one in quorumshift's stacks.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from quorumshift import registry

@@ -5,8 +5,6 @@ identifies the server. In the rest, ``NAME`` stands for ``service.name``. A pres
 alternative sections for nodes with and without persistent volumes.
 """
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -5,8 +5,6 @@ environment variables and the ports. Each sign has a weight, and the server with
 wins.
 """
 
-from __future__ import annotations
-
 import functools
 import re
 import tomllib

@@ -1,7 +1,5 @@
 """Chooses a ``service.name`` that no other configuration file in the repository has."""
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 from collections.abc import Collection

@@ -1,7 +1,5 @@
 """Drafts ``[environment]`` and ``[notifications]``, which only the team can fill in."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping

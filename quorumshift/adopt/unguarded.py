@@ -1,8 +1,6 @@
 """Finds the ECS services in a region that appear to run a known clustered server, but have no
 guard."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """Builds the steps for restoring a snapshot by hand."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Mapping
 from importlib import import_module

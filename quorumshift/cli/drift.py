@@ -4,8 +4,6 @@ The template has all of it, but the permission to read the template is optional.
 functions' variables cover what controls a deployment.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Mapping
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Parses durations in command-line options, such as ``90s`` or ``1h30m``."""
 
-from __future__ import annotations
-
 import argparse
 import math
 import re

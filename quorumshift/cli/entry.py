@@ -1,7 +1,5 @@
 """The entry point of the command line."""
 
-from __future__ import annotations
-
 from quorumshift.cli.signals import exit_immediately, install_signal_handler
 
 

@@ -4,8 +4,6 @@ Staging and production often share a service name, so the wrong profile finds st
 right. The check reads the deployment stack's template, as other commands already do.
 """
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import shlex

@@ -1,7 +1,5 @@
 """Defines the exit codes, and reports a command's error as one line on standard error."""
 
-from __future__ import annotations
-
 import argparse
 import sys
 import threading

@@ -5,8 +5,6 @@ has a ``default``, which is what its absence means. No object forbids other keys
 releases may add some.
 """
 
-from __future__ import annotations
-
 import inspect
 import re
 from types import GenericAlias

@@ -7,8 +7,6 @@ gets updates as server-sent events, and resumes after a lost connection without 
 the deployment.
 """
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import json

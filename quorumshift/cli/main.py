@@ -3,8 +3,6 @@
 Only that command's modules are imported, so that ``--help`` responds quickly.
 """
 
-from __future__ import annotations
-
 import argparse
 import re
 import sys

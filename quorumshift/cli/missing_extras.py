@@ -1,7 +1,5 @@
 """Checks which optional extras are installed, and explains how to add one."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Runs one command as a step of another, in the same process, so that no child outlives a kill."""
 
-from __future__ import annotations
-
 import contextlib
 import io
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Fits a server's starter files to the team's answers and to its repository, for ``init``."""
 
-from __future__ import annotations
-
 import argparse
 import re
 from pathlib import Path

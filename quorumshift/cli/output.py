@@ -1,7 +1,5 @@
 """Prints a command's results, and detects what the terminal can display."""
 
-from __future__ import annotations
-
 import errno
 import io
 import os

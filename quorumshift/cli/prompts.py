@@ -4,8 +4,6 @@ Callers pass the installed name, which is empty if it's unknown. The configurati
 substitute, because the file may be another environment's.
 """
 
-from __future__ import annotations
-
 import sys
 
 from quorumshift.cli.service import tell

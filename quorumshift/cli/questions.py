@@ -1,7 +1,5 @@
 """Asks the questions of ``init`` that its options haven't answered."""
 
-from __future__ import annotations
-
 import re
 import sys
 from collections.abc import Callable
@@ -61,6 +59,6 @@ def _parse_key(table: type, key: str, text: str, expected: str) -> str:
         value: str = getattr(read_section(table, "t", {"t": {key: text}}, ConfigSource("")), key)
         if check:
             check(value)
-    except (InvalidConfiguration, ValueError):
+    except InvalidConfiguration, ValueError:
         raise InvalidRequest(f"{text!r} is not {expected}") from None
     return value

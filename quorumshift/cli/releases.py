@@ -1,8 +1,6 @@
 """Supplies what a command needs for the rule of which releases work together
 (``domain/releases.py``)."""
 
-from __future__ import annotations
-
 from quorumshift.adapters.aws.account import readable_errors
 from quorumshift.domain.releases import (
     UNREPORTED,

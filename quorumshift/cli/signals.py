@@ -4,8 +4,6 @@ Until a command calls ``enable_interrupts``, a signal exits the process at once.
 arrive in the middle of an import, where it would print a traceback or be swallowed.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 from types import FrameType

@@ -1,7 +1,5 @@
 """Saves a snapshot for ``install``, ``uninstall`` and ``snapshot``, through the Lambda function."""
 
-from __future__ import annotations
-
 from quorumshift.adapters.aws.account import readable_errors
 from quorumshift.adapters.aws.functions import request_snapshot
 from quorumshift.adopt.backups import explain_missing_backup

@@ -3,8 +3,6 @@
 A guard's commands act on the installed configuration, not on the file.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace

@@ -4,8 +4,6 @@ Format 4 made services private. Before it, a load balancer faced the internet by
 other service admitted its whole VPC. This module spells out those values for older configurations.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 

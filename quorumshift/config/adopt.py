@@ -5,8 +5,6 @@ Without these checks, AWS would report a missing resource in the middle of the f
 applies, checks or refuses an edit to the key.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, fields
 from typing import TYPE_CHECKING, Any

@@ -3,8 +3,6 @@
 ``source.refuse`` raises ``InvalidConfiguration``, so only the first problem is reported.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass

@@ -5,8 +5,6 @@ balancer and they create its tasks' security group. A private service admits onl
 security group*, which the stacks also create, and the clients that its configuration lists.
 """
 
-from __future__ import annotations
-
 import ipaddress
 from typing import TYPE_CHECKING
 

@@ -5,8 +5,6 @@ years. The rules are from the EventBridge Scheduler User Guide ("Schedule types"
 schedules"). Anything that it does not document is refused.
 """
 
-from __future__ import annotations
-
 import calendar
 import re
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Declares and checks the tables that say what may be deployed, how, when and by whom."""
 
-from __future__ import annotations
-
 import functools
 import re
 from collections.abc import Mapping

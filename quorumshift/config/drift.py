@@ -1,7 +1,5 @@
 """Compares a configuration file with the configuration of the deployed blue/green stacks."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import asdict, dataclass, replace
 

@@ -3,8 +3,6 @@
 These edits don't affect the running tasks, so a stack update applies them without a check.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any
 

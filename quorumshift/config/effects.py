@@ -4,8 +4,6 @@ The effect says what happens to a running service when the key is edited. An edi
 is refused if it would harm the tasks, and an edit to a *fixed* key is refused outright.
 """
 
-from __future__ import annotations
-
 import json
 import typing
 from collections.abc import Iterator, Mapping

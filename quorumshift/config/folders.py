@@ -1,7 +1,5 @@
 """Finds the folders that the paths in a configuration file start from."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from quorumshift.config.deployment import Build

@@ -4,8 +4,6 @@ The claims are in GitHub's "OpenID Connect reference". Their condition keys are 
 Guide, "Available keys for AWS OIDC federation".
 """
 
-from __future__ import annotations
-
 import re
 
 from quorumshift.config.deployment import GitHub

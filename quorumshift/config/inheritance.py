@@ -4,8 +4,6 @@ Tables are merged key by key, and any other value replaces the base file's. So d
 which selects the defaults. ``reading`` turns the merged tables into a ``Configuration``.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace

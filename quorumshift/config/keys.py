@@ -6,8 +6,6 @@ docs/reference/configuration.md. A rule for several keys is in the function ``ch
 table's module. A server kind or an engine adds its keys and rules with :class:`ConfigExtension`.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import MISSING, Field, field, fields

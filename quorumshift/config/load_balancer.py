@@ -4,8 +4,6 @@ The *trial* is the hooks' test of the green tasks through the test listener. An 
 already exists, and is listed in ``[adopt]``. ``source.refuse`` raises ``InvalidConfiguration``.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from typing import TYPE_CHECKING

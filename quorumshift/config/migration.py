@@ -5,8 +5,6 @@ Formats 1 and 2 had no ``format`` key, so a file without one may be in either of
 defaults that format 4 changed are in ``access_defaults``, because the Lambda functions need them.
 """
 
-from __future__ import annotations
-
 import functools
 import logging
 from typing import Any

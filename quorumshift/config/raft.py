@@ -5,8 +5,6 @@ of these classes. That server's ``config`` module lists them as ``exclusive``, a
 ``counts_votes`` is false for declared servers and Kafka, which are guarded by node readiness.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field, fields
 from pathlib import Path

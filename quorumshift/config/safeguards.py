@@ -4,8 +4,6 @@ Safeguards are the settings that protect a deployment, such as checks, approvals
 Comparing them reveals any that a file has but the deployed stacks lack.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Mapping

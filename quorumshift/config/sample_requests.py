@@ -1,7 +1,5 @@
 """Checks and fills in the request templates ``rehearsal.write`` and ``rehearsal.read``."""
 
-from __future__ import annotations
-
 import json
 import re
 from typing import NamedTuple

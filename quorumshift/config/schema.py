@@ -8,8 +8,6 @@ Spaces around a value are ignored, and so is the case of a choice such as ``veri
 *Verbatim* values, such as the variables and commands for the user's own program, aren't changed.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import datetime
 import functools

@@ -1,7 +1,5 @@
 """Names what ``raft.secure`` adds to a service, and rejects the keys that conflict with it."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 

@@ -4,8 +4,6 @@
 definition nor its secrets. ``source.refuse`` raises ``InvalidConfiguration``.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import re
 from collections.abc import Mapping

@@ -147,7 +147,7 @@ class Settings:
     """The ARNs of the listeners or rules that our stacks own. Only ``Keep`` has this setting."""
     snapshots: str = ""
     """The bucket for snapshots, or empty if snapshots are turned off."""
-    existing: "ExistingService | None" = None
+    existing: ExistingService | None = None
     """The roles, target groups and listeners that each deployment sets on a service that our stacks
     don't define. Only the function that starts deployments has this setting."""
     database_ca: str = ""
@@ -175,7 +175,7 @@ class Settings:
         return evidence_group(self.store)
 
     @classmethod
-    def of(cls, configuration: "Configuration", **resources: Any) -> Self:
+    def of(cls, configuration: Configuration, **resources: Any) -> Self:
         """Build the settings from a configuration, and from values for the ``RESOURCE_FIELDS``."""
         copied_values = {
             setting.name: operator.attrgetter(setting.metadata["path"])(configuration)
@@ -185,7 +185,7 @@ class Settings:
         return cls(**copied_values, **resources)
 
     @classmethod
-    def unprovisioned(cls, configuration: "Configuration") -> Self:
+    def unprovisioned(cls, configuration: Configuration) -> Self:
         """Build the settings from a configuration alone, leaving the resources' ARNs and URLs
         empty."""
         required = (setting.name for setting in fields(cls) if setting.default is MISSING)

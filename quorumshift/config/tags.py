@@ -5,8 +5,6 @@ CloudFormation copies a stack's tags to its roles, and IAM rejects two keys that
 tags.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Reads ``service.policies``, whose items are managed policy ARNs or JSON policy documents."""
 
-from __future__ import annotations
-
 import json
 import re
 from typing import Any

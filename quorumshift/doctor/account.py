@@ -14,8 +14,6 @@ stack doesn't exist yet. ``checks.require_value`` returns a result's value, or e
 ``expected.before_update`` is what the installed configuration expects.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

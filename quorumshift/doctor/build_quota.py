@@ -1,8 +1,6 @@
 """Checks that the account may run a build. Some new accounts start with a CodeBuild quota of zero
 (awslabs/landing-zone-accelerator-on-aws, issue 1013)."""
 
-from __future__ import annotations
-
 from quorumshift.adapters.aws.codebuild import RAISE_QUOTA
 from quorumshift.config.keys import ARM64, X86_64
 from quorumshift.doctor.checks import Checklist, PendingStacks, check

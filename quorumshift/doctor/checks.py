@@ -5,12 +5,10 @@ A *query* reads something from AWS, and its result is called a *fact*. A *check*
 and reports OK, FAIL or SKIP. A warning is a SKIP whose text starts with ``WARNING``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from enum import StrEnum
-from typing import TYPE_CHECKING, Generic, TypeVar
+from typing import TYPE_CHECKING
 
 from quorumshift.domain.deleted_resources import RECREATE
 
@@ -18,7 +16,6 @@ if TYPE_CHECKING:
     from quorumshift.doctor.expected import Expected
     from quorumshift.doctor.queries import Facts
 
-T = TypeVar("T")
 FixSnippet = tuple[tuple[str, ...], tuple[str, ...]]
 """A fix that the operator can paste, as (shell commands, lines of Terraform)."""
 Resource = tuple[str, str]
@@ -100,7 +97,7 @@ class Unknown(Exception):
 
 
 @dataclass(frozen=True, slots=True)
-class QueryResult(Generic[T]):
+class QueryResult[T]:
     """The result of one query.
 
     ``value``: what was read, or ``None`` if the resource doesn't exist or the query failed.
@@ -221,7 +218,7 @@ class Checklist:
         else:
             self.require(passed, name, finding, fix)
 
-    def require_value(
+    def require_value[T](
         self,
         fact: QueryResult[T],
         name: str,

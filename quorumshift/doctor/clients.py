@@ -1,7 +1,5 @@
 """Checks that only named clients can connect to the service."""
 
-from __future__ import annotations
-
 from quorumshift.config.clients import (
     is_private,
     list_clients,

@@ -1,7 +1,5 @@
 """Checks that nobody has deleted the stacks' resources or the tasks' log groups."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Mapping
 

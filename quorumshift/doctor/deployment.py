@@ -14,8 +14,6 @@ stack doesn't exist yet. ``checks.require_value`` returns a result's value, or e
 that ``install`` is replacing another release of quorumshift, which may have different resources.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any

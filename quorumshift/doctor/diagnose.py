@@ -4,12 +4,10 @@ Queries and checks are found by scanning the shared modules in ``SUBJECTS``, and
 configured engine and server kind.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from types import ModuleType
-from typing import Any, TypeVar
+from typing import Any
 
 from quorumshift import registry
 from quorumshift.adapters.aws.account import Account
@@ -48,8 +46,6 @@ from quorumshift.doctor.checks import (
 from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.queries import Aws, Facts, Query, read_identity
 from quorumshift.domain.releases import VERSION
-
-T = TypeVar("T")
 
 SUBJECTS = (
     *(account, keys, vpc, network, clients, service, deployment, roles, role_quota, images),
@@ -213,7 +209,7 @@ def _list_engine_modules(name: str) -> tuple[ModuleType, ...]:
     return engine_doctor, *engine_doctor.NEEDS.subjects
 
 
-def _find_instances(kind: type[T], modules: Iterable[ModuleType | None]) -> list[T]:
+def _find_instances[T](kind: type[T], modules: Iterable[ModuleType | None]) -> list[T]:
     """List the modules' top-level objects of type ``kind``, in source order and without
     duplicates."""
     members = (member for module in modules if module for member in vars(module).values())

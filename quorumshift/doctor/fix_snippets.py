@@ -1,7 +1,5 @@
 """Builds fixes that the operator can paste, each as (AWS CLI commands, lines of Terraform)."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

@@ -1,7 +1,5 @@
 """Checks that the tasks of a service that the stacks created have formed a cluster."""
 
-from __future__ import annotations
-
 from quorumshift.adapters.aws.formation import Unformed, find_unformed
 from quorumshift.doctor.checks import Checklist, PendingStacks, check
 from quorumshift.doctor.expected import Expected

@@ -1,8 +1,6 @@
 """Finds the Route 53 hosted zone in which the stacks validate the certificate and create the DNS
 record for ``load_balancer.host``, and checks that they can."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any

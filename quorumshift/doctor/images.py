@@ -18,8 +18,6 @@ stack doesn't exist yet. ``checks.require_value`` returns a result's value, or e
 setting.
 """
 
-from __future__ import annotations
-
 import contextlib
 from dataclasses import dataclass
 from pathlib import Path

@@ -4,8 +4,6 @@ CloudFormation compares templates, not resources, so a stack update doesn't noti
 ``doctor`` and ``install`` both report what this module finds, with the same advice.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 import shlex

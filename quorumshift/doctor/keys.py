@@ -6,8 +6,6 @@ it's ``unknown``. ``look_up(read, *codes)`` builds a result, treating those AWS 
 absent. ``pending.deployment`` is non-empty until the functions' stack exists.
 """
 
-from __future__ import annotations
-
 import fnmatch
 import json
 from collections.abc import Mapping

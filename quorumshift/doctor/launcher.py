@@ -1,7 +1,5 @@
 """Checks that the image's launcher is recent enough."""
 
-from __future__ import annotations
-
 from quorumshift.doctor.checks import Checklist, PendingStacks, because, check
 from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.queries import Aws, Facts, query

@@ -4,8 +4,6 @@ A node passes such a check before it has its data. For example, an empty Redis r
 ping. A custom script can't be inspected, so it doesn't count as a liveness check.
 """
 
-from __future__ import annotations
-
 import re
 
 LIVENESS_ONLY_WARNING = "only checks that the process is running, so a node with no data would pass"

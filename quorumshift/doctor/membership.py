@@ -4,8 +4,6 @@ If one ECS service runs all nodes, the guard assumes managed membership, which w
 such a cluster.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 

@@ -11,8 +11,6 @@ stack doesn't exist yet. ``checks.require_value`` returns a result's value, or e
 Here, the *canary* is a scheduled redeployment of the current revision, not the first new node.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from quorumshift.adapters.aws.sns import count_subscriptions

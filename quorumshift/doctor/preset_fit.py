@@ -7,8 +7,6 @@ The *ready* and *spare* containers are sidecars. Their health checks report whet
 caught up, and whether the cluster can do without it.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import NamedTuple, Protocol

@@ -21,8 +21,6 @@ setting.
 set for a declared server. A *snapshot* is a backup of the cluster's data.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
 from datetime import UTC, datetime, timedelta

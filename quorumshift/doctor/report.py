@@ -4,8 +4,6 @@ A check's ``seen`` holds what it found, or why it was skipped. A warning is a SK
 with ``WARNING``. A *routine* skip had nothing to check, or nothing yet.
 """
 
-from __future__ import annotations
-
 import itertools
 from collections import Counter
 from collections.abc import Sequence

@@ -5,8 +5,6 @@ back.
 with the templates, and gives a reason for each type that is left out.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from enum import Enum, auto

@@ -5,8 +5,6 @@ A risk shouldn't prevent installation: fixing it often takes a deployment, which
 the guard.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Sequence
 
 from quorumshift.doctor.checks import Check, CheckState, Group

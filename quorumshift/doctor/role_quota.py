@@ -1,7 +1,5 @@
 """Checks, before a first installation, that the account has room for the stacks' IAM roles."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from quorumshift.config.configuration import Configuration

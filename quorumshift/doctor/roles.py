@@ -15,8 +15,6 @@ stack doesn't exist yet. ``checks.require_value`` returns a result's value, or e
 role or service existed before the stacks.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import urllib.parse

@@ -16,8 +16,6 @@ stack doesn't exist yet. ``checks.require_value`` returns a result's value, or e
 (a SKIP if the result is unknown or there is a reason to skip) and returns ``None``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any

@@ -6,8 +6,6 @@ Each sidecar answers one *question* about its node: ``ready`` (has the node caug
 question.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field

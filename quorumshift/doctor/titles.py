@@ -4,8 +4,6 @@ Names are stable identifiers, which JSON output uses. Text output shows the titl
 ``--skip-check`` accepts either.
 """
 
-from __future__ import annotations
-
 TITLES = {
     "all of it": "all checks",
     "who am I": "AWS identity",

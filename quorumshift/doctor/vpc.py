@@ -8,8 +8,6 @@ view of ``aws`` for each ECS service. A query's resource counts as missing if th
 ``None``, or if AWS returns an error code in ``absent``.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Iterable, Mapping

@@ -1,7 +1,5 @@
 """Reports the cluster's warnings, which ``status`` shows too."""
 
-from __future__ import annotations
-
 from quorumshift.doctor.checks import Checklist, PendingStacks, check
 from quorumshift.doctor.expected import Expected
 from quorumshift.doctor.queries import Facts

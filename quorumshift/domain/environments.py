@@ -1,7 +1,5 @@
 """Decides which environments are protected, and when a file is for the wrong one."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 

@@ -5,13 +5,11 @@ raises: an unknown key is ignored, and a missing or malformed one gets its defau
 cannot work without a section (a top-level key) uses ``read_section``, which does raise.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
-from typing import TYPE_CHECKING, Any, Self, TypeVar
+from typing import TYPE_CHECKING, Any, Self
 
 from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.deployment.budgets import MAX_FAILED_POLLS
@@ -20,8 +18,6 @@ from quorumshift.domain.serialization import from_json, from_partial_json, get_m
 
 if TYPE_CHECKING:
     from quorumshift.domain.request.request import Request
-
-T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -281,12 +277,12 @@ class _State:
         """Parse a state's input, using defaults for missing or malformed keys. Never raises."""
         return replace(from_partial_json(cls, data), data=data)
 
-    def read_section(self, kind: type[T], key: str) -> T:
+    def read_section[T](self, kind: type[T], key: str) -> T:
         """Parse the value at ``key`` strictly. Raises ``ValueError`` if it's missing or
         malformed."""
         return from_json(kind, self.data.get(key))
 
-    def read_optional_section(self, kind: type[T], key: str) -> T | None:
+    def read_optional_section[T](self, kind: type[T], key: str) -> T | None:
         """Like :meth:`read_section`, but return ``None`` if no state has written the section
         yet."""
         return self.read_section(kind, key) if self.data.get(key) else None

@@ -1,7 +1,5 @@
 """Distinguishes a known cluster from a different or wiped cluster that responds in its place."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from quorumshift.domain.cluster.observation import MemberStatus, quorum

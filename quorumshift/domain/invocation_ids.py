@@ -1,7 +1,5 @@
 """Finds the execution and the deployment that a Lambda event belongs to."""
 
-from __future__ import annotations
-
 from quorumshift.domain.arns import arn_suffix
 
 _PATHS = {

@@ -1,7 +1,5 @@
 """The summary of a state machine's latest execution, as a reconciler needs it."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 

@@ -1,7 +1,5 @@
 """Shortens a log to fit in an error message."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 

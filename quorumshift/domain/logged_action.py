@@ -1,7 +1,5 @@
 """One line of a guard's action log."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 

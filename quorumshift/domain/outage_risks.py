@@ -3,8 +3,6 @@
 ``doctor`` reports them, and a stack update refuses to introduce them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from enum import StrEnum
 

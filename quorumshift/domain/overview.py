@@ -1,7 +1,5 @@
 """What ``quorumshift list`` finds in a region."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 OBSERVING = "observing"

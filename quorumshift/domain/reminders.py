@@ -3,8 +3,6 @@
 The first three reminders follow 1, 5 and 21 hours after the original alert, and the rest daily.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 

@@ -4,8 +4,6 @@ A node that needs replacing is *due*. The values are stored and printed, and doc
 explains each under the same name.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import StrEnum
 

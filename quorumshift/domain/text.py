@@ -10,8 +10,6 @@ These are shown as escape sequences, so that the reader can see what was there. 
 output, so stored text stays unchanged.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

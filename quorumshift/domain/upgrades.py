@@ -5,8 +5,6 @@ once it has started, because the engine already watches its alarms, so the pipel
 upgrade unless the request marks it.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """The interface through which CLI commands read a guard. ``commands.py`` implements it."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Protocol

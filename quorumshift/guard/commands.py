@@ -5,8 +5,6 @@ in progress. Its ``targets`` are the ECS deployments that it follows, and ``conv
 an irreversible upgrade has opened a node's data.
 """
 
-from __future__ import annotations
-
 import contextlib
 import sys
 from collections.abc import Collection

@@ -5,8 +5,6 @@
 ended meanwhile. A *restart* request redeploys one service unchanged, to replace its node.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from datetime import datetime

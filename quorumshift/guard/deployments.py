@@ -9,8 +9,6 @@ A *record* is the stored data of one deployment. A rollback's ID is its deployme
 down.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace

@@ -5,8 +5,6 @@ to its ``otherwise`` action if ECS doesn't comply. A ``Deploy`` falls back to ``
 service has too many unfinished deployments.
 """
 
-from __future__ import annotations
-
 import json
 import secrets
 from dataclasses import dataclass, replace

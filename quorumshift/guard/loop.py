@@ -10,8 +10,6 @@ at once, so they only lock tasks and remove dead voters. All other steps need an
 unique name excludes concurrent ones.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Sequence
 from dataclasses import replace

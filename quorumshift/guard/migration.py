@@ -11,8 +11,6 @@ up to 0.3.0       No table. Each change of a record is a line in the evidence lo
 The guard still logs every record, so importing the log also rebuilds a deleted ``state`` item.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace

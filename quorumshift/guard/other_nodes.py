@@ -4,8 +4,6 @@ Both the preview of ``deploy`` and the ``RegisterTaskDefinition`` state use this
 ``without_pins`` puts back the image tags that a rollback has replaced with digests.
 """
 
-from __future__ import annotations
-
 import copy
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Any

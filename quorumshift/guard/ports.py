@@ -1,7 +1,5 @@
 """What the observer and the executor need besides the guard's own adapters."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Protocol
 
 if TYPE_CHECKING:

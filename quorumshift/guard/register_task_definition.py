@@ -8,8 +8,6 @@ fingerprints of the service settings to roll back to (``setups``).
 registers a copy if the original was deregistered, or if an image tag may have moved.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any
 

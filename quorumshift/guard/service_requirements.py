@@ -8,8 +8,6 @@ start.
 exception is a *pooled* cluster: a declared server or Kafka with several nodes in one service.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from typing import TYPE_CHECKING, Any
 

@@ -5,8 +5,6 @@ its *cache* is the execution's copy of the deployment record. A deployment is *w
 service if ECS has cancelled it there and kept the old tasks.
 """
 
-from __future__ import annotations
-
 import contextlib
 from dataclasses import dataclass, replace
 from typing import Any

@@ -5,8 +5,6 @@ resource of a guard named ``etcd-staging``. ``tests/install/test_policies.py`` c
 the templates.
 """
 
-from __future__ import annotations
-
 from quorumshift.config import Configuration
 from quorumshift.config.settings import bootstrap_table, evidence_group, guard_table
 from quorumshift.function_specs import build_configured_specs

@@ -1,8 +1,6 @@
 """The bucket with the stacks' templates and packages. It belongs to no stack, because a stack needs
 it before it exists."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 
 from botocore.exceptions import ClientError

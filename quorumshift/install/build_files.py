@@ -1,7 +1,5 @@
 """Selects and packs the local files from which ``install`` builds a service's first image."""
 
-from __future__ import annotations
-
 import glob
 import io
 import os

@@ -1,7 +1,5 @@
 """Describes the changes that ``install`` and ``uninstall`` make, for JSON and text output."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Tells the owner of a new service with ``raft.secure`` how to connect to it."""
 
-from __future__ import annotations
-
 import shlex
 
 from quorumshift.adapters.aws.account import Account

@@ -3,8 +3,6 @@
 A stack *works* (``summary.works``) if its creation has ever succeeded.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Predicts what an update would do to the blue/green stacks, without changing them."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Sequence

@@ -4,8 +4,6 @@ The deployment stack is deleted first, and only it knows the snapshot bucket's n
 object in the package bucket, which is deleted last, has the snapshot's location in its key.
 """
 
-from __future__ import annotations
-
 import contextlib
 from typing import Any
 

@@ -3,8 +3,6 @@
 CloudFormation waits for those tasks for up to three hours, and its events never say what is wrong.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass

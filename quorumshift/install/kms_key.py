@@ -6,8 +6,6 @@ AWS KMS"). But CreateKey checks at once that its caller could change the key's p
 CloudFormation then turns on rotation, or deletes the key if the stack fails.
 """
 
-from __future__ import annotations
-
 import copy
 from dataclasses import replace
 

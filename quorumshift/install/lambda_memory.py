@@ -1,7 +1,5 @@
 """Warns when a stack update gives the snapshot functions less memory, and therefore less CPU."""
 
-from __future__ import annotations
-
 from quorumshift.adapters.aws.installed_services import InstalledService
 from quorumshift.config import Configuration
 from quorumshift.domain.snapshots.memory import DEFAULT_MEGABYTES, KEY

@@ -1,7 +1,5 @@
 """Looks up the resource names that an IAM policy needs but the configuration doesn't contain."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any

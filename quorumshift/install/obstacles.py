@@ -1,7 +1,5 @@
 """Finds the naming and ownership conflicts that prevent installing or updating a guard."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import Any
 
@@ -58,7 +56,7 @@ def explain_dashboard_conflict(cloudwatch: Any, names: Names, region: str) -> st
     name = names.dashboard(region)
     try:
         cloudwatch.get_dashboard(DashboardName=name)
-    except (ClientError, Transient):
+    except ClientError, Transient:
         return ""
     fix = "Choose another service.name" if names.by_region else "Set names.by_region = true"
     return (

@@ -1,7 +1,5 @@
 """Checks the permissions to create a stack in advance, since a late failure is slow to clean up."""
 
-from __future__ import annotations
-
 import contextlib
 from typing import Any
 

@@ -3,8 +3,6 @@
 docs/reference/permissions.md lists everything that they allow beyond that guard's resources.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import Any, NamedTuple
 

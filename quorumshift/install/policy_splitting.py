@@ -1,7 +1,5 @@
 """Splits an IAM policy into parts that fit the size limit for managed policies."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

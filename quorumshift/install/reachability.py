@@ -1,7 +1,5 @@
 """Finds out whether an update has cut the guard off from nodes that it reached before."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable, Collection
 

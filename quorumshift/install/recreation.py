@@ -8,8 +8,6 @@ the other resources alone. Reverting all drift instead would reset the listeners
 The first update's template also stores the complete one, so that a rerun can finish the work.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Collection, Iterator, Sequence

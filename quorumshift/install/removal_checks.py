@@ -1,7 +1,5 @@
 """Finds what protects the blue/green stacks from deletion, or still depends on them."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Collection, Iterator

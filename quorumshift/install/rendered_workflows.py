@@ -5,8 +5,6 @@ Functions SDK, which is slow to import and which only contributors install. So `
 records a checksum of each file that it read or wrote, and synthesis only compares the checksums.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from quorumshift.domain.errors import InvalidConfiguration

@@ -4,8 +4,6 @@ The *pipeline* is the deployment stack. ``parse_deployment_template`` reads it a
 stack, and returns ``None`` for the other stacks.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass, replace
 from typing import Any

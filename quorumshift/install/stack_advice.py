@@ -1,7 +1,5 @@
 """Explains how to get past the CloudFormation failures that need a command of the AWS CLI."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Sequence
 
 from quorumshift.domain.text import and_list

@@ -6,8 +6,6 @@ own checks prevent this only if the template changes too, so ``install`` leaves 
 unless the configuration changes them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from quorumshift.adapters.aws.installed_services import parse_deployment_template

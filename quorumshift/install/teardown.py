@@ -1,7 +1,5 @@
 """Deletes a service's stacks without paging anyone or leaving a lock behind."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Iterator, Mapping
 from typing import Any

@@ -1,7 +1,5 @@
 """Stores the secrets of further etcd users, and rotates logins, for ``quorumshift user``."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping
@@ -93,7 +91,7 @@ class UserSecrets:
             if aws_error_code(error) == "ResourceNotFoundException":
                 return None
             raise
-        except (ValueError, TypeError, KeyError):
+        except ValueError, TypeError, KeyError:
             raise InvalidRequest(
                 f"{name} is not a JSON object. Restore its previous version"
             ) from None

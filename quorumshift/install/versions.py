@@ -1,7 +1,5 @@
 """Compares the quorumshift version of the stacks with the CLI's."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from quorumshift.domain.releases import VERSION

@@ -1,7 +1,5 @@
 """The format of the checksum file that ``make golden`` writes and synthesis reads."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Mapping
 from pathlib import Path

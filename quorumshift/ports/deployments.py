@@ -1,7 +1,5 @@
 """Interfaces to the deployment engine, and to the ``deploy`` and ``handover`` state machines."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Protocol

@@ -1,7 +1,5 @@
 """The ports to a Raft cluster: membership changes, bootstrap, recovery and snapshots."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Protocol
 

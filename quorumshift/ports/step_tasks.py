@@ -1,7 +1,5 @@
 """The interface for running pre-deploy commands as one-off ECS tasks."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Protocol
 

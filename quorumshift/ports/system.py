@@ -1,15 +1,11 @@
 """The clock, stored values, and notifications to the operator."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
-from typing import TYPE_CHECKING, NamedTuple, Protocol, TypeVar
+from typing import TYPE_CHECKING, NamedTuple, Protocol
 
 if TYPE_CHECKING:
     from quorumshift.domain.messages.notice import Notification
     from quorumshift.ports.deployments import Evidence
-
-T = TypeVar("T")
 
 
 class Notifier(Protocol):
@@ -38,7 +34,7 @@ class SentMessages(Protocol):
         several concurrent callers gets ``True``."""
 
 
-class Journal(Protocol[T]):
+class Journal[T](Protocol):
     """Stores values in the order in which they are written."""
 
     def write(self, value: T) -> None:
@@ -62,7 +58,7 @@ class Storage(Protocol):
     def sent(self) -> SentMessages:
         """The notifications that must not be repeated."""
 
-    def journal(self, kind: type[T], name: str, *, most: int) -> Journal[T]:
+    def journal[T](self, kind: type[T], name: str, *, most: int) -> Journal[T]:
         """Open the named journal of ``kind`` values. It may keep only the newest ``most`` of
         them."""
 

@@ -1,7 +1,5 @@
 """The service's tasks, and the revisions and images that they can run."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Protocol

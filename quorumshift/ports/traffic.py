@@ -1,7 +1,5 @@
 """Interfaces for reading traffic routes, probing the service, and running the team's checks."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Protocol

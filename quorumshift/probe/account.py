@@ -12,8 +12,6 @@ which the old tasks are kept for a rollback (not the guard's bake). ``ROLLBACK_S
 traffic shift during a rollback, and ``ROLLBACK_TEST_SHIFT`` only that of the test traffic.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from itertools import pairwise
 

@@ -4,8 +4,6 @@ The disasters are played on the spare node: it's restored from the cluster's sna
 that it has no quorum, and restarted alone. The cluster itself only gets a few writes.
 """
 
-from __future__ import annotations
-
 import secrets
 import tempfile
 from collections.abc import Callable, Iterator, Sequence

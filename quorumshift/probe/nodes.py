@@ -3,8 +3,6 @@
 The optional *spare* node isn't a member yet. The check uses it to test membership changes.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections import Counter
 from collections.abc import Sequence

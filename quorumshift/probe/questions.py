@@ -5,8 +5,6 @@ Each question has the same name as the setting that controls that behaviour in t
 account (``rehearse --uncertain NAME=VALUE``).
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from quorumshift.domain.serialization import INLINE

@@ -1,7 +1,5 @@
 """Renders the probes and their results as text for the operator."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from quorumshift.probe.questions import Finding, LeftoverResource, Question

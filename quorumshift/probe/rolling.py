@@ -8,8 +8,6 @@ condition is true. On timeout, the former raises and the latter returns the last
 are those that predate the latest deployment.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Set
 
 from quorumshift.domain.errors import ObservationFailed

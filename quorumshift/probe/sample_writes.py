@@ -1,7 +1,5 @@
 """Writes to a team's own server, and reads back, with the requests in ``[rehearsal]``."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass
 

@@ -1,8 +1,6 @@
 """Describes snapshots for ``status``, ``snapshot`` and ``recover``. Lists of snapshots are sorted
 newest first."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from itertools import takewhile

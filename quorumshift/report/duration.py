@@ -1,7 +1,5 @@
 """Estimates how long a guarded deployment takes, for ``plan`` and ``install``."""
 
-from __future__ import annotations
-
 import math
 from dataclasses import dataclass
 from typing import TYPE_CHECKING

@@ -8,8 +8,6 @@ present and one for each step. A *gate* is a rule that blocks all nodes, such as
 ``managed`` means managed membership, and ``declared`` a declared server.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import replace
 

@@ -5,8 +5,6 @@ within one report. Rolling deployments name a node after its service or task ins
 name* never passes to another node between two commands.
 """
 
-from __future__ import annotations
-
 import re
 import sys
 from collections.abc import Collection, Mapping, Sequence

@@ -7,8 +7,6 @@ don't exist yet, and ``busy`` is a running deployment that the plan doesn't cove
 ``bake_minutes`` is how long ECS keeps blue running after the handover, and isn't the guard's bake.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from itertools import pairwise
 

@@ -1,7 +1,5 @@
 """Fits a table into a given width without truncating any cell."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from quorumshift.domain.text import one_line

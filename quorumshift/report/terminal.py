@@ -1,7 +1,5 @@
 """Redraws pictures in place on a terminal, and draws the traffic bar."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ Names, IDs and commands are never split. If one is too long for a line, the term
 can still be copied in one piece. *Escaping* makes control characters harmless.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import sys

@@ -9,8 +9,6 @@ The *good version* and *bad version* are versions of the test program: one works
 exits on startup.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Sequence
 from itertools import groupby
 

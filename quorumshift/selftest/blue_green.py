@@ -1,7 +1,5 @@
 """Runs a blue/green engine's probes as the steps of a self-test."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from itertools import chain

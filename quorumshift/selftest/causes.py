@@ -1,7 +1,5 @@
 """Recognizes the common reasons for a failed self-test in its error and diagnostics."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """Saves the logs and events that explain a failed self-test, before cleanup deletes them."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Iterable, Iterator
@@ -175,7 +173,7 @@ def _simplify_log_line(line: str) -> str:
         if "action" in record:
             return _describe_action(from_json(LoggedAction, record))
         return _join_distinct(record.get("location"), record["message"])
-    except (AttributeError, KeyError, ValueError):
+    except AttributeError, KeyError, ValueError:
         return line
 
 

@@ -4,8 +4,6 @@ it.
 A ``Version`` is a version of the test program. ``BAD`` exits on startup, and the others all work.
 """
 
-from __future__ import annotations
-
 import re
 import tempfile
 from collections.abc import Callable, Iterator

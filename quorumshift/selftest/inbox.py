@@ -1,7 +1,5 @@
 """Receives the guard's notifications through an SQS queue that subscribes to its SNS topic."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import re

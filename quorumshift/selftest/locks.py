@@ -4,8 +4,6 @@ They use a 0/100 service with one task. Every revision runs the same working pro
 ``Version.FIRST``. A ``refusal`` says why an ECS operation failed, and is empty on success.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Names the resources of one self-test."""
 
-from __future__ import annotations
-
 import re
 import secrets
 from dataclasses import dataclass

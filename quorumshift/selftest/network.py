@@ -1,7 +1,5 @@
 """Chooses the subnets for the self-test's tasks, without changing anything in the account."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any

@@ -1,7 +1,5 @@
 """Changes the self-test's services and tasks, using the same ECS calls as any deployment tool."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple
 

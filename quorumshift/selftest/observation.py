@@ -1,7 +1,5 @@
 """A snapshot of the self-test's ECS services and tasks. Times come from ECS, in epoch seconds."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum

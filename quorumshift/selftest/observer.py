@@ -1,7 +1,5 @@
 """Polls ECS for the self-test's services and tasks, and reports when a task starts or stops."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from email.utils import parsedate_to_datetime
 from typing import Any

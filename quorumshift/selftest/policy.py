@@ -4,8 +4,6 @@
 returns one ARN for each value, which it substitutes for ``{}`` in the pattern.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Defines what a self-test node runs: a shell that sleeps, and opens no port."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any
 

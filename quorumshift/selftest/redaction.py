@@ -1,7 +1,5 @@
 """Redacts details that identify an account or a person, which AWS's errors often contain."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 

@@ -1,14 +1,12 @@
 """Finds and deletes a self-test's resources. Only their names are needed, so ``--clean`` can also
 delete what an earlier run left behind."""
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Callable
 from dataclasses import replace
 from enum import Enum, auto
 from functools import partial
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from quorumshift import registry
 from quorumshift.adapters.aws.account import Account
@@ -33,7 +31,6 @@ from quorumshift.probe.sandbox.infrastructure import (
 from quorumshift.selftest.names import PATTERN, TAG, RunNames
 from quorumshift.selftest.observer import describe_tasks
 
-T = TypeVar("T")
 _MAX_CLUSTERS_PER_DESCRIBE = 100
 
 
@@ -106,7 +103,7 @@ class Remover:
         resources."""
         return self._layers[Layer.SERVICES]
 
-    def create(self, resource: Resource, create: Callable[[], T]) -> T:
+    def create[T](self, resource: Resource, create: Callable[[], T]) -> T:
         """Register a resource for cleanup, then call ``create`` and return its result."""
         removals = self._layers[resource.layer]
         return removals.create_and_track(

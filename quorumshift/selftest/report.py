@@ -4,8 +4,6 @@
 step's consequences and advice.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from quorumshift.domain.text import and_list, escape_markdown, format_count, one_line

@@ -1,7 +1,5 @@
 """The result of a self-test, as ``--output json`` prints it."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import StrEnum
 

@@ -1,7 +1,5 @@
 """Runs one self-test, and cleans up its temporary resources (the *sandbox*) however it ends."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from urllib.parse import urlsplit

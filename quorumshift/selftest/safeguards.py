@@ -1,7 +1,5 @@
 """Grades the probes of a blue/green engine. This module does no I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 

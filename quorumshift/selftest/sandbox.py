@@ -1,7 +1,5 @@
 """Creates a self-test's temporary resources, registering each for cleanup before it's created."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from datetime import UTC, datetime

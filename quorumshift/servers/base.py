@@ -4,8 +4,6 @@ Every Lambda function imports this module and each kind's ``__init__``. To keep 
 a method imports its dependencies only when it's called.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 from importlib import import_module

@@ -6,8 +6,6 @@ After a lost reply the change may have been made, so the cluster is observed bef
 member list isn't confirmed.
 """
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass

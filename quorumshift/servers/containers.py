@@ -1,7 +1,5 @@
 """Reads a server's settings from its container definition."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from string import Template

@@ -1,7 +1,5 @@
 """Interprets the request templates and JSON pointers in ``[raft.http]`` and ``[raft.declared]``."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping

@@ -3,21 +3,16 @@
 ``domain/recovery/overwrite.py`` defines the *holder* and the *fence*.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
-from typing import TypeVar
 
 from quorumshift.domain.cluster.unfinished_restore import UnfinishedRestore
 from quorumshift.servers.statuses import NodeStatus
 
-_Status = TypeVar("_Status", bound=NodeStatus)
 
-
-def split_off_replaced_members(
-    statuses: Sequence[_Status],
-) -> tuple[list[_Status], UnfinishedRestore | None]:
+def split_off_replaced_members[Status: NodeStatus](
+    statuses: Sequence[Status],
+) -> tuple[list[Status], UnfinishedRestore | None]:
     """Leave out each holder whose restored cluster responds, along with the rest of its cluster.
 
     Returns the remaining statuses, and the latest of those holders' restores. A stopped task can

@@ -3,8 +3,6 @@
 Such a module defines ``steps(target)``, which lists how an operator restores ``SNAPSHOT_FILE``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 

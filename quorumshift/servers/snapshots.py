@@ -1,7 +1,5 @@
 """Shared code for downloading a snapshot over HTTP."""
 
-from __future__ import annotations
-
 import contextlib
 import zlib
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Combines what the nodes report into one view of their cluster."""
 
-from __future__ import annotations
-
 import ipaddress
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence

@@ -5,8 +5,6 @@ time it starts a task. Only access that the edit removes counts, so permissions 
 granted in some other way never block an update.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 

@@ -1,7 +1,5 @@
 """Reads the running service from ECS, the load balancer and the deployed ``Observe`` function."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Mapping

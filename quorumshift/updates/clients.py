@@ -1,7 +1,5 @@
 """Checks that an edit doesn't disconnect the service's clients by accident."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 

@@ -5,8 +5,6 @@ after the ``Observe`` function has been updated, and a failure makes CloudFormat
 old settings. These settings don't affect the tasks, whose locks outlast the interruption.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from quorumshift.config.effects import list_effects

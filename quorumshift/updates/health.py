@@ -4,8 +4,6 @@ ECS replaces a task that fails its health check, even if the task is locked. The
 with the target groups themselves, because somebody may have changed them outside CloudFormation.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from quorumshift.domain.text import and_list

@@ -1,7 +1,5 @@
 """Inspects the running tasks for a stack update. This runs in the deployed ``Observe`` function."""
 
-from __future__ import annotations
-
 import re
 from concurrent.futures import ThreadPoolExecutor
 

@@ -1,7 +1,5 @@
 """An edit of the configuration, and what the checks can learn about the running service."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Protocol

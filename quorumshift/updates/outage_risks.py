@@ -3,8 +3,6 @@
 Only a new risk is refused, so a service that already has one can still update its stacks.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Decides how to respond to the custom resources in ``infra/update_check.py``."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from typing import Any

@@ -4,8 +4,6 @@ A resource is *adopted* if it's the team's own, listed under ``[adopt]``, and th
 create it.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 

@@ -3,8 +3,6 @@
 The arguments are the custom resource's old and new properties, from ``infra/update_check.py``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from quorumshift.domain.environments import STATED_NAME_OUTPUT

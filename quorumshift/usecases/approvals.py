@@ -1,7 +1,5 @@
 """Pauses a deployment for an approval, and delivers the operator's decision."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 

@@ -5,8 +5,6 @@ when it loses its spare voter. A degraded one continues, so without this repair 
 second crash would cost the quorum.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from quorumshift.domain.cluster.policy import Capabilities, Policy

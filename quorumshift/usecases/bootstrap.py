@@ -5,8 +5,6 @@ The *record* is a stored, versioned item that lists the tasks chosen to start th
 Its *version* counts the writes. A write is silently ignored unless it has the next version.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 

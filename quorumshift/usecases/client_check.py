@@ -3,8 +3,6 @@
 Until then, the new tasks only forward their requests, so the hooks can't have seen that.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour

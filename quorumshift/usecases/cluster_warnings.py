@@ -1,7 +1,5 @@
 """Collects the cluster's warnings for ``status`` and the periodic reconciler, in both modes."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import cast
@@ -49,7 +47,7 @@ class ClusterWarnings:
             if self.tasks and not cluster.restore:
                 problem = self.tasks.find_access_problem(addresses, requires_reply=False)
                 yield from warn_of_task_access(problem)
-        except (MissingResource, Transient):  # the observation reports an unreadable secret
+        except MissingResource, Transient:  # the observation reports an unreadable secret
             return
 
 

@@ -1,7 +1,5 @@
 """Starts and polls the pre-deploy steps that run a command as a one-off ECS task."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 from quorumshift.config.checks import OwnCheck

@@ -1,7 +1,5 @@
 """Runs the user's custom ``[[checks]]``: HTTP paths, Lambda functions and metrics."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any

@@ -3,8 +3,6 @@
 ``domain/deployment/empty_start.py`` has the rules.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 from functools import partial

@@ -5,8 +5,6 @@ stopped while its deployment runs, or may run. Only the deployment is stopped th
 execution notices.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from enum import StrEnum

@@ -5,8 +5,6 @@ fail. The hooks check that the old tasks still have no data instead. ``AfterInst
 cluster, so it runs its ordinary checks.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from quorumshift.domain.deployment.progress import HookResult

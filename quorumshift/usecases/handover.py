@@ -6,8 +6,6 @@ another one has started. An ``ADMIT`` step adds a member, ``END`` stops the task
 can't transfer its leadership, and ``DONE`` undoes a ``DRAIN``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from typing import cast

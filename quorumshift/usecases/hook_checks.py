@@ -4,8 +4,6 @@ The test listener speaks HTTPS too. The hook connects to the load balancer and v
 certificate for the users' host name, so it finds an expired certificate before they do.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace

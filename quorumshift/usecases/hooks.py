@@ -1,7 +1,5 @@
 """Returns a result for every hook invocation, whatever happens, and logs its evidence."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
@@ -44,7 +42,7 @@ class HookInvocation:
         """Parse CodeDeploy's hook event. Raises ``ValueError`` for any other event."""
         try:
             return cls(str(event["DeploymentId"]), str(event["LifecycleEventHookExecutionId"]))
-        except (KeyError, TypeError):
+        except KeyError, TypeError:
             raise ValueError(
                 "invalid CodeDeploy hook event: DeploymentId or LifecycleEventHookExecutionId is "
                 "missing"

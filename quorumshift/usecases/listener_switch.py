@@ -6,8 +6,6 @@ CloudWatch is proof (Elastic Load Balancing, "CloudWatch metrics for your Applic
 Balancer").
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from quorumshift.domain.deployment.analysis import Metric

@@ -4,8 +4,6 @@ A node is *due* if it needs replacing, for example because AWS is going to stop 
 wrong Availability Zone. The names of the executions that replace such nodes start with ``DUE``.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 from collections.abc import Callable, Mapping

@@ -1,7 +1,5 @@
 """Preempts a running deployment for ``MakeRoom``, if the request asks for that."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from enum import StrEnum

@@ -4,8 +4,6 @@ Between deployments, the votes follow the primary task set. If CodeDeploy had al
 primary, moving the votes back to blue would only make the reconciler move them to green again.
 """
 
-from __future__ import annotations
-
 from quorumshift.domain.deployment.progress import Deployment
 from quorumshift.domain.deployment.rollback import ROLLBACK_VISIBLE_SECONDS, lacks_rollback
 from quorumshift.ports.deployments import DeploymentReader

@@ -4,8 +4,6 @@ The ``ValidateRequest`` state refuses such a request in both modes, before anyth
 The CLI's preview makes the same check.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from itertools import islice
 from typing import TYPE_CHECKING

@@ -8,8 +8,6 @@ execution last ran pre-deploy steps or began creating a deployment, and until wh
 owner is *preparing* until it has created its deployment.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
@@ -132,7 +130,7 @@ class Ownership:
                 self._update_owner(
                     lambda owner: replace(require_ownership(owner, execution.id), creation=work)
                 )
-        except (StoppedForAnother, Transient):
+        except StoppedForAnother, Transient:
             # If an earlier attempt created the deployment, this execution has to follow it.
             if not self.deployments.find_by_execution(execution.id, execution.start_time):
                 raise

@@ -4,8 +4,6 @@ A *gap* is a problem to alert on: an unprotected quorum, a failed action or misr
 observation is ``under_way`` while any deployment or rollback is in progress.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field, replace

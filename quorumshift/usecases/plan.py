@@ -1,7 +1,5 @@
 """Plans a handover's next step, and explains why one ended without moving the votes to green."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING

@@ -1,9 +1,6 @@
 """Polls a deployment and its rollback."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field, replace
-from typing import TypeVar
 
 from quorumshift.domain.cluster.degraded import excuse_full_database, relax_for_old_nodes
 from quorumshift.domain.cluster.health import Verdict, assess_health
@@ -83,7 +80,9 @@ class PollIntervals:
         """Read the intervals from the execution's data."""
         return cls(state.timing.poll_seconds, state.timing.deadline_seconds, state.seconds_saved)
 
-    def add_elapsed_time(self, previous: _Poll, missed: int) -> _Poll:
+    def add_elapsed_time[Poll: (DeploymentObservation, RollbackStatus)](
+        self, previous: Poll, missed: int
+    ) -> Poll:
         """Return the previous poll's result with the time since then added to ``waited``.
 
         ``missed`` is the total number of failed polls, each of which cost another interval. Time
@@ -128,9 +127,6 @@ class RollbackStatus:
             deployment=None,
             cluster=None,
         )
-
-
-_Poll = TypeVar("_Poll", DeploymentObservation, RollbackStatus)
 
 
 @dataclass(frozen=True, slots=True)

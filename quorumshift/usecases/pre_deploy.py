@@ -1,7 +1,5 @@
 """Runs the pre-deploy steps that invoke a function. ``command_steps.py`` runs the others."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Lets ``CreateDeployment`` start a deployment only while no votes move."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from quorumshift.domain.errors import DeploymentActive, Transient

@@ -7,8 +7,6 @@ runs, or if the observation is inconsistent. The operator is notified if that la
 deadline.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 

@@ -5,8 +5,6 @@ through a port on the running task, because a new revision's tasks would have em
 Lambda function sends the snapshot to the task, so that no task needs access to the bucket.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 

@@ -6,8 +6,6 @@ safeguards as ``requireSafeguards``. They're checked twice. A new image is refus
 or replaces another deployment. The alarms and the serving revision are known only later.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Checks that a restore can work, before anything changes."""
 
-from __future__ import annotations
-
 import contextlib
 import shlex
 from collections.abc import Callable, Sequence

@@ -1,11 +1,9 @@
 """Retries calls that AWS does not answer, and reads deployments that it may not show yet."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from quorumshift.domain.deployment.progress import (
     Deployment,
@@ -21,7 +19,6 @@ if TYPE_CHECKING:
     from quorumshift.domain.messages.outcome import Outcome
     from quorumshift.ports.system import Notifier
 
-T = TypeVar("T")
 
 RETRY_PAUSE_SECONDS = 10.0
 RESERVE_SECONDS = 200.0
@@ -49,7 +46,7 @@ class RetryBudget:
         seconds_left = get_remaining_ms() / 1000 - RESERVE_SECONDS if get_remaining_ms else 0.0
         return cls(clock, clock.now() + seconds_left)
 
-    def call(self, action: Callable[[], T]) -> T:
+    def call[T](self, action: Callable[[], T]) -> T:
         """Call ``action`` until it does not raise ``Transient``; return its result. When the time
         is up, this raises the last ``Transient``."""
         while True:

@@ -10,8 +10,6 @@ A request with ``as_served`` is a rollback to the digest that a revision ran, wh
 points now. The stack *owns the settings* unless the team deploys its own task definition.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, replace
 from typing import Any

@@ -4,8 +4,6 @@ CloudFormation sends the template's weights whenever it updates a listener or ru
 refuses most such updates, but it can't see one that only changes the stack's tags.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any

@@ -1,7 +1,5 @@
 """Checks where the listeners send traffic, between deployments and before a handover."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 

@@ -5,8 +5,6 @@ renewal needs, so neither waits for them. The periodic reconciler sends the aler
 function that times out or never runs can't report that.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from typing import Protocol

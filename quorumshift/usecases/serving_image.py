@@ -1,7 +1,5 @@
 """Decides whether a deployment keeps the serving image, and so may skip its pre-deploy steps."""
 
-from __future__ import annotations
-
 from quorumshift.domain.request.images import digest_of
 from quorumshift.ports.tasks import ImageResolver
 

@@ -1,7 +1,5 @@
 """Saves snapshots of the Raft cluster's data."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 

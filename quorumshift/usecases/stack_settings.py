@@ -7,8 +7,6 @@ revision couldn't show this, because other tools drop tags, or copy them to an e
 The stack's revisions name ``service.image_tag``, which is usually older than the serving image.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from functools import cached_property

@@ -1,7 +1,5 @@
 """Sends the test requests of ``service.trial_path`` and ``service.websocket_path``."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 

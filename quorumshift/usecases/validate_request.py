@@ -1,7 +1,5 @@
 """Validates a deployment request, and decides which optional states its execution runs."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Any

@@ -1,7 +1,5 @@
 """Verifies the Raft cluster before a deployment, and records which alarms it may ignore."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Any

@@ -1,8 +1,6 @@
 """Takes, renews and releases locks: the ECS task protection that keeps voters from being
 stopped."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Sequence
 

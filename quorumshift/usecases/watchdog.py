@@ -7,8 +7,6 @@ The watchdog resumes a stopped handover once: half a handover is worse than eith
 operator must be able to stop it.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -180,5 +178,5 @@ class Watchdog:
                 execution_input, self.settings.deployment_config, check_strategy=self.check_strategy
             )
             return {"request": to_json(request)}
-        except (ValueError, InvalidRequest):
+        except ValueError, InvalidRequest:
             return {}

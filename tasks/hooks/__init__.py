@@ -1,7 +1,5 @@
 """The lifecycle hooks. Every invocation ends with a result, in the engine's protocol."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from typing import Any

@@ -3,8 +3,6 @@
 A deployment that needs an approval waits here, until the operator approves or rejects it.
 """
 
-from __future__ import annotations
-
 from quorumshift.domain.deployment.progress import HookResult
 from quorumshift.usecases.hooks import HookInvocation
 from quorumshift.wiring import Wiring

@@ -3,8 +3,6 @@
 An engine that waits for the function's return value has its own protocol for this hook.
 """
 
-from __future__ import annotations
-
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.deployment.progress import DeploymentStatus, HookResult
 from quorumshift.domain.errors import Transient

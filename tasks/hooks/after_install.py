@@ -1,7 +1,5 @@
 """Hook ``AfterInstall``: checks that every green task runs, is healthy and has no vote."""
 
-from __future__ import annotations
-
 from quorumshift.domain.deployment.progress import HookResult
 from quorumshift.usecases.hooks import HookInvocation
 from quorumshift.wiring import Wiring

@@ -1,7 +1,5 @@
 """Hook ``BeforeAllowTraffic``: checks the cluster, and that green runs what was asked for."""
 
-from __future__ import annotations
-
 from quorumshift.domain.deployment.progress import HookResult
 from quorumshift.usecases.hooks import HookInvocation
 from quorumshift.wiring import Wiring

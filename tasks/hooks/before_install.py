@@ -1,7 +1,5 @@
 """Hook ``BeforeInstall``: checks that the cluster is healthy and stable, and locks votes."""
 
-from __future__ import annotations
-
 from quorumshift.domain.deployment.progress import HookResult
 from quorumshift.usecases.hooks import HookInvocation
 from quorumshift.wiring import Wiring

@@ -1,7 +1,5 @@
 """State ``CreateDeployment``: records the deployment, and updates the services."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from quorumshift.domain.execution_state import DeployState

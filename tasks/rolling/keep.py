@@ -1,7 +1,5 @@
 """The periodic reconciler of a guard. The schedule alone is enough to guard every deployment."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from quorumshift.guard.aws.alerts import build_gap_for_error

@@ -1,7 +1,5 @@
 """State ``MakeRoom``: rolls back the deployment that this one replaces, and waits for it."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from quorumshift.domain.execution_state import DeployState

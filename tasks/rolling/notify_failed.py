@@ -1,7 +1,5 @@
 """State ``NotifyFailed``: rolls back or holds what is still open, and notifies the operator."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from quorumshift.domain.execution_state import DeployState

@@ -1,7 +1,5 @@
 """State ``Observe``: observes the cluster for the CLI, and checks that it's the guarded one."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

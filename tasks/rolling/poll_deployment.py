@@ -1,7 +1,5 @@
 """State ``PollDeployment``, and the states of the other phases: advances a rolling deployment."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from quorumshift.domain.deployment.poll import build_poll_metrics

@@ -1,7 +1,5 @@
 """Function ``PollRollback``, in the state ``RollingBack``: replaces the new nodes by old ones."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -1,8 +1,6 @@
 """Runs the guard when a deployment, task, instance or execution changes, or AWS announces a
 retirement."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from quorumshift.domain.messages.notice import build_periodic_cleanup_notice

@@ -1,7 +1,5 @@
 """Called by ``quorumshift recover``: recovers a lost quorum, and guards the resulting cluster."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """State ``RegisterTaskDefinition``: also checks that ECS can deploy one node at a time."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from quorumshift.domain.execution_state import DeployState

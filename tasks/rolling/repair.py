@@ -1,7 +1,5 @@
 """State ``Repair``: keeps the voters in sync with the tasks when no deployment is doing so."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from quorumshift.domain.serialization import from_json, get_mapping, to_json

@@ -1,7 +1,5 @@
 """States ``SaveSnapshot`` and ``SaveSnapshotAgain``, and the scheduled snapshots."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from quorumshift.domain.execution_state import DeployState

@@ -1,7 +1,5 @@
 """State ``StopDeployment``: rolls back what we may roll back, and holds the rest."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from quorumshift.domain.execution_state import DeployState

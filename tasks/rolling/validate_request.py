@@ -1,7 +1,5 @@
 """State ``ValidateRequest``: also takes requests to follow ECS, and to restart one service."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from quorumshift.domain.errors import InvalidRequest

@@ -1,8 +1,6 @@
 """State ``VerifyOutcome``: reports what is running. The last poll has already found the cluster
 healthy and locked."""
 
-from __future__ import annotations
-
 import contextlib
 from typing import Any
 

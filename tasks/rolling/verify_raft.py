@@ -1,7 +1,5 @@
 """State ``VerifyRaft``: waits until the guarded cluster is healthy and stable."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from quorumshift.domain.cluster.degraded import is_degraded

@@ -1,8 +1,6 @@
 """State ``VerifyRollback``: measures what runs after a rollback, or after a later deployment has
 taken over."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from quorumshift.domain.serialization import to_json

@@ -3,8 +3,6 @@
 The decisions are imported where they are used, so a function compiles only what it runs.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import TYPE_CHECKING, cast
 

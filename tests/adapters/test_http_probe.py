@@ -1,7 +1,5 @@
 """Tests ``HttpProbe`` against a local HTTP server."""
 
-from __future__ import annotations
-
 import base64
 import contextlib
 import hashlib

@@ -1,7 +1,5 @@
 """Tests building TLS contexts from node credentials, and rotating the credentials."""
 
-from __future__ import annotations
-
 import ssl
 
 import pytest

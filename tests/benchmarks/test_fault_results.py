@@ -7,8 +7,6 @@ A name is a rehearsal fault, optionally with ``@`` and the moment of injection. 
 expected outcomes and cause are in ``quorumshift_rehearsal.faults.matrix``.
 """
 
-from __future__ import annotations
-
 from benchmarks import faults
 
 

@@ -1,7 +1,5 @@
 """Tests how the handover benchmark orders its runs and summarizes its measurements."""
 
-from __future__ import annotations
-
 import json
 from datetime import UTC, datetime, timedelta
 from typing import Any

@@ -5,8 +5,6 @@ writes, text in its messages, and ``doctor`` checks that fail. No other problem 
 """
 # ruff: noqa: E501 # a trait is one line
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """A fake AWS region with many guards and pipelines, for testing and timing ``quorumshift list``."""
 
-from __future__ import annotations
-
 import contextlib
 import io
 import json

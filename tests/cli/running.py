@@ -1,7 +1,5 @@
 """Helpers for running the CLI in the test's own process."""
 
-from __future__ import annotations
-
 import contextlib
 import io
 import sys

@@ -3,8 +3,6 @@
 Users get these errors when their policy was written for an earlier release.
 """
 
-from __future__ import annotations
-
 import io
 import json
 

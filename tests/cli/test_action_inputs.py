@@ -1,7 +1,5 @@
 """Tests how the GitHub action turns its inputs into a deployment request."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -3,8 +3,6 @@
 The proxy either returns an HTML page with a success status, or drops the response.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import sys

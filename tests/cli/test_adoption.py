@@ -8,8 +8,6 @@ sidecar, with its expected results (see ``Trait`` in accounts.py).
 ``main/ledger``, and its CodeDeploy application is ``shop``.
 """
 
-from __future__ import annotations
-
 import json
 import operator
 import tempfile

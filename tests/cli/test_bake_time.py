@@ -1,7 +1,5 @@
 """Tests that ``plan`` and the ``deploy`` preview warn about the risk of ECS's bake time."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from pathlib import Path

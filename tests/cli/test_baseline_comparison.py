@@ -4,8 +4,6 @@ The baseline run deploys without quorumshift, and the other run deploys with it.
 tests/rehearsal/blue_green/test_baseline.py tests the runs themselves.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from quorumshift.cli.main import build_parser

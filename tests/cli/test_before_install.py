@@ -6,8 +6,6 @@
 usage, and 4 is a refusal.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 

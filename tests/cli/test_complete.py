@@ -1,7 +1,5 @@
 """Tests the script from ``quorumshift complete bash`` in a real bash."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 

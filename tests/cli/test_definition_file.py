@@ -1,7 +1,5 @@
 """Tests reading task definition files: plain JSON, AWS CLI output and ecspresso templates."""
 
-from __future__ import annotations
-
 import json
 
 import botocore.session

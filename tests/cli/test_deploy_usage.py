@@ -1,8 +1,6 @@
 """Tests argument validation in ``deploy`` and ``rollback``, and generated names and
 descriptions."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 import pytest

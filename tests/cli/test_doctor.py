@@ -1,7 +1,5 @@
 """Tests ``quorumshift doctor`` without access to an AWS account. In its JSON, ``ng`` means FAIL."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

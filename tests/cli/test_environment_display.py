@@ -4,8 +4,6 @@ The simulated guard's ``quorumshift.toml`` has the default name, ``prod``. Its s
 ``staging``.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from types import SimpleNamespace

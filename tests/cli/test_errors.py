@@ -1,7 +1,5 @@
 """Tests how the CLI reports unexpected errors, and that it prints only results to stdout."""
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Iterator
 from typing import NoReturn

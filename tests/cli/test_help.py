@@ -1,7 +1,5 @@
 """Tests ``--help`` (its imports, content and width) and the CLI's argument parsing."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

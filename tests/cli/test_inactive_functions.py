@@ -1,7 +1,5 @@
 """Tests the commands when Lambda has deactivated the idle Observe function."""
 
-from __future__ import annotations
-
 import argparse
 import io
 import json

@@ -1,7 +1,5 @@
 """Tests signals that arrive while the CLI is still importing its modules."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

@@ -5,8 +5,6 @@ exit code and the JSON, in which ``trouble`` is an error message. ``benchmarks/l
 the command in the same region.
 """
 
-from __future__ import annotations
-
 import json
 from unittest import mock
 

@@ -4,8 +4,6 @@
 server-sent events. The page's buttons post to ``/act``.
 """
 
-from __future__ import annotations
-
 import contextlib
 import http.client
 import json

@@ -1,7 +1,5 @@
 """Tests the errors for a missing extra, and for companion packages from another release."""
 
-from __future__ import annotations
-
 import pytest
 
 from quorumshift.cli.main import main

@@ -5,8 +5,6 @@ expected plan. ``fleet(3, 0)`` builds an observation with three blue tasks and n
 ``ClusterState.busy`` is the ID of a running deployment that the observation doesn't cover.
 """
 
-from __future__ import annotations
-
 import contextlib
 import io
 import json

@@ -4,8 +4,6 @@ The preview must predict what the Lambda functions will do. The ``world`` fixtur
 service that runs revision 11, and in which the image tag v2 resolves to ``DIGEST``.
 """
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 from unittest.mock import Mock
 

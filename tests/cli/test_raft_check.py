@@ -4,8 +4,6 @@
 add, promote and remove. A failed check has the state ``ng``, and makes the command exit with 4.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import subprocess

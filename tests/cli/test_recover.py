@@ -4,8 +4,6 @@ The service is called ``sample``, and its voters are ``BLUE_1`` to ``BLUE_3``. E
 error, 2 is bad usage, and 4 is a refusal.
 """
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 import io

@@ -1,7 +1,5 @@
 """Tests that ``rehearse`` rejects bad usage with one message and exit code 2, before it starts."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -5,8 +5,6 @@ the desired count by one. The voters are b1 to b3 (with task ARNs such as ``arn:
 task is n1. Exit code 4 is a refusal.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests ``quorumshift report`` when a task's log can't be read."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 from typing import Any
 

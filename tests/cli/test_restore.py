@@ -4,8 +4,6 @@ Someone has deleted the key "precious", which is in the snapshot ``GOOD``, and h
 "later". Exit code 1 is an error, 2 is bad usage, and 4 is a refusal.
 """
 
-from __future__ import annotations
-
 import contextlib
 import gzip
 import io

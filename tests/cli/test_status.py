@@ -6,8 +6,6 @@ green ones.
 ``cli.run(code, line)`` runs a command, asserts its exit code and returns its output.
 """
 
-from __future__ import annotations
-
 import argparse
 from types import SimpleNamespace
 from typing import Any

@@ -4,8 +4,6 @@
 failed execution, and ``Account`` is a fake account with an execution called "one".
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from types import SimpleNamespace
 from typing import Any

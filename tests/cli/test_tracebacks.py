@@ -1,7 +1,5 @@
 """Tests that tracebacks escape untrusted text, so that terminals and GitHub don't interpret it."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

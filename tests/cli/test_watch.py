@@ -1,7 +1,5 @@
 """Tests when ``quorumshift watch`` updates its display."""
 
-from __future__ import annotations
-
 import io
 from types import SimpleNamespace
 from typing import Any

@@ -1,7 +1,5 @@
 """A fake AWS account whose cluster has no guard installed yet."""
 
-from __future__ import annotations
-
 from tests.adapters.aws.api import make_client_error
 from tests.install.account import GuardedAccount
 

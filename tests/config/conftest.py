@@ -1,7 +1,5 @@
 """Provides the ``write`` fixture for the configuration tests."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

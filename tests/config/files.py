@@ -1,7 +1,5 @@
 """Shared fragments of quorumshift.toml, and a helper for testing invalid files."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -3,8 +3,6 @@
 They're derived from each key's validation rule, so new keys are covered automatically.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import typing
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Sample values for the ``[adopt]`` table, grouped by the resources that they adopt."""
 
-from __future__ import annotations
-
 from typing import Any
 
 CERTIFICATE = "arn:aws:acm:eu-west-1:123456789012:certificate/5f0c6e52-93f5-4f0e-9d55-3c1c8f0b7a21"

@@ -7,8 +7,6 @@ The mappings are the files in examples/admin-apis, and ``COMPLETE`` is complete.
 numbers in errors count the two lines of ``MINIMAL_TOML`` that precede the example.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -4,8 +4,6 @@ The constants from sample_keys.py are groups of its keys. ``TRAFFIC`` adopts the
 target groups and both listeners, and ``ALL`` adds the ECS cluster and service.
 """
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

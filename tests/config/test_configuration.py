@@ -1,7 +1,5 @@
 """Tests the values that are derived from a configuration's keys."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

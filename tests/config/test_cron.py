@@ -3,8 +3,6 @@
 ``check_cron`` is the configuration's validator, and ``parse_cron`` is the AWS simulator's parser.
 """
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given, strategies
 

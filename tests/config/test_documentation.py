@@ -1,7 +1,5 @@
 """Tests each key's default and pattern, from which docs/reference/configuration.md is generated."""
 
-from __future__ import annotations
-
 import re
 import typing
 

@@ -1,7 +1,5 @@
 """Tests the ``format`` key, which versions quorumshift.toml, and older files that lack it."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 import tomllib

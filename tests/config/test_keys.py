@@ -3,8 +3,6 @@
 The tests register a made-up server kind and engine, both called ``toy``.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Mapping
 from dataclasses import dataclass, replace

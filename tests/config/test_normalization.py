@@ -1,7 +1,5 @@
 """Tests that typed or pasted configuration values are normalized, or rejected with a reason."""
 
-from __future__ import annotations
-
 import datetime
 import ssl
 import textwrap

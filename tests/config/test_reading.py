@@ -8,8 +8,6 @@ its listener, Raft port 2379, a 9-minute traffic shift, a 5-minute termination w
 deadline. An error about an unset key points to its table's header.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import typing
 from pathlib import Path

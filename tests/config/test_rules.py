@@ -4,8 +4,6 @@
 8080, ``raft.port`` is 2379 and ``raft.peer_port`` is 2380. ``ADOPTED`` adopts an existing service.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

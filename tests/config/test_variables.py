@@ -1,7 +1,5 @@
 """Tests that secrets are rejected in the plain-text variables of ``[service.environment]``."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

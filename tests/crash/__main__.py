@@ -7,8 +7,6 @@ python -m tests.crash --engine ecs --schedules 10000
 python -m tests.crash --engine rolling --schedules 2000
 """
 
-from __future__ import annotations
-
 import argparse
 import functools
 import itertools

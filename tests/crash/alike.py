@@ -5,8 +5,6 @@ raised, what it changed, and how long it ran. A run stops at that point if an ea
 same outcome there and violated no invariant.
 """
 
-from __future__ import annotations
-
 import json
 import math
 from typing import Any

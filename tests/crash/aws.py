@@ -1,7 +1,5 @@
 """Implements the AWS API operations that the handlers call, on top of the simulation's models."""
 
-from __future__ import annotations
-
 import functools
 import json
 from collections.abc import Callable

@@ -14,8 +14,6 @@ For example, to lose all tasks at second 20 and recover at second 200:
     python -m tests.crash.bootstrap 'all@20 recover@200'
 """
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import itertools

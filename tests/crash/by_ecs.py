@@ -5,8 +5,6 @@ its return value. Behaviour that AWS doesn't document is configurable, as in
 ``awsstage/ecs/uncertain.py``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime

@@ -1,7 +1,5 @@
 """Numbers every call that a Lambda function makes, and injects the schedule's faults into them."""
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import types

@@ -3,8 +3,6 @@
 ``faults.py`` explains the notation: ``alarm@60+30`` fires an alarm at second 60, for 30 seconds.
 """
 
-from __future__ import annotations
-
 import functools
 import gc
 import random

@@ -1,7 +1,5 @@
 """Runs the in-memory Raft cluster in virtual time, skipping the ticks in which nothing changes."""
 
-from __future__ import annotations
-
 import operator
 from collections.abc import Hashable, Sequence
 

@@ -10,8 +10,6 @@ The old version recovers after the deployment and its rollback have ended, so th
 to the final state. It also recovers after ten minutes, for a rollback with too few blue tasks.
 """
 
-from __future__ import annotations
-
 from tests.crash.invariants import Watcher
 from tests.crash.scripted import IMAGE, Scripted
 from tests.crash.service import LOST

@@ -1,7 +1,5 @@
 """Simulates CodeDeploy's deployments, lifecycle hooks and rollbacks."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any

@@ -1,8 +1,6 @@
 """Contract tests that both CodeDeploy simulators must pass: the crash matrix's and the
 rehearsal's."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any, Protocol
 

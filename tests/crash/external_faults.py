@@ -1,7 +1,5 @@
 """Injects the faults that operators and the infrastructure cause, as listed in ``faults.DEEDS``."""
 
-from __future__ import annotations
-
 import types
 from contextlib import suppress
 from typing import TYPE_CHECKING

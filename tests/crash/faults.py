@@ -15,8 +15,6 @@ For example, ``lost@137 outage:ecs@42.5+240 task@80#3`` loses the response to ca
 down at second 42.5 for 240 seconds, and stops the fourth task at second 80.
 """
 
-from __future__ import annotations
-
 import random
 import re
 from dataclasses import dataclass

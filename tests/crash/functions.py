@@ -3,8 +3,6 @@
 A ``state`` is a function's name, such as ``PollDeployment``.
 """
 
-from __future__ import annotations
-
 import functools
 import importlib
 import types

@@ -1,7 +1,5 @@
 """Checks the blue/green safety invariants after every event in the simulation."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from quorumshift.domain.cluster.observation import RaftRole, quorum

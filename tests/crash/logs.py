@@ -1,7 +1,5 @@
 """Simulates one CloudWatch Logs group, including its pagination."""
 
-from __future__ import annotations
-
 from bisect import bisect_left
 from collections.abc import Callable
 from typing import Any

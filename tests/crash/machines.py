@@ -1,7 +1,5 @@
 """Simulates Step Functions executions of the real state machines, including stops and redrives."""
 
-from __future__ import annotations
-
 import functools
 import json
 from collections.abc import Callable

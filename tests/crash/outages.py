@@ -4,8 +4,6 @@ The crash matrix's invariants require a quorum and writes, so they don't apply h
 the outcome itself.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import replace

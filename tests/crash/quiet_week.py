@@ -1,7 +1,5 @@
 """Counts the Lambda invocations and state transitions in an idle week after a deployment."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from quorumshift.domain.reconciler.periodic import RECONCILER_INTERVAL_SECONDS

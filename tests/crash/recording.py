@@ -4,8 +4,6 @@ Until its first fault, a run is identical to the run without that fault. Handler
 the fault therefore don't need to run: their recorded calls and results are replayed instead.
 """
 
-from __future__ import annotations
-
 import functools
 import math
 from dataclasses import dataclass, field

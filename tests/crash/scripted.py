@@ -4,8 +4,6 @@
 only the functions that the test calls.
 """
 
-from __future__ import annotations
-
 import json
 import os
 from collections import Counter

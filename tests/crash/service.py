@@ -3,8 +3,6 @@
 A surplus task stops immediately unless it's protected. A missing task is replaced at a new address.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field
 

@@ -3,8 +3,6 @@
 Single faults run without them. ``test_matrix.py`` checks that they don't change a run.
 """
 
-from __future__ import annotations
-
 from collections.abc import Hashable
 from dataclasses import is_dataclass
 from typing import Any

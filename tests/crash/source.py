@@ -1,8 +1,6 @@
 """Simulates CodeBuild, ECR and the service's task definition family, which starts at revision
 11."""
 
-from __future__ import annotations
-
 import copy
 import hashlib
 import math

@@ -1,7 +1,5 @@
 """Simulates the revisions and stack records that quorumshift's CloudFormation stack registers."""
 
-from __future__ import annotations
-
 import json
 
 from quorumshift.domain.request.provenance import (

@@ -1,7 +1,5 @@
 """Simulates the DynamoDB table, with the conditional writes that the guard uses."""
 
-from __future__ import annotations
-
 from tests.adapters.aws.api import make_client_error
 
 

@@ -4,8 +4,6 @@
 final state, and ``wrong`` lists the invariant violations.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from tests.crash.faults import read

@@ -6,8 +6,6 @@ fault-free run. A result's ``ends`` has each execution's final state (``deploy/o
 and ``wrong`` lists the invariant violations. ``make soak ARGS='--engine ecs'`` runs more schedules.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

@@ -3,8 +3,6 @@
 ``tests/rehearsal`` runs the same contract against the rehearsal's simulators.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from typing import Any

@@ -16,8 +16,6 @@ and ``replace`` start a second execution that yields to or replaces the first. W
 rollback stops green before its hook, and ``again`` retries hooks in a Lambda outage.
 """
 
-from __future__ import annotations
-
 import gc
 import weakref
 from collections.abc import Callable, Iterator

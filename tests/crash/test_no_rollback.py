@@ -5,8 +5,6 @@ lists the violated invariants. ``exposed`` (an unlocked voter) is expected, beca
 allows it here.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

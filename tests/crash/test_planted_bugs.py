@@ -11,8 +11,6 @@ operator's protection was overridden), ``skips`` (an execution failed instead of
 ``serves``, ``reason`` and ``announced`` are false, incomplete and missing notifications.
 """
 
-from __future__ import annotations
-
 import copy
 import itertools
 from collections.abc import Callable, Iterable, Iterator

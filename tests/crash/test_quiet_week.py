@@ -1,7 +1,5 @@
 """Tests that an idle blue/green service stays cheap for a week, and keeps its voters locked."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.crash.quiet_week import MOST, quiet_week

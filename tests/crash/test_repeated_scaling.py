@@ -1,7 +1,5 @@
 """Tests that scaling a service out and in repeatedly doesn't change its voters every time."""
 
-from __future__ import annotations
-
 from collections import Counter
 
 import pytest

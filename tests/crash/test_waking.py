@@ -5,8 +5,6 @@ second 20, for 120 seconds (see ``faults.py``). ``world.first`` is the ``deploy`
 polls every 30 seconds.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from tests.crash.faults import read

@@ -1,7 +1,5 @@
 """Checks a finished blue/green run: how its executions ended, its notifications and its cleanup."""
 
-from __future__ import annotations
-
 import itertools
 import json
 import math

@@ -4,8 +4,6 @@ Each Lambda invocation, execution and deployment is a *process*: a greenlet that
 waits. The real handlers therefore interleave as they do on AWS, but identically in every run.
 """
 
-from __future__ import annotations
-
 import functools
 import heapq
 import itertools

@@ -1,7 +1,5 @@
 """Simulates the task tokens and the SQS queue through which events wake a ``deploy`` execution."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """Assembles the simulated cluster and AWS account, and runs a deployment under a fault schedule."""
 
-from __future__ import annotations
-
 import functools
 import io
 import json

@@ -1,7 +1,5 @@
 """Extracts code blocks and shell commands from the Markdown documentation."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Iterator

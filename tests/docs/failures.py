@@ -4,8 +4,6 @@
 message shows up in review.
 """
 
-from __future__ import annotations
-
 import functools
 import io
 from collections.abc import Callable

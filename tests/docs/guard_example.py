@@ -4,8 +4,6 @@ To update the page's transcript, put etcd 3.7 on your PATH and run ``python -m
 tests.docs.guard_example``. It takes about ten minutes, because the bake runs in real time.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import tempfile

@@ -1,7 +1,5 @@
 """Runs ``rehearse --playground`` in a child process, and the CLI against its simulated account."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import re

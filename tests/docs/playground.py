@@ -6,8 +6,6 @@ CLI's output needs no editing. The guard and its ECS cluster get the names that 
 the playground.
 """
 
-from __future__ import annotations
-
 import contextlib
 import re
 from collections.abc import Callable, Iterator

@@ -1,8 +1,6 @@
 """Checks a documented command against its program's argument parser, without running the
 command."""
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import functools

@@ -1,7 +1,5 @@
 """Finds the commands in the on-call pages that change something, which we call recipes."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 

@@ -3,8 +3,6 @@
 ``make golden`` runs this module, and test_reference.py checks that the pages are up to date.
 """
 
-from __future__ import annotations
-
 import argparse
 import ast
 import dataclasses

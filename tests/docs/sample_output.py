@@ -1,7 +1,5 @@
 """Indexes the manual's ``console`` blocks by page, heading and first quorumshift command."""
 
-from __future__ import annotations
-
 import re
 
 from tests.docs.blocks import iter_code_blocks

@@ -4,8 +4,6 @@
 The real quorumshift and AWS CLIs then run in this process, where they can reach the simulation.
 """
 
-from __future__ import annotations
-
 import contextlib
 import io
 import json

@@ -1,7 +1,5 @@
 """Tests the references to awsstage (the simulated AWS) in its README and in ``probe``."""
 
-from __future__ import annotations
-
 import re
 
 from awsstage.ecs.uncertain import Uncertain

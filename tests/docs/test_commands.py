@@ -5,8 +5,6 @@ tests/rehearsal/commands/test_every_verb.py runs those in docs/guides/operations
 deployed service. test_recipes.py checks the effect of the on-call pages' commands.
 """
 
-from __future__ import annotations
-
 import tomllib
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests that the links and paths in the documentation, and the pages cited in the source, exist."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

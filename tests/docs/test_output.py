@@ -10,8 +10,6 @@ and ``observes`` is observe-only mode. With ``bad:crashes``, new tasks crash, an
 ``retire@0+604800``, AWS announces that it will stop the tasks in a week.
 """
 
-from __future__ import annotations
-
 import contextlib
 import io
 from pathlib import Path

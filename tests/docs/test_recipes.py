@@ -15,8 +15,6 @@ deploys ``V3``. Otherwise, the recipe's own ``--image`` determines the new image
 image.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Tests that the reference pages and the README agree with the code."""
 
-from __future__ import annotations
-
 import json
 import re
 import tomllib

@@ -4,8 +4,6 @@ The parameter ``what`` names a scenario in ``FAILURES``. The scenario's ``seen``
 the parts of the message that describe what went wrong and the service's state afterwards.
 """
 
-from __future__ import annotations
-
 import ast
 import json
 import re

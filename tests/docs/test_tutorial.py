@@ -1,7 +1,5 @@
 """Runs docs/guard/try-it.md in the playground, with real etcd and no user namespaces."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import re

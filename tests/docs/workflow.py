@@ -1,7 +1,5 @@
 """Draws the README's diagram from the rendered state machine of the blue/green pipeline."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Query results for ``doctor``: a healthy account, and the same account before its stacks exist."""
 
-from __future__ import annotations
-
 from dataclasses import field, make_dataclass, replace
 from typing import Any
 

@@ -4,8 +4,6 @@ Each ``override_…`` function returns keyword arguments for ``accounts.fit`` th
 fields of one resource.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any

@@ -5,8 +5,6 @@ checks that differ, and lists those that no longer appear after ``gone``. Set
 ``QUORUMSHIFT_REGENERATE=1`` to rewrite the files, then review the diff.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator, Mapping
 from dataclasses import fields, replace

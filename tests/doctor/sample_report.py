@@ -1,8 +1,6 @@
 """Sample ``doctor`` results with passed, failed and skipped checks, for testing the output
 formats."""
 
-from __future__ import annotations
-
 from quorumshift.doctor.checks import Check, CheckState, Group
 
 SKIP_REASON = "because there is no service"

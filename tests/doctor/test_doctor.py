@@ -9,8 +9,6 @@ configuration, with three voters. A check's ``seen`` is its message, the state `
 the "way out" checks test network access to AWS's APIs.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -4,8 +4,6 @@ Afterwards the check must pass, no other check may start failing, and nothing in
 access to AWS's APIs. In ``doctor``'s JSON, ``ng`` means FAIL and ``seen`` is the message.
 """
 
-from __future__ import annotations
-
 import contextlib
 import inspect
 import io

@@ -16,8 +16,6 @@ and the group's ``ACCOUNT_FAULTS``. Listener 0 is production (port 80) and liste
 Lambda functions and the tasks.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from typing import Any

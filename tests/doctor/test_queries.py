@@ -7,8 +7,6 @@ was read, ``absent`` means that the resource doesn't exist, and ``unknown`` is w
 ``look_up(call, code)`` treats the given error code as absence.
 """
 
-from __future__ import annotations
-
 import json
 import threading
 from collections.abc import Iterator

@@ -6,8 +6,6 @@
 failed and three skipped checks. The failure repeats "far and wide" to force a line wrap.
 """
 
-from __future__ import annotations
-
 import json
 import re
 

@@ -3,8 +3,6 @@
 ``fit(…)`` builds the query results of a healthy account, with optional overrides.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from unittest.mock import Mock
 

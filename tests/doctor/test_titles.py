@@ -4,8 +4,6 @@ For example, the check named "way out of functions" has the title "Lambda egress
 accepts both.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from quorumshift.doctor.checks import Checklist

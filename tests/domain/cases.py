@@ -3,8 +3,6 @@
 ``QUORUMSHIFT_REGENERATE=1`` rewrites the golden files. Review the diff before you commit it.
 """
 
-from __future__ import annotations
-
 import json
 import os
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Builds a cluster observation from lists of addresses, using the product's own matching."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from quorumshift.domain.cluster.matching import build_cluster_observation

@@ -1,8 +1,6 @@
 """Provides builders and Hypothesis strategies for observations, policies and server
 capabilities."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from hypothesis import strategies as st

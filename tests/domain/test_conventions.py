@@ -1,7 +1,5 @@
 """Tests the conventions for all enums and dataclasses in the domain, guard and use cases."""
 
-from __future__ import annotations
-
 import dataclasses
 import importlib
 import pkgutil

@@ -5,8 +5,6 @@ index, ``OUTSIDE`` means that it isn't a member, and the colour ``NONE`` means t
 stopped.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from quorumshift.domain.cluster.degraded import is_degraded, suggest_override

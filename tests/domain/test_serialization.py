@@ -1,7 +1,5 @@
 """Tests the conversion of dataclasses to and from JSON."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass, field
 from enum import StrEnum

@@ -1,7 +1,5 @@
 """Tests how untrusted text is escaped for terminals, JSON, Markdown and GitHub Actions logs."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """Finds characters that are unsafe to print, using Unicode's own tables."""
 
-from __future__ import annotations
-
 import unicodedata
 
 BIDIRECTIONAL = ("LRE", "RLE", "LRO", "RLO", "PDF", "LRI", "RLI", "FSI", "PDI")

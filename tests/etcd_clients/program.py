@@ -1,7 +1,5 @@
 """Runs the Go program in this folder. ``scripts/servers.sh etcd-clients`` builds it."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import subprocess

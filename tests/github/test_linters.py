@@ -1,7 +1,5 @@
 """Runs zizmor and actionlint on the GitHub workflows, the action and the manual's examples."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import subprocess

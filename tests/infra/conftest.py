@@ -3,8 +3,6 @@
 Tests use ``template`` for the resources that every service has.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Provides the guard's synthesized template, and looks up its Lambda functions."""
 
-from __future__ import annotations
-
 from tests.infra.template import Template, merge_stacks
 from tests.synthesized import (
     ROLLING,

@@ -1,7 +1,5 @@
 """Builds a team's own CDK app around the ``Deployments`` construct, and reads its stacks."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from dataclasses import dataclass

@@ -5,8 +5,6 @@ faulty stack is added, to prove that cdk-nag ran. This is a separate program bec
 CDK starts Node.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 from pathlib import Path

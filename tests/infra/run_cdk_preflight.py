@@ -5,8 +5,6 @@ service's load balancer gets a planted fault, to prove that the rules see our re
 separate program because importing the CDK starts Node.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 from pathlib import Path

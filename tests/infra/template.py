@@ -1,7 +1,5 @@
 """Reads synthesized CloudFormation templates, finds their resources, and resolves references."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests the configuration keys that adapt the stacks to an AWS account's policies and limits."""
 
-from __future__ import annotations
-
 import json
 from ipaddress import ip_network
 

@@ -9,8 +9,6 @@ Expected names and IDs come from ``examples/adopt/quorumshift.toml``. Its ports 
 3001 (health) and 50051 (Raft). It adopts no test listener, so the stack creates one on 9090.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -6,8 +6,6 @@ conflicts.
 production listener) are sets of ``[adopt]`` keys.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Tests using quorumshift's constructs in a user's own CDK app."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

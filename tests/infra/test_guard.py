@@ -9,8 +9,6 @@ A template's ``target`` method resolves a reference to a logical ID, and ``grant
 allowed actions to their resources (see ``tests/infra/template.py``).
 """
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from fnmatch import fnmatch

@@ -1,7 +1,5 @@
 """Tests that the templates pass cdk-nag and cfn-lint."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -7,8 +7,6 @@ the template for ``examples/adopt``, which uses an existing network and load bal
 actions to their resources (see ``tests/infra/template.py``).
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections import defaultdict

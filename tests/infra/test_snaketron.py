@@ -9,8 +9,6 @@ The template is built from the repository's own ``quorumshift.toml``. Its ports 
 3001 (health), 50051 (Raft API) and 50052 (Raft peers).
 """
 
-from __future__ import annotations
-
 import json
 import zipfile
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests the outputs and custom resources that updating an already deployed stack relies on."""
 
-from __future__ import annotations
-
 import pytest
 
 from quorumshift.adapters.aws.listener_guard import route_name

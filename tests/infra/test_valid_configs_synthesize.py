@@ -3,8 +3,6 @@
 Hypothesis generates changes to the sample files, and the tests apply those that pass validation.
 """
 
-from __future__ import annotations
-
 import subprocess
 import sys
 import tempfile

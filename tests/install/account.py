@@ -1,7 +1,5 @@
 """Provides a fake AWS account with installed guards, as CloudFormation and Lambda describe them."""
 
-from __future__ import annotations
-
 import json
 
 from quorumshift.adopt.team_tables import insert_email

@@ -1,7 +1,5 @@
 """Provides the synthesized stack of the sample guard."""
 
-from __future__ import annotations
-
 from quorumshift.install.assembly import stacks_of
 from tests.synthesized import (
     ROLLING,

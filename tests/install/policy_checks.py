@@ -1,7 +1,5 @@
 """Evaluates IAM policies, and lists the actions that commands need."""
 
-from __future__ import annotations
-
 import fnmatch
 import json
 from unittest import mock

@@ -10,8 +10,6 @@ stack doesn't store its configuration. ``names.by_guard`` names the table after 
 its first service, and ``names.by_region`` adds the region to account-wide names.
 """
 
-from __future__ import annotations
-
 import argparse
 
 import pytest

@@ -11,8 +11,6 @@ invariants, which fail the test unless cleared. ``message(TEXT)`` is the last no
 in its subject. The periodic reconciler runs every 600 seconds.
 """
 
-from __future__ import annotations
-
 import contextlib
 from unittest import mock
 

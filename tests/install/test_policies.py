@@ -8,8 +8,6 @@ The nodes' own security group is ``sg-0123456789abcdef0``, and the guard's stack
 ``keeper-deployment``. ``run_in_account`` returns the exit code, stdout and stderr.
 """
 
-from __future__ import annotations
-
 import fnmatch
 import json
 import tomllib

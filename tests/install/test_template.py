@@ -7,8 +7,6 @@ The sample guard is named ``keeper``.
 and 3.
 """
 
-from __future__ import annotations
-
 import json
 from unittest.mock import Mock
 

@@ -1,7 +1,5 @@
 """Provides the tasks of a service that has ``raft.secure``, and its clients."""
 
-from __future__ import annotations
-
 import contextlib
 import ssl
 import threading

@@ -4,8 +4,6 @@ Each task listens on 8080 (the launcher's proxy), 2379 (etcd clients), 2380 (etc
 (the launcher's control port).
 """
 
-from __future__ import annotations
-
 import base64
 import contextlib
 import json

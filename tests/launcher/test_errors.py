@@ -4,8 +4,6 @@
 address.
 """
 
-from __future__ import annotations
-
 import socket
 
 import pytest

@@ -7,8 +7,6 @@ A task listens on 8080 (the proxy, which the helpers call by default), 2379 (etc
 (peers) and 2381 (control).
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 

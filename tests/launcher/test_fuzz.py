@@ -5,8 +5,6 @@ launcher with a memory limit. They read the key "script". A second client reads 
 and must always get its value, "own".
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import random

@@ -1,7 +1,5 @@
 """Tests that no client can use up a task's memory, or keep other clients out."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import http.client

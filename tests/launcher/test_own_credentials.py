@@ -1,8 +1,6 @@
 """Tests changes to the passwords and certificates that a team manages itself, with real etcd and
 the Lambda functions' real adapters. The procedures are those of docs/servers/etcd.md."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from dataclasses import replace

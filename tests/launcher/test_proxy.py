@@ -6,8 +6,6 @@ A task listens on 8080 (the proxy, which the helpers call by default), 2379 (etc
 ``fleet.listening()`` starts another task, which isn't a member, and returns its address.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json

@@ -5,8 +5,6 @@ A fleet has three tasks by default. ``restore`` takes an address, the snapshot's
 and a timeout in seconds.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests the rehearsal's etcdctl workload against a cluster that has ``raft.secure``."""
 
-from __future__ import annotations
-
 import contextlib
 import time
 

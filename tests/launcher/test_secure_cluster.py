@@ -1,8 +1,6 @@
 """Tests the launchers of a service that has ``raft.secure``, with real etcd and the Lambda
 functions' real adapters. The restores' keys are those of restore/test_overwrite.py."""
 
-from __future__ import annotations
-
 import pytest
 
 from quorumshift import starter

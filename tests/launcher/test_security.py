@@ -4,8 +4,6 @@
 which isn't a member, and returns its address.
 """
 
-from __future__ import annotations
-
 import socket
 import ssl
 

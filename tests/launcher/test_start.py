@@ -11,8 +11,6 @@ which isn't a member, and returns its address. ``fleet.etcd(address)`` is the PI
 etcd, or ``None``.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 

@@ -1,7 +1,5 @@
 """Tests the files that ``quorumshift init --server etcd`` writes."""
 
-from __future__ import annotations
-
 import io
 import subprocess
 import sys

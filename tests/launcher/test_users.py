@@ -1,7 +1,5 @@
 """Tests who gets into a cluster that has ``raft.secure``, as its users change. etcd is real."""
 
-from __future__ import annotations
-
 import contextlib
 import http.client
 import json

@@ -4,8 +4,6 @@ python -m tests.parts --seams
 python -m tests.parts nats consul
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import shutil

@@ -8,8 +8,6 @@ real-time job also waits until its share is measured as free, unless no other re
 running.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 

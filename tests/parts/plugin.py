@@ -1,7 +1,5 @@
 """A pytest plugin that lists the tests, selects one job's tests, and records their outcomes."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Runs each job in a pytest process, and keeps the logs of the jobs that fail."""
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -1,7 +1,5 @@
 """Assigns each test to a part, and defines the programs and the CPU share that it needs."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Runs ``quorumshift rehearse`` in a subprocess, and checks its result and its cleanup."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

@@ -3,8 +3,6 @@
 A task is an HTTP front end on port 8080 that supervises an etcd process.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import itertools

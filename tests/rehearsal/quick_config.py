@@ -3,8 +3,6 @@
 Full rehearsals use them unless they test the ten-step traffic shift.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from quorumshift_rehearsal.samples import Sample

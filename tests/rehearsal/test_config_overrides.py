@@ -4,8 +4,6 @@ For example, ``build_greenfield_overrides`` clears ``[adopt]``, so that the rehe
 resources that already exist in production.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

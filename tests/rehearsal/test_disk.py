@@ -1,7 +1,5 @@
 """Tests that a rehearsal reports a full disk as the cause of a failure."""
 
-from __future__ import annotations
-
 import shutil
 from pathlib import Path
 from types import SimpleNamespace

@@ -1,7 +1,5 @@
 """Tests the cleanup of folders that killed rehearsals leave behind."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

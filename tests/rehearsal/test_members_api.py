@@ -1,7 +1,5 @@
 """Tests the sample service's HTTP membership API against real etcd."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from pathlib import Path

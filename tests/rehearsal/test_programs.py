@@ -1,8 +1,6 @@
 """Tests which program a rehearsal runs as the service: a Dockerfile's files, a ``--command``, or a
 sample (a *stand-in*)."""
 
-from __future__ import annotations
-
 import json
 import os
 import shlex

@@ -1,7 +1,5 @@
 """Tests how rehearsals synthesize the CDK cloud assembly and cache it."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

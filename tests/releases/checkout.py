@@ -1,7 +1,5 @@
 """Extracts the source of an earlier release from the git history."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 from pathlib import Path

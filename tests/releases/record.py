@@ -12,8 +12,6 @@ removed on purpose, list it in ``KNOWN_REMOVALS`` and in the changelog. The reco
 - The example configurations. Add a file by hand for new keys that no example sets.
 """
 
-from __future__ import annotations
-
 import argparse
 import inspect
 import json

@@ -1,7 +1,5 @@
 """Loads the interface and the stored data that record.py saved for each release."""
 
-from __future__ import annotations
-
 import json
 import lzma
 from pathlib import Path

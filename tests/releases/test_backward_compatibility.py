@@ -8,8 +8,6 @@ first configuration format.
 causes a rollback. ``record.RUNS`` has their expected outcomes.
 """
 
-from __future__ import annotations
-
 import io
 import json
 import re

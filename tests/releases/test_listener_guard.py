@@ -5,8 +5,6 @@ custom resource that refuses such an update, and is unrelated to the guard for r
 The tests deploy the real templates to the embedded AWS.
 """
 
-from __future__ import annotations
-
 import json
 import uuid
 

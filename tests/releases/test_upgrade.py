@@ -3,8 +3,6 @@
 The scenarios and most assertions are in upgrade.py (blue/green) and upgrade_guard.py (rolling).
 """
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

@@ -4,8 +4,6 @@ The arguments are the earlier release's checkout and a working folder. This runs
 process, because a rehearsal has its own embedded AWS.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

@@ -4,8 +4,6 @@ The arguments are that release's checkout and a working folder. The embedded AWS
 IAM permissions.
 """
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

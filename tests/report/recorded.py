@@ -5,8 +5,6 @@ nothing new. ``deployed`` succeeds, ``rolled-back`` has green tasks that exit, a
 stopped by a user during the handover.
 """
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Iterable, Mapping

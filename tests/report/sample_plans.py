@@ -1,7 +1,5 @@
 """Builds handover previews from the planner's named test cases (see tests/domain/cases.py)."""
 
-from __future__ import annotations
-
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.serialization import from_json

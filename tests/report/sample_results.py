@@ -1,7 +1,5 @@
 """Provides a sample deployment preview, and rehearsal results with and without a lost quorum."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from quorumshift.domain.deployment.progress import (

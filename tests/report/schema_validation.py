@@ -1,7 +1,5 @@
 """Validates a command's JSON output against the schema that ``quorumshift schema`` prints."""
 
-from __future__ import annotations
-
 import functools
 import json
 from typing import Any

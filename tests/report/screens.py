@@ -1,7 +1,5 @@
 """Renders the live terminal screen of ``quorumshift watch`` as plain text."""
 
-from __future__ import annotations
-
 import io
 
 from rich.console import Console

@@ -6,8 +6,6 @@ In the document, ``observation`` is the last poll. Its ``rollout`` is the deploy
 the poll's assessment, and ``unseen`` is a read error. A ``ringing`` alarm is in ALARM state.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

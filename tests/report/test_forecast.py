@@ -17,8 +17,6 @@ no leader, and a ``misinformed`` node reports the wrong voters. A ``gone`` membe
 ``limited`` one can only admit and promote.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from itertools import combinations
 

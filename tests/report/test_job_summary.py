@@ -3,8 +3,6 @@
 Expected names, revisions and times come from the recordings in ``tests/testdata/executions``.
 """
 
-from __future__ import annotations
-
 import re
 
 from tests.report.recorded import (

@@ -3,8 +3,6 @@
 tests/rehearsal/commands/test_every_verb.py validates complete outputs against a running service.
 """
 
-from __future__ import annotations
-
 import argparse
 import io
 import json

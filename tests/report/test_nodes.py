@@ -5,8 +5,6 @@ tasks (see tests/domain/strategies.py). The table assigns its own short names, w
 for blue, g for green, and x for a member without a task.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

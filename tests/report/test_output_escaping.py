@@ -3,8 +3,6 @@
 ``HOSTILE`` is planted in each input. Newlines are the only control characters that may remain.
 """
 
-from __future__ import annotations
-
 import ast
 import contextlib
 import io

@@ -5,8 +5,6 @@ failure grid then shows the effect of losing each node at each step. ``fleet(3, 
 voters at the addresses b1 to b3, and green tasks at g1 and g2 (see tests/domain/strategies.py).
 """
 
-from __future__ import annotations
-
 import json
 import os
 from dataclasses import replace

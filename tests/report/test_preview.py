@@ -5,8 +5,6 @@ minute, and keeps blue for 5 minutes. It also supplies the text of the ``votes``
 takes a setting, its old value and its new value.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from quorumshift.domain.deployment.progress import (

@@ -5,8 +5,6 @@ events of a rehearsal that's kept running. Players are simulated game clients wi
 connections.
 """
 
-from __future__ import annotations
-
 import io
 from pathlib import Path
 from types import SimpleNamespace

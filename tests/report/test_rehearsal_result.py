@@ -3,8 +3,6 @@
 Players are simulated game clients with long-lived connections.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 

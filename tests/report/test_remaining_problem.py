@@ -1,7 +1,5 @@
 """The CLI and the GitHub action don't report a plain success while the service is still down."""
 
-from __future__ import annotations
-
 import io
 from unittest.mock import Mock
 

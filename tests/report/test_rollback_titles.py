@@ -5,8 +5,6 @@ In the simulated deployments, ``bad:voter@0+60`` crashes a new node after 60 sec
 and ``tagged`` and ``forced`` reuse one image tag. See tests/crash/rolling/world.py.
 """
 
-from __future__ import annotations
-
 import re
 
 import pytest

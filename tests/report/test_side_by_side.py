@@ -5,8 +5,6 @@ Players are simulated game clients with long-lived connections.
 The figures in ``PAGE`` come from ``BAD`` and ``GOOD`` in sample_results.py.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 

@@ -7,8 +7,6 @@ Expected IDs, addresses, revisions and durations come from the recordings. ``dep
 ``rolled-back`` has green tasks that exit, and a user stops ``stopped`` during the handover.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from dataclasses import replace

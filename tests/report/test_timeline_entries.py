@@ -5,8 +5,6 @@ new entries. A ``Visit`` records when a state was entered and left, and a chapte
 that entries are grouped under. recorded.py describes the recorded executions.
 """
 
-from __future__ import annotations
-
 from itertools import pairwise
 from typing import Any
 

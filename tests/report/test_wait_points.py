@@ -4,8 +4,6 @@ A wait point is a stage or an approval that a user can wait for. Some tests repl
 executions event by event.
 """
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Iterator
 from typing import Any

@@ -9,8 +9,6 @@ Expected names, addresses and times come from the recordings, each of which has 
 stops during the handover, blue is .19 to .21. In ``rolled-back``, five green tasks exit.
 """
 
-from __future__ import annotations
-
 import io
 import re
 from dataclasses import replace

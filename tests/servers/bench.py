@@ -1,8 +1,6 @@
 """Defines the test cluster (a *bench*) that the Raft contract tests run against, and helpers for
 waiting on it."""
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import threading

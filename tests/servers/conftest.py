@@ -1,7 +1,5 @@
 """Provides the clusters that the Raft contract tests run against."""
 
-from __future__ import annotations
-
 import contextlib
 from collections import deque
 from collections.abc import Iterator

@@ -1,8 +1,6 @@
 """Provides a handover loop and a background writer, for replacing three real voters with three
 others."""
 
-from __future__ import annotations
-
 import itertools
 import threading
 import time

@@ -1,7 +1,5 @@
 """Provides helpers for choosing the members that a test acts on."""
 
-from __future__ import annotations
-
 from tests.servers.bench import RaftBench, find_agreed_leader
 
 UNKNOWN_MEMBER_ID = "123456789"

@@ -5,8 +5,6 @@ entry is either committed by a quorum at once or refused, and is never left unde
 log.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Provides a Raft adapter and a test bench for the in-memory cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 
 from quorumshift.domain.cluster.observation import (

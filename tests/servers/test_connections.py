@@ -1,7 +1,5 @@
 """Tests the connection pool that reuses connections within one observation."""
 
-from __future__ import annotations
-
 import contextlib
 import socket
 import ssl

@@ -5,8 +5,6 @@ is an address outside the cluster (see ``bench.py``). A change's last argument l
 send it to. ``Transient`` means "retry later", and ``ChangeRefused`` is permanent.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from quorumshift.domain.cluster.observation import MemberListSource, RaftRole

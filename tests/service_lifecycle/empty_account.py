@@ -1,7 +1,5 @@
 """A simulated AWS account that has nothing in it yet, not even the CDK's bootstrap stack."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 

@@ -1,8 +1,6 @@
 """Restores a snapshot onto a running service with the commands that ``recover`` prints, while a
 client writes. ``service`` is a rehearsal that has been brought up."""
 
-from __future__ import annotations
-
 import base64
 import contextlib
 import itertools

@@ -3,8 +3,6 @@
 Run ``python -m tests.service_lifecycle.sequences --first 100 --count 50`` to try more seeds.
 """
 
-from __future__ import annotations
-
 import argparse
 import random
 import re

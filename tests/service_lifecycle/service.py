@@ -4,8 +4,6 @@
 the load balancer and etcd, never from quorumshift. A process can hold only one.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 import urllib.request

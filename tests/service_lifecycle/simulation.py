@@ -1,7 +1,5 @@
 """A long-lived service in the crash matrix's simulation, with a database that gets migrated."""
 
-from __future__ import annotations
-
 import io
 import json
 from collections.abc import Callable, Iterator

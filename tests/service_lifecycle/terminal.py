@@ -1,7 +1,5 @@
 """An operator's shell, in the folder that contains ``quorumshift.toml``."""
 
-from __future__ import annotations
-
 import json
 import os
 import shlex

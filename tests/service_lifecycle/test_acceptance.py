@@ -26,8 +26,6 @@ Here, the *canary* is the scheduled deployment. ``status`` mentions ``--apply-se
 a setting is waiting to be deployed.
 """
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

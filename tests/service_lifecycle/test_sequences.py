@@ -4,8 +4,6 @@ After each operation, ``run_sequence`` asserts that the simulated service's imag
 migrations and pending settings match a simple model.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from tests.service_lifecycle import sequences

@@ -4,8 +4,6 @@ The argument is the configuration file. This runs in its own process, because a 
 only one simulated account. The tasks run no server.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 import tempfile

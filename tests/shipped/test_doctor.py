@@ -4,8 +4,6 @@ They come from the repository, from ``init --server`` and from the manual. A fil
 existing ECS service is left out, because ``doctor`` then checks the user's own service.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import re

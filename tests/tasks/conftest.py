@@ -11,8 +11,6 @@ a deployment until it waits for that lifecycle hook (by default, the last one), 
 ``world.answer(call, response)`` stubs an AWS call.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

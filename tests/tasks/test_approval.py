@@ -8,8 +8,6 @@ hook hasn't reported to CodeDeploy yet.
 the evidence log.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from quorumshift.adapters.aws.account import Account

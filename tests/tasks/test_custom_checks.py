@@ -4,8 +4,6 @@
 and ``world.messages`` lists the notifications (see ``conftest.py``).
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 

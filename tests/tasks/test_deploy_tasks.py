@@ -9,8 +9,6 @@ The service runs revision 11, whose image is ``DIGEST`` (tagged ``v2``), and ``B
 execution.
 """
 
-from __future__ import annotations
-
 import json
 from types import SimpleNamespace
 

@@ -10,8 +10,6 @@ final state. The ``AnswerSucceeded`` state reports success to the engine, and
 execution's input, and ``world.evidence`` is the evidence log.
 """
 
-from __future__ import annotations
-
 import json
 from unittest.mock import Mock
 

@@ -7,8 +7,6 @@ requests (see ``conftest.py``).
 runs revision 12, and the tag ``v2`` points to ``DIGEST``.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from quorumshift.adapters import grpc

@@ -8,8 +8,6 @@ The last hook starts the handover. With ECS, it first waits until green has serv
 which ``AFTER_BAKE`` simulates.
 """
 
-from __future__ import annotations
-
 import json
 
 import pytest

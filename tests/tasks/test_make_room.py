@@ -5,8 +5,6 @@ voters, ``world.answer`` stubs an AWS call, and ``world.messages`` lists the not
 ``conftest.py``).
 """
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 import pytest

@@ -5,8 +5,6 @@ with three blue voters, ``world.answer`` stubs an AWS call, and ``world.messages
 notifications (see ``conftest.py``).
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 
 import pytest

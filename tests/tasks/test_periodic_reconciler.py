@@ -5,8 +5,6 @@ and ``world.messages`` lists the notifications (see ``conftest.py``).
 ``tests/workflows/test_periodic_cleanup.py`` runs the reconciler for hours.
 """
 
-from __future__ import annotations
-
 import json
 from argparse import Namespace
 from dataclasses import replace

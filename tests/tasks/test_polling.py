@@ -5,8 +5,6 @@ and ``world.messages`` lists the notifications (see ``conftest.py``). A poll's `
 verdict on the deployment.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from quorumshift.domain.deployment.budgets import MAX_EARLY_POLLS, build_wait_result

@@ -5,8 +5,6 @@ and ``world.messages`` lists the notifications (see ``conftest.py``). Replacemen
 ``GREEN_1`` and ``GREEN_2``.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from tests.crash.scripted import (

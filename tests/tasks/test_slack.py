@@ -3,8 +3,6 @@
 ``server.answers`` lists each path's responses in order. ``Answer()`` is a success.
 """
 
-from __future__ import annotations
-
 import json
 import traceback
 from collections.abc import Iterator

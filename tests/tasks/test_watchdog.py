@@ -9,8 +9,6 @@ did about a handover. ``world.reported_status`` is the hook status that CodeDepl
 any.
 """
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests how the handlers are wired for each kind of service, and which modules they import."""
 
-from __future__ import annotations
-
 import importlib
 import json
 import subprocess

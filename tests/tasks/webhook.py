@@ -1,7 +1,5 @@
 """A fake Slack webhook server that listens on loopback, over TLS."""
 
-from __future__ import annotations
-
 import http.server
 import json
 import ssl

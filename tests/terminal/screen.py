@@ -1,7 +1,5 @@
 """Runs the CLI in an 80-column pseudo-terminal, and finds display faults in its output."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import pty

@@ -5,8 +5,6 @@ A new command needs an entry in ``GUARD_COMMANDS`` or ``BLUE_GREEN_COMMANDS``. A
 the CLI must escape.
 """
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import re

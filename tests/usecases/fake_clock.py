@@ -1,7 +1,5 @@
 """Provides a fake clock that starts at 1000 s and advances only when a test sleeps."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 

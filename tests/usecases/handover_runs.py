@@ -1,7 +1,5 @@
 """Provides helpers that run handovers and node replacements against a ``MemoryService``."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 

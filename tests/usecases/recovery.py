@@ -1,7 +1,5 @@
 """In-memory versions of the tasks' recovery port and the snapshot bucket."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 

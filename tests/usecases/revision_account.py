@@ -1,7 +1,5 @@
 """Provides a service's revisions, ECR images and deployment history, backed by moto."""
 
-from __future__ import annotations
-
 import json
 from types import SimpleNamespace
 

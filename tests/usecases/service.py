@@ -5,8 +5,6 @@ tasks g1, g2, ... aren't members yet. Sleeping on the service's clock advances e
 replication.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 

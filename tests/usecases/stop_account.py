@@ -1,7 +1,5 @@
 """Provides a fake execution and deployment for the tests of ``quorumshift stop``."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from types import SimpleNamespace

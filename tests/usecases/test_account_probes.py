@@ -10,8 +10,6 @@ the traffic (``move``) and stops the new tasks (``end``). For ``survivor``, ECS 
 have the traffic (``serving``), or the original ones (``completed``).
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Set
 from dataclasses import replace

@@ -7,8 +7,6 @@ observation and step. A ``BLOCKED`` reconciliation needs an operator.
 ``add_external_member`` adds e1 (Raft ID 9), which runs outside the ECS service.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -10,8 +10,6 @@ Only green nodes vote, unless ``old_voters`` is set. The second argument of ``ru
 the progress messages.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

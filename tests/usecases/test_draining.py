@@ -8,8 +8,6 @@ The last two arguments of ``decide_drain_wait`` are the seconds drained so far, 
 since the handover began.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -11,8 +11,6 @@ that the service was changed, and ``runs_on`` that the deployment may still be r
 return a warning or an empty string.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from types import SimpleNamespace

@@ -5,8 +5,6 @@ Other green tasks become voters instead, or the handover is reversed (its ``goal
 tasks (see tests/domain/cluster_builder.py).
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour

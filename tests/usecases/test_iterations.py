@@ -10,8 +10,6 @@ that a stuck reverse handover has relaxed its lock and tolerance rules.
 refuses an admission ("too young") until its voters have been connected for 5 s.
 """
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Callable
 from dataclasses import replace

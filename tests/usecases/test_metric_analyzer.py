@@ -1,8 +1,6 @@
 """Tests one poll of the metric checks. ``tests/tasks/test_metric_checks.py`` covers whole
 deployments."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any

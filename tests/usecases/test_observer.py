@@ -9,8 +9,6 @@ Their argument is the deployment ID, or ``None`` between deployments. ``_electio
 of the next election, so 1e9 means never.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

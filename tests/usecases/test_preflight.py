@@ -4,8 +4,6 @@ Executions named ``reconcile-*`` adjust the voters between deployments. Any othe
 deployment's handover or reverse handover.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import pytest

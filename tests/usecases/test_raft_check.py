@@ -7,8 +7,6 @@ and ``changes("d")`` tries membership changes with d as the spare node. Each res
 ``nodes.asked`` lists the requested changes, such as ``remove 4``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from itertools import count

@@ -6,8 +6,6 @@ a snapshot's location or a Raft ID (``"2"`` for b2), and the Lambda function rec
 (see recovery.py).
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from types import SimpleNamespace
 

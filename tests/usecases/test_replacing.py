@@ -5,8 +5,6 @@ deployment. Its ``size`` is the desired count (see service.py). The new task is 
 ``MOVING`` while in progress, ``LEFT`` once the old node has left, and ``LATE`` after its timeout.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -4,8 +4,6 @@
 to g3, which aren't members yet, and the running deployment d-1 (see service.py).
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 import pytest

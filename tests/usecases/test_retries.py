@@ -3,8 +3,6 @@
 The fake clock starts at 1000 s.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 import pytest

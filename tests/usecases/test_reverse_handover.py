@@ -12,8 +12,6 @@ time of 2 s and a settle deadline of 20 s. A handover times out after 40 minutes
 (``LONGEST_SECONDS``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from typing import Any

@@ -11,8 +11,6 @@ makes it differ. ``deploy`` takes a request, and returns the revision (``to``) a
 ``digest``.
 """
 
-from __future__ import annotations
-
 import pytest
 from moto import mock_aws
 

@@ -5,8 +5,6 @@ refused. ``MemoryService()`` has the blue voters b1 to b3 (Raft IDs 1 to 3, and 
 tasks g1 to g3, which aren't members yet, and the running deployment d-1 (see service.py).
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests when a running deployment counts as a different one that supersedes d-1."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 import pytest

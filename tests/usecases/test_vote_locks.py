@@ -5,8 +5,6 @@ to g3, which aren't members yet, and the running deployment d-1 (see service.py)
 most the desired count of tasks.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 

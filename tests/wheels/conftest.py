@@ -1,7 +1,5 @@
 """Provides the built wheels, and virtual environments with only what the README installs."""
 
-from __future__ import annotations
-
 import os
 import shlex
 import subprocess

@@ -3,8 +3,6 @@
 The ``ci`` workflow runs the installed command on those systems.
 """
 
-from __future__ import annotations
-
 import io
 import os
 import re

@@ -6,8 +6,6 @@ extra, ``for_a_guard`` has only the ``cdk`` extra, and ``whole`` has all three w
 simulated AWS.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

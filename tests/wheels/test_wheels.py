@@ -4,8 +4,6 @@
 Both run commands in an empty folder, without AWS credentials or a terminal.
 """
 
-from __future__ import annotations
-
 import filecmp
 import shutil
 import subprocess

@@ -4,8 +4,6 @@ See "HistoryEvent" in the Step Functions API reference. The embedded Step Functi
 way (``tests/rehearsal/simulated_aws/test_step_functions_limits.py``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

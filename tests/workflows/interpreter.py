@@ -4,8 +4,6 @@ It's fast enough to run hundreds of executions. Rehearsals use a complete interp
 Unsupported features raise an error.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections import Counter

@@ -3,8 +3,6 @@
 The simulated service has the target groups ``blue`` and ``green``, with one alarm each.
 """
 
-from __future__ import annotations
-
 from unittest import mock
 
 import pytest

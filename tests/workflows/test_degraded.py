@@ -6,8 +6,6 @@ execution's final state and error. In a ``Stepped`` simulation, the cluster star
 test invokes each function.
 """
 
-from __future__ import annotations
-
 import io
 import json
 from unittest import mock

@@ -8,8 +8,6 @@ The ``freeze`` fault hangs a voter, and ``replace`` sends a second request with
 ``whenBusy: replace``, which stops the active deployment.
 """
 
-from __future__ import annotations
-
 import sys
 from types import SimpleNamespace
 

@@ -1,7 +1,5 @@
 """The longest possible execution fits into the history that Step Functions allows."""
 
-from __future__ import annotations
-
 import math
 from typing import Any
 

@@ -4,8 +4,6 @@
 an alarm that fires there counts as already firing.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from quorumshift.domain.deployment.approval import APPROVALS

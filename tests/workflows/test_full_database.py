@@ -1,7 +1,5 @@
 """``allowDegraded`` deploys to an etcd cluster that has a NOSPACE alarm, but no other alarm."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.crash.outages import AlarmedCluster

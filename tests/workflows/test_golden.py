@@ -1,8 +1,6 @@
 """The generated state machine definitions (golden files) are current, valid and handle every
 error."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The periodic reconciler (``Keep``) cleans up after executions and commands that have died."""
 
-from __future__ import annotations
-
 import math
 
 import pytest

@@ -3,8 +3,6 @@
 ``world.end`` is the execution's final state and error, and ``world.cause`` is its explanation.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from unittest.mock import Mock

@@ -1,8 +1,6 @@
 """The table in ``quorumshift/states.py`` matches the state machines, and defines every state
 name."""
 
-from __future__ import annotations
-
 import ast
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """``allowDegraded`` starts another revision when no task has the cluster's data."""
 
-from __future__ import annotations
-
 import pytest
 
 from quorumshift.config import OwnCheck

@@ -1,7 +1,5 @@
 """The public API: ``Stage`` runs all simulated services behind one endpoint."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path

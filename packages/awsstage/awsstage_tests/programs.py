@@ -1,7 +1,5 @@
 """Helpers for ECS services whose tasks run real programs."""
 
-from __future__ import annotations
-
 import json
 import sys
 import urllib.request

@@ -1,7 +1,5 @@
 """Helpers for building CloudFormation templates, and for creating and updating stacks."""
 
-from __future__ import annotations
-
 import json
 import uuid
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Tests that each simulator gets exclusive use of a block of loopback addresses."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import socket

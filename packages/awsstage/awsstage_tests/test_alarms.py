@@ -1,8 +1,6 @@
 """Tests how simulated CloudWatch alarms evaluate datapoints, change state and send
 notifications."""
 
-from __future__ import annotations
-
 import itertools
 import json
 import time

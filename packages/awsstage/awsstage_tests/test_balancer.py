@@ -9,8 +9,6 @@ without addresses deregisters its targets, which drain for ``delay`` seconds. ``
 the path, port, interval, timeout, healthy and unhealthy thresholds, and success codes.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import time

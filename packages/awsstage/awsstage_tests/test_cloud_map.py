@@ -3,8 +3,6 @@
 The ``READY`` health check passes once a task's directory has a file named ``ready``.
 """
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -3,8 +3,6 @@
 ``create(resources, outputs)`` creates a stack and returns its outputs.
 """
 
-from __future__ import annotations
-
 import io
 import json
 import zipfile

@@ -8,8 +8,6 @@ function reports (``None`` for no response).
 Each entry of ``asked`` is a pair of the function's name and the IDs that it received.
 """
 
-from __future__ import annotations
-
 import io
 import time
 import zipfile

@@ -3,8 +3,6 @@
 A traffic step is a pair of green's percentage and the minutes to wait afterwards.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -4,8 +4,6 @@ The fields are minute, hour, day of month, month, day of week (1 is Sunday) and 
 last, ``14W`` the weekday nearest the 14th, and ``3#2`` the second Tuesday.
 """
 
-from __future__ import annotations
-
 from datetime import date, time, timedelta
 
 import pytest

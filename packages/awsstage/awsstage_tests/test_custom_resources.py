@@ -4,8 +4,6 @@ responses.
 ``stack.deploy_and_roll_back`` applies a template, then fails the update on an additional resource.
 """
 
-from __future__ import annotations
-
 import json
 
 import pytest

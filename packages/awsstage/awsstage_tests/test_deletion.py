@@ -1,7 +1,5 @@
 """Tests deleting ECS services, clusters, repositories and buckets, directly or with their stack."""
 
-from __future__ import annotations
-
 import json
 import uuid
 

@@ -7,8 +7,6 @@ for a lifecycle stage, and ``service.end`` for a final status (SUCCESSFUL by def
 ``hook.asked`` lists the events that the hooks received. The service has one task.
 """
 
-from __future__ import annotations
-
 import threading
 import uuid
 from collections.abc import Mapping

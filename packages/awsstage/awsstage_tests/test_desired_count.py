@@ -1,7 +1,5 @@
 """Tests which tasks ECS starts and stops when a service's desired count changes."""
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Tests that the simulator reports unsupported requests as errors, in every AWS protocol."""
 
-from __future__ import annotations
-
 import time
 from typing import Any
 

@@ -4,8 +4,6 @@ machines.
 The ``ECHO`` function logs ``seen`` followed by its event.
 """
 
-from __future__ import annotations
-
 import json
 import uuid
 from typing import Any

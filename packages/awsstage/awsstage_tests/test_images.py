@@ -1,7 +1,5 @@
 """Tests pushing and pulling simulated images: ECR manifests that specify what a task runs."""
 
-from __future__ import annotations
-
 import uuid
 
 import pytest

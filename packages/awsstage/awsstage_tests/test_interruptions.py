@@ -1,7 +1,5 @@
 """Tests capacity providers, Fargate Spot interruptions, task retirement and host failures."""
 
-from __future__ import annotations
-
 from collections import Counter
 from types import SimpleNamespace
 from typing import Any

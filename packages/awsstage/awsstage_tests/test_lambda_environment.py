@@ -1,7 +1,5 @@
 """Tests killing a Lambda execution environment, with ``sleep`` standing in for its process."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import signal

@@ -1,7 +1,5 @@
 """Tests simulated Lambda failures: synchronous calls get an error, and events are queued."""
 
-from __future__ import annotations
-
 import json
 import threading
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """Tests which role trust policies Lambda accepts for a function in a VPC."""
 
-from __future__ import annotations
-
 import json
 import uuid
 

@@ -4,8 +4,6 @@
 names by handler. Upper-case keyword arguments become environment variables.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

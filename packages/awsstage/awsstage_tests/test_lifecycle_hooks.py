@@ -9,8 +9,6 @@ settings for undocumented ECS behaviour, which ``awsstage.ecs.uncertain`` explai
 ``hook.asked`` lists the events that the hooks received. The status ``raise`` crashes a hook.
 """
 
-from __future__ import annotations
-
 import pytest
 from botocore.exceptions import ClientError
 

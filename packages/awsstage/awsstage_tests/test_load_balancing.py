@@ -3,8 +3,6 @@
 ``engine.settle`` waits until the proxy process has applied the changes made through the API.
 """
 
-from __future__ import annotations
-
 import contextlib
 import http.client
 import itertools

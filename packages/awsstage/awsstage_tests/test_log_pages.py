@@ -1,8 +1,6 @@
 """Tests paging backwards through a log stream with GetLogEvents. A page covers a limited time
 span."""
 
-from __future__ import annotations
-
 import time
 import uuid
 

@@ -1,7 +1,5 @@
 """Tests that the simulator's speedups for moto don't change moto's results."""
 
-from __future__ import annotations
-
 import inspect
 import json
 from collections import OrderedDict

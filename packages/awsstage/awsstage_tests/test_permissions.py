@@ -3,8 +3,6 @@
 ``refusal`` and ``denial`` return the access-denied message, or an empty string for an allowed call.
 """
 
-from __future__ import annotations
-
 import json
 import uuid
 

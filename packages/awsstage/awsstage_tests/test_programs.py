@@ -11,8 +11,6 @@ Turning off ``stage_variables`` omits the simulator's own variables, such as
 before each run, returns true. ``127.0.0.9`` is an arbitrary task address.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """Tests the example in awsstage's README by running it as a separate program."""
 
-from __future__ import annotations
-
 import re
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """Tests that RedriveExecution resumes from the unsuccessful state, as AWS documents."""
 
-from __future__ import annotations
-
 import json
 import threading
 import time

@@ -4,8 +4,6 @@ The tasks of ``deploy("exit")`` exit at startup, and those of ``deploy("unhealth
 status 500. ``service.events(text)`` returns the service events that contain the text.
 """
 
-from __future__ import annotations
-
 import http.client
 from collections.abc import Iterator
 from datetime import UTC, datetime

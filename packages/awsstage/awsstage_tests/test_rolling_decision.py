@@ -7,8 +7,6 @@ A task is written like ``o+!``, which is old, healthy and protected:
 - A final ``!`` means that the task is protected.
 """
 
-from __future__ import annotations
-
 import itertools
 from dataclasses import replace
 

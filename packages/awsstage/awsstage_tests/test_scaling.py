@@ -1,7 +1,5 @@
 """Tests simulated Application Auto Scaling: target tracking, capacity limits and deployments."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from datetime import UTC, datetime

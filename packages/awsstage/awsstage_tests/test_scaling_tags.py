@@ -1,7 +1,5 @@
 """Tests tagging scalable targets, as Application Auto Scaling documents it."""
 
-from __future__ import annotations
-
 import uuid
 from typing import Any
 

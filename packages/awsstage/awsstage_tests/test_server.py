@@ -1,7 +1,5 @@
 """Tests the simulator's HTTP server: startup, concurrent requests, the call log and shutdown."""
 
-from __future__ import annotations
-
 import http.client
 import json
 import socket

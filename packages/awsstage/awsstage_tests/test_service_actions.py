@@ -1,7 +1,5 @@
 """Tests the ECS Service Action events that ECS sends to EventBridge."""
 
-from __future__ import annotations
-
 import pytest
 
 from awsstage.core.world import World

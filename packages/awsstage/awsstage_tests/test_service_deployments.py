@@ -7,8 +7,6 @@ sets them. ``service.stage`` is the underlying ECS service with its load balance
 The service has one task. While that task is protected, a deployment waits in CLEAN_UP.
 """
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

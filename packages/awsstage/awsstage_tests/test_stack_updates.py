@@ -5,8 +5,6 @@ them.
 applies the resources, then fails the update on an additional one.
 """
 
-from __future__ import annotations
-
 import pytest
 from botocore.exceptions import ClientError
 

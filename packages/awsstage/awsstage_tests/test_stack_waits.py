@@ -1,7 +1,5 @@
 """Tests that a stack's creation waits for its ECS service, and that a rollback can be resumed."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

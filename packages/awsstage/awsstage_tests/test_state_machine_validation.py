@@ -1,7 +1,5 @@
 """Tests that state machines that would fail on AWS also fail in the simulator."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -3,8 +3,6 @@
 One simulated minute takes one real second.
 """
 
-from __future__ import annotations
-
 import json
 import threading
 from datetime import datetime

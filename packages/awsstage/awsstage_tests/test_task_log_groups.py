@@ -1,7 +1,5 @@
 """Tests that a task needs its ``awslogs`` log group in order to start."""
 
-from __future__ import annotations
-
 from awsstage.testing.service import engine, service, until
 
 __all__ = ["engine", "service"]

@@ -1,7 +1,5 @@
 """Tests the limits of task scale-in protection, as ECS documents them."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

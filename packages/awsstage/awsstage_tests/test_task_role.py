@@ -1,7 +1,5 @@
 """Tests that a task can only make the AWS calls that its task role allows."""
 
-from __future__ import annotations
-
 import pytest
 
 from awsstage.core.world import ACCOUNT, REGION

@@ -1,8 +1,6 @@
 """Tests that ECS reads a task's secrets at every start, with the execution role's current
 policy."""
 
-from __future__ import annotations
-
 import pytest
 
 from awsstage.core.world import ACCOUNT, REGION

@@ -4,8 +4,6 @@
 while a task's desired status is RUNNING.
 """
 
-from __future__ import annotations
-
 from datetime import timedelta
 from types import SimpleNamespace
 from typing import Any

@@ -1,7 +1,5 @@
 """Tests Step Functions task tokens, and the SQS queues that deliver them."""
 
-from __future__ import annotations
-
 import json
 import uuid
 from typing import Any

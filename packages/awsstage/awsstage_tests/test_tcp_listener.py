@@ -1,7 +1,5 @@
 """Tests how the load balancer's TCP listener forwards a connection."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Any
 

@@ -4,8 +4,6 @@ The service's subnets are in us-east-1a and us-east-1b. ``engine.lacking`` holds
 capacity providers that have no capacity.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from types import SimpleNamespace
 from typing import Any

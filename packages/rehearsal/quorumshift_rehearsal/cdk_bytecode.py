@@ -5,8 +5,6 @@ first synthesis. Nothing waits for this work: Python writes each bytecode file a
 compiles any module that isn't ready when it's imported.
 """
 
-from __future__ import annotations
-
 import compileall
 import contextlib
 import importlib.util

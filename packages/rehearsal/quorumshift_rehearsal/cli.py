@@ -1,7 +1,5 @@
 """``quorumshift rehearse``: runs a deployment, or an event between deployments, locally."""
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import sys

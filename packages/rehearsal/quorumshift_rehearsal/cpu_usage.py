@@ -1,7 +1,5 @@
 """Measures this machine's CPU usage, because an overloaded machine makes healthy nodes time out."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

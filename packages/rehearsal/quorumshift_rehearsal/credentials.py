@@ -1,7 +1,5 @@
 """Stores the credentials for a rehearsal's etcd in a file, for its clients and its observer."""
 
-from __future__ import annotations
-
 import json
 import ssl
 from dataclasses import asdict, dataclass

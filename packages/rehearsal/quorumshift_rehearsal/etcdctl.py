@@ -5,8 +5,6 @@ On AWS, etcdctl would connect to the service's Cloud Map name over gRPC. It can'
 on this machine, so it connects to a TCP relay, which forwards to one of the name's addresses.
 """
 
-from __future__ import annotations
-
 import contextlib
 import socket
 import socketserver

@@ -5,8 +5,6 @@ everything behind. The kernel releases the folder's file lock in both cases. The
 deletes the large contents, and keeps the logs.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 import shutil

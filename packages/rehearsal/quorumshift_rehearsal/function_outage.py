@@ -1,7 +1,5 @@
 """Simulates a Lambda outage that lasts for more than half of a vote lock's lifetime."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable, Iterator
 

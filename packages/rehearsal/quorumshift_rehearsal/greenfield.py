@@ -1,8 +1,6 @@
 """Configuration overrides for resources that the simulator doesn't have: the existing ones in
 ``[adopt]``, and the load balancer's certificate."""
 
-from __future__ import annotations
-
 import dataclasses
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Reads the simulator's list of running tasks. Only measurements use the list, never the tasks."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -5,8 +5,6 @@ apart on AWS, but only half a second in a rehearsal. Servers don't speed up with
 wait after a missed poll uses real time. A dead voter won't recover, so it gets no extra time.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

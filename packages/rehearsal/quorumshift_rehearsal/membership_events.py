@@ -1,7 +1,5 @@
 """Publishes the cluster's membership, quorum and leader changes as events for the live views."""
 
-from __future__ import annotations
-
 import threading
 
 from awsstage.core.world import World

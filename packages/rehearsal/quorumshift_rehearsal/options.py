@@ -4,8 +4,6 @@ A *sample* is a built-in service that runs in place of the user's. ``original`` 
 configuration as it's written in the file, without overrides.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator
 from dataclasses import dataclass, field, replace

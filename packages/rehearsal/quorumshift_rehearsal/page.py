@@ -1,7 +1,5 @@
 """Writes a rehearsal's HTML report: the page of ``quorumshift report``, with the load added."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterable
 from pathlib import Path

@@ -4,8 +4,6 @@ and a database.
 *Version 1* is the image that the service starts with, and *version 2* is the new image.
 """
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any

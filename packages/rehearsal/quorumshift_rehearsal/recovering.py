@@ -1,7 +1,5 @@
 """Simulates an operator who recovers a cluster that has lost its quorum."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from awsstage.core.world import World

@@ -4,8 +4,6 @@ The child periodically writes ``{"snapshot": …}``. When it reads the line ``fi
 input, it writes ``{"result": …}`` and exits. It writes nothing else to standard output.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import subprocess

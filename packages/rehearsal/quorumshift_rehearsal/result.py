@@ -1,7 +1,5 @@
 """A rehearsal's result. Its JSON keys are stable, and `quorumshift schema rehearse` lists them."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import TYPE_CHECKING

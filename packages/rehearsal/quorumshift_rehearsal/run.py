@@ -12,8 +12,6 @@ next poll or health check waits for the full interval in real time. As a result,
 may detect a hung voter before the health check does.
 """
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import math

@@ -1,7 +1,5 @@
 """The starting point of a rehearsed deployment or scenario."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from pathlib import Path

@@ -1,8 +1,6 @@
 """The *samples*, which are built-in services that a rehearsal runs in place of the user's, and the
 *contracts*, which are the versions of the SnakeTron sample's membership API."""
 
-from __future__ import annotations
-
 import math
 import os
 from collections.abc import Mapping

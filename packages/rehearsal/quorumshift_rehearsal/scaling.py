@@ -1,7 +1,5 @@
 """Simulates an operator who scales the service."""
 
-from __future__ import annotations
-
 from awsstage.core.world import World
 from quorumshift.names import Names
 

@@ -4,8 +4,6 @@ With ``raft.secure``, the stack creates the secrets as on AWS. Otherwise, only e
 them: a team's own certificate authority (CA) is replaced with a new one, and its users are unknown.
 """
 
-from __future__ import annotations
-
 import functools
 import json
 import re

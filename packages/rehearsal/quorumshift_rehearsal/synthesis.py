@@ -4,8 +4,6 @@ Synthesis takes seconds, but hashing its inputs takes milliseconds. Each assembl
 that hash, so a second rehearsal of the same sources starts immediately.
 """
 
-from __future__ import annotations
-
 import fcntl
 import gc
 import hashlib

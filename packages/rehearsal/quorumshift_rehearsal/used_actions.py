@@ -1,7 +1,5 @@
 """Records the IAM actions that each Lambda function used, which its role must therefore allow."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Waits for a condition in a rehearsal, with a timeout."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from awsstage.core.limits import LoadAwareTimeout

@@ -1,7 +1,5 @@
 """Connects a command to the operator's AWS account, and turns each error into one line."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import shlex

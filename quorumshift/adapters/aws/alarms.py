@@ -1,7 +1,5 @@
 """Reads CloudWatch alarms, metric and composite alike."""
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Stores the bootstrap record as the only item of a DynamoDB table."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Limits how long a Lambda function waits for AWS, so that it has time left to report an error."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from botocore.config import Config

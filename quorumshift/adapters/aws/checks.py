@@ -1,7 +1,5 @@
 """Invokes a team's check functions, and reads the metrics that its checks compare."""
 
-from __future__ import annotations
-
 import json
 import math
 from collections.abc import Callable, Mapping

@@ -6,8 +6,6 @@ services). If the caller reads nothing from the response, nobody notices (``boto
 ``_parse_body_as_json`` and ``_find_result_wrapped_shape``). So the body is checked first.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import time

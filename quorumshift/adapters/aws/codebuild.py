@@ -1,7 +1,5 @@
 """Builds an image with CodeBuild. A build's ``mark`` identifies the execution that started it."""
 
-from __future__ import annotations
-
 import itertools
 import re
 from collections.abc import Iterator, Mapping

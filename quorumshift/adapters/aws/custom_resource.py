@@ -1,8 +1,6 @@
 """Answers CloudFormation for a custom resource (CloudFormation Template Reference, "Custom resource
 request and response reference")."""
 
-from __future__ import annotations
-
 import json
 import urllib.request
 from collections.abc import Mapping

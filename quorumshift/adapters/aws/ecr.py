@@ -1,7 +1,5 @@
 """Resolves image tags to digests in ECR, and checks which images may be deployed."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from typing import Any
@@ -127,7 +125,7 @@ class EcrImages:
             names = [arguments.pop("repositoryName")]
             response = self._ecr.describe_repositories(repositoryNames=names, **arguments)
             (repository,) = response["repositories"]
-        except (InvalidRequest, ClientError):
+        except InvalidRequest, ClientError:
             return True
         exclusions = [
             exclusion["filter"]

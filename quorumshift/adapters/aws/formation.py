@@ -4,8 +4,6 @@ The Lambda functions only see that no node has a member list, which looks like a
 The cause is usually in the tasks' logs, so ``install``, ``status`` and ``doctor`` show those.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass

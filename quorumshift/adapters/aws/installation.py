@@ -5,8 +5,6 @@ A Lambda function without a route to AWS couldn't even respond to CloudFormation
 run outside the VPC and invoke a function inside it.
 """
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -4,8 +4,6 @@ In every release, the Lambda functions' environment variables identify the servi
 also store the whole configuration in their template.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor

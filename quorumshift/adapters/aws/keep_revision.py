@@ -11,8 +11,6 @@ revert to the ARN from the previous stack update, however many deployments ago t
 This file is the function's whole code, and is inline in the template. It imports nothing of ours.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import urllib.request

@@ -5,8 +5,6 @@ NAT gateways"), and a Lambda function may take 15 minutes to reply. botocore's `
 doesn't help, because the system sends the first probe only after two hours (boto/botocore#3140).
 """
 
-from __future__ import annotations
-
 import socket
 from typing import Any
 

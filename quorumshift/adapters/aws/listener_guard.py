@@ -10,8 +10,6 @@ id is a hash of the properties that it last accepted, so a rollback to those alw
 This file is the function's whole code, and is inline in the template. It imports nothing of ours.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import urllib.request

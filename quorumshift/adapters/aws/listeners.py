@@ -5,8 +5,6 @@ ECS names the rule that it changes. CodeDeploy names only the listener, so on a 
 find the service's rules by their target groups (``rule_groups``, which is otherwise empty).
 """
 
-from __future__ import annotations
-
 import urllib.parse
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence

@@ -4,8 +4,6 @@ Each stream is read with GetLogEvents. FilterLogEvents would merge them for us, 
 only for a whole log group, which other services may share. Times are epoch milliseconds.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Reads the end of a CloudWatch Logs stream, so that an error message can quote it."""
 
-from __future__ import annotations
-
 import itertools
 from typing import Any
 

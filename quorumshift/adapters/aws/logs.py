@@ -1,7 +1,5 @@
 """Uses CloudWatch Logs for the hooks' evidence, sent notifications, and the tasks' logs."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping
 from dataclasses import replace

@@ -6,8 +6,6 @@ read, so their unknown fields are merged into the parsed response: Lambda's boto
 for their weights and ``hookDetails``.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from typing import Any

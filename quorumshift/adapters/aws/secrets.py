@@ -1,7 +1,5 @@
 """Reads secrets from Secrets Manager. Errors never quote them."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The S3 bucket that keeps snapshots."""
 
-from __future__ import annotations
-
 import base64
 import contextlib
 import hashlib

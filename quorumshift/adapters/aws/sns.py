@@ -1,7 +1,5 @@
 """Notifies the operator through an SNS topic."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Performs the checks and the cleanup that CloudFormation requests as the guard's stack changes."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,13 +1,11 @@
 """Stores values as the lines of a log stream."""
 
-from __future__ import annotations
-
 import functools
 import json
 import sys
 from collections.abc import Iterator
 from datetime import UTC, datetime
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from botocore.exceptions import ClientError
 
@@ -22,13 +20,12 @@ from quorumshift.domain.serialization import from_json, to_json
 from quorumshift.domain.text import one_line
 from quorumshift.ports.system import Clock
 
-T = TypeVar("T")
 _INGESTION_DELAY_SECONDS = 5.0
 """How long CloudWatch Logs usually takes to make a new line readable."""
 _PAGE_EVENTS = 20
 
 
-class Stream(Generic[T]):
+class Stream[T]:
     """Implements ``ports.Journal`` with one JSON value per line. Invalid lines are reported and
     skipped."""
 
@@ -94,7 +91,7 @@ class LogStorage:
         self.evidence = EvidenceLog(*self._where)
         self.sent = SentMessageLog(logs, group)
 
-    def journal(self, kind: type[T], name: str, *, most: int) -> Stream[T]:
+    def journal[T](self, kind: type[T], name: str, *, most: int) -> Stream[T]:
         """Return the journal in the stream ``name``. The size limit is ignored: streams aren't
         trimmed."""
         return Stream(kind, name, *self._where)

@@ -1,7 +1,5 @@
 """A key-value store with conditional writes, in a DynamoDB table."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Calls Step Functions, ECS and Lambda through the AWS CLI, which GitHub's runners include."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os
@@ -11,12 +9,11 @@ import tempfile
 import time
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from quorumshift.adapters.aws.stepfunctions.history import read_event
 from quorumshift.domain.messages.execution import Event
 
-T = TypeVar("T")
 MAX_RETRIES = 12
 """How many calls in a row may fail, after the AWS CLI's own retries."""
 _AWS_ERROR_CODE = re.compile(r"An error occurred \((\w+)\)")
@@ -91,7 +88,7 @@ def call_aws(
     return _parse_response(operation, process.stdout)
 
 
-def retry_transient_failures(attempt: Callable[[], T], pause_seconds: float) -> T:
+def retry_transient_failures[T](attempt: Callable[[], T], pause_seconds: float) -> T:
     """Return the result of ``attempt``, retrying transient failures up to ``MAX_RETRIES`` times."""
     for _ in range(MAX_RETRIES):
         try:

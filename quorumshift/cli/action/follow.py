@@ -4,8 +4,6 @@
 ``name``, JSON ``input`` and ``console`` link.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import time

@@ -1,7 +1,5 @@
 """Reads the service's earlier executions, which are all that the job's role can see of it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from functools import cached_property, partial

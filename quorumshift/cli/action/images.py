@@ -4,8 +4,6 @@ The action knows neither the service's container nor its repository. So it regis
 the state machine registers a copy that has the new image.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

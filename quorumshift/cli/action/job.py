@@ -1,7 +1,5 @@
 """Writes a step's outputs and summary to the files that the GitHub runner provides."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from pathlib import Path
 

@@ -5,8 +5,6 @@ It needs only Python and the AWS CLI, which GitHub's runners have. Its input is 
 that assumed the role.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

@@ -5,8 +5,6 @@ gets the name ``github-RUN-JOB``. Calls of a reusable workflow and the jobs of a
 job's ID, so any other request adds its fingerprint to that name.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Mapping

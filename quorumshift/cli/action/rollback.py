@@ -4,8 +4,6 @@ The state machine refuses ``previous`` unless the service's latest release is se
 action knows which release this run has started, and that's the only one that it may undo.
 """
 
-from __future__ import annotations
-
 from quorumshift.cli.action.history import History, PastExecution
 from quorumshift.cli.action.job import NotDeployed
 from quorumshift.cli.action.request import Asked

@@ -4,8 +4,6 @@ A *release* is the revision and image that an execution deployed. A *redeploymen
 scheduled canary, restarts the same release, although it may use a copy of the revision.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 

@@ -4,8 +4,6 @@ They are the two halves of ``quorumshift wait``. The first step saves the guard'
 *baseline*) to a file. The second reports the result of whatever was deployed since then.
 """
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """``quorumshift approve`` and ``reject``: decide on a deployment that waits for an approval."""
 
-from __future__ import annotations
-
 import argparse
 from functools import partial
 from typing import Any

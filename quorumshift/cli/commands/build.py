@@ -1,7 +1,5 @@
 """``quorumshift synth`` and ``package``: write the CloudFormation templates and the Lambda zip."""
 
-from __future__ import annotations
-
 import argparse
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """``quorumshift doctor``: checks whether the account is ready for a deployment."""
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The read-only commands ``history`` and ``report``."""
 
-from __future__ import annotations
-
 import argparse
 import sys
 import time

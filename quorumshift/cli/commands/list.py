@@ -1,7 +1,5 @@
 """``quorumshift list``: shows a region's pipelines, guards and unguarded clusters."""
 
-from __future__ import annotations
-
 import argparse
 import functools
 import re

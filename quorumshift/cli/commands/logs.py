@@ -1,7 +1,5 @@
 """``quorumshift logs``: prints the tasks' logs, merged by time."""
 
-from __future__ import annotations
-
 import argparse
 import re
 import time
@@ -86,7 +84,7 @@ def _parse_start(text: str) -> float:
             return max(0, time.time() - parse_duration_seconds(text))
         start = datetime.fromisoformat(text)
         return max(0, start.replace(tzinfo=start.tzinfo or UTC).timestamp())
-    except (argparse.ArgumentTypeError, ValueError):
+    except argparse.ArgumentTypeError, ValueError:
         raise argparse.ArgumentTypeError(
             f"{text!r} is not a duration such as 10m, or a time such as 2027-01-15T08:00"
         ) from None

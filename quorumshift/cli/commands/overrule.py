@@ -1,7 +1,5 @@
 """``quorumshift unlock`` and ``pause``: let the operator override the guard."""
 
-from __future__ import annotations
-
 import argparse
 from typing import TYPE_CHECKING, Any
 

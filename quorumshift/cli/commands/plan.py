@@ -1,7 +1,5 @@
 """``quorumshift plan``: shows a deployment's steps, and the effect of losing a node at each one."""
 
-from __future__ import annotations
-
 import argparse
 from typing import Any
 

@@ -1,7 +1,5 @@
 """``quorumshift policy``: prints an IAM policy for one guard, or for ``selftest``."""
 
-from __future__ import annotations
-
 import argparse
 from typing import TYPE_CHECKING, Any
 

@@ -3,8 +3,6 @@
 Each probe answers one *question* by experimenting on a temporary ECS service, the *sandbox*.
 """
 
-from __future__ import annotations
-
 import argparse
 import secrets
 from typing import TYPE_CHECKING, Any

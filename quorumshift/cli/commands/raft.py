@@ -1,8 +1,6 @@
 """``quorumshift raft check``: tests whether a cluster's nodes support the calls that quorumshift
 makes during a deployment."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import sys

@@ -1,7 +1,5 @@
 """``quorumshift resume``: continues a held or paused rolling deployment, or ends an unlock."""
 
-from __future__ import annotations
-
 import argparse
 import time
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """``quorumshift selftest``: tests the guard or a blue/green engine on temporary ECS services."""
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import os

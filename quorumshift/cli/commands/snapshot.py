@@ -1,7 +1,5 @@
 """``quorumshift snapshot``: lists the snapshots, or saves one now."""
 
-from __future__ import annotations
-
 import argparse
 from typing import Any
 

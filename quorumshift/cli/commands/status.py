@@ -1,7 +1,5 @@
 """The read-only commands ``status`` and ``verify``."""
 
-from __future__ import annotations
-
 import argparse
 from typing import TYPE_CHECKING, Any
 

@@ -1,7 +1,5 @@
 """``quorumshift schema`` and ``complete``: describe the command line to scripts and shells."""
 
-from __future__ import annotations
-
 import argparse
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """``quorumshift stop`` undoes a running deployment, and ``rollback`` a finished one."""
 
-from __future__ import annotations
-
 import argparse
 import time
 from dataclasses import replace

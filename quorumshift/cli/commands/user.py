@@ -1,7 +1,5 @@
 """``quorumshift user``: creates or rotates the secret of one of etcd's users."""
 
-from __future__ import annotations
-
 import argparse
 from importlib.util import find_spec
 from typing import Any

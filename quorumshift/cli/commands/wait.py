@@ -1,7 +1,5 @@
 """``quorumshift wait``: runs the team's own deployment, and ends with the guard's verdict."""
 
-from __future__ import annotations
-
 import argparse
 import math
 import subprocess

@@ -3,8 +3,6 @@
 A ``Timeline`` turns the history's events into entries and a ``Scene``, which *views* display.
 """
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import os

@@ -5,8 +5,6 @@ These aren't CloudWatch alarms. A member's report has each of them as a descript
 it. This is the only module that parses it.
 """
 
-from __future__ import annotations
-
 import re
 from enum import StrEnum
 

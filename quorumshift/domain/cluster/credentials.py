@@ -1,7 +1,5 @@
 """Builds the warnings about certificates and logins that will keep a lost node from returning."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import UTC, datetime

@@ -5,8 +5,6 @@ In a node's report, ``needed`` is why the node must not stop, and ``sole_copies`
 that draining the node would move elsewhere.
 """
 
-from __future__ import annotations
-
 import zlib
 from collections.abc import Mapping, Sequence
 from dataclasses import replace

@@ -8,8 +8,6 @@ The override also accepts a full database, and a service in which no task has da
 ``domain/deployment/empty_start.py``).
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from quorumshift.domain.cluster.alarms import (

@@ -21,8 +21,6 @@ An observation lists its own problems as sentences: ``unknown`` for unreadable o
 replicas.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from enum import StrEnum

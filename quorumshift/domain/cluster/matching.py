@@ -15,8 +15,6 @@ address. It may be external, or a task that ECS has forgotten. Such a learner is
 voter may need its slot. Such a voter counts as a stopped task, since a dead vote risks the quorum.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 

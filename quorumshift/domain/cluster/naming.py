@@ -1,7 +1,5 @@
 """Names nodes for display, after their ECS service or the start of their task ID."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Collection, Mapping

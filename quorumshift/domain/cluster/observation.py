@@ -6,8 +6,6 @@ its address: a task has an address before it has a Raft id, and a member keeps i
 task has stopped.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum

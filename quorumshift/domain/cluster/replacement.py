@@ -4,8 +4,6 @@ A tag of the ECS service records which task leaves, and how many tasks the servi
 So any function can finish the replacement if the command dies.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable
 from dataclasses import replace

@@ -9,8 +9,6 @@ the third member is *odd*, and a majority agrees. With three different hashes al
 nobody can tell which copy is right.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field, replace

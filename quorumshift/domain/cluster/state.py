@@ -5,8 +5,6 @@ by itself if enough unreachable voters still have a task. A voter whose task has
 come back, because its disk is deleted with the task.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import Any

@@ -4,8 +4,6 @@ A replacement that looks in another place starts empty. It copies replicated dat
 reports that it's healthy, so nothing shows that the unreplicated data is missing.
 """
 
-from __future__ import annotations
-
 import posixpath
 from collections.abc import Collection, Iterable, Mapping
 from typing import NamedTuple

@@ -5,8 +5,6 @@ counts as unsupported, which keeps deployments and the reconciler from changing 
 ``domain/recovery/overwrite.py`` describes the steps.
 """
 
-from __future__ import annotations
-
 import shlex
 from dataclasses import dataclass
 

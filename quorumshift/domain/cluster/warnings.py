@@ -3,8 +3,6 @@
 In both modes, ``status`` shows them, and the periodic reconciler sends each one once a day.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 

@@ -4,8 +4,6 @@ The colour in an alarm's name is that of a target group. The two groups swap rol
 deployment, so the ``blue`` alarms measure the new version half of the time.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from dataclasses import replace

@@ -12,8 +12,6 @@ misspelt metric.
 Timeouts are measured by ``waited``, the total seconds that the state machine has spent in waits.
 """
 
-from __future__ import annotations
-
 import ast
 import operator
 import re

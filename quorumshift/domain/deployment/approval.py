@@ -8,8 +8,6 @@ would also block an unattended rollback. Notifications have no approval link, wh
 public endpoint and a token that every recipient could use.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 

@@ -1,7 +1,5 @@
 """The AppSpec, which tells CodeDeploy what to deploy (version 0.0 of the format for Amazon ECS)."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass

@@ -9,8 +9,6 @@ allows.
 A chain of executions would avoid the limit, but burden every reader of the history.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 

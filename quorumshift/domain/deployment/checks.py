@@ -4,8 +4,6 @@ The checks run before any user reaches green, and again after each traffic step.
 server, they also run once green has all the votes. A missing response never passes.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace

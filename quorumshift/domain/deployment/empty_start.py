@@ -10,8 +10,6 @@ starts on an empty disk, and gets data only from a cluster or from ``recover``. 
 after the search began, it's a suspect only once it has passed its health check.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 

@@ -7,8 +7,6 @@ CodeDeploy has no idempotency token, so a retried step uses the hash to find its
 of starting a second one. The hash also identifies a build after its execution has ended.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """Says who started a deployment that blocks another one."""
 
-from __future__ import annotations
-
 
 def format_origin(initiator: str, execution: str = "", *, is_external: bool = False) -> str:
     """Return a suffix such as `` (execution release-7, started by alice)``, or an empty string if

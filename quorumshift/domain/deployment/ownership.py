@@ -9,8 +9,6 @@ can't be cancelled, even by aborting the execution, so the record also tells the
 wait for. A command step's task has no such time limit, so the new owner looks for that in ECS.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 from quorumshift.domain.deployment.origin import format_origin

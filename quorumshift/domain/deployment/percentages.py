@@ -3,8 +3,6 @@
 Task counts are rounded as ECS rounds them (Amazon ECS API Reference, DeploymentConfiguration).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any

@@ -6,8 +6,6 @@ stopped. A *preemption*, recorded as the hook result ``CONTINUE``, means that an
 stopped this deployment in order to start its own.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace

@@ -4,8 +4,6 @@ A deployment replaces blue with green. It passes named stages, shifts the traffi
 can be stopped and rolled back.
 """
 
-from __future__ import annotations
-
 import zlib
 from collections.abc import Iterable
 from dataclasses import dataclass, field

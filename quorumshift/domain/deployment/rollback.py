@@ -1,8 +1,6 @@
 """Decides after each poll of a rollback what comes next, and what to do about a handover that ended
 without answering its hook."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from enum import StrEnum
 

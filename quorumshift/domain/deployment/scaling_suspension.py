@@ -1,7 +1,5 @@
 """Records in a tag which parts of auto scaling were already suspended before a deployment."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 

@@ -4,8 +4,6 @@ The previous revision isn't simply the previous number, which may never have ser
 rolled back. It's found in ``history``, the successful deployments, newest first.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Defines the one-off ECS task that runs a pre-deploy step's command, and interprets its result."""
 
-from __future__ import annotations
-
 import copy
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Records who stopped or preempted a deployment, because neither engine stores that."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from dataclasses import dataclass

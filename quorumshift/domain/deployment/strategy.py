@@ -6,8 +6,6 @@ The *bake* here is ECS's bake time, in which blue keeps running after the last h
 to the guard's bake.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass

@@ -6,8 +6,6 @@ stayed on blue would return errors once the handover has let the blue tasks stop
 An *adopted* listener is an existing one, which quorumshift's stack didn't create.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 
 from quorumshift.domain.deployment.serving import Routing

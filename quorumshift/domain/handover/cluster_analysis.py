@@ -1,7 +1,5 @@
 """Analyses one observation for the planners: the leader, the healthy voters and the locks."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from functools import cached_property
 

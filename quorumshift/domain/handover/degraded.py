@@ -3,8 +3,6 @@
 A *goal* is the set of nodes that should vote in the end.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from quorumshift.domain.cluster.degraded import can_meet_policy

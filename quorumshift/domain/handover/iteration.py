@@ -25,8 +25,6 @@ If someone else's protection of a blue task uses up ECS's limit, but expires wit
 the start of the handover, the handover waits for it to expire.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour

@@ -8,8 +8,6 @@ record, or that outlasts the recorded lock, is somebody else's.
 Times are epoch seconds.
 """
 
-from __future__ import annotations
-
 import math
 from dataclasses import dataclass
 

@@ -12,8 +12,6 @@ A node's ``locked_until`` is the expiry that ECS reports. Its ``foreign_until`` 
 protection would expire without our lock.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from dataclasses import replace
 

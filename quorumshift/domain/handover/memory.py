@@ -8,8 +8,6 @@ A reverse handover avoids a refused step, but only until the voters change, beca
 the only right step. Refusals aren't recognized by their text, which differs between servers.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
 

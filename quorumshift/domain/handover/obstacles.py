@@ -8,8 +8,6 @@ software that can't remove members or transfer leadership.
 The *goal* is the set of nodes that should vote in the end.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

@@ -6,8 +6,6 @@ step. The *goal* is the set of nodes that should vote in the end, and the *cover
 must protect on the way. A *fully capable* leader can remove members and transfer leadership.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace

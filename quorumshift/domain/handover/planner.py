@@ -11,8 +11,6 @@ Following the plan reaches the goal, because each step shortens the best path (s
 The *bake* here is the optional pause just before the quorum needs green (``bake_before_majority``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 

@@ -5,8 +5,6 @@ disagree on which field lists services and which lists tasks (ECS Developer Guid
 Fargate task retirement"), so every form is accepted in both fields.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass

@@ -15,8 +15,6 @@ the last 48 hours before the deadline, it waits only an hour, even if new tasks 
 and a single hung voter is replaced first. For ``wrong-zone``, it waits a day after any replacement.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass

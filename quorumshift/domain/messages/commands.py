@@ -1,7 +1,5 @@
 """Makes the commands in a job or a notification work without a configuration file."""
 
-from __future__ import annotations
-
 import re
 
 from quorumshift.domain.messages.guard import GUARD_COMMANDS

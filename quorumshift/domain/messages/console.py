@@ -1,7 +1,5 @@
 """Builds links to the AWS console. A link is empty if the ARN or its partition is unrecognized."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import NamedTuple
 from urllib.parse import quote

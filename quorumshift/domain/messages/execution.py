@@ -1,7 +1,5 @@
 """An execution of ``deploy``: its status, how it ended, and the events of its history."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import UTC, datetime

@@ -5,8 +5,6 @@ notification, the cause of the ``Fail`` state, the terminal, GitHub's summary, t
 JSON output all render that value.
 """
 
-from __future__ import annotations
-
 import shlex
 from dataclasses import dataclass
 

@@ -1,8 +1,6 @@
 """The parts that only a guard's notifications have: a three-line summary, commands that work
 without a configuration file, and a link to the runbook."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace

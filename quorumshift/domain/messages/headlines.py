@@ -1,7 +1,5 @@
 """Identifies what a notification is about, independently of its wording."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import StrEnum
 

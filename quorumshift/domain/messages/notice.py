@@ -5,8 +5,6 @@ commands, and a console link. A guard's notifications begin with what happened, 
 runbook.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass, replace
 

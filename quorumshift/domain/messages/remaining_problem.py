@@ -1,7 +1,5 @@
 """Decides whether a service still needs the operator after a deployment with ``allowDegraded``."""
 
-from __future__ import annotations
-
 from quorumshift.domain.cluster.alarms import AlarmKind, find_alarm_kinds
 from quorumshift.domain.cluster.degraded import (
     FULL_DATABASE_MANUAL,

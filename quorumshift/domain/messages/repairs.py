@@ -1,7 +1,5 @@
 """Builds the notifications about listeners and members that the operator may want to check."""
 
-from __future__ import annotations
-
 from quorumshift.domain.execution_state import DeployState
 from quorumshift.domain.messages.failure import STATUS
 from quorumshift.domain.messages.guard import Sender

@@ -1,7 +1,5 @@
 """Words the first line of a rollback's summary: what failed, and what the service returns to."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 

@@ -3,8 +3,6 @@
 They have the same names and values as a guard's, so that one pager filter works for both modes.
 """
 
-from __future__ import annotations
-
 from quorumshift.domain.messages.headlines import Event
 
 _CRITICAL = (

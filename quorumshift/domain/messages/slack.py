@@ -4,8 +4,6 @@ Each paragraph becomes a block. Columns stay columns, and links can be followed.
 CloudWatch alarms are JSON, so they are turned into sentences first.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

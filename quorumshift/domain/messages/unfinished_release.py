@@ -6,8 +6,6 @@ migrating or after v3 has been rolled back, would replace v2 with v1.
 A *release* here is an execution that deploys a different version, not the removal of a lock.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from dataclasses import dataclass

@@ -18,8 +18,6 @@ Tasks cannot elect the first voters: each sees another part of Cloud Map, and af
 tasks look just like the first ones.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Mapping
 from dataclasses import dataclass, replace

@@ -9,8 +9,6 @@ Between deployments, *blue* means the serving tasks. A *gap* is something that k
 from protecting the quorum.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import StrEnum
 

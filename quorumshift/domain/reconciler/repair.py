@@ -1,7 +1,5 @@
 """Chooses the command that repairs a blue/green cluster between deployments."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 

@@ -4,8 +4,6 @@ The command only changes listeners. It doesn't stop a task or release a lock, so
 the quorum, even if the votes move before someone runs it.
 """
 
-from __future__ import annotations
-
 import json
 import shlex
 from collections.abc import Collection, Mapping, Sequence

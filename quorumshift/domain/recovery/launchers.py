@@ -4,8 +4,6 @@ An upgrade of the stacks doesn't change the image, so a team gets a launcher's f
 rebuilding it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 

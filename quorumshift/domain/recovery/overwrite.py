@@ -16,8 +16,6 @@ The mark and the fence are the only stored state, so a second run continues wher
 ``servers/etcd/restore_records.py`` and ``servers/http/hold.py`` say how each server stores them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from enum import Enum

@@ -8,8 +8,6 @@ exist. Every running task must respond as a voter, report that it has no Raft da
 without a leader.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum

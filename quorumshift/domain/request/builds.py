@@ -1,7 +1,5 @@
 """Decides whether a build has produced its image."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from quorumshift.domain.errors import BuildFailed

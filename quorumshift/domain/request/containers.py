@@ -1,7 +1,5 @@
 """Decides which containers of a task definition get a deployment's new image."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from typing import Any
 

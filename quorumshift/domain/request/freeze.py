@@ -4,8 +4,6 @@
 Times are local to one time zone. A day without a time means the whole day.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from dataclasses import dataclass

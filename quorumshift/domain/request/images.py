@@ -5,8 +5,6 @@ So an image must come from the service's own repository (``own_uri``), or from a
 ``[images] allow``.
 """
 
-from __future__ import annotations
-
 import fnmatch
 import re
 from collections.abc import Mapping, Sequence

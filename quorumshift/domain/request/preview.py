@@ -1,7 +1,5 @@
 """What a deployment would do, and how two revisions of a task definition differ."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass

@@ -6,8 +6,6 @@ current revision, even after a failed update, and the earlier records name its e
 Unlike a stack output, a record can be read with a permission that every caller already has.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 

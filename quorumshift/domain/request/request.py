@@ -5,8 +5,6 @@ A request can't choose the cluster, service or deployment group. Those come from
 The parsing and validation functions raise ``InvalidRequest``.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
@@ -16,7 +14,7 @@ from quorumshift.domain.deployment.approval import APPROVALS, BEFORE_TRAFFIC
 from quorumshift.domain.deployment.strategy import get_shift_minutes
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.request.safeguards import Safeguards
-from quorumshift.domain.serialization import T, from_json
+from quorumshift.domain.serialization import from_json
 
 MAX_DESCRIPTION_LENGTH = 200
 """CodeDeploy accepts 256 characters, and the rest is reserved for the deployment's metadata."""
@@ -493,7 +491,7 @@ def _read_skip_pre_deploy(document: Mapping[str, Any]) -> bool:
     return skip
 
 
-def _read_generated(document: Mapping[str, Any], key: str, value_type: type[T]) -> T | None:
+def _read_generated[T](document: Mapping[str, Any], key: str, value_type: type[T]) -> T | None:
     if key not in document:
         return None
     try:

@@ -1,7 +1,5 @@
 """Compares the safeguards in a configuration file with those of the deployed stacks."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
 

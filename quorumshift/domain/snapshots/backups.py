@@ -11,8 +11,6 @@ An observe-only guard starts a new series automatically. So does a blue/green se
 these rules.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 

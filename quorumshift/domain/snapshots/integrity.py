@@ -1,8 +1,6 @@
 """Verifies a snapshot that ends with the SHA-256 hash of its content, as etcd's and a team's own
 server's do."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Iterable
 

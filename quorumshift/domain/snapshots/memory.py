@@ -4,8 +4,6 @@ They stream the snapshot, so they need little memory. But Lambda allocates CPU t
 memory, so the setting decides how large a snapshot fits in a function's 15 minutes.
 """
 
-from __future__ import annotations
-
 KEY = "functions.snapshot_memory"
 DEFAULT_MEGABYTES = 512
 """The most that some new AWS accounts allow."""

@@ -5,8 +5,6 @@ snapshots. An execution's name can't contain a slash, so no deployment's snapsho
 the subfolders below.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Sequence

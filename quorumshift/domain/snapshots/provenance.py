@@ -5,8 +5,6 @@ its data, and it may come from another cluster. So a file counts as a copy unles
 the way that it was uploaded are ours.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Explains why a snapshot won't be restored. A ``why`` function returns nothing if it may be."""
 
-from __future__ import annotations
-
 import shlex
 from collections.abc import Iterable, Sequence
 

@@ -7,8 +7,6 @@ last before a data loss.
 All snapshots are kept for an hour, one an hour for a day, and one a day until they expire.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime

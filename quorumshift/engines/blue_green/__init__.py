@@ -1,8 +1,6 @@
 """What the blue/green engines share. Each moves the users from one target group to another, and
 invokes hooks on the way."""
 
-from __future__ import annotations
-
 from abc import abstractmethod
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, NamedTuple

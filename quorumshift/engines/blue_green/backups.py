@@ -1,7 +1,5 @@
 """Records a blue/green service's scheduled snapshots in the evidence log, and alerts on them."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from quorumshift.domain.messages.guard import Sender

@@ -1,7 +1,5 @@
 """Validates the configuration rules that apply to every blue/green engine."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from quorumshift.config import adopt, choices, load_balancer

@@ -1,7 +1,5 @@
 """What ``doctor`` checks with every blue/green engine."""
 
-from __future__ import annotations
-
 from quorumshift.doctor import traffic
 from quorumshift.doctor.checks import Checklist
 from quorumshift.doctor.expected import EngineNeeds, Expected

@@ -1,7 +1,5 @@
 """Blue/green deployments by AWS CodeDeploy."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any

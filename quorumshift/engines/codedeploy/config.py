@@ -3,8 +3,6 @@
 An *adopted* resource is one that the team created, and named in ``[adopt]``.
 """
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Reads and stops CodeDeploy's deployments, and sends the results of their hooks."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from typing import Any

@@ -5,8 +5,6 @@ the query's ``value``, or its error in ``unknown``. While a stack doesn't exist 
 ``pending.service`` or ``pending.deployment`` holds the reason to skip its resources.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any

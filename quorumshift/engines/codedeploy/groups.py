@@ -1,7 +1,5 @@
 """Reads a service's deployment group: how it deploys, its alarms and its traffic steps."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from typing import Any, Literal

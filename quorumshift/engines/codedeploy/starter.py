@@ -5,8 +5,6 @@ earlier attempt started, and *adopts* it. An *adopted group* is unrelated: it's 
 that the team created.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any

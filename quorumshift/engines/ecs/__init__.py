@@ -1,7 +1,5 @@
 """Blue/green deployments by Amazon ECS itself."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any
 
 from quorumshift.config.keys import ConfigExtension

@@ -4,8 +4,6 @@ An *adopted* service is one that the team created. ``adopted_from_ecs`` means th
 for ECS's blue/green deployments, and not migrated from CodeDeploy.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from quorumshift.config.keys import Layout

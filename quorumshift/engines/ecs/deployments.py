@@ -5,8 +5,6 @@ difference from the callers, this module presents the rollback of ``X`` as a dep
 ``X-rollback``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import Any

@@ -6,8 +6,6 @@ deployment. ``pending.deployment`` is the reason to skip a check while our deplo
 exist yet.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import Any

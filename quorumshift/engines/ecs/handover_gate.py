@@ -8,8 +8,6 @@ the reverse handover, and never fails: that would abort the rollback.
 *watchdog* resumes handovers that ended early.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 

@@ -3,8 +3,6 @@
 Amazon ECS Developer Guide, "Lifecycle hooks for Amazon ECS service deployments".
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum

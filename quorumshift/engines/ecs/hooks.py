@@ -1,7 +1,5 @@
 """Runs a lifecycle hook for ECS, which takes the result from what the function returns."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from quorumshift.domain.deployment.metadata import DeploymentMetadata, parse_metadata

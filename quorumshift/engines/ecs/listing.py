@@ -1,7 +1,5 @@
 """Lists a service's deployments and revisions, as ECS describes them."""
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import UTC, datetime, timedelta

@@ -4,8 +4,6 @@ The service only lists the pair of groups. ECS's choice is in each service revis
 ``resolvedConfiguration`` (Amazon ECS API Reference, ServiceRevisionLoadBalancer).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Finds the listener rules in which ECS weighs the target groups, and predicts its steps."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -5,8 +5,6 @@ cluster.
 definition's ``described`` is its entry in the ECS API's response.
 """
 
-from __future__ import annotations
-
 from quorumshift import registry
 from quorumshift.adapters.aws.client import paginate
 from quorumshift.adapters.aws.streams import Stream

@@ -5,8 +5,6 @@ engines share. A task is *current* if its service's primary deployment started i
 *outdated*.
 """
 
-from __future__ import annotations
-
 import ipaddress
 import math
 import sys

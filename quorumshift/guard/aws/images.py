@@ -5,8 +5,6 @@ image by digest. A Docker label keeps the original reference, so that a pin can 
 undone.
 """
 
-from __future__ import annotations
-
 import copy
 import json
 from collections.abc import Callable, Collection, Mapping
@@ -225,7 +223,7 @@ class Pinner:
             )["imageDetails"]
         except ClientError as error:
             return "" if aws_error_code(error) in _NOT_FOUND_ERRORS else None
-        except (BotoCoreError, InvalidRequest, Transient):
+        except BotoCoreError, InvalidRequest, Transient:
             return None
         usable = (
             image for image in details if not is_archived(str(image.get("imageStatus") or ""))

@@ -1,8 +1,6 @@
 """Finds the services whose tasks are missing or keep crashing. Only the task history distinguishes
 these from a normal restart."""
 
-from __future__ import annotations
-
 from quorumshift.guard.model.observation import Observation
 from quorumshift.guard.model.services import ServiceState
 

@@ -12,8 +12,6 @@ Advice is a clause, or an empty string if there is none. A *serial tool* is a de
 updates one service at a time. ``availability`` and ``problem_nodes`` detect the problems.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from quorumshift.domain.cluster.observation import Node, quorum

@@ -4,8 +4,6 @@ An outage is ``leaderless`` if the loss of quorum is confirmed. A node's ``repor
 it didn't respond.
 """
 
-from __future__ import annotations
-
 from quorumshift.domain.cluster.state import find_lost_quorum
 from quorumshift.domain.handover.locks import has_our_lock
 from quorumshift.domain.text import and_list

@@ -27,8 +27,6 @@ likely to fail wait for the bake. For example, if a hotfix ends an outage and is
 the old version must pass a full bake before the guard restarts a second healthy node.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Sequence
 from dataclasses import replace

@@ -10,8 +10,6 @@ confirmation, a comparison of the members' data, or a declared server's ``drain`
 request.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 

@@ -5,8 +5,6 @@ too. ``history.inherited`` lists the tasks that ran at the first poll. A service
 old nodes unless its new version is bad. A *serial* tool updates one service at a time.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from quorumshift.domain.cluster.observation import quorum

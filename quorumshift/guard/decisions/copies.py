@@ -13,8 +13,6 @@ an intact voter before the new node is admitted, so that node gets a whole copy.
 compared again, and the odd one is removed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Finds the open or held deployment in an observation, and the tasks that it affects."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from quorumshift.domain.deployment.progress import EndedBy

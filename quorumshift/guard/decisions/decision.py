@@ -7,8 +7,6 @@ membership change is under way, and ``whole`` if all voters are healthy too.
 Each step is a function in its own module. It takes the poll so far, and returns its result.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from quorumshift.domain.rules import Gate, Phase, Rule

@@ -8,8 +8,6 @@ next node waits for. No poll knows what an earlier deployment has left, so each 
 rollback that drains also begins with ``done``. The reconciler sends it after every other ending.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 
 from quorumshift.domain.handover.cluster_analysis import ClusterAnalysis

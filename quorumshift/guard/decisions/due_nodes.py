@@ -9,8 +9,6 @@ then nodes left over from an unfinished deployment. When a new voter has joined,
 the old voter in the same Availability Zone. Otherwise, the current leader is replaced last.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Sequence
 from functools import cached_property

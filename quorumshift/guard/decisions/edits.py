@@ -4,8 +4,6 @@ Each node has settings of its own, such as its name and its volume, so no node c
 task definition whole. All three are in the form that RegisterTaskDefinition takes.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from typing import Any

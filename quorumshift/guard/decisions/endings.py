@@ -5,8 +5,6 @@ number of outdated tasks as ``memory.left``. A ``blameless`` failure isn't evide
 version.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from enum import Enum, auto
 from typing import Any

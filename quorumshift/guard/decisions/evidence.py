@@ -1,7 +1,5 @@
 """Adds each observation to the poll: the cluster's state, and the evidence about the version."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from quorumshift.domain.deployment.progress import select_effective_results

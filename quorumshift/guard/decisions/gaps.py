@@ -1,7 +1,5 @@
 """Finds gaps in the guard's protection, both those common to all engines and its own."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import replace
 

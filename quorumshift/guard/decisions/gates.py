@@ -4,8 +4,6 @@ order.
 A gate is *closed* while it holds. ``history.checked`` lists the new voters that have been checked.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass, replace
 

@@ -5,8 +5,6 @@ This module also distinguishes a member that has lost its task from one that run
 service.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

@@ -1,8 +1,6 @@
 """Builds the display details of each node: its name, revision, replacement status and ECS
 events."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 

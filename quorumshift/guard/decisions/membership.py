@@ -13,8 +13,6 @@ deployment percentages limit the number of new voters, and a gate delays only th
 removal. Dead members are removed first, because a crashing version would keep adding more.
 """
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from collections.abc import Sequence

@@ -8,8 +8,6 @@ Each ``remember_`` function returns an updated ``PollHistory``. An *unproven* ta
 deployment that didn't finish. A node's ``report`` is ``None`` if it didn't respond.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

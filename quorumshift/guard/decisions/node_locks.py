@@ -6,8 +6,6 @@ ECS therefore preserves this information across executions, and a rollback repla
 once.
 """
 
-from __future__ import annotations
-
 from quorumshift.domain.cluster.observation import Colour, Node, RaftRole
 from quorumshift.domain.handover.locks import build_lock_step, has_our_lock
 from quorumshift.domain.handover.steps import Step, StepKind

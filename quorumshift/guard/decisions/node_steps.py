@@ -1,7 +1,5 @@
 """Builds the steps that drain a node, transfer its leadership and stop its task."""
 
-from __future__ import annotations
-
 from quorumshift.domain.cluster.observation import Node
 from quorumshift.domain.handover.locks import build_lock_step
 from quorumshift.domain.handover.steps import Step, StepKind

@@ -19,8 +19,6 @@ is one voter short until its successor votes. A static membership always restart
 service of a declared server, ECS may start the successor first; it must then be ready first.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import replace
 

@@ -8,8 +8,6 @@ A *sample* summarises one observation, and a *tally* accumulates a deployment's 
 all other time is reported as not observed.
 """
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Decides how long the loop waits before its next observation. All times are seconds."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from quorumshift.domain.handover.steps import StepKind

@@ -6,8 +6,6 @@ that the data outlives the task. An outage's ``waiting`` nodes are the failing o
 block a deployment.
 """
 
-from __future__ import annotations
-
 from itertools import combinations
 
 from quorumshift.domain.arns import arn_suffix

@@ -1,7 +1,5 @@
 """Adds to each task what a server's adapter needs in order to check its replacement."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 

@@ -21,8 +21,6 @@ back. If a majority of the nodes have the new version and the cluster is still d
 releasing nodes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 
 from quorumshift.domain.cluster.observation import Node, quorum

@@ -1,7 +1,5 @@
 """Updates the loop's context with the result of an action or an event."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from quorumshift.domain.errors import ChangeRefused

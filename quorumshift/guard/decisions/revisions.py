@@ -8,8 +8,6 @@ deployment. To *unpin* is to put back the image tags that a rollback replaced wi
 outside ECR, they always deploy a copy of the task definition that pins those digests.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import datetime
 

@@ -4,8 +4,6 @@ The guard prefers ECS's built-in rollback, which restarts only the nodes that ch
 back to that if a service has reached ECS's limit of five unfinished deployments.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any

@@ -4,8 +4,6 @@ A rule for all nodes is a *gate*, and ``gates`` finds the first that applies. ``
 evaluates that gate together with the per-node rules, in the order of the table.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from enum import Flag, auto

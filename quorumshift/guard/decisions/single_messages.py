@@ -1,7 +1,5 @@
 """Sends a message at most once per execution."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from quorumshift.guard.model.duty_result import DutyResult

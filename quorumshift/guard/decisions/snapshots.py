@@ -8,8 +8,6 @@ begun, or a fix for an outage, waits under the ``snapshot`` rule instead. That r
 broken nodes.
 """
 
-from __future__ import annotations
-
 from quorumshift.domain.cluster.health import Decision
 from quorumshift.domain.execution_state import DeployState, SavedSnapshot
 from quorumshift.domain.handover.steps import StepKind

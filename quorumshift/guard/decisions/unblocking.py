@@ -8,8 +8,6 @@ may still be in progress, or the new node may be loading its data. The guard the
 minutes before it suggests ``unlock``.
 """
 
-from __future__ import annotations
-
 from quorumshift.domain.cluster.health import describe_server_alarms
 from quorumshift.domain.rules import Gate, Rule
 from quorumshift.guard.decisions.outage import LASTING_SECONDS

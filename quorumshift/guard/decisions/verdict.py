@@ -18,8 +18,6 @@ The guard doesn't treat the following as evidence of a bad version:
   fires again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from quorumshift.domain.deployment.poll import (

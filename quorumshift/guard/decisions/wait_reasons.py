@@ -1,7 +1,5 @@
 """Explains what the cluster is waiting for when the guard has no step to take."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from quorumshift.domain.cluster.observation import Node

@@ -3,8 +3,6 @@
 Only such a wait is evidence against the version. Any other wait is reported, and continues.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 

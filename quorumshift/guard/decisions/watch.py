@@ -4,8 +4,6 @@ The bake lasts minutes. A version that fails later fails on its first node first
 follow by the length of the bake. That leaves time to go back, if somebody is told at once.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from quorumshift.domain.handover.cluster_analysis import ClusterAnalysis

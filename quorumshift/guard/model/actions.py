@@ -3,8 +3,6 @@
 The actions that send a message are in ``notifications``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum

@@ -6,8 +6,6 @@ lists the tasks again before it acts. It also caches its deployment record, so t
 while the DynamoDB table is unavailable.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple

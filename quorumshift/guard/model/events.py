@@ -1,7 +1,5 @@
 """The events that can happen to a deployment. ``decisions.change`` applies them to the state."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 

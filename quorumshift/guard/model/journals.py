@@ -1,7 +1,5 @@
 """The DynamoDB items besides the state, such as the cluster's identity and the sent alerts."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from enum import StrEnum
 

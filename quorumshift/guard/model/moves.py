@@ -1,7 +1,5 @@
 """What is decided about the nodes after one observation."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from quorumshift.domain.cluster.observation import Node

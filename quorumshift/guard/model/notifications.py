@@ -1,7 +1,5 @@
 """The messages that a decision can request. ``views.messages`` writes their text."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 

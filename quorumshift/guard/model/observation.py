@@ -5,8 +5,6 @@ server needs none). A cluster's ``unsupported`` lists the reasons why quorumshif
 at all. A node's ``report`` is its reply to the status query.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """What the guard stores in observe-only mode. Times are epoch seconds."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum

@@ -1,7 +1,5 @@
 """What one poll passes to the next. Times are epoch seconds."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import ClassVar

@@ -10,8 +10,6 @@ A deployment is *withdrawn* from a service if ECS cancels it there and keeps the
 ``differs`` can both be false.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace

@@ -4,8 +4,6 @@ UpdateService keeps any setting that a call omits, so a rollback must pass each 
 (ECS API Reference, "ServiceRevision"). A setup is represented as a JSON string.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Mapping
 from typing import Any

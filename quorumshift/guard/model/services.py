@@ -5,8 +5,6 @@ such as its network configuration, as opposed to those in the task definition. A
 holds only *fingerprints* (hashes) of the two, in ``setup_fingerprint`` and ``settings``.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence, Sized
 from dataclasses import dataclass, field, replace

@@ -8,8 +8,6 @@ A held deployment is *withdrawn* from a service if ECS cancels it there and keep
 *wanted* task hasn't been told to stop.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any

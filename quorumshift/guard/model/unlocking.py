@@ -9,8 +9,6 @@ The tags are ``quorumshift:unlocked`` (which tasks, and until when) and ``quorum
 guard copies it within ten minutes.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace

@@ -6,8 +6,6 @@ resolution"). A tag's digest is unknown until a task has pulled it, so :meth:`Ve
 :meth:`Version.differs` can both be false.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 

@@ -5,8 +5,6 @@
 deployment that ``reverts`` is itself the rollback of an unfinished one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """Names the old and new versions of a rolling deployment by what differs between them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from quorumshift.domain.execution_state import DeployState
@@ -26,7 +24,7 @@ def version_names(state: DeployState) -> VersionNames:
     """
     try:
         cache = unpack_last_cache(state.data)
-    except (AttributeError, KeyError, TypeError, ValueError):  # truncated, or an unknown format
+    except AttributeError, KeyError, TypeError, ValueError:  # truncated, or an unknown format
         cache = None
     if cache is None or not any(version.images for version in cache.record.versions.values()):
         return name_versions_by_revision(state)

@@ -1,7 +1,5 @@
 """The variant of the probes' throwaway ECS service (the *sandbox*) that CodeDeploy deploys."""
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Sequence
 from typing import Any

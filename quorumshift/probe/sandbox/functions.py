@@ -1,7 +1,5 @@
 """Waits for a change to the sandbox's Lambda function to take effect."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -4,8 +4,6 @@ These are a load balancer, a Lambda function for the lifecycle hook, an alarm, a
 security group and a task definition. Each is registered with ``Removals`` before it's created.
 """
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import io
@@ -13,7 +11,7 @@ import json
 import zipfile
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from typing import Any, TypeVar
+from typing import Any
 
 from botocore.exceptions import BotoCoreError, ClientError
 
@@ -24,8 +22,6 @@ from quorumshift.ports.system import Clock
 from quorumshift.probe.questions import LeftoverResource
 from quorumshift.probe.sandbox.functions import wait_until_ready
 from quorumshift.probe.sandbox.port import HANDOVER
-
-T = TypeVar("T")
 
 CLEANUP_TIMEOUT_SECONDS = 900.0
 """The timeout for all deletions. AWS frees a deleted load balancer's addresses minutes later."""
@@ -77,7 +73,7 @@ class Removals:
         self._resources: list[_TrackedResource] = []
         self.interrupted = False
 
-    def create_and_track(
+    def create_and_track[T](
         self, description: str, command: str, remove: Callable[[], object], create: Callable[[], T]
     ) -> T:
         """Register a resource for cleanup, then call ``create`` and return its result.
@@ -605,7 +601,7 @@ class Builder:
         return str(create()["taskDefinition"]["taskDefinitionArn"])
 
 
-def retry_until_role_propagates(call: Callable[[], T], clock: Clock) -> T:
+def retry_until_role_propagates[T](call: Callable[[], T], clock: Clock) -> T:
     """Retry a call that AWS refuses because a new IAM role has not propagated yet."""
     deadline = clock.now() + ROLE_PROPAGATION_SECONDS
     while True:

@@ -1,7 +1,5 @@
 """The interface of the sandbox: a throwaway ECS service on which probes run deployments."""
 
-from __future__ import annotations
-
 from collections.abc import Set
 from typing import Protocol
 

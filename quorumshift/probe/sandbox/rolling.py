@@ -1,8 +1,6 @@
 """The variant of the probes' throwaway ECS service (the *sandbox*) that uses rolling
 deployments."""
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Mapping, Sequence, Set
 from dataclasses import replace

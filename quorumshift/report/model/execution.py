@@ -1,7 +1,5 @@
 """An execution's *record*: the summary of what it deploys and how far it got."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any

@@ -1,7 +1,5 @@
 """What ``plan`` and a deployment's preview predict."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

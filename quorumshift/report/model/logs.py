@@ -1,7 +1,5 @@
 """The tasks whose logs can be read, and the document of ``logs``."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 

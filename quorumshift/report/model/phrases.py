@@ -1,7 +1,5 @@
 """Phrases that both the timeline's entries and the screens use."""
 
-from __future__ import annotations
-
 import re
 
 from quorumshift.domain.cluster.health import HealthEvidence

@@ -1,7 +1,5 @@
 """What the screens show of a deployment at one moment, in the same form for both modes."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """The documents of the commands that act on a deployment or a node."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from quorumshift.domain.messages.execution import ExecutionResult

@@ -1,7 +1,5 @@
 """Everything that ``watch``, the job summary and the web page show of one execution."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from quorumshift.domain.messages.execution import Execution

@@ -1,7 +1,5 @@
 """The documents of ``status`` and ``verify``."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace

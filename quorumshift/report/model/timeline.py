@@ -1,7 +1,5 @@
 """What happened during an execution, in order."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Any
 

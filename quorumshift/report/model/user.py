@@ -1,7 +1,5 @@
 """The result of ``quorumshift user``."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 

@@ -1,7 +1,5 @@
 """Chooses the next step that ``status`` recommends, unless the mode's reader has chosen one."""
 
-from __future__ import annotations
-
 from quorumshift.domain.messages.execution import ExecutionResult
 from quorumshift.domain.reconciler.gaps import RECOVER_ADVICE
 from quorumshift.domain.reconciler.routing import MISROUTED

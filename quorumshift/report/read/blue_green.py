@@ -1,7 +1,5 @@
 """The ``StatusReader`` for a blue/green pipeline."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import replace
 

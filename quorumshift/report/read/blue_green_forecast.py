@@ -1,7 +1,5 @@
 """The ``Forecaster`` for a blue/green pipeline."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any

@@ -3,11 +3,9 @@
 A real deployment's preview leaves these to the execution, because they may wait for the cluster.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import replace
-from typing import Any, TypeVar
+from typing import Any
 
 from quorumshift.adapters.aws.account import readable_errors
 from quorumshift.config.settings import Settings
@@ -33,7 +31,6 @@ from quorumshift.usecases.observer import HealthWait
 from quorumshift.usecases.verify_raft import RaftVerifier
 from quorumshift.wiring import Wiring
 
-T = TypeVar("T")
 _REFUSALS = (BuildFailed, DeploymentActive, DeploymentRefused, InvalidRequest)
 
 
@@ -83,7 +80,7 @@ def _wire_as_deployed(service: LiveService) -> Wiring:
     return Wiring(Settings.read(service.observe.read_variables()), service.client)
 
 
-def _check_if_permitted(service: LiveService, subject: str, check: Callable[[], T]) -> T | None:
+def _check_if_permitted[T](service: LiveService, subject: str, check: Callable[[], T]) -> T | None:
     """Run a check that needs a permission that a real deployment doesn't need from its caller."""
     try:
         with readable_errors(service.names):

@@ -5,8 +5,6 @@ configuration, and the service may have used another engine at the time. Nothing
 unexpected data: another release may have written it, and Step Functions may have truncated it.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from quorumshift.domain.cluster.health import Verdict

@@ -3,8 +3,6 @@
 The guard reuses the colours blue and green for old and new tasks.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 

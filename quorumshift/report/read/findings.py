@@ -4,8 +4,6 @@ The timeline gets an entry whenever the text for a subject changes. Findings wit
 dropped, so the functions here may yield them freely.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field

@@ -3,8 +3,6 @@
 The *fleet* is the set of ECS services that run the cluster's nodes.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace

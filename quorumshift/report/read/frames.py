@@ -5,8 +5,6 @@ each step. Each observation becomes a *frame*. A frame holds only what has chang
 stays small. A node's ``standing`` is its role.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 
@@ -116,7 +114,7 @@ class FrameSeries:
             return
         try:
             fields = self._track_handover(event.state, event.document)
-        except (KeyError, ValueError):  # the data is truncated, or from another release
+        except KeyError, ValueError:  # the data is truncated, or from another release
             return
         self._add_frame(event.at, **fields)
 

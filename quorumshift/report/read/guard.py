@@ -3,8 +3,6 @@
 A *record* is the guard's stored entry for one deployment.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import replace
 

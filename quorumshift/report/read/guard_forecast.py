@@ -3,8 +3,6 @@
 In a ``RevisionChoice``, ``base`` is the revision to deploy or copy.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any

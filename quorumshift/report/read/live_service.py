@@ -1,7 +1,5 @@
 """The access to a deployed service that the readers need."""
 
-from __future__ import annotations
-
 import argparse
 from abc import ABC, abstractmethod
 from functools import cached_property

@@ -4,8 +4,6 @@ ECS describes the recent tasks. Older ones are found by their log streams, and l
 histories of the executions that saw them.
 """
 
-from __future__ import annotations
-
 import functools
 import heapq
 import time

@@ -1,8 +1,6 @@
 """Chooses the readers for a service's mode. Each reader is a module, and is imported only if it's
 chosen."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, Protocol
 
 if TYPE_CHECKING:

@@ -1,7 +1,5 @@
 """The ``StatusReader`` for a guard in observe-only mode, which reports but never locks a task."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from quorumshift.domain.cluster.observation import ClusterObservation

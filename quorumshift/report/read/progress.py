@@ -1,7 +1,5 @@
 """Reads an execution's data into a ``Progress``."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from quorumshift.domain.arns import arn_suffix

@@ -1,7 +1,5 @@
 """Reads an execution into its record."""
 
-from __future__ import annotations
-
 import contextlib
 import time
 from dataclasses import replace

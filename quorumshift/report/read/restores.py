@@ -1,7 +1,5 @@
 """Reads the restores that ``history`` lists, which ``recover`` records apart from executions."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from quorumshift.adapters.aws.account import readable_errors

@@ -3,8 +3,6 @@
 This reads the S3 bucket directly, so that it works even while the Lambda functions are down.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """Reads the document of ``status``. An optional detail that can't be read never hides the rest."""
 
-from __future__ import annotations
-
 import contextlib
 import time
 from collections.abc import Sequence

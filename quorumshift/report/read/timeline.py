@@ -3,8 +3,6 @@
 The history is the only store. ``watch``, reports and later queries all read the same events.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import Any

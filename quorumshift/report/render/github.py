@@ -6,8 +6,6 @@ The log uses GitHub's workflow commands, such as ``::error title=TITLE::TEXT``. 
 have ``:`` and ``,`` escaped, because they would end it.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from datetime import UTC, datetime

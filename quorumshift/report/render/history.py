@@ -1,7 +1,5 @@
 """Formats the text output of ``history``."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Iterable, Sequence
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """Formats the tasks' log lines for the terminal."""
 
-from __future__ import annotations
-
 import time
 
 from quorumshift.domain.log_excerpt import remove_colours

@@ -1,7 +1,5 @@
 """Formats the preview of a deployment."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from operator import attrgetter
 

@@ -1,7 +1,5 @@
 """Formats an execution's record, and single entries of its timeline."""
 
-from __future__ import annotations
-
 from quorumshift.domain.arns import arn_suffix
 from quorumshift.domain.messages.execution import ExecutionResult
 from quorumshift.domain.messages.failure import PRE_DEPLOY_REMAINS

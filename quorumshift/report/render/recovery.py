@@ -1,7 +1,5 @@
 """Formats the plan of ``recover``."""
 
-from __future__ import annotations
-
 from quorumshift.domain.messages.notice import describe_voters
 from quorumshift.domain.recovery.quorum_recovery import RecoveryPlan
 from quorumshift.report.wrapping import wrap_with_prefix

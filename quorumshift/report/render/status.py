@@ -1,7 +1,5 @@
 """Formats the text output of ``status`` and ``verify``."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from quorumshift.domain.arns import arn_suffix

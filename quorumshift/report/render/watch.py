@@ -4,8 +4,6 @@ The display is a panel of (label, content) rows, followed by the next command an
 entries.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace

@@ -5,8 +5,6 @@ error name, and the details of the cause. The full title, which names the versio
 "Deployment" table.
 """
 
-from __future__ import annotations
-
 from quorumshift.domain.deployment.alarm_versions import add_version_clause
 from quorumshift.report.model.execution import ExecutionRecord
 from quorumshift.report.model.progress import Progress

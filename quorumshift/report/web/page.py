@@ -4,8 +4,6 @@ In the page's data, ``news`` holds the timeline entries, and ``frames`` holds th
 deployment's state over time, which the page replays.
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import re

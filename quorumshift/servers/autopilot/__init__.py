@@ -8,8 +8,6 @@ Autopilot can promote a non-voter at any time, so the guard's quorum calculation
 non-voter as a voter that isn't healthy yet.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple
 

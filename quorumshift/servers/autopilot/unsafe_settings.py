@@ -6,8 +6,6 @@ instructions"; Nomad's upgrade guide). Nomad supports no downgrade, and Consul i
 A ``Finding`` with a fix blocks the deployment, unless it's marked ``unsure``.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from http import HTTPStatus

@@ -1,7 +1,5 @@
 """The servers of Consul 1.7 and later, unmodified."""
 
-from __future__ import annotations
-
 from types import MappingProxyType
 
 from quorumshift.config.keys import TRANSFER

@@ -4,8 +4,6 @@ There's no member list: each task is a node, and only reports whether it's ready
 that it never has two nodes down, but can't observe a quorum or the data's replicas.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 

@@ -1,7 +1,5 @@
 """Declares and validates ``[raft.declared]``."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from typing import TYPE_CHECKING

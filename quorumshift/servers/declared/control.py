@@ -6,8 +6,6 @@ A *check*, such as ``ready`` or ``spare`` (safe to stop), passes or fails. A *qu
 ``Colour.BLUE`` marks an old task, even in a rolling deployment.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 import re
@@ -482,6 +480,6 @@ def _list_secret_strings(credentials: NodeCredentials) -> tuple[str, ...]:
 def _parse_json(body: bytes) -> Any:
     try:
         return json.loads(body)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         problem = f"over {MOST_BYTES:,} bytes" if len(body) >= MOST_BYTES else "not valid JSON"
         raise ValueError(f"the response is {problem}") from None

@@ -4,8 +4,6 @@
 check`` runs each declared check, and shows how the response was interpreted.
 """
 
-from __future__ import annotations
-
 import json
 import tomllib
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Parses the checks and queries in ``[raft.declared]``, and evaluates their responses."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping
@@ -92,7 +90,7 @@ class HttpCheck(NamedTuple):
 
         try:
             value = jmespath.search(_fill_placeholders(self.expression, placeholders), document)
-        except (JMESPathTypeError, TypeError):  # their text may quote the whole response
+        except JMESPathTypeError, TypeError:  # their text may quote the whole response
             raise ValueError(
                 f"a field in the {key} expression is missing or has an unexpected type"
             ) from None

@@ -1,8 +1,6 @@
 """Uses the ``members`` and ``leader`` results to find nodes that are alone or in another
 cluster."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Collection, Mapping

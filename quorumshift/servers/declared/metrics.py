@@ -1,7 +1,5 @@
 """Reads a node count from Prometheus metrics, for servers that don't report one as JSON."""
 
-from __future__ import annotations
-
 import re
 
 from quorumshift.adapters.connection import MOST_BYTES

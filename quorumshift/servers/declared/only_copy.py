@@ -5,8 +5,6 @@ jmespath returns null for that (jmespath/jmespath.py#182), which the check treat
 Users have their own copies of a preset, so upgrading quorumshift doesn't fix the check.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

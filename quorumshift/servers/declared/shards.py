@@ -4,8 +4,6 @@ With volumes, the presets let a node restart although it has an index's only cop
 own copies of a preset, so the stricter check is built in.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

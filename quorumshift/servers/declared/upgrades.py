@@ -4,8 +4,6 @@ These rules live outside the presets so that they also apply to a configuration 
 release generated. For other servers, users set ``deployment.irreversible``.
 """
 
-from __future__ import annotations
-
 from quorumshift.domain.upgrades import MAJOR, MINOR, PATCH, IrreversibleUpgrades
 from quorumshift.servers.declared.config import Declaration
 

@@ -1,7 +1,5 @@
 """etcd 3.5 and later, unmodified."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from types import ModuleType
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """Tries an application's secret at the members, for ``doctor``."""
 
-from __future__ import annotations
-
 import ssl
 from collections.abc import Mapping, Sequence
 

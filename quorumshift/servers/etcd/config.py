@@ -1,7 +1,5 @@
 """Declares and validates the configuration keys for etcd."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from quorumshift.config import secure

@@ -21,8 +21,6 @@ If a member becomes the leader just after we have checked, it's removed anyway, 
 extra election.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
@@ -239,7 +237,7 @@ class EtcdRaft(HttpMembershipClient):
         """Read the node's metrics, because etcd 3.5's status doesn't have the quota."""
         try:
             metrics = self._client.read_metrics(address, seconds)
-        except (NotSent, NoReply, Transient):
+        except NotSent, NoReply, Transient:
             return None
         quota = _parse_gauge(metrics, _QUOTA_METRIC)
         return DatabaseUsage(address, _parse_gauge(metrics, _SIZE_METRIC), quota) if quota else None

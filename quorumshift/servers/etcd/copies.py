@@ -14,8 +14,6 @@ users and roles aren't hashed.
 In this module, a *revision* is etcd's counter of writes, not a task definition's.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace

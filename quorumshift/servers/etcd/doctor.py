@@ -6,8 +6,6 @@ could be recovered. These checks are in the ``voters`` group, so they never bloc
 It also tries the applications' secret, if the service has ``raft.secure``.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from typing import NamedTuple
@@ -159,7 +157,7 @@ def read_client_secret_problem(aws: Aws) -> str | None:
     text = aws("secretsmanager").get_secret_value(SecretId=name).get("SecretString", "")
     try:
         secret = dict(json.loads(text))
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         return "it is not a JSON object"
     if missing := [key for key in _SECRET_KEYS if not secret.get(key)]:
         return f"it has no {', '.join(missing)}"

@@ -1,7 +1,5 @@
 """Translates calls to etcd's JSON gateway into gRPC, so that other code works with either."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any
 

@@ -4,8 +4,6 @@ The source is etcd's ``server/etcdserver/api/etcdhttp/health.go``. A *check* is 
 line, or a port and a path such as ``:2379/health``.
 """
 
-from __future__ import annotations
-
 import re
 from typing import TYPE_CHECKING
 from urllib.parse import parse_qs

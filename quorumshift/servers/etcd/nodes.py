@@ -16,8 +16,6 @@ A status's ``refusal`` is the error with which the node rejected our user. It's 
 accepted the user, and ``None`` if the test got no response. ``report.learns`` marks a learner.
 """
 
-from __future__ import annotations
-
 import copy
 from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor, as_completed
@@ -241,7 +239,7 @@ class EtcdNodes:
                 response = self.post(address, _LIST, {"linearizable": False})
                 if response.ok:
                     return parse_peer_scheme(response.body)
-            except (NotSent, NoReply, ValueError):
+            except NotSent, NoReply, ValueError:
                 continue
         return "https" if self._client.speaks_tls else "http"
 
@@ -270,7 +268,7 @@ class EtcdNodes:
         try:
             response = self.post(address, _LIST, {"linearizable": linearizable}, seconds)
             return parse_member_list(response.body, self._peers) if response.ok else None
-        except (NotSent, NoReply, ValueError):
+        except NotSent, NoReply, ValueError:
             return None
 
 

@@ -1,7 +1,5 @@
 """The steps that restore etcd from a snapshot (etcd's operations guide, "Disaster recovery")."""
 
-from __future__ import annotations
-
 import re
 import shlex
 from collections.abc import Mapping

@@ -9,8 +9,6 @@ etcd normally refuses a voter that would cost the quorum, but makes an exception
 one member (``IsReadyToAddVotingMember`` in ``server/etcdserver/api/membership/cluster.go``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Any

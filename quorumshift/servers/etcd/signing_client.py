@@ -1,7 +1,5 @@
 """Calls the members of a cluster that has ``raft.secure``, with tokens that it signs itself."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Iterator, Mapping
 from dataclasses import replace

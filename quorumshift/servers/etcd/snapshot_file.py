@@ -5,8 +5,6 @@ A snapshot is a bbolt database, which is a B+ tree of buckets (``internal/common
 refuses to open the data of a newer minor version (``server/storage/schema/schema.go``).
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Callable
 

@@ -1,7 +1,5 @@
 """Checks an upgrade of etcd against its upgrade guides, before any new task starts."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any
 

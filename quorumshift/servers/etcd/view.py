@@ -5,8 +5,6 @@ is left out: no ``leader`` means that there is none, no ``isLearner`` means a vo
 does not fit raises ``ValueError``: the response didn't come from etcd.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass

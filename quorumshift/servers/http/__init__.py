@@ -1,7 +1,5 @@
 """A team's own Raft, reached through an HTTP API."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from quorumshift.config.keys import STATIC

@@ -4,8 +4,6 @@ The nodes never stand at the same index under steady writes, so the leader appen
 (``POST /raft/checksum``), and each node reports what its state was there.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 

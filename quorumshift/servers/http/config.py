@@ -4,8 +4,6 @@
 docs/servers/your-own-raft.md explains its keys.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator, Mapping

@@ -5,8 +5,6 @@ isn't replicated, so a mark counts only during the term in which it was set. Aft
 restore marks the new leader.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass, replace
 from typing import Any

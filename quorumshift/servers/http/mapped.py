@@ -9,8 +9,6 @@ A change's ``kind`` is ``admit``, ``promote``, ``remove`` or ``transfer``. Its `
 address for ``admit``, and a Raft ID otherwise.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """The steps that restore a team's own server from a snapshot, where ``recover`` can't."""
 
-from __future__ import annotations
-
 from quorumshift.domain.recovery.quorum_recovery import ManualStep
 from quorumshift.domain.snapshots.integrity import HASH_BYTES
 from quorumshift.servers.restore import SNAPSHOT_FILE, RestoreTarget

@@ -1,7 +1,5 @@
 """Downloads a snapshot from a team's own server (``GET /raft/snapshot``)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from http import HTTPStatus
 from http.client import HTTPResponse

@@ -1,8 +1,6 @@
 """Adds the calls that compare and replace the data to the membership client. A ``[raft.http]``
 mapping has neither."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Sequence
 from http import HTTPStatus

@@ -7,8 +7,6 @@ it treats a declared server's: the adapter reports whether it is ready, and whet
 ``control`` chooses which nodes to query, and ``view`` applies the safety rules.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 

@@ -1,7 +1,5 @@
 """Reads one Kafka node at its task's address. Every request version exists from Kafka 3.3 on."""
 
-from __future__ import annotations
-
 import contextlib
 import math
 from collections.abc import Collection, Iterable, Iterator, Mapping

@@ -1,7 +1,5 @@
 """Declares and validates the configuration keys for Kafka."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 

@@ -4,8 +4,6 @@ kafka-python's own clients follow the advertised addresses and can't connect to 
 they can't query a particular task.
 """
 
-from __future__ import annotations
-
 import socket
 import struct
 from typing import Any

@@ -1,12 +1,10 @@
 """Observes a Kafka cluster in three rounds: the quorum, each node's ID, and the partitions."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import replace
 from functools import reduce
-from typing import Any, NoReturn, TypeVar
+from typing import Any, NoReturn
 
 from quorumshift.adapters.connection import CallFailed, Untrusted, in_parallel
 from quorumshift.domain.cluster.observation import Colour, RaftView, Task
@@ -29,7 +27,6 @@ from quorumshift.servers.statuses import view_if_unqueryable
 _METADATA_SOURCE_COUNT = 2
 """How many brokers are asked for the partitions. Each responds from its own cache, which can be
 stale, so a replica counts as in sync only if both list it."""
-_T = TypeVar("_T")
 
 
 class KafkaNodes:
@@ -127,13 +124,13 @@ class KafkaNodes:
     admit = promote = transfer = remove = _refuse
 
 
-def _query_nodes(
-    read: Callable[[str], _T], addresses: Sequence[str], failures: dict[str, Failure]
-) -> dict[str, _T]:
+def _query_nodes[T](
+    read: Callable[[str], T], addresses: Sequence[str], failures: dict[str, Failure]
+) -> dict[str, T]:
     """Call ``read`` for all addresses in parallel. Return the successful results by address, and
     add the errors to ``failures``."""
 
-    def attempt(address: str) -> _T | Failure:
+    def attempt(address: str) -> T | Failure:
         try:
             return read(address)
         except Untrusted as error:
@@ -153,7 +150,7 @@ def _query_nodes(
     return results
 
 
-def _omit_addresses(by_address: Mapping[str, _T], addresses: Collection[str]) -> dict[str, _T]:
+def _omit_addresses[T](by_address: Mapping[str, T], addresses: Collection[str]) -> dict[str, T]:
     return {address: value for address, value in by_address.items() if address not in addresses}
 
 

@@ -1,7 +1,5 @@
 """Shows, for ``raft check``, what the guard would decide about each Kafka node."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from quorumshift.config.reading import load_raft

@@ -1,7 +1,5 @@
 """Chooses the ports that ``init --from-service`` drafts, from the nodes' listeners."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping, Sequence
 

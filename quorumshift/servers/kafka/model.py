@@ -1,7 +1,5 @@
 """What the adapter reads from a Kafka cluster."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field

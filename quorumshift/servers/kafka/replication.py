@@ -4,8 +4,6 @@ A broker with a wrong inter-broker address can still fetch from the others, so i
 follower. Once it leads a partition, Kafka reports its healthy followers as out of sync.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 
 from quorumshift.servers.kafka.model import NO_LEADER, Metadata

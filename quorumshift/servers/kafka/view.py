@@ -7,8 +7,6 @@ A task *claims* the node ID that it reports. An *unclaimed* ID belongs to a vote
 no readable task reports it.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Collection, Iterator, Sequence
 

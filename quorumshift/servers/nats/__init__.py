@@ -1,7 +1,5 @@
 """NATS JetStream 2.9.10 and later, unmodified."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from types import ModuleType
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """Declares the configuration keys for NATS, and the constants that its modules share."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from quorumshift.config.keys import ConfigExtension

@@ -16,8 +16,6 @@ A ``Reading`` is one group's result. A replica's ``peers`` omit itself, so a gro
 many peers as its configured replica count (``wanted``) has an extra copy, and is being moved.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from enum import Enum, auto

@@ -1,7 +1,5 @@
 """Checks for container settings that would make a NATS cluster lose servers."""
 
-from __future__ import annotations
-
 import re
 
 from quorumshift.config.keys import STATIC

@@ -1,7 +1,5 @@
 """Knows which of NATS's health checks need a quorum."""
 
-from __future__ import annotations
-
 import re
 
 SAFE_PATH = "/healthz?js-enabled-only=true"

@@ -11,8 +11,6 @@ A replica's ``wanted`` is its configured replica count, and only durable consume
 ``progress``. A server is ``temporary`` if it has no ``store_dir``, so its files aren't on a volume.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Reads what a NATS server reports about itself (nats-server, ``server/monitor.go``)."""
 
-from __future__ import annotations
-
 import hashlib
 import string
 from collections.abc import Iterator, Mapping, Sequence

@@ -14,8 +14,6 @@ A server's ``size`` is the size of its meta group, or 0 if it isn't in one. A re
 is its configured replica count, and ``peers`` never includes the reporting server.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The servers of Nomad 1.4 and later, unmodified."""
 
-from __future__ import annotations
-
 from types import MappingProxyType
 from typing import TYPE_CHECKING
 

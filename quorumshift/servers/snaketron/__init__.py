@@ -1,7 +1,5 @@
 """SnakeTron: nodes that speak gRPC and register in PostgreSQL."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from types import MappingProxyType, ModuleType
 from typing import TYPE_CHECKING

@@ -4,8 +4,6 @@ SnakeTron's nodes register their Raft ids in PostgreSQL: ``[discovery]`` makes t
 them there, and ``[database]`` says how to connect.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from quorumshift.config.keys import FROM_DATABASE, ConfigExtension

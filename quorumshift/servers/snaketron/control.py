@@ -8,8 +8,6 @@ it, and finally to the leader that the nodes report. After a lost reply or an un
 rejection, the cluster is observed before any error is raised.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Checks the database in which SnakeTron's nodes register."""
 
-from __future__ import annotations
-
 from quorumshift.config.keys import FROM_DATABASE
 from quorumshift.doctor.checks import Checklist, PendingStacks, because, check
 from quorumshift.doctor.expected import Expected

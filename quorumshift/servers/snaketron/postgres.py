@@ -5,8 +5,6 @@ at a time or send nonsense. So we open the socket ourselves, with TLS, and pg800
 through it.
 """
 
-from __future__ import annotations
-
 import contextlib
 import socket
 import ssl

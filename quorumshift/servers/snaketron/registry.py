@@ -1,7 +1,5 @@
 """Reads the live nodes from the ``servers`` table, in which SnakeTron's nodes register."""
 
-from __future__ import annotations
-
 import ipaddress
 import ssl
 from collections.abc import Callable, Iterable

@@ -3,11 +3,9 @@
 The calls are plain HTTP/2: the nodes' security group keeps others out.
 """
 
-from __future__ import annotations
-
 import ipaddress
 from dataclasses import dataclass
-from typing import Any, TypeVar
+from typing import Any
 
 from google.protobuf.message import DecodeError, Message
 
@@ -16,8 +14,6 @@ from quorumshift.adapters.connection import LONGEST_TEXT, NotSent, awaiting_repl
 from quorumshift.servers.snaketron import game_relay_pb2 as pb
 
 SERVICE = "game_relay.GameRelay"
-
-_Reply = TypeVar("_Reply", bound=Message)
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,9 +76,9 @@ def send_change(address: str, port: int, call: Call, seconds: float) -> ChangeRe
     return ChangeReply(bool(getattr(reply, call.success_field)), str(reply.reason))
 
 
-def _call(
-    address: str, port: int, method: str, request: Message, reply_type: type[_Reply], seconds: float
-) -> _Reply:
+def _call[Reply: Message](
+    address: str, port: int, method: str, request: Message, reply_type: type[Reply], seconds: float
+) -> Reply:
     """Call a ``GameRelay`` method on one node, and decode the response."""
     try:
         ipaddress.ip_address(address)  # a name would be looked up without a deadline

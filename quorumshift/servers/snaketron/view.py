@@ -9,8 +9,6 @@ proto3 omits default values: an empty ``leader_id`` means that the node knows no
 empty ``node_id`` means the first contract. An invalid status raises ``ValueError`` and is ignored.
 """
 
-from __future__ import annotations
-
 import functools
 import ipaddress
 from collections import Counter

@@ -1,7 +1,5 @@
 """HashiCorp Vault with integrated storage, unmodified, in the community edition."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 

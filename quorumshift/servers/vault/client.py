@@ -1,7 +1,5 @@
 """Calls Vault's HTTP API, logs in with the caller's IAM role, and reads snapshots."""
 
-from __future__ import annotations
-
 import base64
 import contextlib
 import json
@@ -219,7 +217,7 @@ def _read_error_text(response: HTTPResponse, *tokens: str) -> str:
     is never quoted."""
     try:
         text = " ".join(json.loads(response.read(MOST_BYTES))["errors"])
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         return "the response is not in Vault's error format"
     # Strip the heading and bullets from a list such as "1 error occurred: * permission denied".
     text = text.rpartition(" occurred:")[2].replace("\t* ", "")

@@ -1,7 +1,5 @@
 """Declares and validates the configuration keys for Vault."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING

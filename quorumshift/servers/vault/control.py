@@ -11,8 +11,6 @@ The *active* node is Vault's leader. A status's ``follows`` is the active node's
 that node reports it, and ``active_since`` is empty on a standby.
 """
 
-from __future__ import annotations
-
 import socket
 import time
 from collections.abc import Sequence
@@ -263,7 +261,7 @@ class VaultRaft:
         try:
             state = self._client.call_with_token(address, _AUTOPILOT_PATH)
             return int(state["servers"][state["leader"]]["last_term"])
-        except (Failed, KeyError):
+        except Failed, KeyError:
             return 0
 
     # Changing
@@ -429,6 +427,6 @@ def _resolve_host(host: str) -> set[str]:
     """Return the host itself, and any IP addresses that it resolves to."""
     try:
         records = () if normalize_ip(host) else socket.getaddrinfo(host, None)
-    except (OSError, UnicodeError):
+    except OSError, UnicodeError:
         records = ()
     return {host, *(str(socket_address[0]) for *_, socket_address in records)}

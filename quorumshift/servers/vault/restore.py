@@ -1,7 +1,5 @@
 """The steps that restore Vault from a snapshot."""
 
-from __future__ import annotations
-
 from quorumshift.domain.recovery.quorum_recovery import ManualStep
 from quorumshift.servers.restore import SNAPSHOT_FILE, RestoreTarget
 

@@ -6,8 +6,6 @@ official image's tag. Problems that aren't visible here are left to ``control``,
 A ``Finding`` with a fix blocks the deployment, unless it's marked ``unsure``.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from typing import Any

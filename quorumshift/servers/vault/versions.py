@@ -4,8 +4,6 @@ Vault must never fail over to an older version: the active node migrates the dat
 is a snapshot (Vault's documentation, "Upgrade Vault" and "Rollback a Vault upgrade").
 """
 
-from __future__ import annotations
-
 from quorumshift.domain.version_numbers import parse_version
 
 OLDEST, TOO_NEW = (1, 14), (3,)

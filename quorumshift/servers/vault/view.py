@@ -12,8 +12,6 @@ An unreachable node's ``refused`` is the HTTP error status that it returned, or 
 (address, error) if it denied us access, or else two empty strings.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass

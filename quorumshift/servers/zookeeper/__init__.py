@@ -1,7 +1,5 @@
 """Apache ZooKeeper 3.5 and later, unmodified. Its protocol is Zab, which has Raft's quorums."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING, Any
 

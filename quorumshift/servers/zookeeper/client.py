@@ -4,8 +4,6 @@ kazoo encodes the messages. Its ``KazooClient`` is not used: that keeps threads 
 which a frozen Lambda function cannot, moves to another server unasked, and reads keys from files.
 """
 
-from __future__ import annotations
-
 import contextlib
 import io
 import socket

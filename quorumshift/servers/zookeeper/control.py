@@ -8,8 +8,6 @@ ZooKeeper checks that the new list has a quorum of *connected* servers, and a fr
 connected for some seconds. So we count those that have just committed a write.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 

@@ -9,8 +9,6 @@ the zxid at which it was made, because no commit runs beside a read (``CommitPro
 servers are asked again and again, until they have answered at the same zxid.
 """
 
-from __future__ import annotations
-
 import contextlib
 import re
 import struct

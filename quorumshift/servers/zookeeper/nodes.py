@@ -9,8 +9,6 @@ ZooKeeper's epoch is the term, and the counter of a zxid is the index. A followe
 leader, but an epoch has only one.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace

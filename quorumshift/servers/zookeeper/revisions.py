@@ -3,8 +3,6 @@
 A ``Finding`` with a fix blocks the deployment, unless it's marked ``unsure``.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from typing import Any

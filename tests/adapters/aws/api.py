@@ -4,8 +4,6 @@ Parameters and responses are validated against botocore's service model, so that
 fails here and not in a real account.
 """
 
-from __future__ import annotations
-
 import functools
 import types
 from typing import Any

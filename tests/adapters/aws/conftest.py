@@ -1,7 +1,5 @@
 """Provides the ``client`` fixture, which creates clients for moto's mock AWS by service name."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

@@ -1,7 +1,5 @@
 """A loopback HTTP server that gives scripted AWS responses to botocore and the AWS CLI."""
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import threading

@@ -1,7 +1,5 @@
 """Finds the AWS operations that the product calls, by parsing its source code."""
 
-from __future__ import annotations
-
 import ast
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Tests the time limits on AWS calls, and which operations may be retried."""
 
-from __future__ import annotations
-
 import json
 import socket
 import time

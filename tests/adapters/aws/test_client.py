@@ -3,8 +3,6 @@
 ``Transient`` is the error for failures that are worth retrying.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 from typing import Any

@@ -3,8 +3,6 @@
 A *mark* is a token that identifies the execution that started a build.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

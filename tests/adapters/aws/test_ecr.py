@@ -4,8 +4,6 @@
 digest that a task reports, or "" if it reports none.
 """
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

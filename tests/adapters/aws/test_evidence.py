@@ -1,7 +1,5 @@
 """Tests storing hook results in the evidence log, and reading task logs from CloudWatch Logs."""
 
-from __future__ import annotations
-
 import json
 from datetime import UTC, datetime
 from typing import Any

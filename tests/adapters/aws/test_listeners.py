@@ -3,8 +3,6 @@
 ``ForwardedGroup`` takes a name, a weight, the healthy targets and those with no health result.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

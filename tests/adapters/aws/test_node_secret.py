@@ -1,7 +1,5 @@
 """Tests reading the nodes' credentials (certificates, a user, or both) from Secrets Manager."""
 
-from __future__ import annotations
-
 import json
 import traceback
 from typing import Any

@@ -1,7 +1,5 @@
 """Tests that the adapters follow AWS pagination tokens to the last page, even past empty pages."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator
 from datetime import UTC, datetime
 from typing import Any

@@ -1,7 +1,5 @@
 """Tests how ``quorumshift recover`` invokes its Lambda function."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

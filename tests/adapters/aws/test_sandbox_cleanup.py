@@ -1,7 +1,5 @@
 """Tests that the sandbox's temporary AWS resources are deleted, or reported as leftovers."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from typing import Any

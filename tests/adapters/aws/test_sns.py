@@ -1,7 +1,5 @@
 """Tests publishing notifications to SNS."""
 
-from __future__ import annotations
-
 import pytest
 
 from quorumshift.adapters.aws.client import Client

@@ -6,8 +6,6 @@ unhealthy cluster, and continues after the quorum is lost. Its engine string has
 option.
 """
 
-from __future__ import annotations
-
 import contextlib
 import random
 import tempfile

@@ -4,8 +4,6 @@ As in OpenSearch, a node that restarts after a ``drain`` request only gets its r
 the ``done`` request. As in RabbitMQ, the ``spare`` check passes if the other nodes form a quorum.
 """
 
-from __future__ import annotations
-
 import json
 from urllib.parse import urlsplit
 

@@ -1,7 +1,5 @@
 """Implements the ECS API on top of the simulated rolling scheduler."""
 
-from __future__ import annotations
-
 import functools
 from typing import Any
 

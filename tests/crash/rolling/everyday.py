@@ -25,8 +25,6 @@ These faults happen at second AT:
 - ``notice``: AWS announces that it will retire every task in a week.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterator
 from typing import TYPE_CHECKING

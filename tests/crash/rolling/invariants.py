@@ -13,8 +13,6 @@ Tests refer to a violation by its kind. The main kinds are:
 - ``again``: an execution reported a deployment that had finished before it started.
 """
 
-from __future__ import annotations
-
 import math
 import re
 from collections.abc import Iterator

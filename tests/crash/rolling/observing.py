@@ -4,8 +4,6 @@ The engine string must have the ``outside`` option. The team deploys at second 6
 fault sets a later time.
 """
 
-from __future__ import annotations
-
 import re
 
 from tests.crash.faults import Fault

@@ -1,7 +1,5 @@
 """A simulated operator who, a minute after an alert, runs the command that ``status`` suggests."""
 
-from __future__ import annotations
-
 import json
 import re
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """Runs a rolling scenario from an engine string and a fault schedule (see ``world.py``)."""
 
-from __future__ import annotations
-
 from tests.crash.campaign import run
 from tests.crash.faults import read
 from tests.crash.rolling.attended import AttendedWorld

@@ -5,8 +5,6 @@ deployment resolves its image tag when its first task starts, and keeps that dig
 Guide, "Container image resolution").
 """
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from collections.abc import Callable

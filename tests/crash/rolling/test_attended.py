@@ -25,8 +25,6 @@ revision, ``chain`` updates one service at a time, and ``pace`` is ECS's time pe
 ``stop:deploy`` aborts the execution, ``save`` enables snapshots, and ``closed`` is a freeze.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from quorumshift.domain.cluster.observation import ClusterObservation

@@ -22,8 +22,6 @@ count, and ``stop:deploy`` aborts the execution. ``first.ended.at`` is the first
 state, and ``cli.run(0, ...)`` expects exit code 0.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from dataclasses import replace

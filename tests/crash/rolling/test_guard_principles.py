@@ -24,8 +24,6 @@ an approval. ``double`` is one shared service at 100/200. In ``each-joining``, e
 service and votes automatically. Exit code 3 means rolled back, and 1 means failed.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from types import SimpleNamespace
 

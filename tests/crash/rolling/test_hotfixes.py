@@ -12,8 +12,6 @@ another tool deploys, and with ``tagged`` all revisions share an image tag. ``no
 voter's disk.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from quorumshift.guard.aws.fleet import NamedAlarms

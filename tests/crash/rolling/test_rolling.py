@@ -28,8 +28,6 @@ which yield to or replace a running one. ``few`` sets the desired count. ``denie
 ``throttled``, ``stale``, ``ignored`` and ``killed`` hit the API call with that number.
 """
 
-from __future__ import annotations
-
 import random
 from dataclasses import replace
 

@@ -37,8 +37,6 @@ These options change ``quorumshift.toml``, which otherwise has the values that `
 The cluster starts on revision 11, and the first deployment normally registers revision 12.
 """
 
-from __future__ import annotations
-
 import functools
 import hashlib
 import json

@@ -3,8 +3,6 @@
 Each question corresponds to a field of ``Uncertain``, the simulator's settings for that behaviour.
 """
 
-from __future__ import annotations
-
 from itertools import permutations
 from typing import get_args, get_type_hints
 

@@ -4,8 +4,6 @@
 tasks' percentage of the traffic.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from quorumshift.probe.questions import SandboxState, infer_rollback_order

@@ -6,8 +6,6 @@ With the ``EXTERNAL`` controller, the service can't be adopted, so the draft des
 service alongside it. Only such a draft copies the variables, secrets and certificate.
 """
 
-from __future__ import annotations
-
 import tomllib
 from dataclasses import fields, replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Builds an observation of an etcd cluster that has alarms."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from quorumshift.servers.etcd.view import parse_status

@@ -1,7 +1,5 @@
 """Builds observations of clusters that have no leader, for tests of a lost quorum."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from quorumshift.domain.cluster.observation import (

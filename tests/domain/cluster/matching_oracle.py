@@ -1,7 +1,5 @@
 """Matches members to tasks by brute force, as a reference for the product's matching."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from itertools import product
 

@@ -1,7 +1,5 @@
 """Tests how a server's own alarms are classified and explained, starting from etcd's responses."""
 
-from __future__ import annotations
-
 import pytest
 
 from quorumshift.domain.cluster.degraded import explain_rejected_writes

@@ -14,8 +14,6 @@ Nodes are in term 7, and b1's Raft ID is ``id-b1``. ``cluster()`` also builds th
 and its ``down`` nodes don't respond.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from itertools import combinations

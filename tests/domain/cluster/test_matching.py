@@ -7,8 +7,6 @@ are *flagged* with a sentence in the observation's ``unknown`` field.
 ``tests/domain/strategies.py``).
 """
 
-from __future__ import annotations
-
 import itertools
 from dataclasses import replace
 

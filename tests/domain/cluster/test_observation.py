@@ -9,8 +9,6 @@ A ``limited`` node can't list or remove members, or transfer leadership. Under a
 member list is only *inferred* from the nodes' reports.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

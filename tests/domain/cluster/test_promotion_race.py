@@ -3,8 +3,6 @@
 A poll reads the nodes and the member list separately, so they can disagree about who votes.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

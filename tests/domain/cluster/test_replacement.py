@@ -4,8 +4,6 @@
 progress is ``MOVING`` (in progress), ``LEFT`` (complete) or ``LATE`` (timed out).
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

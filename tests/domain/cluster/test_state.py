@@ -11,8 +11,6 @@ is ``behind`` has an empty log.
 its (term, last index), which defaults to (7, 1000).
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from typing import Any

@@ -11,8 +11,6 @@ of waiting. ``ok`` is ``None`` while a check is undecided.
 A check times out after the length of its run plus 8 minutes (``METRIC_DELAY_MINUTES``).
 """
 
-from __future__ import annotations
-
 import pytest
 
 from quorumshift.domain.deployment.analysis import (

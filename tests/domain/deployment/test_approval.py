@@ -5,8 +5,6 @@ healthy blue voters b1 to b3, and g1, g2 and so on are green tasks (see
 tests/domain/cluster_builder.py).
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

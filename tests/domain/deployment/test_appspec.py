@@ -1,7 +1,5 @@
 """Tests the generated AppSpec, which must be complete because CodeDeploy drops omitted settings."""
 
-from __future__ import annotations
-
 from quorumshift.domain.deployment.appspec import (
     HANDOVER_STAGE,
     ON_DEMAND,

@@ -1,8 +1,6 @@
 """Tests how the results of custom checks (``[[checks]]``) are evaluated, and when the checks
 run."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -4,8 +4,6 @@
 alarms and circuit breaker to a deployment configuration.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

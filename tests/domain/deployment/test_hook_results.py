@@ -1,8 +1,6 @@
 """Tests which result counts when a hook reports several, and which deployment controls the
 voters."""
 
-from __future__ import annotations
-
 import pytest
 
 from quorumshift.domain.deployment.progress import (

@@ -5,8 +5,6 @@ over r11 one-way]`` holds a hash of the execution's ID, the new and previous rev
 for an irreversible deployment.
 """
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -7,8 +7,6 @@ state machine has waited, both in seconds. The handover runs in the AfterAllowTr
 tasks (see tests/domain/cluster_builder.py).
 """
 
-from __future__ import annotations
-
 import json
 import re
 from dataclasses import replace

@@ -5,8 +5,6 @@ tasks (see tests/domain/cluster_builder.py). ``fleet(3, 3)`` also has three gree
 ``limited`` nodes can't remove members (see tests/domain/strategies.py).
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

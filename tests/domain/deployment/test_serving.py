@@ -5,8 +5,6 @@
 first.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from quorumshift.domain.deployment.serving import (

@@ -4,8 +4,6 @@
 the rest a minute later.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from awsstage.ecs import deployment_configuration as configuration

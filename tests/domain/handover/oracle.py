@@ -4,8 +4,6 @@ It restates the allowed operations and their costs as simply as possible, withou
 groups, packed integers and estimates. It can handle only a few nodes.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Iterator
 from dataclasses import dataclass, field, replace

@@ -10,8 +10,6 @@ Each clause is a keyword and its value. If a keyword is repeated, the last value
 - a key of one of the tables below
 """
 
-from __future__ import annotations
-
 import inspect
 import json
 from dataclasses import fields, replace

@@ -6,8 +6,6 @@ locked. A ``silent`` node doesn't respond, a ``gone`` member's task has stopped,
 is ``behind`` has an empty log. An observation's ``unknown`` field lists read errors.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from quorumshift.domain.cluster.matching import build_cluster_observation

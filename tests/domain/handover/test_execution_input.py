@@ -1,7 +1,5 @@
 """Tests the JSON input of a handover execution. Its ``goal`` is the colour that should vote."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -10,8 +10,6 @@ is ``behind`` has an empty log. A ``limited`` node can't list or remove members,
 leadership.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from hypothesis import given, settings

@@ -8,8 +8,6 @@ minutes of external protection to restore on release: 0 removes the protection, 
 the task alone because we hold no lock.
 """
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

@@ -9,8 +9,6 @@ locked. A ``silent`` node doesn't respond, a ``gone`` member's task has stopped,
 is ``behind`` has an empty log. The desired count defaults to the size of the larger colour.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -15,8 +15,6 @@ number of attempts, and the error. ``UnhealthyMember`` takes the address, the ta
 votes, and since when it has been unhealthy.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

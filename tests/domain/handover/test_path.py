@@ -13,8 +13,6 @@ leadership.
 ``sketch.py``). ``LACKING`` holds servers without learners, leadership transfer, or both.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterator
 from dataclasses import replace

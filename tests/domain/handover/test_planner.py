@@ -10,8 +10,6 @@ locked. A ``silent`` node doesn't respond, a ``gone`` member's task has stopped,
 is ``behind`` has an empty log.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from itertools import combinations, pairwise

@@ -10,8 +10,6 @@ the listed changes.
 example still follows its rule.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 

@@ -3,8 +3,6 @@
 Stopping tasks respond until they exit, so there is time to remove them from the member list.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests how AWS Health task retirement notices are parsed and matched to tasks."""
 
-from __future__ import annotations
-
 import pytest
 
 from quorumshift.domain.maintenance.notices import (

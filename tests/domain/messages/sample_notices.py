@@ -1,7 +1,5 @@
 """Provides sample notifications for each stage and outcome of a blue/green deployment."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from typing import Any

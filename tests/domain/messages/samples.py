@@ -1,7 +1,5 @@
 """Provides sample execution states for the tests of notification messages."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from quorumshift.domain.cluster.policy import Policy

@@ -1,7 +1,5 @@
 """Tests how an execution's result is classified, and the links to the AWS console."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -9,8 +9,6 @@ The sample request deploys image v12 with the description "new menu", and was st
 the AfterInstall hook has failed with "RuntimeError: boom".
 """
 
-from __future__ import annotations
-
 import shlex
 from dataclasses import replace
 

@@ -10,8 +10,6 @@ The sample request has the description "new menu", and was started by "run 7".
 ``DeploymentObservation(1.0, 15, 3600, …)`` is a poll after 15 s of a 3600 s deadline.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import fields, replace
 from typing import Any

@@ -1,7 +1,5 @@
 """Tests how notifications are formatted for Slack: size limits, escaping, links and code blocks."""
 
-from __future__ import annotations
-
 import json
 import re
 

@@ -6,8 +6,6 @@ deployment, and ``suspended_for`` is the deployment that suspended auto scaling.
 action reports a hook's result, and ``CLEAN_UP`` resumes auto scaling.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -6,8 +6,6 @@ b3 and the green tasks g1 to g3, in which b1 and g1 vote. By default the blue ta
 leads (see tests/domain/strategies.py).
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -6,8 +6,6 @@ recovery (``BY_HAND``). A plan's ``costs`` are its warnings about data loss.
 respond and b3's task has stopped.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Tests how deployment freezes are parsed, and when they end."""
 
-from __future__ import annotations
-
 import zoneinfo
 from datetime import datetime, timedelta
 

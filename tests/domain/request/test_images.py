@@ -1,7 +1,5 @@
 """Tests how image references are parsed and allowed, and when a build's image is ready."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -4,8 +4,6 @@
 skipped (``skip``), or preempts that deployment (``replace``).
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests the deployment preview: the diff between two revisions, and the traffic steps."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

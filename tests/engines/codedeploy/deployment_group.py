@@ -1,7 +1,5 @@
 """Provides a fake CodeDeploy deployment group, and the ARNs that the CodeDeploy tests share."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from tests.adapters.aws.api import Api

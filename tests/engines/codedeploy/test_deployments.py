@@ -5,8 +5,6 @@ alarms.
 operation's requests. The error ``Nothing`` stubs CreateDeployment, which isn't called.
 """
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from typing import Any
 

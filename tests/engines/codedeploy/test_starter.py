@@ -7,8 +7,6 @@ deployment group that existed before quorumshift was installed.
 lists an operation's requests. A fake error's message is "CODE was said".
 """
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Tests how the ``ecs`` engine reads a service's deployments and finds the serving revision."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from typing import Any
 

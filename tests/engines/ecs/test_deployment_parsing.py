@@ -1,7 +1,5 @@
 """Tests how DescribeServiceDeployments responses are parsed."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

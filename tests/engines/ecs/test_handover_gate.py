@@ -9,8 +9,6 @@ The handover starts after a *watch period*, in which green serves all traffic (3
 delays it.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field, replace
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Tests how ECS lifecycle hook events are parsed, and how the responses are built."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -3,8 +3,6 @@
 ``afterThat``, ``patience`` and ``calm`` are invented fields that no SDK knows.
 """
 
-from __future__ import annotations
-
 import copy
 import json
 from typing import Any

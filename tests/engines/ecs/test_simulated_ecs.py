@@ -5,8 +5,6 @@ serving revision, and ``hook.held()`` blocks every hook invocation. Outside a de
 (``colours(None)``), the serving tasks count as blue.
 """
 
-from __future__ import annotations
-
 import uuid
 from collections.abc import Callable, Iterator
 from datetime import UTC, datetime

@@ -8,8 +8,6 @@ the serving one. ``stage.blue`` and ``stage.green`` are target groups, and ``sta
 ``stage.test`` are listeners.
 """
 
-from __future__ import annotations
-
 import io
 import uuid
 import zipfile

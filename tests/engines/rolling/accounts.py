@@ -1,7 +1,5 @@
 """Provides a fake AWS account with rolling ECS services, for ``init`` and ``doctor``."""
 
-from __future__ import annotations
-
 import copy
 import json
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """Provides a rollback scenario, and patterns that find blue/green terms in the guard's output."""
 
-from __future__ import annotations
-
 import re
 
 DEPLOY = f"deploy --image sha256:{'a' * 64} --yes"

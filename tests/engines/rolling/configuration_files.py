@@ -1,8 +1,6 @@
 """Provides a minimal rolling configuration, and helpers for the tests of ``init`` and
 ``doctor``."""
 
-from __future__ import annotations
-
 import pytest
 
 NODES = ("db-1", "db-2", "db-3")

@@ -4,8 +4,6 @@
 ``terminal.py`` explains the setups and faults.
 """
 
-from __future__ import annotations
-
 import contextlib
 from dataclasses import replace
 from types import SimpleNamespace

@@ -15,8 +15,6 @@ The cluster starts with three nodes on revision 11, at 10.0.0.x. New revisions s
 tasks are at 10.1.0.x. The periodic reconciler first runs after 600 seconds.
 """
 
-from __future__ import annotations
-
 import contextlib
 import io
 import json

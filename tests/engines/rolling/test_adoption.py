@@ -10,8 +10,6 @@ checks by ``GROUP/NAME``, and ``account.groups`` has each security group's inbou
 """
 # ruff: noqa: E501 # a case is one line
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests ``init --from-service`` and ``doctor`` against services that run in the simulated ECS."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

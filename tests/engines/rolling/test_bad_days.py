@@ -20,8 +20,6 @@ service. ``message(TEXT)`` is the last notification with TEXT in its subject. Th
 reconciler runs every 600 seconds.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from dataclasses import replace

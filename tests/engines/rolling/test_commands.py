@@ -16,8 +16,6 @@ the tasks that aren't stopping), and ``watcher.wrong`` has the violated invarian
 test unless cleared. ``message(TEXT)`` is the last notification with TEXT in its subject.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import re

@@ -3,8 +3,6 @@
 The base file adopts one etcd service named ``ledger``. ``load`` applies overrides by dotted key.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

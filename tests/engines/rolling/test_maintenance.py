@@ -20,8 +20,6 @@ final state), ``deeds`` injects faults, ``hub`` is the clock, and ``service`` is
 every 600 seconds.
 """
 
-from __future__ import annotations
-
 import json
 import time
 

@@ -10,8 +10,6 @@ node-N starts at 10.0.0.N, and new tasks are at 10.1.0.x. Names such as ``b2`` (
 ``world``, ``watcher.wrong`` has the violated invariants, which fail the test unless cleared.
 """
 
-from __future__ import annotations
-
 import re
 import sys
 

@@ -1,7 +1,5 @@
 """Tests installing, updating and deleting the guard's real stack, on the simulated AWS."""
 
-from __future__ import annotations
-
 import json
 import shutil
 

@@ -20,8 +20,6 @@ stopping). ``message(TEXT)`` is the last notification with TEXT in its subject. 
 reconciler runs every 600 seconds.
 """
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -4,8 +4,6 @@ The starter's images have such tags as ``v2``. ``double`` is one service at 100/
 is one service per node. Revision 11 is the old one, and 12 the new one.
 """
 
-from __future__ import annotations
-
 import contextlib
 from dataclasses import replace
 

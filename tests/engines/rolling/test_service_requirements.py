@@ -1,8 +1,6 @@
 """Tests the requirements for deploying a service one node at a time, and how failures are
 reported."""
 
-from __future__ import annotations
-
 import itertools
 import re
 from dataclasses import replace

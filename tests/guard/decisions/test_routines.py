@@ -8,6 +8,7 @@ services s0 to s2; see ``contexts``.
 """
 
 import inspect
+from annotationlib import Format, get_annotations
 from importlib import import_module
 from pkgutil import iter_modules
 
@@ -65,7 +66,8 @@ def test_each_duty_is_in_a_routine():
         for module in modules
         for name, function in inspect.getmembers(module, inspect.isfunction)
         if not name.startswith("_")
-        and function.__annotations__.get("return") in ("DutyResult", "DutyResult | None")
+        and get_annotations(function, format=Format.STRING).get("return")
+        in ("DutyResult", "DutyResult | None")
     }
     listed = (value for value in vars(routines).values() if isinstance(value, routines.Routine))
     assert defined == {duty for routine in listed for duty in routine.duties}

@@ -1,7 +1,5 @@
 """Looks up the Lambda functions, roles and state machines in a blue/green service's template."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from quorumshift.names import (

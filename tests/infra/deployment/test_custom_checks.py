@@ -4,8 +4,6 @@ The configuration has two Lambda checks (``smoke`` and ``prices``), a metric che
 two pre-deploy steps: a command (``schema``) and a Lambda function (``migrate``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any

@@ -5,8 +5,6 @@ method resolves a reference to a logical ID, and ``granted`` maps a role's allow
 resources (see ``tests/infra/template.py``).
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

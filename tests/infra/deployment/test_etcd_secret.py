@@ -1,7 +1,5 @@
 """Tests access to ``raft.secret``, the secret for an etcd cluster with TLS and authentication."""
 
-from __future__ import annotations
-
 import pytest
 
 from quorumshift.function_specs import READ_SECRET, SPECS

@@ -8,8 +8,6 @@ Functions are identified by their state or hook, such as ``CreateDeployment``. `
 periodic reconciler, and the watchdog cleans up after failed executions and hooks.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from fnmatch import fnmatchcase

@@ -1,7 +1,5 @@
 """Tests the trust policy and permissions of the IAM role for GitHub Actions."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -4,8 +4,6 @@
 ``tests/images`` uses a real builder and registry.
 """
 
-from __future__ import annotations
-
 import json
 import os
 from pathlib import Path

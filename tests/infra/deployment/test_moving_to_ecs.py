@@ -5,8 +5,6 @@ outside quorumshift's stacks. ``QUORUMSHIFT_EXISTING`` describes such a service'
 listeners and alarms. ``by_ecs`` is the template for the sample service with the ``ecs`` engine.
 """
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Tests the S3 bucket for snapshots, and which Lambda functions may access it."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -5,8 +5,6 @@ A template's ``target`` method resolves a reference to a logical ID, and ``grant
 allowed actions to their resources (see ``tests/infra/template.py``).
 """
 
-from __future__ import annotations
-
 import json
 import re
 

@@ -6,8 +6,6 @@ template for SnakeTron, the example of a production service. Only SnakeTron enab
 schedule.
 """
 
-from __future__ import annotations
-
 import json
 from datetime import UTC, datetime, timedelta
 from typing import Any

@@ -1,7 +1,5 @@
 """Tests the EventBridge rules that invoke the ``Reconcile`` function."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.infra.deployment.resources import resolve_function_name

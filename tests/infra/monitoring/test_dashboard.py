@@ -1,7 +1,5 @@
 """Tests the metrics, commands and links on a blue/green service's CloudWatch dashboard."""
 
-from __future__ import annotations
-
 import json
 import re
 from urllib.parse import unquote

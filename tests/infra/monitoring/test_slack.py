@@ -5,8 +5,6 @@ template's ``target`` method resolves a reference to a logical ID, and ``granted
 allowed actions to their resources (see ``tests/infra/template.py``).
 """
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

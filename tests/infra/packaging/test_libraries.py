@@ -1,7 +1,5 @@
 """Tests the Lambda layer of libraries: which services need it, and how uv builds it."""
 
-from __future__ import annotations
-
 import json
 import stat
 import subprocess

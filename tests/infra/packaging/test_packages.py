@@ -1,7 +1,5 @@
 """Tests that the Lambda zip is complete, small and reproducible, and what its handlers import."""
 
-from __future__ import annotations
-
 import filecmp
 import json
 import os

@@ -5,8 +5,6 @@ An action must either have been used in a recorded rehearsal, or have a reason i
 ``testdata/used_actions.json``.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from awsstage.core.calls import Call

@@ -4,8 +4,6 @@ A grant with an unknown action or the wrong resource type would otherwise fail o
 account.
 """
 
-from __future__ import annotations
-
 import functools
 import re
 from typing import Any

@@ -3,8 +3,6 @@
 ``test_grants.py`` checks that all other granted actions were used, and that none of these was.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from infra.permissions.actions import NETWORK_INTERFACES, TRACING

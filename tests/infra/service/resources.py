@@ -1,7 +1,5 @@
 """Looks up the target groups and security group rules in a service's template."""
 
-from __future__ import annotations
-
 from tests.infra.template import Template
 
 

@@ -11,8 +11,6 @@ The sample's names, sizes and ports come from ``tests/testdata/own_supervisor.to
 check timings are the defaults.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from quorumshift.domain.handover.steps import DEPARTURE_SECONDS

@@ -10,8 +10,6 @@ The sample's health path, traffic shift and termination wait come from
 ``tests/testdata/own_supervisor.toml``. Its other timings and thresholds are the defaults.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

@@ -7,8 +7,6 @@ The ports are 8080 (service), 9090 (test listener), 80 (HTTPS redirect), 2379 an
 clients and peers), and 2381 (recovery).
 """
 
-from __future__ import annotations
-
 import json
 
 import pytest

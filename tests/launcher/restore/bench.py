@@ -5,8 +5,6 @@ A *call* is one request that the use case makes through a port, such as ``fence`
 ``on_call`` runs before and after each one, and can raise to inject a fault.
 """
 
-from __future__ import annotations
-
 import hashlib
 from dataclasses import replace
 from types import SimpleNamespace

@@ -4,8 +4,6 @@
 keys as JSON, followed by their SHA-256.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import sys

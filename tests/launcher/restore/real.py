@@ -1,7 +1,5 @@
 """Provides the bench with the packaged launcher and real etcd."""
 
-from __future__ import annotations
-
 import base64
 import contextlib
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Tests what the alerts, ``status`` and ``replace`` say during a restore, on the model."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from types import SimpleNamespace
 

@@ -1,8 +1,6 @@
 """Tests what is checked before a restore and saved after it, on the model. The keys are those of
 test_overwrite.py."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,8 +1,6 @@
 """Tests a restore onto a working cluster with faults, on the model. The keys are those of
 test_overwrite.py."""
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 from dataclasses import replace

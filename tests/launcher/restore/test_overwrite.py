@@ -4,8 +4,6 @@ Every test starts after someone has deleted the key "precious", which is in the 
 and has written the key "later", which isn't.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from quorumshift.domain.cluster.health import Decision, assess_health

@@ -1,8 +1,6 @@
 """Tests a restore onto a working cluster with real etcd, in the setups that users run. The keys are
 those of test_overwrite.py."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

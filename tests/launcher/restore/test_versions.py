@@ -1,8 +1,6 @@
 """Tests restores that depend on etcd's version or file format, with real launchers. The keys are
 those of test_overwrite.py."""
 
-from __future__ import annotations
-
 import os
 import signal
 

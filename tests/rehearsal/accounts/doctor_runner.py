@@ -1,8 +1,6 @@
 """Runs ``quorumshift doctor`` against a simulated AWS account, and breaks resources for it to
 find."""
 
-from __future__ import annotations
-
 import contextlib
 import io
 import json

@@ -4,8 +4,6 @@ Arguments: the assembly's folder, and the configuration that it was made from. I
 its own, because other tests use the stack's names and ports.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 import tempfile

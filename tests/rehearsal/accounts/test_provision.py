@@ -1,7 +1,5 @@
 """Tests provisioning CDK stacks in the simulated AWS, and what ``doctor`` reports about them."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """A minimal GitHub Actions runner, which runs the last step of ``action.yml`` unmodified."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -4,8 +4,6 @@ Run ``python -m tests.rehearsal.action.incident SCENARIO ENGINE FOLDER``. It pri
 JSON. Each scenario needs its own process, because a process can hold only one embedded AWS.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

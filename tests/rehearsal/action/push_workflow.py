@@ -1,7 +1,5 @@
 """Evaluates ``.github/workflows/deploy.yml`` for a push, up to the inputs of the action."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 

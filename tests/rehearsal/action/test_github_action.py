@@ -8,8 +8,6 @@ codes are 0 (deployed), 1 (failed), 2 (invalid input), 3 (rolled back), 4 (refus
 (cancelled).
 """
 
-from __future__ import annotations
-
 import json
 import os
 import signal

@@ -6,8 +6,6 @@ The scenarios are in ``incident.py``. ``fix`` deploys version 2 and a migration 
 ``allow-degraded``. ``push`` uses the repository's own workflow and ``quorumshift.toml``.
 """
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -1,8 +1,6 @@
 """Tests the measurements of a ``rehearse --between`` scenario. Times are in seconds, and write
 stalls in milliseconds."""
 
-from __future__ import annotations
-
 import math
 
 from quorumshift_rehearsal.between_deployments.scenario_run import (

@@ -5,8 +5,6 @@ describes how a cluster differs from that state, or returns "" if they match. ``
 address, a zone and whether the task is locked.
 """
 
-from __future__ import annotations
-
 import re
 
 import pytest

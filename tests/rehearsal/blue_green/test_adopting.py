@@ -1,8 +1,6 @@
 """Tests adopting an existing CodeDeploy service and its deployment group under load, from ``init
 --from-service`` through the first deployment to ``uninstall``."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

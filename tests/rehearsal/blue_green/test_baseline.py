@@ -4,8 +4,6 @@ Each of the two runs is a subprocess, called an *arm*. In the baseline arm, new 
 cluster on their own.
 """
 
-from __future__ import annotations
-
 import json
 import signal
 import subprocess

@@ -3,8 +3,6 @@
 The module is also the rehearsal's program, because a process can hold only one embedded AWS.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import subprocess

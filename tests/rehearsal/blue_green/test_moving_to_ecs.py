@@ -3,8 +3,6 @@
 ``stage.run(0, ...)`` runs a command, asserts exit code 0, and returns stdout and stderr.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

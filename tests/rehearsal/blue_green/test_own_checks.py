@@ -1,8 +1,6 @@
 """Tests that user-defined ``[[checks]]`` roll back a version that is healthy but slow for its
 users."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

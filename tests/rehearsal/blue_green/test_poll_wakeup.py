@@ -4,8 +4,6 @@ The ``WaitForDeployment`` state sends its task token to an SQS queue, and ``Wait
 token to end the wait.
 """
 
-from __future__ import annotations
-
 import json
 import uuid
 from typing import Any

@@ -3,8 +3,6 @@
 Elections may happen at any time on a busy machine, so nothing here depends on which node leads.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests ``quorumshift rehearse`` end to end: the outcome after a fault, and process cleanup."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -4,8 +4,6 @@ An EventBridge rule invokes the watchdog. The state machine definition is the re
 for its Lambda functions.
 """
 
-from __future__ import annotations
-
 import io
 import json
 import uuid

@@ -4,8 +4,6 @@
 stdout and stderr. See ``tests/rehearsal/commands/stage.py``.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import re

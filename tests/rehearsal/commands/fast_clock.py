@@ -1,7 +1,5 @@
 """A clock and settings that let ``quorumshift probe`` run quickly against the simulated AWS."""
 
-from __future__ import annotations
-
 import time
 
 SPEED = 600

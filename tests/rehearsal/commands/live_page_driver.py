@@ -1,7 +1,5 @@
 """Drives the ``--web`` live page in Chromium during a rehearsed deployment."""
 
-from __future__ import annotations
-
 import contextlib
 import re
 import subprocess

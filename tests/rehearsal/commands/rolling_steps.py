@@ -4,8 +4,6 @@
 stderr. The cluster starts on revision 2. See ``tests/rehearsal/commands/stage.py``.
 """
 
-from __future__ import annotations
-
 import json
 import re
 

@@ -1,7 +1,5 @@
 """Keeps a rehearsal running (the *stage*), so that test steps can run CLI commands against it."""
 
-from __future__ import annotations
-
 import contextlib
 import io
 import json

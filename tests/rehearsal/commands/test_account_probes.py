@@ -4,8 +4,6 @@ Each probe investigates one undocumented AWS behaviour. The simulator has a sett
 in ``account.uncertain``, so the probe's answer must equal that setting.
 """
 
-from __future__ import annotations
-
 import itertools
 import json
 import re

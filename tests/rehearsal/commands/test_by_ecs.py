@@ -4,8 +4,6 @@
 ...)`` runs a command, asserts exit code 0, and returns stdout and stderr.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 from pathlib import Path

@@ -3,8 +3,6 @@
 Each test builds a small state machine with the same state names and data as the real one.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import pty

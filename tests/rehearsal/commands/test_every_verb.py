@@ -9,8 +9,6 @@ The steps share one stage, in the order in which an operator would run them. Eac
 A new verb or option must be called in a step, and named in that step's entry of ``STEPS``.
 """
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import json

@@ -5,8 +5,6 @@ The steps and their assertions are in ``rolling_steps.py``. tests/engines/rollin
 has the cases that need no rehearsal.
 """
 
-from __future__ import annotations
-
 import contextlib
 
 import pytest

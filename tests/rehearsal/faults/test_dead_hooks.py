@@ -1,7 +1,5 @@
 """Tests the rehearsal fault that keeps a lifecycle hook from ever finishing."""
 
-from __future__ import annotations
-
 import json
 
 from awsstage.core.world import World

@@ -8,8 +8,6 @@ combinations to rehearse.
 ``handed-over`` is after the last hook has succeeded, but before blue stops.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 

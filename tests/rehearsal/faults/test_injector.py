@@ -6,8 +6,6 @@ handover's first admit step (see ``parse_fault``). The ``sample-act`` Lambda fun
 step, and the injector wraps its invocations.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 from pathlib import Path

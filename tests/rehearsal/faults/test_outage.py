@@ -1,7 +1,5 @@
 """Tests the ``api-outage`` fault, which makes AWS APIs unavailable to the Lambda functions."""
 
-from __future__ import annotations
-
 import time
 from pathlib import Path
 from types import SimpleNamespace

@@ -1,8 +1,6 @@
 """Tests the relay that injects network faults between etcd members: partitions and a lagging
 learner."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json

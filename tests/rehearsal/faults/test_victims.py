@@ -1,7 +1,5 @@
 """Tests how a rehearsal chooses the node that a fault hits (the *victim*)."""
 
-from __future__ import annotations
-
 import signal
 from dataclasses import dataclass, field
 from pathlib import Path

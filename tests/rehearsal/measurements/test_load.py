@@ -6,8 +6,6 @@ can't be read back. ``HotKeys`` writes 0, 1, 2 and so on to ``hot-1``, ``hot-2``
 turn, and reads each value back.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import math

@@ -4,8 +4,6 @@
 the missed watch events, and whether its lease survived. ``Overwrites(9)`` means nine reads.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

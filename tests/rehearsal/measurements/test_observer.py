@@ -4,8 +4,6 @@ A *sample* is one poll of the voters a, b and c. ``A2`` is a node's report that 
 term 2. A *gap* is a period without a leader.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import time

@@ -1,7 +1,5 @@
 """Tests a rehearsal's CPU usage measurement, and the size of its default load."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

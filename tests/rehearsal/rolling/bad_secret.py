@@ -4,8 +4,6 @@ The guard must hold after one node, and replace them all once the team fixes the
 ``python -m tests.rehearsal.rolling.bad_secret SHAPE``. A failure ends with a traceback.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import sys

@@ -3,8 +3,6 @@
 An operator restores it with the commands that ``recover`` prints. A failure ends with a traceback.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -3,8 +3,6 @@
 Run ``python -m tests.rehearsal.rolling.moved_tag SERVER SHAPE``. A failure ends with a traceback.
 """
 
-from __future__ import annotations
-
 import sys
 
 from awsstage.core.quick import import_moto

@@ -5,8 +5,6 @@ With the argument ``after-forced-deployment``, someone has already tried to rest
 so the guard is following a deployment that can't finish.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -9,8 +9,6 @@ voters after a minute, ``twins`` runs two tasks for each node, and ``alarm`` fir
 ``sample-errors`` alarm. The simulator logs ``ERROR`` for problems such as a call that IAM denied.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

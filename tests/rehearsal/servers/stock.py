@@ -4,8 +4,6 @@ results.
 Usage: ``python -m tests.rehearsal.servers.stock SERVER SHAPE [SCENARIO ...]``
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import sys

@@ -6,8 +6,6 @@ outside`` deploys as another tool would, ``--baseline`` adds a run without the g
 ``late-crash`` crashes each new voter after a minute.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

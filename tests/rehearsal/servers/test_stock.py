@@ -1,7 +1,5 @@
 """Rolling deployments of each unmodified server, with its real binary and its usual client."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import subprocess

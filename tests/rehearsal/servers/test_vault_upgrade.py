@@ -4,8 +4,6 @@ In a deployment's result, ``runs`` is ``new`` if its image runs afterwards, and 
 previous image does.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

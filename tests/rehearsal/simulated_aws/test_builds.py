@@ -3,8 +3,6 @@
 A value such as ``mark-1`` identifies a build request, so that it can be repeated or stopped.
 """
 
-from __future__ import annotations
-
 import uuid
 from collections.abc import Callable, Iterator
 

@@ -5,8 +5,6 @@ A sample task starts a child process and logs ``child PID``. Its ``behaviour`` i
 ``unhealthy`` (it responds with status 500) or ``exit`` (it exits with code 1 at startup).
 """
 
-from __future__ import annotations
-
 import itertools
 import json
 import os

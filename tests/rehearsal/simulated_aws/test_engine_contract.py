@@ -4,8 +4,6 @@
 Each ``promise`` is a function in ``tests/crash/engine_contract.py`` that asserts one AWS behaviour.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Tests reading a Step Functions execution history that grows between pages."""
 
-from __future__ import annotations
-
 import uuid
 from types import SimpleNamespace
 from typing import Any

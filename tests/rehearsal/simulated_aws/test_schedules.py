@@ -4,8 +4,6 @@
 moves the clock to that many seconds before it's due.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import uuid

@@ -1,8 +1,6 @@
 """Tests that the simulated Step Functions enforces AWS's limits on history length and payload
 size."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

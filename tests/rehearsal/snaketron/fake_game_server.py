@@ -1,7 +1,5 @@
 """A fake WebSocket game server for the simulated players, which misbehaves on request."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import threading

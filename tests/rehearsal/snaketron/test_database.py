@@ -1,8 +1,6 @@
 """Tests the private PostgreSQL server that a rehearsal starts: access control, startup and
 cleanup."""
 
-from __future__ import annotations
-
 import os
 import ssl
 import subprocess

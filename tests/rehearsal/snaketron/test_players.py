@@ -8,8 +8,6 @@ A *long gap* exceeds one second. ``wanted`` means that the player chose to disco
 ``finish(quorum=False)`` tolerates commands that can't be read back.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from pathlib import Path

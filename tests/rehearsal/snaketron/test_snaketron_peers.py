@@ -1,7 +1,5 @@
 """Tests the gRPC calls that the sample SnakeTron server makes to its peers."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from unittest import mock
@@ -16,8 +14,7 @@ from quorumshift_rehearsal.snaketron.table import Row
 def test_timed_out_peer_call_does_not_break_a_later_asyncio_timeout(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    """On Python 3.11.2, a broken timeout would make the node exit a few seconds after such a
-    call."""
+    """A broken timeout would make the node exit a few seconds after such a call."""
     monkeypatch.setattr(peers, "_CHANGE_SECONDS", 0.1)
 
     async def ask(port: int) -> None:

@@ -1,8 +1,6 @@
 """Tests full blue/green rehearsals of the SnakeTron game server, with connected players and
 database migrations."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

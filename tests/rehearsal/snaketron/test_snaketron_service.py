@@ -1,7 +1,5 @@
 """The sample SnakeTron keeps its secrets out of errors, and off connections without TLS."""
 
-from __future__ import annotations
-
 import contextlib
 import socket
 import threading

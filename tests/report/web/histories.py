@@ -4,8 +4,6 @@ The real handlers run on a simulated clock. ``schedule`` is a fault schedule, su
 ``stop:deployment@66`` to stop the deployment at second 66 (see tests/crash/faults.py).
 """
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Iterator
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Provides an HTML injection string, a parser for HTML reports, and a sample report of a crash."""
 
-from __future__ import annotations
-
 import json
 from html.parser import HTMLParser
 from pathlib import Path

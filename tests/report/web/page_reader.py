@@ -1,7 +1,5 @@
 """Reads the HTML report's elements by ID, through Playwright."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:

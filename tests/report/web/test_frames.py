@@ -5,8 +5,6 @@ handover plan, ``votes`` is its progress, and ``turns`` lists its reversals. A s
 ``approve@40`` acts on the simulated deployment at second 40 (see tests/crash/faults.py).
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from itertools import accumulate, pairwise
 from typing import Any

@@ -9,8 +9,6 @@ browser.
 and ``l-new`` mark a lane's old and new versions, and ``t-turn`` marks a reversal.
 """
 
-from __future__ import annotations
-
 import contextlib
 import threading
 from collections.abc import Callable, Iterator

@@ -5,8 +5,6 @@ the address 10.0.0.1. ``build_crash_report_data`` reports on a rollback by the g
 the ECS cluster ``main``.
 """
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import json

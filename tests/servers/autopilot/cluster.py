@@ -3,8 +3,6 @@
 No client agents are started.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

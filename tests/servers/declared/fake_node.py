@@ -1,7 +1,5 @@
 """A local HTTP server that stands in for a declared server's node."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import threading

@@ -9,8 +9,6 @@ the list ``[{"a/b": 2}]``. ``node.otherwise`` is the response for unknown paths 
 ``node.asked`` lists the requests as ``(method, path, body, Authorization header)``.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json

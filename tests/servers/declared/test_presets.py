@@ -4,8 +4,6 @@
 each with its finding in ``seen``.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from quorumshift import registry

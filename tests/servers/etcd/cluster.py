@@ -1,7 +1,5 @@
 """Runs clusters of real etcd processes, each on its own block of loopback addresses."""
 
-from __future__ import annotations
-
 import base64
 import contextlib
 import os

@@ -1,7 +1,5 @@
 """Provides a fake ECS service for running the real handover code against a real etcd."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Sequence
 

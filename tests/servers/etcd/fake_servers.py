@@ -1,7 +1,5 @@
 """Provides fake servers and lossy proxies that listen where an etcd is expected."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import select

@@ -1,7 +1,5 @@
 """Provides helpers for starting a single etcd node and for connecting to a secured cluster."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,8 +1,6 @@
 """Runs a program so that it dies with the test process: ``python -m tests.servers.etcd.process
 PROGRAM OPTIONS``."""
 
-from __future__ import annotations
-
 import os
 import sys
 

@@ -4,8 +4,6 @@ replicas.
 An observation's ``unknown`` lists the problems that block membership changes.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable, Sequence
 from dataclasses import replace

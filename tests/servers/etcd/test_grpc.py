@@ -5,8 +5,6 @@ A view's ``unsupported`` lists problems that an operator must fix, and ``unknown
 member list isn't confirmed.
 """
 
-from __future__ import annotations
-
 import contextlib
 import socket
 from dataclasses import replace

@@ -1,8 +1,6 @@
 """Tests the gRPC probe that hooks use to send test traffic, against a real etcd and a fake load
 balancer."""
 
-from __future__ import annotations
-
 import contextlib
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests the handover planner on a real etcd cluster, from three blue voters to three green ones."""
 
-from __future__ import annotations
-
 import itertools
 import time
 

@@ -4,8 +4,6 @@
 is stopped and ``run`` hands over to blue.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from quorumshift.domain.cluster.observation import Colour

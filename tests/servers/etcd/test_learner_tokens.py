@@ -5,8 +5,6 @@ No package registry has such an etcd, so two fake servers follow its source (``i
 ``simple_token.go``): a learner accepts only the tokens that were issued after it joined.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Iterator
 from types import SimpleNamespace

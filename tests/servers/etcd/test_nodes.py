@@ -6,8 +6,6 @@ reused addresses.
 list isn't confirmed.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import socket

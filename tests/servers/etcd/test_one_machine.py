@@ -1,7 +1,5 @@
 """Tests ``quorumshift raft check`` against real etcd nodes that share an IP address."""
 
-from __future__ import annotations
-
 import contextlib
 import shutil
 import socket

@@ -4,8 +4,6 @@ etcd.
 Patching ``EtcdRaft``'s defaults raises its timeout to 30 seconds.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 from dataclasses import asdict

@@ -1,8 +1,6 @@
 """Tests the parsing of responses that differ between etcd versions. Each parameter ID lists the
 versions that return the response."""
 
-from __future__ import annotations
-
 import pytest
 
 from quorumshift.adapters.http import JsonResponse

@@ -4,8 +4,6 @@ A view's ``unsupported`` lists problems that an operator must fix, and ``unknown
 couldn't be observed.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import threading

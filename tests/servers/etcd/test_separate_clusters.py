@@ -5,8 +5,6 @@ An excluded node has ``other_cluster`` set. The property test compares the resul
 search that tries each cluster as the service's.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 

@@ -1,7 +1,5 @@
 """Tests downloading snapshots from real and fake etcd servers, and storing them in S3 (moto)."""
 
-from __future__ import annotations
-
 import base64
 import contextlib
 import hashlib

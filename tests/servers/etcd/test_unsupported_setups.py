@@ -5,8 +5,6 @@ A view's ``unsupported`` explains such setups. Its member list is CONFIRMED by a
 node's LOCAL copy, or UNKNOWN.
 """
 
-from __future__ import annotations
-
 import base64
 import contextlib
 import json

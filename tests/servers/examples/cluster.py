@@ -1,8 +1,6 @@
 """Runs clusters of the example servers in ``examples/http``, each on its own block of loopback
 addresses."""
 
-from __future__ import annotations
-
 import contextlib
 import http.client
 import os

@@ -4,8 +4,6 @@ Two tests are left out, because they depend on etcd rules that the HTTP contract
 node can be added before it runs, and no node can be added while a voter is down.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from tests.servers.test_contract import (

@@ -1,7 +1,5 @@
 """Tests each example's snapshots, checksums and holds."""
 
-from __future__ import annotations
-
 import hashlib
 
 import pytest

@@ -4,8 +4,6 @@
 to 2 are running, but haven't joined.
 """
 
-from __future__ import annotations
-
 import contextlib
 import http.client
 import json

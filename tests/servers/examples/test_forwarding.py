@@ -1,7 +1,5 @@
 """Tests that every node of each example serves clients, whatever its role."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """Tests the Go example's ``quorumshift`` package with the other state machines in ``go/``."""
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 import http.client

@@ -1,8 +1,6 @@
 """Tests a handover from three blue voters to three green ones on each example server, under
 continuous writes."""
 
-from __future__ import annotations
-
 import itertools
 
 import pytest

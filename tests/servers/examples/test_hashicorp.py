@@ -1,7 +1,5 @@
 """Tests what only applies to the Go example."""
 
-from __future__ import annotations
-
 import contextlib
 import subprocess
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Tests ``/restart-alone`` and ``/restore`` on each example, and how other nodes rejoin."""
 
-from __future__ import annotations
-
 import hashlib
 import http.client
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Tests how a node of each example bootstraps, is removed, rejoins and stops."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

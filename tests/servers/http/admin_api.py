@@ -1,7 +1,5 @@
 """Serves the in-memory cluster through the admin API of ``examples/admin-apis/complete.toml``."""
 
-from __future__ import annotations
-
 from typing import Any
 from urllib.parse import parse_qsl, urlsplit
 

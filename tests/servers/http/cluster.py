@@ -1,7 +1,5 @@
 """Serves the in-memory cluster through HTTP servers that implement ``docs/raft-over-http.yaml``."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import threading

@@ -1,7 +1,5 @@
 """Validates requests and responses against the OpenAPI contract in ``docs/raft-over-http.yaml``."""
 
-from __future__ import annotations
-
 import functools
 import json
 import re

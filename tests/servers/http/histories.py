@@ -1,8 +1,6 @@
 """Simulates random Raft histories, with elections, replication, partitions and single-server
 membership changes (Raft dissertation, chapters 3 and 4)."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import dataclass, field
 

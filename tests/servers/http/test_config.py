@@ -5,8 +5,6 @@ A value such as ``/other#/x`` selects the JSON pointer ``/x`` in the response to
 Without a path, it selects from the ``status`` response.
 """
 
-from __future__ import annotations
-
 import tomllib
 
 import pytest

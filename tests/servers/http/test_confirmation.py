@@ -5,8 +5,6 @@ The adapter observes simulated Raft histories of the nodes a to e (see ``histori
 entry is ``(term, new voters or None)``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import pytest

@@ -6,8 +6,6 @@ complete example removes a member with ``DELETE /admin/peer?node={id}``, and dec
 permanent rejection.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import tomllib

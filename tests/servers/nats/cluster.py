@@ -1,7 +1,5 @@
 """Runs real NATS servers on their own block of loopback addresses."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json

@@ -1,8 +1,6 @@
 """Serves the in-memory cluster through real gRPC servers that implement SnakeTron's extended
 API."""
 
-from __future__ import annotations
-
 import contextlib
 from typing import Any
 

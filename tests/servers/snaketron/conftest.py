@@ -1,7 +1,5 @@
 """Provides a fixture that keeps responsive nodes from timing out on a busy machine."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

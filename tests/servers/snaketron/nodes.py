@@ -1,13 +1,11 @@
 """Provides real gRPC servers on loopback addresses that return scripted SnakeTron responses."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import socket
 import threading
 from collections.abc import Awaitable, Callable, Coroutine, Iterator, Mapping
-from typing import Any, TypeVar
+from typing import Any
 
 from google.protobuf.message import Message
 from grpclib.const import Cardinality, Handler
@@ -16,7 +14,6 @@ from grpclib.server import Server, Stream
 
 from quorumshift.servers.snaketron import game_relay_pb2 as pb
 
-T = TypeVar("T")
 Answer = Callable[[str, Any], Awaitable[Message | None]]
 """Takes an RPC's name and request, and returns the response, or ``None`` to reset the stream."""
 
@@ -102,7 +99,7 @@ class RelayNodes:
         self._thread.join()
         self._loop.close()
 
-    def _run(self, work: Coroutine[Any, Any, T]) -> T:
+    def _run[T](self, work: Coroutine[Any, Any, T]) -> T:
         return asyncio.run_coroutine_threadsafe(work, self._loop).result(10)
 
     async def _start(

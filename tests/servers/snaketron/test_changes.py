@@ -10,8 +10,6 @@ error "raft is not initialized". ``answering(address)`` exempts a node from ``SH
 s).
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import Callable, Iterator

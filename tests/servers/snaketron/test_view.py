@@ -12,8 +12,6 @@ A view's ``unknown`` lists the problems that make it uncertain.
 open connections. ``answering(address)`` exempts a node from ``SHORT_TIMEOUT``.
 """
 
-from __future__ import annotations
-
 import contextlib
 import threading
 from collections.abc import Callable, Iterator

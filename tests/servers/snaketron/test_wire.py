@@ -5,8 +5,6 @@ implementation.
 whose ``servers`` table lists ID "17" at ``world.at(3)``.
 """
 
-from __future__ import annotations
-
 import contextlib
 import shlex
 import shutil

@@ -1,8 +1,6 @@
 """Tests that the SnakeTron adapter promptly reports one clear reason when a broken or different
 server is on its port."""
 
-from __future__ import annotations
-
 import contextlib
 import socket
 import struct

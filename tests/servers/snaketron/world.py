@@ -6,8 +6,6 @@ and promote learners. The *extended* API also reports the node's own ID and the 
 remove members and transfer leadership.
 """
 
-from __future__ import annotations
-
 import contextlib
 from dataclasses import dataclass, field
 

@@ -1,8 +1,6 @@
 """Defines a minimal read-only server kind for tests. Its nodes report their Raft groups at ``GET
 /state``."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from types import ModuleType

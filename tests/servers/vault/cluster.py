@@ -1,7 +1,5 @@
 """Runs real Vault servers on their own loopback addresses, auto-unsealed by the simulated KMS."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import shutil

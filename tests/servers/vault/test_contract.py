@@ -6,8 +6,6 @@ It runs the shared contract tests, with variants for a server that promotes new 
 run version ``OLD`` by default. ``bench.public`` calls Vault without a token.
 """
 
-from __future__ import annotations
-
 import contextlib
 
 import pytest

@@ -6,8 +6,6 @@ adapter. A view's ``unsupported`` lists problems that an operator must fix, and 
 why the member list isn't confirmed.
 """
 
-from __future__ import annotations
-
 import contextlib
 import functools
 

@@ -4,8 +4,6 @@ A view's ``unsupported`` lists problems that an operator must fix, and ``unknown
 member list isn't confirmed.
 """
 
-from __future__ import annotations
-
 import gzip
 import json
 import socket

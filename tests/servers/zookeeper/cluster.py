@@ -1,7 +1,5 @@
 """Runs real ZooKeeper servers on their own block of loopback addresses."""
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import os

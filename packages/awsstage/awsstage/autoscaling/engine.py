@@ -3,8 +3,6 @@
 Step scaling, predictive scaling, scheduled actions and other services' policies are rejected.
 """
 
-from __future__ import annotations
-
 import functools
 import json
 from collections.abc import Callable

@@ -4,8 +4,6 @@ As on AWS, AlarmHigh fires after three minutes above the target value, and Alarm
 minutes more than 10% below it. ``policy`` is always moto's record of a scaling policy.
 """
 
-from __future__ import annotations
-
 import uuid
 from collections.abc import Mapping
 from typing import Any

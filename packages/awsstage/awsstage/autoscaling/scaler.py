@@ -3,8 +3,6 @@
 https://docs.aws.amazon.com/AmazonECS/latest/developerguide/service-auto-scaling.html
 """
 
-from __future__ import annotations
-
 import threading
 import time
 import uuid

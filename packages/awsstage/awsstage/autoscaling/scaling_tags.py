@@ -5,8 +5,6 @@ identified by its ARN, an unknown ARN is rejected, and a target has at most fift
 Auto Scaling API reference, TagResource).
 """
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -4,8 +4,6 @@ https://docs.aws.amazon.com/autoscaling/application/userguide/target-tracking-sc
 https://docs.aws.amazon.com/AmazonECS/latest/developerguide/service-auto-scaling.html
 """
 
-from __future__ import annotations
-
 import math
 from dataclasses import dataclass
 

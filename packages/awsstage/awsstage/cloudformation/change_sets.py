@@ -3,8 +3,6 @@
 A change set's name is unique only within its stack: the CDK uses the same name for every stack.
 """
 
-from __future__ import annotations
-
 import uuid
 from dataclasses import dataclass, field
 from datetime import UTC, datetime

@@ -3,8 +3,6 @@
 Only the types and properties in ``_UPDATERS`` and ``_IGNORE_TAGS`` are supported.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 from collections.abc import Callable

@@ -3,8 +3,6 @@
 ``resource`` is an entry of a template, and ``resources`` is moto's resource map for the stack.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 

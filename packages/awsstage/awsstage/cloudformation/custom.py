@@ -5,8 +5,6 @@ A Lambda function receives each request, and uploads its response to a presigned
 must respond before it returns.
 """
 
-from __future__ import annotations
-
 import json
 import uuid
 from typing import Any

@@ -1,7 +1,5 @@
 """Deletes a stack, removing each resource before the ones that it depends on."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from awsstage.cloudformation import exports

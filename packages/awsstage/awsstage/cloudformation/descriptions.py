@@ -1,7 +1,5 @@
 """Corrects the outputs, resources, parameters, template and attributes that moto reports."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from awsstage.cloudformation.template import Json, parameter_values

@@ -1,7 +1,5 @@
 """Publishes a stack's outputs and exports, and protects the exports that another stack imports."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from awsstage.cloudformation.resource_operations import CreationFailed

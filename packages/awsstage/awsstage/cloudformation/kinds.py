@@ -8,8 +8,6 @@
 Each ``_identify_…`` function extracts a new resource's ``ResourceIdentity`` from the API response.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any

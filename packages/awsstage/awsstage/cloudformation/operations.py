@@ -7,8 +7,6 @@ return its failure as an error. Such a CreateStack doesn't wait for an ECS servi
 its caller can still provide what they need, such as container instances.
 """
 
-from __future__ import annotations
-
 import logging
 import threading
 from collections.abc import Callable

@@ -4,8 +4,6 @@ Most functions rewrite a resource's properties before the call that creates it. 
 ``response`` make follow-up calls afterwards. ``kinds.py`` assigns the functions to resource types.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from typing import Any

@@ -5,8 +5,6 @@ A change is *static* if the templates and parameters show that a property gets a
 attribute of a modified resource. See ``ResourceChange`` in the CloudFormation API reference.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Deploys a CDK cloud assembly to the simulator, like ``cdk deploy``."""
 
-from __future__ import annotations
-
 import io
 import json
 import zipfile

@@ -3,8 +3,6 @@
 Only some resource types are supported. Deleting any other raises an error that names the resource.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager

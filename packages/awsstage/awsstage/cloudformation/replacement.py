@@ -3,8 +3,6 @@
 The properties are the ``createOnlyProperties`` of CloudFormation's resource schemas.
 """
 
-from __future__ import annotations
-
 from awsstage.cloudformation import custom
 from awsstage.cloudformation.changes import Change
 

@@ -1,7 +1,5 @@
 """Reports the result of an operation on a stack's resource, and names the resource in errors."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any

@@ -3,8 +3,6 @@
 A group allows all outbound traffic until the template gives it an egress rule.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

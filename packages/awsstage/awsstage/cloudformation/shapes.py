@@ -5,8 +5,6 @@ types (``"300"``, ``300``). A *shape* is botocore's model of an API value. It pr
 names and types, and reveals properties that the API doesn't have.
 """
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

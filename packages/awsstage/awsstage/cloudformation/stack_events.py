@@ -1,7 +1,5 @@
 """Finds stacks, and records their events. moto has no events for a stack's resources."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from awsstage.core.unsupported import Refused

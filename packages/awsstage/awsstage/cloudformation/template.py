@@ -4,8 +4,6 @@
 reference to it, creates the resource if it doesn't exist yet.
 """
 
-from __future__ import annotations
-
 import graphlib
 import re
 from collections.abc import Iterator

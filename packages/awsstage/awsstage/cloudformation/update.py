@@ -9,8 +9,6 @@ If it fails, ContinueUpdateRollback resumes it at the resource that failed.
 Unlike CloudFormation, the update doesn't wait for the deployment that a changed ECS service starts.
 """
 
-from __future__ import annotations
-
 import copy
 import dataclasses
 from collections.abc import Callable, Collection

@@ -5,8 +5,6 @@ CloudFormation's own limit passes, or if someone deletes the stack. As on AWS, t
 don't say why the tasks stop.
 """
 
-from __future__ import annotations
-
 import threading
 from dataclasses import dataclass, field
 from typing import Any

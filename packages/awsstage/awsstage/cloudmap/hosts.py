@@ -3,8 +3,6 @@
 These functions also work without a running simulation.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Collection, Iterable, Mapping
 from pathlib import Path

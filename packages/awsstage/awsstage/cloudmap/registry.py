@@ -3,8 +3,6 @@
 https://docs.aws.amazon.com/AmazonECS/latest/developerguide/service-discovery.html
 """
 
-from __future__ import annotations
-
 import random
 import threading
 from collections.abc import Mapping

@@ -4,8 +4,6 @@ The formats follow "Alarm events and EventBridge" (AWS) and the SNS messages tha
 Alarms, metrics and queries are moto's objects.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from typing import Any

@@ -6,8 +6,6 @@ three, so we retrieve two extra. The latest existing points decide, and missing 
 only if there are too few of them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 

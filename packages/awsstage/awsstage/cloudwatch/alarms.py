@@ -10,8 +10,6 @@ An unsupported alarm (percentiles, anomaly bands, composite rules, most metric m
 periods that aren't whole minutes) is logged once and stays in INSUFFICIENT_DATA.
 """
 
-from __future__ import annotations
-
 import itertools
 import json
 import math

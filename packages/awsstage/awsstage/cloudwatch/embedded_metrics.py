@@ -1,8 +1,6 @@
 """Turns log lines in the embedded metric format into metrics, as CloudWatch Logs does (CloudWatch
 User Guide, "Specification: Embedded metric format")."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Iterator
 from datetime import UTC, datetime

@@ -4,8 +4,6 @@
 Source: "Using metric math" (AWS). This subset is valid Python syntax, so we use Python's parser.
 """
 
-from __future__ import annotations
-
 import ast
 import operator
 from collections.abc import Callable, Mapping

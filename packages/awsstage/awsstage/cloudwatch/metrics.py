@@ -5,8 +5,6 @@ A simulated minute lasts ``60 / speed`` real seconds. Metric data have real time
 can watch any metric, regardless of which process published it.
 """
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Iterable
 from datetime import UTC, datetime

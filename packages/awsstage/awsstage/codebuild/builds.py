@@ -6,8 +6,6 @@ by the simulated time that has passed. moto alone would report every build as su
 building anything.
 """
 
-from __future__ import annotations
-
 import json
 import threading
 import time

@@ -5,8 +5,6 @@ they're watched during the termination wait. The simulator watches them, because
 survive a rollback at that point. ``alarms`` is always an ``AlarmConfiguration``.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Mapping
 from typing import Any

@@ -1,7 +1,5 @@
 """CodeDeploy's deployment configurations, which define how quickly traffic shifts to green."""
 
-from __future__ import annotations
-
 import uuid
 from collections.abc import Mapping
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """The errors that fail a CodeDeploy API call, or end a deployment."""
 
-from __future__ import annotations
-
 from moto.codedeploy.exceptions import CodeDeployException
 
 

@@ -4,8 +4,6 @@ A hook's Lambda function gets a deployment ID and a hook execution ID. Any calle
 report the result with PutLifecycleEventHookExecutionStatus.
 """
 
-from __future__ import annotations
-
 import json
 import secrets
 import threading

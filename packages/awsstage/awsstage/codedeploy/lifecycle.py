@@ -1,7 +1,5 @@
 """The threads that run a deployment's lifecycle events, and its rollback."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager

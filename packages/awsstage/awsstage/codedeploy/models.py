@@ -3,8 +3,6 @@
 A deployment has a single *target*, which is the ECS service.
 """
 
-from __future__ import annotations
-
 import secrets
 import string
 from collections.abc import Mapping

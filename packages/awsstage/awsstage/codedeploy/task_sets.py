@@ -1,7 +1,5 @@
 """Manages a deployment's blue and green task sets through the ECS API."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import botocore.exceptions

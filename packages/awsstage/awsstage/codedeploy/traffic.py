@@ -3,8 +3,6 @@
 A *route* is the ARN of a listener rule, or of a listener, which stands for its default action.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """CodeDeploy behaviour that AWS doesn't document, and that a test can therefore choose."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Literal
 

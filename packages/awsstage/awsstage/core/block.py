@@ -6,8 +6,6 @@ belongs to the network namespace, so it works across users, home directories and
 The kernel releases it however the process ends.
 """
 
-from __future__ import annotations
-
 import errno
 import socket
 from collections.abc import Callable

@@ -4,8 +4,6 @@ Each Lambda execution environment signs requests with its own access key ID, so 
 ``Authorization`` header identifies the calling function.
 """
 
-from __future__ import annotations
-
 import re
 import threading
 import time

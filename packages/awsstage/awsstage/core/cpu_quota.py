@@ -4,8 +4,6 @@ A process that has used up its quota waits while the machine looks idle, so the 
 doesn't show it. See cgroups(7).
 """
 
-from __future__ import annotations
-
 import functools
 import math
 from pathlib import Path

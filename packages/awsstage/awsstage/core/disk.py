@@ -1,7 +1,5 @@
 """Detects a full disk, so that it's reported instead of the confusing failures that it causes."""
 
-from __future__ import annotations
-
 import errno
 import shutil
 from pathlib import Path

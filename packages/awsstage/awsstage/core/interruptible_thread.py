@@ -1,7 +1,5 @@
 """Base classes for a long operation, such as a deployment, that runs in an interruptible thread."""
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable

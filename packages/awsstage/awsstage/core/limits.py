@@ -5,8 +5,6 @@ faster, so a one-second stall could cost them a simulated minute. These timeouts
 in which they could run.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

@@ -4,8 +4,6 @@ AWS's own activity continues: CodeDeploy's stages and hook invocations, ECS, Ste
 executions and schedules.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 

@@ -4,8 +4,6 @@ Each patch lists the parameters that its target had when the patch was written. 
 the installed moto, the simulator refuses to start and names the function to review.
 """
 
-from __future__ import annotations
-
 import inspect
 from importlib.metadata import version
 from typing import Any

@@ -1,7 +1,5 @@
 """Checks that run before the simulation starts."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Iterable
 

@@ -6,8 +6,6 @@ parent, so a single long-lived thread starts them all. Third-party programs make
 the code that starts one must ensure that it stops.
 """
 
-from __future__ import annotations
-
 import ctypes
 import os
 import queue

@@ -1,7 +1,5 @@
 """Speeds up moto by caching work that it would repeat for every request. No response changes."""
 
-from __future__ import annotations
-
 import copy
 import functools
 import inspect

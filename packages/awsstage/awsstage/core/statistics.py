@@ -1,7 +1,5 @@
 """CloudWatch statistic sets and constants that the load balancer and the alarms share."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Lets a task read its own address from the task metadata endpoint, as it would on Fargate."""
 
-from __future__ import annotations
-
 import json
 import os
 import urllib.request

@@ -1,7 +1,5 @@
 """Normalizes the timestamps in API requests."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from typing import Any
 

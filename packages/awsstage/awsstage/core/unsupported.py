@@ -5,8 +5,6 @@ AWS outage. It also accepts some requests without carrying them out. The simulat
 400 response with a dedicated error code.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from typing import Any

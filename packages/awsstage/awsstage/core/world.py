@@ -1,8 +1,6 @@
 """The state that all engines of a simulation share. An *engine* adds a service's behaviour to
 moto."""
 
-from __future__ import annotations
-
 import functools
 import threading
 import time

@@ -1,7 +1,5 @@
 """Wraps moto's methods with additional behaviour."""
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Callable
 from typing import Any

@@ -1,8 +1,6 @@
 """A minimal BusyBox image. It supports only ``httpd -f -p PORT``, which always returns 404, and a
 shell command that first checks a port: ``nc -z -w SECONDS HOST PORT && exec httpd …``."""
 
-from __future__ import annotations
-
 import socket
 import sys
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer

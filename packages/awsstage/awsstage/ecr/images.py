@@ -6,8 +6,6 @@ environment variables, like ``ENV`` in a Dockerfile.
 The only public image is BusyBox, which uses this machine's shell.
 """
 
-from __future__ import annotations
-
 import contextlib
 import hashlib
 import json

@@ -1,7 +1,5 @@
 """Keeps an ECR image, untagged, when its last tag moves to another image. moto 5.2 deletes it."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from awsstage.core.patching import patch_moto

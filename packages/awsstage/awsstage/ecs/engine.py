@@ -1,7 +1,5 @@
 """The ECS engine: the scheduler behind ECS's API, and the faults that AWS inflicts on tasks."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import signal

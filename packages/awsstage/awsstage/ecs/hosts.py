@@ -5,8 +5,6 @@ https://docs.aws.amazon.com/AmazonECS/latest/developerguide/networking-networkmo
 https://docs.aws.amazon.com/AmazonECS/latest/developerguide/container-instance-draining.html
 """
 
-from __future__ import annotations
-
 import itertools
 import json
 import re

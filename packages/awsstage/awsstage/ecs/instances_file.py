@@ -1,7 +1,5 @@
 """Writes the ``AWSSTAGE_INSTANCES`` file, from which a service's tasks can discover each other."""
 
-from __future__ import annotations
-
 import json
 import os
 import threading

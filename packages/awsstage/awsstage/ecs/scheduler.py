@@ -1,7 +1,5 @@
 """The ECS service scheduler, which runs every service's tasks as local processes."""
 
-from __future__ import annotations
-
 import contextlib
 import threading
 from collections.abc import Iterator

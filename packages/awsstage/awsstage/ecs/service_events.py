@@ -5,8 +5,6 @@ https://docs.aws.amazon.com/AmazonECS/latest/developerguide/ecs_service_events.h
 https://docs.aws.amazon.com/AmazonECS/latest/developerguide/track-service-rebalancing.html
 """
 
-from __future__ import annotations
-
 import uuid
 from collections.abc import Sequence
 from typing import Any

@@ -5,8 +5,6 @@ Every service has task sets here. Under the ECS controller, the API calls them *
 *leaving* when it's due to be replaced. ``uncertain`` selects behaviour that AWS doesn't document.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 import uuid

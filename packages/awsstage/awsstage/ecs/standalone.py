@@ -1,7 +1,5 @@
 """Runs the Fargate tasks that RunTask starts. They belong to no service and aren't replaced."""
 
-from __future__ import annotations
-
 import threading
 import uuid
 from collections.abc import Mapping

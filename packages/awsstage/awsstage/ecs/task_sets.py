@@ -4,8 +4,6 @@ A task is *wanted* while its desired status is RUNNING, *leaving* when it's due 
 *proved* once it has started successfully. Durations are simulated time unless they say *real*.
 """
 
-from __future__ import annotations
-
 import math
 import time
 import uuid

@@ -3,8 +3,6 @@
 To be safe on AWS, a program must work under every setting. A test can change them at any time.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Literal
 

@@ -1,7 +1,5 @@
 """Starts the balancer process and exchanges messages with it, as ``balancer/core.py`` describes."""
 
-from __future__ import annotations
-
 import dataclasses
 import json
 import subprocess

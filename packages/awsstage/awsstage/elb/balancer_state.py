@@ -3,8 +3,6 @@
 moto stores values as clients sent them, so numbers and booleans may be strings.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 

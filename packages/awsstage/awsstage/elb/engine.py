@@ -4,8 +4,6 @@ As on AWS, a change takes a moment to apply: the records are polled every 25 ms.
 waits for the process, so that the call can fail if the port is in use.
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from collections import deque

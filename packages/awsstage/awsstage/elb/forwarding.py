@@ -5,8 +5,6 @@ configuration. A ``route`` is the ARN of a rule, or of a listener, which stands 
 action.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -4,8 +4,6 @@ The names, dimensions and reporting criteria follow AWS's "CloudWatch metrics fo
 Load Balancer". The process acts as a single node in the load balancer's first Availability Zone.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import UTC, datetime
 from typing import Any

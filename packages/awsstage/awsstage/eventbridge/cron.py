@@ -5,8 +5,6 @@ grammar and limits come from the EventBridge Scheduler User Guide ("Schedule typ
 schedules"). Syntax that the guide doesn't document is rejected.
 """
 
-from __future__ import annotations
-
 import calendar
 import re
 from collections.abc import Mapping

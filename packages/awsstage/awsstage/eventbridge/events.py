@@ -5,8 +5,6 @@ the target runs asynchronously, as on AWS. A failed delivery is logged, and the 
 target's dead-letter queue if it has one.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import uuid

@@ -7,8 +7,6 @@ the clock forward to shortly before a schedule's next invocation.
 One-time schedules use real time, as do the code that creates them and ECS's timestamps.
 """
 
-from __future__ import annotations
-
 import json
 import math
 import random

@@ -4,8 +4,6 @@ It evaluates actions, resources and common conditions in the role's and the orga
 As on AWS, a context key that only the organization's policy needs isn't reported as missing.
 """
 
-from __future__ import annotations
-
 import fnmatch
 import glob
 import json

@@ -3,8 +3,6 @@
 The errors are from the STS API Reference. A token's signature and expiry aren't checked.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 from typing import Any

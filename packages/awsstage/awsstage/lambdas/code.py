@@ -4,8 +4,6 @@ Lambda compiles imported modules again in each environment. Our packages share m
 so each file is compiled only once per simulation.
 """
 
-from __future__ import annotations
-
 import base64
 import importlib.util
 import io

@@ -4,8 +4,6 @@ Python compiles these methods from text on every import, which can take a third 
 time. With this cache, each execution environment still runs all of its own imports.
 """
 
-from __future__ import annotations
-
 import contextlib
 import dataclasses
 import hashlib

@@ -1,8 +1,6 @@
 """Controls a Lambda execution environment: a process, forked by ``runtime``, that runs one
 function."""
 
-from __future__ import annotations
-
 import contextlib
 import ctypes
 import json

@@ -5,8 +5,6 @@ Durations are in simulated seconds. ``Outcome.in_lambda`` means that the Lambda 
 rather than the function.
 """
 
-from __future__ import annotations
-
 import json
 import threading
 import time

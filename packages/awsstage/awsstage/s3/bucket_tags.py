@@ -1,8 +1,6 @@
 """Applies the tags in S3's CreateBucket request, where Terraform sends them. moto 5.2 drops
 them."""
 
-from __future__ import annotations
-
 from typing import Any
 from xml.etree import ElementTree as ET
 

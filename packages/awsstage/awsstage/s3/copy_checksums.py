@@ -2,8 +2,6 @@
 integrity"). moto 5.2 keeps a multipart upload's checksum of checksums, which botocore rejects when
 it downloads the copy."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from awsstage.core.wrapping import wrap_moto_method

@@ -3,8 +3,6 @@
 It also rejects the subjects that SNS would reject. moto accepts any 100 characters.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from awsstage.core.patching import patch_moto

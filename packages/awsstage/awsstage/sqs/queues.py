@@ -3,8 +3,6 @@
 moto 5.2 never deletes an expired message, and a receiver that encounters one misses newer messages.
 """
 
-from __future__ import annotations
-
 import time
 from typing import Any
 

@@ -4,8 +4,6 @@ They wait in simulated time. A token works once, and only while its state is wai
 SendTaskSuccess fails with ``TaskTimedOut`` (see its API reference), whereas moto 5.2 succeeds.
 """
 
-from __future__ import annotations
-
 import json
 import threading
 from typing import Any

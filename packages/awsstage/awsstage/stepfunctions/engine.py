@@ -12,8 +12,6 @@ The patches make these changes to moto 5.2:
 - Lambda functions are called directly, and keep running after their execution ends.
 """
 
-from __future__ import annotations
-
 import datetime
 import json
 import threading

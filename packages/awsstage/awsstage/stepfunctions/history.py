@@ -11,8 +11,6 @@ The patches fix these differences in moto:
 ``env`` is the state of moto's interpreter, and its ``event_manager`` holds the history.
 """
 
-from __future__ import annotations
-
 import datetime
 import threading
 from typing import Any

@@ -4,8 +4,6 @@ The view polls several times a second. Each call through a real client would acq
 twenty times, waiting each time for the process's other threads.
 """
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 from typing import Any
 

@@ -5,8 +5,6 @@ their startDate or redriveDate, and other executions are sorted by their stopDat
 API Reference, "ListExecutions").
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from awsstage.core.patching import patch_moto

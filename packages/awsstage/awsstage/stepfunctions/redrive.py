@@ -8,8 +8,6 @@ and the state machine's timeout are reset. In a Map or Parallel state, AWS rerun
 branches. The simulator doesn't support that, and raises an error.
 """
 
-from __future__ import annotations
-
 import datetime
 import json
 import threading

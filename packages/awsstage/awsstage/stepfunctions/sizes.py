@@ -4,8 +4,6 @@ moto adds a space after each comma and colon, escapes non-ASCII characters, and 
 execution's input.
 """
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

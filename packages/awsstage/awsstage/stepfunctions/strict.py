@@ -4,8 +4,6 @@ Each patch removes a leniency in moto 5.2 that would let a faulty state machine 
 simulator and then fail on AWS.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator
 from typing import Any

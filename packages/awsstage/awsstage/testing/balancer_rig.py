@@ -1,7 +1,5 @@
 """A test rig that runs the load balancer process with real HTTP servers as its targets."""
 
-from __future__ import annotations
-
 import asyncio
 import dataclasses
 import functools

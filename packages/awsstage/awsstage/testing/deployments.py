@@ -1,7 +1,5 @@
 """Test helpers for CodeDeploy deployments of the sample service, and for their lifecycle hooks."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import threading

@@ -1,7 +1,5 @@
 """Test helpers for a service with rolling deployments on EC2 container instances."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from awsstage.ecs.tasks.record import Instance

@@ -1,7 +1,5 @@
 """Keeps tests away from the AWS account of whoever runs them."""
 
-from __future__ import annotations
-
 import os
 from types import MappingProxyType
 

@@ -1,7 +1,5 @@
 """A Lambda function with scripted responses, for testing the lifecycle hooks of ECS deployments."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import threading

@@ -1,7 +1,5 @@
 """Test helpers that start Step Functions executions in the simulator, and wait for them."""
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Callable

@@ -4,8 +4,6 @@ All tests in a process share one simulation, because moto's state is global. Slo
 the fixtures that need them.
 """
 
-from __future__ import annotations
-
 import json
 import uuid
 from collections.abc import Callable, Iterator

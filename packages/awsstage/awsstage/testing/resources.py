@@ -1,7 +1,5 @@
 """Test helpers for IAM roles and Lambda function ARNs."""
 
-from __future__ import annotations
-
 import json
 import uuid
 

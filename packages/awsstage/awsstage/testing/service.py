@@ -1,8 +1,6 @@
 """A load-balanced sample ECS service for tests. Each has unique names, so tests can share a
 simulation."""
 
-from __future__ import annotations
-
 import itertools
 import time
 import uuid

@@ -1,7 +1,5 @@
 """Test helpers for deployments of the sample service in which ECS itself shifts the traffic."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any

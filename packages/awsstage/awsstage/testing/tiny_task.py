@@ -5,8 +5,6 @@ The BEHAVIOUR variable selects a fault: ``exit`` exits immediately, ``unhealthy`
 would.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import signal

@@ -1,7 +1,5 @@
 """Test helpers that wait for the simulation's events, and capture EventBridge events."""
 
-from __future__ import annotations
-
 import json
 import time
 import uuid

@@ -6,8 +6,6 @@ with the range of the peer's subnet. Lambda may use any of a function's subnets,
 a network path.
 """
 
-from __future__ import annotations
-
 import ipaddress
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any, NamedTuple, Protocol, runtime_checkable

@@ -1,7 +1,5 @@
 """Runs a ``--between`` scenario: triggers its event, and waits for the expected end state."""
 
-from __future__ import annotations
-
 import functools
 import itertools
 import math

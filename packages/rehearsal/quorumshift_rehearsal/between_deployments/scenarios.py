@@ -4,8 +4,6 @@
 between'`` compares the actual results with the expected ones.
 """
 
-from __future__ import annotations
-
 import difflib
 from collections.abc import Mapping
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Compares a service's current state with the state that a scenario expects. It does no I/O."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Causes a scenario's event, through the APIs that operators and AWS use."""
 
-from __future__ import annotations
-
 import dataclasses
 import json
 import time

@@ -1,7 +1,5 @@
 """Defines and parses the command-line options that all kinds of rehearsal share."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import shlex

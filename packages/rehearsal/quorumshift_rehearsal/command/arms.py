@@ -6,8 +6,6 @@ gets the common options on its command line, shows its progress on the inherited
 prints its result as JSON.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import shlex

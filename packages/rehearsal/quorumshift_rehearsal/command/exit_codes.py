@@ -1,7 +1,5 @@
 """Converts a rehearsal's result or exception to an exit code."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Counts failures by error message, and lost writes. Callers pass in all times, in seconds."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 

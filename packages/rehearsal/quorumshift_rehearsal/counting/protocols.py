@@ -1,7 +1,5 @@
 """Builds the load generator's HTTP requests, and parses the responses."""
 
-from __future__ import annotations
-
 import base64
 import json
 from typing import Any

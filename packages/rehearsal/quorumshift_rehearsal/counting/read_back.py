@@ -1,7 +1,5 @@
 """Reads acknowledged writes back at the end of a run, to check that none was lost."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import hashlib

@@ -4,8 +4,6 @@ Rehearsals on a machine share one CA. Its certificate is packaged with the Lambd
 new CA would invalidate the cached templates.
 """
 
-from __future__ import annotations
-
 import shutil
 import tempfile
 from pathlib import Path

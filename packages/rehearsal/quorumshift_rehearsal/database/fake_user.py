@@ -5,8 +5,6 @@ user ID 0 and has no option to allow it, so we preload a small library that repo
 fakeroot does. The server keeps exactly the permissions of the rehearsal that started it.
 """
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 from pathlib import Path

@@ -5,8 +5,6 @@ Each rehearsal holds a file lock in the folder. The kernel releases the lock if 
 killed, which lets a later rehearsal recognize and remove the folder.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 import pwd

@@ -4,8 +4,6 @@ It reads a :class:`ServerSpec` as JSON from standard input, to keep passwords ou
 list.
 """
 
-from __future__ import annotations
-
 import asyncio
 import ctypes
 import json

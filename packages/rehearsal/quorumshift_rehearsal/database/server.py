@@ -5,8 +5,6 @@ temporary folder that is removed at the end, or by the next rehearsal after a SI
 refuses to run as root, so root runs it as ``nobody``.
 """
 
-from __future__ import annotations
-
 import contextlib
 import importlib.util
 import json

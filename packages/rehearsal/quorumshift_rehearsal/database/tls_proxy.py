@@ -5,8 +5,6 @@ or begin a plaintext message. The proxy handles TLS, and forwards everything els
 server's socket (PostgreSQL's documentation, "Message Flow": SSL session encryption).
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import socket

@@ -1,7 +1,5 @@
 """Starts an execution of the ``deploy`` state machine, and reads its results from its history."""
 
-from __future__ import annotations
-
 import json
 import uuid
 from collections.abc import Mapping

@@ -4,8 +4,6 @@ To avoid waiting for the scheduled time, the simulated EventBridge Scheduler's c
 shortly before it. The schedule then fires normally.
 """
 
-from __future__ import annotations
-
 from awsstage.core.world import World
 from awsstage.eventbridge.schedules import SchedulesEngine
 from quorumshift.names import Names

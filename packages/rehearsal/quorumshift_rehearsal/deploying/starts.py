@@ -1,7 +1,5 @@
 """The values of ``rehearse --start``."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 

@@ -1,7 +1,5 @@
 """Waits for the service to settle after a deployment was interrupted."""
 
-from __future__ import annotations
-
 from awsstage.core.world import World
 from awsstage.ecs.engine import EcsEngine
 from awsstage.ecs.tasks.record import TaskRecord

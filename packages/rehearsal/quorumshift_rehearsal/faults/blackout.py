@@ -4,8 +4,6 @@ The functions stay down until the deployment engine and ECS have done all they c
 Once the functions are restored, the waiting executions repair the membership and the locks.
 """
 
-from __future__ import annotations
-
 from awsstage.core.world import World
 from awsstage.ecs.engine import EcsEngine
 from awsstage.ecs.tasks.record import STOPPED

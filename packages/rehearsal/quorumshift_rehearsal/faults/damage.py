@@ -5,8 +5,6 @@ skipped them on restart (etcd-io/etcd issue 13766). Such a member is caught up w
 raises no alarm, but is missing writes.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import re

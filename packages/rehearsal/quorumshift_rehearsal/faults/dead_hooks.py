@@ -8,8 +8,6 @@ as failed.
 A silenced hook returns ``IN_PROGRESS`` every time, so ECS waits until the hook times out.
 """
 
-from __future__ import annotations
-
 from awsstage.core.limits import LoadAwareTimeout
 from awsstage.core.world import World
 from awsstage.lambdas.code import build_zip_package

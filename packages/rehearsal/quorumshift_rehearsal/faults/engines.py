@@ -1,7 +1,5 @@
 """Inspects and stops blue/green deployments through the CodeDeploy or ECS API."""
 
-from __future__ import annotations
-
 from typing import Any, Protocol
 
 from awsstage.codedeploy.models import ACTIVE_STATUSES as RUNS_IN_CODEDEPLOY

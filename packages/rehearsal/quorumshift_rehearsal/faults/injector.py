@@ -4,8 +4,6 @@ A fault has an *action*, such as killing the leader, and usually a *moment*: the
 deployment at which the action is performed.
 """
 
-from __future__ import annotations
-
 import contextlib
 import copy
 import json

@@ -1,7 +1,5 @@
 """Interrupts a deployment through the APIs that operators and AWS use."""
 
-from __future__ import annotations
-
 from awsstage.core.world import World
 from quorumshift.adapters.aws.alarms import AlarmConfiguration, read_alarm_states
 from quorumshift.names import Names

@@ -4,8 +4,6 @@ The long-running faults are generators that yield once their first part has take
 injector then runs the slow remainder in a separate thread.
 """
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from collections.abc import Callable, Iterator

@@ -14,8 +14,6 @@ with a deadline in six hours instead of a week. With a later deadline, the guard
 four hours between node restarts.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 

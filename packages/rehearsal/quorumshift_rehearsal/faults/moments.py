@@ -4,8 +4,6 @@ Most moments are detected from the simulator's events. A handover step is detect
 invocation of the Lambda function that's about to perform it.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from enum import StrEnum

@@ -4,8 +4,6 @@ Peer traffic passes through a relay in each task. The partitioned addresses (the
 to a file with a revision number, and each relay reports the revision that it has applied.
 """
 
-from __future__ import annotations
-
 import threading
 
 from awsstage.core.limits import LoadAwareTimeout

@@ -1,7 +1,5 @@
 """Intercepts handover steps by wrapping ``Act``, the Lambda function that performs them."""
 
-from __future__ import annotations
-
 import threading
 from collections import Counter
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Chooses the nodes that a fault targets, and kills, interrupts or damages their tasks."""
 
-from __future__ import annotations
-
 import signal
 
 from awsstage.core.world import World

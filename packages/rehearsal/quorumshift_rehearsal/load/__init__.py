@@ -1,7 +1,5 @@
 """Runs the load generator in a child process, and collects its statistics."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from awsstage.core.limits import LoadAwareTimeout

@@ -1,7 +1,5 @@
 """Finds the nodes through Cloud Map, for services that have no load balancer."""
 
-from __future__ import annotations
-
 import random
 import socket
 from collections.abc import Sequence

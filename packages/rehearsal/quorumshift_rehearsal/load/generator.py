@@ -5,8 +5,6 @@ against every request that it delays. Requests are never retried. They also igno
 balancer's stickiness cookies, so each is routed by the current weights.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import itertools

@@ -1,7 +1,5 @@
 """Logs the load generator in to etcd's JSON API, as an application would."""
 
-from __future__ import annotations
-
 import aiohttp
 
 from quorumshift_rehearsal.credentials import Credentials

@@ -1,7 +1,5 @@
 """Puts load on the user's own program, with the requests that ``[rehearsal]`` describes."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import sys

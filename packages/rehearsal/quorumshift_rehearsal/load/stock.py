@@ -1,7 +1,5 @@
 """Puts load on an unmodified server through its usual client."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import random

@@ -1,7 +1,5 @@
 """Collects the load generator's statistics. Callers pass in all times, in seconds."""
 
-from __future__ import annotations
-
 from collections import Counter, deque
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """Measures the cluster's quorum and leadership from outside, in a separate process."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """The entry point of the observer's child process."""
 
-from __future__ import annotations
-
 import argparse
 import signal
 import sys

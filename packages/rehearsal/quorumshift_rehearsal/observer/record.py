@@ -22,8 +22,6 @@ two samples counts as a leader change, but not as a gap.
 as unmeasured.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass

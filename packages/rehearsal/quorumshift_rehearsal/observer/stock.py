@@ -1,7 +1,5 @@
 """Lets the observer poll the unmodified servers of the ``stock`` package."""
 
-from __future__ import annotations
-
 import asyncio
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path

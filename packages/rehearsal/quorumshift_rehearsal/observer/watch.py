@@ -4,8 +4,6 @@ process.
 ``record.py`` defines when a voter is up, down or slow, and computes the outages.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 import time

@@ -1,7 +1,5 @@
 """Runs simulated game players in a child process. Each player has its own WebSocket."""
 
-from __future__ import annotations
-
 import math
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """``python -m quorumshift_rehearsal.players --url http://127.72.1.2:8080 --count 300``."""
 
-from __future__ import annotations
-
 import argparse
 import signal
 import sys

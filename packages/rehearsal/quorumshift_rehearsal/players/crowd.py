@@ -3,8 +3,6 @@
 There's a fixed number of *seats*. When a player leaves, a new player takes over its seat.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import random

@@ -5,8 +5,6 @@ commands are answered. If a link breaks, the player reconnects immediately. Unan
 resent with the same ID, so that the service applies them only once.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json

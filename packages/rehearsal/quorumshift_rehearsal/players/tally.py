@@ -3,8 +3,6 @@
 A *gap* is a period in which a player has lost its connection and has no other.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ A *sample* is a built-in service that runs in place of the user's. A *behaviour*
 acts in order to simulate a fault, such as ``exit``.
 """
 
-from __future__ import annotations
-
 import functools
 import os
 import shlex

@@ -5,8 +5,6 @@ It applies the last stage's ``COPY``, ``ENV``, ``WORKDIR``, ``ENTRYPOINT`` and `
 its etcd replaces the files from other stages.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

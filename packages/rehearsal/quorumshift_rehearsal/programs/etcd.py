@@ -1,7 +1,5 @@
 """Finds the etcd binaries that a rehearsal runs."""
 
-from __future__ import annotations
-
 import functools
 import os
 import shutil

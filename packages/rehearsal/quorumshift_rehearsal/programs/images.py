@@ -1,8 +1,6 @@
 """Pushes a rehearsal's images to the simulated ECR. An image is a local command with environment
 variables, and each push returns the image's reference."""
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Sequence

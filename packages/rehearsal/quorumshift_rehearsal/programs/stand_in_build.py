@@ -1,7 +1,5 @@
 """Stands in for ``docker build`` in the simulated CodeBuild, without running the Dockerfile."""
 
-from __future__ import annotations
-
 import io
 import tarfile
 from collections.abc import Sequence

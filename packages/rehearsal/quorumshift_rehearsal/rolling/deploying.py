@@ -4,8 +4,6 @@ The last two work like a team's own pipeline, and call UpdateService on all serv
 class implements the rehearsal's ``Deployer`` protocol.
 """
 
-from __future__ import annotations
-
 import functools
 from collections.abc import Callable
 from dataclasses import replace

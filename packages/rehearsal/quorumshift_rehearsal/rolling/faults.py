@@ -3,8 +3,6 @@
 The available faults depend on the cluster's *shape*: a single service, or one service per node.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections import Counter
 from collections.abc import Callable, Iterator

@@ -1,8 +1,6 @@
 """Makes most of the running nodes hang, and simulates an operator who follows the guard's
 advice."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import shlex

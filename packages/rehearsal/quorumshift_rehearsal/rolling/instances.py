@@ -1,7 +1,5 @@
 """Runs the tasks on the team's EC2 instances instead of Fargate."""
 
-from __future__ import annotations
-
 import json
 import shutil
 from collections.abc import Mapping, Sequence

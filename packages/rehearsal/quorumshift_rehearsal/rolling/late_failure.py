@@ -1,7 +1,5 @@
 """Makes a version fail only after it has joined: its server crashes, or hangs."""
 
-from __future__ import annotations
-
 import contextlib
 import math
 import signal

@@ -8,8 +8,6 @@ A declared server can instead use a single service without a volume, which start
 before it stops an old one.
 """
 
-from __future__ import annotations
-
 import json
 import math
 from collections.abc import Iterator, Mapping, Sequence

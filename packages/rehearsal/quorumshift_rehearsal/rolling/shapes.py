@@ -4,8 +4,6 @@ Overrides map dotted keys to values, and ``original`` is the configuration that 
 cluster's *shape* is either a single service or one service per node.
 """
 
-from __future__ import annotations
-
 import math
 from dataclasses import MISSING, dataclass
 from typing import TYPE_CHECKING, Any

@@ -1,7 +1,5 @@
 """The parts that all etcd-based sample tasks share: the etcd launcher, without its proxy."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

@@ -1,7 +1,5 @@
 """Forwards reads and writes to the current etcd leader, with retries."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import json

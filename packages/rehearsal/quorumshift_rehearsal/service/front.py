@@ -1,7 +1,5 @@
 """A sample node's *front*: the HTTP and WebSocket server on the service's port."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Awaitable, Callable

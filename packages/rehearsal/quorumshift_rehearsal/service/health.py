@@ -1,7 +1,5 @@
 """Decides the result of a sample node's health checks."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from quorumshift_rehearsal.service.node import Node

@@ -5,8 +5,6 @@ a real cluster. A change returns 204 if it's done or was already done, 421 if it
 leader, 409 if it's rejected, and 503 if a retry may succeed.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 from typing import Any

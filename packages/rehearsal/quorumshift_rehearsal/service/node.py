@@ -1,7 +1,5 @@
 """Reads a sample task's settings from the launcher's and the image's environment variables."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Mapping
 from dataclasses import dataclass

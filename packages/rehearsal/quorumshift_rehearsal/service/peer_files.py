@@ -7,8 +7,6 @@ Each node's relay forwards its Raft traffic, and simulates network faults. A *cu
 - ``<address>.etcd`` holds the process ID of the node's etcd.
 """
 
-from __future__ import annotations
-
 import json
 import os
 from dataclasses import dataclass

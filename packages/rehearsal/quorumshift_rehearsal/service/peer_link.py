@@ -14,8 +14,6 @@ of a connection. Those links are aborted when the partition ends. etcd then redi
 with no more connections than if its packets had been lost.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from enum import Enum, auto

@@ -6,8 +6,6 @@ directions: its own relay blocks all peers, and the other relays block that node
 and the service's port aren't affected.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import socket

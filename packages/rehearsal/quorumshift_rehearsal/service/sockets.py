@@ -1,7 +1,5 @@
 """Serves a sample node's WebSockets."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from abc import ABC, abstractmethod

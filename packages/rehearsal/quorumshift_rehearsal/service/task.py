@@ -1,7 +1,5 @@
 """Runs one task of the sample service: its web server and its etcd member."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import signal

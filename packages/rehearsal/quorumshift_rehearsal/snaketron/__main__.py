@@ -1,7 +1,5 @@
 """One task of the sample SnakeTron: ``python -m quorumshift_rehearsal.snaketron``."""
 
-from __future__ import annotations
-
 import logging
 import sys
 

@@ -1,7 +1,5 @@
 """Runs blocking calls outside the event loop."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import functools

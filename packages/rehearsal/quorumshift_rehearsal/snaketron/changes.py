@@ -3,8 +3,6 @@
 Only the leader makes changes. Each is safe to repeat, and succeeds if it's already in effect.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Awaitable, Callable, Mapping

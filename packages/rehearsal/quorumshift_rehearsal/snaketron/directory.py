@@ -1,7 +1,5 @@
 """A node's cache of the ``servers`` table, which maps between Raft IDs and addresses."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 

@@ -5,8 +5,6 @@ allows one learner at a time, and no new member for five seconds after a change.
 been removed doesn't rejoin.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from collections.abc import Awaitable, Callable

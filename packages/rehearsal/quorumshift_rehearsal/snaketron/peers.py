@@ -1,7 +1,5 @@
 """A gRPC client for the other SnakeTron nodes."""
 
-from __future__ import annotations
-
 import asyncio
 
 from google.protobuf.message import Message
@@ -71,8 +69,8 @@ class Peers:
         try:
             channel = self._get_channel(row.grpc_address)
             call = UnaryUnaryMethod(channel, f"/{SERVICE}/{method}", type(request), reply)
-            # grpclib ends a late call by cancelling its task, and never takes that back. On Python
-            # 3.11.2, the task's next timeout then ends it. So each call has a task of its own.
+            # grpclib ends a late call by cancelling its task, and never takes that back, so each
+            # call has a task of its own.
             return await asyncio.create_task(call(request, timeout=timeout))
         except (GRPCError, ProtocolError, StreamTerminatedError, OSError, ValueError) as error:
             reason = error.message if isinstance(error, GRPCError) else error

@@ -9,8 +9,6 @@ before sending more. The node sends:
 - ``Error`` {reason} for a message that isn't a command.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json

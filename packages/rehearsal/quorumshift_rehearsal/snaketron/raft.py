@@ -1,7 +1,5 @@
 """This node's own member of the Raft cluster, and what it reports about itself over gRPC."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Mapping
 

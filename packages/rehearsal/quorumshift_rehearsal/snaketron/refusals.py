@@ -4,8 +4,6 @@ The wording is fixed wherever an orchestrator must distinguish reasons. The lega
 ``NOT_THE_LEADER``, and passes on other Raft errors unchanged.
 """
 
-from __future__ import annotations
-
 NOT_THE_LEADER = "Not the leader"
 NOT_YET = "Not yet"
 _PERMANENT_REASONS = {

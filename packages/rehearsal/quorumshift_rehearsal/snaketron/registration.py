@@ -3,8 +3,6 @@
 A database outage doesn't affect the cluster. A node that has an ID keeps running, and retries.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 from functools import partial

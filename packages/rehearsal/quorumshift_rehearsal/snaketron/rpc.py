@@ -1,7 +1,5 @@
 """The gRPC service ``game_relay.GameRelay`` of one node."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from typing import Any, NoReturn
 

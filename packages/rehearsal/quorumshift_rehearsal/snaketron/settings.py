@@ -1,7 +1,5 @@
 """Reads a SnakeTron task's settings from its environment."""
 
-from __future__ import annotations
-
 import os
 import ssl
 from collections.abc import Mapping, Sequence

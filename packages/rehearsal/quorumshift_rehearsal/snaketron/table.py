@@ -3,8 +3,6 @@
 Every call opens its own connection, blocks, and raises :class:`Unreachable` if it fails.
 """
 
-from __future__ import annotations
-
 import contextlib
 import socket
 import ssl

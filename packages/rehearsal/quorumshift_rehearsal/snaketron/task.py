@@ -1,7 +1,5 @@
 """Runs one SnakeTron task: starts its servers and background jobs, and shuts them down."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import signal

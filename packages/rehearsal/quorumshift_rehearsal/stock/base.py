@@ -5,8 +5,6 @@ simulator's ``folder``. A single service is created from the dialect's ``starter
 Per-node services, and all services of a declared server, are treated as the team's own and adopted.
 """
 
-from __future__ import annotations
-
 import http.client
 import json
 import os

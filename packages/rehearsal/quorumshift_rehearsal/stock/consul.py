@@ -1,7 +1,5 @@
 """Rehearses Consul servers, with load on the key-value store."""
 
-from __future__ import annotations
-
 from quorumshift_rehearsal.stock.autopilot import AutopilotServer
 
 

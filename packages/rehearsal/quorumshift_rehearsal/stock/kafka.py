@@ -5,8 +5,6 @@ controllers, and the rest only brokers. A write is a record that is produced wit
 topic with three replicas and ``min.insync.replicas=2``.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import logging

@@ -1,7 +1,5 @@
 """Rehearses Nomad servers, with load on Nomad Variables."""
 
-from __future__ import annotations
-
 from quorumshift_rehearsal.stock.autopilot import AutopilotServer
 
 

@@ -5,8 +5,6 @@ asynchronous, which is the default. Patroni's etcd runs outside ECS, and isn't p
 deployment.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import json

@@ -5,8 +5,6 @@ serves the reads. The ``kept`` queue retains every message through all restarts,
 the end to check for losses.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import json

@@ -1,7 +1,5 @@
 """One task of the sample over PySyncObj: ``python -m quorumshift_rehearsal.syncobj``."""
 
-from __future__ import annotations
-
 import sys
 
 from quorumshift_rehearsal.service.__main__ import main

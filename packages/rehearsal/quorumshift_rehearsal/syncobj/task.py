@@ -1,8 +1,6 @@
 """Runs one task of the PySyncObj sample: the samples' shared web server, plus a Raft member for as
 long as the node is in the leader's member list."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

@@ -1,7 +1,5 @@
 """Selects the events that the live views show, and formats events and statistics as lines."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from quorumshift.states import STATES

@@ -1,7 +1,5 @@
 """Shows a rehearsal's progress: as a dashboard on a terminal, and otherwise as log lines."""
 
-from __future__ import annotations
-
 import contextlib
 import threading
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Formats a rehearsal's result as text or JSON."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from quorumshift.domain import text as shown

@@ -1,7 +1,5 @@
 """Formats the results of ``--baseline`` side by side, with one column for each run."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 
 from quorumshift.domain import text as shown

@@ -1,7 +1,5 @@
 """The live dashboard on a terminal, which is redrawn four times a second."""
 
-from __future__ import annotations
-
 import collections
 import contextlib
 from typing import TYPE_CHECKING, TextIO

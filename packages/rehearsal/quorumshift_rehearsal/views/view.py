@@ -1,7 +1,5 @@
 """The base class of the live views."""
 
-from __future__ import annotations
-
 
 class View:
     """Shows a rehearsal's progress until it's closed."""

@@ -1,7 +1,5 @@
 """``rehearse --web``: a live web page that follows the whole rehearsal."""
 
-from __future__ import annotations
-
 import threading
 import time
 from typing import TYPE_CHECKING, Any, TextIO

@@ -1,7 +1,5 @@
 """Reads the CPU architecture from a task definition."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Any
 

@@ -4,8 +4,6 @@ ECS names a task's container instance and its port bindings, and only EC2 knows 
 address.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any

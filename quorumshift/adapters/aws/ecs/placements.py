@@ -1,8 +1,6 @@
 """Reads when the tasks were created, whether their instances are drained, and whether ECS waits to
 rebalance them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass

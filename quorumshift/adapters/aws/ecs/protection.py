@@ -1,8 +1,6 @@
 """Locks tasks with ECS task protection. A *record*, stored in a task's tags, identifies a lock as
 ours and remembers any earlier protection."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 

@@ -4,8 +4,6 @@ A *record* is a tag on the scalable target. It names the deployment, and the sca
 were already suspended before it.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from quorumshift.adapters.aws.client import paginate

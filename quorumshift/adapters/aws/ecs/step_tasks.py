@@ -1,7 +1,5 @@
 """Runs pre-deploy commands as one-off Fargate tasks."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
@@ -89,7 +87,7 @@ class EcsStepTasks:
         try:
             response = self.ecs.describe_task_definition(taskDefinition=task.definition)
             container = response["taskDefinition"]["containerDefinitions"][0]
-        except (ClientError, Transient):
+        except ClientError, Transient:
             return f"The log of task {task_id} could not be located"
         group = container.get("logConfiguration", {}).get("options", {}).get("awslogs-group")
         if not group:

@@ -4,8 +4,6 @@ The *live* revision is the one that serves now. A revision's *contents* are the 
 RegisterTaskDefinition accepts. Parameters named ``task_definition`` or ``base`` are ARNs.
 """
 
-from __future__ import annotations
-
 import copy
 import json
 import re

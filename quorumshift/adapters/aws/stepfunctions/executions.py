@@ -1,8 +1,6 @@
 """Executions of the state machine ``deploy``: starts, lists and stops them, and reads their
 history."""
 
-from __future__ import annotations
-
 import itertools
 import json
 import time

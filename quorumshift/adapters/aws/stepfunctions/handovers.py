@@ -4,8 +4,6 @@
 possible reverse handover. To *resume* is to redrive an execution that someone stopped.
 """
 
-from __future__ import annotations
-
 import itertools
 import json
 from dataclasses import dataclass

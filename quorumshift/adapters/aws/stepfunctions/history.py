@@ -4,8 +4,6 @@ This reads the answers of an SDK and the output of the AWS CLI. It only needs th
 because the GitHub action reads histories where nothing is installed.
 """
 
-from __future__ import annotations
-
 import bisect
 import json
 from collections.abc import Iterable, Iterator, Mapping

@@ -1,7 +1,5 @@
 """Starts the executions of a state machine one after the other, however many callers try."""
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass

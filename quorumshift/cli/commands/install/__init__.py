@@ -1,7 +1,5 @@
 """Defines ``quorumshift install`` and ``uninstall``, and selects blue/green or the guard."""
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Callable
 from typing import Any

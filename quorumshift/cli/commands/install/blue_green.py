@@ -5,8 +5,6 @@ The installer's S3 bucket holds the stacks' templates and Lambda packages. A *wo
 that was created successfully, and isn't half deleted.
 """
 
-from __future__ import annotations
-
 import contextlib
 import shlex
 from collections.abc import Sequence

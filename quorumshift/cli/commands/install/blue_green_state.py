@@ -1,7 +1,5 @@
 """Reads the state of a blue/green installation, for both ``install`` and ``uninstall``."""
 
-from __future__ import annotations
-
 import copy
 
 from quorumshift.cli.commands.install.installer import Installer

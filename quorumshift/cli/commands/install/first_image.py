@@ -6,8 +6,6 @@ project with the same settings (``infra/first_image.py``). After a failure, the 
 sake of its log, until the next ``install`` or ``uninstall``.
 """
 
-from __future__ import annotations
-
 import math
 import uuid
 

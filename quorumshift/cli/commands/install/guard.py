@@ -8,8 +8,6 @@ A stack ``works`` if it was created successfully. ``build_overruler`` returns th
 and ends unlocks.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Sequence
 from functools import cached_property

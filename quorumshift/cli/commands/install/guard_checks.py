@@ -1,7 +1,5 @@
 """Checks the account and the cluster before a guard is installed or updated."""
 
-from __future__ import annotations
-
 import shlex
 
 from quorumshift.adapters.aws.installed_services import InstalledService, list_guards

@@ -1,7 +1,5 @@
 """Gives the service stack the Route 53 hosted zone of ``load_balancer.host``."""
 
-from __future__ import annotations
-
 from quorumshift.cli.service import Service
 from quorumshift.config.load_balancer import HOSTED_ZONE
 from quorumshift.doctor.hostname import DELEGATION_CHECK, find_problem, find_zone

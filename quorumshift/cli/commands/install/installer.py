@@ -1,7 +1,5 @@
 """The steps that every ``install`` and ``uninstall`` shares: find, preview, apply and report."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import tempfile

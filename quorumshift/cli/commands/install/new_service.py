@@ -1,7 +1,5 @@
 """The steps of a first ``install`` that blue/green and the guard share."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from quorumshift.cli.commands.install.installer import Installer

@@ -1,8 +1,6 @@
 """Creates what a service's stacks need but don't own: its ECR repository, GitHub's identity
 provider and its first image. Other services may share these, so ``uninstall`` keeps them."""
 
-from __future__ import annotations
-
 from quorumshift.cli.commands.install.first_image import build_first_image, delete_build_stack
 from quorumshift.cli.commands.install.installer import Installer
 from quorumshift.cli.service import tell

@@ -4,8 +4,6 @@ Recreating uses the deployed templates, so it applies no edit or upgrade, and wo
 manages the stacks.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from quorumshift.adapters.aws.account import readable_errors
@@ -44,7 +42,7 @@ def describe_deleted(installer: Installer, plans: Sequence[Prepared] | None = No
     try:
         with readable_errors(service.names):
             resources = inventory.read_inventory(service.client("cloudformation"), installer.name)
-    except (ObservationFailed, Transient):
+    except ObservationFailed, Transient:
         return ""
     if plans is not None:
         needed = {

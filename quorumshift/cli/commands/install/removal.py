@@ -5,8 +5,6 @@ that the stacks didn't create, and it keeps running. An *obstacle* is a reason t
 command.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import UTC, datetime
 

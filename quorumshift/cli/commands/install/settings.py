@@ -3,8 +3,6 @@
 There is no prompt, because the settings may belong to a commit whose code isn't serving yet.
 """
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import sys

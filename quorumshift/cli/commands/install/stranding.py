@@ -1,7 +1,5 @@
 """Keeps ``uninstall`` from leaving a cluster that no new task can join."""
 
-from __future__ import annotations
-
 from quorumshift.cli.service import Service, command_line
 from quorumshift.config import Configuration
 from quorumshift.config.keys import MANAGED

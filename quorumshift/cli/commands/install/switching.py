@@ -3,8 +3,6 @@
 The update removes the guard's permission to unlock tasks, so ``install`` unlocks them first.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Iterator
 

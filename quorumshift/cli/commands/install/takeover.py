@@ -1,7 +1,5 @@
 """Keeps ``install`` from taking over the stacks of another service that has the same name."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from quorumshift.cli.service import Service

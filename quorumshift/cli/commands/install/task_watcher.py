@@ -1,8 +1,6 @@
 """Watches a new service's first tasks while CloudFormation waits for them, and prints why they
 fail."""
 
-from __future__ import annotations
-
 from quorumshift.adapters.aws.formation import read_task_log
 from quorumshift.cli.service import Service, command_line, tell
 from quorumshift.domain.arns import arn_suffix

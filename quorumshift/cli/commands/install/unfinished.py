@@ -3,8 +3,6 @@
 Such a stack is either still waiting for the service's first tasks, or has been rolled back.
 """
 
-from __future__ import annotations
-
 from quorumshift.cli.commands.install.installer import Installer
 from quorumshift.cli.service import tell
 from quorumshift.install import creation

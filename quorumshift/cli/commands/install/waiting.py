@@ -1,7 +1,5 @@
 """Waits for the cluster to be ready after ``install``."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, replace

@@ -4,8 +4,6 @@ Only the placeholders change. A value that is already there stays, because the s
 file may also be installed in another account or region.
 """
 
-from __future__ import annotations
-
 import os
 import shlex
 from collections.abc import Mapping

@@ -14,8 +14,6 @@ has no method, the command prints instructions instead.
 ``plan.address`` is the task to restart, or the one whose data is saved before it's overwritten.
 """
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Sequence
 from dataclasses import replace
@@ -166,7 +164,7 @@ def _confirm_and_recover(
     tell(output.describe_start(plan))
     try:
         result = function.recover(plan.confirmation_key, undo=saved if plan.overwrites else "")
-    except (ObservationFailed, KeyboardInterrupt):  # a running Lambda function cannot be stopped
+    except ObservationFailed, KeyboardInterrupt:  # a running Lambda function cannot be stopped
         tell(output.describe_interruption(plan, saved, options))
         raise
     output.print_result(options, result)

@@ -4,8 +4,6 @@ The Lambda function may read only its own bucket. The operator copies any other 
 their own permissions.
 """
 
-from __future__ import annotations
-
 import argparse
 import shlex
 from datetime import UTC, datetime

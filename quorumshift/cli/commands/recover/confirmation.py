@@ -1,7 +1,5 @@
 """Shows a recovery plan, and has the operator confirm it."""
 
-from __future__ import annotations
-
 import argparse
 import sys
 

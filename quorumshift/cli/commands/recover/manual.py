@@ -1,7 +1,5 @@
 """Prints a plan that this run won't carry out, with the snapshots and how to restore one."""
 
-from __future__ import annotations
-
 import argparse
 from collections.abc import Sequence
 from dataclasses import replace

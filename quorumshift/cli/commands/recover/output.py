@@ -1,7 +1,5 @@
 """Words the progress and the result of ``recover``."""
 
-from __future__ import annotations
-
 import argparse
 import shlex
 

@@ -9,8 +9,6 @@ protect: a locked quorum (``QUORUM``), a quorum that survives if the unlocked ta
 stop (``EITHER``), or nothing (``NONE``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from enum import StrEnum

@@ -51,8 +51,6 @@ Terms:
 - Adding ``lock_voter[i]`` or ``lock_other[i]`` locks a voter or a non-voter of group ``i``.
 """
 
-from __future__ import annotations
-
 import functools
 import heapq
 from collections.abc import Iterator, Sequence

@@ -8,8 +8,6 @@ A record's *targets* are the ECS deployments that it follows. A ``follow`` reque
 team's own tool has deployed. The *watch* monitors the nodes after a deployment has finished.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from quorumshift.domain.deployment.metadata import build_metadata

@@ -4,8 +4,6 @@ Each service has its own revisions, and one revision can run different images ov
 comparison uses what actually runs: the image digests, and the settings that were edited.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 

@@ -18,8 +18,6 @@ guard relies on timing to tell whether two restarts are related. The next servic
 only if its restart begins within 90 seconds after the previous service's restart finished.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import replace
 

@@ -8,8 +8,6 @@ earlier execution left behind. A *serial* tool updates one service at a time. To
 is to redeploy the team's image tags after a rollback has replaced them with digests.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from quorumshift.domain.deployment.progress import EndedBy

@@ -1,7 +1,5 @@
 """Maintains the good version, and the earlier ones that ``quorumshift rollback`` can return to."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from quorumshift.guard.decisions.change.comparison import find_lagging_services

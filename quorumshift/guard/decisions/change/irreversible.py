@@ -1,7 +1,5 @@
 """Detects upgrades that can't be rolled back, because the old version can't read the new data."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from quorumshift.domain.text import and_list

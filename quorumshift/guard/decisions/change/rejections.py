@@ -5,8 +5,6 @@ that enforces its own state simply deploys it again. Each attempt takes a node d
 must first pass in a service where it failed, and a third attempt is held before its first node.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from quorumshift.domain.deployment.progress import EndedBy

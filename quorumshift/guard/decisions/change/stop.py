@@ -15,8 +15,6 @@ If ECS refuses to renew an old task's lock, the guard intervenes when the lock i
   to keep the old tasks running, so check with ``status`` that those tasks are still locked.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from quorumshift.domain.deployment.progress import EndedBy

@@ -4,8 +4,6 @@ A new kind of alert needs a row in ``_IS_RESOLVED``. The health and unlock alert
 ``reports`` resolves them along with their other changes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 
 from quorumshift.guard.decisions.advice import advise_operator

@@ -1,7 +1,5 @@
 """Monitors the scheduled snapshots, which another Lambda function saves."""
 
-from __future__ import annotations
-
 from quorumshift.domain.snapshots.backups import (
     is_overdue,
     next_alert,

@@ -17,8 +17,6 @@ In this mode, the guard sends a report after each deployment, and also notifies 
 - Upcoming AWS retirements.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import replace
 

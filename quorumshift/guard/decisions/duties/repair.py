@@ -4,8 +4,6 @@ The *repair loop* makes the membership match the running tasks between deploymen
 polls the voters after a deployment, because ECS sends no event when a node hangs.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from quorumshift.domain.errors import Transient

@@ -11,8 +11,6 @@ alarm, or the new task is still unhealthy 30 minutes after it was created. That 
 ``deployment.node_minutes``, which defaults to 15.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping, Sequence
 from dataclasses import replace

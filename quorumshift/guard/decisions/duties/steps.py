@@ -5,8 +5,6 @@ and members) lets the guard notice if a different cluster responds. ``context.ne
 is set once the current round of duties has acted.
 """
 
-from __future__ import annotations
-
 import math
 from dataclasses import replace
 

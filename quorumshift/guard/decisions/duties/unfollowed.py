@@ -11,8 +11,6 @@ reason, such as a timeout, ECS may replace a lost node with the new version. If 
 guard marks the version as bad within ten minutes.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from quorumshift.domain.last_execution import LastExecution

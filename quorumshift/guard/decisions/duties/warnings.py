@@ -3,8 +3,6 @@
 Most are skipped if the current round has already acted, which sets ``context.next_round_seconds``.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from quorumshift.domain.cluster.health import describe_server_alarms

@@ -4,8 +4,6 @@ moto's version doesn't support tags on targets. It also looks the service up in 
 replaced when the simulated AWS runs in this process.
 """
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from typing import Any
 

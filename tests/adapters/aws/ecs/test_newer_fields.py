@@ -1,7 +1,5 @@
 """Tests that task definition fields unknown to the SDK are copied into the next revision."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

@@ -4,8 +4,6 @@ Each lock is recorded in a task tag, with the previous protection's expiry. ``lo
 locks for 120 minutes.
 """
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 from collections.abc import Callable

@@ -6,8 +6,6 @@ The previous state is recorded in one tag per deployment on the scalable target.
 ``suspend`` and ``resume`` return whether they changed the suspended activities.
 """
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 from collections.abc import Callable, Iterator

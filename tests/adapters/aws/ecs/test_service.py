@@ -4,8 +4,6 @@
 deployment. Task set ``ecs-svc/1`` is blue, and ``ecs-svc/2`` is the green one of ``d-1``.
 """
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Tests changing a service's desired count, and recording a node replacement in its tags."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

@@ -6,8 +6,6 @@ revision 3 replaced revision 1.
 ``with_image`` returns a revision's ARN, and whether it had to register that revision.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

@@ -7,8 +7,6 @@ function redrives a stopped execution.
 holds whether a handover is running, how many reverse ones have ended, and the last one's cause.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from datetime import UTC, datetime
 from typing import Any

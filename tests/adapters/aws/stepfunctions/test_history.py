@@ -1,7 +1,5 @@
 """Tests parsing Step Functions executions and history events from the SDK and the AWS CLI."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from typing import Any
 

@@ -10,8 +10,6 @@ Neither a planner step nor the loss of all unlocked tasks may lose the quorum. W
 events, every run must end with the right number of voters, all of them locked.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple

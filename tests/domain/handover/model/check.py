@@ -19,8 +19,6 @@ stuck reverse handover switches to the last-resort policy. With more than three 
 only a sample of the worlds after a fault is visited.
 """
 
-from __future__ import annotations
-
 import sys
 import zlib
 from collections.abc import Iterable, Iterator

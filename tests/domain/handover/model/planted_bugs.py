@@ -1,7 +1,5 @@
 """Collects the planners that have one planted bug each. The model check must find them all."""
 
-from __future__ import annotations
-
 from tests.domain.handover.model import (
     planted_fault_handling_bugs,
     planted_observation_bugs,

@@ -5,8 +5,6 @@ refused, or a dead member's address is reused.
 report.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from quorumshift.domain.cluster.observation import (

@@ -4,8 +4,6 @@
 report.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from quorumshift.domain.handover.planner import plan_handover

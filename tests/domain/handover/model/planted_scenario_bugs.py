@@ -5,8 +5,6 @@ rejected, or the server has no learners.
 report.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from quorumshift.domain.cluster.observation import ClusterObservation

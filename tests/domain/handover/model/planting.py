@@ -4,8 +4,6 @@ A bug distorts the observation, alters the planned step, or breaks a rule of the
 plausible mistake.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from dataclasses import replace
 from typing import Protocol

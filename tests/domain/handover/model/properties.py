@@ -1,7 +1,5 @@
 """Defines the invariants that the model check applies to every handover step and final state."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from quorumshift.domain.cluster.policy import Policy

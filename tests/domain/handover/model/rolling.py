@@ -15,8 +15,6 @@ of the guard may break that locked quorum. Left alone, every run must end with c
 voters.
 """
 
-from __future__ import annotations
-
 import math
 import random
 from collections.abc import Callable, Iterable, Iterator

@@ -1,7 +1,5 @@
 """Builds the initial states for the handover model check."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterator
 from itertools import combinations_with_replacement

@@ -6,8 +6,6 @@ explores every order of two changes of the desired count (to 3 or 5) and one los
 ``ends`` counts the states in which the planner has finished. See ``between.py``.
 """
 
-from __future__ import annotations
-
 import sys
 from dataclasses import replace
 

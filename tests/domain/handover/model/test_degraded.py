@@ -4,8 +4,6 @@
 ``check.py``). ``ends`` counts the outcomes.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

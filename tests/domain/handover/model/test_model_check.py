@@ -11,8 +11,6 @@ The other rules let locks expire (``clock``), keep ECS from starting tasks (``la
 reverse handover relax its policy (``last``), or sample one in ``one_in`` worlds after a fault.
 """
 
-from __future__ import annotations
-
 import os
 from dataclasses import replace
 

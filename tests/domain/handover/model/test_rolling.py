@@ -11,8 +11,6 @@ membership) have a service per node. ``NEITHER`` is a server without learners or
 transfer.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -4,8 +4,6 @@ A *world* is one state of the model. A node's address is its index. Nodes are so
 differ only in addresses are equal. The model counts majorities without using the product's code.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import NamedTuple

@@ -1,8 +1,6 @@
 """Provides the search problem from the worked example in ``Layout``'s docstring: one blue leader
 hands over to two green nodes."""
 
-from __future__ import annotations
-
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.handover.search.problem import (
     NodeGroup,

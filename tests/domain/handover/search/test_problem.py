@@ -4,8 +4,6 @@
 green voter that should stay, with a budget of three locks.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from itertools import combinations, permutations

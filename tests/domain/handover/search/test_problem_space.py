@@ -6,8 +6,6 @@ lock slots, and ``weakest`` is the lowest tolerance allowed. A ``State`` is (vot
 leader).
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from itertools import combinations

@@ -1,7 +1,5 @@
 """Describes one run: the operation, and what fails at which point in it."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import StrEnum
 

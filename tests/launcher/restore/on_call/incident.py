@@ -5,8 +5,6 @@ command has ended, and may then run ``MAX_COMMANDS`` more. An instruction to sto
 counts as one command.
 """
 
-from __future__ import annotations
-
 import copy
 import itertools
 import re

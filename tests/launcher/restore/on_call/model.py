@@ -4,8 +4,6 @@ A removed member keeps a copy of the data and of the member list. Its etcd exits
 tells it of the removal, and its launcher deletes the copy only once a quorum confirms that.
 """
 
-from __future__ import annotations
-
 import copy
 import json
 from concurrent.futures import Executor, Future

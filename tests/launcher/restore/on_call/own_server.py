@@ -5,8 +5,6 @@ leader of its own cluster. A survivor of a lost quorum keeps its old member list
 again.
 """
 
-from __future__ import annotations
-
 import copy
 
 from quorumshift.adapters.connection import NotSent

@@ -4,8 +4,6 @@ A condition such as "only if it cannot be recovered" is true, because the operat
 task. The operator doesn't undo a restore, or choose another snapshot unless told to.
 """
 
-from __future__ import annotations
-
 import re
 
 STATUS = "quorumshift status"

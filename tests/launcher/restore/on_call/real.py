@@ -1,7 +1,5 @@
 """Adds failing tasks, ECS and the reconciler to the bench with real launchers and etcd."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import signal

@@ -4,8 +4,6 @@ The operator sits at a wide terminal, and confirms every prompt. The service is 
 starter, with blue/green, and has never been deployed to.
 """
 
-from __future__ import annotations
-
 import contextlib
 import functools
 import io

@@ -1,7 +1,5 @@
 """Replays the sweep's worst runs with real launchers and etcd."""
 
-from __future__ import annotations
-
 import re
 import signal
 

@@ -1,8 +1,6 @@
 """Plays the simulated operator on the model. To see a run's transcript, pass its name to
 ``python -m tests.launcher.restore.on_call``."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 

@@ -1,7 +1,5 @@
 """Provides access to the ``servers`` table in a real PostgreSQL, and fake database servers."""
 
-from __future__ import annotations
-
 import contextlib
 import socket
 import ssl

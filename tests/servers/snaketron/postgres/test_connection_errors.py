@@ -6,8 +6,6 @@ with ``S`` to accept it, or ``N`` to decline it.
 ``respond_in_turn`` sends one reply per client message, and then stalls.
 """
 
-from __future__ import annotations
-
 import contextlib
 import socket
 import struct

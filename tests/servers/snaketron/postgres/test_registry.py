@@ -7,8 +7,6 @@ error that an operator must fix, and ``Transient`` is retried.
 to region us-east-1 and port 50051. ``FakeSecret`` returns its next credentials on each read.
 """
 
-from __future__ import annotations
-
 import contextlib
 import time
 import traceback

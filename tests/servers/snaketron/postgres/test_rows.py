@@ -1,7 +1,5 @@
 """Tests which rows of the ``servers`` table are accepted, and which are reported in ``unknown``."""
 
-from __future__ import annotations
-
 import pytest
 
 from quorumshift.servers.snaketron.registry import Row, collect_live_servers

@@ -1,8 +1,6 @@
 """Tests that the database secret is validated, read again on every call, and never revealed in
 errors."""
 
-from __future__ import annotations
-
 import json
 import traceback
 from collections.abc import Iterator

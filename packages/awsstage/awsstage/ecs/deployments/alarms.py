@@ -4,8 +4,6 @@ If any alarm is already in the ALARM state when the deployment starts, none is m
 https://docs.aws.amazon.com/AmazonECS/latest/developerguide/deployment-alarm-failure.html
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable
 from typing import Any

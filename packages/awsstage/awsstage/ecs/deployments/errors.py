@@ -1,7 +1,5 @@
 """The exceptions that end a service deployment early."""
 
-from __future__ import annotations
-
 ROLLED_BACK = "Service deployment rolled back because"
 
 

@@ -6,8 +6,6 @@ percentages are the target's share. ``uncertain`` selects behaviour that AWS doe
 https://docs.aws.amazon.com/AmazonECS/latest/developerguide/blue-green-deployment-how-it-works.html
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from awsstage.core.interruptible_thread import StageEnds

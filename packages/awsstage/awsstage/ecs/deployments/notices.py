@@ -4,8 +4,6 @@ https://docs.aws.amazon.com/AmazonECS/latest/developerguide/ecs_service_deployme
 https://docs.aws.amazon.com/AmazonECS/latest/developerguide/ecs_hook_state_change_events.html
 """
 
-from __future__ import annotations
-
 from awsstage.core.world import World
 from awsstage.ecs.deployments.hooks import HookRun
 from awsstage.ecs.deployments.models import ServiceDeployment

@@ -3,8 +3,6 @@
 https://docs.aws.amazon.com/AmazonECS/latest/developerguide/service-revision.html
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any
 

@@ -4,8 +4,6 @@ The *source* is the old (blue) revision and the *target* is the new (green) one.
 selects behaviour that AWS doesn't document.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Sequence
 from typing import Any

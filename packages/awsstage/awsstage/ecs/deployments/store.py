@@ -1,7 +1,5 @@
 """Stores all service deployments and service revisions, and runs each deployment in a thread."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Mapping, Sequence
 from typing import Any

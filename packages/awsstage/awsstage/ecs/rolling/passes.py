@@ -4,8 +4,6 @@ It runs during a deployment and between deployments alike. A service's task sets
 calls its ``deployments``.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Sequence
 

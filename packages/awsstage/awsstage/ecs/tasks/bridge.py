@@ -3,8 +3,6 @@
 python -m awsstage.ecs.tasks.bridge INSTANCE CONTAINER HOST_PORT:CONTAINER_PORT…
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import functools

@@ -1,7 +1,5 @@
 """Runs a container's main process and health check commands as local processes."""
 
-from __future__ import annotations
-
 import contextlib
 import errno
 import functools

@@ -1,7 +1,5 @@
 """Keeps a task's Cloud Map registration in step with its state."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 
 from awsstage.cloudmap.registry import ADDRESS_ATTRIBUTE, CloudMap

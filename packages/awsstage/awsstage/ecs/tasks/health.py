@@ -6,8 +6,6 @@ own address. The interval speeds up with the simulated clock. The time that a re
 start and to respond doesn't.
 """
 
-from __future__ import annotations
-
 import functools
 import http.client
 import re

@@ -1,7 +1,5 @@
 """Takes one task from PROVISIONING to STOPPED, in its own thread."""
 
-from __future__ import annotations
-
 import contextlib
 import shutil
 import subprocess

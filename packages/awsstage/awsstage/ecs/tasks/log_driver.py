@@ -3,8 +3,6 @@
 https://docs.aws.amazon.com/AmazonECS/latest/developerguide/using_awslogs.html
 """
 
-from __future__ import annotations
-
 import contextlib
 import time
 from pathlib import Path

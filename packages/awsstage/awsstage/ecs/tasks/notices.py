@@ -3,8 +3,6 @@
 https://docs.aws.amazon.com/AmazonECS/latest/developerguide/ecs_task_events.html
 """
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import Any
 

@@ -4,8 +4,6 @@ A task's *mark* is an environment entry (``NAME=value``) that identifies its pro
 also runs as the reaper's script, so it imports only the standard library.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import signal

@@ -8,8 +8,6 @@ https://docs.aws.amazon.com/AmazonECS/latest/developerguide/task-scale-in-protec
 https://docs.aws.amazon.com/AmazonECS/latest/APIReference/API_UpdateTaskProtection.html
 """
 
-from __future__ import annotations
-
 import threading
 import time
 from collections.abc import Callable, Sequence

@@ -1,7 +1,5 @@
 """The state of one task, and its description in a DescribeTasks response."""
 
-from __future__ import annotations
-
 import math
 import threading
 import time

@@ -13,8 +13,6 @@ Only the task's process sees the changed paths. Task definitions, addresses, DNS
 responses are the same as with mounts.
 """
 
-from __future__ import annotations
-
 import functools
 import re
 import subprocess

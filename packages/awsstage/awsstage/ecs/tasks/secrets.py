@@ -1,7 +1,5 @@
 """Reads a container's secrets when its task starts, with the execution role's current policies."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from typing import Any

@@ -5,8 +5,6 @@ aren't simulated. Their health never affects the task's, as if they weren't esse
 commands, ``localhost`` in a URL means the task's own address.
 """
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Callable, Mapping
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Registers tasks with their target groups, and reads their target health."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Mapping, Sequence
 from typing import Any

@@ -4,8 +4,6 @@ A message's *head* is its start line and headers. Its ``framing`` finds the end 
 ``framing.done`` means that the whole body has been read.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from http import HTTPStatus

@@ -1,7 +1,5 @@
 """The balancer process's main loop: applies the desired state, and reports health and metrics."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

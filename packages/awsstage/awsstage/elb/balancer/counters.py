@@ -1,7 +1,5 @@
 """The load balancer's counters, which are reported and reset after each CloudWatch period."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Any
 

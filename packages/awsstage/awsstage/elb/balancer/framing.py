@@ -1,8 +1,6 @@
 """Finds the end of an HTTP/1.1 message body (RFC 9112, section 6) without decoding or copying
 it."""
 
-from __future__ import annotations
-
 from typing import Protocol
 
 _MAX_LINE_BYTES = 8192

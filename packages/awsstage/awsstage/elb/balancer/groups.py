@@ -4,8 +4,6 @@ A ``spec`` is an object's desired configuration, and ``source`` is the local add
 from. ``speed`` is the number of simulated seconds per real second.
 """
 
-from __future__ import annotations
-
 import asyncio
 import socket
 import time

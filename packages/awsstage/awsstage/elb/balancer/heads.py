@@ -1,8 +1,6 @@
 """Parses the *head* of an HTTP message (its start line and headers), and rewrites it to proxy
 it."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from awsstage.elb.balancer.framing import Chunked, FixedLength, Framing, NoBody, UntilClose

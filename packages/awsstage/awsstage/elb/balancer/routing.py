@@ -6,8 +6,6 @@ requests. AWS doesn't document whether the AWSALBTG cookie keeps a client on suc
 doesn't, because that group is about to be removed.
 """
 
-from __future__ import annotations
-
 import base64
 import email.utils
 import math

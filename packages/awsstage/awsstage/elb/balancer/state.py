@@ -4,8 +4,6 @@ Durations are in simulated seconds, except for ``idle_timeout`` and a health che
 Those are in real seconds, because requests take real time.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any

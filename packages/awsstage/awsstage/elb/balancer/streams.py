@@ -1,7 +1,5 @@
 """Relays a connection from a Network Load Balancer's TCP listener to one target, unchanged."""
 
-from __future__ import annotations
-
 import asyncio
 
 from awsstage.elb.balancer.groups import Group, TargetConnection
