@@ -150,6 +150,28 @@ outputs:
 runs:
   using: composite
   steps:
+    - name: Look for Python 3.14 or newer
+      id: found
+      shell: bash
+      run: |
+        for name in python3 python3.15 python3.14; do
+          if "$name" -I -c 'import sys; sys.exit(sys.version_info < (3, 14))' 2>/dev/null; then
+            echo "python-path=$(command -v "$name")" >>"$GITHUB_OUTPUT"
+            break
+          fi
+        done
+    # This prefers the runner's tool cache to a download, and runs before the role is assumed.
+    - name: Set up Python
+      id: setup
+      if: steps.found.outputs.python-path == ''
+      uses: actions/setup-python@6d4fd22b20465ccc0f7354476588e8df7c9ca0e0 # v7.1.0
+      with:
+        python-version: ">=3.14"
+        update-environment: false
+    - name: Explain a missing Python
+      if: failure() && steps.setup.outcome == 'failure'
+      shell: bash
+      run: echo "::error title=quorumshift::This runner has no Python 3.14 or newer, and actions/setup-python could not get one. Install it on the runner's PATH, or use a GitHub-hosted runner."
     - name: Assume the role
       id: role
       if: inputs.role-to-assume != ''
@@ -168,6 +190,8 @@ runs:
       env:
         AWS_REGION: ${{ inputs.region }}
         AWS_DEFAULT_REGION: ${{ inputs.region }}
+        FOUND_PYTHON: ${{ steps.found.outputs.python-path }}
+        SETUP_PYTHON: ${{ steps.setup.outputs.python-path }}
         QUORUMSHIFT_HOME: ${{ github.action_path }}
         QUORUMSHIFT_STATE_MACHINE: ${{ inputs.state-machine }}
         QUORUMSHIFT_CONFIG: ${{ inputs.config }}
@@ -192,8 +216,7 @@ runs:
       # -P stops Python from importing modules from the job's checkout. exec replaces the shell, so
       # that Python receives the runner's signal when the job is cancelled.
       run: |
-        if ! python3 -c 'import sys; sys.exit(sys.version_info < (3, 11))'; then
-          echo "::error title=quorumshift::Python 3.11 or newer is needed. Use ubuntu-24.04, or run actions/setup-python in an earlier step."
-          exit 2
+        if [ -n "$SETUP_PYTHON" ]; then # outside the default tool cache, it can't find its libpython
+          export LD_LIBRARY_PATH="${SETUP_PYTHON%/bin/*}/lib${LD_LIBRARY_PATH:+:$LD_LIBRARY_PATH}"
         fi
-        PYTHONPATH="$QUORUMSHIFT_HOME" exec python3 -P -m quorumshift.cli.action
+        PYTHONPATH="$QUORUMSHIFT_HOME" exec "${FOUND_PYTHON:-$SETUP_PYTHON}" -P -m quorumshift.cli.action

@@ -1,5 +1,5 @@
-"""Tests that the dependencies install without a compiler, and that the programs which run on a
-user's own Python work on Debian's, which is older than ours."""
+"""Tests that the dependencies install without a compiler, and that the launcher works on Debian's
+Python, which is older than ours."""
 
 import re
 import subprocess
@@ -55,11 +55,6 @@ def test_the_generated_code_runs_on_the_oldest_protobuf_that_is_allowed() -> Non
 def run_debian_python(*arguments, **variables):
     command = [DEBIAN_PYTHON, "-B", "-S", "-P", *arguments]
     return subprocess.run(command, env=variables, capture_output=True, text=True)
-
-
-def test_the_action_loads_on_debians_python():
-    ran = run_debian_python("-c", "import quorumshift.cli.action.main", PYTHONPATH=str(ROOT))
-    assert ran.returncode == 0, ran.stderr
 
 
 @pytest.mark.parametrize("server", ["etcd", "zookeeper"])

@@ -78,6 +78,8 @@ class Runner:
         all_inputs |= inputs
         values = {f"${{{{ inputs.{name} }}}}": text for name, text in all_inputs.items()}
         values["${{ github.action_path }}"] = str(ROOT)
+        values["${{ steps.found.outputs.python-path }}"] = sys.executable
+        values["${{ steps.setup.outputs.python-path }}"] = ""
         return {
             **{name: values[text] for name, text in step["env"].items()},
             **NO_ACCOUNT,
