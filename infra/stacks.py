@@ -23,7 +23,7 @@ from .deployment.engine import resources_of
 from .environment_check import add_environment_check
 from .network import NetworkStack, is_needed
 from .packaging import libraries, packages
-from .packaging.packages import Artifacts
+from .packaging.packages import Artifacts, CodeZip
 from .permissions.roles import apply_boundary
 from .resources import NetworkResources, ServiceResources
 from .service.stack import ServiceStack
@@ -113,7 +113,14 @@ def synthesize(
     """
     with tempfile.TemporaryDirectory(prefix="quorumshift-code-") as folder:
         lambda_packages = LambdaPackages(Path(folder), layer)
-        app = App(outdir=str(output), analytics_reporting=False)
+        # The CDK's built-in linter only warns, and takes half of the time. Our tests lint the
+        # templates instead. Its stack traces would show only jsii's internals.
+        app = App(
+            outdir=str(output),
+            analytics_reporting=False,
+            builtin_cloud_formation_validation=False,
+            stack_traces=False,
+        )
         prepare(app)
         for configuration in configurations:
             add_stacks(app, configuration, lambda_packages.build(configuration, workflows))
@@ -138,7 +145,7 @@ class LambdaPackages:
 
     def __init__(self, folder: Path, libraries_folder: Path | None = None) -> None:
         self._folder, self._libraries_folder = folder, libraries_folder
-        self._code: dict[str, Path] = {}
+        self._code: dict[str, CodeZip] = {}
         self._layers: dict[str, Path] = {}
 
     def build(self, configuration: Configuration, workflows: Path = WORKFLOWS) -> Artifacts:
@@ -162,7 +169,7 @@ class LambdaPackages:
             )
         return packages.zip_folder(folder, self._folder / "cryptography.zip")
 
-    def build_code(self, configuration: Configuration) -> Path:
+    def build_code(self, configuration: Configuration) -> CodeZip:
         """Return the functions' zip, which differs between services only in the database's CA
         file."""
         certificates = configuration.database.certificates

@@ -9,7 +9,6 @@ from pathlib import Path
 from typing import Any
 
 from aws_cdk import Aws, CfnParameter, CfnResource, Stack
-from aws_cdk import aws_lambda as lambda_
 from constructs import Construct
 
 from quorumshift.config import Configuration
@@ -22,6 +21,7 @@ from quorumshift.files import read_certificates
 from quorumshift.states import OBSERVE
 
 from .custom_resource_function import create_function
+from .function_code import create_code
 from .packaging.packages import Artifacts
 from .permissions.grants import Arns, allow
 
@@ -53,7 +53,7 @@ class UpdateCheck(Construct):
             self,
             names,
             f"{names.root}-check-{part}-update",
-            code=lambda_.Code.from_asset(str(artifacts.code)),
+            code=create_code(artifacts.code),
             handler="tasks.check_update.handler",
             timeout_seconds=_TIMEOUT_SECONDS,
             # The function is idle for months. The digest forces an update, which reactivates it.

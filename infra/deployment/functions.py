@@ -46,6 +46,7 @@ from quorumshift.names import (
 from quorumshift.states import RUN_COMMAND_STEP, RUN_PRE_DEPLOY
 
 from .. import resources as imported_resources
+from ..function_code import create_code
 from ..packaging.packages import DATABASE_CA, Artifacts
 from ..permissions.actions import NETWORK_INTERFACES, TRACING
 from ..permissions.command_steps import allow_step_tasks
@@ -159,7 +160,7 @@ class Functions(Construct):
             description=spec.description,
             runtime=_RUNTIME,
             architecture=_ARCHITECTURES[options.architecture],
-            code=lambda_.Code.from_asset(str(self._artifacts.code)),
+            code=create_code(self._artifacts.code),
             layers=self._layers,
             handler=f"{spec.module}.handler",
             memory_size=spec.memory,

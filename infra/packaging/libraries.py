@@ -67,7 +67,7 @@ def build_layer(
 
     Needs the package registry for anything that isn't in uv's cache. Raises :class:`CannotBuild`.
     """
-    uv = _find_uv(root)
+    uv = find_uv(root)
     with tempfile.TemporaryDirectory(prefix="quorumshift-libraries-") as folder:
         work_folder = Path(folder)
         install_folder = work_folder / "installed"
@@ -83,7 +83,7 @@ def build_layer(
             requirements = _copy_without(requirements, work_folder / requirements.name, without)
         # Name the interpreter, because the PATH may not have a Python.
         inputs = ("--python", sys.executable, "--requirements", str(requirements))
-        _run_command(uv, *install, *platform_options, *pinning_options, *inputs, folder=work_folder)
+        run_command(uv, *install, *platform_options, *pinning_options, *inputs, folder=work_folder)
         for file in _list_needed_files(install_folder):
             destination = target / "python" / file
             destination.parent.mkdir(parents=True, exist_ok=True)
@@ -128,7 +128,7 @@ def _is_excluded(path: Path) -> bool:
     )
 
 
-def _find_uv(root: Path) -> str:
+def find_uv(root: Path) -> str:
     """Find uv in ``.tools`` (from ``scripts/setup.sh``), next to Python (from the ``dev``
     dependency group), or on the PATH."""
     name = "uv.exe" if sys.platform == "win32" else "uv"
@@ -143,7 +143,7 @@ def _find_uv(root: Path) -> str:
     return uv
 
 
-def _run_command(*command: str, folder: Path) -> None:
+def run_command(*command: str, folder: Path) -> None:
     try:
         process = subprocess.run(
             command,
@@ -163,5 +163,5 @@ def _run_command(*command: str, folder: Path) -> None:
     if process.returncode:
         raise CannotBuild(
             f"`{' '.join(command[:3])}` exited with status {process.returncode}: "
-            f"{process.stderr.strip()}"
+            f"{(process.stderr or process.stdout).strip()}"
         )

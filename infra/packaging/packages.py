@@ -1,16 +1,19 @@
 """The zip that all Lambda functions share. Each loads only the modules that it imports.
 
-The same sources always give the same bytes: names are sorted, times and modes are fixed. Nothing is
-compressed, because compressors differ between machines.
+The same sources and the same Python always give the same bytes: names are sorted, and times and
+modes are fixed.
 """
 
+import hashlib
 import zipfile
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
 from quorumshift import bundle
 from quorumshift.files import read_certificates
+
+from .bytecode import compile_modules
 
 DATABASE_CA = "database-ca.pem"
 """The name of the database's certificates in the zip."""
@@ -20,49 +23,57 @@ _UNIX = 3
 
 
 @dataclass(frozen=True, slots=True)
+class CodeZip:
+    """The functions' zip, and the hash of its source files.
+
+    The templates name the zip by ``source_hash``. Bytecode and compression differ between Python
+    installations, which must not make a colleague's ``install`` update every function.
+    """
+
+    file: Path
+    source_hash: str
+
+
+@dataclass(frozen=True, slots=True)
 class Artifacts:
     """The files that functions and state machines are deployed from.
 
-    ``code``: the functions' zip.
     ``workflows``: the folder with the rendered state machines.
     ``libraries``: the zip of the layer, or ``None`` if the service needs none.
     ``cryptography``: the zip of the layer that creates certificates, if the service needs it.
     """
 
-    code: Path
+    code: CodeZip
     workflows: Path
     libraries: Path | None = None
     cryptography: Path | None = None
 
 
-def write_code_zip(root: Path, target: Path, certificates: str = "") -> Path:
-    """Write the functions' zip to the file ``target``, and return that path.
+def write_code_zip(root: Path, target: Path, certificates: str = "") -> CodeZip:
+    """Write the functions' zip to the file ``target``.
 
     ``certificates`` is the path of the database's CA certificates, if the zip must include them.
     """
-    files: dict[str, Path | bytes] = {**bundle.list_lambda_sources(root)}
+    files = {name: file.read_bytes() for name, file in bundle.list_lambda_sources(root).items()}
+    bytecode = compile_modules(root, files)
     if certificates:
         files[DATABASE_CA] = read_certificates(Path(certificates)).encode()
-    return write_zip(target, files)
+    source_hash = hashlib.sha256(repr(sorted(files.items())).encode()).hexdigest()
+    return CodeZip(write_zip(target, files | bytecode), source_hash)
 
 
-def write_zip(
-    target: Path, files: Mapping[str, Path | bytes], compression: int = zipfile.ZIP_STORED
-) -> Path:
-    """Write ``files`` (name in the zip → file or content). Equal contents give equal bytes."""
+def write_zip(target: Path, files: Mapping[str, bytes]) -> Path:
+    """Write ``files``, which maps names in the zip to their content."""
     with zipfile.ZipFile(target, "w") as archive:
         for name in sorted(files):
             entry = zipfile.ZipInfo(name, _EPOCH)
             entry.create_system, entry.external_attr = _UNIX, _REGULAR_FILE
-            entry.compress_type = compression
-            source = files[name]
-            content = source if isinstance(source, bytes) else source.read_bytes()
-            archive.writestr(entry, content, compresslevel=9)
+            archive.writestr(entry, files[name], zipfile.ZIP_DEFLATED)
     return target
 
 
-def zip_folder(folder: Path, target: Path, compression: int = zipfile.ZIP_DEFLATED) -> Path:
+def zip_folder(folder: Path, target: Path) -> Path:
     """Write all files under ``folder`` to a zip, as :func:`write_zip` does."""
-    files: Iterable[Path] = (file for file in folder.rglob("*") if file.is_file())
-    files_by_name = {file.relative_to(folder).as_posix(): file for file in files}
-    return write_zip(target, files_by_name, compression)
+    files = (file for file in folder.rglob("*") if file.is_file())
+    contents = {file.relative_to(folder).as_posix(): file.read_bytes() for file in files}
+    return write_zip(target, contents)

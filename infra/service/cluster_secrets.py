@@ -16,6 +16,7 @@ from quorumshift.config import Configuration
 from quorumshift.config.secure import ADMIN_VARIABLES, CLIENT_VARIABLES, SecureNames
 
 from ..custom_resource_function import RESPONSE_TIMEOUT_SECONDS, create_function
+from ..function_code import create_code
 from ..packaging.packages import Artifacts
 from ..permissions.grants import allow
 from ..permissions.roles import accept
@@ -41,7 +42,7 @@ class ClusterSecrets(Construct):
             self,
             names,
             names.function("FillSecrets"),
-            code=lambda_.Code.from_asset(str(artifacts.code)),
+            code=create_code(artifacts.code),
             handler="tasks.fill_secrets.handler",
             timeout_seconds=_TIMEOUT_SECONDS,
             description="Creates the cluster's certificate authority and passwords, once",

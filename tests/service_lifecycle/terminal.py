@@ -49,7 +49,6 @@ class Terminal:
             **dict.fromkeys(("AWS_REGION", "AWS_DEFAULT_REGION"), REGION),
             "AWS_ENDPOINT_URL": "http://127.0.0.1:9",  # until the simulated AWS has an address
             "CDK_HOME": str(folder / "cdk-home"),
-            "CDK_VALIDATION": "false",  # saves a third of the time that synthesis takes
             "PATH": os.pathsep.join(path),
         }
         self.add_program("npx", _NPX)

@@ -504,12 +504,10 @@ def describe(event, context):
     assert cache_files[1] == cache_files[0]  # the second function reused the first one's cache
 
 
-def test_precompiled_code_is_used_only_for_a_file_with_the_same_content(
-    aws: EmbeddedAws, functions: Functions, tmp_path: Path
+def test_compiled_code_is_reused_only_for_a_file_with_the_same_content(
+    aws: EmbeddedAws, functions: Functions
 ) -> None:
     source = "def where(event, context): return [{}, where.__code__.co_filename == __file__]"
-    (tmp_path / "handlers.py").write_text(source.format(1))
-    aws.lambdas.precompile([tmp_path / "handlers.py"])
-    for version in (1, 2):
+    for version in (1, 2, 1):
         name = functions(source.format(version), "where")["where"]
         assert invoke(aws.world, name) == ([version, True], None)

@@ -36,7 +36,6 @@ from awsstage.ecr.images import registry
 from awsstage.ecs.engine import EcsEngine
 from awsstage.elb.engine import BalancerEngine
 from awsstage.server import EmbeddedAws, Engine
-from quorumshift import bundle
 from quorumshift.cli.service import default_configuration
 from quorumshift.config import Configuration, load
 from quorumshift.config.keys import MANAGED
@@ -301,11 +300,6 @@ class Rehearsal:
         if database:
             provide_database(world, self.configuration, database)
 
-    def _prepare_for_stacks(self) -> None:
-        """Do the work that needs no templates, while the CDK app synthesizes them."""
-        self._start_account()
-        self.aws.lambdas.precompile(bundle.list_lambda_sources(bundle.root()).values())
-
     @property
     def _bake(self) -> Bake | None:
         """The actual and configured bake times, if this is a guarded rolling deployment with a
@@ -491,7 +485,7 @@ class Rehearsal:
             self.world.events.say("stage", text)
 
         overrides = {**self.overrides, **changed}
-        return get_assembly(self.options.configuration, overrides, say, self._prepare_for_stacks)
+        return get_assembly(self.options.configuration, overrides, say, self._start_account)
 
     def _is_up(self) -> bool:
         """Return whether the cluster has its voters and a leader, ECS's initial deployment has

@@ -224,10 +224,6 @@ def _build_cdk_environment() -> dict[str, str]:
         if not name.startswith(("AWS_", "CDK_", "QUORUMSHIFT_"))
     }
     environment["PYTHONPATH"] = str(ROOT)
-    # The CDK's validation of the templates that it has written takes a third of the time. `make
-    # synth` validates them; here, the simulated CloudFormation rejects invalid ones.
-    environment["CDK_VALIDATION"] = "false"
-    environment["CDK_DISABLE_STACK_TRACE"] = "1"  # the resources' stack traces aren't used
     environment["JSII_RUNTIME_PACKAGE_CACHE_ROOT"] = str(cache_folder() / "jsii")
     return environment
 

@@ -15,6 +15,7 @@ import pytest
 
 from awsstage.testing.isolation import NO_ACCOUNT
 from infra.packaging.packages import DATABASE_CA, write_code_zip, zip_folder
+from quorumshift import bundle
 from quorumshift.bundle import NOT_FOR_LAMBDA
 from quorumshift.config import load
 from quorumshift.config.reading import as_stored
@@ -26,7 +27,7 @@ from tests.handlers import HANDLERS
 from tests.sample import SETTINGS, SNAKETRON
 from tests.synthesized import ROOT, SHIPPED
 
-MAX_ZIP_BYTES = 3_850_000
+MAX_SOURCE_BYTES, MAX_ZIP_BYTES = 3_850_000, 4_400_000
 RESTRICTED_IMPORTS_SCRIPT = """
 import sys
 package, allowed, code = sys.argv[1:]
@@ -58,17 +59,35 @@ LIBRARIES = (
 
 
 @pytest.fixture(scope="module")
-def zipped(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    return write_code_zip(ROOT, tmp_path_factory.mktemp("package") / "functions.zip")
+def zipped(cloud_assembly: Path) -> Path:
+    """The zip that the sample's functions are deployed from."""
+    assets = json.loads((cloud_assembly / "sample-deployment.assets.json").read_text())["files"]
+    (file,) = {cloud_assembly / asset["source"]["path"] for asset in assets.values()} & {
+        *cloud_assembly.glob("*.zip")
+    }
+    return file
 
 
-def run_from_zip(zipped: Path, code: str, allowed=(), settings=SETTINGS) -> None:
+@pytest.fixture(scope="module")
+def unzipped(zipped: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
+    folder = tmp_path_factory.mktemp("task")
+    zipfile.ZipFile(zipped).extractall(folder)
+    return folder
+
+
+def read_sources(zipped: Path) -> dict[str, str]:
+    with zipfile.ZipFile(zipped) as archive:
+        names = [name for name in archive.namelist() if name.endswith(".py")]
+        return {name: archive.read(name).decode() for name in names}
+
+
+def run_from_zip(unzipped: Path, code: str, allowed=(), settings=SETTINGS) -> None:
     """Run ``code`` with the zip, the standard library and the ``allowed`` libraries alone."""
     result = subprocess.run(
-        [sys.executable, "-I", "-c", RESTRICTED_IMPORTS_SCRIPT, zipped, ",".join(allowed), code],
+        [sys.executable, "-I", "-c", RESTRICTED_IMPORTS_SCRIPT, unzipped, ",".join(allowed), code],
         capture_output=True,
         text=True,
-        cwd=zipped.parent,
+        cwd=unzipped,
         env={**NO_ACCOUNT, **settings.environment(), "AWS_DEFAULT_REGION": "us-east-1"},
         check=False,
     )
@@ -76,29 +95,29 @@ def run_from_zip(zipped: Path, code: str, allowed=(), settings=SETTINGS) -> None
 
 
 @pytest.mark.extended
-def test_every_handler_imports_from_the_zip_and_loads_no_library(zipped: Path) -> None:
+def test_every_handler_imports_from_the_zip_and_loads_no_library(unzipped: Path) -> None:
     """An engine's own handlers may load botocore with its adapters; Lambda's runtime has it."""
     usual = {get_handler_module(name) for name in HANDLERS.values()} & HANDLERS.keys()
     for modules, allowed in ((usual, ()), (HANDLERS.keys() - usual, BOTOCORE)):
-        run_from_zip(zipped, "\n".join(f"from {one} import handler" for one in modules), allowed)
+        run_from_zip(unzipped, "\n".join(f"from {one} import handler" for one in modules), allowed)
 
 
 @pytest.mark.extended
 @pytest.mark.parametrize("file", SHIPPED, ids=lambda file: file.parent.name)
-def test_the_update_check_reads_any_configuration_without_a_layer(zipped, file):
+def test_the_update_check_reads_any_configuration_without_a_layer(unzipped, file):
     """The update check is the custom resource that can refuse a stack update."""
     code = f"""
 import tasks.check_update
 from quorumshift.updates.requests import read_checked_keys
 assert read_checked_keys({as_stored(load(file))!r}).layout
 """
-    run_from_zip(zipped, code, BOTOCORE)
+    run_from_zip(unzipped, code, BOTOCORE)
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize(("settings", "layer"), [(SETTINGS, ()), (SNAKETRON, LIBRARIES)])
 def test_handler_dependencies_can_be_built_from_only_the_zip_and_the_layer(
-    zipped, settings, layer
+    unzipped, settings, layer
 ) -> None:
     """``parts`` lists the attributes of ``Wiring``, the dependency container, that any handler
     uses."""
@@ -113,13 +132,14 @@ for part in {parts}:
     getattr(wiring(), part)
 client("sns").meta
 """
-    run_from_zip(zipped, code, (*BOTOCORE, *layer), settings)
+    run_from_zip(unzipped, code, (*BOTOCORE, *layer), settings)
 
 
 def test_zip_is_small_and_import_linter_bars_handlers_from_the_omitted_packages(
     zipped: Path,
 ) -> None:
     assert zipped.stat().st_size <= MAX_ZIP_BYTES
+    assert sum(map(len, read_sources(zipped).values())) <= MAX_SOURCE_BYTES
     lacking = {f"quorumshift.{name}" for name in NOT_FOR_LAMBDA}
     inside = {".".join(name.split("/")[:2]) for name in zipfile.ZipFile(zipped).namelist()}
     assert not inside & lacking
@@ -134,14 +154,14 @@ def test_zip_is_small_and_import_linter_bars_handlers_from_the_omitted_packages(
 
 
 def test_no_module_in_the_zip_has_a_top_level_import_of_an_omitted_module(zipped: Path) -> None:
-    with zipfile.ZipFile(zipped) as archive:
-        names = set(archive.namelist())
-        source = "".join(archive.read(name).decode() for name in names)
+    sources = read_sources(zipped)
+    names, source = sources.keys(), "".join(sources.values())
     imported = set(re.findall(r"^from (quorumshift\S*) import", source, re.MULTILINE))
     paths = [name.replace(".", "/") for name in imported]
     assert [path for path in paths if not names & {f"{path}.py", f"{path}/__init__.py"}] == []
 
 
+@pytest.mark.extended
 def test_zip_is_identical_with_another_umask_time_zone_and_hash_seed(
     zipped: Path, tmp_path: Path
 ) -> None:
@@ -187,10 +207,13 @@ def test_all_functions_are_deployed_from_the_zip(cloud_assembly: Path, zipped: P
         if resource["Type"] == "AWS::Lambda::Function"
     ]
     assert keys == [keys[0]] * (len(FUNCTIONS) + 1)  # and the update check
-    assert filecmp.cmp(cloud_assembly / assets[keys[0]]["source"]["path"], zipped, shallow=False)
+    assert cloud_assembly / assets[keys[0]]["source"]["path"] == zipped
 
 
-def test_database_ca_file_is_in_the_zip_only_if_configured(zipped: Path, tmp_path: Path) -> None:
-    made = write_code_zip(ROOT, tmp_path / "functions.zip", str(ca_file()))
-    assert zipfile.ZipFile(made).read(DATABASE_CA) == ca_file().read_bytes()
-    assert DATABASE_CA not in zipfile.ZipFile(zipped).namelist()
+def test_database_ca_file_is_in_the_zip_only_if_configured(tmp_path, monkeypatch) -> None:
+    monkeypatch.setattr(bundle, "list_lambda_sources", lambda root: {})
+    plain = write_code_zip(ROOT, tmp_path / "plain.zip")
+    with_ca = write_code_zip(ROOT, tmp_path / "with-ca.zip", str(ca_file()))
+    assert zipfile.ZipFile(with_ca.file).read(DATABASE_CA) == ca_file().read_bytes()
+    assert DATABASE_CA not in zipfile.ZipFile(plain.file).namelist()
+    assert with_ca.source_hash != plain.source_hash

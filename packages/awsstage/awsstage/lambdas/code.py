@@ -1,7 +1,7 @@
 """Unpacks Lambda deployment packages for their execution environments.
 
-Lambda compiles imported modules again in each environment. Our packages share most of their files,
-so each file is compiled only once per simulation.
+Lambda compiles a module in each environment, unless the package has its bytecode. To save CPU time,
+we compile each such file only once per simulation.
 """
 
 import base64
@@ -10,7 +10,7 @@ import io
 import marshal
 import threading
 import zipfile
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
@@ -46,18 +46,12 @@ class PackageCache:
                 with zipfile.ZipFile(io.BytesIO(function.code_bytes)) as package:
                     package.extractall(draft)
                 for source in draft.rglob("*.py"):
-                    if bytecode := self._compile(source):
-                        pyc_path = Path(importlib.util.cache_from_source(str(source)))
+                    pyc_path = Path(importlib.util.cache_from_source(str(source)))
+                    if not pyc_path.exists() and (bytecode := self._compile(source)):
                         pyc_path.parent.mkdir(parents=True, exist_ok=True)
                         pyc_path.write_bytes(bytecode)
                 draft.rename(folder)
         return folder
-
-    def precompile(self, sources: Iterable[Path]) -> None:
-        """Compile files ahead of time, for any package that has files with the same content."""
-        with self._lock:
-            for source in sources:
-                self._compile(source)
 
     def _compile(self, source: Path) -> bytes | None:
         """Return the content of a ``.pyc`` file (PEP 552). Returns ``None`` for invalid Python, so

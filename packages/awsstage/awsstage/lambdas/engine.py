@@ -15,8 +15,7 @@ import threading
 import time
 import uuid
 from collections import Counter
-from collections.abc import Callable, Iterable, Mapping, Sequence
-from pathlib import Path
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from awsstage.cloudwatch.embedded_metrics import extract_metrics
@@ -147,10 +146,6 @@ class LambdaEngine:
         self._control.close()
         for environment in environments:
             environment.kill()
-
-    def precompile(self, sources: Iterable[Path]) -> None:
-        """Compile files that a package will contain, to shorten its first invocation."""
-        self._code.precompile(sources)
 
     def around(self, name: str, around: Around) -> None:
         """Let ``around`` stand around every invocation of the function ``name`` from now on."""
