@@ -22,8 +22,9 @@ RELEASES = (
     "cb1d5c4a",
     "61c3c1e3",
     "805c5df9",
+    "6f6c2b7f",
 )
-"""The commits of 0.1.0 to 0.10.0. The guard exists since 0.2.0, and its table since 0.4.0."""
+"""The commits of 0.1.0 to 0.11.0. The guard exists since 0.2.0, and its table since 0.4.0."""
 
 
 def run_upgrade_script(script, release, folder):
