@@ -114,7 +114,6 @@ DEPLOYS, ENDS = Terminal.somebody_deploys, Terminal.until_ended
 BAKING = make_guarded_runner(deploying_for=120)
 SITUATIONS = {
     ("README.md", "Guard a running cluster", "init"): run_without_guard,
-    ("README.md", "Guard a running cluster", "status"): BAKING,
     ("docs/servers/any-server.md", "Guard your server", "raft"): run_against_declared_server,
     ("docs/guard/getting-started.md", "1. Describe the cluster", "init"): run_without_guard,
     ("docs/guard/getting-started.md", "3. Check the account", "doctor"): run_after_init,
