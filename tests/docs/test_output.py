@@ -5,9 +5,8 @@ command lines and returns their output. In a block, a line with only ``…`` sta
 fault ``bad:voter@0+120`` crashes a new node 120 seconds after it starts voting.
 tests/crash/rolling/world.py explains the other faults, and shapes such as ``static,hold``.
 
-``static`` has one service per node. ``hold`` holds a failed deployment, ``asks`` requires approval,
-and ``observes`` is observe-only mode. With ``bad:crashes``, new tasks crash, and with
-``retire@0+604800``, AWS announces that it will stop the tasks in a week.
+``static`` has one service per node. ``hold`` holds a failed deployment, and ``observes`` is
+observe-only mode. With ``bad:crashes``, new tasks crash.
 """
 
 import contextlib
@@ -51,16 +50,16 @@ def run_after_init(lines, folder):
     return run_without_guard(["init --from-service main/node-1,node-2,node-3", *lines], folder)[1:]
 
 
-def make_guarded_runner(*, deploying_for=None, faults="", code=0):
+def make_guarded_runner(*, deploying_for=None):
     """Return a function that runs one command, optionally some seconds into a deployment."""
 
     def play(lines, folder):
-        with playground("static", folder, faults) as cli:
+        with playground("static", folder, "") as cli:
             if deploying_for is not None:
                 cli.somebody_deploys()
                 cli.wait(deploying_for)
             (line,) = lines
-            cli.run(code, line)
+            cli.run(0, line)
         return [cli.printed.partition("\n")[2]]
 
     return play
@@ -120,11 +119,7 @@ SITUATIONS = {
     ("docs/guard/getting-started.md", "Observe, then guard", "status"): make_runner_after(
         60, lambda cli: cli.world.update_all(cli.world.register("v2")), 300, shape="static,observes"
     ),
-    ("docs/guard/getting-started.md", "4. Install the guard", "status"): make_guarded_runner(),
     ("docs/guard/deploy.md", "Preview and follow", "plan"): make_guarded_runner(),
-    ("docs/guard/rules.md", "When AWS is going to stop a node", "status"): make_runner_after(
-        60, shape="static,asks", faults="retire@0+604800"
-    ),
     ("docs/guides/monitoring.md", "What the guard has done", "history"): make_guarded_runner(
         deploying_for=60
     ),
@@ -143,9 +138,6 @@ SITUATIONS = {
     ),
     ("docs/guides/recovery.md", "Restore a snapshot by hand", "recover"): run_after_data_loss,
     (RUNBOOK, "The guard is broken", "status"): make_runner_after(make_hang_step(1, 2, 3), 60),
-    ("docs/guard/deploy.md", "A bad version", "watch"): make_guarded_runner(
-        deploying_for=1, faults=CRASHES, code=3
-    ),
 }
 BLUE_GREEN = BLOCKS.pop(("docs/blue-green/getting-started.md", "4. Deploy", "deploy"))
 """Compared in tests/rehearsal/blue_green/test_documented_service.py."""

@@ -170,7 +170,7 @@ def _add_engine_options(parser: Any) -> None:
         default=[],
         metavar="NAME=VALUE",
         help="change one of the simulator's assumptions about undocumented ECS behaviour (see "
-        "docs/guides/rehearsal.md); can be repeated",
+        "docs/guides/selftest.md); can be repeated",
     )
 
 
