@@ -36,6 +36,7 @@ from tests.sample import EVERY_SPEC, FUNCTIONS_OF
 _GENERATED_MARKER = "<!-- Written by make golden, from tests/docs/reference.py. -->"
 _COMMON_OPTIONS = ("--output", "--config", "--guard", "--region", "--profile", "--debug")
 _COMMON_CODES = re.compile(r"; (1 the command failed|2 bad usage|130 interrupted)(?=[;.])")
+_ONLY_COMMON_CODES = re.compile(r"exit codes: 0 success(; 1 AWS was unreachable)?\.", re.I)
 _REFUSED = "a precondition wasn't met or you cancelled, so nothing was changed"
 _DEFINITIONS = re.compile(r" \((ECS task scale-in protection|halt(ed|s it) without a rollback)\)")
 """Each command's ``--help`` defines *lock* and *held*. The page refers to the glossary."""
@@ -45,8 +46,14 @@ _AWS_NAME_RULE = re.compile(r"up to (100|255) characters from A-Z")
 _USUAL_FORMAT = re.compile(
     r"the name or ARN of a secret|a secret name or ARN|an IAM role ARN|an ID such as \S+"
     r"|a path that starts with /, with an optional query string|no shell expansion"
+    r"|the ARN of (?!a managed IAM policy).+"
 )
 """The formats that many keys share, which the introduction states once."""
+_OBVIOUS_FORMAT = re.compile(
+    r"an? (time zone|path|email address|AWS Region|image tag|IPv4 address"
+    r"|(branch|stage|container|HTTP header|DNS|environment variable|Vault role) name)"
+)
+"""The formats that only repeat the key's description."""
 _STATED_ELSEWHERE = re.compile(
     r"[,;] or empty$| in Secrets Manager|one of the command's arguments, with "
     r"| \(removal is required.*\)"
@@ -131,8 +138,10 @@ def render_commands_page() -> str:
         # The paragraphs before the last list the rehearsal's faults, which only --help shows.
         codes = _to_markdown((command.epilog or "").rpartition("\n\n")[2])
         codes = _COMMON_CODES.sub("", codes).replace(_REFUSED, "refused")
-        if codes.lower() == "exit codes: 0 success.":
-            codes = ""
+        codes = "" if _ONLY_COMMON_CODES.fullmatch(codes) else codes.replace("0 success; ", "")
+        for shared_codes, other in first_command_by_codes.items():
+            if shared_codes and f", {shared_codes}" in codes:
+                codes = codes.replace(shared_codes, f"the exit codes are those of `{other}`.")
         first = first_command_by_codes.setdefault(codes, name)
         codes = (
             codes[:1].upper() + codes[1:]
@@ -201,7 +210,9 @@ def _describe_allowed_values(rule: KeyRule) -> str:
         return ""
     if rule.allowed:
         allowed = _STATED_ELSEWHERE.sub("", rule.allowed)
-        return "" if _USUAL_FORMAT.fullmatch(allowed) else _to_markdown(allowed)
+        if _USUAL_FORMAT.fullmatch(allowed) or _OBVIOUS_FORMAT.fullmatch(allowed):
+            return ""
+        return _to_markdown(allowed)
     if rule.most is None or rule == KeyRule(**PORT):
         return ""
     return f"{rule.least:,}\N{EN DASH}{rule.most:,}"
@@ -264,9 +275,10 @@ def render_configuration_page() -> str:
         "the key is empty or unset by default. For a list or a table, the allowed values apply to "
         "each item. `<name>` stands for your `service.name`, *the stacks* are quorumshift's "
         "CloudFormation stacks, and a *secret* is a secret in AWS Secrets Manager.",
-        "Refer to an existing secret by its name or ARN, to an IAM role by its ARN, and to a VPC, "
-        "subnet or security group by its ID. An HTTP path starts with `/`, and can have a query "
-        "string. A command is a list of arguments, without shell expansion.",
+        "Refer to an existing secret by its name or ARN, and to a VPC, subnet or security group by "
+        "its ID. Use the ARN for an IAM role, KMS key, ACM certificate, CodeConnections "
+        "connection, load balancer, listener or target group. An HTTP path starts with `/`, and "
+        "can have a query string. A command is a list of arguments, without shell expansion.",
         "[Editing a key](../guides/changes.md) while the service is running is *safe*, unless the "
         "key is marked as applied by the *next deployment*, *checked* against the serving tasks, "
         "or *fixed* at creation.",

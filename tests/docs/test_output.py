@@ -120,9 +120,6 @@ SITUATIONS = {
         60, lambda cli: cli.world.update_all(cli.world.register("v2")), 300, shape="static,observes"
     ),
     ("docs/guard/deploy.md", "Preview and follow", "plan"): make_guarded_runner(),
-    ("docs/guides/monitoring.md", "What the guard has done", "history"): make_guarded_runner(
-        deploying_for=60
-    ),
     (RUNBOOK, "A deployment is waiting", "status"): BAKING,
     (RUNBOOK, "A version was rolled back", "report"): make_runner_after(
         DEPLOYS, ENDS, faults=CRASHES
