@@ -121,9 +121,6 @@ SITUATIONS = {
     ),
     ("docs/guard/deploy.md", "Preview and follow", "plan"): make_guarded_runner(),
     (RUNBOOK, "A deployment is waiting", "status"): BAKING,
-    (RUNBOOK, "A version was rolled back", "report"): make_runner_after(
-        DEPLOYS, ENDS, faults=CRASHES
-    ),
     (RUNBOOK, "A version was rolled back", "status"): make_runner_after(
         DEPLOYS, ENDS, shape="static,hold", faults="bad:crashes@0"
     ),
