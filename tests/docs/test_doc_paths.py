@@ -34,7 +34,7 @@ def test_no_file_refers_to_a_page_that_has_moved():
         "blue-green/runbook#a-stopped-deployment-kept-the-new-version",
         "blue-green/runbook#deploy-a-hotfix-to-a-degraded-cluster",
         "recovery#everything-is-lost",
-        "recovery#the-database-is-full",
+        "operations#without-the-cli",
         "recovery#the-database-is-nearly-full",
     ],
 )
