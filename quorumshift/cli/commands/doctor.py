@@ -24,8 +24,8 @@ def add_to(command: Any) -> None:
     command.description = (
         "Check the prerequisites for a deployment. Each check reports OK, FAIL with a suggested "
         "fix, or SKIP with the reason. If quorumshift's CloudFormation stacks don't exist yet, "
-        "the command checks the prerequisites for creating them. The command is read-only, and "
-        "never reads the value of a secret."
+        "the command checks the prerequisites for creating them. The command changes nothing. "
+        "The only secret whose value it reads is etcd's client secret, to test the login."
     )
     command.epilog = (
         "exit codes: 0 no check failed; 1 the command failed; 2 bad usage, or a bad configuration; "
