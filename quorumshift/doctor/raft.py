@@ -55,7 +55,7 @@ from quorumshift.domain.reconciler.gaps import (
     find_gaps,
 )
 from quorumshift.domain.text import format_count
-from quorumshift.report.forecast import Objective, assume_green_tasks
+from quorumshift.report.read.handover_simulation import Objective, assume_green_tasks
 
 _RESPONSE_CHECK = "every node answers"
 _MEMBER_LIST_CHECK = "member list"

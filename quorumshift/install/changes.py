@@ -7,7 +7,7 @@ from enum import StrEnum
 from typing import Any
 
 from quorumshift.domain.serialization import OPTIONAL
-from quorumshift.report.nodes import NodeRow
+from quorumshift.report.model.nodes import NodeRow
 from quorumshift.report.wrapping import wrap_with_prefix
 
 

@@ -1,9 +1,10 @@
 """Fits a table into a given width without truncating any cell."""
 
-from collections.abc import Sequence
+import sys
+from collections.abc import Mapping, Sequence
 
 from quorumshift.domain.text import one_line
-from quorumshift.report.wrapping import measure_width
+from quorumshift.report.wrapping import get_terminal_columns, measure_width
 
 _GAP = "  "
 
@@ -28,3 +29,15 @@ def _wrap_row(row: Sequence[str], column_widths: Sequence[int], width: int) -> l
             lines.append("")
         lines[-1] += _GAP + cell
     return [line.rstrip() for line in lines]
+
+
+def format_table(
+    cells: Sequence[Mapping[str, str]], columns: Sequence[str], width: int = 0
+) -> list[str]:
+    """Format the given ``columns`` of a table, where ``cells`` holds one mapping for each row.
+
+    ``width`` defaults to the terminal's. In a pipe, the default is one line for each row.
+    """
+    rows = [[line[name] for name in columns] for line in cells]
+    width = width or get_terminal_columns(sys.stdout) or sys.maxsize
+    return [line for row in lay_out_rows(rows, width) for line in row]

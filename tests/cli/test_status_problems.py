@@ -14,8 +14,8 @@ from quorumshift.doctor.queries import Facts
 from quorumshift.doctor.report import format_problems
 from quorumshift.domain.cluster.observation import RaftRole
 from quorumshift.domain.reconciler.gaps import MEMBERSHIP_UNKNOWN, ProtectionGap
+from quorumshift.report.model.nodes import NodeRow
 from quorumshift.report.model.status import Advice
-from quorumshift.report.nodes import NodeRow
 from quorumshift.report.read.status import check_formation, check_recipients
 from tests.adapters.aws.api import make_client_error
 from tests.report.sample_status import IDLE, with_health

@@ -25,7 +25,7 @@ from quorumshift.domain.cluster.observation import RaftRole
 from quorumshift.domain.environments import STATED_NAME_OUTPUT
 from quorumshift.install.assembly import BUCKET, Stack, packed
 from quorumshift.names import BLUE_GREEN_CONFIG_KEY, BLUE_GREEN_DESCRIPTION_SUFFIX
-from quorumshift.report.nodes import NodeRow
+from quorumshift.report.model.nodes import NodeRow
 
 REFUSED = 4
 FAILING_CODE = zipped({"function.py": "def handler(*_):\n    raise OSError('there is no leader')"})

@@ -3,7 +3,8 @@
 from quorumshift.domain.cluster.observation import Colour
 from quorumshift.domain.cluster.policy import Capabilities, Policy
 from quorumshift.domain.serialization import from_json
-from quorumshift.report.forecast import PlanPreview, preview_handover
+from quorumshift.report.model.forecast import PlanPreview
+from quorumshift.report.read.handover_simulation import preview_handover
 from tests.domain import cases
 
 

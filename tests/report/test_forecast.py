@@ -39,13 +39,11 @@ from quorumshift.domain.reconciler.repair import simulate_node_replacement
 from quorumshift.domain.serialization import from_json
 from quorumshift.function_specs import STOP_LEADER
 from quorumshift.registry import server_kind
-from quorumshift.report.forecast import (
+from quorumshift.report.model.forecast import PlanPreview, PredictedOutcome, TaskLoss
+from quorumshift.report.read.deployment_calls import list_deployment_changes
+from quorumshift.report.read.handover_simulation import (
     Objective,
-    PlanPreview,
-    PredictedOutcome,
-    TaskLoss,
     assume_caught_up,
-    list_deployment_changes,
     predict_task_losses,
     preview_handover,
     simulate_observation,

@@ -19,7 +19,6 @@ from quorumshift.doctor.report import as_json
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.messages.execution import Event, EventType, Execution
 from quorumshift.domain.serialization import to_json
-from quorumshift.report.plan import format_plan_json as plan_as_json
 from quorumshift.report.read.record import read_record
 from quorumshift.report.read.timeline import Timeline
 from quorumshift.report.render.github import format_job_summary
@@ -69,7 +68,7 @@ def test_refused_deploy_doctor_and_plan_outputs_match_their_schemas() -> None:
     declined = {"execution": None, "ending": "refused", "preview": to_json(PREVIEW)}
     assert list_schema_errors("deploy", declined) == []
     assert list_schema_errors("doctor", json.loads(json.dumps(as_json(SAMPLE_CHECK_GROUPS)))) == []
-    plan = json.loads(plan_as_json(preview_planner_case("locks-come-before-the-first-change")))
+    plan = to_json(preview_planner_case("locks-come-before-the-first-change"))
     assert list_schema_errors("plan", plan) == []
 
 

@@ -12,13 +12,9 @@ import pytest
 
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, Node, RaftRole
 from quorumshift.domain.cluster.policy import Policy
-from quorumshift.report.nodes import (
-    NodeNames,
-    build_node_rows,
-    describe_unusual_locks,
-    format_node_table,
-    format_task_counts,
-)
+from quorumshift.report.model.nodes import NodeNames
+from quorumshift.report.read.nodes import build_node_rows, format_task_counts
+from quorumshift.report.render.nodes import describe_unusual_locks, format_node_table
 from tests.domain.strategies import fleet
 
 

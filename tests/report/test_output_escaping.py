@@ -34,7 +34,7 @@ from quorumshift.domain.request.preview import Change, Preview
 from quorumshift.domain.serialization import to_json
 from quorumshift.report.model.execution import ExecutionRecord
 from quorumshift.report.model.status import Serving, Verification
-from quorumshift.report.nodes import build_node_rows
+from quorumshift.report.read.nodes import build_node_rows
 from quorumshift.report.read.record import read_record
 from quorumshift.report.read.timeline import Timeline
 from quorumshift.report.render import history, preview, status

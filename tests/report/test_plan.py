@@ -15,21 +15,26 @@ import pytest
 from quorumshift.domain.cluster.observation import ClusterObservation, Colour, RaftRole
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.handover.steps import StepKind
-from quorumshift.domain.serialization import from_json
+from quorumshift.domain.serialization import from_json, to_json
 from quorumshift.registry import server_kind
-from quorumshift.report.forecast import PredictedOutcome, TaskLoss, preview_handover
-from quorumshift.report.nodes import NodeNames
-from quorumshift.report.plan import (
+from quorumshift.report.model.forecast import PredictedOutcome, TaskLoss
+from quorumshift.report.model.nodes import NodeNames
+from quorumshift.report.read.blue_green_forecast import build_handover_plan
+from quorumshift.report.read.handover_simulation import preview_handover
+from quorumshift.report.render.plan import (
     LOSS_LEGEND,
     OUTCOME_LABELS,
-    format_handover_plan,
     format_loss_cell,
-    format_plan_json,
+    format_plan,
 )
 from tests.domain.strategies import ETCD, NEITHER, fleet
 from tests.report.sample_plans import preview_planner_case
 
 PAGES = Path(__file__).parent.parent / "testdata" / "plan"
+
+
+def format_handover_plan(preview, width=100):
+    return format_plan(build_handover_plan(preview), width)
 
 
 @pytest.mark.parametrize(
@@ -124,9 +129,7 @@ def test_every_predicted_outcome_has_a_label_in_the_legend() -> None:
 
 
 def test_plan_json_keys_are_stable() -> None:
-    document = json.loads(
-        format_plan_json(preview_planner_case("locks-come-before-the-first-change"))
-    )
+    document = to_json(preview_planner_case("locks-come-before-the-first-change"))
     assert sorted(document) == [
         "bakeMinutes",
         "bakeSeconds",

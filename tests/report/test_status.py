@@ -14,8 +14,9 @@ from quorumshift.domain.reconciler.gaps import ProtectionGap
 from quorumshift.domain.rules import Rule
 from quorumshift.guard.command_ports import Hold
 from quorumshift.report.model.status import ActiveDeployment, Advice, GuardStatus, Verification
-from quorumshift.report.nodes import build_node_rows, format_node_table
 from quorumshift.report.read.advice import choose_advice
+from quorumshift.report.read.nodes import build_node_rows
+from quorumshift.report.render.nodes import format_node_table
 from quorumshift.report.render.status import format_status_page, format_verification
 from tests.domain.strategies import fleet
 from tests.report.sample_status import HEALTHY, IDLE, RECORD, with_health

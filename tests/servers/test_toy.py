@@ -18,7 +18,7 @@ from quorumshift.domain.cluster.health import Decision, assess_health
 from quorumshift.domain.cluster.observation import Colour, Task
 from quorumshift.domain.errors import InvalidConfiguration
 from quorumshift.ports.tasks import Roster
-from quorumshift.report.forecast import preview_handover
+from quorumshift.report.read.handover_simulation import preview_handover
 from quorumshift.wiring import Wiring
 from tests.doctor.accounts import build_expected, fit
 from tests.engines.rolling.configuration_files import ONE_SERVICE

@@ -111,7 +111,7 @@ def _describe_health(row: GuardRow | PipelineRow) -> dict[str, str]:
 def _format_pipelines(rows: Sequence[PipelineRow]) -> str:
     """Format the pipelines as a table, followed by any read errors. If the table is too wide, each
     image moves to a line of its own."""
-    from quorumshift.report.nodes import format_table
+    from quorumshift.report.tables import format_table
     from quorumshift.report.wrapping import get_page_width, wrap_with_prefix
 
     if not rows:
@@ -151,7 +151,7 @@ def _format_guards(region: str, rows: Sequence[GuardRow]) -> str:
     alerts. If the table is too wide, each ECS cluster's name moves to a line of its own."""
     from quorumshift.domain.observe_only_text import NOT_GUARDED
     from quorumshift.domain.overview import OBSERVING
-    from quorumshift.report.nodes import format_table
+    from quorumshift.report.tables import format_table
     from quorumshift.report.wrapping import get_page_width, wrap_with_prefix
 
     if not rows:

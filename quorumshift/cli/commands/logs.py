@@ -147,7 +147,7 @@ def _print_logs(service: Service, options: argparse.Namespace) -> int:
 def _resolve_short_name(service: Service, name: str) -> str:
     """Return the address of the blue/green node that ``status`` calls ``b1``, for example. Return
     any other name unchanged."""
-    from quorumshift.report.nodes import NodeNames
+    from quorumshift.report.model.nodes import NodeNames
 
     if not (service.configuration.is_blue_green and re.fullmatch(r"[bgx]\d{1,2}", name)):
         return name

@@ -70,8 +70,10 @@ def run(options: argparse.Namespace) -> int:
 
 
 def _print_plan(options: argparse.Namespace) -> int:
-    from quorumshift.report.model.forecast import RollingPlan, UnguardedPlan
-    from quorumshift.report.plan import format_handover_plan, format_plan_json
+    from quorumshift.domain.serialization import to_json
+    from quorumshift.domain.text import as_json
+    from quorumshift.report.model.forecast import UnguardedPlan
+    from quorumshift.report.render.plan import format_plan
 
     service = Service(options)
     # Without the template, the check would invoke ``Observe`` once more for a read-only command.
@@ -84,17 +86,10 @@ def _print_plan(options: argparse.Namespace) -> int:
     plan = choose_forecaster(service).read_plan(service)
     show_environment(service.installed_environment)
     if isinstance(plan, UnguardedPlan):
-        from quorumshift.report.guard_plan import format_unguarded_plan
-
-        print_result(format_unguarded_plan(plan, get_page_width()))
+        print_result(format_plan(plan, get_page_width()))
         return ExitCode.BROKEN
-    preview = plan.preview if isinstance(plan, RollingPlan) else plan
     if options.output == "json":
-        print_result(format_plan_json(preview))
-    elif isinstance(plan, RollingPlan):
-        from quorumshift.report.guard_plan import format_rolling_plan
-
-        print_result(format_rolling_plan(plan, get_page_width()))
+        print_result(as_json(to_json(plan.preview)))
     else:
-        print_result(format_handover_plan(plan, get_page_width()))
-    return EXIT_SAFE if preview.safe else ExitCode.REFUSED
+        print_result(format_plan(plan, get_page_width()))
+    return EXIT_SAFE if plan.preview.safe else ExitCode.REFUSED

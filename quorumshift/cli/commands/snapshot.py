@@ -31,8 +31,8 @@ def add_to(command: Any) -> None:
 def _run(service: Service, options: argparse.Namespace) -> int:
     from quorumshift.cli.snapshot_saving import save_leader_snapshot
     from quorumshift.domain.snapshots.occasions import Occasion, list_snapshots
-    from quorumshift.report.backups import format_all_snapshots
     from quorumshift.report.read.snapshots import fetch_snapshots
+    from quorumshift.report.render.snapshots import format_all_snapshots
 
     if not service.configuration.raft.snapshot_days:
         raise InvalidRequest(

@@ -4,13 +4,7 @@ import argparse
 from typing import TYPE_CHECKING, Any
 
 from quorumshift.cli.errors import ExitCode
-from quorumshift.cli.service import (
-    Service,
-    add_options,
-    put,
-    tell,
-    with_service,
-)
+from quorumshift.cli.service import Service, add_options, put, tell, with_service
 from quorumshift.domain.errors import ObservationFailed
 from quorumshift.report.wrapping import get_page_width
 
@@ -96,7 +90,7 @@ def _verify(service: Service, options: argparse.Namespace) -> int:
 def _read_node_names(service: Service, observation: ClusterObservation) -> dict[str, str]:
     """Return the nodes' stable names by address. The verdict must show even if ECS is down."""
     from quorumshift.adapters.aws.account import readable_errors
-    from quorumshift.report.nodes import get_stable_names
+    from quorumshift.report.model.nodes import get_stable_names
     from quorumshift.report.read.modes import choose_status_reader
 
     try:

@@ -11,11 +11,11 @@ from quorumshift.domain.deployment.progress import Alarm, Deployment
 from quorumshift.domain.maintenance.plan import DuePlan
 from quorumshift.domain.reconciler.gaps import ProtectionGap
 from quorumshift.domain.serialization import INLINE, OPTIONAL, stored_as
+from quorumshift.domain.snapshots.retention import SavedSnapshot
 from quorumshift.guard.command_ports import Hold
 from quorumshift.guard.model.unlocking import Unlock
-from quorumshift.report.backups import SnapshotStatus
 from quorumshift.report.model.execution import ExecutionRecord, NodeProgress
-from quorumshift.report.nodes import NodeRow, get_stable_names
+from quorumshift.report.model.nodes import NodeRow, get_stable_names
 
 
 @dataclass(frozen=True, slots=True)
@@ -137,6 +137,24 @@ class ObserverStatus:
     observed: str
     observing: tuple[str, ...]
     observe_only: bool
+
+
+@dataclass(frozen=True, slots=True)
+class SnapshotStatus:
+    """The snapshots in a service's bucket."""
+
+    daily: bool
+    """Whether snapshots are saved on a schedule, and not only before a deployment."""
+    newest: SavedSnapshot | None
+    """The newest snapshot, if there is one."""
+    age_seconds: int | None
+    """The age of the newest snapshot."""
+    failure: str
+    """Why the scheduled snapshot failed, or empty if it didn't."""
+    kept: tuple[SavedSnapshot, ...]
+    """The snapshots that don't expire, because the cluster may have lost data after them."""
+    interval_seconds: int = 0
+    """How often a scheduled snapshot is saved if the data changes."""
 
 
 @dataclass(frozen=True, slots=True)

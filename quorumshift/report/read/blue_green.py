@@ -10,9 +10,10 @@ from quorumshift.domain.errors import ObservationFailed
 from quorumshift.domain.reconciler import repair
 from quorumshift.domain.reconciler.gaps import ProtectionGap
 from quorumshift.domain.recovery.overwrite import STOPPED_BY_RECOVER
+from quorumshift.report.model.nodes import NodeRow
 from quorumshift.report.model.status import Advice, Backups, ClusterHealth, Status
-from quorumshift.report.nodes import NodeRow, build_node_rows, format_task_counts
 from quorumshift.report.read.live_service import LiveService
+from quorumshift.report.read.nodes import build_node_rows, format_task_counts
 from quorumshift.report.read.snapshots import read_snapshot_status
 
 

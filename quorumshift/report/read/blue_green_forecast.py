@@ -19,15 +19,17 @@ from quorumshift.domain.handover.steps import PlanDecision
 from quorumshift.domain.reconciler.repair import recommend_repair
 from quorumshift.domain.request.request import PREVIOUS, Request
 from quorumshift.files import BadFile, read_json
-from quorumshift.report.forecast import (
+from quorumshift.report.model.forecast import (
     Change,
+    DeploymentForecast,
+    HandoverPlan,
     PlanPreview,
-    list_deployment_changes,
-    preview_handover,
+    summarize_handover,
 )
-from quorumshift.report.model.forecast import DeploymentForecast
-from quorumshift.report.plan import summarize_handover
+from quorumshift.report.read.deployment_calls import list_deployment_changes
+from quorumshift.report.read.handover_simulation import preview_handover
 from quorumshift.report.read.live_service import LiveService
+from quorumshift.report.read.nodes import build_node_rows, format_task_counts
 
 if TYPE_CHECKING:
     from quorumshift.domain.request.preview import Preview
@@ -44,7 +46,7 @@ _FULL_DATABASE_WARNING = (
 )
 
 
-def read_plan(service: LiveService) -> PlanPreview:
+def read_plan(service: LiveService) -> HandoverPlan:
     """Plan the handover for the live cluster, or for the file in ``--observation``."""
     from quorumshift.usecases.handover import excuse_accepted_alarms
 
@@ -63,7 +65,7 @@ def read_plan(service: LiveService) -> PlanPreview:
     is_next_deployment = (
         plan_preview.imagined and plan_preview.safe and not (deployment or state.busy)
     )
-    return replace(
+    plan_preview = replace(
         plan_preview,
         deployment=deployment,
         stopped=state.stopped,
@@ -72,6 +74,18 @@ def read_plan(service: LiveService) -> PlanPreview:
         busy=state.busy,
         changes=_list_planned_changes(plan_preview, service) if is_next_deployment else (),
     )
+    return build_handover_plan(plan_preview)
+
+
+def build_handover_plan(preview: PlanPreview) -> HandoverPlan:
+    """Add the node table to a preview, including the green tasks that it assumes."""
+    observation = preview.observation
+    has_green_tasks = not preview.imagined and any(
+        node.colour is Colour.GREEN for node in observation.nodes
+    )
+    deploying = has_green_tasks or bool(preview.deployment or preview.busy)
+    rows = build_node_rows(observation, preview.policy, deploying=deploying)
+    return HandoverPlan(preview, rows, format_task_counts(observation, preview.imagined))
 
 
 def _list_planned_changes(plan_preview: PlanPreview, service: LiveService) -> tuple[Change, ...]:

@@ -4,6 +4,7 @@ The *fleet* is the set of ECS services that run the cluster's nodes.
 """
 
 import contextlib
+import math
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
@@ -25,11 +26,13 @@ from quorumshift.guard.decisions.problem_nodes import find_hung_nodes
 from quorumshift.guard.model.observation import GuardSettings, Observation
 from quorumshift.guard.model.services import ServiceTasks
 from quorumshift.guard.service_requirements import build_guard_settings
-from quorumshift.report.duration import DurationEstimate, estimate_duration
-from quorumshift.report.forecast import PlanPreview
-from quorumshift.report.guard_plan import preview_rolling_deployment, simulate_deployment
-from quorumshift.report.nodes import NodeRow
+from quorumshift.report.model.forecast import TASK_MINUTES, DurationEstimate, PlanPreview
+from quorumshift.report.model.nodes import NodeRow
 from quorumshift.report.read.live_service import LiveService
+from quorumshift.report.read.rolling_simulation import (
+    preview_rolling_deployment,
+    simulate_deployment,
+)
 
 if TYPE_CHECKING:
     from quorumshift.guard.deployments import RollingDeployments
@@ -170,8 +173,23 @@ def predict_deployment(
 
 
 def estimate_deployment_time(service: LiveService) -> DurationEstimate:
-    """Estimate how long the next deployment will take. This queries only ECS, not the nodes."""
-    return estimate_duration(service.settings, service.guard_deployments.fleet.read_services())
+    """Estimate how long the next deployment will take. This queries only ECS, not the nodes.
+
+    With managed membership, new tasks start in batches as large as ``maximumPercent`` allows. With
+    static membership a replacement can't start early, so they start one at a time.
+    """
+    settings, services = service.settings, service.guard_deployments.fleet.read_services()
+    node_count = sum(int(each.described["desiredCount"]) for each in services)
+    spare_tasks = sum(each.spare_tasks for each in services) if settings.manages_members else 0
+    wait_minutes = (
+        settings.node_bake_seconds + node_count * settings.policy.stabilisation_seconds
+    ) / 60
+    start_batches = math.ceil(node_count / max(1, spare_tasks))
+    return DurationEstimate(
+        minutes=math.ceil(wait_minutes + start_batches * TASK_MINUTES),
+        timeout_minutes=2 * math.ceil(wait_minutes + node_count * TASK_MINUTES),
+        needs_approval=bool(settings.approve),
+    )
 
 
 def add_service_details(

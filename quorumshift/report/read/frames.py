@@ -26,9 +26,8 @@ from quorumshift.domain.rules import Phase
 from quorumshift.domain.serialization import from_json, to_json
 from quorumshift.guard.model.poll_state import Label
 from quorumshift.guard.views.messages import GuardMessages
+from quorumshift.report.model.nodes import NodeNames
 from quorumshift.report.model.progress import Progress
-from quorumshift.report.nodes import NodeNames
-from quorumshift.report.plan import format_step
 from quorumshift.report.read.execution import ExecutionData
 from quorumshift.report.read.execution_guard import GuardPolls
 from quorumshift.report.read.progress import read_progress
@@ -292,7 +291,7 @@ class FrameSeries:
 
     def _serialize_step(self, row: PathRow) -> dict[str, Any]:
         return {
-            "step": format_step(row.step, self._names) if self._names else "",
+            "step": self._names.format_step(row.step) if self._names else "",
             "why": row.step.reason if row.step else "",
             "tolerance": row.tolerance,
             "noReturn": row.point_of_no_return,

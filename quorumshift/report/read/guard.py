@@ -16,16 +16,12 @@ from quorumshift.guard.decisions.change.comparison import find_lagging_services
 from quorumshift.guard.decisions.current_deployment import find_held_record
 from quorumshift.guard.decisions.gaps import find_unguarded_voter_gaps
 from quorumshift.guard.decisions.outage import lacks_quorum
-from quorumshift.report.guard_plan import RELEASED_REASON
+from quorumshift.report.model.nodes import NodeRow
 from quorumshift.report.model.status import Advice, Backups, ClusterHealth, GuardStatus, Status
-from quorumshift.report.nodes import NodeRow, build_node_rows, format_task_counts
 from quorumshift.report.read.advice import advise_watching
-from quorumshift.report.read.fleet import (
-    add_service_details,
-    build_guard_inputs,
-    find_table_gap,
-)
+from quorumshift.report.read.fleet import add_service_details, build_guard_inputs, find_table_gap
 from quorumshift.report.read.live_service import LiveService
+from quorumshift.report.read.nodes import RELEASED_REASON, build_node_rows, format_task_counts
 from quorumshift.report.read.snapshots import read_snapshot_status
 
 

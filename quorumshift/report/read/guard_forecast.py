@@ -12,11 +12,8 @@ from quorumshift.adapters.aws.functions import find_aws_error_code
 from quorumshift.domain.cluster.degraded import is_degraded
 from quorumshift.domain.cluster.health import Decision
 from quorumshift.domain.cluster.naming import replace_addresses_with_names
-from quorumshift.domain.errors import (
-    DeploymentRefused,
-    InvalidRequest,
-    ObservationFailed,
-)
+from quorumshift.domain.errors import DeploymentRefused, InvalidRequest, ObservationFailed
+from quorumshift.domain.handover.steps import PlanDecision
 from quorumshift.domain.observe_only_text import NOT_GUARDED
 from quorumshift.domain.request.request import PREVIOUS
 from quorumshift.domain.text import and_list
@@ -27,11 +24,19 @@ from quorumshift.guard.decisions.revisions import (
     find_rollback_versions,
     list_services_to_roll_back,
 )
+from quorumshift.guard.decisions.rules import GATES
 from quorumshift.guard.model.services import primary_revisions
 from quorumshift.guard.other_nodes import OtherNodes
-from quorumshift.report import guard_plan as plan
-from quorumshift.report.model.forecast import DeploymentForecast, RollingPlan, UnguardedPlan
-from quorumshift.report.nodes import build_node_rows, get_stable_names
+from quorumshift.report.model.forecast import (
+    DeploymentForecast,
+    PlanPreview,
+    RollingPlan,
+    UnguardedPlan,
+    summarize_replacement_order,
+)
+from quorumshift.report.model.nodes import get_stable_names
+from quorumshift.report.model.phrases import format_wait
+from quorumshift.report.model.progress import Progress
 from quorumshift.report.read.execution import ExecutionData
 from quorumshift.report.read.fleet import (
     add_service_details,
@@ -41,6 +46,7 @@ from quorumshift.report.read.fleet import (
     predict_deployment,
 )
 from quorumshift.report.read.live_service import LiveService
+from quorumshift.report.read.nodes import RELEASED_REASON, build_node_rows
 from quorumshift.report.read.progress import read_progress
 
 if TYPE_CHECKING:
@@ -104,25 +110,57 @@ def _read_installed_plan(service: LiveService) -> RollingPlan:
     if execution and execution.running:
         # Only the execution knows whether it's waiting for a bake, an approval or the like.
         data = ExecutionData.read(service.executions.read_position(execution.id).document)
-        plan_preview = plan.apply_active_gate(plan_preview, read_progress(data))
+        plan_preview = _apply_active_gate(plan_preview, read_progress(data))
     duration_text = ""
     if plan_preview.safe and not active:
         estimate = estimate_deployment_time(service)
         plan_preview = replace(plan_preview, minutes=estimate.minutes)
         duration_text = estimate.text
-    rows = add_service_details(service, state.services, plan.build_plan_node_rows(plan_preview))
+    rows = build_node_rows(
+        plan_preview.observation, plan_preview.policy, deploying=True, why_released=RELEASED_REASON
+    )
+    rows = add_service_details(service, state.services, rows)
     return RollingPlan(plan_preview, rows, hold is not None, duration_text)
+
+
+def _apply_active_gate(preview: PlanPreview, progress: Progress) -> PlanPreview:
+    """Change a safe preview to "wait" if the execution's latest poll was blocked by a slow gate.
+
+    A *slow* gate lasts minutes or more: a bake, a pause, an approval, a freeze or a snapshot. The
+    simulation can't see those waits, so they come from the execution's ``progress``. An unsafe
+    preview is blocked already, and keeps its own reason.
+    """
+    slow_gates = [rule for rule, gate in GATES.items() if gate.is_slow]
+    if not preview.safe or progress.rule not in slow_gates:
+        return preview
+    reason = format_wait(progress.waits_for, progress.rule)
+    waiting = replace(preview.plan, decision=PlanDecision.WAIT, step=None, reason=reason)
+    # A gate blocks all nodes, so show it as the rule for every node that is due.
+    due = tuple(replace(node, rule=progress.rule) for node in preview.due)
+    return replace(preview, plan=waiting, due=due)
 
 
 def _read_unguarded_plan(service: LiveService) -> UnguardedPlan:
     """No Lambda function can reach the nodes yet, so this uses only ECS and isn't a real plan. With
     JSON output, which scripts use, a missing guard is therefore an error."""
     settings, reader = service.settings, service.guard_reader
-    guarded = plan.describe_guard_behaviour(
+    guarded = _describe_guard_behaviour(
         settings.node_bake_seconds, rolls_back=bool(settings.roll_back_others)
     )
     return UnguardedPlan(
         reader.unguarded(), guarded, reader.risks(), estimate_deployment_time(service).text
+    )
+
+
+def _describe_guard_behaviour(bake_seconds: int, *, rolls_back: bool) -> str:
+    """Describe in general terms what the guard does during a deployment."""
+    bake = (
+        f" The first new node must stay healthy for {bake_seconds} s before the next is replaced."
+    )
+    return (
+        "Every voter is locked, so ECS cannot stop it. The guard unlocks one node at a time, "
+        f"when all the others are healthy.{bake if bake_seconds else ''} A bad version is "
+        f"{'rolled back' if rolls_back else 'held'}."
     )
 
 
@@ -177,7 +215,7 @@ def forecast_deployment(service: LiveService, request: Request) -> DeploymentFor
             refusals=[f"some nodes cannot be replaced safely: {plan_preview.plan.sentence}"]
         )
     return DeploymentForecast(
-        f"{plan.summarize_replacement_order(plan_preview)}; `quorumshift plan` shows each step"
+        f"{summarize_replacement_order(plan_preview)}; `quorumshift plan` shows each step"
     )
 
 

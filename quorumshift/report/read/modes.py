@@ -9,10 +9,14 @@ if TYPE_CHECKING:
     from quorumshift.domain.cluster.observation import ClusterObservation
     from quorumshift.domain.request.preview import Preview
     from quorumshift.domain.request.request import Request
-    from quorumshift.report.forecast import PlanPreview
-    from quorumshift.report.model.forecast import DeploymentForecast, RollingPlan, UnguardedPlan
+    from quorumshift.report.model.forecast import (
+        DeploymentForecast,
+        HandoverPlan,
+        RollingPlan,
+        UnguardedPlan,
+    )
+    from quorumshift.report.model.nodes import NodeRow
     from quorumshift.report.model.status import Advice, ClusterHealth, Status
-    from quorumshift.report.nodes import NodeRow
     from quorumshift.report.read.live_service import LiveService
     from quorumshift.usecases.revisions import RevisionChoice
 
@@ -52,7 +56,7 @@ class StatusReader(Protocol):
 class Forecaster(Protocol):
     """Predicts deployments, for ``plan`` and for a deployment's preview."""
 
-    def read_plan(self, service: LiveService) -> PlanPreview | RollingPlan | UnguardedPlan:
+    def read_plan(self, service: LiveService) -> HandoverPlan | RollingPlan | UnguardedPlan:
         """Plan the rest of the active deployment, or else the next one, according to the options of
         ``plan``. Raises ``InvalidRequest`` if they don't apply."""
 

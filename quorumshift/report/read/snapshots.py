@@ -1,10 +1,11 @@
-"""Lists a service's snapshots.
+"""Lists a service's snapshots, newest first, and chooses the one to restore.
 
 This reads the S3 bucket directly, so that it works even while the Lambda functions are down.
 """
 
 import contextlib
 from collections.abc import Sequence
+from itertools import takewhile
 
 from quorumshift import registry
 from quorumshift.adapters.aws.account import readable_errors
@@ -12,18 +13,25 @@ from quorumshift.adapters.aws.snapshot_bucket import SnapshotBucket
 from quorumshift.config.settings import PREFIX
 from quorumshift.domain.errors import ObservationFailed, QuorumshiftError, SnapshotFailed
 from quorumshift.domain.snapshots.backups import compute_interval, why_missing
-from quorumshift.domain.snapshots.occasions import list_default_candidates
+from quorumshift.domain.snapshots.occasions import (
+    Occasion,
+    find_occasion,
+    list_default_candidates,
+    list_since_last_restore,
+)
 from quorumshift.domain.snapshots.retention import (
     SavedSnapshot,
     compute_snapshot_age,
     find_last_before_losses,
+    parse_series,
 )
 from quorumshift.guard.model.journals import Journal
-from quorumshift.report.backups import SnapshotStatus
+from quorumshift.report.model.status import SnapshotStatus
 from quorumshift.report.read.live_service import LiveService
 from quorumshift.states import SAVE_SNAPSHOT
 
 _READ_TIMEOUT_SECONDS = 5
+_MAX_LISTED_SNAPSHOTS = 3
 _BUCKET_VARIABLE = f"{PREFIX}SNAPSHOTS"
 
 
@@ -105,4 +113,82 @@ def read_snapshot_status(service: LiveService) -> SnapshotStatus | None:
         age_seconds=age,
         failure=failure,
         kept=tuple(find_last_before_losses(snapshots)),
+    )
+
+
+def choose_snapshot(snapshots: Sequence[SavedSnapshot], *, daily: bool) -> SavedSnapshot | None:
+    """Choose the snapshot to restore by default, which is the newest that may be a default.
+
+    With ``daily``, prefer the newest scheduled snapshot (only those have a series), because no
+    other kind is known to come from the guarded cluster. Never go back past a restore.
+    """
+    snapshots = list_since_last_restore(snapshots)
+    newest = next(iter(list_default_candidates(snapshots)), None)
+    return next(filter(parse_series, snapshots), newest) if daily else newest
+
+
+def list_restore_cautions(
+    chosen: SavedSnapshot, snapshots: Sequence[SavedSnapshot]
+) -> tuple[str, ...]:
+    """List the reasons why an older or newer snapshot may be better to restore than ``chosen``."""
+    return (
+        *_name_newer_safety_snapshot(chosen, snapshots),
+        *_compare_with_history(chosen, list_default_candidates(snapshots)),
+    )
+
+
+def _name_newer_safety_snapshot(
+    chosen: SavedSnapshot, snapshots: Sequence[SavedSnapshot]
+) -> tuple[str, ...]:
+    """Name the latest safety snapshot if it's newer, because it may have the only copy of the
+    writes since ``chosen``."""
+    newer = takewhile(lambda snapshot: snapshot != chosen, snapshots)
+    safety = next((one for one in newer if find_occasion(one) is Occasion.SAFETY), None)
+    if safety is None:
+        return ()
+    return (f"The newer data from just before a restore is in {_describe_alternative(safety)}",)
+
+
+def _compare_with_history(
+    chosen: SavedSnapshot, snapshots: Sequence[SavedSnapshot]
+) -> tuple[str, ...]:
+    if chosen not in snapshots:  # a copy or a safety snapshot isn't part of the cluster's history
+        return ()
+    older = snapshots[snapshots.index(chosen) + 1 :]
+    before_losses = [
+        snapshot for snapshot in find_last_before_losses(snapshots) if snapshot in older
+    ]
+    sentences = [
+        "This snapshot may have been taken after data was lost. The cluster was recreated, or "
+        f"its data shrank by more than half, after {_describe_alternative(snapshot)}"
+        for snapshot in before_losses[:_MAX_LISTED_SNAPSHOTS]
+    ]
+    if unlisted_older := before_losses[_MAX_LISTED_SNAPSHOTS:]:
+        sentences.append(
+            f"{len(unlisted_older)} more from before a possible data loss are available. "
+            f"The oldest is {_describe_alternative(unlisted_older[-1])}"
+        )
+    if not parse_series(chosen):  # only a series shows whether a snapshot followed a data loss
+        text = "If this snapshot was taken after the data loss, it does not contain the lost data."
+        if earlier := choose_snapshot(older, daily=True):
+            text += f" An earlier option is {_describe_alternative(earlier)}"
+        sentences.append(text)
+    newer = snapshots[: snapshots.index(chosen)]
+    sentences += (
+        "A newer option, useful only if it predates the data loss, is "
+        f"{_describe_alternative(snapshot)}"
+        for snapshot in newer[:_MAX_LISTED_SNAPSHOTS]
+    )
+    if unlisted_newer := newer[_MAX_LISTED_SNAPSHOTS:]:
+        sentences.append(
+            f"The bucket has {len(unlisted_newer)} more that are newer. The oldest of those is "
+            f"{_describe_alternative(unlisted_newer[-1])}"
+        )
+    return tuple(sentences)
+
+
+def _describe_alternative(snapshot: SavedSnapshot) -> str:
+    return (
+        f"the snapshot from {snapshot.saved_at} ({snapshot.size:,} bytes). To use it, add "
+        f"--snapshot {snapshot.location}"
     )

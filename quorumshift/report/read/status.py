@@ -24,8 +24,8 @@ from quorumshift.domain.reconciler.gaps import (
     apply_deployed_lock_minutes,
     find_gaps,
 )
+from quorumshift.report.model.nodes import NodeRow
 from quorumshift.report.model.status import ActiveDeployment, Advice, ClusterHealth, Serving, Status
-from quorumshift.report.nodes import NodeRow
 from quorumshift.report.read.advice import NOTHING, advise_on_alarms, choose_advice
 from quorumshift.report.read.live_service import LiveService
 from quorumshift.report.read.modes import choose_status_reader

@@ -10,12 +10,18 @@ from quorumshift.domain.cluster.warnings import ClusterWarning
 from quorumshift.domain.deployment.metadata import describe_unknown_options
 from quorumshift.domain.messages.console import link_to_execution
 from quorumshift.domain.observe_only_text import NOT_GUARDED
+from quorumshift.domain.snapshots.retention import DAY_SECONDS
 from quorumshift.domain.text import format_count, nodes_are, quote_argument
-from quorumshift.report.backups import format_snapshot_status
 from quorumshift.report.model.execution import ExecutionRecord
 from quorumshift.report.model.phrases import format_cluster_line, format_phase, format_wait
-from quorumshift.report.model.status import ClusterHealth, Serving, Status, Verification
-from quorumshift.report.nodes import describe_unusual_locks, format_node_table
+from quorumshift.report.model.status import (
+    ClusterHealth,
+    Serving,
+    SnapshotStatus,
+    Status,
+    Verification,
+)
+from quorumshift.report.render.nodes import describe_unusual_locks, format_node_table
 from quorumshift.report.render.record import format_elapsed
 from quorumshift.report.render.rows import format_labelled_rows
 from quorumshift.report.wrapping import DEFAULT_WIDTH, wrap_with_prefix
@@ -132,7 +138,7 @@ def _build_detail_rows(status: Status) -> list[tuple[str, str]]:
         ("due", replace_addresses_with_names(status.due.text, names) if status.due else ""),
         ("pending", status.pending_settings),
         ("observed", status.observer.observed if status.observer else ""),
-        ("snapshot", format_snapshot_status(snapshots) if snapshots else ""),
+        ("snapshot", _format_snapshot_status(snapshots) if snapshots else ""),
         *(("warning", _describe_warning(warning, status)) for warning in health.warnings),
         ("alerts", status.alerts),
         ("risk", status.guard.risk if status.guard else ""),
@@ -239,3 +245,29 @@ def _describe_cluster_health(status: Status) -> str:
         return f"unknown: {health.error}"
     is_waiting = status.hold or (status.progress and status.progress.waits_for)
     return "" if is_waiting and not (health.gaps or health.is_healthy) else health.verdict.sentence
+
+
+def _format_snapshot_status(status: SnapshotStatus) -> str:
+    """Format the ``snapshot`` line of ``quorumshift status``."""
+    age = "none yet"
+    if status.age_seconds is not None:
+        age = f"the latest is {_format_age(status.age_seconds)} old"
+    every = f"every {_format_age(status.interval_seconds)} if the data changes"
+    when = every if status.daily else "only before deployments"
+    text = f"{age} (saved {when})."
+    if status.failure:
+        text += f" The scheduled snapshot FAILED: {status.failure.rstrip('. ')}."
+    if status.kept:
+        text += (
+            f" The snapshot from {status.kept[0].saved_at} will not expire, because data may have "
+            "been lost since then."
+        )
+    if status.newest and (status.failure or status.kept):
+        text += " Run `quorumshift snapshot` to list the snapshots."
+    return text
+
+
+def _format_age(seconds: int) -> str:
+    if seconds >= 2 * DAY_SECONDS:
+        return f"{seconds // DAY_SECONDS} days"
+    return f"{seconds // 3600} h" if seconds >= 3600 else f"{seconds // 60} min"

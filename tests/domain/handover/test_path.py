@@ -45,7 +45,7 @@ from quorumshift.domain.handover.path import (
 from quorumshift.domain.handover.planner import plan_handover
 from quorumshift.domain.handover.search.space import Space
 from quorumshift.domain.handover.steps import Goal, PathRow, Plan, PlanDecision
-from quorumshift.report.forecast import Objective, simulate_observation
+from quorumshift.report.read.handover_simulation import Objective, simulate_observation
 from tests.domain.handover.oracle import Puzzle, State, compute_path_cost, solve
 from tests.domain.handover.sketch import Sketch
 from tests.domain.strategies import ETCD, LACKING, fleet, mid_handover_observations

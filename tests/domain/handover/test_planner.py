@@ -39,7 +39,7 @@ from quorumshift.domain.handover.steps import (
     StepKind,
 )
 from quorumshift.domain.serialization import from_json, to_json
-from quorumshift.report.forecast import assume_caught_up
+from quorumshift.report.read.handover_simulation import assume_caught_up
 from tests.domain import cases
 from tests.domain.handover import sketch
 from tests.domain.handover.sketch import Sketch

@@ -23,7 +23,7 @@ from quorumshift.domain.handover.locks import plan_locking_all_voters, plan_quor
 from quorumshift.domain.handover.memory import Iteration, IterationDecision, StepResult
 from quorumshift.domain.handover.planner import choose_fallback_goal, plan_handover
 from quorumshift.domain.handover.steps import Goal, LockCover, Plan
-from quorumshift.report.forecast import (
+from quorumshift.report.read.handover_simulation import (
     Objective,
     predict_outcome,
     predict_task_losses,

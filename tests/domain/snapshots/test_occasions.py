@@ -5,7 +5,8 @@ import pytest
 from quorumshift.domain.snapshots.occasions import RestoreChoice, list_recent_snapshots
 from quorumshift.domain.snapshots.refusals import explain_wrong_hash, why_no_default, why_over_quota
 from quorumshift.domain.snapshots.retention import SavedSnapshot, parse_saved_at
-from quorumshift.report.backups import choose_snapshot, format_all_snapshots
+from quorumshift.report.read.snapshots import choose_snapshot
+from quorumshift.report.render.snapshots import format_all_snapshots
 
 
 def build_snapshot(key):

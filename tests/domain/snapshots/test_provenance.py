@@ -12,7 +12,7 @@ from quorumshift.domain.snapshots.occasions import (
 )
 from quorumshift.domain.snapshots.provenance import StoredFile, identify_snapshots
 from quorumshift.domain.snapshots.retention import find_last_before_losses, list_expired_snapshots
-from quorumshift.report.backups import choose_snapshot
+from quorumshift.report.read.snapshots import choose_snapshot
 
 NOON = datetime(2027, 1, 15, 12, tzinfo=UTC)
 SERIES = "daily/20270101T000000Z"

@@ -13,7 +13,7 @@ import re
 
 import pytest
 
-from quorumshift.report.duration import TASK_MINUTES
+from quorumshift.report.model.forecast import TASK_MINUTES
 from tests.engines.rolling.terminal import terminal
 
 

@@ -23,7 +23,7 @@ from quorumshift.domain.cluster.observation import (
     Node,
     RaftRole,
 )
-from quorumshift.report.nodes import NodeNames
+from quorumshift.report.model.nodes import NodeNames
 from tests.adapters.aws.api import make_client_error
 from tests.engines.rolling.override_scenarios import hang_services
 from tests.engines.rolling.terminal import terminal

@@ -24,7 +24,7 @@ from quorumshift.cli.service import Service
 from quorumshift.domain.deployment.approval import PAUSES
 from quorumshift.domain.errors import InvalidRequest
 from quorumshift.domain.messages.notice import list_approval_commands
-from quorumshift.report.forecast import NEW_IMAGE
+from quorumshift.report.read.deployment_calls import NEW_IMAGE
 from quorumshift_rehearsal.used_actions import FILE
 from tests.rehearsal.commands.stage import Stage
 from tests.report.schema_validation import parse_validated_json

@@ -12,8 +12,12 @@ from quorumshift.domain.cluster.observation import Colour, Task
 from quorumshift.domain.cluster.policy import Policy
 from quorumshift.domain.errors import InvalidConfiguration
 from quorumshift.guard.model.services import ServiceTasks
-from quorumshift.report import guard_plan
 from quorumshift.report.model.forecast import RollingPlan
+from quorumshift.report.read.nodes import build_node_rows
+from quorumshift.report.read.rolling_simulation import (
+    preview_rolling_deployment,
+)
+from quorumshift.report.render.plan import format_plan
 from quorumshift.servers.kafka import KIND
 from quorumshift.servers.kafka.model import Cluster, Metadata, Partition, Quorum, Server
 from quorumshift.servers.kafka.view import build_view
@@ -158,12 +162,13 @@ def test_plan_lists_unreplicated_topics_and_puts_the_active_controller_last():
         ServiceTasks(name=f"node-{n}", desired=1, tasks=own[n], outdated=own[n], surges=False)
         for n in zones
     ]
-    plan = guard_plan.preview_rolling_deployment(
+    plan = preview_rolling_deployment(
         seen, services, KIND.full_capabilities, Policy(), managed=False
     )
     assert plan.order[-1].service == "node-1"
-    rolling = RollingPlan(plan, guard_plan.build_plan_node_rows(plan), is_held=False, duration="")
-    assert "scratch" in guard_plan.format_rolling_plan(rolling, 100)
+    rows = build_node_rows(plan.observation, plan.policy, deploying=True)
+    rolling = RollingPlan(plan, rows, is_held=False, duration="")
+    assert "scratch" in format_plan(rolling, 100)
 
 
 @pytest.mark.slow

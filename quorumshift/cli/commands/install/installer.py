@@ -40,7 +40,8 @@ from quorumshift.install.service_stacks import (
 )
 from quorumshift.install.stacks import Existing, Prepared, StackFailed, Stacks
 from quorumshift.names import BLUE_GREEN_DESCRIPTION_SUFFIX, GUARD_DESCRIPTION_SUFFIX
-from quorumshift.report.nodes import NodeRow, format_node_table
+from quorumshift.report.model.nodes import NodeRow
+from quorumshift.report.render.nodes import format_node_table
 from quorumshift.report.wrapping import get_page_width, wrap_with_prefix
 
 SLOW_DELETION_NOTE = (

@@ -14,7 +14,7 @@ from quorumshift.domain.errors import ObservationFailed
 from quorumshift.domain.reconciler.gaps import ProtectionGap
 from quorumshift.domain.reconciler.routing import MISROUTED, may_be_temporary
 from quorumshift.names import KEEP
-from quorumshift.report.nodes import NodeRow
+from quorumshift.report.model.nodes import NodeRow
 from quorumshift.report.read.status import read_cluster, read_unformed
 
 _POLL_SECONDS = 2.0

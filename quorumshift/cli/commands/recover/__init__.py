@@ -136,7 +136,7 @@ def _has_quorum(plan: RecoveryPlan) -> bool:
 
 def _add_cautions(result: Recovered, snapshots: Sequence[SavedSnapshot]) -> Recovered:
     """Add the reasons why another snapshot may be better to the plan's possible losses."""
-    from quorumshift.report.backups import list_restore_cautions
+    from quorumshift.report.read.snapshots import list_restore_cautions
 
     plan = result.plan
     if plan.snapshot is None or plan.snapshot not in snapshots or plan.unfinished:

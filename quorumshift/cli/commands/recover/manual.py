@@ -19,7 +19,7 @@ from quorumshift.domain.recovery.quorum_recovery import (
 )
 from quorumshift.domain.snapshots.occasions import list_recent_snapshots
 from quorumshift.domain.snapshots.retention import SavedSnapshot
-from quorumshift.report.backups import choose_snapshot, list_restore_cautions
+from quorumshift.report.read.snapshots import choose_snapshot, list_restore_cautions
 
 _LAST_RESORT_WARNING = (
     "Restore a snapshot only if the data is lost or corrupt. Data that survives on a node or "

@@ -5,8 +5,8 @@ import shlex
 
 from quorumshift.cli.service import command_line, put
 from quorumshift.domain.recovery.quorum_recovery import Recovered, RecoveryDecision, RecoveryPlan
-from quorumshift.report.backups import format_restore_page, format_snapshot_list
 from quorumshift.report.render.recovery import format_recovery_page
+from quorumshift.report.render.snapshots import format_restore_page, format_snapshot_list
 
 _VERIFY_FIRST = "Do not deploy until `quorumshift verify` reports that the cluster is healthy."
 _RESTART_CLIENTS = (

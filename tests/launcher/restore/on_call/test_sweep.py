@@ -7,7 +7,7 @@ from dataclasses import replace
 import pytest
 
 from quorumshift.domain.cluster import matching
-from quorumshift.report import backups
+from quorumshift.report.read import snapshots
 from quorumshift.usecases import overwriter, recover, restore_checks
 from tests.launcher.restore.on_call.faults import Operation, Run
 from tests.launcher.restore.on_call.incident import MODELS, Violation, list_runs, play_on_model
@@ -95,7 +95,7 @@ def hide_the_targets_writes(monkeypatch):
 
 def hide_the_safety_snapshot(monkeypatch):
     monkeypatch.setattr(restore_checks, "why_no_default", lambda *_: "")
-    monkeypatch.setattr(backups, "_name_newer_safety_snapshot", lambda *_: ())
+    monkeypatch.setattr(snapshots, "_name_newer_safety_snapshot", lambda *_: ())
 
 
 def restore_beside_a_silent_task(monkeypatch):

@@ -1,4 +1,4 @@
-"""Formats the output of ``quorumshift plan`` for a blue/green handover.
+"""Formats the output of ``quorumshift plan``.
 
 The *path* has one row for the present and one for each step. The *loss grid* shows the effect of
 losing each node at each row. In a preview, ``imagined`` lists the green tasks that are assumed but
@@ -7,30 +7,31 @@ don't exist yet, and ``busy`` is a running deployment that the plan doesn't cove
 ``bake_minutes`` is how long ECS keeps blue running after the handover, and isn't the guard's bake.
 """
 
-from collections.abc import Mapping, Sequence
-from itertools import pairwise
+from collections.abc import Iterable, Mapping, Sequence
 
-from quorumshift.domain import text as text_format
 from quorumshift.domain.cluster.health import list_limited_nodes
+from quorumshift.domain.cluster.naming import replace_addresses_with_names
 from quorumshift.domain.cluster.observation import Colour, RaftRole
 from quorumshift.domain.deployment.strategy import describe_bake_risk
-from quorumshift.domain.handover.steps import LockCover, PathRow, PlanDecision, Step, StepKind
-from quorumshift.domain.serialization import to_json
-from quorumshift.domain.text import format_count
-from quorumshift.report.forecast import PlanPreview, PredictedOutcome, TaskLoss, TaskLosses
-from quorumshift.report.nodes import (
-    NodeNames,
-    NodeRow,
-    build_node_rows,
-    describe_unusual_locks,
-    format_node_table,
-    format_task_counts,
+from quorumshift.domain.handover.steps import LockCover, PathRow, Plan, PlanDecision
+from quorumshift.domain.text import and_list, format_count
+from quorumshift.report.model.forecast import (
+    HandoverPlan,
+    PlanPreview,
+    PredictedOutcome,
+    RollingPlan,
+    TaskLoss,
+    UnguardedPlan,
+    summarize_handover,
+    summarize_replacement_order,
 )
-from quorumshift.report.wrapping import DEFAULT_WIDTH, wrap_with_prefix
+from quorumshift.report.model.nodes import NodeNames, StableNodeNames, apply_stable_names
+from quorumshift.report.render.nodes import describe_unusual_locks, format_node_table
+from quorumshift.report.wrapping import wrap_with_prefix
 
-NEEDS_GREEN = "from here the quorum needs green; a rollback moves votes back first"
-BLUE_AGAIN = "from here blue alone has a quorum again"
-NODE_LEGEND = {"*": "locked by task scale-in protection", "!": "unhealthy voter"}
+_NEEDS_GREEN = "from here the quorum needs green; a rollback moves votes back first"
+_BLUE_AGAIN = "from here blue alone has a quorum again"
+_NODE_LEGEND = {"*": "locked by task scale-in protection", "!": "unhealthy voter"}
 _BASE_COLUMNS = ("#", "step", "voters", "learners", "leader", "quorum", "tolerance")
 _WIDE_HEADER = ((*_BASE_COLUMNS, "green can stop", "blue can stop"),)
 _MEDIUM_HEADER = (
@@ -44,43 +45,48 @@ _NARROW_HEADER = (
 )
 
 
-def format_path_table(rows: Sequence[PathRow], nodes: NodeNames, width: int) -> list[str]:
+def _format_path_table(rows: Sequence[PathRow], nodes: NodeNames, width: int) -> list[str]:
     """Format the path as a table with a legend, in the widest layout that fits ``width``.
 
     A divider marks each step at which the quorum starts or stops needing green.
     """
-    cells = [format_path_cells(index, row, nodes) for index, row in enumerate(rows)]
+    cells = [_format_path_cells(index, row, nodes) for index, row in enumerate(rows)]
     for header, gap in ((_WIDE_HEADER, 2), (_MEDIUM_HEADER, 2), (_NARROW_HEADER, 1)):
-        lines = align_columns([*header, *cells], gap)
+        lines = _align_columns([*header, *cells], gap)
         table_width = max(map(len, lines))
         if table_width <= width:
             break
     for index in reversed(range(1, len(rows))):
         if rows[index].quorum_without_green != rows[index - 1].quorum_without_green:
-            divider = BLUE_AGAIN if rows[index].quorum_without_green else NEEDS_GREEN
+            divider = _BLUE_AGAIN if rows[index].quorum_without_green else _NEEDS_GREEN
             lines.insert(len(header) + index, f"── {divider} ".ljust(table_width, "─").rstrip())
+    return _add_node_legend(lines)
+
+
+def _format_steps_table(path: Sequence[PathRow], nodes: NodeNames, width: int) -> list[str]:
+    """Format a row for each step, dropping the learners and then the voters to fit ``width``."""
+    rows = [
+        _BASE_COLUMNS,
+        *(_format_path_cells(index, row, nodes) for index, row in enumerate(path)),
+    ]
+    for omitted in ((), ("learners",), ("learners", "voters")):
+        column_indexes = [index for index, name in enumerate(_BASE_COLUMNS) if name not in omitted]
+        lines = _align_columns([[row[index] for index in column_indexes] for row in rows], gap=2)
+        if max(map(len, lines)) <= width:
+            break
+    return _add_node_legend(lines)
+
+
+def _add_node_legend(lines: list[str]) -> list[str]:
     legend = [
         f"{symbol} {meaning}"
-        for symbol, meaning in NODE_LEGEND.items()
+        for symbol, meaning in _NODE_LEGEND.items()
         if any(symbol in line for line in lines)
     ]
     return [*lines, "   ".join(legend)] if legend else lines
 
 
-def format_step(step: Step | None, nodes: NodeNames) -> str:
-    """Format a step like ``promote g1`` or ``lock b1 b2``. The path's first row has none, and is
-    ``now``."""
-    if step is None:
-        return "now"
-    if step.kind in (StepKind.LOCK, StepKind.RELEASE):
-        return (
-            f"{step.kind} "
-            f"{nodes.format_group([nodes.get_task_address(task) for task in step.tasks], {})}"
-        )
-    return f"{step.kind} {nodes[step.address]}"
-
-
-def align_columns(rows: Sequence[Sequence[str]], gap: int) -> list[str]:
+def _align_columns(rows: Sequence[Sequence[str]], gap: int) -> list[str]:
     """Align rows of cells with ``gap`` spaces between columns. The first column, the row number, is
     right-aligned."""
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
@@ -94,7 +100,7 @@ def align_columns(rows: Sequence[Sequence[str]], gap: int) -> list[str]:
     ]
 
 
-def format_path_cells(index: int, row: PathRow, nodes: NodeNames) -> tuple[str, ...]:
+def _format_path_cells(index: int, row: PathRow, nodes: NodeNames) -> tuple[str, ...]:
     """Format the cells of a path row, marking locked and unhealthy nodes as in the legend."""
     suffixes: dict[str, str] = {
         address: ("*" if address in row.locked else "") + ("!" if address in row.unhealthy else "")
@@ -102,7 +108,7 @@ def format_path_cells(index: int, row: PathRow, nodes: NodeNames) -> tuple[str, 
     }
     return (
         str(index),
-        format_step(row.step, nodes),
+        nodes.format_step(row.step),
         nodes.format_group(row.voters, suffixes),
         nodes.format_group(row.learners, suffixes) or "-",
         nodes[row.leader],
@@ -113,9 +119,6 @@ def format_path_cells(index: int, row: PathRow, nodes: NodeNames) -> tuple[str, 
     )
 
 
-LOSS_GRID_TITLE = (
-    "If a node fails at a given step: how many more can fail, and what the handover does"
-)
 OUTCOME_LABELS = {
     PredictedOutcome.GOES_ON: "go",
     PredictedOutcome.WAITS: "wait",
@@ -135,20 +138,22 @@ LOSS_LEGEND = {
 }
 
 
-def format_loss_grid(
-    rows: Sequence[PathRow],
-    forecast: Sequence[TaskLosses],
-    nodes: NodeNames,
-    width: int,
-    title: str = LOSS_GRID_TITLE,
-    meanings: Mapping[str, str] = LOSS_LEGEND,
+_ROLLING_LOSS_LEGEND = LOSS_LEGEND | {
+    "wait": "waits up to deployment.node_minutes for ECS to replace the node",
+    ".": "not a member at that step",
+}
+
+
+def _format_loss_grid(
+    preview: PlanPreview, nodes: NodeNames, width: int, subject: str, meanings: Mapping[str, str]
 ) -> list[str]:
     """Format the effect of losing each node (a column) at each step (a row), with a legend.
 
     Columns that don't fit in ``width`` continue in another block below.
     """
+    rows = preview.plan.path
     cells_by_step = [
-        {loss.address: format_loss_cell(loss) for loss in losses} for losses in forecast
+        {loss.address: format_loss_cell(loss) for loss in losses} for losses in preview.forecast
     ]
     node_columns = [
         [nodes[address], *(cells[address] for cells in cells_by_step)]
@@ -157,14 +162,15 @@ def format_loss_grid(
     ]
     label_columns = [
         ["#", *(str(index) for index in range(len(rows)))],
-        ["step", *(format_step(row.step, nodes) for row in rows)],
+        ["step", *(nodes.format_step(row.step) for row in rows)],
     ]
+    title = f"If a node fails at a given step: how many more can fail, and what the {subject} does"
     lines = wrap_with_prefix("", title, width)
     block_width = width - sum(map(_measure_column, label_columns)) - 1
     for index, block in enumerate(_split_into_blocks(node_columns, block_width)):
         if index > 0:
             lines.append("")
-        lines += align_columns(list(zip(*label_columns, *block, strict=True)), gap=2)
+        lines += _align_columns(list(zip(*label_columns, *block, strict=True)), gap=2)
     used_cells = {text for _name, *column in node_columns for text in column}
     return lines + _format_loss_legend(used_cells, meanings, width)
 
@@ -210,7 +216,7 @@ def _format_loss_legend(cells: set[str], meanings: Mapping[str, str], width: int
     ]
 
 
-DECISION_HEADINGS = {
+_DECISION_HEADINGS = {
     PlanDecision.STEP: "Next",
     PlanDecision.WAIT: "Wait",
     PlanDecision.DONE: "Done",
@@ -225,40 +231,40 @@ _LOCK_COVER_DESCRIPTIONS = {
 }
 
 
-def format_plan_json(preview: PlanPreview) -> str:
-    return text_format.as_json(to_json(preview))
-
-
-def format_handover_plan(preview: PlanPreview, width: int = DEFAULT_WIDTH) -> str:
+def format_plan(plan: HandoverPlan | RollingPlan | UnguardedPlan, width: int) -> str:
     """Format the whole plan, wrapping text to ``width``. Tables may be wider if they have to be."""
+    match plan:
+        case HandoverPlan():
+            sections = _format_handover_plan(plan, width)
+        case RollingPlan():
+            sections = _format_rolling_plan(plan, width)
+        case UnguardedPlan():
+            sections = _format_unguarded_plan(plan, width)
+    return "\n\n".join("\n".join(lines) for lines in sections if lines)
+
+
+def _format_handover_plan(handover: HandoverPlan, width: int) -> list[list[str]]:
+    preview = handover.preview
     nodes = NodeNames(preview.observation)
-    rows = _build_preview_node_rows(preview)
-    parts = [
-        [
-            line
-            for text in _build_intro(preview, nodes)
-            for line in wrap_with_prefix("", text, width)
-        ],
-        [
-            line
-            for name, text in _build_detail_rows(preview, nodes)
-            for line in wrap_with_label(name, text, width)
-        ],
-        format_node_table(rows, preview.imagined, width),
-        [
-            line
-            for text in describe_unusual_locks(rows)
-            for line in wrap_with_prefix("", text, width)
-        ],
+    sections = [
+        _wrap_sentences(_build_intro(preview, nodes), width),
+        _wrap_labelled(_build_detail_rows(handover, nodes), width),
+        format_node_table(handover.nodes, preview.imagined, width),
+        _wrap_sentences(describe_unusual_locks(handover.nodes), width),
     ]
-    path = preview.plan.path
-    if path:
-        parts += [
-            format_path_table(path, nodes, width),
-            format_loss_grid(path, preview.forecast, nodes, width),
+    if path := preview.plan.path:
+        sections += [
+            _format_path_table(path, nodes, width),
+            _format_loss_grid(preview, nodes, width, "handover", LOSS_LEGEND),
+            _format_changes(preview, width),
+            _wrap_sentences(_build_conclusion(preview), width),
         ]
-        parts += [_format_changes(preview, width), _format_conclusion(preview, width)]
-    return "\n\n".join("\n".join(lines) for lines in parts if lines)
+    return sections
+
+
+def _describe_next_step(plan: Plan, nodes: NodeNames, reason: str) -> str:
+    step_prefix = f"{nodes.format_step(plan.step)}. " if plan.step else ""
+    return f"{_DECISION_HEADINGS[plan.decision]}: {step_prefix}{reason}"
 
 
 def _build_intro(preview: PlanPreview, nodes: NodeNames) -> list[str]:
@@ -275,8 +281,7 @@ def _build_intro(preview: PlanPreview, nodes: NodeNames) -> list[str]:
         )
     elif preview.busy:
         lines.append(f"{_describe_excluded_deployment(preview)}.")
-    step_prefix = f"{format_step(plan.step, nodes)}. " if plan.step else ""
-    lines.append(f"{DECISION_HEADINGS[plan.decision]}: {step_prefix}{plan.sentence}")
+    lines.append(_describe_next_step(plan, nodes, plan.sentence))
     if not preview.safe:
         lines.append(_describe_unsafe_plan(preview))
     if plan.needs_green and plan.decision is not PlanDecision.DONE:
@@ -331,24 +336,15 @@ def _describe_unsafe_plan(preview: PlanPreview) -> str:
     return f"No step is safe until this is resolved. A running handover would wait{consequence}."
 
 
-def _build_preview_node_rows(preview: PlanPreview) -> tuple[NodeRow, ...]:
-    observation = preview.observation
-    has_green_tasks = not preview.imagined and any(
-        node.colour is Colour.GREEN for node in observation.nodes
-    )
-    deploying = has_green_tasks or bool(preview.deployment or preview.busy)
-    return build_node_rows(observation, preview.policy, deploying=deploying)
-
-
-def _build_detail_rows(preview: PlanPreview, nodes: NodeNames) -> list[tuple[str, str]]:
+def _build_detail_rows(handover: HandoverPlan, nodes: NodeNames) -> list[tuple[str, str]]:
     """Build the (label, text) rows above the node table. Rows with empty text aren't printed."""
-    plan = preview.plan
-    policy = preview.policy
+    preview = handover.preview
+    plan, policy = preview.plan, preview.policy
     return [
-        ("nodes", format_task_counts(preview.observation, preview.imagined)),
+        ("nodes", handover.tasks),
         ("for", f"deployment {preview.deployment}" if preview.deployment else ""),
         ("limited", _describe_limited_nodes(preview, nodes)),
-        ("goal", _describe_goal(preview, nodes)),
+        ("goal", summarize_handover(preview)),
         (
             "policy",
             f"tolerance {policy.tolerance}, "
@@ -359,11 +355,6 @@ def _build_detail_rows(preview: PlanPreview, nodes: NodeNames) -> list[tuple[str
         ),
         ("locks", _LOCK_COVER_DESCRIPTIONS[plan.cover] if len(plan.path) > 1 else ""),
     ]
-
-
-def summarize_handover(preview: PlanPreview) -> str:
-    """Summarize in one sentence which colour gets the votes, in how many steps, and how safely."""
-    return _describe_goal(preview, NodeNames(preview.observation))
 
 
 def _describe_limited_nodes(preview: PlanPreview, nodes: NodeNames) -> str:
@@ -378,43 +369,16 @@ def _describe_limited_nodes(preview: PlanPreview, nodes: NodeNames) -> str:
     )
 
 
-def _describe_goal(preview: PlanPreview, nodes: NodeNames) -> str:
-    """Describe the handover's goal and, if it has steps, their number, the lowest tolerance and the
-    leader changes."""
-    rows = preview.plan.path
-    text = f"move the votes to {preview.goal}"
-    if len(rows) < 2:
-        return text
-    observation = preview.observation
-    goal_addresses = {node.address for node in observation.nodes if node.colour is preview.goal}
-    if retained_voters := set(rows[-1].voters) - goal_addresses:
-        text += (
-            f" (keeping {nodes.format_group(retained_voters, {})}, which no other node can remove)"
-        )
-    leader_changes = sum(before.leader != after.leader for before, after in pairwise(rows))
-    min_tolerance = min(row.tolerance for row in rows)
-    wordings = {0: "no leader change", 1: "leadership moves once"}
-    leader_note = wordings.get(leader_changes, f"leadership moves {leader_changes} times")
-    for index, row in enumerate(rows):
-        if row.step and row.step.kind is StepKind.END:
-            leader_note = (
-                f"leadership cannot be transferred, so step {index} stops the leader's task and "
-                "writes pause for one election"
-            )
-    step_count = format_count(len(rows) - 1, "step")
-    return f"{text} in {step_count}; minimum fault tolerance {min_tolerance}; {leader_note}"
-
-
 def _format_changes(preview: PlanPreview, width: int) -> list[str]:
     lines = ["What the deployment does, and the API calls it makes"] if preview.changes else []
     for change in preview.changes:
         condition = f", if {change.only_if}" if change.only_if else ""
         lines.append(f"  {change.does}{condition}")
-        lines += wrap_with_label("", " ".join(change.calls), width)
+        lines += _wrap_labelled([("", " ".join(change.calls))], width)
     return lines
 
 
-def _format_conclusion(preview: PlanPreview, width: int) -> list[str]:
+def _build_conclusion(preview: PlanPreview) -> list[str]:
     """Report whether a single failure could lose the quorum, and whether the other colour's tasks
     can stop after the handover."""
     risky_steps = [
@@ -432,7 +396,7 @@ def _format_conclusion(preview: PlanPreview, width: int) -> list[str]:
     if preview.ending is not None:
         other_colour = Colour.BLUE if preview.goal is Colour.GREEN else Colour.GREEN
         texts.append(f"Can the {other_colour} tasks stop afterwards? {preview.ending.sentence}")
-    return [line for text in texts for line in wrap_with_prefix("", text, width)]
+    return texts
 
 
 def _format_step_numbers(indexes: Sequence[int]) -> str:
@@ -440,6 +404,76 @@ def _format_step_numbers(indexes: Sequence[int]) -> str:
     return f"step{'' if len(indexes) == 1 else 's'} {numbers}"
 
 
-def wrap_with_label(name: str, text: str, width: int) -> list[str]:
-    """Wrap ``text`` beside the label ``name``. Empty text gives no lines."""
-    return wrap_with_prefix(f"{name:<8}", text, width)
+def _introduce_rolling_plan(rolling: RollingPlan) -> str:
+    deployment = rolling.preview.deployment
+    if rolling.is_held:
+        return f"Deployment {deployment} is held. This is what `quorumshift resume` would do."
+    if deployment:
+        phase = "being rolled back" if rolling.preview.stopped else "in progress"
+        return f"Deployment {deployment} is {phase}."
+    return "No deployment is in progress, so this plan is for the next one."
+
+
+def _format_rolling_plan(rolling: RollingPlan, width: int) -> list[list[str]]:
+    preview, rows = rolling.preview, rolling.nodes
+    plan = preview.plan
+    names = {row.address: row.name for row in apply_stable_names(rows)}
+    nodes = StableNodeNames(preview.observation, names)
+    reason = replace_addresses_with_names(plan.sentence, names)
+    intro = [_introduce_rolling_plan(rolling), _describe_next_step(plan, nodes, reason)]
+    if not preview.safe:
+        intro.append("No more nodes will be unlocked until this is resolved.")
+    if preview.irreversible:
+        intro.append("This deployment cannot be rolled back once the last old voter is removed.")
+    restarted = [nodes[turn.address] for turn in preview.order if turn.restarts]
+    bake_text = (
+        f"the first new node must stay healthy for {preview.bake_seconds} s before the "
+        "next is replaced"
+    )
+    details = {
+        "order": summarize_replacement_order(preview),
+        "baking": bake_text if preview.bake_seconds else "",
+        "takes": rolling.duration,
+        "waits": ", ".join(
+            f"{nodes[node.address]} ({node.rule})" for node in preview.due if node.rule
+        ),
+        "restart": f"{and_list(restarted)}: each is down while ECS replaces its task"
+        if restarted
+        else "",
+        "assumes": format_count(len(preview.imagined), "new task") if preview.imagined else "",
+    }
+    warnings = preview.observation.warnings.items()
+    sections = [
+        _wrap_sentences(intro, width),
+        _wrap_labelled(details.items(), width),
+        _wrap_labelled((("warning", f"{problem}; {fix}") for problem, fix in warnings), width),
+        format_node_table(rows, preview.imagined, width),
+    ]
+    if len(plan.path) > 1:
+        sections += [
+            _format_steps_table(plan.path, nodes, width),
+            _format_loss_grid(preview, nodes, width, "deployment", _ROLLING_LOSS_LEGEND),
+        ]
+    return sections
+
+
+def _format_unguarded_plan(plan: UnguardedPlan, width: int) -> list[list[str]]:
+    """Format the plan for services that have no guard yet, showing what a guard would change."""
+    rows = [
+        ("today", plan.unguarded),
+        ("guarded", plan.guarded),
+        ("takes", plan.duration),
+        *(("first", f"{fix}.") for fix in plan.fixes),
+        ("next", "run `quorumshift install`"),
+    ]
+    heading = "No guard is installed. This is what the next deployment would do."
+    return [wrap_with_prefix("", heading, width), _wrap_labelled(rows, width)]
+
+
+def _wrap_sentences(sentences: Iterable[str], width: int) -> list[str]:
+    return [line for text in sentences for line in wrap_with_prefix("", text, width)]
+
+
+def _wrap_labelled(rows: Iterable[tuple[str, str]], width: int) -> list[str]:
+    """Wrap each row's text beside its label. Empty text gives no lines."""
+    return [line for label, text in rows for line in wrap_with_prefix(f"{label:<8}", text, width)]

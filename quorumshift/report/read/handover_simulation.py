@@ -1,5 +1,4 @@
-"""Previews a handover for ``quorumshift plan``: its path, the predicted outcome if one task stopped
-at any step, and the calls that a deployment makes.
+"""Simulates a handover: its path, and the predicted outcome if one task stopped at any step.
 
 The *path* has one row for the present (without a step) and one for each planned step. A row lists
 which nodes vote, lead and are locked. To predict a failure, we simulate the observation at a row,
@@ -12,12 +11,9 @@ leadership.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, field, replace
-from enum import StrEnum
-from typing import Protocol
+from dataclasses import dataclass, replace
 
 from quorumshift.domain.cluster.health import (
-    Verdict,
     assess_termination,
     evaluate_health,
     find_fully_capable_nodes,
@@ -41,45 +37,8 @@ from quorumshift.domain.handover.goal import (
 )
 from quorumshift.domain.handover.locks import has_external_protection, is_locked, list_locked_nodes
 from quorumshift.domain.handover.planner import choose_fallback_goal, plan_handover
-from quorumshift.domain.handover.steps import OF_ECS, Goal, PathRow, Plan, PlanDecision, StepKind
-from quorumshift.domain.rules import DueNode
-from quorumshift.domain.serialization import stored_as
-
-
-class PredictedOutcome(StrEnum):
-    """How a handover would continue, ordered from best to worst.
-
-    ``WAITS``: it waits for ECS to replace a task, or for whatever else is missing. After the settle
-    deadline, it reverses if that is safe.
-    ``TURNS_BACK``: the votes move back to blue.
-    ``STUCK``: no step is safe until the operator acts.
-    ``QUORUM_LOST``: the cluster can't accept writes.
-    """
-
-    GOES_ON = "goesOn"
-    WAITS = "waits"
-    TURNS_BACK = "turnsBack"
-    STUCK = "stuck"
-    QUORUM_LOST = "quorumLost"
-
-
-@dataclass(frozen=True, slots=True)
-class TaskLoss:
-    """What would happen if one task stopped at one row of the path."""
-
-    address: str
-    """The task's address."""
-    role: RaftRole = field(metadata=stored_as("standing"))
-    """Its node's role in the cluster at that row."""
-    tolerance: int
-    """How many more voters could fail afterwards. Negative if the quorum is lost."""
-    election: bool
-    """Whether the node leads, so that another leader must be elected first."""
-    outlook: PredictedOutcome
-    """How the handover would continue."""
-
-
-TaskLosses = tuple[TaskLoss, ...]
+from quorumshift.domain.handover.steps import Goal, PathRow, Plan, PlanDecision, StepKind
+from quorumshift.report.model.forecast import PlanPreview, PredictedOutcome, TaskLoss, TaskLosses
 
 
 @dataclass(frozen=True, slots=True)
@@ -433,163 +392,6 @@ def _build_planner_key(node: Node, at: float) -> object:
         report and (report.term, report.leader, report.last_index, report.applied_index),
         report and (report.voters, report.capabilities),
     )
-
-
-# Conditions that ``quorumshift plan`` can't evaluate in advance.
-COMMIT = "a commit is deployed"
-NEW_IMAGE = "the image is new"
-SCALES = "the service uses auto scaling"
-
-
-@dataclass(frozen=True, slots=True)
-class Change:
-    """One action of a deployment.
-
-    ``does``: a description of the action.
-    ``calls``: the IAM actions, and names such as ``raft:admit`` for calls to the nodes.
-    ``only_if``: the condition for the action, or empty if it always happens.
-    """
-
-    does: str
-    calls: tuple[str, ...]
-    only_if: str = ""
-
-
-class EngineCalls(Protocol):
-    """The engine properties that ``list_deployment_changes`` needs; see ``engines.blue_green``."""
-
-    title: str
-    start_calls: tuple[str, ...]
-    has_async_hooks: bool
-
-
-_CLAIM = Change("keeps other executions out", ("dynamodb:PutItem",))
-_BUILD = Change("builds the image", ("codebuild:StartBuild",), COMMIT)
-_REGISTER = Change("registers a revision", ("ecs:RegisterTaskDefinition",), NEW_IMAGE)
-_SNAPSHOT = Change("saves a snapshot", ("s3:PutObject",))
-_SCALING = Change(
-    "suspends auto scaling during the deployment",
-    (
-        "application-autoscaling:RegisterScalableTarget",
-        "application-autoscaling:TagResource",
-        "application-autoscaling:UntagResource",
-    ),
-    SCALES,
-)
-_INVOKE_CHECKS = Change("invokes your Lambda checks", ("lambda:InvokeFunction",))
-_RUN_COMMANDS = Change(
-    "runs your pre-deploy commands", ("ecs:RegisterTaskDefinition", "ecs:RunTask")
-)
-_LOCKS = Change(
-    "locks and unlocks tasks", ("ecs:UpdateTaskProtection", "ecs:TagResource", "ecs:UntagResource")
-)
-_STOP_LEADER = Change("stops the old leader's task", ("ecs:StopTask",))
-_WAKE_CALLS = ("sqs:ReceiveMessage", "states:SendTaskSuccess")
-_LOG_AND_NOTIFY = Change(
-    "writes logs and sends notifications",
-    ("logs:CreateLogStream", "logs:PutLogEvents", "sns:Publish"),
-)
-
-
-def list_deployment_changes(
-    path: tuple[PathRow, ...],
-    engine: EngineCalls,
-    *,
-    has_build: bool,
-    saves_snapshots: bool,
-    has_lambda_checks: bool,
-    runs_commands: bool = False,
-) -> tuple[Change, ...]:
-    """List every mutating call of a successful deployment whose handover follows ``path``.
-
-    ``runs_commands`` means that the service has pre-deploy commands. Tests compare the list with a
-    rehearsal's calls, for both blue/green engines.
-    """
-    step_kinds = dict.fromkeys(row.step.kind for row in path if row.step)
-    # `OF_ECS` has the steps that call ECS instead of a node.
-    raft_calls = (f"raft:{kind}" for kind in step_kinds if kind not in OF_ECS)
-    hook_calls = ["lambda:InvokeFunction"] if engine.has_async_hooks else []
-    return (
-        _CLAIM,
-        *([_BUILD] if has_build else []),
-        _REGISTER,
-        *([_SNAPSHOT] if saves_snapshots else []),
-        *([_RUN_COMMANDS] if runs_commands else []),
-        _SCALING,
-        Change(
-            f"uses {engine.title} to start green, shift traffic and stop blue", engine.start_calls
-        ),
-        *([_INVOKE_CHECKS] if has_lambda_checks else []),
-        _LOCKS,
-        Change("moves the votes", ("states:StartExecution", *raft_calls)),
-        *([_STOP_LEADER] if StepKind.END in step_kinds else []),
-        Change("resumes the execution when an event arrives", (*hook_calls, *_WAKE_CALLS)),
-        _LOG_AND_NOTIFY,
-    )
-
-
-@dataclass(frozen=True, slots=True)
-class NodeTurn:
-    """One node that a rolling deployment replaces."""
-
-    address: str
-    """Its address."""
-    service: str
-    """The ECS service of its task."""
-    restarts: bool
-    """Whether its task stops while it's still a member, before the replacement becomes a voter."""
-    leads: bool
-    """Whether it's still the leader when its task stops, which causes an election."""
-
-
-@dataclass(frozen=True, slots=True)
-class PlanPreview:
-    """The result of ``quorumshift plan``: the next step, the path, the effect of losing each task,
-    and how the handover ends."""
-
-    goal: Colour
-    """The colour that should vote."""
-    safe: bool
-    """Whether there is something safe to do, or nothing left to do."""
-    imagined: tuple[str, ...]
-    """Addresses of tasks that do not exist yet."""
-    plan: Plan
-    """The next step and the path. If locks must be renewed first, the path that follows."""
-    outlook: PredictedOutcome
-    """How a running handover would continue."""
-    forecast: tuple[TaskLosses, ...]
-    """For each row of the path, the effect of losing each task. Empty for a rolling deployment."""
-    ending: Verdict | None
-    """Whether the other colour may stop after the last step. ``None`` if no path reaches the
-    goal."""
-    observation: ClusterObservation
-    """The observation that the preview is based on, including the assumed tasks."""
-    dialect: Capabilities
-    """What the service's Raft can do."""
-    policy: Policy
-    """The team's policy for the cluster."""
-    deployment: str | None = None
-    """The deployment that was asked about."""
-    stopped: bool = False
-    """Whether that deployment has stopped."""
-    irreversible: bool = False
-    """Whether the deployment cannot be undone once the last old voter has left."""
-    bake_minutes: int = 0
-    """With ECS: how long blue stays after its votes have moved, unless the deployment is
-    irreversible."""
-    busy: str = ""
-    """The running deployment, if the plan was not requested for one."""
-    changes: tuple[Change, ...] = ()
-    """What the next deployment will change; empty while one is running, or if none is safe."""
-    order: tuple[NodeTurn, ...] = ()
-    """The nodes that a rolling deployment replaces, in their order. There, blue tasks are outdated,
-    and green ones are current."""
-    bake_seconds: int = 0
-    """How long the first new node must stay healthy before the next node is replaced."""
-    due: tuple[DueNode, ...] = ()
-    """Why each node must be replaced, and the rule that currently blocks it."""
-    minutes: int = 0
-    """The estimated duration of the next rolling deployment, or 0 if there is no estimate."""
 
 
 def preview_handover(

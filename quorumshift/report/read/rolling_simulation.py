@@ -1,4 +1,4 @@
-"""Predicts the steps of a rolling deployment, and formats them for ``quorumshift plan``.
+"""Predicts the steps of a rolling deployment.
 
 The simulation calls the same planner as a real deployment, and assumes that all goes well: ECS
 stops an outdated task as soon as it's unlocked, and a new task is ready and caught up at once.
@@ -12,7 +12,6 @@ from collections.abc import Collection, Sequence
 from dataclasses import replace
 
 from quorumshift.domain.cluster.health import evaluate_health
-from quorumshift.domain.cluster.naming import build_node_names, replace_addresses_with_names
 from quorumshift.domain.cluster.observation import (
     ClusterObservation,
     Colour,
@@ -26,53 +25,19 @@ from quorumshift.domain.handover.cluster_analysis import ClusterAnalysis, analys
 from quorumshift.domain.handover.locks import has_external_protection, is_locked
 from quorumshift.domain.handover.steps import PathRow, Plan, PlanDecision, Step, StepKind
 from quorumshift.domain.rules import Gate, Rule
-from quorumshift.domain.text import and_list, format_count
 from quorumshift.guard.decisions.nodes import can_canary_lead, next_move
-from quorumshift.guard.decisions.rules import GATES
 from quorumshift.guard.model.services import ServiceTasks
-from quorumshift.report.forecast import (
+from quorumshift.report.model.forecast import (
     NodeTurn,
     PlanPreview,
     PredictedOutcome,
     TaskLoss,
     TaskLosses,
 )
-from quorumshift.report.model.forecast import RollingPlan, UnguardedPlan
-from quorumshift.report.model.phrases import format_wait
-from quorumshift.report.model.progress import Progress
-from quorumshift.report.nodes import (
-    NodeNames,
-    NodeRow,
-    StableNodeNames,
-    apply_stable_names,
-    build_node_rows,
-    format_node_table,
-)
-from quorumshift.report.plan import (
-    DECISION_HEADINGS,
-    LOSS_LEGEND,
-    NODE_LEGEND,
-    align_columns,
-    format_loss_grid,
-    format_path_cells,
-    format_step,
-    wrap_with_label,
-)
-from quorumshift.report.wrapping import wrap_with_prefix
 
-RELEASED_REASON = "the task is being replaced, or has only just become a voter"
-"""Why a healthy voter has no lock during a deployment."""
 _MAX_MOVES_PER_NODE = 20
 """More than any replacement needs. The limit ends a simulation that makes no progress."""
 _WAITING_FOR_TASK = "ECS starts a new task first."
-_LOSS_GRID_TITLE = (
-    "If a node fails at a given step: how many more can fail, and what the deployment does"
-)
-_ROLLING_LOSS_LEGEND = LOSS_LEGEND | {
-    "wait": "waits up to deployment.node_minutes for ECS to replace the node",
-    ".": "not a member at that step",
-}
-_COLUMNS = ("#", "step", "voters", "learners", "leader", "quorum", "tolerance")
 
 
 def simulate_deployment(
@@ -137,23 +102,6 @@ def preview_rolling_deployment(
         bake_seconds=bake_seconds if simulation.order else 0,
         due=first_move.due,
     )
-
-
-def apply_active_gate(preview: PlanPreview, progress: Progress) -> PlanPreview:
-    """Change a safe preview to "wait" if the execution's latest poll was blocked by a slow gate.
-
-    A *slow* gate lasts minutes or more: a bake, a pause, an approval, a freeze or a snapshot. The
-    simulation can't see those waits, so they come from the execution's ``progress``. An unsafe
-    preview is blocked already, and keeps its own reason.
-    """
-    slow_gates = [rule for rule, gate in GATES.items() if gate.is_slow]
-    if not preview.safe or progress.rule not in slow_gates:
-        return preview
-    reason = format_wait(progress.waits_for, progress.rule)
-    waiting = replace(preview.plan, decision=PlanDecision.WAIT, step=None, reason=reason)
-    # A gate blocks all nodes, so show it as the rule for every node that is due.
-    due = tuple(replace(node, rule=progress.rule) for node in preview.due)
-    return replace(preview, plan=waiting, due=due)
 
 
 def _predict_losses(row: PathRow, addresses: Sequence[str]) -> TaskLosses:
@@ -471,133 +419,3 @@ class _Simulation:
                 and not has_quorum_without(Colour.GREEN),
             )
         )
-
-
-def summarize_replacement_order(preview: PlanPreview) -> str:
-    """Describe the replacement order and its risks. Empty for a blocked or empty plan."""
-    if not preview.safe or not preview.order:
-        return ""
-    services = [turn.service for turn in preview.order]
-    has_service_per_node = len({*services}) == len(services) > 1
-    task_names = build_node_names(
-        {node.address: node.task for node in preview.observation.nodes}, services={}
-    )
-    names = [
-        turn.service if has_service_per_node else task_names[turn.address] for turn in preview.order
-    ]
-    if preview.observation.declared:
-        return f"{', then '.join(names)}; each node restarts only when all the others are ready"
-    min_tolerance = min(row.tolerance for row in preview.plan.path)
-    text = f"{', then '.join(names)}; minimum fault tolerance {min_tolerance}"
-    if min_tolerance < 1:
-        text += ", so one more failure at that point would lose the quorum"
-    if any(turn.leads for turn in preview.order):
-        text += "; leadership cannot be transferred, so writes pause for an election"
-    return text
-
-
-def _introduce_plan(rolling: RollingPlan) -> str:
-    deployment = rolling.preview.deployment
-    if rolling.is_held:
-        return f"Deployment {deployment} is held. This is what `quorumshift resume` would do."
-    if deployment:
-        phase = "being rolled back" if rolling.preview.stopped else "in progress"
-        return f"Deployment {deployment} is {phase}."
-    return "No deployment is in progress, so this plan is for the next one."
-
-
-def format_rolling_plan(rolling: RollingPlan, width: int) -> str:
-    """Format the output of ``quorumshift plan`` for a rolling deployment."""
-    preview, rows = rolling.preview, rolling.nodes
-    plan = preview.plan
-    names = {row.address: row.name for row in apply_stable_names(rows)}
-    nodes = StableNodeNames(preview.observation, names)
-    step_prefix = f"{format_step(plan.step, nodes)}. " if plan.step else ""
-    reason = replace_addresses_with_names(plan.sentence, names)
-    intro = [_introduce_plan(rolling), f"{DECISION_HEADINGS[plan.decision]}: {step_prefix}{reason}"]
-    if not preview.safe:
-        intro.append("No more nodes will be unlocked until this is resolved.")
-    if preview.irreversible:
-        intro.append("This deployment cannot be rolled back once the last old voter is removed.")
-    restarted = [nodes[turn.address] for turn in preview.order if turn.restarts]
-    bake_text = (
-        f"the first new node must stay healthy for {preview.bake_seconds} s before the "
-        "next is replaced"
-    )
-    details = {
-        "order": summarize_replacement_order(preview),
-        "baking": bake_text if preview.bake_seconds else "",
-        "takes": rolling.duration,
-        "waits": ", ".join(
-            f"{nodes[node.address]} ({node.rule})" for node in preview.due if node.rule
-        ),
-        "restart": f"{and_list(restarted)}: each is down while ECS replaces its task"
-        if restarted
-        else "",
-        "assumes": format_count(len(preview.imagined), "new task") if preview.imagined else "",
-    }
-    parts = [
-        [line for text in intro for line in wrap_with_prefix("", text, width)],
-        [line for name, text in details.items() for line in wrap_with_label(name, text, width)],
-        [
-            line
-            for problem, fix in preview.observation.warnings.items()
-            for line in wrap_with_label("warning", f"{problem}; {fix}", width)
-        ],
-        format_node_table(rows, preview.imagined, width),
-    ]
-    if len(plan.path) > 1:
-        losses = format_loss_grid(
-            plan.path, preview.forecast, nodes, width, _LOSS_GRID_TITLE, _ROLLING_LOSS_LEGEND
-        )
-        parts += [_format_steps_table(plan.path, nodes, width), losses]
-    return "\n\n".join("\n".join(lines) for lines in parts if lines)
-
-
-def describe_guard_behaviour(bake_seconds: int, *, rolls_back: bool) -> str:
-    """Describe in general terms what the guard does during a deployment."""
-    bake = (
-        f" The first new node must stay healthy for {bake_seconds} s before the next is replaced."
-    )
-    return (
-        "Every voter is locked, so ECS cannot stop it. The guard unlocks one node at a time, "
-        f"when all the others are healthy.{bake if bake_seconds else ''} A bad version is "
-        f"{'rolled back' if rolls_back else 'held'}."
-    )
-
-
-def format_unguarded_plan(plan: UnguardedPlan, width: int) -> str:
-    """Format the plan for services that have no guard yet, showing what a guard would change."""
-    rows = [
-        ("today", plan.unguarded),
-        ("guarded", plan.guarded),
-        ("takes", plan.duration),
-        *(("first", f"{fix}.") for fix in plan.fixes),
-        ("next", "run `quorumshift install`"),
-    ]
-    heading = "No guard is installed. This is what the next deployment would do."
-    lines = (line for name, text in rows for line in wrap_with_label(name, text, width))
-    return "\n".join([*wrap_with_prefix("", heading, width), "", *lines])
-
-
-def build_plan_node_rows(preview: PlanPreview) -> tuple[NodeRow, ...]:
-    """Build the node table's rows for a plan, including the assumed new tasks."""
-    return build_node_rows(
-        preview.observation, preview.policy, deploying=True, why_released=RELEASED_REASON
-    )
-
-
-def _format_steps_table(path: Sequence[PathRow], nodes: NodeNames, width: int) -> list[str]:
-    """Format a row for each step, dropping the learners and then the voters to fit ``width``."""
-    rows = [_COLUMNS, *(format_path_cells(index, row, nodes) for index, row in enumerate(path))]
-    for omitted in ((), ("learners",), ("learners", "voters")):
-        column_indexes = [index for index, name in enumerate(_COLUMNS) if name not in omitted]
-        lines = align_columns([[row[index] for index in column_indexes] for row in rows], gap=2)
-        if max(map(len, lines)) <= width:
-            break
-    legend = [
-        f"{symbol} {meaning}"
-        for symbol, meaning in NODE_LEGEND.items()
-        if any(symbol in line for line in lines)
-    ]
-    return [*lines, "   ".join(legend)] if legend else lines
